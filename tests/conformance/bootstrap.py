@@ -1,9 +1,11 @@
 """Three members find each other and form a healthy cluster. Each run tests one way.
 
-    tests/conformance/bootstrap.py static|dns|etcd_discovery|etcd_v2_keys|kvd_discovery|kvd_etcd_members|v3_etcd|v3_kvd
+    tests/conformance/bootstrap.py static|auto|dns|etcd_discovery|etcd_v2_keys|kvd_discovery|kvd_etcd_members|v3_etcd|v3_kvd
 
 --keep leaves the directories with the members' logs."""
+import json
 import os
+import shutil
 import signal
 import sys
 
@@ -12,7 +14,7 @@ from lib import testing
 from lib.bootstrap import (DOMAIN, BootCluster, BootMember, Scratch, assert_healthy, ends_with, fetch, log_messages,
                            new_token, start_dns, start_service, wait_log)
 from lib.certificates import Authority, TlsCluster, run
-from lib.cluster import Cluster
+from lib.cluster import Cluster, wait_until
 
 WAITING = r"found {} peer\(s\), waiting for {} more"
 
@@ -35,6 +37,56 @@ def static(args):
         cluster.way = ["--initial-cluster", "m1=http://127.0.0.1:1", "--initial-cluster-state", "existing"]
         cluster.members[1].start()
         cluster.members[1].wait_healthy()
+
+
+def auto(args):
+    """Members that join, come back without data, and leave, all with the same settings."""
+    cluster = BootCluster(args.implementation, 3)
+    names = ",".join(f"{m.name}={m.peer_url}" for m in cluster.members)
+    cluster.way = ["--initial-cluster", names, "--initial-cluster-state", "auto"]
+
+    def voters():
+        listed = cluster.kvctl(args, "--endpoints", cluster.members[0].endpoint, "member", "list", "--write-out=json")
+        members = json.loads(listed)["members"]
+        ready = all(member.get("name") and not member.get("isLearner") for member in members)
+        return {member["name"]: member["ID"] for member in members} if ready else {}
+
+    def wait_voters(*names):
+        return wait_until(f"{names} vote", lambda: (lambda found: found if sorted(found) == sorted(names) else None)(voters()),
+                          60, 0.2)
+
+    with cluster:
+        first, second, third = cluster.members
+        first.start()
+        second.start()
+        wait_log(first, 'member ."m2." does not answer')
+        assert not os.path.exists(first.data_dir)
+        third.start()
+        cluster.wait_healthy()
+        assert_healthy(cluster, tool(args))
+        ids = wait_voters("m0", "m1", "m2")
+
+        fourth = BootMember(cluster, "m3")
+        cluster.members.append(fourth)
+        fourth.start()
+        wait_voters("m0", "m1", "m2", "m3")
+        testing.step("a fourth member has joined, and votes")
+
+        second.kill()
+        shutil.rmtree(second.data_dir)
+        second.start()
+        wait_until("m1 is another member", lambda: voters().get("m1") not in (None, ids["m1"]), 60, 0.2)
+        wait_voters("m0", "m1", "m2", "m3")
+        testing.step("a member that has lost its data has joined again")
+
+        said = cluster.kvctl(args, "--endpoints", fourth.endpoint, "member", "leave")
+        assert "has left the cluster" in said, said
+        assert fourth.ended() == 0, fourth.log_tail()
+        assert os.listdir(fourth.data_dir) == ["member.removed"], os.listdir(fourth.data_dir)
+        wait_voters("m0", "m1", "m2")
+        fourth.start()
+        wait_voters("m0", "m1", "m2", "m3")
+        testing.step("a member has left, and has joined again")
 
 
 def dns(args):
@@ -372,7 +424,7 @@ def v3_kvd(args):
             ends_with(second, "all members must be given the same discovery URL or token")
 
 
-WAYS = (static, dns, etcd_discovery, etcd_v2_keys, kvd_discovery, kvd_etcd_members, v3_etcd, v3_kvd)
+WAYS = (static, auto, dns, etcd_discovery, etcd_v2_keys, kvd_discovery, kvd_etcd_members, v3_etcd, v3_kvd)
 
 
 def main():

@@ -20,6 +20,7 @@ add_library(kvctl_lib STATIC
   kv_requests.cc
   leader_commands.cc
   learner.cc
+  leave_command.cc
   lease_commands.cc
   lease_session.cc
   limit_commands.cc
@@ -45,6 +46,7 @@ add_library(kvctl_lib STATIC
   snapshot_commands.cc
   space_report.cc
   srv_lookup.cc
+  stateful_set.cc
   status_command.cc
   support_bundle_command.cc
   top_command.cc

@@ -87,6 +87,7 @@ std::vector<CommandEntry> MirrorCommands();
 std::vector<CommandEntry> OldCommands();
 std::vector<CommandEntry> MemberCommands();
 std::vector<CommandEntry> MemberWalkCommands();
+std::vector<CommandEntry> LeaveCommands();
 std::vector<CommandEntry> MigrateCommands();
 std::vector<CommandEntry> LeaderCommands();
 std::vector<CommandEntry> DowngradeCommands();

@@ -1,6 +1,8 @@
 kvd_part(server bootstrap
   SOURCES
+    announcement.cc
     bootstrap.cc
+    cluster_wait.cc
     data_dir.cc
     discovery.cc
     discovery_v2.cc
@@ -11,4 +13,4 @@ kvd_part(server bootstrap
     srv_cluster.cc
     url_matcher.cc
   DEPS kvd_server_config kvd_server_membership kvd_net_dns kvd_net_tls absl::status absl::statusor
-  PRIVATE_DEPS kvd_base kvd_net_client kvd_net_startup kvd_proto absl::strings Boost::headers)
+  PRIVATE_DEPS kvd_base kvd_net kvd_net_client kvd_net_startup kvd_proto absl::strings Boost::headers)

@@ -9,6 +9,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/bootstrap/cluster_wait.h"
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/recovery.h"
 #include "server/bootstrap/srv_cluster.h"
@@ -17,6 +18,8 @@
 namespace kvd::server {
 namespace {
 
+using bootstrap_internal::Admission;
+using bootstrap_internal::AwaitCluster;
 using bootstrap_internal::MembersFromSrv;
 using bootstrap_internal::UrlMatcher;
 
@@ -302,6 +305,28 @@ absl::StatusOr<const Member*> FindLocal(const std::vector<Member>& ours, const R
   return local;
 }
 
+// Joins a cluster that has `local_id` as a member that has not started.
+absl::StatusOr<BootstrapResult> JoinAs(uint64_t local_id, const RemoteCluster& remote,
+                                       const BootstrapEnvironment& environment) {
+  // A new cluster decides its version soon after its start.
+  bool undecided = false;
+  for (int asked = 1; !Compatible(remote, local_id, environment, &undecided); ++asked) {
+    if (!undecided || asked == kAskUndecided) return Refused("incompatible with current running cluster");
+    if (absl::Status status = environment.pause(kUndecidedPause); !status.ok()) return status;
+  }
+
+  BootstrapResult result;
+  result.mode = StartMode::kJoin;
+  result.local_id = local_id;
+  result.cluster_id = remote.cluster_id;
+  result.members = remote.members;
+  std::sort(result.members.begin(), result.members.end(),
+            [](const Member& a, const Member& b) { return a.id < b.id; });
+  KVD_LOG(kInfo, "joining a running cluster", {"local-member-id", base::HexId(result.local_id)},
+          {"cluster-id", base::HexId(result.cluster_id)});
+  return result;
+}
+
 absl::StatusOr<BootstrapResult> Join(const Config& config, const BootstrapEnvironment& environment) {
   if (config.ShouldDiscover()) {
     return Refused("discovery URL should not be set when joining existing initial cluster");
@@ -331,23 +356,37 @@ absl::StatusOr<BootstrapResult> Join(const Config& config, const BootstrapEnviro
         "without its data could lose writes; to get it back: `",
         RecoverCommand(config, remote->members, (*local)->id), "`, which shows how to start it again"));
   }
-  // A new cluster decides its version soon after its start.
-  bool undecided = false;
-  for (int asked = 1; !Compatible(*remote, (*local)->id, environment, &undecided); ++asked) {
-    if (!undecided || asked == kAskUndecided) return Refused("incompatible with current running cluster");
-    if (absl::Status status = environment.pause(kUndecidedPause); !status.ok()) return status;
-  }
+  return JoinAs((*local)->id, *remote, environment);
+}
 
-  BootstrapResult result;
-  result.mode = StartMode::kJoin;
-  result.local_id = (*local)->id;
-  result.cluster_id = remote->cluster_id;
-  result.members = remote->members;
-  std::sort(result.members.begin(), result.members.end(),
-            [](const Member& a, const Member& b) { return a.id < b.id; });
-  KVD_LOG(kInfo, "joining a running cluster", {"local-member-id", base::HexId(result.local_id)},
-          {"cluster-id", base::HexId(result.cluster_id)});
-  return result;
+// --initial-cluster-state=auto.
+absl::StatusOr<BootstrapResult> FormOrJoin(const Config& config, const BootstrapEnvironment& environment,
+                                           DataDir& dir) {
+  const UrlsMap founders = StaticMap(config);
+  // Everything that can be wrong with the settings ends the start before it waits for others.
+  absl::Status usable = founders.contains(config.name) ? CheckMap(config, founders, environment)
+                                                       : CheckDuplicates("initial", founders);
+  if (!usable.ok()) return usable;
+  const absl::StatusOr<std::vector<Member>> members = MembersOf(founders, config.initial_cluster_token);
+  if (!members.ok()) return members.status();
+  const absl::StatusOr<std::optional<Admission>> admission =
+      AwaitCluster(config, founders, IdOfCluster(*members), environment);
+  if (!admission.ok()) return admission.status();
+  if (!admission->has_value()) return StartNew(config, environment, dir);
+  return JoinAs((*admission)->local_id, (*admission)->cluster, environment);
+}
+
+absl::StatusOr<BootstrapResult> Start(const Config& config, const BootstrapEnvironment& environment,
+                                      DataDir& dir) {
+  switch (config.initial_cluster_state) {
+    case ClusterState::kNew:
+      return StartNew(config, environment, dir);
+    case ClusterState::kExisting:
+      return Join(config, environment);
+    case ClusterState::kAuto:
+      break;
+  }
+  return FormOrJoin(config, environment, dir);
 }
 
 }  // namespace
@@ -381,8 +420,7 @@ absl::StatusOr<BootstrapResult> Bootstrap(const Config& config, bool has_data,
     result.mode = StartMode::kRestart;
     return result;
   }
-  const bool is_new = config.initial_cluster_state == ClusterState::kNew;
-  auto result = is_new ? StartNew(config, environment, dir) : Join(config, environment);
+  auto result = Start(config, environment, dir);
   // With a discovery service, StartNew has prepared the directory.
   if (result.ok() && !config.ShouldDiscover()) {
     if (absl::Status usable = dir.Prepare(); !usable.ok()) result = usable;

@@ -69,6 +69,16 @@ struct BootstrapEnvironment {
   // The version of the program that one member runs, from the same request.
   std::function<absl::StatusOr<Version>(const std::vector<std::string>& peer_urls, Duration timeout)>
       fetch_server_version;
+  // For --initial-cluster-state=auto. Until the result is destroyed, the other members can learn that this one has no
+  // data and waits to form `cluster`, a text of --initial-cluster.
+  std::function<absl::StatusOr<std::shared_ptr<void>>(const std::string& cluster)> announce;
+  // What the member at these peer URLs announces. kUnavailable if it does not.
+  std::function<absl::StatusOr<std::string>(const std::vector<std::string>& peer_urls, Duration timeout)>
+      fetch_announcement;
+  // Asks the members at these peer URLs, one after the other, to add this one as a learner (join_requests.h).
+  // Returns the cluster after that.
+  std::function<absl::StatusOr<RemoteCluster>(const std::vector<std::string>& peer_urls, Duration timeout)>
+      ask_to_join;
   // The addresses of a host name, sorted.
   std::function<absl::StatusOr<std::vector<std::string>>(const std::string& host)> resolve;
   // The SRV records of "_service._proto.domain".
@@ -96,6 +106,9 @@ class DataDir {
   absl::Status Prepare();
   // Removes the directories that Prepare has created, if they are empty.
   void Undo();
+  // Renames the data of a member that was removed from its cluster to "member.removed", and --wal-dir likewise, so
+  // that the next start finds no data. Replaces what an earlier call has left. The member must be stopped.
+  absl::Status SetAside();
 
  private:
   absl::Status Create(const std::string& dir);

@@ -8,6 +8,8 @@
 namespace kvd::server {
 namespace {
 
+constexpr std::string_view kSetAside = ".removed";
+
 absl::Status Annotated(std::string_view what, const absl::Status& status) {
   return absl::Status(status.code(), base::ToAbsl(base::StrCat(what, ": ", status.message())));
 }
@@ -40,7 +42,9 @@ absl::Status CheckEntries(const Config& config, base::FileSystem& fs) {
           "the data directory ", config.data_dir, " is that of a v2 proxy, which is not there any more"));
     }
     // "fixtures" holds the certificates that --auto-tls has made.
-    if (name == "member" || name == "fixtures" || name == ".touch" || name == "lost+found") continue;
+    const bool known = name == "member" || name == "fixtures" || name == ".touch" || name == "lost+found" ||
+                       name == base::StrCat("member", kSetAside);
+    if (known) continue;
     KVD_LOG(kWarn, "found invalid file under data directory", {"filename", name},
             {"data-dir", config.data_dir});
   }
@@ -69,6 +73,19 @@ absl::Status DataDir::Prepare() {
   }
   if (absl::Status status = CheckWritable(fs_, config_.MemberDir()); !status.ok()) {
     return Annotated("cannot write to member directory", status);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status DataDir::SetAside() {
+  std::vector<std::string> dirs = {config_.MemberDir()};
+  if (!config_.wal_dir.empty()) dirs.push_back(config_.wal_dir);
+  for (const std::string& dir : dirs) {
+    const std::string target = base::StrCat(dir, kSetAside);
+    if (absl::Status cleared = fs_.RemoveAll(target); !cleared.ok()) return cleared;
+    if (absl::Status renamed = fs_.Rename(dir, target); !renamed.ok()) return renamed;
+    KVD_LOG(kInfo, "the data of the removed member are set aside; the next start joins the cluster again",
+            {"directory", target});
   }
   return absl::OkStatus();
 }

@@ -7,6 +7,7 @@
 #include "base/strings.h"
 #include "net/dns/numeric_addresses.h"
 #include "net/startup/blocking_loop.h"
+#include "server/bootstrap/announcement.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/member_tls.h"
@@ -56,6 +57,38 @@ absl::StatusOr<RemoteCluster> FetchCluster(const PeerClient& client,
     auto cluster = response.ok() ? ReadCluster(*response) : absl::StatusOr<RemoteCluster>(response.status());
     if (cluster.ok()) return cluster;
     last = absl::UnavailableError(base::StrCat(url, ": ", cluster.status().message()));
+  }
+  return last;
+}
+
+absl::StatusOr<std::string> FetchAnnouncement(const PeerClient& client,
+                                              const std::vector<std::string>& peer_urls, Duration timeout) {
+  absl::Status last = absl::UnavailableError("there is no URL to ask");
+  for (const std::string& url : peer_urls) {
+    auto response = Get(client, url, bootstrap_internal::kAnnouncementPath, timeout);
+    if (response.ok()) return std::move(response->body);
+    last = response.status();
+    if (absl::IsCancelled(last)) break;
+  }
+  return last;
+}
+
+absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, const std::vector<std::string>& own_urls,
+                                        const std::vector<std::string>& peer_urls, Duration timeout) {
+  Member own;
+  own.peer_urls = own_urls;
+  net::PeerRequest request;
+  request.method = "POST";
+  request.path = "/members/join";
+  request.body = MemberToJson(own);
+  absl::Status last = absl::UnavailableError("there is no other member to ask");
+  for (const std::string& url : peer_urls) {
+    auto response = client.loop.Http(url, request, Within(timeout), client.tls);
+    if (absl::IsCancelled(response.status())) return response.status();
+    if (response.ok() && response->status == 200) return ReadCluster(*response);
+    last = absl::UnavailableError(response.ok()
+                                      ? base::StrCat(url, " refuses to add this member: ", response->body)
+                                      : base::StrCat(url, ": ", response.status().message()));
   }
   return last;
 }
@@ -131,6 +164,18 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
   environment.fetch_server_version = [loop, tls = *tls](const std::vector<std::string>& urls,
                                                         Duration timeout) {
     return FetchServerVersion({*loop, tls}, urls, timeout);
+  };
+  environment.announce = [&config,
+                          tls = *tls](const std::string& cluster) -> absl::StatusOr<std::shared_ptr<void>> {
+    return bootstrap_internal::Announcement::Create(config, tls, cluster);
+  };
+  environment.fetch_announcement = [loop, tls = *tls](const std::vector<std::string>& urls,
+                                                      Duration timeout) {
+    return FetchAnnouncement({*loop, tls}, urls, timeout);
+  };
+  environment.ask_to_join = [loop, tls = *tls, own = ToStrings(config.advertise_peer_urls)](
+                                const std::vector<std::string>& urls, Duration timeout) {
+    return AskToJoin({*loop, tls}, own, urls, timeout);
   };
   environment.resolve = ResolveHost;
   if (!config.discovery_dns_servers.empty()) {

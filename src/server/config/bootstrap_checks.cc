@@ -84,6 +84,10 @@ absl::Status CheckBootstrap(const Config& config) {
   absl::Status status = CheckWays(config);
   status.Update(CheckKeys(config.discovery));
   status.Update(CheckUrl(config));
+  if (config.initial_cluster_state == ClusterState::kAuto &&
+      (config.ShouldDiscover() || !config.discovery_srv.empty())) {
+    status.Update(Invalid("--initial-cluster-state=auto needs --initial-cluster, and no discovery"));
+  }
   if (!status.ok()) return status;
   auto members = ParseInitialCluster(config.initial_cluster);
   if (members.ok()) return absl::OkStatus();

@@ -66,7 +66,11 @@ struct LogRotation {
   bool compress = false;
 };
 
-enum class ClusterState { kNew, kExisting };
+enum class ClusterState {
+  kNew,
+  kExisting,
+  kAuto,  // join the cluster if it runs; otherwise form it together with all members of --initial-cluster
+};
 
 // etcd's feature gates. AllAlpha and AllBeta are already applied to the gates that they stand for.
 struct FeatureGates {

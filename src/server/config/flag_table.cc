@@ -20,11 +20,21 @@ using enum FlagGroup;
 using enum FlagStatus;
 
 absl::Status SetState(Draft& draft, std::string_view value) {
-  draft.config.initial_cluster_state = value == "existing" ? ClusterState::kExisting : ClusterState::kNew;
+  draft.config.initial_cluster_state = value == "existing" ? ClusterState::kExisting
+                                       : value == "auto"   ? ClusterState::kAuto
+                                                           : ClusterState::kNew;
   return absl::OkStatus();
 }
 std::string GetState(const Draft& draft) {
-  return draft.config.initial_cluster_state == ClusterState::kExisting ? "existing" : "new";
+  switch (draft.config.initial_cluster_state) {
+    case ClusterState::kNew:
+      return "new";
+    case ClusterState::kExisting:
+      return "existing";
+    case ClusterState::kAuto:
+      break;
+  }
+  return "auto";
 }
 
 // "Name=true,Other=false". The flag can be repeated.
@@ -162,7 +172,9 @@ std::vector<Flag> ClusteringFlags() {
       {"initial-cluster", kClustering, FIELD(StringField, initial_cluster), kActive,
        "The members of a new cluster: name=url,name=url.", ""},
       {"initial-cluster-state", kClustering, CustomField{SetState, GetState}, kActive,
-       "\"new\" to form a cluster, \"existing\" to join one; ignored on a restart.", "new|existing"},
+       "\"new\" to form a cluster, \"existing\" to join one, \"auto\" to do what is needed; ignored on a "
+       "restart.",
+       "new|existing|auto"},
       {"initial-cluster-token", kClustering, FIELD(StringField, initial_cluster_token), kActive,
        "Tells clusters with equal URLs apart; a part of the IDs.", ""},
       {"advertise-client-urls", kClustering, FIELD(UrlsField, advertise_client_urls), kActive,

@@ -1,6 +1,5 @@
 #include "server/gate/cluster_gate.h"
 
-#include <chrono>
 #include <utility>
 
 #include "server/gate/gate.h"
@@ -21,16 +20,8 @@ std::string ClusterGate::VersionJson() const {
   return server::VersionJson(*View());
 }
 
-// An ID is a hash of the URLs and of the time in seconds. Two members with the same URLs may be added within
-// a second.
 uint64_t ClusterGate::NewMemberId(const std::vector<std::string>& peer_urls) const {
-  const base::Nanos now = node_.background().clock().Wall();
-  int64_t seconds = std::chrono::duration_cast<std::chrono::seconds>(now).count();
-  const std::shared_ptr<const ClusterView> view = View();
-  for (;; ++seconds) {
-    const uint64_t id = RuntimeMemberId(peer_urls, seconds);
-    if (!view->removed.contains(id) && !view->members.contains(id)) return id;
-  }
+  return node_.members().NewMemberId(peer_urls);
 }
 
 void ClusterGate::AddMember(const Caller& caller, const Member& member, MembersCallback done) {

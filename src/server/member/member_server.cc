@@ -1,5 +1,6 @@
 #include "server/member/member_server.h"
 
+#include <atomic>
 #include <mutex>
 #include <string>
 #include <utility>
@@ -81,6 +82,7 @@ struct MemberServer::Impl {
   std::vector<std::shared_ptr<AutoCompactor>> compactors;
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
   std::once_flag ended;
+  std::atomic<bool> removed{false};  // from the cluster
   bool stopped = false;
 };
 
@@ -223,7 +225,10 @@ absl::Status MemberServer::Impl::Start() {
     clients->Serve();
     if (options.on_ready) options.on_ready();
   };
-  events.on_removed = [this] { End(absl::OkStatus()); };
+  events.on_removed = [this] {
+    removed = true;
+    End(absl::OkStatus());
+  };
   events.on_failed = [this](const std::string& why) {
     End(absl::FailedPreconditionError(
         absl::StrCat(why, "; to join them: `", RecoverCommand(config, {}, 0), "`")));
@@ -321,8 +326,15 @@ const net::MethodTable& MemberServer::methods() const {
 }
 
 bool MemberServer::Stop() {
-  if (impl_ != nullptr && !impl_->Stop()) return false;
+  if (impl_ == nullptr) return true;
+  if (!impl_->Stop()) return false;
+  const Config config = impl_->config;
+  const bool joins_again = impl_->removed && config.initial_cluster_state == ClusterState::kAuto;
   impl_.reset();
+  if (!joins_again) return true;
+  if (absl::Status moved = DataDir(config, base::PosixFileSystem()).SetAside(); !moved.ok()) {
+    KVD_LOG(kError, "cannot set the data of the removed member aside", {"error", moved});
+  }
   return true;
 }
 

@@ -58,7 +58,9 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.max_learners = config.max_learners;
   node.corrupt_check_interval = config.corrupt_check_time;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
-  node.auto_promote_learners = config.auto_promote_learners;
+  const bool members_join = config.initial_cluster_state == ClusterState::kAuto;
+  node.accept_join_requests = members_join;
+  node.auto_promote_learners = config.auto_promote_learners || members_join;
   node.slow_apply = config.warning_apply_duration;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);
   const bool simple = tokens.ok() && tokens->kind == AuthTokenSettings::Kind::kSimple;

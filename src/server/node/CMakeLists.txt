@@ -3,6 +3,7 @@ kvd_part(server node
     cluster_version.cc
     corruption_check.cc
     hash_queue.cc
+    join_requests.cc
     lease_keeper.cc
     log_trimmer.cc
     member_hash.cc
@@ -16,4 +17,4 @@ kvd_part(server node
     space_guard.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_limits kvd_server_membership kvd_server_replica
     kvd_server_requests kvd_server_watch absl::synchronization absl::function_ref
-  PRIVATE_DEPS kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)
+  PRIVATE_DEPS kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)

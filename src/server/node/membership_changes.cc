@@ -148,6 +148,17 @@ void MembershipChanges::Propose(raft::ConfChangeType type, uint64_t id, const Co
       });
 }
 
+// An ID is a hash of the URLs and of the time in seconds. Two members with the same URLs may be added within
+// a second.
+uint64_t MembershipChanges::NewMemberId(const std::vector<std::string>& peer_urls) const {
+  int64_t seconds = std::chrono::duration_cast<std::chrono::seconds>(consensus_.clock().Wall()).count();
+  const std::shared_ptr<const ClusterView> view = members_.View();
+  for (;; ++seconds) {
+    const uint64_t id = RuntimeMemberId(peer_urls, seconds);
+    if (!view->removed.contains(id) && !view->members.contains(id)) return id;
+  }
+}
+
 void MembershipChanges::Add(const Member& member, Callback done) {
   if (Error refused = CheckAdd(member); refused != Error::kOk) return done(refused, {});
   Propose(member.is_learner ? raft::ConfChangeType::kAddLearnerNode : raft::ConfChangeType::kAddNode,

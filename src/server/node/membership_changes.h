@@ -38,6 +38,8 @@ class MembershipChanges {
                     const PeerNetwork& network, ClusterAccess& cluster, base::Executor& consensus,
                     base::Executor& background);
 
+  // An ID for a new member with these URLs that no member has or had.
+  uint64_t NewMemberId(const std::vector<std::string>& peer_urls) const;
   void Add(const Member& member, Callback done);
   // A leader hands over its leadership before it is removed.
   void Remove(uint64_t id, Callback done);

@@ -128,6 +128,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                  .auto_promote_learners = options_.auto_promote_learners,
                                  .election_timeout = options_.ElectionTimeout()},
       cluster_, *replica_, network, *access_, executors.consensus, executors.background);
+  joins_ = std::make_unique<JoinRequests>(options_.accept_join_requests, cluster_, network, *members_);
   leases_ = std::make_unique<LeaseKeeper>(
       LeaseKeeper::Options{.request_timeout = options_.RequestTimeout(),
                            .election_timeout = options_.ElectionTimeout(),
@@ -174,6 +175,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                                          .cluster = cluster_,
                                                          .hashes = hashes_,
                                                          .members = *members_,
+                                                         .joins = *joins_,
                                                          .leases = *leases_,
                                                          .version = *version_,
                                                          .can_fence = corruption_->compares_data()});

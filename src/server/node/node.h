@@ -169,6 +169,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<ClusterAccess> access_;
   std::unique_ptr<MembershipChanges> members_;
+  std::unique_ptr<JoinRequests> joins_;
   std::unique_ptr<LeaseKeeper> leases_;
   std::unique_ptr<LogTrimmer> log_trimmer_;
   std::unique_ptr<SpaceGuard> space_;

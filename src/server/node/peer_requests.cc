@@ -31,6 +31,7 @@ std::optional<int64_t> HashRevision(std::string_view body) {
 void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respond) {
   const std::string_view path = request.path;
   if (path.starts_with(peer_path::kPromote)) return parts_.members.ServePromote(request, std::move(respond));
+  if (path == peer_path::kJoin) return parts_.joins.Serve(request, std::move(respond));
   if (path == peer_path::kHashKv) return ServeHashKv(request, std::move(respond));
   const bool of_leases = path == peer_path::kLeases || path == peer_path::kLeasesInternal;
   const bool allowed =

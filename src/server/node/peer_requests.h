@@ -6,6 +6,7 @@
 #include "server/membership/cluster.h"
 #include "server/node/cluster_version.h"
 #include "server/node/hash_queue.h"
+#include "server/node/join_requests.h"
 #include "server/node/lease_keeper.h"
 #include "server/node/membership_changes.h"
 #include "server/node/peer_network.h"
@@ -20,6 +21,7 @@ class PeerRequests {
     const Cluster& cluster;
     HashQueue& hashes;
     MembershipChanges& members;
+    JoinRequests& joins;
     LeaseKeeper& leases;
     ClusterVersion& version;
     bool can_fence;  // see MemberHash

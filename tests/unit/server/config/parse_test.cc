@@ -111,7 +111,7 @@ TEST(Parse, WrongCommandLinesNameTheFlag) {
       {{"--listen-peer-urls=http://127.0.0.1"}, 2, "URL address does not have the form \"host:port\""},
       {{"--initial-cluster-state=old"},
        2,
-       "for flag -initial-cluster-state: possible values are new, existing"},
+       "for flag -initial-cluster-state: possible values are new, existing, auto"},
       {{"--feature-gates=Nonsense=true"}, 2, "for flag -feature-gates: unrecognized feature gate: Nonsense"},
       {{"--feature-gates=CompactHashCheck"}, 2, "missing bool value for CompactHashCheck"},
       {{"--addr=1.2.3.4:1"}, 2, "flag \"-addr\" is no longer supported; use --advertise-client-urls"},

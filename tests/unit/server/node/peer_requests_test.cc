@@ -3,8 +3,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "etcdserverpb/rpc.pb.h"
 #include "server/membership/member.h"
@@ -19,7 +21,8 @@ using ::testing::HasSubstr;
 
 class PeerRequests : public ::testing::Test {
  protected:
-  PeerRequests() : cluster_({.members = 3, .seed = 61}) {}
+  PeerRequests() : PeerRequests({.members = 3, .seed = 61}) {}
+  explicit PeerRequests(const SimCluster::Options& options) : cluster_(options) {}
 
   void SetUp() override {
     ASSERT_TRUE(cluster_.WaitForLeader());
@@ -123,6 +126,80 @@ TEST_F(PeerRequests, MembersAndVersion) {
   absl::StatusOr<VersionReply> version = VersionReplyFromJson(answer.body);
   ASSERT_TRUE(version.ok()) << version.status();
   EXPECT_EQ(version->server, ServerVersion().ToString());
+}
+
+std::string JoinBody(const std::string& peer_url) {
+  Member sender;
+  sender.peer_urls = {peer_url};
+  return MemberToJson(sender);
+}
+
+// Members of a cluster that others join by themselves (join_requests.h).
+class JoinRequestsTest : public PeerRequests {
+ protected:
+  JoinRequestsTest() : PeerRequests(Options()) {}
+
+  static SimCluster::Options Options() {
+    SimCluster::Options options{.members = 3, .seed = 61};
+    options.node.accept_join_requests = true;
+    return options;
+  }
+  PeerAnswer Join(const std::string& url) {
+    return Ask(*cluster_.Leader(), "POST", "/members/join", JoinBody(url));
+  }
+  static std::vector<Member> MembersIn(const PeerAnswer& answer) {
+    const absl::StatusOr<std::vector<Member>> members = MembersFromJson(answer.body);
+    EXPECT_TRUE(members.ok()) << answer.status << " " << answer.body;
+    return members.value_or(std::vector<Member>());
+  }
+};
+
+TEST_F(JoinRequestsTest, ANewMemberBecomesALearner_Once) {
+  cluster_.RunFor(seconds(6));  // the members count as connected only after this time
+  const PeerAnswer answer = Join("http://127.0.0.1:10009");
+  EXPECT_EQ(answer.status, 200);
+  const std::vector<Member> members = MembersIn(answer);
+  ASSERT_EQ(members.size(), 4u);
+  const auto added =
+      std::find_if(members.begin(), members.end(), [](const Member& m) { return m.is_learner; });
+  ASSERT_NE(added, members.end());
+  EXPECT_EQ(added->peer_urls, std::vector<std::string>{"http://127.0.0.1:10009"});
+  EXPECT_EQ(MembersIn(Join("http://127.0.0.1:10009")), members);
+  // --max-learners. It can try again once the first one votes.
+  const PeerAnswer second = Join("http://127.0.0.1:10010");
+  EXPECT_EQ(second.status, 503);
+  EXPECT_THAT(second.body, HasSubstr("too many learner members"));
+}
+
+TEST_F(JoinRequestsTest, AMemberThatHasLostItsDataIsReplaced) {
+  cluster_.RunFor(seconds(6));
+  const size_t lost = (*cluster_.Leader() + 1) % 3;
+  const std::string url = "http://127.0.0.1:" + std::to_string(10000 + lost);
+  const uint64_t old_id = cluster_.id(lost);
+  EXPECT_EQ(Join(url).status, 409) << "the member runs";
+  cluster_.Crash(lost);
+  cluster_.RunFor(seconds(6));
+  const std::vector<Member> members = MembersIn(Join(url));
+  ASSERT_EQ(members.size(), 3u);
+  for (const Member& member : members) {
+    EXPECT_NE(member.id, old_id);
+    EXPECT_EQ(member.is_learner, member.peer_urls == std::vector<std::string>{url});
+  }
+}
+
+TEST_F(JoinRequestsTest, WrongRequestsChangeNothing) {
+  const size_t leader = *cluster_.Leader();
+  EXPECT_EQ(Ask(leader, "GET", "/members/join").status, 405);
+  for (const char* body : {"", "[]", "{}", R"({"id":0})", R"({"id":0,"peerURLs":["rubbish"]})"}) {
+    EXPECT_EQ(Ask(leader, "POST", "/members/join", body).status, 400) << body;
+  }
+  EXPECT_EQ(cluster_.node(leader).cluster().View()->members.size(), 3u);
+}
+
+TEST_F(PeerRequests, JoiningNeedsTheSettingForIt) {
+  const PeerAnswer answer =
+      Ask(0, "POST", "/members/join", JoinBody("http://127.0.0.1:10009"));
+  EXPECT_EQ(answer.status, 403);
 }
 
 }  // namespace
