@@ -55,6 +55,7 @@ void Impl::BecomeFollower(Term term, NodeId leader) {
 void Impl::BecomePreCandidate() {
   // The term and the vote stay as they are, so a member that cannot win does not disturb the others.
   votes_.clear();
+  early_election_ = false;
   SetRole(Role::kPreCandidate, kNoNode);
 }
 
@@ -120,17 +121,9 @@ void Impl::RequestVotes(trace::CampaignKind kind) {
   } else {
     BecomeCandidate();
   }
-  const Term term = pre ? term_ + 1 : term_;
-  const Term last_term = log_.LastTerm();
-  Trace(trace::Campaigned{kind, term, last_term, log_.LastIndex()});
+  Trace(trace::Campaigned{kind, pre ? term_ + 1 : term_, log_.LastTerm(), log_.LastIndex()});
   for (const Progress& p : peers_) {
-    if (p.id == id_ || !IsVoter(conf_, p.id)) continue;
-    Send({.type = pre ? MessageType::kPreVote : MessageType::kVote,
-          .to = p.id,
-          .term = term,
-          .log_term = last_term,
-          .index = log_.LastIndex(),
-          .context = std::string(kind == trace::CampaignKind::kTransfer ? kTransferCampaign : "")});
+    if (p.id != id_ && IsVoter(conf_, p.id)) SendVoteRequest(p.id, kind);
   }
   if (pre) {
     CountVote(id_, true, true);  // a pre-vote need not be on disk
@@ -138,6 +131,41 @@ void Impl::RequestVotes(trace::CampaignKind kind) {
     self_vote_term_ = term_;
     self_vote_ready_ = 0;
   }
+}
+
+void Impl::SendVoteRequest(NodeId to, trace::CampaignKind kind) {
+  const bool pre = kind == trace::CampaignKind::kPreElection;
+  Send({.type = pre ? MessageType::kPreVote : MessageType::kVote,
+        .to = to,
+        .term = pre ? term_ + 1 : term_,
+        .log_term = log_.LastTerm(),
+        .index = log_.LastIndex(),
+        .context = std::string(kind == trace::CampaignKind::kTransfer ? kTransferCampaign : "")});
+}
+
+// The election timer keeps running, so an early election that gets no answers does not delay the regular one.
+void Impl::StartEarlyElection(NodeId stopped) {
+  if (role_ != Role::kFollower || leader_ != stopped) return;
+  KVD_PROBE("raft/early election");
+  ForgetLeader();
+  Campaign(trace::CampaignKind::kPreElection);
+  early_election_ = true;
+}
+
+// All followers start an early election at about the same time, and would split the votes. So only the member
+// with the longest log goes on. Among equal logs, the lowest ID decides.
+bool Impl::OutrankRival(const Message& request) {
+  const bool rival = role_ == Role::kPreCandidate && early_election_ &&
+                     request.type == MessageType::kPreVote && request.term == term_ + 1;
+  if (!rival) return false;
+  const bool equal_logs = request.index == log_.LastIndex() && request.log_term == log_.LastTerm();
+  if (equal_logs ? request.from < id_ : log_.IsUpToDate(request.index, request.log_term)) {
+    SetRole(Role::kFollower, kNoNode);
+    return false;
+  }
+  // The rival has ignored the first request if it had not noticed the end of the leader yet.
+  SendVoteRequest(request.from, trace::CampaignKind::kPreElection);
+  return true;
 }
 
 void Impl::CountVote(NodeId from, bool granted, bool pre) {

@@ -56,6 +56,11 @@ struct RaftCore::Impl {
   bool HasUnappliedConfChange() const;
   void Campaign(trace::CampaignKind kind);
   void RequestVotes(trace::CampaignKind kind);
+  void SendVoteRequest(NodeId to, trace::CampaignKind kind);
+  void StartEarlyElection(NodeId stopped);
+  // Decides between this member and another pre-candidate of an early election. True if this member goes on;
+  // the request then gets no answer.
+  bool OutrankRival(const Message& request);
   // Takes over the commit index in a rejected vote.
   void LearnCommit(const Message& m);
   void CountVote(NodeId from, bool granted, bool pre);
@@ -161,6 +166,7 @@ struct RaftCore::Impl {
 
   // Candidate only.
   std::vector<std::pair<NodeId, bool>> votes_;
+  bool early_election_ = false;  // the pre-election began because the leader has stopped, not at a timeout
   // The vote for itself in this term, which counts once it is on disk. self_vote_ready_ is the number of the
   // Ready with that vote, 0 if it was in no Ready yet.
   Term self_vote_term_ = 0;

@@ -123,7 +123,7 @@ StepResult Impl::Step(Message m) {
   if (!IsWellFormed(m)) return Refuse(m, StepResult::kMalformed);
   if (m.term != 0 && m.term != term_ && !CheckTerm(m)) return StepResult::kOk;
   if (IsVoteRequest(m.type)) {
-    AnswerVoteRequest(m);
+    if (!OutrankRival(m)) AnswerVoteRequest(m);
     return StepResult::kOk;
   }
   if (m.type == MessageType::kVoteResp || m.type == MessageType::kPreVoteResp) LearnCommit(m);
@@ -317,6 +317,9 @@ void RaftCore::Campaign() {
 }
 void RaftCore::ReportUnreachable(NodeId id) {
   impl_->Unreachable(id);
+}
+void RaftCore::ReportStopped(NodeId id) {
+  impl_->StartEarlyElection(id);
 }
 void RaftCore::ReportSnapshot(NodeId id, bool ok) {
   impl_->ReportSnapshot(id, ok);

@@ -232,6 +232,9 @@ class RaftCore {
   void Campaign();
   // Reports that messages to this member are being lost.
   void ReportUnreachable(NodeId id);
+  // Reports that the process of this member has ended. Its followers start an election now instead of at their
+  // timeout. A wrong report changes no term while a majority still hears from the leader.
+  void ReportStopped(NodeId id);
   // Reports that the transfer of a MsgSnap to this member has ended. `ok` is false if it failed.
   void ReportSnapshot(NodeId id, bool ok);
 

@@ -208,6 +208,9 @@ bool SimCluster::Step() {
 
 void SimCluster::Kill(size_t i) {
   TearDown(i);
+  for (size_t other = 0; other < members_.size(); ++other) {
+    if (alive(other)) members_[other].network->ReportRefusal(i);
+  }
 }
 
 void SimCluster::Crash(size_t i) {

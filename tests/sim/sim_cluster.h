@@ -105,7 +105,8 @@ class SimCluster {
   void Crash(size_t i, const base::MemFileSystem::CrashOptions& crash);
   // Power loss at the n-th operation on the file system from now (n >= 1), also in the middle of a task.
   void CrashAtOp(size_t i, uint64_t n, const base::MemFileSystem::CrashOptions& crash);
-  // The process ends; the disk keeps everything that was written.
+  // The process ends; the disk keeps everything that was written. The machine refuses connections, which the
+  // other members notice.
   void Kill(size_t i);
   void Restart(size_t i);
   // Errors: those of opening the member's disk.

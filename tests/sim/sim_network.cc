@@ -74,6 +74,15 @@ void SimCluster::Network::Deliver(size_t to, raft::Message message) {
   });
 }
 
+// The other member may run again by then, so the report can be wrong.
+void SimCluster::Network::ReportRefusal(size_t stopped) {
+  auto report = [this, stopped, life = cluster_.life(self_)] {
+    if (!Same(self_, life) || cluster_.Cut(self_, stopped) || cluster_.Cut(stopped, self_)) return;
+    cluster_.node(self_).OnPeerStopped(cluster_.id(stopped));
+  };
+  Later(std::move(report), cluster_.max_delay_);
+}
+
 std::optional<base::Nanos> SimCluster::Network::ActiveSince(uint64_t id) const {
   std::optional<size_t> slot = cluster_.SlotOf(id);
   if (!slot || !cluster_.alive(*slot) || cluster_.Cut(self_, *slot) || cluster_.Cut(*slot, self_))

@@ -22,6 +22,8 @@ class SimCluster::Network final : public server::PeerNetwork {
   void RemovePeer(uint64_t) override {}
   std::optional<base::Nanos> ActiveSince(uint64_t id) const override;
   void Ask(std::vector<std::string> urls, server::PeerRequest request, Done done) override;
+  // Tells this member, after its next attempt to connect, that the process of member `stopped` has ended.
+  void ReportRefusal(size_t stopped);
 
  private:
   // Whether the member still runs in the process that `life` identifies.

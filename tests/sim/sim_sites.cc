@@ -69,6 +69,7 @@ constexpr std::string_view kNames[] = {
     "raft/append rejected",
     "raft/campaign early",
     "raft/commit learned from a refused vote",
+    "raft/early election",
     "raft/entries replaced while they are written",
     "raft/leader without a quorum steps down",
     "raft/log truncated",

@@ -8,6 +8,7 @@
 #include <boost/asio/post.hpp>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "base/strings.h"
 #include "net/localhost.h"
@@ -19,6 +20,11 @@ using boost::system::error_code;
 
 absl::Status SocketError(std::string_view what, const error_code& ec) {
   return absl::UnavailableError(base::StrCat(what, ": ", ec.message()));
+}
+
+bool IsConnectionRefused(const absl::Status& status) {
+  return absl::IsUnavailable(status) &&
+         absl::EndsWith(status.message(), error_code(asio::error::connection_refused).message());
 }
 
 void TuneSocket(StreamSocket& socket) {

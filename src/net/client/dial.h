@@ -58,6 +58,8 @@ class Dial : public std::enable_shared_from_this<Dial> {
 
 // The status for a failed socket operation `what`.
 absl::Status SocketError(std::string_view what, const boost::system::error_code& ec);
+// Whether a status of SocketError says that nothing listens at the address.
+bool IsConnectionRefused(const absl::Status& status);
 // Turns off Nagle's delay and turns on TCP keepalive. The socket must be connected.
 void TuneSocket(StreamSocket& socket);
 // Closes the connection when the peer has not acknowledged sent data for `limit`, for example because its

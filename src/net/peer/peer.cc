@@ -352,6 +352,15 @@ void Peer::Deactivate(std::string_view action, const absl::Status& why) {
           {"action", action}, {"error", why});
 }
 
+// A firewall or a wrong URL causes refusals too. In these cases the peer still reads its streams.
+void Peer::OnConnectionRefused() {
+  {
+    base::MutexLock lock(mutex_);
+    if (lanes_[0].attached || lanes_[1].attached) return;
+  }
+  core_->NotifyPeerStopped(id_);
+}
+
 std::optional<base::Nanos> Peer::ActiveSince() const {
   base::MutexLock lock(mutex_);
   return active_since_;

@@ -66,6 +66,8 @@ class Peer : public std::enable_shared_from_this<Peer>, private WorkNode {
   void Deactivate(std::string_view action, const absl::Status& why);
   // The peer has answered that this member was removed from the cluster.
   void OnSaysRemoved();
+  // Nothing listens at one of the peer's URLs.
+  void OnConnectionRefused();
   void CountSent(size_t bytes) { sent_bytes_ += bytes; }
   void CountReceived(size_t bytes) { received_bytes_ += bytes; }
   void CountReceiveFailure() { ++receive_failures_; }

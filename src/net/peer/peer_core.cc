@@ -182,6 +182,10 @@ void PeerCore::NotifyUnreachable(uint64_t peer) {
   if (running()) handler.OnUnreachable(peer);
 }
 
+void PeerCore::NotifyPeerStopped(uint64_t peer) {
+  if (running()) handler.OnPeerStopped(peer);
+}
+
 void PeerCore::NotifyRemoved(uint64_t by) {
   if (running()) handler.OnRemoved(by);
 }

@@ -76,6 +76,7 @@ class PeerCore : public std::enable_shared_from_this<PeerCore> {
   // Passes messages to the handler. Drops those for other members.
   void Deliver(std::vector<raftpb::Message>&& messages);
   void NotifyUnreachable(uint64_t peer);
+  void NotifyPeerStopped(uint64_t peer);
   void NotifyRemoved(uint64_t by);
   void NotifyClusterMismatch(uint64_t by);
   // Adds the header fields that every request to a peer has.

@@ -103,6 +103,9 @@ class PeerHandler {
   virtual absl::StatusOr<std::unique_ptr<SnapshotSink>> OnSnapshot(raftpb::Message&& message) = 0;
   // Messages to the peer were dropped, or may have been lost with a connection.
   virtual void OnUnreachable(uint64_t peer) = 0;
+  // The peer's machine refuses connections, and the peer has no stream from this member: its process has ended.
+  // Called again with each refusal.
+  virtual void OnPeerStopped(uint64_t) {}
   // Called once for each SendSnapshot.
   virtual void OnSnapshotSent(uint64_t peer, bool ok) = 0;
   // The peer `by` has answered that this member was removed from the cluster. Called again with each such

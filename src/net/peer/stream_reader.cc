@@ -187,6 +187,7 @@ void StreamReader::Fail(std::string_view action, const absl::Status& why) {
   }
   peer_->UrlFailed(url_);
   peer_->Deactivate(action, why);
+  if (IsConnectionRefused(why)) peer_->OnConnectionRefused();
   core_->thread.PostAfter(core_->options.reconnect_backoff, [self = self(), attempt = attempt_] {
     if (self->attempt_ == attempt) self->StartDial();
   });

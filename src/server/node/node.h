@@ -129,6 +129,7 @@ class Node final : public PeerReceiver, public HeaderSource {
     replica_->driver().Step(std::move(messages));
   }
   void OnUnreachable(uint64_t id) override { replica_->driver().ReportUnreachable(id); }
+  void OnPeerStopped(uint64_t id) override { replica_->driver().ReportStopped(id); }
   void OnRemoved(uint64_t by) override;
   void OnClusterMismatch(uint64_t by) override;
   bool IsIdRemoved(uint64_t id) override { return cluster_.View()->removed.contains(id); }

@@ -167,6 +167,7 @@ class PeerLink::Impl final : public net::PeerHandler {
     return std::make_unique<FileSink>(fs_, files_, receiver_().snapshots(), FromWire(std::move(message)));
   }
   void OnUnreachable(uint64_t peer) override { receiver_().OnUnreachable(peer); }
+  void OnPeerStopped(uint64_t peer) override { receiver_().OnPeerStopped(peer); }
   void OnSnapshotSent(uint64_t peer, bool ok) override { receiver_().snapshots().OnSent(peer, ok); }
   void OnRemoved(uint64_t by) override { receiver_().OnRemoved(by); }
   void OnClusterMismatch(uint64_t by) override { receiver_().OnClusterMismatch(by); }

@@ -47,6 +47,8 @@ class PeerReceiver {
   virtual ~PeerReceiver() = default;
   virtual void OnMessages(std::vector<raft::Message> messages) = 0;
   virtual void OnUnreachable(uint64_t id) = 0;
+  // The process of this member has ended. May be called often.
+  virtual void OnPeerStopped(uint64_t id) = 0;
   // Member `by` says that this one has been removed from the cluster. Called again each time it says so.
   virtual void OnRemoved(uint64_t by) = 0;
   // Member `by` says that it belongs to another cluster. May be called often.

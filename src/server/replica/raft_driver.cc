@@ -131,6 +131,10 @@ void RaftDriver::ReportUnreachable(raft::NodeId id) {
   Run([id](raft::RaftCore& core) { core.ReportUnreachable(id); });
 }
 
+void RaftDriver::ReportStopped(raft::NodeId id) {
+  Run([id](raft::RaftCore& core) { core.ReportStopped(id); });
+}
+
 void RaftDriver::ReportSnapshot(raft::NodeId id, bool ok) {
   Run([id, ok](raft::RaftCore& core) { core.ReportSnapshot(id, ok); });
 }

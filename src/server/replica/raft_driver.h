@@ -104,6 +104,7 @@ class RaftDriver {
   // Takes messages of other members. May process them on the caller's thread; the caller holds no lock.
   void Step(std::vector<raft::Message> messages);
   void ReportUnreachable(raft::NodeId id);
+  void ReportStopped(raft::NodeId id);
   void ReportSnapshot(raft::NodeId id, bool ok);
   void TransferLeadership(raft::NodeId to, absl::AnyInvocable<void(raft::TransferResult)> done);
   void Campaign();

@@ -3,6 +3,7 @@ kvd_test(raft_test
     chaos_test.cc
     cluster.cc
     core_test.cc
+    early_election_test.cc
     log_test.cc
     membership_test.cc
     paper_test.cc

@@ -195,6 +195,7 @@ class World : public TraceSink {
       (void)node.core().TransferLeadership(random_.Between(1, nodes_.size()));
     if (random_.Chance(swarm_.reconfigure)) Reconfigure(node);
     if (random_.Chance(swarm_.transfer)) node.core().ForgetLeader();
+    if (random_.Chance(swarm_.transfer)) node.core().ReportStopped(random_.Between(1, nodes_.size()));
     if (random_.Chance(swarm_.compact)) {
       // After a crash the log must still contain all entries after the durable state.
       node.Compact(Index(random_.Below(4)));

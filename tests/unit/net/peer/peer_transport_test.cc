@@ -193,6 +193,28 @@ TEST(PeerTransport, PeerNotListening_QueueBounded_UnreachableReported) {
   EXPECT_FALSE(a.transport->ActiveSince(2).has_value());
 }
 
+TEST(PeerTransport, ConnectionRefused_StopReportedOnlyWhenThePeerHasNoStream) {
+  TestPeer a(1);
+  auto b = std::make_unique<TestPeer>(2);
+  a.transport->AddPeer(2, {"http://127.0.0.1:1"});
+  b->transport->AddPeer(1, {a.url()});
+  ASSERT_TRUE(a.WaitForStreams(2));
+  int before = 0;
+  {
+    std::lock_guard lock(a.handler.mutex);
+    before = a.handler.stopped[2];
+  }
+  // Peer 3 does not exist. Its reports count the attempts to connect.
+  a.transport->AddPeer(3, {"http://127.0.0.1:1"});
+  ASSERT_TRUE(a.handler.WaitFor([](RecordingHandler& h) { return h.stopped[3] >= 8; }));
+  {
+    std::lock_guard lock(a.handler.mutex);
+    EXPECT_EQ(a.handler.stopped[2], before);
+  }
+  b.reset();
+  EXPECT_TRUE(a.handler.WaitFor([&](RecordingHandler& h) { return h.stopped[2] > before; }));
+}
+
 TEST(PeerTransport, StreamNotRead_QueueBounded) {
   TestPeer a(1, [](PeerTransportOptions& o) {
     o.max_queued_bytes = 1 << 20;

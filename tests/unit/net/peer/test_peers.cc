@@ -32,6 +32,12 @@ void RecordingHandler::OnUnreachable(uint64_t peer) {
   changed.notify_all();
 }
 
+void RecordingHandler::OnPeerStopped(uint64_t peer) {
+  std::lock_guard lock(mutex);
+  ++stopped[peer];
+  changed.notify_all();
+}
+
 void RecordingHandler::OnSnapshotSent(uint64_t peer, bool ok) {
   std::lock_guard lock(mutex);
   snapshots_sent.emplace_back(peer, ok);

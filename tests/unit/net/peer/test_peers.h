@@ -23,6 +23,7 @@ class RecordingHandler : public PeerHandler {
   void OnMessages(std::vector<raftpb::Message>&& messages) override;
   absl::StatusOr<std::unique_ptr<SnapshotSink>> OnSnapshot(raftpb::Message&& message) override;
   void OnUnreachable(uint64_t peer) override;
+  void OnPeerStopped(uint64_t peer) override;
   void OnSnapshotSent(uint64_t peer, bool ok) override;
   void OnRemoved(uint64_t by) override;
   bool IsIdRemoved(uint64_t id) override;
@@ -38,6 +39,7 @@ class RecordingHandler : public PeerHandler {
   std::vector<raftpb::Message> messages;
   size_t batches = 0;
   std::map<uint64_t, int> unreachable;
+  std::map<uint64_t, int> stopped;
   std::vector<std::pair<uint64_t, bool>> snapshots_sent;
   std::vector<uint64_t> removed_by;
   std::vector<uint64_t> removed_ids;

@@ -49,6 +49,43 @@ TEST(NodeCluster, SingleMember_LeadsANewClusterWithinATick) {
   EXPECT_TRUE(cluster.Leader().has_value());
 }
 
+struct Failovers {
+  uint64_t terms = 0;   // that were begun
+  base::Nanos time{0};  // without a leader
+};
+
+// The sums over 20 clusters that lose their leader. `refused`: its machine stays up and refuses connections.
+Failovers LoseLeaders(size_t members, base::Nanos max_delay, bool refused) {
+  Failovers sum;
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    SimCluster cluster(
+        {.members = members, .seed = seed, .min_delay = max_delay / 2, .max_delay = max_delay});
+    EXPECT_TRUE(cluster.RunUntil([&] { return cluster.MembersInStep().has_value(); }));
+    cluster.RunFor(seconds(2));
+    const auto term = [&] { return cluster.node(cluster.Leader().value()).replica().driver().state().term; };
+    const raft::Term before = term();
+    const base::Nanos start = cluster.scheduler().clock().Monotonic();
+    const size_t leader = cluster.Leader().value();
+    refused ? cluster.Kill(leader) : cluster.Crash(leader);
+    EXPECT_TRUE(cluster.WaitForLeader());
+    sum.time += cluster.scheduler().clock().Monotonic() - start;
+    sum.terms += term() - before;
+  }
+  return sum;
+}
+
+TEST(NodeCluster, LeaderRefusesConnections_ElectionIsEarlierAndNeedsNoMoreTerms) {
+  for (const size_t members : {3, 5}) {
+    for (const int delay_ms : {2, 150}) {
+      SCOPED_TRACE(std::to_string(members) + " members, " + std::to_string(delay_ms) + " ms");
+      const Failovers early = LoseLeaders(members, milliseconds(delay_ms), true);
+      const Failovers timed_out = LoseLeaders(members, milliseconds(delay_ms), false);
+      EXPECT_LE(early.terms, timed_out.terms);
+      EXPECT_LT(early.time.count(), timed_out.time.count() / (delay_ms == 2 ? 10 : 1));
+    }
+  }
+}
+
 TEST(NodeCluster, ThreeMembers_AnswerOnLeaderAndFollowers) {
   SimCluster cluster({.members = 3, .seed = 11});
   ASSERT_TRUE(cluster.WaitForLeader());

@@ -197,8 +197,7 @@ TEST_F(JoinRequestsTest, WrongRequestsChangeNothing) {
 }
 
 TEST_F(PeerRequests, JoiningNeedsTheSettingForIt) {
-  const PeerAnswer answer =
-      Ask(0, "POST", "/members/join", JoinBody("http://127.0.0.1:10009"));
+  const PeerAnswer answer = Ask(0, "POST", "/members/join", JoinBody("http://127.0.0.1:10009"));
   EXPECT_EQ(answer.status, 403);
 }
 
