@@ -8,6 +8,7 @@ kvd_room(storage
     image.cc
     key_index.cc
     latest_records.cc
+    list_cache.cc
     meta.cc
     model_engine.cc
     open.cc

@@ -175,6 +175,9 @@ struct KeyIndex::Tree {
     if (node->leaf) {
       const auto* leaf = static_cast<const Leaf*>(node);
       for (int i = from.empty() ? 0 : leaf->LowerBound(from); i < leaf->n; ++i) {
+        // Entries and their versions are scattered in memory. Without this, a walk waits for each in turn.
+        if (i + 8 < leaf->n) __builtin_prefetch(leaf->entries[i + 8]);
+        if (i + 4 < leaf->n) __builtin_prefetch(leaf->entries[i + 4]->versions().end() - 1);
         if (!visit(leaf->entries[i])) return false;
       }
       return true;

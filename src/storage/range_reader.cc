@@ -177,16 +177,22 @@ void LatestSource::ReleaseIterator() {
 IndexSource::IndexSource(const RangeQuery& query, std::string first_key)
     : query_(query), resume_(std::move(first_key)) {}
 
-void IndexSource::LoadKeys(size_t max_keys) {
+void IndexSource::LoadKeys(size_t wanted) {
+  versions_.clear();
   keys_.clear();
+  key_ends_.clear();
   next_ = 0;
-  while (keys_.empty() && !exhausted_) {
+  // A walk that has met only deleted keys goes on in full steps.
+  for (size_t steps = std::min(wanted, kLoadedKeys); versions_.empty() && !exhausted_; steps = kLoadedKeys) {
+    versions_.reserve(steps);
+    key_ends_.reserve(steps);
     std::string next;
     base::ReaderLock lock(query_.store.index_mu_);
     exhausted_ = query_.store.index_.Walk(
-        query_.interval, resume_, query_.view.read_revision, max_keys,
+        query_.interval, resume_, query_.view.read_revision, steps,
         [this](std::string_view key, const KeyVersion& version) {
-          keys_.push_back({std::string(key), version});
+          versions_.push_back(version);
+          key_ends_.push_back(keys_.append(key).size());
           return true;
         },
         &next);
@@ -194,32 +200,59 @@ void IndexSource::LoadKeys(size_t max_keys) {
   }
 }
 
+std::string_view IndexSource::KeyAt(size_t i) const {
+  const size_t begin = i == 0 ? 0 : key_ends_[i - 1];
+  return std::string_view(keys_).substr(begin, key_ends_[i] - begin);
+}
+
 size_t IndexSource::Next(size_t max_keys, size_t max_size, std::string* out) {
   size_t keys = 0;
-  for (; keys < max_keys && out->size() < max_size; ++keys) {
-    if (next_ == keys_.size()) LoadKeys(std::min(max_keys - keys, kLoadedKeys));
-    KVD_CHECK(next_ < keys_.size(), "the index has fewer keys than it counted");
-    const Key& key = keys_[next_++];
-    if (query_.args.keys_only) {
-      AppendKv(KeyOnly(key.key, key.version), out);
-    } else {
-      AppendRecord(key, out);
-    }
+  while (keys < max_keys && out->size() < max_size) {
+    if (next_ == versions_.size()) LoadKeys(max_keys - keys);
+    KVD_CHECK(next_ < versions_.size(), "the index has fewer keys than it counted");
+    const size_t appended = AppendSome(max_keys - keys, max_size, out);
+    next_ += appended;
+    keys += appended;
   }
   return keys;
 }
 
-// In a list at an old revision, most records are still the latest ones of their keys. An iterator over the
-// latest records finds them in order, much faster than one lookup for each.
-void IndexSource::AppendRecord(const Key& key, std::string* out) {
-  const bool try_latest = !query_.interval.is_single() && query_.view.pending == nullptr;
-  if (!try_latest || !AppendLatest(key, out)) FetchKv(query_, key.version, out);
+size_t IndexSource::AppendSome(size_t max_keys, size_t max_size, std::string* out) {
+  const KeyVersion& version = versions_[next_];
+  if (query_.args.keys_only) {
+    AppendKv(KeyOnly(KeyAt(next_), version), out);
+  } else if (!query_.view.use_list_cache) {
+    AppendRecord(KeyAt(next_), version, out);
+  } else {
+    ListCache& cache = query_.store.list_cache_;
+    const size_t found = cache.Append(absl::MakeConstSpan(versions_).subspan(next_, max_keys), max_size, out);
+    if (found > 0) return found;
+    const size_t begin = out->size();
+    AppendRecord(KeyAt(next_), version, out);
+    cache.Add(version.revision(), std::string_view(*out).substr(begin));
+  }
+  return 1;
 }
 
-// False if the latest record of the key is not the wanted version, or is large.
-bool IndexSource::AppendLatest(const Key& key, std::string* out) {
+// Most records of a list are the latest ones of their keys, also at an old revision. An iterator over the
+// latest records finds them in order, much faster than one lookup for each.
+void IndexSource::AppendRecord(std::string_view key, const KeyVersion& version, std::string* out) {
+  const bool try_latest = !query_.interval.is_single() && query_.view.pending == nullptr && !version.large;
+  if (!try_latest || !AppendLatest(key, version, out)) FetchKv(query_, version, out);
+}
+
+// False if the latest record of the key is not the wanted version.
+bool IndexSource::AppendLatest(std::string_view key, const KeyVersion& version, std::string* out) {
+  // The engine's table does not have the most recent changes yet.
+  if (const LatestRecords::Found recent = query_.store.latest_.Find(key);
+      recent.answer != LatestRecords::Answer::kUnknown) {
+    if (recent.answer != LatestRecords::Answer::kLive || recent.mod_revision != version.mod_main)
+      return false;
+    base::AppendBytesField(*out, kKvsField, recent.record.view());
+    return true;
+  }
   constexpr int kSteps = 8;  // keys to step over before a seek is faster
-  const std::string wanted = TableKey(Table::kLatest, key.key);
+  const std::string wanted = TableKey(Table::kLatest, key);
   if (latest_ == nullptr) {
     IteratorOptions options = LatestRecordsOf(query_.interval);
     options.snapshot = query_.view.snapshot.get();
@@ -232,7 +265,7 @@ bool IndexSource::AppendLatest(const Key& key, std::string* out) {
   if (!latest_->Valid() || latest_->key() != wanted) return false;
   StoredRecord stored;
   DecodeStored(latest_->value(), &stored);
-  if (stored.large || stored.kv.mod_revision != key.version.mod_main) return false;
+  if (stored.large || stored.kv.mod_revision != version.mod_main) return false;
   base::AppendBytesField(*out, kKvsField, latest_->value());
   return true;
 }

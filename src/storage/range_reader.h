@@ -3,9 +3,9 @@
 // There are three ways to read, with a class for each. RangeReader::ChooseSource picks one:
 //
 //  - LatestSource: whole records of an interval at the current revision, in key order. It walks over the
-//    engine's table kLatest, which is the fastest way.
-//  - IndexSource: other requests in key order, such as those for old revisions, single keys, or keys without
-//    values. It walks over the key index, and looks up each record.
+//    engine's table kLatest. It serves lists that do not suit the list cache.
+//  - IndexSource: other requests in key order. It walks over the key index, and looks up each record in the
+//    list cache (list_cache.h) or in the engine.
 //  - CollectedSource: requests that sort or filter. It collects all keys from the index first, and then looks
 //    up the records.
 //
@@ -92,19 +92,20 @@ class IndexSource {
   void ReleaseIterator() { latest_.reset(); }
 
  private:
-  struct Key {
-    std::string key;
-    KeyVersion version;
-  };
-  // Loads the next keys, at most `max_keys`, from the index.
-  void LoadKeys(size_t max_keys);
-  void AppendRecord(const Key& key, std::string* out);
-  bool AppendLatest(const Key& key, std::string* out);
+  // Loads at least one more key from the index, if there is one, and about `wanted`.
+  void LoadKeys(size_t wanted);
+  std::string_view KeyAt(size_t i) const;
+  // Appends between one and `max_keys` of the loaded keys, and returns their number.
+  size_t AppendSome(size_t max_keys, size_t max_size, std::string* out);
+  void AppendRecord(std::string_view key, const KeyVersion& version, std::string* out);
+  bool AppendLatest(std::string_view key, const KeyVersion& version, std::string* out);
 
   const RangeQuery& query_;
-  std::vector<Key> keys_;  // loaded from the index
-  size_t next_ = 0;        // in keys_
-  std::string resume_;     // the key from which to load the next ones
+  std::vector<KeyVersion> versions_;  // loaded from the index
+  std::string keys_;                  // of these versions, one after the other
+  std::vector<size_t> key_ends_;      // in keys_
+  size_t next_ = 0;                   // in versions_
+  std::string resume_;                // the key from which to load the next ones
   bool exhausted_ = false;
   std::unique_ptr<EngineIterator> latest_;  // follows the keys through the table kLatest
 };

@@ -69,6 +69,8 @@ struct StoreOptions {
   size_t large_value_bytes = kLargeValueBytes;
   // HintGarbage does nothing while deleted large values take less than this.
   uint64_t min_garbage_bytes = uint64_t{64} << 20;
+  // Memory for the records of repeated lists (list_cache.h); 0: none.
+  size_t list_cache_bytes = 0;
   LatestRecords::Options latest = {};
   std::shared_ptr<StoreStats> stats = nullptr;  // null: the store has its own
 };

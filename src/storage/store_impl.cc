@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/sites.h"
 #include "storage/range_reader.h"
 #include "storage/sweeper.h"
 #include "storage/writer.h"
@@ -66,6 +67,7 @@ StoreImpl::StoreImpl(std::unique_ptr<Engine> engine, base::Executor& background,
       stats_(options.stats != nullptr ? options.stats : std::make_shared<StoreStats>()),
       compaction_hashes_(*engine_),
       latest_(options.latest),
+      list_cache_(options.list_cache_bytes),
       latest_batch_(engine_->NewBatch()) {}
 
 StoreImpl::~StoreImpl() {
@@ -96,13 +98,15 @@ std::optional<IntervalView> StoreImpl::OpenIntervalView(const RangeArgs& args, b
                                                         StoreError* error) const {
   const base::KeyInterval interval = base::KeyInterval::FromRequest(args.key, args.range_end);
   const bool reads_records = ReadsRecords(interval, args);
-  ViewGate gate(*this, /*complete_latest=*/reads_records);
+  const bool use_cache = reads_records && !IsCollected(args) && SuitsListCache(interval);
+  ViewGate gate(*this, /*complete_latest=*/reads_records && !use_cache);
   std::optional<View> opened = MakeView(args.revision, error);
   if (!opened) return std::nullopt;
   IntervalView range{.view = *std::move(opened)};
   View& view = range.view;
   range.size = Measure(view, interval, with_bytes);
-  if (!reads_records) return range;
+  view.use_list_cache = use_cache;
+  if (!reads_records || use_cache) return range;
   view.latest_complete = latest_.AllWritten();
   if (range.size.bytes > static_cast<int64_t>(options_.iterator_bytes)) {
     view.snapshot = engine_->TakeSnapshot();
@@ -113,6 +117,16 @@ std::optional<IntervalView> StoreImpl::OpenIntervalView(const RangeArgs& args, b
     range.latest = engine_->NewIterator(options);
   }
   return range;
+}
+
+bool StoreImpl::SuitsListCache(const base::KeyInterval& interval) const {
+  if (KVD_BUGGIFY("storage/list without the cache")) return false;
+  base::ReaderLock lock(index_mu_);
+  const LiveSum live = index_.SumLive(interval);
+  // Such a list walks over the index, which keeps deleted keys until a compaction. All of them may lie in this
+  // interval.
+  constexpr int64_t kDeletedKeysToWalk = 50'000;
+  return list_cache_.Fits(live) && index_.keys() - index_.live_keys() <= kDeletedKeysToWalk + live.keys;
 }
 
 std::optional<View> StoreImpl::MakeView(int64_t revision, StoreError* error) const {

@@ -4,7 +4,7 @@
 // Sweeper (sweeper.h) removes compacted versions. Views (view.h) are opened here.
 //
 // Locks, in the order of locking: Sweeper::slice_mu_, gate_, index_mu_, then one of the others: applied_mu_,
-// or a lock within pins_, compaction_hashes_ or latest_.
+// or a lock within pins_, compaction_hashes_, latest_ or list_cache_.
 #pragma once
 
 #include <atomic>
@@ -20,6 +20,7 @@
 #include "storage/event.h"
 #include "storage/key_index.h"
 #include "storage/latest_records.h"
+#include "storage/list_cache.h"
 #include "storage/meta.h"
 #include "storage/pins.h"
 #include "storage/store.h"
@@ -58,6 +59,8 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   // Opens a view for one range request. `with_bytes`: the size in bytes is wanted too.
   std::optional<IntervalView> OpenIntervalView(const RangeArgs& args, bool with_bytes,
                                                StoreError* error) const;
+  // Whether a list of the interval's records should be read through list_cache_.
+  bool SuitsListCache(const base::KeyInterval& interval) const;
   // A view of the same state at the revision that a request within a transaction names.
   std::optional<View> ViewAt(const View& view, int64_t revision, StoreError* error) const;
   // A view that shows what the writer's `view` shows now, for use after the commit. REQUIRES: the rest of the
@@ -133,6 +136,7 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   mutable Pins pins_;
   mutable CompactionHashes compaction_hashes_;
   mutable LatestRecords latest_;
+  mutable ListCache list_cache_;
   std::unique_ptr<WriteBatch> latest_batch_ ABSL_PT_GUARDED_BY(gate_);
   std::vector<int64_t> raised_revisions_;     // ascending (IsRaisedRevision); set by Load
   std::atomic<bool> has_leased_keys_{false};  // false: no key has had a lease since the store was opened

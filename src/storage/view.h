@@ -28,6 +28,8 @@ struct View {
   bool latest = true;
   // The engine's table kLatest has the latest records of all keys, in `snapshot` if there is one.
   bool latest_complete = false;
+  // Records are looked up in the store's ListCache first, and added to it. Never in a view of the writer.
+  bool use_list_cache = false;
   // The changes of the present batch, if this is a view of the writer. Null for readers.
   const std::vector<Event>* pending = nullptr;
   // The engine's state at `current`, for long reads and reads of several intervals. Null: reads use the

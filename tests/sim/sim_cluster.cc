@@ -103,6 +103,7 @@ server::DiskOptions SimCluster::DiskOf(size_t i) {
   disk.backend_dir = "/data/member/rocksdb";
   disk.wal_segment_bytes = options_.wal_segment_bytes;
   disk.max_wals = options_.max_wals;
+  disk.list_cache_bytes = 32 << 10;  // small, so that records are evicted
   disk.open_engine = [this, i](const std::string& path,
                                bool create) -> absl::StatusOr<std::unique_ptr<storage::Engine>> {
     std::shared_ptr<storage::ModelDisk>& engine = members_[i].engines[path];

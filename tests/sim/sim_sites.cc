@@ -98,6 +98,7 @@ constexpr std::string_view kNames[] = {
     "storage/large record in an image",
     "storage/latest due",
     "storage/latest records restored from the history",
+    "storage/list without the cache",
     "storage/no room for a sweep",
     "storage/sweep one key",
     "wal/corruption found",

@@ -32,6 +32,7 @@ storage::StoreOptions StoreOptionsOf(const DiskOptions& options, std::shared_ptr
   out.stats = std::move(stats);
   out.sweep_batch_revisions = options.compaction_batch;
   out.sweep_pause_ns = options.compaction_pause_ns;
+  out.list_cache_bytes = options.list_cache_bytes;
   return out;
 }
 

@@ -31,6 +31,7 @@ struct DiskOptions {
   // committed. The log may be missing.
   bool force_new_cluster = false;
   uint64_t block_cache_bytes = 256ull << 20;
+  uint64_t list_cache_bytes = 64ull << 20;
   uint64_t write_buffer_bytes = 64ull << 20;
   int max_open_files = -1;  // of the database; -1: no limit
   // A compaction removes this many revisions at a time, with a pause after each batch.

@@ -75,7 +75,7 @@ uint64_t CgroupMemory(const std::string& root) {
 }  // namespace
 
 uint64_t MemoryShares::Base() const {
-  return kProcessBytes + block_cache + 2 * write_buffer + log + peer_bodies;
+  return kProcessBytes + block_cache + list_cache + 2 * write_buffer + log + peer_bodies;
 }
 
 uint64_t MemoryShares::Usable() const {
@@ -98,6 +98,7 @@ MemoryShares ShareMemory(uint64_t limit) {
   const NodeLimits node;
   MemoryShares shares{limit,
                       disk.block_cache_bytes,
+                      disk.list_cache_bytes,
                       disk.write_buffer_bytes,
                       node.max_log_bytes,
                       node.max_catch_up_bytes,
@@ -105,6 +106,7 @@ MemoryShares ShareMemory(uint64_t limit) {
                       PeerLink::Options().max_unidentified_bytes};
   if (limit == 0) return shares;
   shares.block_cache = std::min(shares.block_cache, limit / 8);
+  shares.list_cache = std::min(shares.list_cache, limit / 32);
   shares.write_buffer = std::min(shares.write_buffer, limit / 32);
   shares.log = std::min(shares.log, limit / 32);
   shares.catch_up = std::min(shares.catch_up, limit / 8);

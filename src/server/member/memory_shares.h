@@ -11,6 +11,7 @@ namespace kvd::server {
 struct MemoryShares {
   uint64_t limit = 0;         // of the process; 0: none
   uint64_t block_cache = 0;   // of the database
+  uint64_t list_cache = 0;    // records of repeated lists
   uint64_t write_buffer = 0;  // a memtable; there are usually one or two, and up to four
   uint64_t log = 0;           // of the Raft log in memory, and of each queue of entries
   uint64_t catch_up = 0;      // of the Raft log in memory, for a follower that receives a snapshot

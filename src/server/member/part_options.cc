@@ -29,6 +29,7 @@ DiskOptions DiskOptionsOf(const Config& config, const DescriptorShares& descript
   disk.force_new_cluster = config.force_new_cluster;
   disk.max_open_files = descriptors.database_files;
   disk.block_cache_bytes = memory.block_cache;
+  disk.list_cache_bytes = memory.list_cache;
   disk.write_buffer_bytes = memory.write_buffer;
   // As in etcd, 0 stands for the default.
   if (config.compaction_batch_limit > 0) {

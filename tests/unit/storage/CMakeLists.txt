@@ -5,6 +5,7 @@ kvd_test(storage_test
     engine_test.cc
     key_index_test.cc
     latest_records_test.cc
+    list_cache_test.cc
     metamorphic_test.cc
     model_store.cc
     records_test.cc

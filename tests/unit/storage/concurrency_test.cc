@@ -37,11 +37,12 @@ int64_t SumOf(const std::string& bytes, int* keys) {
   return sum;
 }
 
-TEST_P(StoreConcurrency, EveryRead_SeesWholeTransactions) {
-  EngineHome home(GetParam());
+void ReadBesideTransactions(EngineKind kind, size_t list_cache_bytes) {
+  EngineHome home(kind);
   base::ThreadExecutor background("background");
-  auto opened =
-      Store::Open(home.Open(), background, {.sweep_batch_revisions = 50, .sweep_pause_ns = 100'000});
+  auto opened = Store::Open(
+      home.Open(), background,
+      {.sweep_batch_revisions = 50, .sweep_pause_ns = 100'000, .list_cache_bytes = list_cache_bytes});
   ASSERT_TRUE(opened.ok());
   std::unique_ptr<Store> store = *std::move(opened);
   std::vector<int64_t> balance(kAccounts, kEach);
@@ -152,11 +153,19 @@ TEST_P(StoreConcurrency, EveryRead_SeesWholeTransactions) {
     if (random.Chance(0.02))
       batch.Compact(store->current_revision() - static_cast<int64_t>(random.Below(50)));
     batch.Commit({.index = ++index, .term = 1});
-    if (HasFailure()) break;
+    if (::testing::Test::HasFailure()) break;
   }
   stop = true;
   for (std::thread& reader : readers) reader.join();
   store.reset();
+}
+
+TEST_P(StoreConcurrency, EveryRead_SeesWholeTransactions) {
+  ReadBesideTransactions(GetParam(), 0);
+}
+
+TEST_P(StoreConcurrency, EveryReadThroughTheListCache_SeesWholeTransactions) {
+  ReadBesideTransactions(GetParam(), 32 << 10);
 }
 
 INSTANTIATE_TEST_SUITE_P(Engines, StoreConcurrency,

@@ -233,6 +233,7 @@ class Metamorphic : public ::testing::TestWithParam<std::tuple<EngineKind, uint6
                                .iterator_bytes = seed % 2 == 0 ? 40u : 4000u,
                                .late_range_bytes = seed % 3 * 200,
                                .large_value_bytes = seed % 4 == 0 ? kLargeValueBytes : seed % 16,
+                               .list_cache_bytes = seed % 4 / 2 * seed * 3000,
                                .latest = latest});
     ASSERT_TRUE(opened.ok()) << opened.status();
     store_ = *std::move(opened);

@@ -37,7 +37,7 @@ TEST_F(MemoryWatchTest, MemoryThatIsNotCharged_LeavesLessForRequests) {
   const uint64_t before = budget_.limit();
   ASSERT_LT(before, 1024 * kMiB);
   {
-    const std::string other(500 * kMiB, 'x');
+    const std::string other(ShareMemory(1024 * kMiB).Base() + 200 * kMiB, 'x');
     EXPECT_TRUE(Becomes([&] { return budget_.limit() + 200 * kMiB < before; }));
     // The same memory as a charge: it does not count twice.
     base::MemoryCharge charge(budget_, "other");
