@@ -20,8 +20,6 @@ static_assert(kMaxQueuedBytes >= net::FrontDoorOptions{}.stream_high_bytes, "OnW
 // A client that takes nothing for this long is cut off: the database cannot remove the records of its image, and
 // others wait for its place.
 constexpr base::Nanos kStallLimit = std::chrono::minutes(1);
-// A transfer may take this long while the database or the disk is full.
-constexpr base::Nanos kLimitWithoutSpace = std::chrono::minutes(10);
 constexpr base::Nanos kProgressInterval = std::chrono::seconds(5);
 
 }  // namespace
@@ -49,9 +47,9 @@ void SnapshotStream::OnClosed() {
 void SnapshotStream::Send(std::shared_ptr<SnapshotImage> image) {
   if (closed_.load(std::memory_order_acquire)) return;
   size_ = image->size_bytes();
-  reader_ = std::make_unique<SnapshotImage::Reader>(std::move(image));
+  reader_ = std::make_unique<BackupReader>(std::move(image), executor_.clock());
   KVD_LOG(kInfo, "sending database snapshot to client", {"total-bytes", size_});
-  begun_ = taken_at_ = executor_.clock().Monotonic();
+  taken_at_ = executor_.clock().Monotonic();
   WatchProgress();
   WriteChunks();
 }
@@ -66,11 +64,8 @@ void SnapshotStream::WatchProgress() {
   } else if (now - taken_at_ >= kStallLimit) {
     return Fail(absl::DeadlineExceededError("the client has taken nothing of the snapshot for a minute"));
   }
-  if (now - begun_ >= kLimitWithoutSpace && gate_.maintenance().Health().no_space) {
-    return Fail(
-        absl::ResourceExhaustedError("there is no space left, and this slow snapshot keeps compacted records "
-                                     "on the disk: make room first"));
-  }
+  const absl::Status allowed = reader_->CheckDuration(gate_.maintenance().Health().no_space);
+  if (!allowed.ok()) return Fail(allowed);
   executor_.PostAfter(kProgressInterval, [self = shared_from_this()] { self->WatchProgress(); });
 }
 
@@ -78,14 +73,11 @@ void SnapshotStream::WriteChunks() {
   while (reader_ != nullptr && !closed_.load(std::memory_order_acquire)) {
     if (call_->queued_bytes() >= kMaxQueuedBytes) return;  // until OnWritable
     const bool at_end = written_ == size_;
-    absl::StatusOr<std::string> blob = at_end ? digest_.Finish() : reader_->Read(kChunkBytes);
+    absl::StatusOr<std::string> blob = reader_->Read(kChunkBytes);
     if (!blob.ok()) return Fail(blob.status());
     written_ += blob->size();
     std::string message;  // SnapshotResponse{remaining_bytes = 2, blob = 3, version = 4}
-    if (!at_end) {
-      digest_.Add(*blob);
-      AppendUint64Field(message, 2, size_ - written_);
-    }
+    if (!at_end) AppendUint64Field(message, 2, size_ - written_);
     AppendBytesField(message, 3, *blob);
     AppendBytesField(message, 4, kEtcdClusterVersion);
     call_->Write(std::move(message));

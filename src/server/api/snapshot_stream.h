@@ -17,9 +17,8 @@
 #include "absl/status/status.h"
 #include "base/executor.h"
 #include "net/grpc_call.h"
-#include "server/disk/snapshot_image.h"
+#include "server/disk/backup_reader.h"
 #include "server/gate/gate.h"
-#include "storage/image/sha256.h"
 
 namespace kvd::server {
 
@@ -49,13 +48,11 @@ class SnapshotStream final : public net::StreamHandler, public std::enable_share
   std::atomic<bool> closed_{false};
 
   // On the executor only.
-  std::unique_ptr<SnapshotImage::Reader> reader_;  // null before Send, and after the last chunk
-  storage::image::Sha256Sum digest_;               // of what was read
-  uint64_t size_ = 0;                              // of the database
-  uint64_t written_ = 0;                           // to the call
-  uint64_t taken_ = 0;                             // by the client, at the last look of WatchProgress
-  base::Nanos taken_at_{0};                        // when that last grew
-  base::Nanos begun_{0};
+  std::unique_ptr<BackupReader> reader_;  // null before Send, and after the last chunk
+  uint64_t size_ = 0;                     // of the database
+  uint64_t written_ = 0;                  // to the call
+  uint64_t taken_ = 0;                    // by the client, at the last look of WatchProgress
+  base::Nanos taken_at_{0};               // when that last grew
 };
 
 }  // namespace kvd::server

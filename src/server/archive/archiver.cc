@@ -430,18 +430,14 @@ absl::Status Archiver::MakeBase() {
   role_.AssertHeld();
   const base::Nanos start = Now();
   const WallTime time = WallNow();
-  const absl::StatusOr<LogSource::Image> image = source_.MakeImage([this] { return PumpMeanwhile(); });
+  absl::StatusOr<LogSource::Image> image = source_.MakeImage([this] { return PumpMeanwhile(); });
   if (!image.ok()) return image.status();
   // The time at which the state was read, or one before.
   const BaseName name{{image->position.index, image->position.revision, time}};
-  uint64_t offset = 0;
   const auto next = [&]() -> absl::StatusOr<std::string> {
     role_.AssertHeld();
     if (absl::Status pumped = PumpMeanwhile(); !pumped.ok()) return pumped;
-    std::string piece;
-    if (absl::Status read = image->file->ReadAt(offset, kPieceBytes, &piece); !read.ok()) return read;
-    offset += piece.size();
-    return piece;
+    return image->read(kPieceBytes);
   };
   absl::Status put = target_.Put(base::StrCat(writing_->directory, "/", name.ToString()), next);
   if (!put.ok()) return put;

@@ -5,14 +5,14 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
+#include "absl/functional/any_invocable.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/file_system.h"
 #include "raft/types.h"
 
 namespace kvd::server::archive {
@@ -25,8 +25,8 @@ class LogSource {
   };
   // The state of the store, as a backup.
   struct Image {
-    std::shared_ptr<const void> owner;  // removes the file
-    std::unique_ptr<base::File> file;
+    // The next piece, of about `max_bytes`; an empty one at the end.
+    absl::AnyInvocable<absl::StatusOr<std::string>(size_t max_bytes)> read;
     uint64_t bytes = 0;
     Position position;
   };

@@ -1,5 +1,6 @@
 kvd_part(server disk
   SOURCES
+    backup_reader.cc
     conf_state_codec.cc
     data_version.cc
     database_import.cc

@@ -1,5 +1,5 @@
-// The temporary files below <data-dir>/member/snap: snapshots that are being received, and base images for a backup
-// target. A file is removed when its last reference goes. No file takes the space that the log and the database need.
+// The temporary files below <data-dir>/member/snap: snapshots that are being received. A file is removed when its
+// last reference goes. No file takes the space that the log and the database need.
 //
 // Thread-safety: thread-safe. References may outlive this object; their files then stay until the next start.
 #pragma once

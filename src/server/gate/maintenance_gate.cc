@@ -16,7 +16,7 @@ MemberHealth MaintenanceGate::Health() const {
   health.has_leader = node_.replica().has_leader();
   health.is_leader = node_.replica().is_leader();
   health.is_learner = node_.own_membership().is_learner();
-  health.no_space = node_.alarms().IsRaised(AlarmType::kNoSpace) || node_.space().disk_nearly_full();
+  health.no_space = node_.has_no_space();
   health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt);
   if (node_.replica().log_stalled()) health.log_stalled_for = node_.replica().log_writer().stalled_for();
   return health;

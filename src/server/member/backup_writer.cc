@@ -12,8 +12,7 @@
 #include "base/file_system.h"
 #include "base/random.h"
 #include "server/archive/archiver.h"
-#include "server/disk/member_disk.h"
-#include "server/disk/snapshot_file.h"
+#include "server/disk/backup_reader.h"
 #include "server/node/node.h"
 #include "storage/store.h"
 
@@ -48,7 +47,7 @@ class Answer {
 
 class NodeLog final : public LogSource {
  public:
-  NodeLog(Node& node, MemberDisk& disk) : node_(node), disk_(disk), at_start_(Now()) {}
+  explicit NodeLog(Node& node) : node_(node), at_start_(Now()) {}
 
   std::optional<raft::Term> leads_in() const override {
     const RaftDriver::State state = node_.replica().driver().state();
@@ -102,30 +101,17 @@ class NodeLog final : public LogSource {
   }
 
   absl::StatusOr<Image> MakeImage(GoOn go_on) override {
-    const storage::Store& store = node_.store();
-    const uint64_t unflushed = store.unflushed_bytes();
-    if (absl::Status room = disk_.snapshots().CheckRoom(store.size_bytes() + unflushed); !room.ok())
-      return room;
-    const auto file = disk_.snapshots().NewFile();
-    const auto check = [&] {
-      const absl::Status room = disk_.snapshots().CheckRoom(unflushed);
-      return room.ok() ? go_on() : room;
+    std::unique_ptr<storage::StoreImage> records = node_.store().OpenImage();
+    const Position position{raft::Index(records->applied().index), records->revision()};
+    absl::StatusOr<std::shared_ptr<SnapshotImage>> image = SnapshotImage::Make(std::move(records), go_on);
+    if (!image.ok()) return image.status();
+    auto reader = std::make_unique<BackupReader>(*std::move(image), node_.background().clock());
+    const uint64_t bytes = reader->total_bytes();
+    auto read = [this, reader = std::move(reader)](size_t max_bytes) -> absl::StatusOr<std::string> {
+      if (absl::Status allowed = reader->CheckDuration(node_.has_no_space()); !allowed.ok()) return allowed;
+      return reader->Read(max_bytes);
     };
-    Image image;
-    image.owner = file;
-    {
-      const std::unique_ptr<storage::StoreImage> records = store.OpenImage();
-      image.position = {raft::Index(records->applied().index), records->revision()};
-      const absl::StatusOr<uint64_t> bytes =
-          WriteSnapshotFile(*records, disk_.file_system(), file->path(), Checksum::kAppended, check);
-      if (!bytes.ok()) return bytes.status();
-      image.bytes = *bytes;
-    }
-    absl::StatusOr<std::unique_ptr<base::File>> opened =
-        disk_.file_system().Open(file->path(), base::FileSystem::Mode::kRead);
-    if (!opened.ok()) return opened.status();
-    image.file = *std::move(opened);
-    return image;
+    return Image{std::move(read), bytes, position};
   }
 
  private:
@@ -134,7 +120,6 @@ class NodeLog final : public LogSource {
   }
 
   Node& node_;
-  MemberDisk& disk_;
   const Position at_start_;
 };
 
@@ -151,10 +136,9 @@ archive::ArchiverOptions OptionsOf(const Config& config, uint64_t cluster_id) {
 }  // namespace
 
 struct BackupWriter::Impl {
-  Impl(const Config& config, Node& node, MemberDisk& disk, std::unique_ptr<archive::Target> where,
-       base::Executor& executor)
+  Impl(const Config& config, Node& node, std::unique_ptr<archive::Target> where, base::Executor& executor)
       : target(std::move(where)),
-        log(node, disk),
+        log(node),
         archiver(OptionsOf(config, node.cluster_id()), *target, log, executor, node.background()) {}
 
   const std::unique_ptr<archive::Target> target;
@@ -163,8 +147,8 @@ struct BackupWriter::Impl {
 };
 
 BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
-                           MemberDisk& disk, base::Executor& executor)
-    : impl_(std::make_unique<Impl>(config, node, disk, std::move(target), executor)) {}
+                           base::Executor& executor)
+    : impl_(std::make_unique<Impl>(config, node, std::move(target), executor)) {}
 BackupWriter::~BackupWriter() = default;
 
 absl::StatusOr<std::unique_ptr<archive::Target>> BackupWriter::OpenTarget(const Config& config,

@@ -1,6 +1,6 @@
 // The member's part in the archive that --backup-to names (server/archive).
 //
-// Ownership: borrows the node, the disk and the executor, which belongs to this object alone while it lives.
+// Ownership: borrows the node and the executor, which belongs to this object alone while it lives.
 // The executor must have stopped before it is destroyed.
 #pragma once
 
@@ -14,7 +14,6 @@
 
 namespace kvd::server {
 
-class MemberDisk;
 class Node;
 
 class BackupWriter {
@@ -23,7 +22,7 @@ class BackupWriter {
   static absl::StatusOr<std::unique_ptr<archive::Target>> OpenTarget(const Config& config,
                                                                      base::FileSystem& fs);
   // Before the node starts.
-  BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node, MemberDisk& disk,
+  BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
                base::Executor& executor);
   ~BackupWriter();
 

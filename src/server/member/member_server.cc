@@ -266,7 +266,7 @@ absl::Status MemberServer::Impl::Start() {
   }
   if (config.enable_distributed_tracing) clients->SendTraces(threads.tracing.emplace("tracing"));
   if (*backup_target != nullptr) {
-    backup = std::make_unique<BackupWriter>(config, *std::move(backup_target), *node, *disk,
+    backup = std::make_unique<BackupWriter>(config, *std::move(backup_target), *node,
                                             threads.archive.emplace("archive", MemberThreads::kBulkyNice));
     metrics.AddCollector([this](base::MetricSink& sink) { backup->Collect(sink); });
   }

@@ -110,6 +110,8 @@ class Node final : public PeerReceiver, public HeaderSource {
   HashQueue& hashes() { return hashes_; }
   const HashQueue& hashes() const { return hashes_; }
   // What is being sent to clients and members.
+  // The database has reached its quota, or the disk is nearly full.
+  bool has_no_space() { return alarms().IsRaised(AlarmType::kNoSpace) || space().disk_nearly_full(); }
   SnapshotImages& snapshot_images() { return snapshot_images_; }
   const SnapshotImages& snapshot_images() const { return snapshot_images_; }
   const NodeOptions& options() const { return options_; }

@@ -22,8 +22,6 @@ using ::testing::SizeIs;
 // A member's log. Each entry is a write.
 class FakeLog final : public LogSource {
  public:
-  explicit FakeLog(base::MemFileSystem& fs) : fs_(fs) {}
-
   void Write(int count, const std::string& data = "data") {
     for (int i = 0; i < count; ++i) {
       entries.push_back(
@@ -53,9 +51,10 @@ class FakeLog final : public LogSource {
   absl::StatusOr<Image> MakeImage(absl::FunctionRef<absl::Status()> go_on) override {
     ++images;
     if (absl::Status status = go_on(); !status.ok()) return status;
-    const std::string path = "/image";
-    if (absl::Status written = base::WriteFileAtomically(fs_, path, "image"); !written.ok()) return written;
-    return Image{nullptr, fs_.Open(path, base::FileSystem::Mode::kRead).value(), 5, Applied().value()};
+    auto read = [rest = std::string("image")](size_t) mutable -> absl::StatusOr<std::string> {
+      return std::exchange(rest, {});
+    };
+    return Image{std::move(read), 5, Applied().value()};
   }
 
   bool leads = true;
@@ -65,9 +64,6 @@ class FakeLog final : public LogSource {
   Position at_start;
   std::optional<raft::Index> keep_after;
   int images = 0;
-
- private:
-  base::MemFileSystem& fs_;
 };
 
 class ArchiverTest : public ::testing::Test {
@@ -77,7 +73,6 @@ class ArchiverTest : public ::testing::Test {
   struct Member {
     Member(ArchiverTest& test, uint64_t seed, base::Nanos mark_interval = seconds(1))
         : executor(test.scheduler_.NewExecutor("archive")),
-          log(test.fs_),
           target(MakeFileTarget(test.fs_, "/backup", 0, seed)),
           archiver({.cluster_id = 7, .seed = seed, .mark_interval = mark_interval, .segment_bytes = 1000},
                    *target, log, *executor, *executor) {}
