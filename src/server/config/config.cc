@@ -129,8 +129,8 @@ absl::Status CheckLimits(const Config& config) {
     return Invalid(base::StrCat("--compact-hash-check-time must be >0 (set to ",
                                 config_internal::FormatDuration(config.compact_hash_check_time), ")"));
   }
-  if (config.watch_progress_notify_interval <= Duration::zero()) {
-    return Invalid("--watch-progress-notify-interval must be >0");
+  if (config.watch_progress_notify_interval < Duration::zero()) {
+    return Invalid("--watch-progress-notify-interval must not be negative");
   }
   if (config.max_request_bytes == 0 || config.max_request_bytes > (uint64_t{1} << 31)) {
     return Invalid(base::StrCat("--max-request-bytes must be between 1 and 2147483648 (set to ",

@@ -53,7 +53,10 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.max_request_bytes = config.max_request_bytes;
   node.quota_bytes = config.quota_backend_bytes;
   node.no_space_clears_itself = config.no_space_auto_disarm;
-  node.watch_progress_interval = config.watch_progress_notify_interval;
+  // Configurations that programs write for etcd have 0 here, which stands for the default.
+  const Duration progress = config.watch_progress_notify_interval;
+  node.watch_progress_interval =
+      progress > Duration::zero() ? progress : Config().watch_progress_notify_interval;
   node.lease_checkpoints = config.features.lease_checkpoint;
   node.strict_reconfig_check = config.strict_reconfig_check;
   node.max_learners = config.max_learners;

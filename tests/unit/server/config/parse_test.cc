@@ -39,6 +39,11 @@ bool Warns(const ParseResult& result, const std::string& text) {
   return false;
 }
 
+TEST(Parse, WatchProgressIntervalOfZero_IsAcceptedAsByEtcd) {
+  EXPECT_EQ(Parse({"--watch-progress-notify-interval=0s"}).action, Action::kRun);
+  EXPECT_NE(Parse({"--watch-progress-notify-interval=-1s"}).action, Action::kRun);
+}
+
 TEST(Parse, EmptyCommandLineGivesEtcdsDefaults) {
   ParseResult result = Parse({});
   ASSERT_EQ(result.action, Action::kRun) << result.err;
