@@ -88,6 +88,7 @@ class Connection final : public Flushable,
   const ServerConfig& config() const { return *config_; }
   const std::shared_ptr<const ServerConfig>& shared_config() const { return config_; }
   const ListenOptions& listen() const { return listen_; }
+  bool secure() const { return transport_->secure(); }
   IoThread& thread() const { return thread_; }
   const std::shared_ptr<const std::string>& peer() const { return peer_; }
   // See CallContext::certificate_name. Null if it is empty.

@@ -141,8 +141,9 @@ void FrontDoor::Impl::Accepted(StreamSocket socket, IoThread& thread, size_t ind
     };
     std::string peer = PeerName(socket);
     std::unique_ptr<Transport> transport =
-        listen.tls == nullptr ? NewPlainTransport(std::move(socket))
-                              : NewTlsTransport(std::move(socket), *listen.tls, listen.http, peer);
+        listen.tls == nullptr   ? NewPlainTransport(std::move(socket))
+        : listen.also_plaintext ? NewDetectingTransport(std::move(socket), listen.tls, listen.http, peer)
+                                : NewTlsTransport(std::move(socket), *listen.tls, listen.http, peer);
     if (transport == nullptr) return self->OnConnectionGone();
     auto connection = std::make_shared<Connection>(self->config, listen, thread, std::move(transport),
                                                    std::move(peer), on_closed);

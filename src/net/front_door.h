@@ -85,6 +85,7 @@ struct ListenOptions {
   bool grpc = true;
   bool http = true;  // false: HTTP/1.1 connections are closed, HTTP/2 requests that are not gRPC get 415
   std::shared_ptr<const TlsContext> tls = nullptr;  // null: plaintext
+  bool also_plaintext = false;  // with `tls`: clients without TLS are served on the same port
 };
 
 class FrontDoor {

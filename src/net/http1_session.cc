@@ -296,7 +296,7 @@ void Http1Session::Begin() {
   request.body = std::move(body_);
   request.peer = *connection_.peer();
   request.received = begun_;
-  request.secure = connection_.listen().tls != nullptr;
+  request.secure = connection_.secure();
   keep_alive_ = message.keep_alive();
   http10_ = message.version() < 11;
   head_only_ = request.method == "HEAD";

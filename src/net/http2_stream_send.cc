@@ -375,7 +375,7 @@ void Http2Stream::DispatchHttpRequest() {
   request.body = std::move(body_);
   request.peer = *call_.peer;
   request.received = call_.received;
-  request.secure = session_->connection().listen().tls != nullptr;
+  request.secure = session_->connection().secure();
   call_.http = std::make_shared<HttpCallShared>();
   DispatchHttp(session_->connection().config().router, *thread_, std::move(request), call_.http,
                std::make_unique<Http2Sink>(this));

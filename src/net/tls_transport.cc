@@ -14,6 +14,7 @@ class TlsTransport final : public Transport {
       : socket_(std::move(socket)), session_(std::move(session)), peer_(std::move(peer)) {}
 
   std::string certificate_name() const override { return session_->PeerCommonName(); }
+  bool secure() const override { return true; }
 
   IoResult Read(char* data, size_t size) override {
     if (!established_ && !Establish()) return blocked_;
@@ -89,6 +90,52 @@ class TlsTransport final : public Transport {
   StreamSocket::wait_type write_wait_ = StreamSocket::wait_write;
 };
 
+// The server writes nothing before it has read something, so only reading and closing can precede the choice.
+class DetectingTransport final : public Transport {
+ public:
+  DetectingTransport(StreamSocket socket, std::shared_ptr<const TlsContext> context, bool http,
+                     std::string peer)
+      : socket_(std::move(socket)), context_(std::move(context)), http_(http), peer_(std::move(peer)) {}
+
+  std::string certificate_name() const override { return chosen_->certificate_name(); }
+  bool secure() const override { return chosen_->secure(); }
+
+  IoResult Read(char* data, size_t size) override {
+    if (chosen_ == nullptr) {
+      constexpr char kTlsHandshakeRecord = 22;
+      char first = 0;
+      const ssize_t n = recv(socket_.native_handle(), &first, 1, MSG_PEEK | MSG_DONTWAIT);
+      if (n <= 0) return {n < 0 && errno == EAGAIN ? IoResult::kWouldBlock : IoResult::kEnd};
+      chosen_ = first == kTlsHandshakeRecord ? NewTlsTransport(std::move(socket_), *context_, http_, peer_)
+                                             : NewPlainTransport(std::move(socket_));
+      if (chosen_ == nullptr) return {IoResult::kEnd};
+    }
+    return chosen_->Read(data, size);
+  }
+  IoResult Write(const iovec* ranges, int count) override { return chosen_->Write(ranges, count); }
+
+  void WaitReadable(std::function<void()> done) override {
+    if (chosen_ != nullptr) return chosen_->WaitReadable(std::move(done));
+    socket_.async_wait(StreamSocket::wait_read,
+                       [done = std::move(done)](const boost::system::error_code&) { done(); });
+  }
+  void WaitWritable(std::function<void()> done) override { chosen_->WaitWritable(std::move(done)); }
+
+  void ShutdownWrite() override { chosen_->ShutdownWrite(); }
+  void Close() override {
+    if (chosen_ != nullptr) return chosen_->Close();
+    boost::system::error_code ignored;
+    socket_.close(ignored);
+  }
+
+ private:
+  StreamSocket socket_;  // until the choice
+  const std::shared_ptr<const TlsContext> context_;
+  const bool http_;
+  const std::string peer_;
+  std::unique_ptr<Transport> chosen_;
+};
+
 }  // namespace
 
 std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext& context, bool http,
@@ -103,6 +150,12 @@ std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext
     return nullptr;
   }
   return std::make_unique<TlsTransport>(std::move(socket), *std::move(session), peer);
+}
+
+std::unique_ptr<Transport> NewDetectingTransport(StreamSocket socket,
+                                                 std::shared_ptr<const TlsContext> context, bool http,
+                                                 std::string peer) {
+  return std::make_unique<DetectingTransport>(std::move(socket), std::move(context), http, std::move(peer));
 }
 
 }  // namespace kvd::net

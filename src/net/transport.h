@@ -31,6 +31,8 @@ class Transport {
   // The common name of the peer's verified certificate; empty if there is none. After the first Read that
   // returned data.
   virtual std::string certificate_name() const { return {}; }
+  // Whether the connection uses TLS. After the first Read that returned data.
+  virtual bool secure() const { return false; }
   virtual IoResult Read(char* data, size_t size) = 0;
   virtual IoResult Write(const iovec* ranges, int count) = 0;
   // Calls `done` from the event loop when Read (Write) can make progress, and also after Close. There may be
@@ -53,6 +55,11 @@ std::unique_ptr<Transport> NewPlainTransport(StreamSocket socket);
 // returns kEnd. `http`: offer HTTP/1.1 besides HTTP/2. Returns null if the context has no usable certificate.
 std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext& context, bool http,
                                            const std::string& peer);
+
+// One of the two above, chosen by the first byte that the client sends.
+std::unique_ptr<Transport> NewDetectingTransport(StreamSocket socket,
+                                                 std::shared_ptr<const TlsContext> context, bool http,
+                                                 std::string peer);
 
 // Sets the options of an accepted socket: non-blocking, without Nagle's delay, with TCP keepalive.
 void TuneAccepted(StreamSocket& socket);

@@ -1,6 +1,8 @@
 """TLS on both ports, with certificates that the test makes: etcdctl, kvctl, curl and python3-etcd3 as clients; three
 members that trust one another only; one of them a real etcd; and certificates that the members make themselves."""
+import json
 import os
+import signal
 import socket
 import ssl
 import subprocess
@@ -9,7 +11,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from lib import testing
-from lib.bootstrap import Scratch
+from lib.bootstrap import Scratch, fetch
 from lib.certificates import Authority, TlsCluster, both_sides, run
 from lib.cluster import free_port, wait_until
 
@@ -231,6 +233,22 @@ def bad_settings(args, authority):
     testing.step(f"{len(cases)} wrong settings: one line each, and nothing written")
 
 
+def both_schemes(args, authority):
+    cluster = TlsCluster([args.implementation], both_sides(authority) + ["--host-whitelist", "127.0.0.1"], authority)
+    member = cluster.members[0]
+    plain = member.client_url.replace("https", "http")
+    member.extra_args = ["--listen-client-urls", f"{plain},{member.client_url}"]
+    with cluster, socket.create_connection(("127.0.0.1", member.client_port)):  # stays silent
+        socket.create_connection(("127.0.0.1", member.client_port)).close()
+        cluster.etcdctl("put", "color", "green")
+        assert run(["etcdctl", "--endpoints", plain, "get", "color"]).stdout == "color\ngreen\n"
+        assert json.loads(fetch(plain + "/debug/vars")[2])["raft.status"]["raftState"] == "StateLeader"
+        # The whitelist applies to connections without TLS.
+        assert fetch(plain + "/version", headers={"Host": "elsewhere"})[0] == 421
+        assert member.stop() in (0, -signal.SIGTERM)
+    testing.step("one port with and without TLS")
+
+
 def main():
     args = testing.arguments(__doc__)
     for program in ("openssl", "curl"):
@@ -241,6 +259,7 @@ def main():
         authority.issue("client", common_name="client", hosts="")
         bad_settings(args, authority)
         one_member(args, authority)
+        both_schemes(args, authority)
         three_members(args, authority, [args.implementation] * 3, "three members")
         own_certificates(args)
 

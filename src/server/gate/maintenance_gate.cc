@@ -3,6 +3,8 @@
 #include <string>
 #include <utility>
 
+#include "base/log.h"
+#include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/gate/gate.h"
 #include "server/node/node.h"
@@ -20,6 +22,17 @@ MemberHealth MaintenanceGate::Health() const {
   health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt);
   if (node_.replica().log_stalled()) health.log_stalled_for = node_.replica().log_writer().stalled_for();
   return health;
+}
+
+std::string MaintenanceGate::RaftStatusJson() const {
+  const RaftDriver::State state = node_.replica().driver().state();
+  const char* role = state.role == raft::Role::kLeader      ? "StateLeader"
+                     : state.role == raft::Role::kFollower  ? "StateFollower"
+                     : state.role == raft::Role::kCandidate ? "StateCandidate"
+                                                            : "StatePreCandidate";
+  return base::StrCat(R"({"id":")", base::HexId(node_.cluster().View()->local_id), R"(","term":)", state.term,
+                      R"(,"commit":)", state.commit, R"(,"lead":")", base::HexId(state.leader),
+                      R"(","raftState":")", role, R"(","applied":)", node_.store().applied().index, "}");
 }
 
 ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {

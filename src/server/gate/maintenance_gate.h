@@ -55,6 +55,8 @@ class MaintenanceGate {
 
   // Needs no permission: health probes have no identity.
   MemberHealth Health() const;
+  // "raft.status" of /debug/vars, with the field names of etcd. Needs no permission, like the metrics.
+  std::string RaftStatusJson() const;
   // Errors: those of Gate::CheckUser.
   ErrorOr<MemberStatus> Status(const Caller& caller) const;
 

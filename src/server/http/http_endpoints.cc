@@ -56,6 +56,14 @@ void HttpEndpoints::Register(net::FrontDoor& door) {
   });
 }
 
+void HttpEndpoints::RegisterVariables(net::FrontDoor& door, uint64_t descriptor_limit) {
+  door.RegisterHttp("GET", "/debug/vars", [this, descriptor_limit](std::shared_ptr<net::HttpCall> call) {
+    Reply(*call, kOk, "application/json; charset=utf-8",
+          absl::StrCat("{\n\"file_descriptor_limit\": ", descriptor_limit,
+                       ",\n\"raft.status\": ", gate_.maintenance().RaftStatusJson(), "\n}\n"));
+  });
+}
+
 void HttpEndpoints::RegisterHealth(net::FrontDoor& door) {
   door.RegisterHttp("GET", "/health",
                     [this](std::shared_ptr<net::HttpCall> call) { Health(std::move(call)); });

@@ -1,4 +1,4 @@
-// The HTTP endpoints /health, /livez, /readyz and /version (ETCD: server/etcdserver/api/etcdhttp, v3.7).
+// The HTTP endpoints /health, /livez, /readyz, /version and /debug/vars (ETCD: server/etcdserver/api/etcdhttp).
 //
 // Threads: handlers run on the connection's I/O thread and do not block.
 // Ownership: borrows the gate and the registry. The front doors are shut down before this is destroyed.
@@ -28,6 +28,8 @@ class HttpEndpoints {
   void Register(net::FrontDoor& door);
   // All but /version, for --listen-metrics-urls.
   void RegisterHealth(net::FrontDoor& door);
+  // /debug/vars. Unlike etcd's, it does not show the command line, which can contain passwords.
+  void RegisterVariables(net::FrontDoor& door, uint64_t descriptor_limit);
 
  private:
   // Gets the result of a check of /livez or /readyz: what is wrong, or "".

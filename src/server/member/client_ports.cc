@@ -1,5 +1,6 @@
 #include "server/member/client_ports.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -32,6 +33,25 @@ std::string PublicHttpUrl(const Config& config) {
   return ToStrings(config.advertise_client_urls).front();
 }
 
+// An address that is listed both with and without TLS gets one socket that serves both.
+absl::Status ListenOn(net::FrontDoor& door, const Urls& urls, const net::ListenOptions& common) {
+  for (const Url& url : urls) {
+    net::ListenOptions options = common;
+    options.also_plaintext = std::any_of(urls.begin(), urls.end(), [&url](const Url& other) {
+      return other.host == url.host && other.path == url.path && other.IsUnix() == url.IsUnix() &&
+             other.IsSecure() != url.IsSecure();
+    });
+    if (!url.IsSecure() && options.also_plaintext) continue;
+    if (!url.IsSecure()) options.tls = nullptr;
+    const absl::Status status = url.IsUnix() ? door.ListenUnix(url.host + url.path, options)
+                                             : door.Listen(url.Hostname(), url.Port(), options).status();
+    if (status.ok()) continue;
+    return absl::Status(
+        status.code(), absl::StrCat("cannot listen for clients on ", url.ToString(), ": ", status.message()));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descriptors,
@@ -45,6 +65,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
       metrics_door_(threads.client_io, DoorOptionsOf(config, descriptors.metrics_connections, memory)) {
   services_.Register(door_.methods());
   http_.Register(door_);
+  http_.RegisterVariables(door_, descriptors.limit);
   ControlAccess(door_, config.host_whitelist, config.cors);
   if (config.enable_grpc_gateway) {
     gateway_ =
@@ -65,29 +86,12 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
   RegisterMetrics(metrics_door_, metrics);
 }
 
-absl::Status ClientPorts::ListenOn(net::FrontDoor& door, const Url& url, net::ListenOptions options) const {
-  if (!url.IsSecure()) options.tls = nullptr;
-  absl::Status status = url.IsUnix() ? door.ListenUnix(url.host + url.path, options)
-                                     : door.Listen(url.Hostname(), url.Port(), options).status();
-  if (status.ok()) return status;
-  return absl::Status(status.code(),
-                      absl::StrCat("cannot listen for clients on ", url.ToString(), ": ", status.message()));
-}
-
 absl::Status ClientPorts::Listen(std::shared_ptr<const net::TlsContext> tls) {
   const bool separate_http = !config_.listen_client_http_urls.empty();
-  for (const Url& url : config_.listen_client_urls) {
-    absl::Status status = ListenOn(door_, url, {.grpc = true, .http = !separate_http, .tls = tls});
-    if (!status.ok()) return status;
-  }
-  for (const Url& url : config_.listen_client_http_urls) {
-    absl::Status status = ListenOn(door_, url, {.grpc = false, .http = true, .tls = tls});
-    if (!status.ok()) return status;
-  }
-  for (const Url& url : config_.listen_metrics_urls) {
-    absl::Status status = ListenOn(metrics_door_, url, {.grpc = false, .http = true, .tls = tls});
-    if (!status.ok()) return status;
-  }
+  absl::Status status = ListenOn(door_, config_.listen_client_urls, {.http = !separate_http, .tls = tls});
+  if (status.ok()) status = ListenOn(door_, config_.listen_client_http_urls, {.grpc = false, .tls = tls});
+  if (status.ok()) status = ListenOn(metrics_door_, config_.listen_metrics_urls, {.grpc = false, .tls = tls});
+  if (!status.ok()) return status;
   metrics_door_.Start();
   return absl::OkStatus();
 }

@@ -52,8 +52,6 @@ class ClientPorts {
   void Close();
 
  private:
-  absl::Status ListenOn(net::FrontDoor& door, const Url& url, net::ListenOptions options) const;
-
   const Config& config_;
   const Gate& gate_;
   std::unique_ptr<AuditLog> audit_log_;  // null: --audit-log is not set
