@@ -70,8 +70,21 @@ def run(args, size, *flags):
             cluster.wait_equal()
 
 
+def etcds_procedure(args):
+    """compact, defrag, disarm: the next write succeeds without a wait."""
+    with Cluster(args.implementation, 1, ["--quota-backend-bytes", str(QUOTA)]) as cluster:
+        fill(cluster)
+        wait_until("an alarm", lambda: "NOSPACE" in alarms(cluster), 10)
+        make_room(cluster)
+        cluster.etcdctl("--command-timeout=25s", "defrag")
+        cluster.etcdctl("alarm", "disarm")
+        cluster.etcdctl("put", "large", stdin=os.urandom(600_000).hex())
+        testing.step("room again as soon as defrag has returned")
+
+
 def main():
     args = testing.arguments(__doc__)
+    etcds_procedure(args)
     run(args, 1)
     run(args, 3)
     run(args, 1, "--no-space-auto-disarm=false")

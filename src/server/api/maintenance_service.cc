@@ -115,9 +115,9 @@ void MaintenanceService::Hash(const net::UnaryCall& call) {
 void MaintenanceService::Defragment(const net::UnaryCall& call) {
   Caller caller;
   if (!Admit(gate_, call, &caller)) return;
-  if (Error error = gate_.maintenance().Defragment(caller); error != Error::kOk) return Fail(call, error);
+  const Error error = gate_.maintenance().Defragment(caller, [call] { call.Reply(std::string()); });
+  if (error != Error::kOk) return Fail(call, error);
   KVD_LOG(kInfo, "starting to defragment", {"note", "the backend compacts in the background"});
-  call.Reply(std::string());
 }
 
 void MaintenanceService::MoveLeader(const net::UnaryCall& call) {

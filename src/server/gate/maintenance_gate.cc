@@ -97,9 +97,20 @@ Error MaintenanceGate::Snapshot(const Caller& caller, absl::AnyInvocable<bool()>
   return Error::kOk;
 }
 
-Error MaintenanceGate::Defragment(const Caller& caller) {
+Error MaintenanceGate::Defragment(const Caller& caller, base::Task done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
   node_.store().HintCompaction(node_.bulk());
+  if (!node_.has_no_space()) {
+    done();
+    return Error::kOk;
+  }
+  // The task runs after the compaction, which has the same executor.
+  node_.bulk().Post([&node = node_, done = std::move(done)]() mutable {
+    node.background().Post([&node, done = std::move(done)]() mutable {
+      node.space().Check();
+      done();
+    });
+  });
   return Error::kOk;
 }
 

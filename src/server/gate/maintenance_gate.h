@@ -79,7 +79,9 @@ class MaintenanceGate {
   Error Snapshot(const Caller& caller, absl::AnyInvocable<bool()> is_open, SnapshotImages::Done done);
 
   // Asks the storage engine to compact its files soon.
-  Error Defragment(const Caller& caller);
+  // Without an error, `done` is called at once. But a member without space calls it when the space is free,
+  // because an operator's next steps are to disarm the alarm and to write.
+  Error Defragment(const Caller& caller, base::Task done);
   // Errors: kNotLeader, kBadLeaderTransferee, kTimeoutLeaderTransfer, and those of Gate::CheckAdmin.
   void MoveLeader(const Caller& caller, uint64_t target, absl::AnyInvocable<void(Error)> done);
 
