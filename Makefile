@@ -61,14 +61,16 @@ format:
 	scripts/lint.sh --fix
 
 # Compares with a real etcd: a selection of about ten minutes, everything (FULL=1), or one scenario (SCENARIO=hot).
+# BENCH_FLAGS has further flags of bench/cluster/run.py.
 # Compares with the kvd of another commit: make bench SCENARIO=hot AGAINST=main PAIRS=10
-bench: build
+bench: $(BUILD)/build.ninja
+	cmake --build $(BUILD) -j $(JOBS) --target kvd kvbench
 	scripts/install-deps.sh test
 ifdef AGAINST
 	/usr/bin/python3 bench/cluster/compare.py $(AGAINST) $(if $(SCENARIO),--scenario $(SCENARIO)) \
 	  $(if $(PAIRS),--pairs $(PAIRS)) --bin-dir $(BUILD)/bin
 else
-	/usr/bin/python3 bench/cluster/run.py $(if $(FULL),--full) $(if $(SCENARIO),--scenarios $(SCENARIO))
+	/usr/bin/python3 bench/cluster/run.py $(if $(FULL),--full) $(if $(SCENARIO),--scenarios $(SCENARIO)) $(BENCH_FLAGS)
 endif
 
 soak: build

@@ -1,6 +1,7 @@
 # The load generator. Its parts are a library, so that tests/unit/bench can reach them.
 add_library(kvd_bench_cluster STATIC
   apiserver_traffic.cc
+  client_socket.cc
   command_gap.cc
   commands_kv.cc
   commands_other.cc
@@ -18,7 +19,7 @@ add_library(kvd_bench_cluster STATIC
   watch_client.cc
   wire.cc)
 target_include_directories(kvd_bench_cluster PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(kvd_bench_cluster PUBLIC kvd_base PRIVATE kvd_warnings PkgConfig::NGHTTP2)
+target_link_libraries(kvd_bench_cluster PUBLIC kvd_base PRIVATE kvd_warnings PkgConfig::NGHTTP2 OpenSSL::SSL)
 
 add_executable(kvbench kvbench.cc)
 target_link_libraries(kvbench PRIVATE kvd_warnings kvd_bench_cluster)

@@ -5,10 +5,10 @@ A measure is the dict of figures of one round of one system; `get` below reads f
 import statistics
 
 
-def ratio(measure, figure, etcd_measure=None):
+def ratio(measure, figure):
     """kvd's figure over etcd's in the same round."""
     def pair(kvd, etcd):
-        other = etcd.get(etcd_measure or measure)
+        other = etcd.get(measure)
         if measure not in kvd or other is None or not other.get(figure):
             return None
         return kvd[measure][figure] / other[figure]
@@ -45,20 +45,21 @@ class Line:
         return median >= self.goal if self.at_least else median <= self.goal
 
 
-def at_least(work, what, scenario, value, goal, **more):
-    return Line(work, what, scenario, value, goal, True, **more)
+def compared(work, what, scenario, measure, figure, goal):
+    """kvd's figure over etcd's. A goal above 1 is a minimum, any other a maximum."""
+    return Line(work, what, scenario, ratio(measure, figure), goal, goal > 1, shown=(measure, figure))
 
 
-def at_most(work, what, scenario, value, goal, **more):
-    return Line(work, what, scenario, value, goal, False, **more)
+def at_most(work, what, scenario, measure, figure, goal, unit):
+    return Line(work, what, scenario, own(measure, figure), goal, False, unit, (measure, figure))
 
 
 def bound_of_single_put(kvd, etcd):
-    """A put of one client over two sync times and two round trips; the round trip is that of a read that asks nobody,
-    the sync time that of the machine's disk in the same round."""
+    """A put of one client over one sync and two round trips. The round trip is that of a serializable read, and the
+    sync is that of the machine's disk in the same round."""
     if "put_1_client" not in kvd or "machine" not in kvd:
         return None
-    bound = 2 * kvd["machine"]["sync_p50_us"] + 2 * kvd["get_1_client"]["p50_us"]
+    bound = kvd["machine"]["sync_p50_us"] + 2 * kvd["get_1_client"]["p50_us"]
     return kvd["put_1_client"]["p50_us"] / bound
 
 
@@ -74,50 +75,37 @@ RESTART = "restart"
 FAILOVER = "leader killed → first acknowledged write"
 
 LINES = [
-    at_least(PUT, "throughput", "hot", ratio("put_256_in_flight", "ops_per_second"), 6,
-             shown=("put_256_in_flight", "ops_per_second")),
-    at_most(PUT, "CPU of the cluster per put", "hot", own("put_256_in_flight", "cpu_us_per_op"), 20, unit=" µs",
-            shown=("put_256_in_flight", "cpu_us_per_op")),
-    at_most(SINGLE, "median latency", "hot", ratio("put_1_client", "p50_us"), 0.6, shown=("put_1_client", "p50_us")),
-    at_most(SINGLE, "against 2 sync times + 2 round trips", "hot", bound_of_single_put, 1),
-    at_least(LINEARIZABLE, "throughput", "hot", ratio("get_linearizable", "ops_per_second"), 10,
-             shown=("get_linearizable", "ops_per_second")),
-    at_most(LINEARIZABLE, "CPU of the cluster per read", "hot", own("get_linearizable", "cpu_us_per_op"), 8, unit=" µs",
-            shown=("get_linearizable", "cpu_us_per_op")),
-    at_least(SERIALIZABLE, "throughput", "hot", ratio("get_serializable", "ops_per_second"), 15,
-             shown=("get_serializable", "ops_per_second")),
-    at_most(SERIALIZABLE, "CPU of the cluster per read", "hot", own("get_serializable", "cpu_us_per_op"), 5, unit=" µs",
-            shown=("get_serializable", "cpu_us_per_op")),
-    at_least(LIST, "unary, bytes/s", "list", ratio("list_unary", "mib_per_second"), 5,
-             shown=("list_unary", "mib_per_second")),
-    at_least(LIST, "pages of 500, bytes/s", "list", ratio("list_paged", "mib_per_second"), 5,
-             shown=("list_paged", "mib_per_second")),
-    at_least(LIST, "streamed, bytes/s (etcd: unary)", "list", ratio("list_stream", "mib_per_second", "list_unary"), 5,
-             shown=("list_stream", "mib_per_second")),
-    at_most(LIST, "16 unary lists that nobody reads, memory", "list", own("slow_readers", "more_mib"), 64, unit=" MiB",
-            shown=("slow_readers", "more_mib")),
-    at_most(LIST, "16 streamed lists that nobody reads, memory", "list", own("slow_readers_stream", "more_mib"), 64,
-            unit=" MiB", shown=("slow_readers_stream", "more_mib")),
-    at_least(WATCH, "1 k events/s to 100 watchers each: events per CPU second", "watch",
-             ratio("watch_100_keys", "events_per_cpu_second"), 10, shown=("watch_100_keys", "events_per_cpu_second")),
-    at_least(WATCH, "all on one key: events per CPU second", "watch", ratio("watch_one_key", "events_per_cpu_second"),
-             10, shown=("watch_one_key", "events_per_cpu_second")),
-    at_most(WATCH, "1 k events/s to 100 watchers each: p99 of delivery", "watch", ratio("watch_100_keys", "p99_us"),
-            0.3, shown=("watch_100_keys", "p99_us")),
-    at_most(WATCH, "1 k events/s to 1 watcher each: p99 of delivery", "watch", ratio("watch_10k_keys", "p99_us"), 0.3,
-            shown=("watch_10k_keys", "p99_us")),
-    at_most(BESIDE, "compaction, against rest", "during", own("put_beside_compact", "p99_ratio"), 1.5,
-            shown=("put_beside_compact", "p99_ratio")),
-    at_most(BESIDE, "lists of 100 k keys, against rest", "during", own("put_beside_list", "p99_ratio"), 1.5,
-            shown=("put_beside_list", "p99_ratio")),
-    at_most(MEMORY, "resident after the load", "million", ratio("fill_1m", "resident_mib"), 0.4,
-            shown=("fill_1m", "resident_mib")),
-    at_most(MEMORY, "resident after a restart", "million", ratio("restart_1m", "resident_mib"), 0.4,
-            shown=("restart_1m", "resident_mib")),
-    at_most(RESTART, "1 M keys", "million", ratio("restart_1m", "ready_ms"), 0.3, shown=("restart_1m", "ready_ms")),
-    at_most(RESTART, "1 M keys, after SIGKILL", "million", ratio("restart_1m_killed", "ready_ms"), 0.3,
-            shown=("restart_1m_killed", "ready_ms")),
-    at_most(RESTART, "10 M keys", "ten-million", ratio("restart_10m", "ready_ms"), 0.3,
-            shown=("restart_10m", "ready_ms")),
-    at_most(FAILOVER, "time", "failover", ratio("failover_gap", "gap_ms"), 1, shown=("failover_gap", "gap_ms")),
+    compared(PUT, "throughput with TLS", "tls", "put_256_in_flight", "ops_per_second", 15),
+    compared(LINEARIZABLE, "throughput with TLS", "tls", "get_linearizable", "ops_per_second", 20),
+    compared(SERIALIZABLE, "throughput with TLS", "tls", "get_serializable", "ops_per_second", 20),
+    compared(PUT, "throughput", "hot", "put_256_in_flight", "ops_per_second", 8),
+    at_most(PUT, "CPU of the cluster per put", "hot", "put_256_in_flight", "cpu_us_per_op", 15, " µs"),
+    compared(PUT, "peak memory", "hot", "put_256_in_flight", "peak_mib", 1),
+    compared(SINGLE, "median latency", "hot", "put_1_client", "p50_us", 0.4),
+    Line(SINGLE, "against 1 sync + 2 round trips", "hot", bound_of_single_put, 1.1, False),
+    at_most(SINGLE, "CPU of the cluster per put", "hot", "put_1_client", "cpu_us_per_op", 3 * 40, " µs"),
+    compared(LINEARIZABLE, "throughput", "hot", "get_linearizable", "ops_per_second", 10),
+    at_most(LINEARIZABLE, "CPU of the cluster per read", "hot", "get_linearizable", "cpu_us_per_op", 3.5, " µs"),
+    compared(SERIALIZABLE, "throughput", "hot", "get_serializable", "ops_per_second", 10),
+    at_most(SERIALIZABLE, "CPU of the cluster per read", "hot", "get_serializable", "cpu_us_per_op", 2.5, " µs"),
+    compared(LIST, "unary, bytes/s", "list", "list_unary", "mib_per_second", 6),
+    compared(LIST, "pages of 500, bytes/s", "list", "list_paged", "mib_per_second", 6),
+    compared(LIST, "streamed, bytes/s", "list", "list_stream", "mib_per_second", 6),
+    at_most(LIST, "16 unread unary lists, memory", "list", "slow_readers", "more_mib", 64, " MiB"),
+    at_most(LIST, "16 unread streamed lists, memory", "list", "slow_readers_stream", "more_mib", 64, " MiB"),
+    compared(WATCH, "1 k events/s to 100 watchers each: events per CPU second", "watch", "watch_100_keys",
+             "events_per_cpu_second", 10),
+    compared(WATCH, "all on one key: events per CPU second", "watch", "watch_one_key", "events_per_cpu_second", 10),
+    compared(WATCH, "1 k events/s to 100 watchers each: p99 of delivery", "watch", "watch_100_keys", "p99_us", 0.2),
+    compared(WATCH, "1 k events/s to 1 watcher each: p99 of delivery", "watch", "watch_10k_keys", "p99_us", 0.2),
+    at_most(BESIDE, "compaction, against rest", "during", "put_beside_compact", "p99_ratio", 1.5, "×"),
+    at_most(BESIDE, "lists of 100 k keys, against rest", "during", "put_beside_list", "p99_ratio", 1.5, "×"),
+    at_most(BESIDE, "snapshots, against rest", "during", "put_beside_snapshot", "p99_ratio", 1.5, "×"),
+    at_most(BESIDE, "10 k watchers that do not read, against rest", "during", "put_beside_watchers", "p99_ratio", 1.5, "×"),
+    compared(MEMORY, "resident after the load", "million", "fill_1m", "resident_mib", 0.25),
+    compared(MEMORY, "resident after a restart", "million", "restart_1m", "resident_mib", 0.25),
+    compared(RESTART, "1 M keys", "million", "restart_1m", "ready_ms", 0.25),
+    compared(RESTART, "1 M keys, after SIGKILL", "million", "restart_1m_killed", "ready_ms", 0.25),
+    compared(RESTART, "10 M keys", "ten-million", "restart_10m", "ready_ms", 0.25),
+    compared(FAILOVER, "time", "failover", "failover_gap", "gap_ms", 0.3),
 ]

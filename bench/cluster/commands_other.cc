@@ -12,6 +12,7 @@
 #include "commands.h"
 #include "kv_traffic.h"
 #include "list_traffic.h"
+#include "watch_client.h"
 
 namespace kvd::bench {
 namespace {
@@ -120,6 +121,31 @@ class SnapshotTraffic final : public Traffic {
   bool Accept(Slot&, std::string_view) override { return true; }
 };
 
+// 10,000 watches, of which each put reaches 100. Their client reads nothing once they exist.
+class StalledWatchers final : public WatchSink {
+ public:
+  StalledWatchers(const Setup& setup, uint64_t keys) : connections_(OpenAll(loop_, setup.endpoints, 10)) {
+    constexpr uint64_t kStreams = 100, kIntervals = 100;
+    for (uint64_t i = 0; i < kStreams; ++i) {
+      streams_.push_back(std::make_unique<WatchStream>(*connections_[i % connections_.size()], *this));
+      for (uint64_t k = 0; k < kIntervals; ++k) {
+        streams_.back()->Add(KeyOf(keys * k / kIntervals), KeyOf(keys * (k + 1) / kIntervals), 0);
+      }
+    }
+    for (const uint64_t end = AfterSeconds(60); created_ < kStreams * kIntervals; loop_.RunOnce(end)) {
+      if (NowNs() >= end) GiveUp("the watches were not created within a minute");
+    }
+  }
+  void OnCreated() override { ++created_; }
+  void OnEvent(std::string_view) override {}
+
+ private:
+  EventLoop loop_;
+  std::vector<std::unique_ptr<WatchStream>> streams_;  // outlive their connections
+  std::vector<std::unique_ptr<Connection>> connections_;
+  uint64_t created_ = 0;
+};
+
 // Lists, or snapshots, one after the other; returns once one has failed.
 void RepeatForever(const Setup& setup, const std::string& activity, uint64_t keys) {
   EventLoop loop;
@@ -194,9 +220,12 @@ Report RunDuring(Options& options) {
   auto other_connections = setup.Connect(1);
   Load beside(setup.loop, compactions, {.connections = &other_connections, .rate = 1 / every});
   std::unique_ptr<OtherProcess> other;
+  std::unique_ptr<StalledWatchers> watchers;
   if (activity == "compact") {
     load.set_beside(&beside);
     beside.Start();
+  } else if (activity == "watchers") {
+    watchers = std::make_unique<StalledWatchers>(setup, keys);
   } else {
     other = std::make_unique<OtherProcess>([&] { RepeatForever(setup, activity, keys); });
   }

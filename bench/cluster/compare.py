@@ -20,9 +20,9 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from run import ROOT, commit, rounded  # noqa: E402
+from run import ROOT, commit  # noqa: E402
 from report import number  # noqa: E402
-from scenarios import SCENARIOS, Failed, Session  # noqa: E402
+from scenarios import SCENARIOS, Failed  # noqa: E402
 from lib.cluster import Implementation  # noqa: E402
 
 AGAINST = os.path.join(os.path.abspath(ROOT), "build", "against")
@@ -122,10 +122,7 @@ def run_pairs(name, programs, args, kept):
         figures = {}
         for side in (("this", "against") if pair % 2 == 0 else ("against", "this")):
             print(f"  {side}", flush=True)
-            with Session(os.path.join(args.bin_dir, "kvbench"), programs[side], scenario.members,
-                         scenario.quota) as session:
-                scenario.run(session, args.scale)
-                figures[side] = {measure: rounded(report) for measure, report in session.measures.items()}
+            figures[side] = scenario.measure(os.path.join(args.bin_dir, "kvbench"), programs[side], args.scale)
         pairs.append(figures)
         with open(args.out, "w") as file:
             json.dump(kept, file, indent=1, ensure_ascii=False)

@@ -1,17 +1,11 @@
 #include "grpc_client.h"
 
-#include <arpa/inet.h>
-#include <fcntl.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <nghttp2/nghttp2.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <charconv>
 #include <cstdlib>
 #include <cstring>
@@ -32,27 +26,6 @@ nghttp2_nv Pair(std::string_view name, std::string_view value) {
   auto* n = reinterpret_cast<uint8_t*>(const_cast<char*>(name.data()));
   auto* v = reinterpret_cast<uint8_t*>(const_cast<char*>(value.data()));
   return {n, v, name.size(), value.size(), NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE};
-}
-
-int ConnectTo(const std::string& endpoint) {
-  const size_t colon = endpoint.rfind(':');
-  if (colon == std::string::npos) return -1;
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  uint16_t port = 0;
-  std::from_chars(endpoint.data() + colon + 1, endpoint.data() + endpoint.size(), port);
-  address.sin_port = htons(port);
-  if (inet_pton(AF_INET, endpoint.substr(0, colon).c_str(), &address.sin_addr) != 1) return -1;
-  const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return -1;
-  const int on = 1;
-  if (connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0 ||
-      setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) != 0 ||
-      fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK) != 0) {
-    close(fd);
-    return -1;
-  }
-  return fd;
 }
 
 }  // namespace
@@ -134,8 +107,8 @@ struct Connection::Callbacks {
   }
 };
 
-Connection::Connection(EventLoop& loop, int fd, std::string authority, Windows windows)
-    : loop_(loop), fd_(fd), authority_(std::move(authority)) {
+Connection::Connection(EventLoop& loop, std::unique_ptr<ClientSocket> socket, Windows windows)
+    : loop_(loop), socket_(std::move(socket)) {
   if (const char* token = std::getenv("KVBENCH_TOKEN")) token_ = token;
   nghttp2_session_callbacks* callbacks = nullptr;
   nghttp2_session_callbacks_new(&callbacks);
@@ -158,21 +131,20 @@ Connection::Connection(EventLoop& loop, int fd, std::string authority, Windows w
   nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, settings.data(), settings.size());
   nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0,
                                         static_cast<int32_t>(windows.connection_bytes));
-  loop_.Add(fd_, this, false);
+  loop_.Add(socket_->fd(), this, false);
   Touch();
 }
 
 std::unique_ptr<Connection> Connection::Open(EventLoop& loop, const std::string& endpoint, Windows windows) {
-  const int fd = ConnectTo(endpoint);
-  if (fd < 0) return nullptr;
-  return std::unique_ptr<Connection>(new Connection(loop, fd, endpoint, windows));
+  std::unique_ptr<ClientSocket> socket = ClientSocket::Connect(endpoint);
+  if (socket == nullptr) return nullptr;
+  return std::unique_ptr<Connection>(new Connection(loop, std::move(socket), windows));
 }
 
 Connection::~Connection() {
-  if (!broken_) loop_.Remove(fd_, this);
+  if (!broken_) loop_.Remove(socket_->fd(), this);
   // Its streams end with it, silently.
   nghttp2_session_del(session_);
-  close(fd_);
 }
 
 void Connection::Start(const std::string& path, Call* call, bool half_close) {
@@ -183,8 +155,9 @@ void Connection::Start(const std::string& path, Call* call, bool half_close) {
   call->status_ = kUnavailable;
   call->text_.clear();
   const std::array<nghttp2_nv, 7> headers = {
-      Pair(":method", "POST"),        Pair(":scheme", "http"), Pair(":path", path),
-      Pair(":authority", authority_), Pair("te", "trailers"),  Pair("content-type", "application/grpc"),
+      Pair(":method", "POST"), Pair(":scheme", socket_->secure() ? "https" : "http"),
+      Pair(":path", path),     Pair(":authority", socket_->authority()),
+      Pair("te", "trailers"),  Pair("content-type", "application/grpc"),
       Pair("token", token_),
   };
   const size_t count = headers.size() - (token_.empty() ? 1 : 0);
@@ -247,13 +220,10 @@ void Connection::Flush() {
       out_.append(reinterpret_cast<const char*>(data), static_cast<size_t>(n));
     }
     if (out_.empty()) break;
-    const ssize_t n = send(fd_, out_.data() + out_at_, out_.size() - out_at_, MSG_NOSIGNAL);
-    if (n < 0) {
-      if (errno == EINTR) continue;
-      if (errno != EAGAIN) Break();
-      break;
-    }
-    out_at_ += static_cast<size_t>(n);
+    const std::optional<size_t> sent = socket_->Send(std::string_view(out_).substr(out_at_));
+    if (!sent) return Break();
+    if (*sent == 0) break;
+    out_at_ += *sent;
     if (out_at_ == out_.size()) {
       out_.clear();
       out_at_ = 0;
@@ -263,18 +233,20 @@ void Connection::Flush() {
   const bool want_write = !out_.empty();
   if (want_write != want_write_) {
     want_write_ = want_write;
-    loop_.Change(fd_, this, want_write);
+    loop_.Change(socket_->fd(), this, want_write);
   }
 }
 
 void Connection::Receive() {
   static std::array<uint8_t, kReceiveBytes> buffer;
-  const ssize_t n = recv(fd_, buffer.data(), buffer.size(), 0);
-  if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
-  if (n <= 0) return Break();
-  bytes_received_ += static_cast<uint64_t>(n);
-  if (nghttp2_session_mem_recv(session_, buffer.data(), static_cast<size_t>(n)) < 0) return Break();
-  Touch();
+  do {
+    const std::optional<size_t> n = socket_->Receive(buffer.data(), buffer.size());
+    if (!n) return Break();
+    if (*n == 0) return;
+    bytes_received_ += *n;
+    if (nghttp2_session_mem_recv(session_, buffer.data(), *n) < 0) return Break();
+    Touch();
+  } while (socket_->has_buffered());
 }
 
 void Connection::OnReady(uint32_t events) {
@@ -286,8 +258,8 @@ void Connection::OnReady(uint32_t events) {
 void Connection::Break() {
   if (broken_) return;
   broken_ = true;
-  loop_.Remove(fd_, this);
-  shutdown(fd_, SHUT_RDWR);
+  loop_.Remove(socket_->fd(), this);
+  shutdown(socket_->fd(), SHUT_RDWR);
   while (!open_.empty()) {
     Call* call = open_.back();
     call->status_ = kUnavailable;

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "client_socket.h"
 #include "event_loop.h"
 
 struct nghttp2_session;
@@ -62,7 +63,7 @@ class Connection final : public EventLoop::Source {
     bool open_again = true;  // false: the windows are not refilled, so the peer can send only their size
   };
 
-  // Connects to "host:port" (an IPv4 address); null if nobody listens. `loop` outlives the connection.
+  // Connects as ClientSocket::Connect does; null if that fails. `loop` outlives the connection.
   static std::unique_ptr<Connection> Open(EventLoop& loop, const std::string& endpoint, Windows windows);
   ~Connection() override;
 
@@ -84,15 +85,14 @@ class Connection final : public EventLoop::Source {
  private:
   struct Callbacks;
 
-  Connection(EventLoop& loop, int fd, std::string authority, Windows windows);
+  Connection(EventLoop& loop, std::unique_ptr<ClientSocket> socket, Windows windows);
   void Touch();
   void Receive();
   void Break();
   void End(Call* call);
 
   EventLoop& loop_;
-  const int fd_;
-  const std::string authority_;
+  const std::unique_ptr<ClientSocket> socket_;
   std::string token_;  // of the user in whose name calls are made; from KVBENCH_TOKEN
   nghttp2_session* session_ = nullptr;
   std::vector<Call*> open_;

@@ -6,6 +6,7 @@
 // One thread; the calls in flight are connections x streams. Without --rate the loop is closed; with it calls
 // are due at that rate, and latencies count from when a call was due. --pids: process IDs of the servers;
 // their use of CPU, memory and disk is reported too. The variable KVBENCH_TOKEN has the token of a user.
+// An endpoint https://HOST:PORT uses TLS, with the variables that client_socket.h names.
 #include <cstdio>
 #include <map>
 #include <string>
@@ -41,7 +42,7 @@ const std::map<std::string, Command>& Commands() {
       {"catch-up", {kvd::bench::RunCatchUp, "a watch from the past: --from REVISION --events"}},
       {"during",
        {kvd::bench::RunDuring,
-        "puts at rest, then beside --activity list|compact|snapshot: --keys --value [--every S]"}},
+        "puts at rest, then beside --activity list|compact|snapshot|watchers: --keys --value [--every S]"}},
       {"gap", {kvd::bench::RunGap, "the longest time without an acknowledged put, on any of the endpoints"}},
       {"idle", {kvd::bench::RunIdle, "--connections that do nothing"}},
       {"ready", {kvd::bench::RunReady, "waits for a linearizable read: --timeout S"}},
@@ -55,9 +56,10 @@ const std::map<std::string, Command>& Commands() {
 int main(int argc, char** argv) {
   const auto found = argc < 2 ? Commands().end() : Commands().find(argv[1]);
   if (found == Commands().end()) {
-    std::fprintf(stderr,
-                 "usage: kvbench SUBCOMMAND --endpoints HOST:PORT[,...] [--connections N] [--streams N]\n"
-                 "         [--seconds S] [--warmup S] [--rate CALLS/S] [--pids PID,...] [--seed N] ...\n");
+    std::fprintf(
+        stderr,
+        "usage: kvbench SUBCOMMAND --endpoints [https://]HOST:PORT[,...] [--connections N] [--streams N]\n"
+        "         [--seconds S] [--warmup S] [--rate CALLS/S] [--pids PID,...] [--seed N] ...\n");
     for (const auto& [name, command] : Commands())
       std::fprintf(stderr, "  %-12s %s\n", name.c_str(), command.help);
     return 2;

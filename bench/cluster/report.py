@@ -1,6 +1,6 @@
-"""From the results of scenarios to a Markdown table and a plot.
+"""From the results of scenarios to a Markdown table and plots.
 
-  report.py DIRECTORY    reads DIRECTORY/*.json, writes DIRECTORY/table.md and DIRECTORY/plot.svg
+  report.py DIRECTORY    reads DIRECTORY/*.json, writes table.md, plot.svg and latency.svg there
 """
 import glob
 import json
@@ -11,6 +11,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import budget  # noqa: E402
+import latency_plot  # noqa: E402
 
 
 def load(directory):
@@ -25,7 +26,7 @@ def load(directory):
 def number(value):
     if value is None:
         return "–"
-    if abs(value) >= 1000:
+    if abs(value) >= 999.5:
         return f"{value:,.0f}"
     return f"{value:.3g}"
 
@@ -71,13 +72,13 @@ def measure_rows(results):
             for system in ("kvd", "etcd"):
                 names += [n for n in r.get(system, {}) if n not in names and n != "machine"]
         for name in names:
-            for system in ("etcd", "kvd"):
+            for system in ("kine", "etcd", "kvd"):
                 def column(figure):
                     return spread(figures(rounds, system, name, figure))
                 if not any(name in r.get(system, {}) for r in rounds):
                     continue
-                yield [name, system, column("ops_per_second"), column("p50_us"), column("p99_us"), column("p999_us"),
-                       column("cpu_us_per_op"), column("peak_mib"), column("written_bytes_per_op")]
+                yield [result["scenario"], name, system, column("ops_per_second"), column("p50_us"), column("p99_us"),
+                       column("p999_us"), column("cpu_us_per_op"), column("peak_mib"), column("written_bytes_per_op")]
 
 
 def markdown(header, rows):
@@ -87,26 +88,39 @@ def markdown(header, rows):
 
 
 def conditions(results):
-    lines = []
     for result in results.values():
         machine = result["machine"]
-        lines.append(f"- {result['scenario']}: {len(result['rounds'])} round(s), commit {result['commit']}, "
-                     f"{result['time']}, sync {spread(machine['sync_p50_us'])} µs; `{result['command']}`")
-    first = next(iter(results.values()))
-    lines.insert(0, f"{first['machine']['cpu']}, {first['machine']['cores']} cores, "
-                    f"{first['machine']['memory_gib']:.0f} GiB, Linux {first['machine']['kernel']}; "
-                    f"{first['versions']['kvd']}, {first['versions']['etcd']}.\n")
-    return "\n".join(lines) + "\n"
+        yield (f"- {result['scenario']}: {', '.join(result['versions'].values())}; {len(result['rounds'])} round(s), "
+               f"commit {result['commit']}, {result['time']}; {machine['cpu']}, {machine['cores']} cores, "
+               f"sync {spread(machine['sync_p50_us'])} µs; `{result['command']}`\n")
+
+
+def overview_rows(results):
+    def cell(scenario, measure):
+        rounds = results.get(scenario, {}).get("rounds", [])
+        rates = {system: figures(rounds, system, measure, "ops_per_second") for system in ("kvd", "etcd", "kine")}
+        text = ", ".join(f"{system} {number(statistics.median(found))}" for system, found in rates.items() if found)
+        ratios = [kvd / etcd for kvd, etcd in zip(rates["kvd"], rates["etcd"])]
+        return f"**{number(statistics.median(ratios))}×**: {text}" if ratios else text or "–"
+
+    yield ["kube-apiserver's requests", cell("apiserver", "apiserver"), "–", "–"]
+    yield ["the same on one member", "–", cell("apiserver-single", "apiserver"), "–"]
+    for work, measure, as_user in (("put", "put_256_in_flight", "put_as_user"),
+                                   (budget.LINEARIZABLE, "get_linearizable", "get_linearizable_as_user"),
+                                   (budget.SERIALIZABLE, "get_serializable", "get_serializable_as_user")):
+        yield [work, cell("tls", measure), cell("hot", measure), cell("users", as_user)]
 
 
 def table(results):
     text = "# kvd beside etcd\n\nMedians [least–greatest] over the rounds; ratios pair by pair.\n\n"
-    text += conditions(results) + "\n## The budget\n\n"
+    text += "## Requests a second\n\nThree members. The factor is kvd over etcd.\n\n"
+    text += markdown(["work", "TLS on both ports", "plaintext", "plaintext, as a user"], overview_rows(results))
+    text += "\n## The budget\n\n"
     text += markdown(["work", "etcd", "kvd", "compared", "goal", "", "rounds", "commit"], budget_rows(results))
     text += "\n## Every measure\n\nLatencies and CPU (summed over the members) in µs.\n\n"
-    text += markdown(["measure", "", "ops/s", "p50", "p99", "p99.9", "CPU/op", "peak MiB", "bytes written/op"],
+    text += markdown(["scenario", "measure", "", "ops/s", "p50", "p99", "p99.9", "CPU/op", "peak MiB", "bytes written/op"],
                      measure_rows(results))
-    return text
+    return text + "\n## Conditions\n\n" + "".join(conditions(results))
 
 
 # The plot: one bar for each line of the budget that compares the two, on a logarithmic axis, with the goal marked.
@@ -158,6 +172,9 @@ def write(directory):
         file.write(table(results))
     with open(os.path.join(directory, "plot.svg"), "w") as file:
         file.write(plot(results))
+    if "curve" in results:
+        with open(os.path.join(directory, "latency.svg"), "w") as file:
+            file.write(latency_plot.draw(results["curve"]))
     return results
 
 

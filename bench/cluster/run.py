@@ -2,12 +2,14 @@
 """kvd beside etcd: the same work on both, in alternating rounds, on this machine.
 
   run.py [--full | --scenarios NAME,...] [--rounds N] [--scale X] [--out DIRECTORY] [--bin-dir DIRECTORY]
-         [--only kvd|etcd] [--commit ID]
+         [--only kvd|etcd|kine] [--commit ID]
 
 Each scenario starts one cluster of one system at a time on loopback, with real fsync and a data directory of its own,
 which goes when it ends; in odd rounds etcd comes first. Without arguments a selection of about ten minutes runs, with
---full everything (about an hour, and 35 GB of disk). Results: DIRECTORY/<scenario>.json, table.md and plot.svg, where
+--full everything (about an hour, and 35 GB of disk). Results: DIRECTORY/<scenario>.json, table.md and plots, where
 what other runs have left for other scenarios stays (default: bench/results).
+
+etcd 3.7 and kine are built first, which needs Go. Without Go, the etcd of the machine is used.
 """
 import argparse
 import json
@@ -22,14 +24,16 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import report  # noqa: E402
-from scenarios import SCENARIOS, Failed, Session  # noqa: E402
+from scenarios import SCENARIOS, Failed  # noqa: E402
 from lib.cluster import Implementation  # noqa: E402
+from lib.releases import RELEASES  # noqa: E402
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+KINE = "0.17.6"
 # Scenario and rounds: about ten minutes.
-SELECTION = [("hot", 5), ("list", 2), ("watch", 2), ("during", 1), ("million", 1), ("failover", 2), ("idle", 1)]
-FULL = [("hot", 5), ("values", 5), ("mix", 5), ("list", 5), ("watch", 5), ("lease", 5), ("during", 5),
-        ("failover", 5), ("idle", 3), ("million", 5), ("ten-million", 1), ("large", 1)]
+SELECTION = [("apiserver", 3), ("tls", 3), ("hot", 3), ("list", 2), ("watch", 2), ("during", 1), ("million", 1),
+             ("failover", 2), ("idle", 1)]
+FULL = [(name, {"idle": 3, "ten-million": 1, "large": 1}.get(name, 5)) for name in SCENARIOS]
 
 
 def sync_times_us(directory, writes=100):
@@ -62,6 +66,9 @@ def output(*command, cwd=None):
 def versions(implementations):
     said = {}
     for implementation in implementations:
+        if implementation.name == "kine":
+            said["kine"] = f"kine {KINE}"  # a build from the module does not know its version
+            continue
         lines = output(implementation.binary, "--version").splitlines()
         # kvd names the etcd that it stands for first, and then itself.
         own = [line for line in lines if line.startswith("kvd Version")] or lines[:1]
@@ -76,31 +83,32 @@ def commit():
     return (revision or "unknown") + ("+changes" if changed else "")
 
 
-def rounded(measure):
-    return {k: float(f"{v:.5g}") if isinstance(v, float) else v for k, v in measure.items()}
-
-
-def run_once(name, implementation, args):
-    scenario = SCENARIOS[name]
-    with Session(os.path.join(args.bin_dir, "kvbench"), implementation, scenario.members, scenario.quota) as session:
-        scenario.run(session, args.scale)
-        return {measure: rounded(figures) for measure, figures in session.measures.items()}
+def implementation_of(name, args):
+    """etcd and kine are built from their Go modules. None if kine cannot be built."""
+    if name == "kvd":
+        return Implementation(name, args.bin_dir)
+    version = {"etcd": RELEASES["3.7"], "kine": KINE}[name]
+    if subprocess.run([os.path.join(ROOT, "scripts", f"build-{name}.sh"), version], check=False).returncode == 0:
+        return Implementation(name, binary=os.path.join(ROOT, "build", name, version, name))
+    print("run.py: using the etcd of this machine instead" if name == "etcd" else "run.py: leaving kine out", flush=True)
+    return Implementation(name) if name == "etcd" else None
 
 
 def run_scenario(name, rounds, implementations, args):
+    wanted = [i for i in implementations if i.name in SCENARIOS[name].systems]
     result = {
         "scenario": name, "what": (SCENARIOS[name].run.__doc__ or "").strip(), "command": args.command,
         "time": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": args.commit or commit(), "machine": machine(),
-        "versions": versions(implementations), "rounds": [],
+        "versions": versions(wanted), "rounds": [],
     }
-    wanted = [i for i in implementations if i.name in SCENARIOS[name].systems]
     for number in range(1, rounds + 1):
         print(f"{name}: round {number} of {rounds}", flush=True)
         sync_us = float(f"{sync_times_us(tempfile.gettempdir()):.4g}")
         result["machine"]["sync_p50_us"].append(sync_us)
         this = {}
         for implementation in (wanted if number % 2 == 0 else wanted[::-1]):
-            this[implementation.name] = run_once(name, implementation, args)
+            this[implementation.name] = SCENARIOS[name].measure(os.path.join(args.bin_dir, "kvbench"), implementation,
+                                                                args.scale)
             this[implementation.name]["machine"] = {"sync_p50_us": sync_us}
         result["rounds"].append(this)
         # After each round, so that a run that is cut short leaves what it has.
@@ -116,7 +124,7 @@ def arguments():
     parser.add_argument("--scale", type=float, default=1, help="how long windows are, against their usual length")
     parser.add_argument("--out", default=os.path.join(ROOT, "bench", "results"))
     parser.add_argument("--bin-dir", default=os.path.join(ROOT, "build", "release", "bin"))
-    parser.add_argument("--only", choices=("kvd", "etcd"))
+    parser.add_argument("--only", choices=("kvd", "etcd", "kine"))
     parser.add_argument("--commit", help="what kvd was built from, where that is not this tree")
     args = parser.parse_args()
     # What another needs to do the same: not where things lie on this machine.
@@ -128,16 +136,17 @@ def arguments():
 
 def main():
     args = arguments()
-    implementations = [Implementation(n, args.bin_dir) for n in ("kvd", "etcd") if args.only in (None, n)]
-    for implementation in implementations:
-        if not implementation.available():
-            sys.exit(f"run.py: there is no {implementation.name} ({implementation.binary})")
     plan = FULL if args.full else SELECTION
     if args.scenarios:
         plan = [(name, 1) for name in args.scenarios.split(",")]
         unknown = [name for name, _ in plan if name not in SCENARIOS]
         if unknown:
             sys.exit(f"run.py: no such scenario: {', '.join(unknown)}; there are {', '.join(SCENARIOS)}")
+    needed = dict.fromkeys(system for name, _ in plan for system in SCENARIOS[name].systems if args.only in (None, system))
+    implementations = list(filter(None, (implementation_of(system, args) for system in needed)))
+    for implementation in implementations:
+        if not implementation.available():
+            sys.exit(f"run.py: there is no {implementation.name} ({implementation.binary})")
     os.makedirs(args.out, exist_ok=True)
     failed = []
     for name, rounds in plan:
@@ -147,7 +156,7 @@ def main():
             print(f"run.py: {name}: {error}", file=sys.stderr)
             failed.append(name)
     print("\n".join(report.summary(report.write(args.out))))
-    print(f"written: {os.path.relpath(args.out)}/table.md, plot.svg and a JSON file for each scenario")
+    print(f"written: {os.path.relpath(args.out)}/table.md, plots and a JSON file for each scenario")
     if failed:
         sys.exit(f"run.py: failed: {', '.join(failed)}")
 

@@ -7,11 +7,14 @@ import signal
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "conformance"))
-from lib.cluster import Cluster, clean_environment, die_with_parent  # noqa: E402
+from lib.bootstrap import accepts  # noqa: E402
+from lib.certificates import Authority, TlsCluster, both_sides  # noqa: E402
+from lib.cluster import Cluster, Member, clean_environment, die_with_parent  # noqa: E402
 
 MIB = 1 << 20
 QUOTA = "8589934592"  # etcd's ceiling
@@ -22,14 +25,38 @@ class Failed(Exception):
     pass
 
 
+class KineMember(Member):
+    """kine with SQLite and its default settings."""
+
+    def command(self):
+        return ["env", "-C", self.cluster.directory, os.path.abspath(self.implementation.binary), "--listen-address",
+                self.endpoint, "--metrics-bind-address", "0"]
+
+    def healthy(self):
+        return accepts(self.client_port)
+
+
 class Session:
     """One cluster of one implementation under a scenario, and kvbench pointed at it."""
 
-    def __init__(self, kvbench, implementation, members, quota=QUOTA):
+    def __init__(self, kvbench, implementation, members, quota=QUOTA, tls=False):
+        """`tls`: on both ports, with certificates of clients and peers."""
         self.kvbench = kvbench
         self.system = implementation.name
-        self.cluster = Cluster(implementation, members, ["--log-level", "error", "--quota-backend-bytes", quota])
         self.measures = {}
+        self.environment = clean_environment()
+        flags = ["--log-level", "error", "--quota-backend-bytes", quota]
+        if tls:
+            self.certificates = tempfile.TemporaryDirectory()
+            authority = Authority(self.certificates.name)
+            authority.issue("member")
+            cert, key = authority.issue("client")
+            self.environment.update(KVBENCH_CACERT=authority.ca, KVBENCH_CERT=cert, KVBENCH_KEY=key)
+            self.cluster = TlsCluster([implementation] * members, flags + both_sides(authority), authority)
+        else:
+            self.cluster = Cluster(implementation, members, flags)
+        if self.system == "kine":
+            self.cluster.found([KineMember(self.cluster, "kine")])
 
     def __enter__(self):
         self.cluster.__enter__()
@@ -39,13 +66,14 @@ class Session:
         self.cluster.__exit__(*details)
 
     def words(self, command, *options, all_members=False):
-        target = self.cluster.endpoints if all_members else self.cluster.leader().endpoint
+        alone = len(self.cluster.members) == 1
+        target = self.cluster.endpoints if all_members or alone else self.cluster.leader().endpoint
         pids = ",".join(str(m.process.pid) for m in self.cluster.members if m.alive())
         return [self.kvbench, command, "--endpoints", target, "--pids", pids, *map(str, options)]
 
     def run(self, command, *options, timeout=400, all_members=False):
         words = self.words(command, *options, all_members=all_members)
-        result = subprocess.run(words, capture_output=True, text=True, timeout=timeout)
+        result = subprocess.run(words, capture_output=True, text=True, timeout=timeout, env=self.environment)
         if result.returncode != 0:
             raise Failed(f"{self.system}: {' '.join(words)}: {result.stderr.strip()}")
         return json.loads(result.stdout)
@@ -86,6 +114,10 @@ class Session:
                         pass  # a file of the engine's that has just been replaced
         return total / MIB
 
+    def streams_lists(self):
+        """Whether the server has KV.RangeStream, which came with etcd 3.7."""
+        return tuple(map(int, self.cluster.leader().status()["version"].split(".")[:2])) >= (3, 7)
+
     def revision(self):
         return self.cluster.leader().status()["header"]["revision"]
 
@@ -123,7 +155,7 @@ def users(session, scale):
     call("role/grant", {"name": "all", "perm": {"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}})
     calls = {"put": ["put"], "get_linearizable": ["get"], "get_serializable": ["get", "--serializable"]}
     rates = {(name, on): [] for name in calls for on in (False, True)}
-    for turn in range(10):
+    for turn in range(2):
         for on in ((False, True) if turn % 2 == 0 else (True, False)):
             if on:
                 call("enable", {})
@@ -144,16 +176,26 @@ def users(session, scale):
 
 
 def values(session, scale):
-    """Puts of other sizes and orders."""
+    """Puts of other sizes and orders, and in transactions."""
     for name, size in (("64", 64), ("4k", 4096), ("64k", 65536)):
         session.take(f"put_{name}", "put", "--keys", 10_000, "--value", size, *window(2 * scale))
     session.take("put_sequential", "put", "--keys", 1_000_000, "--sequential", *window(2 * scale))
-
-
-def mix(session, scale):
-    """Transactions."""
-    session.take("apiserver", "apiserver", "--keys", 20_000, "--value", 1024, *window(3 * scale))
     session.take("txn_100_puts", "txn", "--keys", 20_000, "--connections", 4, "--streams", 4, *window(2 * scale))
+
+
+def apiserver(session, scale):
+    """The requests of a kube-apiserver: half of them conditional writes of 1 KiB, the others mostly lists of 100 keys."""
+    session.take("apiserver", "apiserver", "--keys", 10_000, "--value", 1024, "--connections", 8, "--streams", 8,
+                 *window(3 * scale))
+
+
+def curve(session, scale):
+    """Latency against throughput: more and more calls in flight."""
+    session.run("fill", "--keys", 10_000)
+    for command in ("get", "put"):
+        for connections, streams in ((1, 1), (4, 1), (4, 4), (8, 8), (16, 16)):
+            session.take(f"{command}_{connections * streams}", command, "--keys", 10_000, "--connections", connections,
+                         "--streams", streams, *window(1 * scale, 0.2))
 
 
 def lists(session, scale):
@@ -165,12 +207,12 @@ def lists(session, scale):
     brief = window(2 * scale, 0.5)
     session.take("list_unary", "list", *keys, *brief)
     session.take("list_paged", "list", *keys, "--shape", "paged", *brief)
-    if session.system == "kvd":  # etcd 3.4 has no such call: compared with its unary answer
+    if session.streams_lists():
         session.take("list_stream", "list", *keys, "--shape", "stream", *brief)
     session.take("list_old_revision", "list", *keys, "--revision", old, *brief)
     session.take("list_keys_only", "list", *keys, "--shape", "keys", *brief)
     session.take("slow_readers", "slow-reader", *keys, "--connections", 16, "--seconds", 2)
-    if session.system == "kvd":
+    if session.streams_lists():
         session.take("slow_readers_stream", "slow-reader", *keys, "--connections", 16, "--seconds", 2, "--stream")
 
 
@@ -193,7 +235,7 @@ def during(session, scale):
     keys = ["--keys", 100_000, "--rate", 1000]
     session.run("fill", "--keys", 100_000)
     session.run("fill", "--keys", 100_000)
-    for activity in ("compact", "list", "snapshot"):
+    for activity in ("compact", "list", "snapshot", "watchers"):
         session.take(f"put_beside_{activity}", "during", *keys, "--activity", activity, *window(4 * scale))
 
 
@@ -287,18 +329,29 @@ def large(session, scale):
 
 
 class Scenario:
-    def __init__(self, run, members, only=None, quota=QUOTA):
+    def __init__(self, run, members, systems=("kvd", "etcd"), quota=QUOTA, tls=False):
         self.run = run
         self.members = members
-        self.systems = only or ("kvd", "etcd")
+        self.systems = systems
         self.quota = quota
+        self.tls = tls
+
+    def measure(self, kvbench, implementation, scale):
+        """Runs on a new cluster, and returns the measures by their names."""
+        with Session(kvbench, implementation, self.members, self.quota, self.tls) as session:
+            self.run(session, scale)
+        return {name: {k: float(f"{v:.5g}") if isinstance(v, float) else v for k, v in figures.items()}
+                for name, figures in session.measures.items()}
 
 
 SCENARIOS = {
+    "apiserver": Scenario(apiserver, 3, tls=True),
+    "apiserver-single": Scenario(apiserver, 1, systems=("kvd", "etcd", "kine")),
+    "tls": Scenario(hot, 3, tls=True),
+    "curve": Scenario(curve, 3, tls=True),
     "hot": Scenario(hot, 3),
     "users": Scenario(users, 3),
     "values": Scenario(values, 3),
-    "mix": Scenario(mix, 3),
     "list": Scenario(lists, 1),
     "watch": Scenario(watch, 3),
     "lease": Scenario(leases, 3),
@@ -307,5 +360,5 @@ SCENARIOS = {
     "idle": Scenario(idle, 3),
     "million": Scenario(million, 1),
     "ten-million": Scenario(ten_million, 1),
-    "large": Scenario(large, 1, only=("kvd",), quota=LARGE_QUOTA),
+    "large": Scenario(large, 1, systems=("kvd",), quota=LARGE_QUOTA),
 }

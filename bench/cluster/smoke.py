@@ -10,6 +10,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "conformance"))
 from lib import testing  # noqa: E402
 from lib.cluster import Cluster  # noqa: E402
+from scenarios import Session  # noqa: E402
 
 KEYS = 2000
 BRIEF = ["--seconds", "0.5", "--warmup", "0.1"]
@@ -39,6 +40,7 @@ RUNS = [
     ("during", [*SMALL, *BRIEF, "--rate", "200", "--activity", "list"], "operations"),
     ("during", [*SMALL, *BRIEF, "--rate", "200", "--activity", "snapshot"], "operations"),
     ("during", [*SMALL, *BRIEF, "--rate", "200", "--activity", "compact", "--every", "0.2"], "operations"),
+    ("during", [*SMALL, *BRIEF, "--rate", "200", "--activity", "watchers"], "operations"),
     ("gap", ["--seconds", "0.5"], "operations"),
     ("idle", ["--connections", "50", *BRIEF], "connections"),
 ]
@@ -88,6 +90,10 @@ def main():
         caught_up = run(kvbench, cluster, "catch-up", ["--from", str(revision + 1), "--events", str(KEYS)])
         assert caught_up["operations"] == KEYS, caught_up
         refuses(kvbench, cluster)
+    with Session(kvbench, args.implementation, 1, tls=True) as session:
+        # Requests and answers that are longer than a TLS record and than the socket's buffer.
+        check("fill with TLS", session.run("fill", "--keys", 100, "--value", 100_000), "revision")
+        check("list with TLS", session.run("list", "--keys", 100, "--seconds", 2, "--warmup", 0), "lists")
 
 
 if __name__ == "__main__":
