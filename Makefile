@@ -4,7 +4,7 @@ PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)
 
-.PHONY: run build test test-all check dist diff scale drill lint bench soak mutants fuzz clean deps format
+.PHONY: run build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps format
 
 run: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl
@@ -28,6 +28,12 @@ test: build
 test-all: build
 	scripts/install-deps.sh test
 	ctest --test-dir $(BUILD) --output-on-failure -j 2
+
+# The test suites of etcd and Kubernetes on kvd. Writes docs/compatibility.md. Needs Go 1.21 or newer.
+proof: $(BUILD)/build.ninja
+	cmake --build $(BUILD) -j $(JOBS) --target kvd
+	scripts/install-deps.sh test
+	/usr/bin/python3 tests/conformance/proof.py all --bin-dir $(BUILD)/bin --work-dir $(BUILD)/tests/conformance
 
 # For the loop while you work: unit tests, 50 seeds of the simulation, source rules, and the format of changed files.
 check: build
