@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that kvd needs and that are missing; says what it installs. With "test", also the
 # real etcd, its clients and the tools that the tests start. Needs root or sudo only if something is missing.
+# "names dist" prints the packages for `make dist`, and installs nothing.
 set -euo pipefail
 
 build_packages=(
@@ -11,13 +12,17 @@ build_packages=(
   libspdlog-dev libfmt-dev libcrypt-dev
   libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev
 )
-test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy
+test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy monit
   chromium chromium-driver python3-selenium)
-dist_packages=(binutils jq python3)
+dist_packages=(binutils jq python3 mmdebstrap)
 lint_packages=(clang-format-14 clang-tidy-14 jq)
 profile_packages=(linux-perf)
 fuzz_packages=(clang-14 libclang-rt-14-dev llvm-14)
 
+if [[ ${1:-} == names ]]; then
+  only_names=1
+  shift
+fi
 case "${1:-build}" in
   build) wanted=("${build_packages[@]}") ;;
   test) wanted=("${build_packages[@]}" "${test_packages[@]}") ;;
@@ -28,6 +33,11 @@ case "${1:-build}" in
   all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
   *) echo "usage: $0 [build|test|dist|lint|profile|fuzz|all]" >&2; exit 2 ;;
 esac
+
+if [[ -n ${only_names:-} ]]; then
+  printf '%s\n' "${wanted[@]}"
+  exit 0
+fi
 
 if ! command -v dpkg-query > /dev/null; then
   echo "install-deps: this is not a Debian system; install by hand: ${wanted[*]}" >&2

@@ -1,5 +1,6 @@
-"""The files of deploy/, as they are: certificates by the script, the command line and the probes of the static pod, and
-haproxy in front of three servers. In a network namespace that has the addresses of these files."""
+"""The files of deploy/, as they are: certificates by the script, clusters with the settings of member-env.sh, the command
+line and the probes of the static pod, haproxy in front of three servers, and monit's file. In a network namespace that has
+the addresses of these files."""
 import os
 import re
 import subprocess
@@ -7,11 +8,10 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from lib import testing
-from lib.bootstrap import Process, Scratch, is_ok
+from lib.bootstrap import Process, Scratch, accepts, is_ok, new_token
 from lib.cluster import clean_environment, wait_until
+from lib.deployment import DEPLOY, DOMAIN, HOSTS, script, static_list, systemd_members
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-DEPLOY = os.path.join(ROOT, "deploy")
 CONTROL_PLANE = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 
 
@@ -22,9 +22,8 @@ def read(path):
 
 def static_pod(kvd, kvctl, scratch):
     pki = os.path.join(scratch, "pki")
-    script = os.path.join(DEPLOY, "certificates", "make-certificates.sh")
-    subprocess.run([script, pki, "member", "m1", "10.0.0.1"], check=True, capture_output=True)
-    subprocess.run([script, pki, "client", "kube-apiserver"], check=True, capture_output=True)
+    script("certificates/make-certificates.sh", pki, "member", "m1", "10.0.0.1")
+    script("certificates/make-certificates.sh", pki, "client", "kube-apiserver")
     manifest = read("kubernetes/static-pod.yaml")
     # The manifest mounts these folders, with the file names of kubeadm.
     for name, target in (("ca.crt", "ca.pem"), ("server.crt", "m1.pem"), ("server.key", "m1.key"), ("peer.crt", "m1.pem"),
@@ -71,22 +70,44 @@ def load_balancer(kvd, scratch):
         testing.step("haproxy sends connections to the servers that are left")
 
 
+def clusters(bin_dir, scratch, size):
+    dns = ["dnsmasq", "--no-daemon", "--no-resolv", "--no-hosts", "--conf-file=/dev/null", f"--local=/{DOMAIN}/"]
+    for name, address in list(HOSTS.items())[:size]:
+        dns += [f"--host-record={name}.{DOMAIN},{address}", f"--srv-host=_etcd-server-ssl._tcp.{DOMAIN},{name}.{DOMAIN},2380"]
+    service = [f"{bin_dir}/kvd", f"--data-dir={scratch}/service", "--enable-discovery-service"]
+    with Process(scratch, "dns", dns), Process(scratch, "service", service):
+        wait_until("DNS and the discovery service answer", lambda: accepts(53) and is_ok("http://127.0.0.1:2379/readyz"), 30)
+        for way in (static_list(size), ["discovery", new_token("http://127.0.0.1:2379", size)], ["dns", DOMAIN]):
+            with Scratch() as root, systemd_members(bin_dir, root, size, way):
+                testing.step(f"member-env.sh {way[0]}: {size} members are healthy")
+
+
+def monit(scratch):
+    """monit reads only files that others cannot write."""
+    config = os.path.join(scratch, "monitrc")
+    with open(config, "w", encoding="utf-8") as file:
+        file.write("set daemon 30\n" + read("monit/kvd"))
+    os.chmod(config, 0o600)
+    said = subprocess.run(["monit", "-t", "-c", config], capture_output=True, text=True, check=False)
+    assert said.returncode == 0, said.stdout + said.stderr
+    testing.step("monit accepts its file")
+
+
 def main():
     args = testing.arguments(__doc__)
-    if os.geteuid() != 0:
-        testing.skip("needs root")
-    for program in ("unshare", "ip", "haproxy", "curl", "openssl"):
+    for program in ("haproxy", "curl", "openssl", "monit", "dnsmasq"):
         testing.need_program(program)
-    if not os.environ.get("KVD_OWN_NETWORK"):
-        os.environ["KVD_OWN_NETWORK"] = "1"
-        os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    for address in (*CONTROL_PLANE, "10.0.0.10"):
-        subprocess.run(["ip", "address", "add", address + "/32", "dev", "lo"], check=True)
+    testing.enter_own_network(*HOSTS.values(), "10.0.0.10")
     kvd = os.path.abspath(args.implementation.binary)
     with Scratch() as scratch:
         static_pod(kvd, testing.need_helper(args, "kvctl"), scratch)
         load_balancer(kvd, scratch)
+        monit(scratch)
+        with open(f"{scratch}/resolv.conf", "w", encoding="utf-8") as file:
+            file.write("nameserver 127.0.0.1\n")
+        subprocess.run(["mount", "--bind", f"{scratch}/resolv.conf", "/etc/resolv.conf"], check=True)
+        for size in (3, 5):
+            clusters(os.path.dirname(kvd), scratch, size)
 
 
 main()

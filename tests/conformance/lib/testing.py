@@ -2,6 +2,7 @@
 import argparse
 import os
 import shutil
+import subprocess
 import sys
 import time
 
@@ -20,6 +21,20 @@ def skip(reason):
 def need_program(name):
     if shutil.which(name) is None:
         skip(f"there is no {name}")
+
+
+def enter_own_network(*addresses):
+    """Starts this script again in network and mount namespaces of its own, where loopback has these addresses too."""
+    if not os.environ.get("KVD_OWN_NETWORK"):
+        if os.geteuid() != 0:
+            skip("needs root")
+        for program in ("unshare", "ip"):
+            need_program(program)
+        os.environ["KVD_OWN_NETWORK"] = "1"
+        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv])
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    for address in addresses:
+        subprocess.run(["ip", "address", "add", address + "/32", "dev", "lo"], check=True)
 
 
 def arguments(description, **choices):

@@ -1,0 +1,27 @@
+"""Programs of conda-forge, which Debian does not have. micromamba installs them."""
+import os
+import subprocess
+
+from lib import testing
+
+
+def install(work_dir, *packages):
+    """Returns the folder with the programs of these packages, NAME=VERSION each; skips the test where they cannot be had."""
+    testing.need_program("micromamba")
+    target = os.path.join(os.path.abspath(work_dir), "conda", "+".join(packages))
+    done = os.path.join(target, "installed")
+    if not os.path.exists(done):
+        testing.step(f"installing {' '.join(packages)} from conda-forge")
+        made = subprocess.run(["micromamba", "create", "-y", "-p", target, "-c", "conda-forge", *packages],
+                              capture_output=True, text=True, check=False)
+        if made.returncode != 0:
+            said = (made.stderr or made.stdout).strip().splitlines()
+            testing.skip(f"{' '.join(packages)} cannot be installed: {said[-1] if said else made.returncode}")
+        with open(done, "w", encoding="utf-8"):
+            pass
+    return os.path.join(target, "bin")
+
+
+def kubernetes(work_dir):
+    """The folder with kube-apiserver, kube-controller-manager, kubeadm and kubectl."""
+    return install(work_dir, "kubernetes-server=1.34.3", "kubernetes-client=1.34.3")
