@@ -40,10 +40,15 @@ check: build
 	ctest --test-dir $(BUILD) --output-on-failure -j 2 -L 'unit|sim|lint' -LE long
 	scripts/lint.sh --changed --no-tidy
 
-# The programs for release, which need no library of the machine, and the Debian packages: in build/dist
+# The programs for release, which need no library of the machine, and the Debian packages: in build/dist. For 64-bit ARM
+# too, which needs root; ARM64=no leaves that out.
 dist:
 	scripts/dist.sh
 	scripts/package-deb.sh
+ifneq ($(ARM64),no)
+	scripts/dist.sh --arch=arm64
+	ARCH=arm64 scripts/package-deb.sh
+endif
 
 # Runs random programs on kvd and on a real etcd, and compares every answer: make diff OPS=1000000 ETCD=3.6
 diff: build

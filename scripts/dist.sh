@@ -3,28 +3,42 @@
 # that they run on. Besides: the debug symbols, an SBOM of what is linked, and checksums. The same commit and the same
 # Debian packages give the same bytes.
 #
-#   dist.sh            builds and packs
-#   dist.sh --no-build packs the programs of build/dist/bin
+#   dist.sh               builds and packs
+#   dist.sh --no-build    packs the programs of build/dist/bin
+#   dist.sh --arch=arm64  builds for 64-bit ARM, after the programs of this machine's architecture
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 programs=(kvd kvctl kvutl)
-if [[ ${1:-} != --no-build ]]; then
-  scripts/install-deps.sh dist
-  cmake --preset dist > /dev/null
-  cmake --build build/dist -j "${JOBS:-$(nproc)}" --target "${programs[@]}"
-fi
-
-out=$PWD/build/dist
 version=$(sed -n 's/^project(kvd VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)
 architecture=$(dpkg --print-architecture)
+out=$PWD/build/dist
+built=$out  # where the compiler works
+tools=
+man=
+case ${1:-} in
+  --arch=arm64)
+    man=$out/kvd-$version-linux-$architecture/man
+    [[ -d $man ]] || { echo "dist.sh: run it without --arch first, for the manual pages" >&2; exit 1; }
+    if [[ -z ${KVD_CROSS:-} ]]; then
+      exec scripts/cross.sh arm64 env KVD_CROSS=1 scripts/dist.sh "$1"
+    fi
+    architecture=arm64 built=$PWD/build/dist-arm64 tools=aarch64-linux-gnu-
+    ;;&
+  --no-build) ;;
+  *)
+    [[ -n ${KVD_CROSS:-} ]] || scripts/install-deps.sh dist
+    cmake --preset "$(basename "$built")" > /dev/null
+    cmake --build "$built" -j "${JOBS:-$(nproc)}" --target "${programs[@]}"
+    ;;
+esac
 name=kvd-$version-linux-$architecture
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2> /dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 
 for program in "${programs[@]}"; do
   # A program that loads a library starts only where that library is.
-  if readelf -d "$out/bin/$program" | grep -q NEEDED; then
+  if readelf -d "$built/bin/$program" | grep -q NEEDED; then
     echo "dist.sh: $program needs shared libraries" >&2
     exit 1
   fi
@@ -33,15 +47,16 @@ done
 rm -rf "${out:?}/$name" "$out/$name-debug" "$out/$name".* "$out/$name-debug".*
 mkdir -p "$out/$name/licenses" "$out/$name-debug"
 for program in "${programs[@]}"; do
-  objcopy --only-keep-debug --compress-debug-sections "$out/bin/$program" "$out/$name-debug/$program.debug"
-  objcopy --strip-all --add-gnu-debuglink="$out/$name-debug/$program.debug" "$out/bin/$program" "$out/$name/$program"
+  "${tools}objcopy" --only-keep-debug --compress-debug-sections "$built/bin/$program" "$out/$name-debug/$program.debug"
+  "${tools}objcopy" --strip-all --add-gnu-debuglink="$out/$name-debug/$program.debug" "$built/bin/$program" \
+    "$out/$name/$program"
 done
 cp -r LICENSE README.md CHANGELOG.md SECURITY.md docs deploy "$out/$name/"
-scripts/man-pages.py "$out/bin" "$out/$name/man"
+if [[ -n $man ]]; then cp -r "$man" "$out/$name/man"; else scripts/man-pages.py "$built/bin" "$out/$name/man"; fi
 
 # The packages whose archives and headers are in the programs.
 linked() {
-  ninja -C build/dist -t commands "${programs[@]}" | grep -e '-o bin/kv' | tr ' ' '\n' | grep '^/usr/.*[.]a$' | sort -u |
+  ninja -C "$built" -t commands "${programs[@]}" | grep -e '-o bin/kv' | tr ' ' '\n' | grep '^/usr/.*[.]a$' | sort -u |
     xargs dpkg -S | cut -d: -f1
   printf '%s\n' libsnappy-dev libbz2-dev zlib1g-dev liblz4-dev libzstd-dev libcrypt-dev libc6-dev \
     "libstdc++-$(g++ -dumpversion | cut -d. -f1)-dev" libboost1.74-dev nlohmann-json3-dev libspdlog-dev libfmt-dev

@@ -3,6 +3,8 @@
 #
 #   package-deb.sh [VERSION]     VERSION: of the packages; default: that of the project
 #
+# ARCH=arm64: for that architecture.
+#
 # kvd has the programs and the service. kvd-etcd-compat adds the names etcd, etcdctl and etcdutl, for scripts that call them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -10,8 +12,10 @@ cd "$(dirname "$0")/.."
 out=$PWD/build/dist
 release=$(sed -n 's/^project(kvd VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)
 version=${1:-$release}
-architecture=$(dpkg --print-architecture)
+host=$(dpkg --print-architecture)
+architecture=${ARCH:-$host}
 from=$out/kvd-$release-linux-$architecture
+tools=$out/kvd-$release-linux-$host  # programs that run here
 [[ -x $from/kvd ]] || { echo "package-deb.sh: run scripts/dist.sh first" >&2; exit 1; }
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2> /dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
@@ -28,16 +32,16 @@ root=$work/kvd
 install -D -m 755 -t "$root/usr/bin" "$from/kvd" "$from/kvctl" "$from/kvutl"
 install -D -m 644 deploy/systemd/kvd.service "$root/usr/lib/systemd/system/kvd.service"
 install -D -m 640 deploy/systemd/kvd.env "$root/etc/kvd/kvd.env"
-install -D -m 755 deploy/certificates/make-certificates.sh "$root/usr/share/kvd/make-certificates.sh"
+install -D -m 755 -t "$root/usr/share/kvd" deploy/certificates/make-certificates.sh deploy/systemd/member-env.sh
 install -D -m 644 -t "$root/usr/share/doc/kvd" README.md CHANGELOG.md SECURITY.md docs/*.md "$from/sbom.json"
 cat LICENSE "$from"/licenses/* > "$root/usr/share/doc/kvd/copyright"
 chmod 644 "$root/usr/share/doc/kvd/copyright"
 for tool in kvctl kvutl; do
   mkdir -p "$root/usr/share/bash-completion/completions" "$root/usr/share/zsh/vendor-completions" \
     "$root/usr/share/fish/vendor_completions.d"
-  "$from/$tool" completion bash > "$root/usr/share/bash-completion/completions/$tool"
-  "$from/$tool" completion zsh > "$root/usr/share/zsh/vendor-completions/_$tool"
-  "$from/$tool" completion fish > "$root/usr/share/fish/vendor_completions.d/$tool.fish"
+  "$tools/$tool" completion bash > "$root/usr/share/bash-completion/completions/$tool"
+  "$tools/$tool" completion zsh > "$root/usr/share/zsh/vendor-completions/_$tool"
+  "$tools/$tool" completion fish > "$root/usr/share/fish/vendor_completions.d/$tool.fish"
 done
 for page in "$from"/man/*.1; do
   mkdir -p "$root/usr/share/man/man1"

@@ -3,6 +3,7 @@
 Three members find one another by DNS and talk TLS; kvctl and kvutl run there too. There is no /etc/hosts: the programs
 resolve "localhost" themselves. Needs root, because it changes the root folder and has a network of its own.
 """
+import glob
 import json
 import os
 import shutil
@@ -20,20 +21,9 @@ PROGRAMS = ("kvd", "kvctl", "kvutl")
 DIST = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "dist")
 
 
-def enter_own_network():
-    """Starts this script again in a network namespace, where the DNS server can have port 53."""
-    if os.environ.get("KVD_OWN_NETWORK"):
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        return
-    os.environ["KVD_OWN_NETWORK"] = "1"
-    os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
-
-
-def packed():
-    """The folder that scripts/dist.sh has packed."""
-    folders = [entry.path for entry in os.scandir(DIST) if os.access(entry.path + "/sbom.json", os.R_OK)]
-    assert len(folders) == 1, folders
-    return folders[0]
+def packed(architecture):
+    """The newest folder that scripts/dist.sh has packed for it."""
+    return max(glob.glob(f"{DIST}/kvd-*-linux-{architecture}"), key=os.path.getmtime)
 
 
 def make_root(path, programs, authority):
@@ -60,8 +50,8 @@ def main():
     testing.need_program("dnsmasq")
     if not os.environ.get("KVD_OWN_NETWORK") and not os.environ.get("KVD_DIST_READY"):
         subprocess.run([os.path.join(DIST, "..", "..", "scripts", "dist.sh")], check=True)
-    enter_own_network()
-    programs = packed()
+    testing.enter_own_network()  # the DNS server needs port 53
+    programs = packed(subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip())
     with Scratch() as directory:
         authority = Authority(directory)
         authority.issue("member", hosts=f"IP:127.0.0.1,DNS:localhost,DNS:{DOMAIN},DNS:*.{DOMAIN}")
