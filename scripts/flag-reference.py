@@ -1,0 +1,31 @@
+#!/usr/bin/env python3
+"""Prints docs/configuration.md, from `kvd --help`, which comes from the flag table.
+
+  flag-reference.py build/release/bin/kvd > docs/configuration.md
+"""
+import subprocess
+import sys
+
+
+def page(lines):
+    first = next(i for i, line in enumerate(lines) if line.startswith("Every flag"))
+    groups = lines.index("", first)
+    yield "# Configuration\n\n<!-- Written by scripts/flag-reference.py from src/server/config/flag_table.cc. -->\n"
+    yield from (line.replace("*", "\\*") for line in lines[first:groups])
+    for line, following in zip(lines[groups:], lines[groups + 1:] + [""]):
+        if line.startswith("  --") and following.startswith("    "):
+            flag, _, default = line.strip().partition(" ")
+            cells = f"`{flag}`", default and f"`{default}`", following.strip().replace("*", "\\*").replace("<", "\\<")
+            yield "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |"
+        elif line.startswith("  --"):
+            yield " ".join(f"`{flag}`" for flag in line.split())
+        elif line and not line.startswith(" "):
+            yield f"\n## {line.removesuffix(':')}\n"
+            if following.count(" --") == 1:
+                yield "| flag | default | meaning |\n|---|---|---|"
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    print("\n".join(page(subprocess.check_output([sys.argv[1], "--help"], text=True).splitlines())))
