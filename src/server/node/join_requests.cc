@@ -9,6 +9,9 @@
 namespace kvd::server {
 namespace {
 
+// The URLs go into the log and into every snapshot, and the body is parsed on the thread of the peers' sockets.
+constexpr size_t kMaxJoinBodyBytes = 4096;
+
 // A member with one of these peer URLs; null if there is none.
 const Member* FindByUrls(const ClusterView& view, const std::vector<std::string>& peer_urls) {
   for (const auto& [id, member] : view.members) {
@@ -31,6 +34,7 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   if (!allowed_) {
     return respond({403, "this member was not started with --initial-cluster-state=auto"});
   }
+  if (request.body.size() > kMaxJoinBodyBytes) return respond({413, "the peer URLs are too long"});
   const absl::StatusOr<Member> sender = MemberFromJson(request.body);
   const absl::StatusOr<Urls> urls =
       sender.ok() ? ParseUrls(sender->peer_urls) : absl::StatusOr<Urls>(sender.status());

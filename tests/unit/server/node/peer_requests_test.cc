@@ -190,6 +190,8 @@ TEST_F(JoinRequestsTest, AMemberThatHasLostItsDataIsReplaced) {
 TEST_F(JoinRequestsTest, WrongRequestsChangeNothing) {
   const size_t leader = *cluster_.Leader();
   EXPECT_EQ(Ask(leader, "GET", "/members/join").status, 405);
+  const std::string long_url = R"({"id":0,"peerURLs":["http://)" + std::string(5000, 'a') + R"(:2380"]})";
+  EXPECT_EQ(Ask(leader, "POST", "/members/join", long_url).status, 413);
   for (const char* body : {"", "[]", "{}", R"({"id":0})", R"({"id":0,"peerURLs":["rubbish"]})"}) {
     EXPECT_EQ(Ask(leader, "POST", "/members/join", body).status, 400) << body;
   }
