@@ -1,7 +1,7 @@
 """Runs other people's test suites on kvd, and writes docs/compatibility.md: `make proof`.
 
-A test that fails runs on a real etcd too. If it passes there and lib/known_failures.py has no reason for it, it runs on kvd
-once more, alone. The exit code is 1 if it fails again.
+A test that fails runs on a real etcd too. If lib/known_failures.py has no reason for it, it also runs on kvd once more,
+alone. The exit code is 1 if it fails again although it passes on etcd.
 
 SUITES is "all", or names of lib/suites.py with commas. Only "all" writes the page. The output of each test stays in the
 folder "proof" of --work-dir. An interrupted run with the same programs continues from there; remove it to start over.
@@ -50,11 +50,11 @@ def prove(name, kvd, work):
     failed, unsteady = {}, []
     on_etcd = run(program("3.7", "etcd"), [test for test, result in results.items() if result == FAIL])
     for test, result in on_etcd.items():
-        reason = ON_ETCD_TOO if result == FAIL else reason_for(name, test)
+        reason = reason_for(name, test)
         if reason is None and run(kvd, [test], "-alone")[test] == PASS:
             unsteady.append(test)
         else:
-            failed[test] = reason or UNKNOWN
+            failed[test] = ON_ETCD_TOO if result == FAIL else reason or UNKNOWN
     counts = collections.Counter(results.values())
     outcome = Outcome(counts[PASS] + len(unsteady), counts[SKIP], failed, unsteady)
     testing.step(f"{suite.title}: {outcome.passed} passed, {len(failed)} failed, {outcome.skipped} skipped")
