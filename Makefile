@@ -26,7 +26,7 @@ test: build
 
 # The tests of `make test` and those with the label `long`: planted bugs, gigabytes of data, mixed versions.
 test-all: build
-	scripts/install-deps.sh test
+	scripts/install-deps.sh test-all
 	ctest --test-dir $(BUILD) --output-on-failure -j 2
 
 # The test suites of etcd and Kubernetes on kvd. Writes docs/compatibility.md. Needs Go 1.21 or newer.

@@ -1,9 +1,10 @@
 """The Debian packages on a fresh Debian that systemd has booted: installed, started, upgraded under load, removed.
 
+The upgrade starts from the version before, which the test builds from the history of the repository.
 Needs root, mmdebstrap and systemd-nspawn, and a Debian mirror. The booted system has a network of its own.
 """
-import glob
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -13,23 +14,35 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from lib import testing
 from lib.bootstrap import Process, Scratch
 from lib.cluster import wait_until
-
-SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-DIST = os.path.join(SOURCE, "build", "dist")
-NEXT_VERSION = "99.0"  # the same programs, as a later package
+from lib.releases import ROOT
 
 
-def build_packages():
+def version_of(source):
+    with open(f"{source}/CMakeLists.txt") as file:
+        return re.search(r"^project\(kvd VERSION ([0-9.]+)", file.read(), re.MULTILINE)[1]
+
+
+def previous_source(work):
+    """A directory with the last commit that had another version."""
+    change = subprocess.run(["git", "log", "-1", "--format=%P", "-G^project.kvd VERSION", "--", "CMakeLists.txt"],
+                            cwd=ROOT, capture_output=True, text=True, check=False)
+    if not change.stdout.strip():
+        testing.skip("needs the git history, for the version before")
+    commit = change.stdout.split()[0]
+    source = os.path.join(work, f"kvd-{commit[:10]}")
+    os.makedirs(source, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", source], input=subprocess.check_output(["git", "archive", commit], cwd=ROOT), check=True)
+    return source
+
+
+def build_packages(source):
     os.environ.setdefault("DPKG_DEB_COMPRESSOR_LEVEL", "1")  # is much faster
-    if not os.environ.get("KVD_DIST_READY"):
-        subprocess.run([os.path.join(SOURCE, "scripts", "dist.sh")], check=True)
-    for package in glob.glob(f"{DIST}/*.deb"):
-        os.unlink(package)
-    subprocess.run([os.path.join(SOURCE, "scripts", "package-deb.sh")], check=True, stdout=subprocess.DEVNULL)
-    first = sorted(glob.glob(f"{DIST}/*.deb"))
-    subprocess.run([os.path.join(SOURCE, "scripts", "package-deb.sh"), NEXT_VERSION], check=True,
-                   stdout=subprocess.DEVNULL)
-    return first, sorted(glob.glob(f"{DIST}/*_{NEXT_VERSION}_*.deb"))
+    if source != ROOT or not os.environ.get("KVD_DIST_READY"):
+        subprocess.run([f"{source}/scripts/dist.sh"], check=True)
+    subprocess.run([f"{source}/scripts/package-deb.sh"], check=True, stdout=subprocess.DEVNULL)
+    architecture = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
+    version = version_of(source)
+    return [f"{source}/build/dist/{name}.deb" for name in (f"kvd_{version}_{architecture}", f"kvd-etcd-compat_{version}_all")]
 
 
 class Booted:
@@ -83,6 +96,55 @@ class Writer(threading.Thread):
             time.sleep(0.02)
 
 
+def running_version(system):
+    """Of the process, whose file an upgrade may have replaced."""
+    pid = system.run("systemctl", "show", "--property=MainPID", "--value", "kvd").stdout.strip()
+    found = re.search(r"kvd Version: ([0-9.]+)", system.run(f"/proc/{pid}/exe", "--version", check=False).stdout)
+    return found and found[1]
+
+
+def install(system, packages):
+    said = system.run("dpkg", "-i", *packages).stdout
+    assert "systemctl enable --now kvd" in said, said
+    assert system.run("systemctl", "is-active", "kvd", check=False).stdout.strip() == "inactive"
+    system.run("systemctl", "enable", "--now", "kvd")
+    assert system.run("systemctl", "is-active", "kvd").stdout.strip() == "active"
+    assert "is healthy" in system.run("kvctl", "endpoint", "health").stdout
+    owner = system.run("stat", "-c", "%U %a", "/var/lib/kvd").stdout.strip()
+    assert owner == "kvd 700", owner
+    exposure = system.run("systemd-analyze", "security", "--no-pager", "kvd", check=False).stdout.strip()
+    print(exposure.splitlines()[-1] if exposure else "systemd-analyze says nothing")
+    testing.step(f"installed {running_version(system)}; systemd starts it as the user kvd")
+
+
+def upgrade_under_load(system, packages):
+    writer = Writer(system)
+    writer.start()
+    try:
+        wait_until("the old version has taken writes", lambda: len(writer.written) > 20, 60, 0.2)
+        system.run("dpkg", "-i", *packages)
+        wait_until("the new version runs", lambda: running_version(system) == version_of(ROOT), 60, 0.2)
+        before = len(writer.written)
+        wait_until("the new version has taken writes", lambda: len(writer.written) > before + 20, 60, 0.2)
+    finally:
+        writer.ends = True
+        writer.join()
+    found = system.run("etcdctl", "get", "key", "--prefix", "--print-value-only").stdout.split()
+    lost = set(map(str, writer.written)) - set(found)
+    assert not lost, sorted(lost)[:10]
+    testing.step(f"upgraded to {version_of(ROOT)} under load; all {len(writer.written)} acknowledged writes are there")
+
+
+def remove(system):
+    said = system.run("dpkg", "--purge", "kvd-etcd-compat", "kvd").stdout
+    assert "the data stay in /var/lib/kvd" in said, said
+    assert system.run("systemctl", "is-active", "kvd", check=False).stdout.strip() != "active"
+    left = system.run("find", "/usr", "/etc", "-name", "*kvd*", check=False).stdout.split()
+    assert not left, left
+    system.run("test", "-d", "/var/lib/kvd/member")
+    testing.step("removed, without its data")
+
+
 def main():
     args = testing.arguments(__doc__)
     if os.geteuid() != 0:
@@ -92,7 +154,7 @@ def main():
     work = os.path.abspath(args.work_dir)
     archive = os.path.join(work, "debian.tar")
     if not os.environ.get("KVD_OWN_NETWORK"):
-        first, later = build_packages()
+        first, later = build_packages(previous_source(work)), build_packages(ROOT)
         if not os.path.exists(archive):
             os.makedirs(work, exist_ok=True)
             unfinished = os.path.join(work, "unfinished-debian.tar")  # mmdebstrap decides by the ending that it writes an archive
@@ -117,39 +179,12 @@ def main():
 
         system = Booted(directory, root)
         try:
-            said = system.run("dpkg", "-i", *names(first)).stdout
-            assert "systemctl enable --now kvd" in said, said
-            assert system.run("systemctl", "is-active", "kvd", check=False).stdout.strip() == "inactive"
-            system.run("systemctl", "enable", "--now", "kvd")
-            assert system.run("systemctl", "is-active", "kvd").stdout.strip() == "active"
-            assert "is healthy" in system.run("kvctl", "endpoint", "health").stdout
-            owner = system.run("stat", "-c", "%U %a", "/var/lib/kvd").stdout.strip()
-            assert owner == "kvd 700", owner
-            exposure = system.run("systemd-analyze", "security", "--no-pager", "kvd", check=False).stdout.strip()
-            print(exposure.splitlines()[-1] if exposure else "systemd-analyze says nothing")
-            testing.step("installed; systemd starts it as the user kvd")
-
-            writer = Writer(system)
-            writer.start()
-            time.sleep(2)
-            before = len(writer.written)
-            system.run("dpkg", "-i", *names(later))
-            wait_until("the new version has taken writes", lambda: len(writer.written) > before + 20, 60, 0.2)
-            writer.ends = True
-            writer.join()
-            found = system.run("etcdctl", "get", "key", "--prefix", "--print-value-only").stdout.split()
-            lost = set(map(str, writer.written)) - set(found)
-            assert not lost, sorted(lost)[:10]
-            assert NEXT_VERSION in system.run("dpkg-query", "-W", "kvd").stdout
-            testing.step(f"upgraded under load; all {len(writer.written)} acknowledged writes are there")
-
-            said = system.run("dpkg", "--purge", "kvd-etcd-compat", "kvd").stdout
-            assert "the data stay in /var/lib/kvd" in said, said
-            assert system.run("systemctl", "is-active", "kvd", check=False).stdout.strip() != "active"
-            left = system.run("find", "/usr", "/etc", "-name", "*kvd*", check=False).stdout.split()
-            assert not left, left
-            assert os.path.isdir(f"{root}/var/lib/kvd/member")
-            testing.step("removed, without its data")
+            install(system, names(later))
+            remove(system)
+            system.run("rm", "-r", "/var/lib/kvd")
+            install(system, names(first))
+            upgrade_under_load(system, names(later))
+            remove(system)
         except BaseException:
             print(system.run("journalctl", "--unit=kvd", "--no-pager", "--lines=60", check=False).stdout)
             raise
