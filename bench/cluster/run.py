@@ -88,7 +88,8 @@ def implementation_of(name, args):
     if name == "kvd":
         return Implementation(name, args.bin_dir)
     version = {"etcd": RELEASES["3.7"], "kine": KINE}[name]
-    if subprocess.run([os.path.join(ROOT, "scripts", f"build-{name}.sh"), version], check=False).returncode == 0:
+    build = ["scripts/build-etcd.sh"] if name == "etcd" else ["scripts/build-go-program.sh", name]
+    if subprocess.run([*build, version], cwd=ROOT, check=False).returncode == 0:
         return Implementation(name, binary=os.path.join(ROOT, "build", name, version, name))
     print("run.py: using the etcd of this machine instead" if name == "etcd" else "run.py: leaving kine out", flush=True)
     return Implementation(name) if name == "etcd" else None

@@ -1,7 +1,7 @@
 """The archive of --backup-to, in a directory. Three members under load write it, and one of them is killed. Then the cluster is
 lost, and is restored to a revision whose HashKV was noted, and to a time. A target that fails holds up no write, and wrong
 requests change nothing. `short`: a few seconds of load; `long`: 5,000 writes a second for a minute; `target`: the target that
-fails; `s3`: an encrypted archive in an object store."""
+fails; `s3`: the load of `long`, and an encrypted archive in an object store."""
 import json
 import os
 import re
@@ -16,7 +16,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from lib import testing
 from lib.cluster import Cluster, clean_environment, die_with_parent, free_port, wait_until
 from lib.load import Load
-from lib.python_packages import PYTHON, install
+from lib.releases import go_program
 
 AS_IT_IS = "--bump-revision=0"
 
@@ -117,11 +117,12 @@ def write(load, seconds):
         load.run()
         time.sleep(2)
         return load.stop()
-    total = 0
+    total, begun = 0, time.monotonic()
     for _ in range(seconds):
         start = time.monotonic()
         total = load.count(5000)
         time.sleep(max(0, start + 1 - time.monotonic()))
+    testing.step(f"{5000 * seconds / (time.monotonic() - begun):.0f} writes a second")
     return total
 
 
@@ -255,8 +256,10 @@ def failing_target(args, directory):
 
 
 def object_store(args, place):
-    """An encrypted archive in a store with the API of S3: moto, from PyPI. It does not check signatures; those have a unit test."""
-    packages = install(args, "moto[server,s3]==5.2.7")
+    """An encrypted archive in a store with the API of S3: versitygw, which checks the signature of each request."""
+    server = go_program("versitygw", "1.8.0")
+    buckets = os.path.join(place, "buckets")
+    os.mkdir(buckets)
     port = free_port()
     endpoint = f"http://127.0.0.1:{port}"
     os.environ.update(AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="secret")
@@ -266,22 +269,25 @@ def object_store(args, place):
 
     def make_bucket():
         wait_until("the bucket", lambda: subprocess.run(
-            ["curl", "-sf", "--aws-sigv4", "aws:amz:us-east-1:s3", "-u", "id:secret", "-X", "PUT", endpoint + "/backups"],
+            ["curl", "-sf", "--aws-sigv4", "aws:amz:us-east-1:s3", "-u", "id:secret", "-X", "PUT",
+             "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", endpoint + "/backups"],
             check=False, stdout=subprocess.DEVNULL).returncode == 0, 30)
 
-    with open(os.path.join(place, "moto.log"), "w") as log, subprocess.Popen(
-            [PYTHON, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)], stdout=log, stderr=log,
-            env={**os.environ, "PYTHONPATH": packages}, preexec_fn=die_with_parent) as store:
+    with open(os.path.join(place, "store.log"), "w") as log, subprocess.Popen(
+            [server, "--access", "id", "--secret", "secret", "--port", f"127.0.0.1:{port}", "posix", buckets],
+            stdout=log, stderr=log, preexec_fn=die_with_parent) as store:
         try:
             url = f"s3://backups/a/cluster?endpoint={endpoint}"
             archive = Archive(args, url, "--backup-encryption-key-file", key, open_target=make_bucket)
-            known = lost_cluster(args, archive, 0)
+            known = lost_cluster(args, archive, 60)
             new = os.path.join(place, "new")
             Archive(args, url).refuses(new, "is encrypted")
             with open(key, "w") as file:
                 file.write("0" * 64)
             archive.refuses(new, "has another key", "--to-revision", str(known["lastRevision"]))
             archive.refuses(new, "NoSuchBucket", url=f"s3://other?endpoint={endpoint}")
+            os.environ["AWS_SECRET_ACCESS_KEY"] = "wrong"
+            archive.refuses(new, "SignatureDoesNotMatch")
         finally:
             store.terminate()
     testing.step("an encrypted archive in an object store")
