@@ -53,8 +53,9 @@ class Test:
             pause = load.silence()
             assert sorted(names) == ["m0", "m1", "m2"], names
             # After each member; and before the first one, unless an earlier run has begun with it.
-            expected = 3 if "An earlier run has begun" in output else 4
-            assert output.count("are equal at revision") == expected, output
+            # A comparison is repeated if the request after it finds the cluster overloaded.
+            compared = [part for part in output.split("\n\n") if "are equal at revision" in part]
+            assert len(compared) == (3 if "An earlier run has begun" in output else 4), output
             self.expect_programs(to)
             testing.step(f"{', '.join(names)} run {to}; the longest time without an acknowledged write was {pause:.2f} s")
             assert pause < PAUSE, output
