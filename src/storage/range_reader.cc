@@ -13,6 +13,8 @@ namespace {
 
 // The keys that IndexSource loads under one lock of the index.
 constexpr size_t kLoadedKeys = 256;
+// It loads no further key once it has this many bytes of them. A list keeps them while its client does not read.
+constexpr size_t kLoadedKeyBytes = size_t{32} << 10;
 
 bool Passes(const RangeArgs& a, const KeyVersion& v) {
   if (a.max_mod_revision != 0 && v.mod_main > a.max_mod_revision) return false;
@@ -188,14 +190,19 @@ void IndexSource::LoadKeys(size_t wanted) {
     key_ends_.reserve(steps);
     std::string next;
     base::ReaderLock lock(query_.store.index_mu_);
-    exhausted_ = query_.store.index_.Walk(
+    query_.store.index_.Walk(
         query_.interval, resume_, query_.view.read_revision, steps,
-        [this](std::string_view key, const KeyVersion& version) {
+        [this, &next](std::string_view key, const KeyVersion& version) {
+          if (keys_.size() >= kLoadedKeyBytes) {
+            next = key;
+            return false;
+          }
           versions_.push_back(version);
           key_ends_.push_back(keys_.append(key).size());
           return true;
         },
         &next);
+    exhausted_ = next.empty();
     resume_ = std::move(next);
   }
 }

@@ -834,6 +834,24 @@ TEST_P(StoreTest, Cursor_ReadsItsRevision_DuringWritesAndCompactions) {
   EXPECT_EQ(static_cast<int64_t>(records), store_->live_keys());
 }
 
+TEST_P(StoreTest, Cursor_OverLongKeys_HoldsFewOfThem) {
+  constexpr size_t kKeyBytes = 20'000;
+  const auto key = [](int i) { return "k" + std::to_string(100 + i) + std::string(kKeyBytes, 'x'); };
+  for (int i = 0; i < 200; ++i) Put(key(i), "v");
+  const auto allocated = [] { return mallinfo2().uordblks + mallinfo2().hblkhd; };
+  const size_t before = allocated();
+  StoreError error;
+  auto cursor = store_->OpenRange({.key = "k", .range_end = "l", .keys_only = true}, &error);
+  std::string bytes;
+  cursor->Next(0, 1, &bytes);
+  EXPECT_LT(allocated(), before + 20 * kKeyBytes);
+  while (!cursor->done()) cursor->Next(0, 0, &bytes);
+  pb::RangeResponse response;
+  ASSERT_TRUE(response.ParseFromString(bytes));
+  ASSERT_EQ(response.kvs_size(), 200);
+  for (int i = 0; i < 200; ++i) EXPECT_TRUE(response.kvs(i).key() == key(i)) << i;
+}
+
 TEST_P(StoreTest, Cursor_WithReleasedIterator_StillReadsItsRevision) {
   for (int i = 0; i < 10; ++i) Put("k" + std::to_string(i), "old");
   StoreError error;
