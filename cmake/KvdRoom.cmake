@@ -22,7 +22,10 @@ endfunction()
 # types of an anonymous namespace unless their file is the one that it was given. It also limits how much a unit may
 # grow by inlining once the unit has 10,000 instructions, so eight files get a limit that is eight times as high: a put
 # takes 2 % fewer instructions then.
+#
+# In position-independent code GCC inlines no function that another library could replace. Nothing replaces ours.
 function(kvd_compile_together target)
+  target_compile_options(${target} PRIVATE -fno-semantic-interposition)
   if(KVD_UNITY)
     set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 8)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
