@@ -4,6 +4,9 @@
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/write.hpp>
+#include <cerrno>
+
+#include "base/mutex.h"
 
 namespace kvd::net {
 namespace asio = boost::asio;
@@ -34,6 +37,10 @@ error_code ErrorOf(const TlsSession& session, TlsSession::Result::Kind kind) {
 
 class Socket::Stream : public std::enable_shared_from_this<Socket::Stream> {
  public:
+  struct Attempt : TlsSession::Result {
+    error_code error;
+  };
+
   Stream(StreamSocket socket, std::unique_ptr<TlsSession> session)
       : socket_(std::move(socket)), session_(std::move(session)) {
     error_code ignored;
@@ -58,7 +65,10 @@ class Socket::Stream : public std::enable_shared_from_this<Socket::Stream> {
   }
 
   void Read(asio::mutable_buffer buffer, Done done, bool waited) {
-    const TlsSession::Result result = session_->Read(static_cast<char*>(buffer.data()), buffer.size());
+    Attempt result{{TlsSession::Result::kWantRead}, {}};
+    if (waited || !session_->needs_input()) {
+      result = Try([&] { return session_->Read(static_cast<char*>(buffer.data()), buffer.size()); });
+    }
     if (!Blocked(result)) return Complete(result, std::move(done), waited);
     Wait(result, [self = shared_from_this(), buffer, done = std::move(done)](error_code ec) mutable {
       if (ec) return done(ec, 0);
@@ -66,9 +76,13 @@ class Socket::Stream : public std::enable_shared_from_this<Socket::Stream> {
     });
   }
 
-  void Write(asio::const_buffer buffer, Done done, bool waited) {
+  Attempt TryWrite(asio::const_buffer buffer) {
     const iovec range{const_cast<void*>(buffer.data()), buffer.size()};
-    const TlsSession::Result result = session_->Write(&range, 1);
+    return Try([&] { return session_->Write(&range, 1); });
+  }
+
+  void Write(asio::const_buffer buffer, Done done, bool waited) {
+    const Attempt result = TryWrite(buffer);
     if (!Blocked(result)) return Complete(result, std::move(done), waited);
     Wait(result, [self = shared_from_this(), buffer, done = std::move(done)](error_code ec) mutable {
       if (ec) return done(ec, 0);
@@ -97,6 +111,14 @@ class Socket::Stream : public std::enable_shared_from_this<Socket::Stream> {
     return result.kind == TlsSession::Result::kWantRead || result.kind == TlsSession::Result::kWantWrite;
   }
 
+  template <typename Operation>
+  Attempt Try(Operation operation) {
+    base::MutexLock lock(mutex_);
+    const TlsSession::Result result = operation();
+    const bool good = result.kind == TlsSession::Result::kDone || Blocked(result);
+    return {result, good ? error_code() : ErrorOf(*session_, result.kind)};
+  }
+
   template <typename Handler>
   void Wait(const TlsSession::Result& result, Handler handler) {
     socket_.async_wait(
@@ -108,16 +130,15 @@ class Socket::Stream : public std::enable_shared_from_this<Socket::Stream> {
         });
   }
 
-  void Complete(const TlsSession::Result& result, Done done, bool waited) {
-    const bool good = result.kind == TlsSession::Result::kDone;
-    const error_code ec = good ? error_code() : ErrorOf(*session_, result.kind);
-    if (waited) return done(ec, result.bytes);
+  void Complete(const Attempt& result, Done done, bool waited) {
+    if (waited) return done(result.error, result.bytes);
     asio::post(socket_.get_executor(),
-               [done = std::move(done), ec, bytes = result.bytes] { done(ec, bytes); });
+               [done = std::move(done), result] { done(result.error, result.bytes); });
   }
 
   StreamSocket socket_;
   const std::unique_ptr<TlsSession> session_;
+  base::Mutex mutex_;  // OpenSSL allows no read while WriteNow runs on another thread
 };
 
 absl::StatusOr<Socket> Socket::AcceptTls(StreamSocket socket, const TlsContext& context) {
@@ -171,15 +192,16 @@ void Socket::AsyncWriteAll(asio::const_buffer buffer, Done done) {
   tls_->WriteAll(buffer, 0, std::move(done));
 }
 
-void Socket::WriteNow(std::string_view bytes) {
-  error_code ignored;
-  if (tls_ == nullptr) {
-    plain_.non_blocking(true, ignored);
-    plain_.write_some(asio::buffer(bytes.data(), bytes.size()), ignored);
-    return;
+size_t Socket::WriteNow(std::string_view bytes, error_code& error) {
+  if (tls_ != nullptr) {
+    const Stream::Attempt result = tls_->TryWrite(asio::buffer(bytes.data(), bytes.size()));
+    error = result.error;
+    return result.bytes;
   }
-  const iovec range{const_cast<char*>(bytes.data()), bytes.size()};
-  tls_->session().Write(&range, 1);
+  const ssize_t n = ::send(plain_.native_handle(), bytes.data(), bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  const bool failed = n < 0 && errno != EAGAIN && errno != EINTR;
+  error = failed ? error_code(errno, boost::system::system_category()) : error_code();
+  return n < 0 ? 0 : static_cast<size_t>(n);
 }
 
 void Socket::ShutdownSend() {

@@ -1,7 +1,7 @@
 // A TCP or Unix domain socket, with or without TLS. It has the operations of an asio socket. There may be one
 // read and one write at a time. Completion handlers run on the event loop after the operation has returned.
 //
-// Thread: that of the event loop.
+// Thread: that of the event loop, except for WriteNow.
 // Ownership: the destructor closes the connection. A socket may be moved only while no operation is running.
 #pragma once
 
@@ -61,8 +61,10 @@ class Socket {
   }
   // Writes the whole buffer. `done` gets the number of bytes that were written.
   void AsyncWriteAll(boost::asio::const_buffer buffer, Done done);
-  // Writes as much of `bytes` as the socket accepts immediately, and ignores errors.
-  void WriteNow(std::string_view bytes);
+  // Writes as much of `bytes` as the socket accepts immediately, and returns their number. A full socket is no
+  // error. The next write must begin with the rest of `bytes`. Any thread may call it, also during a read, but
+  // not during another write or close.
+  size_t WriteNow(std::string_view bytes, error_code& error);
 
   // Closes the sending side.
   void ShutdownSend();

@@ -407,7 +407,8 @@ void PeerSession::ReadBody() {
     head_.fields.Remove("Expect");
     // The socket's buffer is empty, so it accepts these few bytes. If not, the client continues after a
     // timeout.
-    socket_.WriteNow("HTTP/1.1 100 Continue\r\n\r\n");
+    error_code ignored;
+    socket_.WriteNow("HTTP/1.1 100 Continue\r\n\r\n", ignored);
   }
   Read();
 }

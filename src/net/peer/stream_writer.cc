@@ -1,9 +1,6 @@
 #include "net/peer/stream_writer.h"
 
-#include <sys/socket.h>
-
 #include <boost/asio/buffer.hpp>
-#include <cerrno>
 #include <utility>
 
 #include "base/log.h"
@@ -29,7 +26,6 @@ StreamWriter::StreamWriter(std::shared_ptr<PeerCore> core, std::shared_ptr<Peer>
       peer_(std::move(peer)),
       kind_(kind),
       socket_(std::move(socket)),
-      plain_(socket_.tls() == nullptr),
       encoder_(kind),
       progress_(core_->Now()) {
   LimitUnacknowledged(socket_.base(), core_->options.write_timeout);
@@ -80,17 +76,7 @@ bool StreamWriter::FillChunk() {
 
 void StreamWriter::Send() {
   state_ = State::kUnsent;
-  if (!plain_) return;
-  const size_t size = buffer_.size() - begin_;
-  const ssize_t n =
-      ::send(socket_.base().native_handle(), buffer_.data() + begin_, size, MSG_DONTWAIT | MSG_NOSIGNAL);
-  if (n < 0) {
-    if (errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR) {
-      error_ = error_code(errno, boost::system::system_category());
-    }
-    return;
-  }
-  begin_ += static_cast<size_t>(n);
+  begin_ += socket_.WriteNow({buffer_.data() + begin_, buffer_.size() - begin_}, error_);
   if (begin_ < buffer_.size()) return;
   has_messages_ = false;
   state_ = State::kIdle;
@@ -99,7 +85,7 @@ void StreamWriter::Send() {
 bool StreamWriter::TrySend() {
   if (!mutex_.TryLock()) return false;
   bool done = false;
-  if (state_ == State::kIdle && plain_) {
+  if (state_ == State::kIdle) {
     const bool filled = FillChunk();
     if (filled) Send();
     done = !filled || (state_ == State::kIdle && !more_);

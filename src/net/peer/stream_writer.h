@@ -1,10 +1,9 @@
 // Sends messages to a peer, as the response to its GET /raft/stream/... request. The response has no end.
 // Messages that arrive during a write are sent together in the next one, as one HTTP chunk.
 //
-// Threads: the I/O thread, except for TrySend. If no write is running and the connection does not use TLS,
-// any thread may write a chunk to the socket. The I/O thread writes what the socket did not accept
-// immediately, and handles errors. The socket is closed with mutex_ held, so no other thread can write to a
-// closed file descriptor.
+// Threads: the I/O thread, except for TrySend. If no write is running, any thread may write a chunk to the
+// socket. The I/O thread writes what the socket did not accept immediately, and handles errors. The socket is
+// closed with mutex_ held, so no other thread can write to a closed file descriptor.
 #pragma once
 
 #include <array>
@@ -59,7 +58,6 @@ class StreamWriter final : public PeerConnection {
   const std::shared_ptr<Peer> peer_;
   const StreamKind kind_;
   Socket socket_;
-  const bool plain_;
   bool closed_ = false;  // for the I/O thread only; other threads see State::kClosed
 
   base::Mutex mutex_;                                        // locked before Peer::mutex_

@@ -70,11 +70,18 @@ std::string SerialHex(X509* certificate) {
   return text;
 }
 
+// SSL_get_error needs an empty error queue. Looking at the queue is much faster than clearing it.
+void ClearErrors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+  errno = 0;
+}
+
 // --- A BIO for sockets. OpenSSL's own one would raise SIGPIPE.
 
 struct SocketState {
   int fd = -1;
-  size_t may_read = 0;  // how many bytes SocketRead still returns before it reports that there are none
+  size_t may_read = 0;        // how many bytes SocketRead still returns before it reports that there are none
+  bool more_follows = false;  // another record is written right after this one
 };
 
 SocketState& StateOf(BIO* bio) {
@@ -88,9 +95,12 @@ int FinishIo(BIO* bio, ssize_t n, int retry) {
 }
 
 int SocketWrite(BIO* bio, const char* data, int size) {
+  const SocketState& socket = StateOf(bio);
+  // With MSG_MORE the kernel sends several records together, and the receiver wakes up once for them.
+  const int flags = MSG_NOSIGNAL | (socket.more_follows ? MSG_MORE : 0);
   ssize_t n;
   do {
-    n = send(StateOf(bio).fd, data, static_cast<size_t>(size), MSG_NOSIGNAL);
+    n = send(socket.fd, data, static_cast<size_t>(size), flags);
   } while (n < 0 && errno == EINTR);
   return FinishIo(bio, n, BIO_FLAGS_WRITE);
 }
@@ -99,7 +109,7 @@ int SocketRead(BIO* bio, char* data, int size) {
   SocketState& socket = StateOf(bio);
   ssize_t n;
   if (socket.may_read == 0) {
-    // The caller waits until the socket is readable, which it is already, and calls again.
+    // The caller waits until the socket is readable, which it may be already, and calls again.
     errno = EAGAIN;
     return FinishIo(bio, -1, BIO_FLAGS_READ);
   }
@@ -108,6 +118,7 @@ int SocketRead(BIO* bio, char* data, int size) {
   } while (n < 0 && errno == EINTR);
   if (n == 0) BIO_set_flags(bio, BIO_FLAGS_IN_EOF);
   if (n > 0) socket.may_read -= std::min(socket.may_read, static_cast<size_t>(n));
+  if (n > 0 && n < size) socket.may_read = 0;  // the socket is empty, so another recv would fail
   return FinishIo(bio, n, BIO_FLAGS_READ);
 }
 
@@ -191,6 +202,7 @@ struct TlsSession::Impl {
   SocketState socket;  // outlives ssl, which refers to it
   const SslPtr ssl;
   int key_updates = 0;  // in the present call of Read
+  bool needs_input = false;
   bool server = false;
   bool established = false;
   bool checked_first = false;
@@ -389,8 +401,7 @@ bool TlsSession::Impl::LooksLikeTls() {
 TlsSession::Result TlsSession::Handshake() {
   if (impl_->established) return {Result::kDone, 0};
   if (impl_->server && !impl_->checked_first && !impl_->LooksLikeTls()) return {Result::kFailed, 0};
-  ERR_clear_error();
-  errno = 0;
+  ClearErrors();
   impl_->socket.may_read = kReadBytes;
   const int returned = SSL_do_handshake(impl_->ssl.get());
   if (returned != 1) {
@@ -407,20 +418,22 @@ TlsSession::Result TlsSession::Handshake() {
 TlsSession::Result TlsSession::Read(char* data, size_t size) {
   impl_->socket.may_read = kReadBytes;
   impl_->key_updates = 0;
+  impl_->needs_input = false;
   size_t filled = 0;
-  while (filled < size) {
+  while (filled < size && !impl_->needs_input) {
     size_t n = 0;
-    ERR_clear_error();
-    errno = 0;
+    ClearErrors();
     const int returned = SSL_read_ex(impl_->ssl.get(), data + filled, size - filled, &n);
     if (returned == 1) {
       filled += n;
+      impl_->needs_input = impl_->socket.may_read == 0 && SSL_has_pending(impl_->ssl.get()) == 0;
       continue;
     }
     if (impl_->key_updates > kMaxKeyUpdates) {
       impl_->error = absl::UnavailableError("tls: too many key updates");
       return {Result::kFailed, 0};
     }
+    impl_->needs_input = SSL_get_error(impl_->ssl.get(), returned) == SSL_ERROR_WANT_READ;
     // The next call returns the same end or error again.
     if (filled > 0) break;
     return impl_->Ended(returned);
@@ -428,8 +441,14 @@ TlsSession::Result TlsSession::Read(char* data, size_t size) {
   return {Result::kDone, filled};
 }
 
+bool TlsSession::needs_input() const {
+  return impl_->needs_input;
+}
+
 TlsSession::Result TlsSession::Write(const iovec* ranges, int count) {
   std::array<char, kRecordBytes> together;
+  size_t total = 0;
+  for (int i = 0; i < count; ++i) total += ranges[i].iov_len;
   size_t taken = 0;  // bytes that were written
   int at = 0;
   size_t skip = 0;  // bytes of ranges[at] that were written
@@ -454,9 +473,10 @@ TlsSession::Result TlsSession::Write(const iovec* ranges, int count) {
       piece = together.data();
     }
     size_t n = 0;
-    ERR_clear_error();
-    errno = 0;
+    ClearErrors();
+    impl_->socket.more_follows = taken + size < total;
     const int returned = SSL_write_ex(impl_->ssl.get(), piece, size, &n);
+    impl_->socket.more_follows = false;
     if (returned != 1) {
       if (taken > 0) break;  // the next call continues with the rest and returns the same error
       return impl_->Ended(returned);

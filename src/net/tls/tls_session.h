@@ -52,6 +52,9 @@ class TlsSession {
   // takes a limited amount from the socket, so there may be more. A peer that changes its keys all the time
   // gets kFailed.
   Result Read(char* data, size_t size);
+  // True if the last Read has returned all that the session can decrypt. The caller can then wait until the
+  // socket is readable without calling Read first.
+  bool needs_input() const;
   // After kWantRead or kWantWrite, the next call must begin with the same bytes.
   Result Write(const iovec* ranges, int count);
   // Tells the peer that no more data follows, if the socket accepts the message immediately.

@@ -152,7 +152,7 @@ TEST(DirectSend, SocketError_HandledByTheIoThread) {
   EXPECT_GT(a.transport->Counters(2)->sent_failures, 0u);
 }
 
-TEST(DirectSend, WithTls_TheIoThreadWrites) {
+TEST(DirectSend, WithTls_TheCallingThreadWrites_UntilTheSocketIsFull) {
   CertificateDir dir;
   TestAuthority ca(dir, "ca");
   ca.Issue("member");
@@ -166,11 +166,27 @@ TEST(DirectSend, WithTls_TheIoThreadWrites) {
   TestPeer a(1, secure), b(2, secure);
   Join(a, b);
   ASSERT_TRUE(a.WaitForStreams(2));
-  HeldThread held(a);
-  a.Send(2, {Heartbeat(1)});
-  EXPECT_EQ(a.transport->Counters(2)->queued_messages, 1u);
-  held.Release();
-  EXPECT_TRUE(b.handler.WaitFor([](RecordingHandler& h) { return h.messages.size() == 1; }));
+  const std::string value(size_t{256} << 10, 'v');
+  const auto have_arrived = [&](size_t count) {
+    return b.handler.WaitFor([count](RecordingHandler& h) { return h.messages.size() == count; });
+  };
+  a.Send(2, {TestMessage(raftpb::MsgApp, 1, 2, 0, "x")});
+  ASSERT_TRUE(have_arrived(1));
+  constexpr uint64_t kCount = 64;
+  {
+    HeldThread sender(a);
+    a.Send(2, {TestMessage(raftpb::MsgApp, 1, 2, 1, "y")});
+    ASSERT_TRUE(have_arrived(2));
+    HeldThread receiver(b);
+    for (uint64_t i = 2; i < kCount; ++i) a.Send(2, {TestMessage(raftpb::MsgApp, 1, 2, i, value)});
+    EXPECT_GT(a.transport->Counters(2)->queued_messages, 0u);
+  }
+  ASSERT_TRUE(have_arrived(kCount));
+  std::lock_guard lock(b.handler.mutex);
+  for (uint64_t i = 2; i < kCount; ++i) {
+    EXPECT_EQ(b.handler.messages[i].index(), i);
+    EXPECT_TRUE(b.handler.messages[i].entries(0).data() == value) << i;
+  }
 }
 
 // Threads send messages while the stream is replaced and closed repeatedly. If a thread wrote to a file

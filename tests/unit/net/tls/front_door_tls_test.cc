@@ -135,7 +135,9 @@ TEST_F(FrontDoorTlsTest, WithoutAlpnTheFirstBytesSelectTheProtocol) {
   const int fd = ConnectTo(server->port());
   auto session = TlsSession::Connect(*client_, fd, "127.0.0.1", TlsSession::Protocols::kNone);
   ASSERT_TRUE(session.ok());
-  ASSERT_EQ((*session)->Handshake().kind, Kind::kDone);
+  Kind handshake = Kind::kWantRead;
+  for (int i = 0; i < 10 && handshake == Kind::kWantRead; ++i) handshake = (*session)->Handshake().kind;
+  ASSERT_EQ(handshake, Kind::kDone);
   std::string text = "GET /hello HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
   const iovec range{text.data(), text.size()};
   ASSERT_EQ((*session)->Write(&range, 1).bytes, text.size());

@@ -391,6 +391,27 @@ TEST_F(TlsSessionTest, ErrorsNameTheUnusableFile) {
               HasSubstr("too weak"));
 }
 
+TEST_F(TlsSessionTest, NeedsInputOnlyIfNothingIsBuffered) {
+  Pair pair;
+  ASSERT_TRUE(pair.Shake(*Make(ServerOptions()), *Make(ClientOptions())));
+  char bytes[16] = "abcd";
+  const iovec four{bytes, 4};
+  ASSERT_EQ(pair.client->Write(&four, 1).bytes, 4u);
+  ASSERT_EQ(pair.client->Write(&four, 1).bytes, 4u);
+  for (int i = 0; i < 2; ++i) {  // first a part of a record is left, then a whole one
+    EXPECT_EQ(pair.server->Read(bytes, 2).bytes, 2u);
+    EXPECT_FALSE(pair.server->needs_input());
+  }
+  EXPECT_EQ(pair.server->Read(bytes, sizeof bytes).bytes, 4u);
+  EXPECT_TRUE(pair.server->needs_input());
+
+  ASSERT_EQ(pair.client->Write(&four, 1).bytes, 4u);
+  pair.client->Shutdown();
+  EXPECT_EQ(pair.server->Read(bytes, sizeof bytes).bytes, 4u);
+  EXPECT_FALSE(pair.server->needs_input());
+  EXPECT_EQ(pair.server->Read(bytes, sizeof bytes).kind, Kind::kEnd);
+}
+
 TEST_F(TlsSessionTest, SelfSignedCertificateIsCreatedOnceAndWorks) {
   const std::string dir = dir_.Path("fixtures/client");
   ASSERT_TRUE(MakeSelfSignedCertificate(dir, {"127.0.0.1", "::1", "localhost"}, 1).ok());
