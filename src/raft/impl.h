@@ -164,6 +164,9 @@ struct RaftCore::Impl {
   int heartbeat_elapsed_ = 0;
   int election_timeout_ = 0;  // in ticks; drawn anew for each term
 
+  // Follower only: the index in the last answer to an accepted append of the present leader.
+  Index acknowledged_ = 0;
+
   // Candidate only.
   std::vector<std::pair<NodeId, bool>> votes_;
   bool early_election_ = false;  // the pre-election began because the leader has stopped, not at a timeout

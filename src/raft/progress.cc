@@ -42,7 +42,8 @@ void Progress::SentAppend(size_t n, uint64_t bytes, Index commit) {
     flow_paused = inflights.Full();
     sent_commit = std::max(sent_commit, CommitToSend(commit));
   } else {
-    flow_paused = true;
+    // A follower does not answer an append that has only a new commit index for acknowledged entries.
+    flow_paused = n > 0 || next - 1 > match;
     sent_commit = std::max(sent_commit, std::min(commit, next - 1 + n));
   }
 }

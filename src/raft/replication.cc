@@ -124,8 +124,11 @@ void Impl::HandleAppend(Message& m) {
   if (commit > log_.commit()) {
     log_.CommitTo(commit);
     Trace(trace::CommitAdvanced{commit, term_});
+    // The leader has only announced its commit index, and an answer would repeat the last one. If that one
+    // was lost, the leader sends the append again. The commit index then stays, so this member answers.
+    if (last == m.index && last == acknowledged_) return;
   }
-  answer.index = last;
+  answer.index = acknowledged_ = last;
   Send(std::move(answer));
 }
 

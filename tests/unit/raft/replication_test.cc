@@ -1,6 +1,7 @@
 #include "cluster.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "solo.h"
 
 namespace kvd::raft {
 namespace {
@@ -23,6 +24,43 @@ TEST(Replication, SingleMember_ElectsItselfAndCommitsItsEmptyEntry) {
   EXPECT_EQ(c.core(1).role(), Role::kLeader);
   EXPECT_EQ(c.core(1).commit(), 1);
   EXPECT_EQ(c.core(1).applied(), 1);
+}
+
+Message CommitOnly(NodeId from, Term term) {
+  return {.type = MessageType::kApp, .from = from, .term = term, .log_term = 1, .index = 2, .commit = 2};
+}
+
+TEST(Replication, NewCommitIndexAlone_IsAnsweredOnlyWhenRepeated) {
+  Solo follower;
+  ASSERT_EQ(follower.Step({.type = MessageType::kApp, .from = 2, .term = 1, .entries = LogOf({1, 1})}).size(),
+            1u);
+  EXPECT_TRUE(follower.Step(CommitOnly(2, 1)).empty());
+  EXPECT_EQ(follower.core().commit(), 2);
+  const std::vector<Message> answers = follower.Step(CommitOnly(2, 1));
+  ASSERT_EQ(answers.size(), 1u);
+  EXPECT_EQ(answers[0].index, 2);
+}
+
+TEST(Replication, NewCommitIndexAlone_FromAnotherLeader_IsAnswered) {
+  Solo follower;
+  follower.Step({.type = MessageType::kApp, .from = 2, .term = 1, .entries = LogOf({1, 1})});
+  EXPECT_EQ(follower.Step(CommitOnly(3, 2)).size(), 1u);
+}
+
+TEST(Replication, NewCommitIndexAlone_ToAProbedFollower_DelaysNoEntry) {
+  Solo leader({.voters = 5});
+  leader.Lead(2);
+  const auto to_second = [](std::vector<Message> messages) {
+    std::erase_if(messages, [](const Message& m) { return m.to != 2; });
+    return messages;
+  };
+  leader.Ack(2, 1);
+  leader.core().ReportUnreachable(2);
+  ASSERT_EQ(to_second(leader.Ack(3, 1)).size(), 1u);
+  ASSERT_EQ(leader.Propose("a"), ProposeResult::kOk);
+  const std::vector<Message> sent = to_second(leader.Settle());
+  ASSERT_EQ(sent.size(), 1u);
+  EXPECT_EQ(sent[0].entries.size(), 1u);
 }
 
 }  // namespace
