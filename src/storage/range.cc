@@ -10,9 +10,6 @@
 namespace kvd::storage {
 namespace {
 
-// Room in the buffer of a response for its header and its other fields. Without it the buffer would be copied
-// to a larger one.
-constexpr size_t kSpareBytes = 96;
 // Writes wait for the index while VisitSpace looks at this many versions of keys.
 constexpr size_t kVersionsPerVisit = 512;
 

@@ -82,6 +82,15 @@ uint64_t KvsFieldSize(const RangeQuery& query, std::string_view key, const KeyVe
   return bytes;
 }
 
+// A buffer that grows step by step is copied several times.
+void ReserveFor(absl::Span<const KeyVersion> versions, size_t max_size, std::string* out) {
+  size_t size = out->size();
+  for (size_t i = 0; i < versions.size() && size < max_size; ++i) {
+    size += static_cast<size_t>(versions[i].listed_bytes());
+  }
+  out->reserve(size + kSpareBytes);
+}
+
 void FetchKv(const RangeQuery& query, const KeyVersion& version, std::string* out) {
   query.store.Fetch(query.view, version,
                     [out](std::string_view record) { base::AppendBytesField(*out, kKvsField, record); });
@@ -215,7 +224,11 @@ std::string_view IndexSource::KeyAt(size_t i) const {
 size_t IndexSource::Next(size_t max_keys, size_t max_size, std::string* out) {
   size_t keys = 0;
   while (keys < max_keys && out->size() < max_size) {
-    if (next_ == versions_.size()) LoadKeys(max_keys - keys);
+    if (next_ == versions_.size()) {
+      LoadKeys(max_keys - keys);
+      if (keys == 0 && !query_.args.keys_only)
+        ReserveFor(absl::MakeConstSpan(versions_).subspan(0, max_keys), max_size, out);
+    }
     KVD_CHECK(next_ < versions_.size(), "the index has fewer keys than it counted");
     const size_t appended = AppendSome(max_keys - keys, max_size, out);
     next_ += appended;

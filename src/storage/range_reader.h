@@ -28,6 +28,10 @@
 
 namespace kvd::storage {
 
+// Room in the buffer of a response for its header and its other fields. Without it the buffer would be copied
+// to a larger one.
+inline constexpr size_t kSpareBytes = 96;
+
 class StoreImpl;
 
 // A key-value pair as a field of RangeResponse, and of DeleteRangeResponse.
