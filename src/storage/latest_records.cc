@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/hash/hash.h"
 #include "base/check.h"
 #include "base/mutant.h"
@@ -23,6 +24,8 @@ constexpr int kEvictionSteps = 8;
 // TakeDue takes kMinTaken records, and kTakenPerChange more for each change.
 constexpr size_t kMinTaken = 64;
 constexpr size_t kTakenPerChange = 2;
+// Add prefetches the nodes of this many changes together.
+constexpr size_t kGroupChanges = 32;
 
 }  // namespace
 
@@ -56,15 +59,21 @@ struct alignas(64) LatestRecords::Shard {
     std::string_view key;
     size_t hash;
   };
+  // Matches the first node that the hash table tries, without reading it. That is mostly the right one.
+  struct Likely {
+    size_t hash;
+  };
   struct HashOf {
     using is_transparent = void;
     size_t operator()(const Node* node) const { return node->hash; }
     size_t operator()(const Wanted& wanted) const { return wanted.hash; }
+    size_t operator()(const Likely& likely) const { return likely.hash; }
   };
   struct SameKey {
     using is_transparent = void;
     bool operator()(const Node* a, const Node* b) const { return a == b; }
     bool operator()(const Node* a, const Wanted& b) const { return a->hash == b.hash && a->key() == b.key; }
+    bool operator()(const Node*, const Likely&) const { return true; }
   };
 
   void Add(std::unique_ptr<Node> node) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
@@ -80,6 +89,12 @@ struct alignas(64) LatestRecords::Shard {
     ring.pop_back();
     bytes -= node->cost();
     return std::unique_ptr<Node>(node);
+  }
+  // Prefetches the address that `part` returns for the likely node with this hash.
+  template <typename Part>
+  void Prefetch(size_t hash, Part part) {
+    base::MutexLock lock(mu);
+    if (const auto it = nodes.find(Likely{hash}); it != nodes.end()) __builtin_prefetch(part(*it));
   }
   void EvictSome(size_t capacity) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
 
@@ -155,14 +170,27 @@ void LatestRecords::Shard::EvictSome(size_t capacity) {
 }
 
 void LatestRecords::Add(absl::Span<const Event> events) {
-  for (const Event& event : events) AddOne(event);
+  for (size_t i = 0; i < events.size(); i += kGroupChanges) AddGroup(events.subspan(i, kGroupChanges));
   next_round_changes_ += events.size();
 }
 
-void LatestRecords::AddOne(const Event& event) {
-  const size_t hash = absl::HashOf(event.key);
+// A change misses the cache three times: for the node, its key, and the reference count of the old record. Each
+// loop starts one of these loads for all changes, so that they overlap.
+void LatestRecords::AddGroup(absl::Span<const Event> events) {
+  absl::InlinedVector<size_t, kGroupChanges> hashes;
+  for (const Event& event : events) hashes.push_back(absl::HashOf(event.key));
+  if (events.size() > 1) {
+    for (size_t hash : hashes) ShardOf(hash).Prefetch(hash, [](const Node* node) { return node; });
+    for (size_t hash : hashes) ShardOf(hash).Prefetch(hash, [](const Node* node) { return node->key_data; });
+  }
+  absl::InlinedVector<base::SharedBytes, kGroupChanges> replaced;
+  for (size_t i = 0; i < events.size(); ++i) replaced.push_back(AddOne(events[i], hashes[i]));
+  for (const base::SharedBytes& record : replaced) __builtin_prefetch(record.data());
+}
+
+base::SharedBytes LatestRecords::AddOne(const Event& event, size_t hash) {
   Shard& shard = ShardOf(hash);
-  base::SharedBytes replaced;  // freed after the lock is released
+  base::SharedBytes replaced;
   base::MutexLock lock(shard.mu);
   ++shard.changes;
   auto it = shard.nodes.find(Shard::Wanted{event.key, hash});
@@ -191,6 +219,7 @@ void LatestRecords::AddOne(const Event& event) {
     unwritten_.fetch_add(1, std::memory_order_release);
   }
   shard.EvictSome(options_.capacity_bytes / kShards);
+  return replaced;
 }
 
 // Starts a round with the rest of the last one and all records that became unwritten since, in key order.

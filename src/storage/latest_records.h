@@ -40,7 +40,7 @@ class LatestRecords {
     // Records become due when this many bytes, or changes, have been added since the last round of writing
     // began.
     size_t due_bytes = size_t{8} << 20;
-    size_t due_changes = 32'768;
+    size_t due_changes = 131'072;
   };
   explicit LatestRecords(const Options& options);
   ~LatestRecords();
@@ -95,7 +95,9 @@ class LatestRecords {
   static constexpr size_t kShards = 16;
 
   Shard& ShardOf(size_t hash) const;
-  void AddOne(const Event& event);
+  void AddGroup(absl::Span<const Event> events);
+  // Returns the record that the event replaces.
+  base::SharedBytes AddOne(const Event& event, size_t hash);
   void BeginRound(int64_t revision);
   void AppendUntil(size_t end, WriteBatch& batch);
 
