@@ -16,6 +16,11 @@ void CheckForeign(Table table) {
 
 }  // namespace
 
+void ApplyBatch::Prefetch(absl::Span<const std::string_view> keys) const {
+  base::ReaderLock lock(impl_->index_mu_);
+  impl_->index_.Prefetch(keys);
+}
+
 OpResult ApplyBatch::Put(const PutArgs& args, Answer answer) {
   Writer& writer = *impl_->writer_;
   OpResult result;

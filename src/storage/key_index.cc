@@ -5,15 +5,15 @@
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "base/check.h"
 #include "base/mutant.h"
 #include "storage/key_index_nodes.h"
 
 namespace kvd::storage {
 using key_index_internal::Entry;
-using key_index_internal::EraseBit;
+using key_index_internal::FingerprintOf;
 using key_index_internal::Inner;
-using key_index_internal::InsertBit;
 using key_index_internal::kFanout;
 using key_index_internal::kLoadFanout;
 using key_index_internal::kMaxHeight;
@@ -86,8 +86,9 @@ struct KeyIndex::Tree {
       node = inner->children[i];
     }
     path.leaf = static_cast<Leaf*>(node);
-    path.at = path.leaf->LowerBound(key);
-    path.found = path.at < path.leaf->n && path.leaf->entries[path.at]->key() == key;
+    path.at = path.leaf->Find(key);
+    path.found = path.at >= 0;
+    if (!path.found) path.at = path.leaf->LowerBound(key);
     return path;
   }
 
@@ -98,8 +99,8 @@ struct KeyIndex::Tree {
       node = inner->children[inner->ChildFor(key)];
     }
     const auto* leaf = static_cast<const Leaf*>(node);
-    int at = leaf->LowerBound(key);
-    return at < leaf->n && leaf->entries[at]->key() == key ? leaf->entries[at] : nullptr;
+    const int at = leaf->Find(key);
+    return at >= 0 ? leaf->entries[at] : nullptr;
   }
 
   void AddLive(const Path& path, const LiveSum& change) {
@@ -113,24 +114,19 @@ struct KeyIndex::Tree {
     entry_bytes += entry->bytes();
     if (entry->live()) AddLive(path, entry->sum());
     if (leaf->n < kFanout) {
-      InsertIntoLeaf(leaf, path.at, entry);
+      leaf->Insert(path.at, entry);
       return;
     }
     // The leaf is full. Keys that are inserted in ascending order do not split it in half, but start a new
     // one.
     bool at_end = path.at == kFanout && IsLast(path);
     int split = at_end ? kFanout : kFanout / 2;
-    auto* right = new Leaf;
+    Leaf* right = leaf->SplitOff(split);
     node_bytes += sizeof(Leaf);
-    right->n = kFanout - split;
-    std::copy(leaf->entries + split, leaf->entries + kFanout, right->entries);
-    right->live = split >= 64 ? 0 : leaf->live >> split;
-    leaf->n = split;
-    leaf->live &= MaskBelow(split);
     if (path.at >= split && (at_end || path.at > split)) {
-      InsertIntoLeaf(right, path.at - split, entry);
+      right->Insert(path.at - split, entry);
     } else {
-      InsertIntoLeaf(leaf, path.at, entry);
+      leaf->Insert(path.at, entry);
     }
     InsertSibling(path, path.depth, leaf, right, std::string(right->entries[0]->key()));
   }
@@ -217,9 +213,7 @@ struct KeyIndex::Tree {
     KVD_CHECK(path.found, "erasing a key that is not in the index");
     Leaf* leaf = path.leaf;
     Entry* entry = leaf->entries[path.at];
-    std::copy(leaf->entries + path.at + 1, leaf->entries + leaf->n, leaf->entries + path.at);
-    EraseBit(leaf->live, path.at);
-    --leaf->n;
+    leaf->Erase(path.at);
     --keys;
     entry_bytes -= entry->bytes();
     Entry::Free(entry);
@@ -252,12 +246,9 @@ struct KeyIndex::Tree {
     std::vector<std::pair<Node*, std::string_view>> level;  // nodes, each with its lowest key
     for (size_t i = 0; i < entries.size(); i += kLoadFanout) {
       auto* leaf = new Leaf;
-      leaf->n = static_cast<int>(std::min<size_t>(kLoadFanout, entries.size() - i));
-      for (int k = 0; k < leaf->n; ++k) {
-        Entry* entry = entries[i + static_cast<size_t>(k)];
-        leaf->entries[k] = entry;
-        leaf->live |= static_cast<uint64_t>(entry->live()) << k;
-        entry_bytes += entry->bytes();
+      for (size_t k = i; k < std::min(i + kLoadFanout, entries.size()); ++k) {
+        leaf->Insert(leaf->n, entries[k]);
+        entry_bytes += entries[k]->bytes();
       }
       level.emplace_back(leaf, leaf->entries[0]->key());
     }
@@ -293,13 +284,6 @@ struct KeyIndex::Tree {
     auto* inner = static_cast<Inner*>(node);
     for (int i = 0; i < inner->n; ++i) FreeNode(inner->children[i], with_entries);
     delete inner;
-  }
-
-  static void InsertIntoLeaf(Leaf* leaf, int at, Entry* entry) {
-    std::copy_backward(leaf->entries + at, leaf->entries + leaf->n, leaf->entries + leaf->n + 1);
-    leaf->entries[at] = entry;
-    InsertBit(leaf->live, at, entry->live());
-    ++leaf->n;
   }
 
   static bool IsLast(const Path& path) {
@@ -386,6 +370,38 @@ const KeyVersion* KeyIndex::FindLatest(std::string_view key) const {
 absl::Span<const KeyVersion> KeyIndex::Versions(std::string_view key) const {
   const Entry* entry = tree_->Find(key);
   return entry ? entry->versions() : absl::Span<const KeyVersion>();
+}
+
+// Each loop reads what the loop before has prefetched.
+void KeyIndex::Prefetch(absl::Span<const std::string_view> keys) const {
+  constexpr size_t kUsualKeys = 32;
+  if (keys.empty()) return;
+  absl::InlinedVector<const Node*, kUsualKeys> nodes(keys.size(), tree_->root);
+  while (!nodes[0]->leaf) {  // all leaves are at the same depth
+    for (size_t i = 0; i < keys.size(); ++i) {
+      const auto* inner = static_cast<const Inner*>(nodes[i]);
+      nodes[i] = inner->children[inner->ChildFor(keys[i])];
+      // The fingerprints of a leaf reach into its second cache line.
+      __builtin_prefetch(nodes[i]);
+      __builtin_prefetch(reinterpret_cast<const char*>(nodes[i]) + sizeof(Leaf::fingerprints));
+    }
+  }
+  absl::InlinedVector<Entry* const*, kUsualKeys> slots;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const auto* leaf = static_cast<const Leaf*>(nodes[i]);
+    const int at = leaf->NextCandidate(FingerprintOf(keys[i]));
+    if (at >= 0) __builtin_prefetch(slots.emplace_back(&leaf->entries[at]));
+  }
+  for (Entry* const* slot : slots) {
+    __builtin_prefetch(*slot);
+    __builtin_prefetch(*slot + 1);
+  }
+  for (Entry* const* slot : slots) {
+    const Entry& entry = **slot;
+    __builtin_prefetch(entry.key().data() + entry.key().size());
+    __builtin_prefetch(entry.versions().end() - 1);
+    __builtin_prefetch(entry.versions().end());
+  }
 }
 
 int64_t KeyIndex::CountLive(const base::KeyInterval& interval) const {

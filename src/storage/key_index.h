@@ -95,6 +95,9 @@ class KeyIndex {
   const KeyVersion* FindLatest(std::string_view key) const;
   // All kept versions of the key, ascending.
   absl::Span<const KeyVersion> Versions(std::string_view key) const;
+  // Starts to load the keys and their newest versions into the processor's cache. The cache misses of all keys
+  // overlap, whereas lookups wait for one after the other.
+  void Prefetch(absl::Span<const std::string_view> keys) const;
 
   // The number of keys in the interval that exist now. O(log n).
   int64_t CountLive(const base::KeyInterval& interval) const;

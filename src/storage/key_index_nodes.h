@@ -13,6 +13,7 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "absl/types/span.h"
 #include "base/check.h"
 #include "storage/key_index.h"
@@ -102,19 +103,6 @@ struct Node {
   explicit Node(bool is_leaf) : leaf(is_leaf) {}
 };
 
-struct Leaf : Node {
-  Leaf() : Node(true) {}
-  uint64_t live = 0;  // bit i: entries[i]->live()
-  Entry* entries[kFanout];
-
-  int LowerBound(std::string_view key) const {
-    return static_cast<int>(
-        std::lower_bound(entries, entries + n, key,
-                         [](const Entry* e, std::string_view k) { return e->key() < k; }) -
-        entries);
-  }
-};
-
 // A mask of the bits below bit `i`.
 inline uint64_t MaskBelow(int i) {
   return i >= 64 ? ~uint64_t{0} : (uint64_t{1} << i) - 1;
@@ -129,6 +117,62 @@ inline void EraseBit(uint64_t& mask, int i) {
   uint64_t high = i >= 63 ? 0 : (mask >> 1) & ~MaskBelow(i);
   mask = (mask & MaskBelow(i)) | high;
 }
+
+inline uint8_t FingerprintOf(std::string_view key) {
+  return static_cast<uint8_t>(absl::HashOf(key));
+}
+
+struct Leaf : Node {
+  Leaf() : Node(true) {}
+  uint64_t live = 0;  // bit i: entries[i]->live()
+  // Of the keys. A binary search reads six entries, and each is a cache miss. Find mostly reads one.
+  uint8_t fingerprints[kFanout];
+  Entry* entries[kFanout];
+
+  // The first position from `from` on that has this fingerprint, or -1.
+  int NextCandidate(uint8_t fingerprint, int from = 0) const {
+    const void* match = std::memchr(fingerprints + from, fingerprint, static_cast<size_t>(n - from));
+    return match == nullptr ? -1 : static_cast<int>(static_cast<const uint8_t*>(match) - fingerprints);
+  }
+  // The position of the key, or -1.
+  int Find(std::string_view key) const {
+    const uint8_t wanted = FingerprintOf(key);
+    int at = NextCandidate(wanted);
+    while (at >= 0 && entries[at]->key() != key) at = NextCandidate(wanted, at + 1);
+    return at;
+  }
+  int LowerBound(std::string_view key) const {
+    return static_cast<int>(
+        std::lower_bound(entries, entries + n, key,
+                         [](const Entry* e, std::string_view k) { return e->key() < k; }) -
+        entries);
+  }
+  void Insert(int at, Entry* entry) {
+    std::copy_backward(entries + at, entries + n, entries + n + 1);
+    std::copy_backward(fingerprints + at, fingerprints + n, fingerprints + n + 1);
+    entries[at] = entry;
+    fingerprints[at] = FingerprintOf(entry->key());
+    InsertBit(live, at, entry->live());
+    ++n;
+  }
+  void Erase(int at) {
+    std::copy(entries + at + 1, entries + n, entries + at);
+    std::copy(fingerprints + at + 1, fingerprints + n, fingerprints + at);
+    EraseBit(live, at);
+    --n;
+  }
+  // Moves the entries from `at` on to a new leaf, which the caller owns.
+  Leaf* SplitOff(int at) {
+    auto* right = new Leaf;
+    right->n = n - at;
+    std::copy(entries + at, entries + n, right->entries);
+    std::copy(fingerprints + at, fingerprints + n, right->fingerprints);
+    right->live = at >= 64 ? 0 : live >> at;
+    n = at;
+    live &= MaskBelow(at);
+    return right;
+  }
+};
 
 struct Inner : Node {
   Inner() : Node(false) {}

@@ -95,6 +95,9 @@ class ApplyBatch {
   ApplyBatch(ApplyBatch&&) = default;
   ApplyBatch& operator=(ApplyBatch&&) = default;
 
+  // Announces the keys of the next few dozen operations, which makes them faster. Changes nothing.
+  void Prefetch(absl::Span<const std::string_view> keys) const;
+
   // Errors: kLeaseNotFound, kKeyNotFound.
   OpResult Put(const PutArgs& args, Answer answer = Answer::kFull);
   OpResult DeleteRange(const DeleteRangeArgs& args, Answer answer = Answer::kFull);

@@ -41,6 +41,8 @@ using storage::Table;
 // enough to answer the first ones soon.
 constexpr size_t kMaxBatchEntries = 4096;
 constexpr size_t kMaxBatchBytes = 8 << 20;
+// Entries whose keys are prefetched together.
+constexpr size_t kPrefetchedEntries = 32;
 
 // Between two lines about slow batches: a slow disk makes all of them slow.
 constexpr base::Nanos kSlowReportInterval = std::chrono::seconds(1);
@@ -65,6 +67,22 @@ bool ChangesPermissions(std::string_view entry) {
     if (AuthStore::Takes(fields.field())) return true;
   }
   return false;
+}
+
+// Tells the store which keys the first entries put.
+void PrefetchPuts(const std::deque<raft::Entry>& entries, const ApplyBatch& batch) {
+  const size_t count = std::min(entries.size(), kPrefetchedEntries);
+  if (count < 2) return;
+  for (size_t i = 0; i < count; ++i) __builtin_prefetch(entries[i].data.data());
+  absl::InlinedVector<std::string_view, kPrefetchedEntries> keys;
+  for (size_t i = 0; i < count; ++i) {
+    LogRequest request;
+    if (!DecodeLogEntry(entries[i].data.view(), &request) || request.field != RequestField::kPut) continue;
+    storage::PutArgs put;
+    ReadPut(request.request, &put, WireTypes::kAny);
+    keys.push_back(put.key);
+  }
+  batch.Prefetch(keys);
 }
 
 }  // namespace
@@ -217,6 +235,8 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
   while (!entries.empty() && count < most && bytes < kMaxBatchBytes) {
     // Reads are checked with new permissions at once. What was written before must be there by then.
     if (count > 0 && parts_.auth.enabled() && ChangesPermissions(entries.front().data.view())) break;
+    if (count % kPrefetchedEntries == 0 && entries.front().index > index)
+      PrefetchPuts(entries, batch.apply());
     raft::Entry entry = std::move(entries.front());
     entries.pop_front();
     if (KVD_MUTANT("applied_twice_after_restart") && entry.index == index && count == 0 &&

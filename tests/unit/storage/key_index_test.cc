@@ -272,6 +272,7 @@ TEST(KeyIndexTest, Sweep_OfAllKeys_LeavesAnEmptyIndex) {
   for (int i = 0; i < 20'000; ++i)
     index.Append("k" + std::to_string(i), {.mod_main = ++revision, .tombstone = true});
   EXPECT_EQ(index.live_keys(), 0);
+  index.Prefetch({"", "k1", "k19999", "missing"});
   size_t full = index.memory_bytes();
   std::vector<DeadVersion> dead;
   bool kept = false;
@@ -280,6 +281,7 @@ TEST(KeyIndexTest, Sweep_OfAllKeys_LeavesAnEmptyIndex) {
   EXPECT_EQ(dead.size(), 40'000u);
   EXPECT_EQ(index.keys(), 0);
   EXPECT_LT(index.memory_bytes(), full / 100);
+  index.Prefetch({"k1", "again"});
   index.Append("again", {.mod_main = revision + 2, .create_main = revision + 2, .version = 1});
   EXPECT_EQ(index.CountLive(base::KeyInterval::All()), 1);
 }
