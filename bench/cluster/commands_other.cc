@@ -1,5 +1,6 @@
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -159,6 +160,13 @@ void RepeatForever(const Setup& setup, const std::string& activity, uint64_t key
   }
 }
 
+// Keeps one processor busy, at the priority of a member's long work, and sends no request. This shows how much
+// the machine itself delays puts beside any work.
+void SpinForever() {
+  setpriority(PRIO_PROCESS, 0, 5);
+  for (;;) NowNs();
+}
+
 }  // namespace
 
 Report RunKeepAlive(Options& options) {
@@ -226,6 +234,8 @@ Report RunDuring(Options& options) {
     beside.Start();
   } else if (activity == "watchers") {
     watchers = std::make_unique<StalledWatchers>(setup, keys);
+  } else if (activity == "spin") {
+    other = std::make_unique<OtherProcess>(SpinForever);
   } else {
     other = std::make_unique<OtherProcess>([&] { RepeatForever(setup, activity, keys); });
   }

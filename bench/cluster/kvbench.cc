@@ -42,7 +42,8 @@ const std::map<std::string, Command>& Commands() {
       {"catch-up", {kvd::bench::RunCatchUp, "a watch from the past: --from REVISION --events"}},
       {"during",
        {kvd::bench::RunDuring,
-        "puts at rest, then beside --activity list|compact|snapshot|watchers: --keys --value [--every S]"}},
+        "puts at rest, then beside --activity list|compact|snapshot|watchers|spin: --keys --value [--every "
+        "S]"}},
       {"gap", {kvd::bench::RunGap, "the longest time without an acknowledged put, on any of the endpoints"}},
       {"idle", {kvd::bench::RunIdle, "--connections that do nothing"}},
       {"ready", {kvd::bench::RunReady, "waits for a linearizable read: --timeout S"}},

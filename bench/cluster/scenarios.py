@@ -231,11 +231,12 @@ def leases(session, scale):
 
 
 def during(session, scale):
-    """Puts that are due 1,000 times a second, at rest and beside something large; three members, 100,000 keys."""
+    """Puts that are due 1,000 times a second, at rest and beside something large; three members, 100,000 keys.
+    "spin" is a busy loop in another process: the limit of the machine."""
     keys = ["--keys", 100_000, "--rate", 1000]
     session.run("fill", "--keys", 100_000)
     session.run("fill", "--keys", 100_000)
-    for activity in ("compact", "list", "snapshot", "watchers"):
+    for activity in ("spin", "compact", "list", "snapshot", "watchers"):
         session.take(f"put_beside_{activity}", "during", *keys, "--activity", activity, *window(4 * scale))
 
 
