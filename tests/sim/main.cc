@@ -192,6 +192,7 @@ class Runner {
   bool PrintProbes() const {
     size_t never = 0;
     for (size_t i = 0; i < SiteNames().size(); ++i) {
+      if (IsOnlyReachedAfterADefect(SiteNames()[i])) continue;
       uint64_t hits = SiteCounters::Shared().Get(i);
       if (hits == 0) ++never;
       std::printf("%12llu  %s%s\n", static_cast<unsigned long long>(hits),

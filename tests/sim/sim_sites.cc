@@ -142,6 +142,10 @@ absl::Span<const std::string_view> SiteNames() {
   return kNames;
 }
 
+bool IsOnlyReachedAfterADefect(std::string_view name) {
+  return name == "node/difference not confirmed";  // needs members with different data
+}
+
 SiteCounters& SiteCounters::Shared() {
   static_assert(std::size(kNames) <= kMost);
   static SiteCounters* shared = [] {

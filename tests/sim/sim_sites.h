@@ -20,6 +20,8 @@ namespace kvd::sim {
 
 // The names of all sites, sorted.
 absl::Span<const std::string_view> SiteNames();
+// True for a site that no correct run reaches.
+bool IsOnlyReachedAfterADefect(std::string_view name);
 
 // One counter for each name, in the order of SiteNames().
 class SiteCounters {
