@@ -1,4 +1,5 @@
 """What helps to find out why a member is slow: traces for an OpenTelemetry collector, and profiles for `go tool pprof`."""
+import json
 import os
 import queue
 import shutil
@@ -79,9 +80,15 @@ def profile(args):
         url = cluster.members[0].client_url
         stop = threading.Event()
 
+        # Most of the work is in the applier, so that the few samples of a busy machine show it. Each comparison visits
+        # all keys.
+        puts = [{"requestPut": {"key": f"a{i:03}"}} for i in range(128)]
+        comparisons = 128 * [{"key": "AA==", "range_end": "AA==", "target": "VALUE", "result": "EQUAL", "value": ""}]
+        post(url, "kv/txn", json.dumps({"success": puts}))
+
         def load():
             while not stop.is_set():
-                post(url, "kv/put", '{"key":"YQ=="}')
+                post(url, "kv/txn", json.dumps({"compare": comparisons, "success": puts[:1]}))
 
         thread = threading.Thread(target=load)
         thread.start()
