@@ -15,7 +15,7 @@ build_packages=(
 test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy monit
   chromium chromium-driver python3-selenium)
 dist_packages=(binutils jq python3 mmdebstrap)
-long_test_packages=(buildah runc systemd-container)
+long_test_packages=(buildah systemd-container)
 lint_packages=(clang-format-14 clang-tidy-14 jq)
 profile_packages=(linux-perf)
 fuzz_packages=(clang-14 libclang-rt-14-dev llvm-14)
@@ -32,7 +32,8 @@ case "${1:-build}" in
   lint) wanted=("${build_packages[@]}" "${lint_packages[@]}") ;;
   profile) wanted=("${build_packages[@]}" "${test_packages[@]}" "${profile_packages[@]}") ;;
   fuzz) wanted=("${build_packages[@]}" "${fuzz_packages[@]}") ;;
-  all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
+  all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
+     "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
   *) echo "usage: $0 [build|test|test-all|dist|lint|profile|fuzz|all]" >&2; exit 2 ;;
 esac
 
