@@ -217,6 +217,8 @@ base::SharedBytes LatestRecords::AddOne(const Event& event, size_t hash) {
     next_round_.push_back(node);
     next_round_bytes_ += node->cost();
     unwritten_.fetch_add(1, std::memory_order_release);
+  } else if (node->record.size() > replaced.size()) {
+    next_round_bytes_ += node->record.size() - replaced.size();
   }
   shard.EvictSome(options_.capacity_bytes / kShards);
   return replaced;

@@ -124,6 +124,13 @@ TEST_F(LatestRecordsTest, TakeDue_CountsBytesToo) {
   EXPECT_EQ(Taken().size(), 3u);
 }
 
+TEST_F(LatestRecordsTest, TakeDue_CountsTheGrowthOfAnUnwrittenRecord) {
+  Make({.due_bytes = 100'000});
+  Put("key", "1");
+  Put("key", std::string(100'000, 'v'));
+  EXPECT_EQ(Taken().size(), 2u);
+}
+
 TEST_F(LatestRecordsTest, TakeDue_InSlices_HasTheMarkOnlyInTheLast) {
   Make({.due_changes = 100});
   for (int i = 100; i < 200; ++i) Put("k" + std::to_string(i), "old");
