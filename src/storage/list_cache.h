@@ -50,6 +50,7 @@ class ListCache {
   };
   using Key = std::pair<int64_t, int64_t>;
 
+  void Prefetch(absl::Span<const KeyVersion> versions) const ABSL_SHARED_LOCKS_REQUIRED(mutex_);
   void EvictOldestBlock() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const size_t capacity_bytes_;
