@@ -5,6 +5,7 @@ kvd_room(storage
     compaction_hash.cc
     hash.cc
     history.cc
+    history_loader.cc
     image.cc
     key_index.cc
     latest_records.cc

@@ -43,6 +43,17 @@ struct KeyIndex::Tree {
     for (auto& [key, entry] : older) Entry::Free(entry);
   }
 
+  // Sorts copies of the revisions, because each look into an entry would be a cache miss.
+  void SortByRevision() {
+    std::vector<std::pair<int64_t, Entry*>> order;
+    order.reserve(latest.size());
+    for (Entry* entry : latest) order.emplace_back(entry->one.mod_main, entry);
+    std::stable_sort(order.begin(), order.end(),
+                     [](const auto& a, const auto& b) { return a.first < b.first; });
+    by_revision.reserve(latest.size());
+    for (const auto& [revision, entry] : order) by_revision.push_back(entry);
+  }
+
   // The entry of `latest` that has this version, or null. Calls come with ascending revisions, so that one
   // pass over by_revision replaces a lookup by key for each.
   Entry* MatchLatest(std::string_view key, const KeyVersion& version) {
@@ -528,11 +539,7 @@ void KeyIndex::LoadLatest(std::string_view key, const KeyVersion& version) {
 }
 
 void KeyIndex::LoadVersion(std::string_view key, const KeyVersion& version) {
-  if (tree_->by_revision.empty() && !tree_->latest.empty()) {
-    tree_->by_revision = tree_->latest;
-    std::stable_sort(tree_->by_revision.begin(), tree_->by_revision.end(),
-                     [](const Entry* a, const Entry* b) { return a->one.mod_main < b->one.mod_main; });
-  }
+  if (tree_->by_revision.empty() && !tree_->latest.empty()) tree_->SortByRevision();
   if (Entry* entry = tree_->MatchLatest(key, version)) {
     entry->one = version;
     ++tree_->matched;

@@ -2,9 +2,11 @@
 #include <map>
 #include <string>
 
+#include "absl/cleanup/cleanup.h"
 #include "base/executor.h"
 #include "base/log.h"
 #include "base/sites.h"
+#include "storage/history_loader.h"
 #include "storage/store_impl.h"
 #include "storage/sweeper.h"
 #include "storage/writer.h"
@@ -34,6 +36,10 @@ absl::Status StoreImpl::Load() {
   engine_->Get(TableKey(Table::kMeta, kConfStateKey), &conf_state);
   if (absl::Status restored = RestoreLatest(state.revision); !restored.ok()) return restored;
 
+  engine_->PauseCompactions(true);
+  absl::Cleanup resume_compactions = [this] { engine_->PauseCompactions(false); };
+  // The list cache is still empty, so the loader may use that much memory.
+  HistoryLoader history(*engine_, background_, options_.list_cache_bytes);
   base::WriterLock lock(index_mu_);
   // First the live keys, in key order. The history then adds their older versions and the deleted keys.
   int64_t live = 0;
@@ -55,38 +61,25 @@ absl::Status StoreImpl::Load() {
     ++live;
   }
   latest.reset();
-  auto history = engine_->NewIterator({.lower = TableKey(Table::kRevision, {}),
-                                       .upper = TableEnd(Table::kRevision),
-                                       .snapshot = nullptr,
-                                       .keep_cached = false});
-  for (; history->Valid(); history->Next()) {
-    Revision revision;
-    bool tombstone = false;
-    StoredRecord record;
-    if (!DecodeHistory(*history, &revision, &tombstone, &record)) {
-      return Damaged("a record of the history does not decode");
+  for (HistoryLoader::Chunk chunk; !chunk.last;) {
+    chunk = history.Next();
+    if (chunk.damaged) return Damaged("a record of the history does not decode");
+    std::string_view keys = chunk.keys;
+    for (const auto& [version, key_size, raised] : chunk.records) {
+      if (version.mod_main > state.revision) return Damaged("the history goes beyond the current revision");
+      if (raised) {
+        raised_revisions_.push_back(version.mod_main);
+      } else {
+        index_.LoadVersion(keys.substr(0, key_size), version);
+      }
+      leased |= version.leased;
+      keys.remove_prefix(key_size);
     }
-    const KeyValueView& kv = record.kv;
-    if (revision.main > state.revision) return Damaged("the history goes beyond the current revision");
-    if (IsRaisedRevision(history->value(), tombstone)) {
-      raised_revisions_.push_back(revision.main);
-      continue;
-    }
-    KeyVersion version;
-    version.mod_main = revision.main;
-    version.mod_sub = static_cast<uint32_t>(revision.sub);
-    version.create_main = tombstone ? 0 : kv.create_revision;
-    version.version = tombstone ? 0 : kv.version;
-    version.set_record_bytes(tombstone ? 0 : record.record_size);
-    version.tombstone = tombstone;
-    version.leased = kv.lease != 0;
-    version.large = record.large;
-    leased |= version.leased;
-    index_.LoadVersion(kv.key, version);
   }
   if (!index_.FinishLoad() || index_.live_keys() != live)
     return Damaged("the history and the latest records disagree");
 
+  std::move(resume_compactions).Invoke();
   has_leased_keys_ = leased;
   revision_ = state.revision;
   compact_revision_ = state.compact_revision;

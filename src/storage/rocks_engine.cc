@@ -186,6 +186,49 @@ class RocksIterator final : public EngineIterator {
   std::unique_ptr<rocksdb::Iterator> it_;
 };
 
+// Limits the rate of writes with low priority, which are compactions. RocksDB gives flushes a high priority,
+// and gives both a higher one once they delay client writes. Those are not limited.
+class CompactionLimiter final : public rocksdb::RateLimiter {
+ public:
+  explicit CompactionLimiter(uint64_t bytes_per_second)
+      : limiter_(rocksdb::NewGenericRateLimiter(static_cast<int64_t>(bytes_per_second), 100'000)) {}
+  void SetBytesPerSecond(int64_t rate) override { limiter_->SetBytesPerSecond(rate); }
+  using RateLimiter::Request;
+  void Request(const int64_t bytes, const rocksdb::Env::IOPriority priority,
+               rocksdb::Statistics* statistics) override {
+    if (priority == rocksdb::Env::IO_LOW) {
+      WaitWhilePaused();
+      limiter_->Request(bytes, priority, statistics, OpType::kWrite);
+    }
+  }
+  int64_t GetSingleBurstBytes() const override { return limiter_->GetSingleBurstBytes(); }
+  int64_t GetTotalBytesThrough(const rocksdb::Env::IOPriority priority) const override {
+    return limiter_->GetTotalBytesThrough(priority);
+  }
+  int64_t GetTotalRequests(const rocksdb::Env::IOPriority priority) const override {
+    return limiter_->GetTotalRequests(priority);
+  }
+  int64_t GetBytesPerSecond() const override { return limiter_->GetBytesPerSecond(); }
+
+  // Stops a running compaction at its next write. RocksDB's own pause would wait for the compaction's end.
+  void Pause(bool paused) {
+    base::MutexLock lock(mutex_);
+    paused_ = paused;
+    resumed_.NotifyAll();
+  }
+
+ private:
+  void WaitWhilePaused() {
+    base::MutexLock lock(mutex_);
+    while (paused_) resumed_.Wait(mutex_);
+  }
+
+  const std::unique_ptr<rocksdb::RateLimiter> limiter_;
+  base::Mutex mutex_;
+  base::CondVar resumed_;
+  bool paused_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
 // A RocksDB database, and what it uses.
 struct OpenedRocks {
   std::unique_ptr<rocksdb::Env> env;  // null: RocksDB's own
@@ -288,6 +331,11 @@ class RocksEngine : public Engine {
   }
   rocksdb::DB& db() { return *db_; }
   void StopCompacting() override { stop_compacting_.store(true, std::memory_order_release); }
+  void PauseCompactions(bool paused) override {
+    // MakeOptions sets no other kind of limiter.
+    const auto limiter = std::static_pointer_cast<CompactionLimiter>(db_->GetDBOptions().rate_limiter);
+    if (limiter != nullptr) limiter->Pause(paused);
+  }
   EngineSizes Sizes() override {
     EngineSizes sizes;
     uint64_t all_separate = 0;
@@ -462,33 +510,6 @@ class PartitionerFactory final : public rocksdb::SstPartitionerFactory {
       const rocksdb::SstPartitioner::Context&) const override {
     return std::make_unique<Partitioner>();
   }
-};
-
-// Limits the rate of writes with low priority, which are compactions. RocksDB gives flushes a high priority,
-// and gives both a higher one once they delay client writes. Those are not limited.
-class CompactionLimiter final : public rocksdb::RateLimiter {
- public:
-  explicit CompactionLimiter(uint64_t bytes_per_second)
-      : limiter_(rocksdb::NewGenericRateLimiter(static_cast<int64_t>(bytes_per_second), 100'000)) {}
-  void SetBytesPerSecond(int64_t rate) override { limiter_->SetBytesPerSecond(rate); }
-  using RateLimiter::Request;
-  void Request(const int64_t bytes, const rocksdb::Env::IOPriority priority,
-               rocksdb::Statistics* statistics) override {
-    if (priority == rocksdb::Env::IO_LOW) {
-      limiter_->Request(bytes, priority, statistics, OpType::kWrite);
-    }
-  }
-  int64_t GetSingleBurstBytes() const override { return limiter_->GetSingleBurstBytes(); }
-  int64_t GetTotalBytesThrough(const rocksdb::Env::IOPriority priority) const override {
-    return limiter_->GetTotalBytesThrough(priority);
-  }
-  int64_t GetTotalRequests(const rocksdb::Env::IOPriority priority) const override {
-    return limiter_->GetTotalRequests(priority);
-  }
-  int64_t GetBytesPerSecond() const override { return limiter_->GetBytesPerSecond(); }
-
- private:
-  const std::unique_ptr<rocksdb::RateLimiter> limiter_;
 };
 
 rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::shared_ptr<DiskListener> disk) {

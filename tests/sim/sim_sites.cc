@@ -99,6 +99,7 @@ constexpr std::string_view kNames[] = {
     "storage/latest due",
     "storage/latest records restored from the history",
     "storage/list without the cache",
+    "storage/load one record",
     "storage/no room for a sweep",
     "storage/sweep one key",
     "wal/corruption found",

@@ -76,6 +76,7 @@ MemoryWatch::MemoryWatch(base::MemoryBudget& budget, const MemoryShares& shares,
       events_charge_(budget, "events for watchers") {}
 
 void MemoryWatch::Start() {
+  background_.Post(GiveFreeMemoryBack);  // opening the store has freed its buffers
   if (shares_.limit == 0) return;
   budget_.SetLimit(shares_.ForRequests(0));
   background_.Post([this] { Tick(); });

@@ -3,6 +3,7 @@ kvd_test(storage_test
     bulk_loader_test.cc
     concurrency_test.cc
     engine_test.cc
+    history_loader_test.cc
     key_index_test.cc
     latest_records_test.cc
     list_cache_test.cc
