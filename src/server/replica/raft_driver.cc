@@ -566,14 +566,17 @@ raft::Index RaftDriver::UnneededByFollowers(const raft::Status& status) {
 
 void RaftDriver::TrimLog() {
   const bool hard = KVD_BUGGIFY("node/trim hard");
+  const uint64_t max_bytes_alone = options_.max_log_bytes / 8;
   // If the last trim had to leave a large log, the next one waits until the log has grown noticeably.
-  const bool grown =
-      log_->bytes() > std::max(options_.max_log_bytes, trimmed_bytes_ + options_.max_log_bytes / 16);
+  const bool grown = log_->bytes() > std::max(max_bytes_alone, trimmed_bytes_ + options_.max_log_bytes / 16);
   if (!hard && !grown && reported_applied_ < trimmed_at_ + options_.trim_every) return;
   trimmed_at_ = reported_applied_;
   trimmed_bytes_ = log_->bytes();
   const bool too_large = hard || log_->bytes() > options_.max_log_bytes;
-  const uint64_t keep = too_large ? 0 : options_.catch_up_entries;
+  // A single member has no follower that could catch up. A short log still spares a new member the snapshot.
+  const bool large_and_alone = log_->bytes() > max_bytes_alone && core_->role() == raft::Role::kLeader &&
+                               core_->GetStatus().peers.size() == 1;
+  const uint64_t keep = too_large || large_and_alone ? 0 : options_.catch_up_entries;
   if (reported_applied_ <= keep) return;
   raft::Index end = reported_applied_ - keep;
   if (!hard && core_->role() == raft::Role::kLeader) {

@@ -23,7 +23,7 @@ class DriverMember final : public RaftTransport, public CommitSink {
  public:
   DriverMember(raft::NodeId id, base::SimScheduler& scheduler,
                std::vector<std::unique_ptr<DriverMember>>& all,
-               const RaftDriver::Options& options = RaftDriver::Options())
+               const RaftDriver::Options& options = RaftDriver::Options(), raft::NodeId voters = kMembers)
       : all_(all),
         consensus_(scheduler.NewExecutor("consensus")),
         log_(scheduler.NewExecutor("log")),
@@ -38,15 +38,18 @@ class DriverMember final : public RaftTransport, public CommitSink {
             .on_failure = [](const absl::Status& status) { ADD_FAILURE() << status; }});
     raft::Config config;
     config.id = id;
-    for (raft::NodeId voter = 1; voter <= kMembers; ++voter) config.conf_state.voters.push_back(voter);
+    for (raft::NodeId voter = 1; voter <= voters; ++voter) config.conf_state.voters.push_back(voter);
+    auto memory_log = std::make_unique<raft::MemoryLog>();
+    memory_log_ = memory_log.get();
     driver_ = std::make_unique<RaftDriver>(
-        config, std::make_unique<raft::MemoryLog>(), id,
+        config, std::move(memory_log), id,
         RaftDriver::Parts{*consensus_, *writer_, /*transport=*/*this, /*sink=*/*this, proposals_}, options,
         [this](const RaftDriver::State& state) { states_.push_back(state); });
     driver_->Start();
   }
 
   RaftDriver& driver() { return *driver_; }
+  uint64_t log_bytes() const { return memory_log_->bytes(); }
   // Messages with a commit index that RaftDriver::commit() did not show yet.
   int told_too_early() const { return told_too_early_; }
   // The highest commit index that it has sent.
@@ -106,6 +109,7 @@ class DriverMember final : public RaftTransport, public CommitSink {
   std::vector<RaftDriver::State> states_;
   std::unique_ptr<LogWriter> writer_;
   std::unique_ptr<RaftDriver> driver_;
+  const raft::MemoryLog* memory_log_ = nullptr;  // owned by driver_
   int told_too_early_ = 0;
   raft::Index told_ = 0;
   bool cut_ = false;
@@ -149,6 +153,30 @@ TEST(RaftDriverTest, CommitIndex_IsSentToFollowersAtOnce) {
     scheduler.RunFor(std::chrono::milliseconds(1));
     for (const auto& member : members) {
       EXPECT_EQ(member->driver().commit(), members[0]->driver().state().last_index);
+    }
+  }
+}
+
+TEST(RaftDriverTest, EntriesForCatchingUp_AreKeptOnlyIfThereAreOtherMembers) {
+  RaftDriver::Options options;
+  options.max_log_bytes = 1'000'000;
+  for (raft::NodeId voters : {1, 3}) {
+    base::SimScheduler scheduler(12);
+    std::vector<std::unique_ptr<DriverMember>> members;
+    for (raft::NodeId id = 1; id <= voters; ++id) {
+      members.push_back(std::make_unique<DriverMember>(id, scheduler, members, options, voters));
+    }
+    members[0]->driver().Campaign();
+    scheduler.RunFor(std::chrono::seconds(1));
+    for (int i = 0; i < 80; ++i) {
+      members[0]->driver().Propose(0, base::SharedBytes(std::string(10'000, 'x')));
+      scheduler.RunFor(std::chrono::milliseconds(1));
+    }
+    ASSERT_GT(members[0]->driver().commit(), 80u);
+    if (voters == 1) {
+      EXPECT_LT(members[0]->log_bytes(), 200'000u);
+    } else {
+      for (const auto& member : members) EXPECT_GE(member->log_bytes(), 800'000u);
     }
   }
 }
