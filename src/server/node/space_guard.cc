@@ -23,6 +23,10 @@ constexpr uint64_t kUnknownBytes = uint64_t{1} << 62;
 constexpr base::Nanos kAlarmInterval = std::chrono::seconds(1);
 constexpr base::Nanos kReclaimInterval = std::chrono::seconds(5);
 constexpr base::Nanos kGarbageInterval = std::chrono::seconds(10);
+// Writes are slow if they add less than kSlowGrowthBytes in kRateInterval. Then a flush is due at kEarlyFlushBytes.
+constexpr base::Nanos kRateInterval = std::chrono::milliseconds(500);
+constexpr uint64_t kSlowGrowthBytes = 512 << 10;
+constexpr uint64_t kEarlyFlushBytes = 16 << 20;
 
 }  // namespace
 
@@ -75,6 +79,7 @@ void SpaceGuard::Check() {
   db_size_.store(store_.size_bytes(), std::memory_order_release);
   CheckDisk();
   CheckQuota();
+  FlushIfWritesAreSlow();
   if (Now() >= next_garbage_) {
     next_garbage_ = Now() + kGarbageInterval;
     store_.HintGarbage(bulk_);
@@ -131,6 +136,20 @@ void SpaceGuard::CheckQuota() {
     KVD_LOG(kInfo, "the database is below its quota again", {"size", db_size()}, {"quota", quota});
     ProposeAlarm(false);
   }
+}
+
+void SpaceGuard::FlushIfWritesAreSlow() {
+  if (Now() < next_rate_sample_) return;
+  next_rate_sample_ = Now() + kRateInterval;
+  const uint64_t unflushed = store_.unflushed_bytes();
+  const uint64_t before = std::exchange(sampled_unflushed_, unflushed);
+  // Fewer bytes than before mean that the engine has flushed, so the rate is unknown.
+  const bool slow = unflushed >= before && unflushed - before < kSlowGrowthBytes;
+  if (!slow || unflushed < kEarlyFlushBytes || flushing_early_.exchange(true)) return;
+  bulk_.Post([this] {
+    if (!disk_nearly_full()) store_.TryFlush();  // otherwise CheckDisk decides
+    flushing_early_.store(false);
+  });
 }
 
 void SpaceGuard::Flush() {

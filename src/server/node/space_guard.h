@@ -9,6 +9,8 @@
 // It also removes what no longer needs its space: large values that were deleted, and databases of old
 // snapshots.
 //
+// Memory: while writes are slow, it flushes the store early. A large memtable pays only under heavy writes.
+//
 // Thread-safety: Check and RemoveUnusedFiles on the background executor; the rest on any thread. Sizes are in
 // bytes, as of the last Check. Ownership: borrows everything; the executors must have stopped before it is
 // destroyed.
@@ -65,6 +67,7 @@ class SpaceGuard {
  private:
   void CheckDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void CheckQuota() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void FlushIfWritesAreSlow() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Flush();
   void Reclaim() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void ProposeAlarm(bool raise);
@@ -83,8 +86,11 @@ class SpaceGuard {
   std::optional<uint64_t> reclaimed_sweeps_ ABSL_GUARDED_BY(background_role_);
   base::Nanos next_reclaim_ ABSL_GUARDED_BY(background_role_){0};
   base::Nanos next_garbage_ ABSL_GUARDED_BY(background_role_){0};
+  base::Nanos next_rate_sample_ ABSL_GUARDED_BY(background_role_){0};
+  uint64_t sampled_unflushed_ ABSL_GUARDED_BY(background_role_) = 0;
 
   std::atomic<bool> removing_files_{false};  // on the bulk executor, or about to
+  std::atomic<bool> flushing_early_{false};  // on the bulk executor, or about to
   std::atomic<uint64_t> db_size_{0};
   std::atomic<bool> disk_nearly_full_{false};
   std::atomic<uint64_t> disk_free_;

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdlib>
+#include <filesystem>
 #include <memory>
 #include <optional>
 #include <string>
@@ -11,6 +13,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "fake_cluster_access.h"
 #include "server/disk/member_disk.h"
+#include "storage/rocks_engine.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -148,6 +151,29 @@ TEST_F(SpaceGuardTest, NearlyFullVolumeOfTheLog_RefusesAndFlushes) {
   fs_.log_free = 10 * kReserve;
   Check();
   EXPECT_FALSE(guard_->disk_nearly_full());
+}
+
+TEST_F(SpaceGuardTest, LargeMemtable_IsFlushedOnlyWhileWritesAreSlow) {
+  std::string path = ::testing::TempDir() + "kvd-space-XXXXXX";
+  ASSERT_NE(::mkdtemp(path.data()), nullptr);
+  store_ = storage::Store::Open(storage::OpenRocksEngine(path, {}).value(), *bulk_).value();
+  Start({.member_id = kMember});
+  const auto write = [this](int half_seconds, size_t bytes) {
+    for (int i = 0; i < half_seconds; ++i) {
+      Put(bytes);
+      Check();
+      world_.RunFor(std::chrono::milliseconds(500));
+    }
+  };
+  write(3, 1000);
+  EXPECT_EQ(store_->PersistedApplied().index, 0u) << "too little to flush";
+  write(20, 1 << 20);
+  EXPECT_EQ(store_->PersistedApplied().index, 0u) << "heavy writes";
+  write(3, 1000);
+  EXPECT_GT(store_->PersistedApplied().index, 23u);
+  EXPECT_LT(store_->unflushed_bytes(), 2u << 20);
+  store_.reset();
+  std::filesystem::remove_all(path);
 }
 
 }  // namespace
