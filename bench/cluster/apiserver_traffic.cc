@@ -108,8 +108,19 @@ bool ApiserverTraffic::AcceptWrite(Slot& slot, std::string_view message) {
   const std::optional<Field> succeeded = Find(message, 2);
   latest_ = std::max(latest_, revision);
   Key& key = keys_[slot.number];
-  key.mod_revision = slot.kind == kDelete ? 0 : revision;
-  return succeeded && succeeded->value == 1;
+  if (succeeded && succeeded->value == 1) {
+    key.mod_revision = slot.kind == kDelete ? 0 : revision;
+    return true;
+  }
+  // Like kube-apiserver, takes the key's revision from the read of the failed transaction.
+  std::optional<Field> field = Find(message, 3);  // responses
+  for (uint32_t number : {1u, 2u, 3u}) {          // response_range, kvs, mod_revision
+    if (field) field = Find(field->bytes, number);
+  }
+  if (!field) return false;
+  key.mod_revision = static_cast<int64_t>(field->value);
+  ++conflicts_;
+  return true;
 }
 
 bool ApiserverTraffic::Accept(Slot& slot, std::string_view message) {

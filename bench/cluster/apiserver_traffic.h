@@ -40,6 +40,8 @@ class ApiserverTraffic final : public Traffic {
 
   const Histogram& latency(int kind) const { return latency_[static_cast<size_t>(kind)]; }
   void Clear();
+  // Writes whose comparison failed. There is one writer, so each follows an answer with a wrong revision.
+  uint64_t conflicts() const { return conflicts_; }
 
  private:
   class Creation final : public Traffic {
@@ -70,6 +72,7 @@ class ApiserverTraffic final : public Traffic {
   std::vector<Key> keys_;
   std::vector<uint64_t> absent_;
   int64_t latest_ = 0;
+  uint64_t conflicts_ = 0;
   std::array<Histogram, kKinds> latency_;
 };
 

@@ -168,6 +168,7 @@ Report RunApiserver(Options& options) {
   traffic.Clear();
   Report report;
   ReportWindow(load.Measure(setup.seconds), &report);
+  report.Number("conflicts", static_cast<double>(traffic.conflicts()));
   for (int kind = 0; kind < ApiserverTraffic::kKinds; ++kind) {
     report.Latencies(std::string(ApiserverTraffic::KindName(kind)) + "_", traffic.latency(kind));
   }

@@ -89,8 +89,8 @@ void Load::Ended(Slot* slot, int status, std::string_view text) {
     if (ok && now < window_end_ns_) ++window_.operations;
     if (!ok) {
       if (window_.errors++ == 0) {
-        window_.first_error =
-            status == kOk ? "a wrong answer" : std::to_string(status) + " " + std::string(text);
+        window_.first_error = status == kOk ? "a wrong answer to " + std::string(*slot->path)
+                                            : std::to_string(status) + " " + std::string(text);
       }
     }
   }

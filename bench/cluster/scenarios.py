@@ -185,8 +185,11 @@ def values(session, scale):
 
 def apiserver(session, scale):
     """The requests of a kube-apiserver: half of them conditional writes of 1 KiB, the others mostly lists of 100 keys."""
-    session.take("apiserver", "apiserver", "--keys", 10_000, "--value", 1024, "--connections", 8, "--streams", 8,
-                 *window(3 * scale))
+    report = session.take("apiserver", "apiserver", "--keys", 10_000, "--value", 1024, "--connections", 8, "--streams", 8,
+                          *window(3 * scale))
+    # When a deleted key is created again, kine answers with its current revision, which may be that of a later write.
+    if report["conflicts"] > 0 and session.system != "kine":
+        raise Failed(f"{session.system}: apiserver: {report['conflicts']} comparisons failed")
 
 
 def curve(session, scale):

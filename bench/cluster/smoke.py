@@ -57,7 +57,7 @@ def run(kvbench, cluster, command, options):
 
 def check(words, report, figure):
     assert report[figure] > 0, f"{words}: {figure} of {report}"
-    for count in ("errors", "rest_errors", "missing"):
+    for count in ("errors", "rest_errors", "missing", "conflicts"):
         assert report.get(count, 0) <= 0, f"{words}: {count} in {report}"
     if "p50_us" in report:
         assert 0 < report["p50_us"] <= report["p99_us"] <= report["p999_us"] <= report["max_us"], report
