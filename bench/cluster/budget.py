@@ -63,6 +63,12 @@ def bound_of_single_put(kvd, etcd):
     return kvd["put_1_client"]["p50_us"] / bound
 
 
+def highest_memory(kvd, etcd):
+    """The highest peak of any measure of a scenario, kvd's over etcd's."""
+    peaks = [max((figures.get("peak_mib", 0) for figures in system.values()), default=0) for system in (kvd, etcd)]
+    return peaks[0] / peaks[1] if all(peaks) else None
+
+
 PUT = "put, 3 members, 256 B, 256 in flight"
 SINGLE = "put, 1 client, fsync on"
 LINEARIZABLE = "linearizable read"
@@ -104,6 +110,9 @@ LINES = [
     at_most(BESIDE, "10 k watchers that do not read, against rest", "during", "put_beside_watchers", "p99_ratio", 1.5, "×"),
     compared(MEMORY, "resident after the load", "million", "fill_1m", "resident_mib", 0.25),
     compared(MEMORY, "resident after a restart", "million", "restart_1m", "resident_mib", 0.25),
+    *(Line("highest memory", f"scenario {scenario}", scenario, highest_memory, 1, False)
+      for scenario in ("apiserver", "apiserver-single", "tls", "curve", "hot", "values", "list", "watch", "lease", "during",
+                       "idle", "million", "ten-million")),
     compared(RESTART, "1 M keys", "million", "restart_1m", "ready_ms", 0.25),
     compared(RESTART, "1 M keys, after SIGKILL", "million", "restart_1m_killed", "ready_ms", 0.25),
     compared(RESTART, "10 M keys", "ten-million", "restart_10m", "ready_ms", 0.25),

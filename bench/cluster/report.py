@@ -12,6 +12,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import budget  # noqa: E402
 import latency_plot  # noqa: E402
+import limits  # noqa: E402
 
 
 def load(directory):
@@ -117,6 +118,10 @@ def table(results):
     text += markdown(["work", "TLS on both ports", "plaintext", "plaintext, as a user"], overview_rows(results))
     text += "\n## The budget\n\n"
     text += markdown(["work", "etcd", "kvd", "compared", "goal", "", "rounds", "commit"], budget_rows(results))
+    text += "\n## Limits of the machine\n\nWithout any store, before each round of the scenario `hot`.\n\n"
+    hot = results.get("hot", {}).get("rounds", [])
+    text += markdown(["work", "µs"], ([what, spread(figures(hot, "kvd", "machine", name))]
+                                      for name, what in limits.FIGURES.items()))
     text += "\n## Every measure\n\nLatencies and CPU (summed over the members) in µs.\n\n"
     text += markdown(["scenario", "measure", "", "ops/s", "p50", "p99", "p99.9", "CPU/op", "peak MiB", "bytes written/op"],
                      measure_rows(results))

@@ -16,13 +16,12 @@ import json
 import os
 import platform
 import shlex
-import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import limits  # noqa: E402
 import report  # noqa: E402
 from scenarios import SCENARIOS, Failed  # noqa: E402
 from lib.cluster import Implementation  # noqa: E402
@@ -34,18 +33,6 @@ KINE = "0.17.6"
 SELECTION = [("apiserver", 3), ("tls", 3), ("hot", 3), ("list", 2), ("watch", 2), ("during", 1), ("million", 1),
              ("failover", 2), ("idle", 1)]
 FULL = [(name, {"idle": 3, "ten-million": 1, "large": 1}.get(name, 5)) for name in SCENARIOS]
-
-
-def sync_times_us(directory, writes=100):
-    """What it takes to make 4 KiB durable: the median of some appends."""
-    times = []
-    with tempfile.NamedTemporaryFile(dir=directory) as file:
-        for _ in range(writes):
-            os.write(file.fileno(), os.urandom(4096))
-            begin = time.perf_counter()
-            os.fdatasync(file.fileno())
-            times.append((time.perf_counter() - begin) * 1e6)
-    return statistics.median(times)
 
 
 def machine():
@@ -104,13 +91,16 @@ def run_scenario(name, rounds, implementations, args):
     }
     for number in range(1, rounds + 1):
         print(f"{name}: round {number} of {rounds}", flush=True)
-        sync_us = float(f"{sync_times_us(tempfile.gettempdir()):.4g}")
-        result["machine"]["sync_p50_us"].append(sync_us)
+        bare = limits.sync()
+        if name == "hot":
+            bare |= limits.log_syncs() | limits.echo(os.path.join(args.bin_dir, "..", "bench", "echo_server"))
+        bare = {figure: float(f"{value:.4g}") for figure, value in bare.items()}
+        result["machine"]["sync_p50_us"].append(bare["sync_p50_us"])
         this = {}
         for implementation in (wanted if number % 2 == 0 else wanted[::-1]):
             this[implementation.name] = SCENARIOS[name].measure(os.path.join(args.bin_dir, "kvbench"), implementation,
                                                                 args.scale)
-            this[implementation.name]["machine"] = {"sync_p50_us": sync_us}
+            this[implementation.name]["machine"] = bare
         result["rounds"].append(this)
         # After each round, so that a run that is cut short leaves what it has.
         with open(os.path.join(args.out, name + ".json"), "w") as file:
