@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Where the time of a put and of a read goes: flame graphs of the leader of three kvd members under load.
+"""Where the time goes: flame graphs of kvd's leader under the workloads of the benchmarks.
 
-  profile.py [--out DIRECTORY] [--bin-dir DIRECTORY] [WORKLOAD...]    default: put get-linearizable get-serializable
+  profile.py [--out DIRECTORY] [--bin-dir DIRECTORY] [WORKLOAD...]    default: all
 
 Writes DIRECTORY/flame-<workload>.svg (default: bench/results) and prints in which part of the samples each function is
 on the stack. Needs perf (linux-perf).
@@ -11,11 +11,12 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..")]
 import flame  # noqa: E402
-from scenarios import Session  # noqa: E402
+from scenarios import Session, filled  # noqa: E402
 from lib.cluster import Implementation, die_with_parent  # noqa: E402
 
 ROOT = os.path.join(HERE, "..", "..")
@@ -25,9 +26,34 @@ WORKLOADS = {
     "put-1-client": ["put", "--keys", 10_000, "--connections", 1, "--streams", 1],
     "get-linearizable": ["get", "--keys", 10_000],
     "get-serializable": ["get", "--keys", 10_000, "--serializable"],
-    "list": ["list", "--keys", 10_000],
-    "watch": ["watch", "--keys", 1],
+    "put-tls": ["put", "--keys", 10_000],
+    "get-linearizable-tls": ["get", "--keys", 10_000],
+    "list": ["list", "--keys", 100_000],
+    "watch": ["watch", "--keys", 100, "--rate", 1000],
+    **{f"beside-{activity}": ["during", "--keys", 100_000, "--activity", activity]
+       for activity in ("compact", "list", "snapshot", "watchers")},
 }
+
+
+def profile_load(session, workload):
+    for _ in range(2):
+        session.run("fill", *workload[1:3])
+    leader = str(session.cluster.leader().process.pid)
+    words = session.words(*workload, "--seconds", SECONDS + 1, "--warmup", "0.5")
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, preexec_fn=die_with_parent,
+                          env=session.environment) as load:
+        time.sleep(0.5 + (SECONDS + 1 if workload[0] == "during" else 0))  # "during" measures at rest first
+        stacks = flame.record(leader, str(SECONDS))
+        print(load.communicate(timeout=60)[0])
+    return stacks, f"kvd, leader of three: {' '.join(map(str, workload))}"
+
+
+def profile_restart(session):
+    filled(session, 1_000_000, "fill_1m")
+    member = session.cluster.members[0]
+    member.stop(120)
+    member.start()
+    return flame.record(str(member.process.pid), "0.6"), "kvd, 0.6 s of a start with 1 million keys"
 
 
 def main():
@@ -35,21 +61,19 @@ def main():
     parser.add_argument("--out", default=os.path.join(ROOT, "bench", "results"))
     parser.add_argument("--bin-dir", default=os.path.join(ROOT, "build", "release", "bin"))
     parser.add_argument("--lines", type=int, default=45)
-    parser.add_argument("workloads", nargs="*", default=["put", "get-linearizable", "get-serializable"])
+    parser.add_argument("workloads", nargs="*", default=[*WORKLOADS, "restart"], help=", ".join([*WORKLOADS, "restart"]))
     args = parser.parse_args()
     if shutil.which("perf") is None:
         sys.exit("profile.py: there is no perf; scripts/install-deps.sh profile installs it")
     os.makedirs(args.out, exist_ok=True)
-    with Session(os.path.join(args.bin_dir, "kvbench"), Implementation("kvd", args.bin_dir), 3) as session:
-        session.run("fill", "--keys", 10_000)
-        for name in args.workloads:
-            words = session.words(*WORKLOADS[name], "--seconds", SECONDS + 1, "--warmup", "0.5")
-            with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, preexec_fn=die_with_parent) as load:
-                stacks = flame.record(str(session.cluster.leader().process.pid), str(SECONDS))
-                print(name, load.communicate(timeout=60)[0])
-            with open(os.path.join(args.out, f"flame-{name}.svg"), "w") as file:
-                file.write(flame.draw(stacks, f"kvd, leader of three: {' '.join(map(str, WORKLOADS[name]))}"))
-            print("\n".join(flame.inclusive(stacks, args.lines)))
+    for name in args.workloads:
+        print(f"== {name}")
+        with Session(os.path.join(args.bin_dir, "kvbench"), Implementation("kvd", args.bin_dir),
+                     1 if name == "restart" else 3, tls=name.endswith("-tls")) as session:
+            stacks, title = profile_restart(session) if name == "restart" else profile_load(session, WORKLOADS[name])
+        with open(os.path.join(args.out, f"flame-{name}.svg"), "w") as file:
+            file.write(flame.draw(stacks, title))
+        print("\n".join(flame.inclusive(stacks, args.lines)))
 
 
 if __name__ == "__main__":
