@@ -53,6 +53,7 @@ def profile_restart(session):
     member = session.cluster.members[0]
     member.stop(120)
     member.start()
+    time.sleep(0.1)  # perf misses threads that start while it attaches
     return flame.record(str(member.process.pid), "0.6"), "kvd, 0.6 s of a start with 1 million keys"
 
 
