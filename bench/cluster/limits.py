@@ -5,12 +5,16 @@ Each function returns some of FIGURES, in microseconds. Files lie on the disk of
 import multiprocessing
 import os
 import shutil
-import socket
 import statistics
 import struct
 import subprocess
+import sys
 import tempfile
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "conformance"))
+from lib.bootstrap import accepts  # noqa: E402
+from lib.cluster import free_port, wait_until  # noqa: E402
 
 FIGURES = {
     "sync_p50_us": "append of 4 KiB and sync: median time",
@@ -51,17 +55,12 @@ def log_syncs():
 
 
 def echo_cpu_us(echo_server, calls, connections, streams):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     with tempfile.NamedTemporaryFile(buffering=0) as request, \
             subprocess.Popen([echo_server, str(port), "1"], stdout=subprocess.PIPE, text=True) as server:
         try:
             request.write(struct.pack(">BI", 0, 256) + bytes(256))
-            for _ in range(500):
-                with socket.socket() as probe:
-                    if probe.connect_ex(("127.0.0.1", port)) == 0:
-                        break
-                time.sleep(0.01)
+            wait_until("echo_server listens", lambda: accepts(port), 5)
             subprocess.run(["h2load", f"-n{calls}", f"-c{connections}", f"-m{streams}", "-d", request.name,
                             "-H", "content-type: application/grpc", "-H", "te: trailers",
                             f"http://127.0.0.1:{port}/bench.Echo/Call"], stdout=subprocess.DEVNULL, check=False, timeout=120)
