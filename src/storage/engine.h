@@ -119,8 +119,8 @@ class Engine {
   virtual void CollectGarbage(double share) = 0;
   // Makes CompactRange and CollectGarbage return soon, now and in all later calls.
   virtual void StopCompacting() = 0;
-  // While they are paused, the engine's own compactions leave processors and disk to the caller. REQUIRES: no
-  // write, flush or compaction is requested meanwhile, and the pause ends before the engine is destroyed.
+  // While they are paused, the engine's own compactions leave processors and disk to the caller. A write,
+  // flush or compaction may block until the pause ends. REQUIRES: the pause ends before the engine is destroyed.
   virtual void PauseCompactions(bool /*paused*/) {}
   virtual EngineSizes Sizes() = 0;
 };

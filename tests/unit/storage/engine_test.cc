@@ -2,7 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <filesystem>
+#include <future>
 #include <map>
 #include <memory>
 #include <set>
@@ -264,6 +266,19 @@ TEST_F(SeparateValuesTest, StopCompacting_StopsCollection) {
   engine_->CollectGarbage(0);
   engine_->CompactRange({}, {});
   EXPECT_EQ(engine_->Sizes().garbage_bytes, garbage);
+  ExpectAllThere();
+}
+
+TEST_F(SeparateValuesTest, PauseCompactions_HoldsACompactionButNoRead) {
+  // A second table with the same key, so that the compaction has to write.
+  Write([this](WriteBatch& batch) { batch.Put(Key(0), values_[Key(0)]); });
+  engine_->Flush();
+  engine_->PauseCompactions(true);
+  std::future<void> compaction = std::async(std::launch::async, [this] { engine_->CompactRange({}, {}); });
+  EXPECT_EQ(compaction.wait_for(std::chrono::milliseconds(300)), std::future_status::timeout);
+  ExpectAllThere();
+  engine_->PauseCompactions(false);
+  compaction.get();
   ExpectAllThere();
 }
 
