@@ -48,6 +48,9 @@ class Scanner {
   // Decides what the end of the last segment is: intact, a torn write (recorded in Contents::repair), or
   // corruption.
   absl::Status JudgeEnd(const SegmentName& name, SegmentReader::Step step, const SegmentReader& reader);
+  // Whether the reader has stopped at zeros that were copied before the member wrote there (wal/wal.h).
+  absl::StatusOr<bool> IsGapOfCopy(const SegmentName& name, SegmentReader::Step step,
+                                   const SegmentReader& reader) const;
   absl::Status Finish();
 
   std::string PathOf(const SegmentName& name) const { return base::JoinPath(dir_, name.ToString()); }
@@ -229,6 +232,25 @@ absl::Status Scanner::ReadSegment(size_t position) {
   }
 }
 
+absl::StatusOr<bool> Scanner::IsGapOfCopy(const SegmentName& name, SegmentReader::Step step,
+                                          const SegmentReader& reader) const {
+  const uint64_t end = reader.end_offset();
+  const bool zeros =
+      step == SegmentReader::Step::kEnd || (reader.damage().looks_torn && !reader.damage().cut_off);
+  // The first records of a segment are written before the file gets its name, so no copy lacks them.
+  if (!zeros || end == 0) return false;
+  auto copied = ReadCopiedMark(fs_, dir_);
+  if (!copied.ok()) return copied.status();
+  const std::optional<SyncedMark>& mark = *copied;
+  if (!mark) return false;
+  if (mark->sequence != name.sequence || mark->offset <= end) return true;
+  auto at_rest = DataEndsAt(fs_, PathOf(name), mark->offset);
+  if (!at_rest.ok()) return at_rest.status();
+  if (!*at_rest) return true;
+  // The member may have been stopped, idle, or in a slow sync. Only the position of the zeros is left to decide.
+  return HasZerosWithinBlock(fs_, PathOf(name), end);
+}
+
 absl::Status Scanner::JudgeEnd(const SegmentName& name, SegmentReader::Step step,
                                const SegmentReader& reader) {
   const uint64_t end = reader.end_offset();
@@ -240,6 +262,7 @@ absl::Status Scanner::JudgeEnd(const SegmentName& name, SegmentReader::Step step
   if (KVD_MUTANT("torn_tail_as_rot") && damaged) return Corruption(PathOf(name), end, reason);
   if (mark_ && mark_->sequence == name.sequence && end < mark_->offset && !KVD_MUTANT("rot_as_torn_tail"))
     return Corruption(PathOf(name), end, reason);
+  if (damaged) scan_.contents.repair = Repair{PathOf(name), end, reason, ""};
   // After a power loss the mark can be older than the last sync. But a write starts only after all earlier
   // ones were synced. So if a later write has started, the damaged part was on disk.
   if (mark_ && (mark_->sequence != name.sequence || mark_->offset != end) &&
@@ -249,11 +272,15 @@ absl::Status Scanner::JudgeEnd(const SegmentName& name, SegmentReader::Step step
     const uint64_t from = damaged && reader.damage().cut_off ? end + kFrameAlignment : end;
     auto later = HasWriteStart(fs_, PathOf(name), from);
     if (!later.ok()) return later.status();
-    if (*later) return Corruption(PathOf(name), end, base::StrCat(reason, ", and a later write follows"));
+    if (*later) {
+      auto gap = IsGapOfCopy(name, step, reader);
+      if (!gap.ok()) return gap.status();
+      if (!*gap) return Corruption(PathOf(name), end, base::StrCat(reason, ", and a later write follows"));
+      scan_.contents.repair = Repair{PathOf(name), end, "the log was copied while it was written", ""};
+    }
   }
   // Without a mark, another program wrote this log. Then etcd's rule decides what is a torn write.
   if (damaged && !mark_ && !reader.damage().looks_torn) return Corruption(PathOf(name), end, reason);
-  if (damaged) scan_.contents.repair = Repair{PathOf(name), end, reason, ""};
   scan_.crc = reader.crc();
   scan_.end_offset = end;
   return absl::OkStatus();

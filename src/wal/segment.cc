@@ -13,6 +13,7 @@ namespace {
 
 constexpr uint64_t kWindowBytes = 256 << 10;
 constexpr uint64_t kSectorBytes = 512;
+constexpr uint64_t kBlockBytes = 4096;
 constexpr std::string_view kSuffix = ".wal";
 
 bool ParseHex16(std::string_view text, uint64_t* value) {
@@ -98,6 +99,29 @@ absl::StatusOr<bool> HasWriteStart(base::FileSystem& fs, const std::string& path
     }
     if (bytes.size() < kWindowBytes) return false;
   }
+}
+
+absl::StatusOr<bool> DataEndsAt(base::FileSystem& fs, const std::string& path, uint64_t offset) {
+  // More than one word, because a record can end with a zero field and padding.
+  const uint64_t before = std::min<uint64_t>(offset, 2 * kFrameAlignment);
+  auto file = fs.Open(path, base::FileSystem::Mode::kRead);
+  if (!file.ok()) return file.status();
+  std::string chunk;
+  if (absl::Status s = (*file)->ReadAt(offset - before, before + kFrameHeaderBytes, &chunk); !s.ok())
+    return s;
+  const std::string_view bytes = chunk;
+  return bytes.size() >= before && !base::AllZeros(bytes.substr(0, before)) &&
+         base::AllZeros(bytes.substr(before));
+}
+
+absl::StatusOr<bool> HasZerosWithinBlock(base::FileSystem& fs, const std::string& path, uint64_t offset) {
+  if (offset % kBlockBytes == 0) return false;
+  auto file = fs.Open(path, base::FileSystem::Mode::kRead);
+  if (!file.ok()) return file.status();
+  std::string rest;
+  if (absl::Status s = (*file)->ReadAt(offset, kSectorBytes - offset % kSectorBytes, &rest); !s.ok())
+    return s;
+  return base::AllZeros(rest);
 }
 
 absl::StatusOr<std::unique_ptr<SegmentReader>> SegmentReader::Open(base::FileSystem& fs,

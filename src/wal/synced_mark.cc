@@ -54,10 +54,11 @@ absl::StatusOr<std::optional<SyncedMark>> ReadSyncedMark(base::FileSystem& fs, c
   return (*found)->is_copy ? SyncedMark() : (*found)->mark;
 }
 
-absl::StatusOr<bool> IsCopy(base::FileSystem& fs, const std::string& dir) {
+absl::StatusOr<std::optional<SyncedMark>> ReadCopiedMark(base::FileSystem& fs, const std::string& dir) {
   const absl::StatusOr<std::optional<Found>> found = Read(fs, dir);
   if (!found.ok()) return found.status();
-  return found->has_value() && (*found)->is_copy;
+  if (!found->has_value() || !(*found)->is_copy) return std::nullopt;
+  return (*found)->mark;
 }
 
 absl::StatusOr<std::unique_ptr<SyncedMarkWriter>> SyncedMarkWriter::Open(base::FileSystem& fs,

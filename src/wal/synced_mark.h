@@ -24,8 +24,8 @@ struct SyncedMark {
 // invalid, and if the file is a copy.
 absl::StatusOr<std::optional<SyncedMark>> ReadSyncedMark(base::FileSystem& fs, const std::string& dir);
 
-// Whether the log is a copy, made by a program that copies files one after the other. False if that is not known.
-absl::StatusOr<bool> IsCopy(base::FileSystem& fs, const std::string& dir);
+// The mark that the original had when the file was copied. nullopt if the file is not known to be a copy.
+absl::StatusOr<std::optional<SyncedMark>> ReadCopiedMark(base::FileSystem& fs, const std::string& dir);
 
 // Thread-compatible.
 class SyncedMarkWriter {

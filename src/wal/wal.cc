@@ -449,7 +449,9 @@ absl::StatusOr<std::vector<SnapshotMarker>> Wal::ReadSnapshotMarkers(base::FileS
 }
 
 absl::StatusOr<bool> Wal::IsCopy(base::FileSystem& fs, const std::string& dir) {
-  return wal::IsCopy(fs, dir);
+  auto mark = ReadCopiedMark(fs, dir);
+  if (!mark.ok()) return mark.status();
+  return mark->has_value();
 }
 
 absl::StatusOr<bool> Wal::Exists(base::FileSystem& fs, const std::string& dir) {

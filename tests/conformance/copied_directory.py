@@ -25,6 +25,19 @@ def copy_directory(member, target, last):
                        check=True)
 
 
+def copy_log_with_gap(member, target):
+    """Copies the log again, like a cp that is interrupted just after it has read beyond the last record."""
+    source, target = (os.path.join(directory, "member", "wal") for directory in (member.data_dir, target))
+    zeros = bytes(64 << 10)
+    for name in sorted(os.listdir(source)):
+        with open(os.path.join(source, name), "rb") as original, open(os.path.join(target, name), "wb") as copy:
+            while chunk := original.read(len(zeros)):
+                copy.write(chunk)
+                if chunk == zeros and name.endswith(".wal"):
+                    time.sleep(0.2)
+                    shutil.copyfileobj(original, copy)
+
+
 class Compactions:
     """Makes the member rewrite the files of its database all the time, as after hours of writes."""
 
@@ -62,6 +75,10 @@ def main():
                 copy.log_path = copy.data_dir + ".log"
                 last = (None, "rocksdb", "wal")[number % 3]
                 copy_directory(member, copy.data_dir, last)
+                order = f", {last} last" if last else ""
+                if number % 5 == 0:
+                    copy_log_with_gap(member, copy.data_dir)
+                    order = ", wal last and interrupted"
                 size = sum(os.path.getsize(os.path.join(top, name))
                            for top, _, names in os.walk(copy.data_dir) for name in names)
                 copy.start()
@@ -72,7 +89,6 @@ def main():
                 copy.kill()
                 cluster.members.remove(copy)
                 shutil.rmtree(copy.data_dir)
-                order = f", {last} last" if last else ""
                 testing.step(f"copy {number}, {size / 1e6:.0f} MB{order}: a member starts from it, with all earlier writes")
             small.stop()
             large.stop()

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/random.h"
+#include "wal/synced_mark.h"
 #include "wal/wal.h"
 #include "wal_fixture.h"
 
@@ -48,19 +49,77 @@ class WalDamageTest : public WalFixture {
   std::string bytes_;
 };
 
-// `cp -r` of a running member copies the mark later than the segment.
-TEST_F(WalDamageTest, CopiedMark_AheadOfTheCopiedSegment_IsIgnored) {
-  WriteTen();
-  std::string earlier = bytes_;
-  std::fill(earlier.begin() + static_cast<ptrdiff_t>(starts_[5]), earlier.end(), '\0');
-  Overwrite(name_, earlier);
+// Copies of a log with ten writes, as `cp -r` makes them.
+class WalCopyTest : public WalDamageTest {
+ protected:
+  void SetUp() override { WriteTen(); }
+  // The segment with zeros from `from` up to `to`.
+  std::string WithGap(uint64_t from, uint64_t to) const {
+    return std::string(bytes_).replace(from, to - from, to - from, '\0');
+  }
+  // `synced` is the offset that the mark had when it was copied.
+  void MakeCopy(std::string_view segment, uint64_t synced) {
+    Overwrite(name_, segment);
+    (*SyncedMarkWriter::Open(*fs_, kDir))->Write({0, synced});
+    ASSERT_TRUE(base::WriteFileAtomically(*fs_, PathOf("synced"), ReadSegment("synced")).ok());
+    ASSERT_TRUE(Wal::IsCopy(*fs_, kDir).value_or(false));
+  }
+};
+
+TEST_F(WalCopyTest, Mark_AheadOfTheCopiedSegment_IsIgnored) {
+  Overwrite(name_, WithGap(starts_[5], end_));
   EXPECT_TRUE(absl::IsDataLoss(OpenStatus())) << "in the original these entries are lost";
-  const std::string mark = base::ReadFile(*fs_, PathOf("synced")).value_or("");
-  ASSERT_TRUE(fs_->Remove(PathOf("synced")).ok());
-  ASSERT_TRUE(base::WriteFileAtomically(*fs_, PathOf("synced"), mark).ok());
-  absl::StatusOr<Wal::Opened> copy = Wal::Open(*fs_, kDir, {}, options_);
-  ASSERT_TRUE(copy.ok()) << copy.status();
-  EXPECT_EQ(copy->contents.entries.size(), 5u);
+  MakeCopy(WithGap(starts_[5], end_), end_);
+  EXPECT_EQ(MustOpen().contents.entries.size(), 5u);
+}
+
+// cp reads zeros after the last record. The member writes beyond them before cp reads on.
+TEST_F(WalCopyTest, Gap_WhileTheLogWasWritten_EndsTheLog) {
+  const uint64_t sector = (starts_[5] / 512 + 1) * 512;
+  ASSERT_LT(sector, starts_[5] + 300) << "the sector must begin within entry 6";
+  for (uint64_t gap : {starts_[5], sector}) {
+    for (uint64_t synced : {starts_[2], starts_[5], starts_[9], end_ + 400}) {
+      SCOPED_TRACE(testing::Message() << "gap at " << gap << ", mark at " << synced);
+      const std::string segment = WithGap(gap, sector + 512);
+      MakeCopy(segment, synced);
+      Wal::Opened opened = MustOpen();
+      ASSERT_EQ(opened.contents.entries, MakeEntries(1, 5, 1, 300));
+      ASSERT_TRUE(opened.contents.repair);
+      EXPECT_EQ(ReadSegment(name_ + ".broken"), segment);
+      MustSave(*opened.wal, {1, 0, 6}, MakeEntries(6, 6, 1, 300));
+      opened.wal.reset();
+      MarkNothing();  // makes Open search for writes after the end
+      EXPECT_EQ(MustOpen().contents.entries, MakeEntries(1, 6, 1, 300));
+    }
+  }
+}
+
+// With slow syncs or few writes, the mark does not move on before it is copied.
+TEST_F(WalCopyTest, Gap_AfterARecord_EndsTheLogWhereverTheMarkIs) {
+  MakeCopy(WithGap(starts_[5], 2560), end_);
+  EXPECT_EQ(MustOpen().contents.entries, MakeEntries(1, 5, 1, 300));
+}
+
+TEST_F(WalCopyTest, ZeroedSectorOrLength_InTheCopyOfAStoppedMember_IsCorruption) {
+  for (const std::string& segment :
+       {WithGap(2048, 2560), WithGap(starts_[5], starts_[5] + kFrameHeaderBytes)}) {
+    for (uint64_t size : {uint64_t{segment.size()}, end_}) {
+      MakeCopy(segment.substr(0, size), end_);
+      EXPECT_TRUE(absl::IsDataLoss(OpenStatus())) << size;
+    }
+  }
+}
+
+TEST_F(WalCopyTest, Gap_AtTheStartOfASegment_IsCorruption) {
+  MakeCopy(bytes_, end_);
+  Overwrite(SegmentName{1, 11}.ToString(), WithGap(0, 512));
+  EXPECT_TRUE(absl::IsDataLoss(OpenStatus()));
+}
+
+TEST_F(WalCopyTest, FlippedBit_BeforeALaterWrite_IsCorruption) {
+  MakeCopy(bytes_, end_ + 400);
+  ASSERT_TRUE(fs_->FlipBit(PathOf(name_), starts_[4] + 100, 3).ok());
+  EXPECT_TRUE(absl::IsDataLoss(OpenStatus()));
 }
 
 TEST_F(WalDamageTest, FlippedBit_BeforeTheMark_IsCorruptionWithFileAndOffset) {
