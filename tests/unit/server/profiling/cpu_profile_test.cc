@@ -10,13 +10,18 @@
 #include <vector>
 
 namespace kvd::server {
+
+// The linker defines the bounds of the section that holds Spin. Sanitizers make Spin many times larger.
+extern const char kSpinBegin[] asm("__start_spin_code");
+extern const char kSpinEnd[] asm("__stop_spin_code");
+
 namespace {
 
 using std::chrono::seconds;
 
 std::atomic<uint64_t> sink{0};
 
-__attribute__((noinline)) void Spin(std::chrono::milliseconds time) {
+__attribute__((noinline, section("spin_code"))) void Spin(std::chrono::milliseconds time) {
   const auto end = std::chrono::steady_clock::now() + time;
   while (std::chrono::steady_clock::now() < end) {
     for (uint64_t i = 0; i < 100'000; ++i) sink.fetch_add(i, std::memory_order_relaxed);
@@ -44,15 +49,16 @@ TEST(CpuProfile, HasTheStacksOfBusyThreads) {
   ASSERT_GT(words.size(), 5);
   EXPECT_EQ(words[1], 3);
   EXPECT_EQ(words[3], 10'000) << "microseconds between two samples";
+  const auto spin_begin = reinterpret_cast<uint64_t>(kSpinBegin);
+  const auto spin_end = reinterpret_cast<uint64_t>(kSpinEnd);
   size_t samples = 0;
   size_t in_spin = 0;
   size_t at = 5;
   for (; words.at(at) == 1; at += words[at + 1] + 2) {
     ASSERT_GT(words[at + 1], 0);
     ++samples;
-    const auto spin = reinterpret_cast<uint64_t>(&Spin);
     for (size_t i = at + 2; i < at + 2 + words[at + 1]; ++i) {
-      if (words[i] > spin && words[i] < spin + 1000) {
+      if (words[i] >= spin_begin && words[i] < spin_end) {
         ++in_spin;
         break;
       }
