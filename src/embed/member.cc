@@ -11,9 +11,9 @@
 
 #include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
-#include "absl/synchronization/notification.h"
 #include "base/fatal_line.h"
 #include "base/log.h"
+#include "base/notification.h"
 #include "base/strings.h"
 #include "embed/client.h"
 #include "embed/local_transport.h"
@@ -134,7 +134,7 @@ class MemberImpl final : public Member {
   const std::optional<TemporaryDirectory> sockets_;
   std::function<void(const Status&)> on_end_;
   std::mutex settle_mutex_;
-  absl::Notification settled_;
+  base::Notification settled_;
   Status start_status_;
   std::mutex mutex_;  // of Stop
   std::unique_ptr<MemberServer> server_;

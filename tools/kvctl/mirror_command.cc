@@ -1,11 +1,12 @@
 // make-mirror: copies keys to another cluster, and then every change of them.
 #include <atomic>
+#include <chrono>
 #include <string_view>
 #include <thread>
 
-#include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
 #include "base/key_interval.h"
+#include "base/notification.h"
 #include "base/strings.h"
 #include "command.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
@@ -23,7 +24,7 @@ using etcdserverpb::WatchResponse;
 
 constexpr int64_t kPageKeys = 1000;
 constexpr size_t kTxnBytes = size_t{1} << 20;  // members take requests of up to 1.5 MiB by default
-constexpr absl::Duration kReportEvery = absl::Seconds(30);
+constexpr base::Nanos kReportEvery = std::chrono::seconds(30);
 constexpr absl::Duration kRetryEvery = absl::Seconds(1);
 constexpr char kGoneRevision[] = "etcdserver: mvcc: required revision has been compacted";
 
@@ -46,7 +47,7 @@ class Reporter {
 
   std::ostream& out_;
   std::atomic<int64_t> total_{0};
-  absl::Notification ended_;
+  base::Notification ended_;
   std::thread thread_;  // the last member: it uses the others
 };
 

@@ -3,10 +3,10 @@
 #include <utility>
 
 #include "absl/strings/str_split.h"
-#include "absl/synchronization/notification.h"
 #include "backup_hash.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/notification.h"
 #include "base/strings.h"
 #include "command.h"
 #include "etcd_export.h"
@@ -185,7 +185,7 @@ class DefragCommand final : public Command {
     const uint64_t before = store.size_bytes();
     base::ThreadExecutor compacting("compacting");
     store.HintCompaction(compacting);
-    absl::Notification done;
+    base::Notification done;
     compacting.Post([&done] { done.Notify(); });
     done.WaitForNotification();
     const uint64_t after = store.size_bytes();

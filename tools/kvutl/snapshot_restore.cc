@@ -3,10 +3,10 @@
 #include <atomic>
 #include <utility>
 
-#include "absl/synchronization/notification.h"
 #include "base/executor.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/notification.h"
 #include "base/strings.h"
 #include "new_member.h"
 #include "progress.h"
@@ -47,7 +47,7 @@ class ChecksumTask {
  private:
   std::atomic<bool> stopped_{false};
   absl::Status result_;
-  absl::Notification done_;
+  base::Notification done_;
 };
 
 class RestoreCommand final : public Command {

@@ -7,9 +7,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/synchronization/notification.h"
-#include "absl/time/time.h"
 #include "base/file_system.h"
+#include "base/notification.h"
 #include "base/random.h"
 #include "server/archive/archiver.h"
 #include "server/disk/backup_reader.h"
@@ -24,7 +23,7 @@ using archive::LogSource;
 // For the last entries of an orderly stop.
 constexpr base::Nanos kStopLimit = std::chrono::seconds(3);
 // For another executor of the member. It only ends if that executor has stopped or is far behind.
-constexpr absl::Duration kAnswerLimit = absl::Seconds(10);
+constexpr base::Nanos kAnswerLimit = std::chrono::seconds(10);
 constexpr uint64_t kReadBytes = 1 << 20;
 
 // The answer of a task on another executor, which may come after the caller has given up.
@@ -41,7 +40,7 @@ class Answer {
   }
 
  private:
-  absl::Notification ready_;
+  base::Notification ready_;
   T value_{};
 };
 

@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "absl/synchronization/notification.h"
 #include "base/file_system.h"
 #include "base/mutex.h"
+#include "base/notification.h"
 #include "base/strings.h"
 #include "server/auth/auth_store.h"
 #include "server/disk/conf_state_codec.h"
@@ -52,7 +52,7 @@ class OfflineMachine {
   // it has applied all entries that it was given, also if the recovery has failed.
   ~OfflineMachine() {
     Finish();
-    absl::Notification ended;
+    base::Notification ended;
     executors_.apply.Post([&ended] { ended.Notify(); });
     ended.WaitForNotification();
   }
