@@ -150,7 +150,11 @@ int RunMinute() {
       static_cast<long long>(result.revisions), static_cast<unsigned long long>(result.events), cpu,
       cpu * 60e9 / static_cast<double>(result.simulated.count()),
       result.failed ? (" FAILED [" + result.checker + "] " + result.what).c_str() : "");
+#if defined(__SANITIZE_THREAD__)
+  constexpr double kMostSeconds = 100;  // the sanitizer makes the run more than ten times slower
+#else
   constexpr double kMostSeconds = 10;
+#endif
   return result.failed || cpu > kMostSeconds ? 1 : 0;
 }
 
