@@ -30,11 +30,12 @@ absl::StatusOr<std::vector<SegmentName>> ListSegments(base::FileSystem& fs, cons
 // `offset` is a multiple of kFrameAlignment. Errors: those of reading the file.
 absl::StatusOr<bool> HasWriteStart(base::FileSystem& fs, const std::string& path, uint64_t offset);
 
-// Whether the segment has data just before `offset`, and no frame at `offset`. Errors: those of reading the file.
+// Whether the segment has data just before `offset`, and no frame at `offset`.
+// Fails if the file cannot be read.
 absl::StatusOr<bool> DataEndsAt(base::FileSystem& fs, const std::string& path, uint64_t offset);
 
 // Whether zeros reach from `offset` to the end of its sector, and `offset` is not the start of a 4 KiB block.
-// Errors: those of reading the file.
+// Fails if the file cannot be read.
 absl::StatusOr<bool> HasZerosWithinBlock(base::FileSystem& fs, const std::string& path, uint64_t offset);
 
 // Reads the records of a segment and checks them. Thread-compatible.

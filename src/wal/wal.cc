@@ -207,7 +207,7 @@ absl::Status Wal::Impl::RepairTornEnd(const Scan& scan, Repair* repair) {
   repair->broken_copy = repair->path + ".broken";
   if (absl::Status s = CopyFile(fs_, repair->path, repair->broken_copy); !s.ok()) {
     // A member must be able to start with a full disk. The copy is not essential: the write was never
-    // acknowledged.
+    // acknowledged, or this log is itself a copy and the original has the write.
     if (!absl::IsResourceExhausted(s)) return s;
     fs_.Remove(repair->broken_copy).IgnoreError();
     repair->broken_copy.clear();

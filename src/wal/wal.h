@@ -26,8 +26,8 @@
 //
 // A copy of a running member's log can have a gap in its last segment: cp reads the zeros after the last record,
 // and the member writes beyond them before cp reads on. The log is cut off at the gap, which loses only writes
-// from after the start of the copy. docs/decisions/0011-damaged-data-directory.md says how such a gap is told
-// from corruption.
+// from after the start of the copy. docs/decisions/0011-damaged-data-directory.md has the rule that
+// distinguishes such a gap from corruption.
 //
 // Thread-safety: thread-compatible; in the process only the log thread uses it.
 #pragma once

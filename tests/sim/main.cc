@@ -128,7 +128,7 @@ std::string Replay(const Flags& flags, uint64_t seed) {
 }
 
 // Simulates one minute of three members under load without faults, and fails if that takes more than ten
-// seconds of CPU time. Normal is less than one second.
+// seconds of CPU time (100 with ThreadSanitizer). Normal is less than one second.
 int RunMinute() {
   base::SetLogLevel(base::LogLevel::kFatal);
   Swarm swarm;
