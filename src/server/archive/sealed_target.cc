@@ -108,8 +108,10 @@ class SealedTarget final : public Target {
   absl::Status Tidy(const std::string& directory) override { return target_->Tidy(directory); }
   void Interrupt() override { target_->Interrupt(); }
 
-  absl::Status Put(const std::string& path, ReadPiece next) override {
-    if (key_.empty()) return target_->Put(path, next);
+  absl::Status Put(const std::string& path, ReadPiece next) override { return PutSized(path, 0, next); }
+
+  absl::Status PutSized(const std::string& path, uint64_t bytes, ReadPiece next) override {
+    if (key_.empty()) return target_->PutSized(path, bytes, next);
     std::string salt(kSaltBytes, '\0');
     if (RAND_bytes(reinterpret_cast<unsigned char*>(salt.data()), kSaltBytes) != 1) {
       return absl::InternalError("there are no random numbers for an encrypted file");
@@ -119,7 +121,8 @@ class SealedTarget final : public Target {
     std::string plain;
     bool ended = false;
     bool finished = false;
-    return target_->Put(path, [&]() -> absl::StatusOr<std::string> {
+    const uint64_t sealed_bytes = kHeadBytes + bytes + (bytes / kChunkBytes + 1) * kTagBytes;
+    return target_->PutSized(path, sealed_bytes, [&]() -> absl::StatusOr<std::string> {
       if (!head.empty()) return std::exchange(head, std::string());
       if (finished) return std::string();
       // A chunk is the last one only if nothing follows it.

@@ -41,9 +41,15 @@ class Target {
                                                          const std::string& after) = 0;
   // Replaces a file with this path. Creates the directory.
   virtual absl::Status Put(const std::string& path, ReadPiece next) = 0;
+  // Like Put, for a file of about `bytes`. An object store chooses the size of its parts by it. `next` may call
+  // other functions of the target, and after an error nothing more is read.
+  virtual absl::Status PutSized(const std::string& path, uint64_t /*bytes*/, ReadPiece next) {
+    return Put(path, next);
+  }
   // Errors: also kNotFound, and those of `sink`.
   virtual absl::Status Get(const std::string& path, WritePiece sink) = 0;
-  // OK if there is no such file.
+  // OK if there is no such file. Errors: also kPermissionDenied if the target refuses it, as a bucket with Object
+  // Lock may. Other calls can still succeed then.
   virtual absl::Status Remove(const std::string& path) = 0;
   // Removes what writers that have ended before their time have left in a directory, and the directory if
   // nothing else is in it.
