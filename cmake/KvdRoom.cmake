@@ -12,6 +12,10 @@
 #
 # kvd_test(NAME SOURCES ... DEPS ... [LABELS ...]): a GoogleTest binary, registered with ctest as NAME.
 
+# Runs the tests that are scripts. It is not searched for: `make test` installs it after CMake has run, and a test
+# must fail without it rather than be left out.
+set(KVD_SYSTEM_PYTHON /usr/bin/python3)
+
 function(kvd_include_link name)
   set(dir ${CMAKE_BINARY_DIR}/rooms/${name})
   file(MAKE_DIRECTORY ${dir})

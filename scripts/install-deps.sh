@@ -13,10 +13,10 @@ build_packages=(
   libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev
 )
 test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy monit
-  chromium chromium-driver python3-selenium)
+  chromium chromium-driver python3-selenium python3-grpcio python3-pip groff-base ca-certificates)
 dist_packages=(binutils jq python3 mmdebstrap)
 long_test_packages=(buildah systemd-container)
-lint_packages=(clang-format-14 clang-tidy-14 jq)
+lint_packages=(clang-format-14 clang-tidy-14 jq shellcheck python3 python3-venv)
 profile_packages=(linux-perf)
 fuzz_packages=(clang-14 libclang-rt-14-dev llvm-14)
 
@@ -50,7 +50,7 @@ fi
 missing=()
 for package in "${wanted[@]}"; do
   # A command that is there from elsewhere (a Node.js of the machine's own) counts as its package.
-  case "$package" in nodejs) command -v node > /dev/null && continue ;; npm) command -v npm > /dev/null && continue ;; python3) command -v python3 > /dev/null && continue ;; esac
+  case "$package" in nodejs) command -v node > /dev/null && continue ;; npm) command -v npm > /dev/null && continue ;; esac
   state=$(dpkg-query -W -f '${db:Status-Abbrev}' "$package" 2> /dev/null || true)
   [[ "$state" == ii* ]] || missing+=("$package")
 done

@@ -4,9 +4,7 @@ foreach(room base raft wal storage net server embed cli kvctl kvutl sim bench dr
   add_subdirectory(unit/${room})
 endforeach()
 add_subdirectory(lint)
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/CMakeLists.txt)
-  add_subdirectory(conformance)
-endif()
+add_subdirectory(conformance)
 
 add_subdirectory(drill)
 add_subdirectory(fuzz)

@@ -1,5 +1,3 @@
 foreach(tool cli kvd kvctl kvutl)
-  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${tool}/CMakeLists.txt)
-    add_subdirectory(${tool})
-  endif()
+  add_subdirectory(${tool})
 endforeach()

@@ -24,9 +24,6 @@ target_link_libraries(kvd_bench_cluster PUBLIC kvd_base PRIVATE kvd_warnings Pkg
 add_executable(kvbench kvbench.cc)
 target_link_libraries(kvbench PRIVATE kvd_warnings kvd_bench_cluster)
 
-find_program(KVD_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH)
-if(KVD_SYSTEM_PYTHON)
-  add_test(NAME bench_smoke
-    COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/smoke.py --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(bench_smoke PROPERTIES LABELS bench TIMEOUT 200 SKIP_RETURN_CODE 77)
-endif()
+add_test(NAME bench_smoke
+  COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/smoke.py --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(bench_smoke PROPERTIES LABELS bench TIMEOUT 200 SKIP_RETURN_CODE 77)

@@ -22,10 +22,7 @@ add_executable(drill_clients clients.cc clients_main.cc recorder.cc)
 target_link_libraries(drill_clients PRIVATE
   kvd_warnings drill_history kvd_base kvd_test_support kvd_proto kvd_proto_grpc Threads::Threads)
 
-find_program(KVD_SYSTEM_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH)
-if(KVD_SYSTEM_PYTHON)
-  # All of them in a short form; `make drill` runs them in full.
-  add_test(NAME drill COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/drill.py
-    --short --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(drill PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)
-endif()
+# All of them in a short form; `make drill` runs them in full.
+add_test(NAME drill COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/drill.py
+  --short --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)

@@ -25,6 +25,4 @@ kvd_test(net_tls_test
   SOURCES tls/front_door_tls_test.cc tls/tls_session_test.cc
   DEPS kvd_net_test_certificates kvd_net_test_server kvd_net_startup kvd_net_peer kvd_net_tls OpenSSL::SSL)
 
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/peer/CMakeLists.txt)
-  add_subdirectory(peer)
-endif()
+add_subdirectory(peer)
