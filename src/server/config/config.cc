@@ -8,6 +8,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
@@ -337,9 +338,35 @@ std::string DefaultHost() {
 }  // namespace
 
 S3Access S3AccessFrom(const std::function<std::string(const char* variable)>& variable) {
-  const std::string region = variable("AWS_REGION");
-  return {variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"), variable("AWS_SESSION_TOKEN"),
-          region.empty() ? variable("AWS_DEFAULT_REGION") : region};
+  // A value that comes from a file, such as a Kubernetes secret, often ends with a newline.
+  const auto read = [&](const char* name, const char* other = nullptr) {
+    std::string value = variable(name);
+    if (value.empty() && other != nullptr) value = variable(other);
+    absl::StripAsciiWhitespace(&value);
+    return value;
+  };
+  return {.access_key_id = read("AWS_ACCESS_KEY_ID"),
+          .secret_access_key = read("AWS_SECRET_ACCESS_KEY"),
+          .session_token = read("AWS_SESSION_TOKEN"),
+          .region = read("AWS_REGION", "AWS_DEFAULT_REGION"),
+          .endpoint = read("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
+          .sts_endpoint = read("AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"),
+          .ca_bundle = read("AWS_CA_BUNDLE"),
+          .max_attempts = read("AWS_MAX_ATTEMPTS"),
+          .profile = read("AWS_PROFILE", "AWS_DEFAULT_PROFILE"),
+          .credentials_file = read("AWS_SHARED_CREDENTIALS_FILE"),
+          .config_file = read("AWS_CONFIG_FILE"),
+          .home = read("HOME"),
+          .web_identity_token_file = read("AWS_WEB_IDENTITY_TOKEN_FILE"),
+          .role_arn = read("AWS_ROLE_ARN"),
+          .role_session_name = read("AWS_ROLE_SESSION_NAME"),
+          .container_relative_uri = read("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
+          .container_full_uri = read("AWS_CONTAINER_CREDENTIALS_FULL_URI"),
+          .container_token = read("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
+          .container_token_file = read("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+          .http_proxy = read("HTTP_PROXY", "http_proxy"),
+          .https_proxy = read("HTTPS_PROXY", "https_proxy"),
+          .no_proxy = read("NO_PROXY", "no_proxy")};
 }
 
 bool TlsConfig::Empty() const {

@@ -85,12 +85,30 @@ struct FeatureGates {
   bool priority_request = false;
 };
 
-// How requests to an object store are signed. The variables are those of Amazon's tools.
+// How an object store is reached: the environment variables of Amazon's tools. Empty: not set.
 struct S3Access {
-  std::string access_key_id;      // AWS_ACCESS_KEY_ID
-  std::string secret_access_key;  // AWS_SECRET_ACCESS_KEY
-  std::string session_token;      // AWS_SESSION_TOKEN; empty: none
-  std::string region;             // AWS_REGION or AWS_DEFAULT_REGION; empty: none
+  std::string access_key_id;            // AWS_ACCESS_KEY_ID
+  std::string secret_access_key;        // AWS_SECRET_ACCESS_KEY
+  std::string session_token;            // AWS_SESSION_TOKEN
+  std::string region;                   // AWS_REGION or AWS_DEFAULT_REGION
+  std::string endpoint;                 // AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL
+  std::string sts_endpoint;             // AWS_ENDPOINT_URL_STS or AWS_ENDPOINT_URL
+  std::string ca_bundle;                // AWS_CA_BUNDLE
+  std::string max_attempts;             // AWS_MAX_ATTEMPTS
+  std::string profile;                  // AWS_PROFILE or AWS_DEFAULT_PROFILE
+  std::string credentials_file;         // AWS_SHARED_CREDENTIALS_FILE
+  std::string config_file;              // AWS_CONFIG_FILE
+  std::string home;                     // HOME
+  std::string web_identity_token_file;  // AWS_WEB_IDENTITY_TOKEN_FILE
+  std::string role_arn;                 // AWS_ROLE_ARN
+  std::string role_session_name;        // AWS_ROLE_SESSION_NAME
+  std::string container_relative_uri;   // AWS_CONTAINER_CREDENTIALS_RELATIVE_URI
+  std::string container_full_uri;       // AWS_CONTAINER_CREDENTIALS_FULL_URI
+  std::string container_token;          // AWS_CONTAINER_AUTHORIZATION_TOKEN
+  std::string container_token_file;     // AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE
+  std::string http_proxy;               // HTTP_PROXY or http_proxy
+  std::string https_proxy;              // HTTPS_PROXY or https_proxy
+  std::string no_proxy;                 // NO_PROXY or no_proxy
 };
 // `variable` returns the value of an environment variable, or an empty string.
 S3Access S3AccessFrom(const std::function<std::string(const char* variable)>& variable);

@@ -109,7 +109,9 @@ TEST_F(SealedTargetTest, KeyFile_HasHexadecimalDigits) {
 
 // The examples in Amazon's documentation of signature version 4 for S3.
 std::string Signature(net::PeerRequest request) {
-  const S3Access access{"AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", "", ""};
+  S3Access access;
+  access.access_key_id = "AKIAIOSFODNN7EXAMPLE";
+  access.secret_access_key = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
   SignRequest(request, "examplebucket.s3.amazonaws.com", access, "us-east-1",
               absl::FromCivil(absl::CivilDay(2013, 5, 24), absl::UTCTimeZone()));
   const std::string authorization(request.headers.Get("Authorization"));
@@ -130,7 +132,9 @@ TEST(AwsSignature, IsThatOfAmazonsExamples) {
 }
 
 TEST(S3Url, Wrong_IsRefused) {
-  const S3Access access{"id", "secret", "", ""};
+  S3Access access;
+  access.access_key_id = "id";
+  access.secret_access_key = "secret";
   EXPECT_TRUE(MakeS3Target("s3://bucket", access).ok());
   EXPECT_TRUE(MakeS3Target("s3://bucket/a/b/?endpoint=http://127.0.0.1:1&region=x", access).ok());
   for (const char* url :
