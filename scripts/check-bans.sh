@@ -26,7 +26,7 @@ ban '\bstd::random_device\b|\bs?rand\(\)|\bstd::mt19937|\babsl::BitGen\b|\bgetra
 ban '(system|steady|high_resolution)_clock::now|\bclock_gettime\(|\bgettimeofday\(|[^_a-zA-Z]time\((nullptr|NULL|0)\)|\babsl::Now\(' \
   'src/base/clock\.cc|src/embed/' 'ask the base::Clock that was given' src
 ban 'sleep_(for|until)\(|\bu?sleep\(|\bnanosleep\(|\babsl::SleepFor\(' 'src/embed/' 'base::Executor::PostAfter' src
-ban '\bgetenv\(' 'src/server/config/sd_notify\.cc|tools/' 'settings come through server/config' src tools
+ban '\bgetenv\(' 'src/server/config/sd_notify\.cc|src/net/tls/system_cas\.cc|tools/' 'settings come through server/config' src tools
 ban '\bunordered_(map|set)<|\b(flat|node)_hash_(map|set)<' - 'ordered containers: a walk must not depend on a hash' src/raft
 ban '\bthrow\b' - 'absl::Status' src
 ban '\bassert\(' - 'KVD_CHECK, which stays on' src tools

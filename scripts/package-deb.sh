@@ -56,6 +56,7 @@ Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk "$root" | cut -f1)
 Depends: adduser
+Recommends: ca-certificates
 Suggests: kvd-etcd-compat
 Section: database
 Priority: optional

@@ -5,6 +5,7 @@ needed.
 """
 import os
 import shutil
+import ssl
 import subprocess
 import sys
 
@@ -57,6 +58,8 @@ def main():
     container = buildah("from", "--pull-never", "oci-archive:" + os.environ.pop("KVD_OWN_NETWORK"))
     try:
         root = buildah("mount", container)
+        trusted = ssl.create_default_context(cafile=root + "/etc/ssl/certs/ca-certificates.crt")
+        assert trusted.cert_store_stats()["x509_ca"] > 50, "the image lacks the public CA certificates"
         with Scratch() as directory:
             authority = Authority(directory)
             os.makedirs(root + PKI)

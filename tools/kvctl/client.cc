@@ -4,6 +4,7 @@
 #include <netdb.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <fstream>
 #include <limits>
 #include <sstream>
@@ -14,6 +15,7 @@
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
 #include "net/status_code.h"
+#include "net/tls/system_cas.h"
 #include "srv_lookup.h"
 #include "text.h"
 
@@ -70,6 +72,13 @@ absl::StatusOr<std::string> ReadFile(const std::string& path) {
   return text.str();
 }
 
+// gRPC's own search knows fewer places, and ignores SSL_CERT_FILE. Empty leaves the choice to gRPC.
+const std::string& DefaultRoots() {
+  static const std::string roots =
+      std::getenv("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH") == nullptr ? net::SystemCasAsPem() : "";
+  return roots;
+}
+
 int Bytes(int64_t limit) {
   return limit <= 0 ? -1 : static_cast<int>(std::min<int64_t>(limit, std::numeric_limits<int>::max()));
 }
@@ -107,7 +116,9 @@ std::shared_ptr<grpc::ChannelCredentials> Client::Credentials(bool tls) const {
   const std::string roots = options_.cacert.empty() ? "" : ReadFile(options_.cacert).value_or("");
   const std::string cert = options_.cert.empty() ? "" : ReadFile(options_.cert).value_or("");
   const std::string key = options_.key.empty() ? "" : ReadFile(options_.key).value_or("");
-  if (!options_.insecure_skip_tls_verify) return grpc::SslCredentials({roots, key, cert});
+  if (!options_.insecure_skip_tls_verify) {
+    return grpc::SslCredentials({options_.cacert.empty() ? DefaultRoots() : roots, key, cert});
+  }
   grpc::experimental::TlsChannelCredentialsOptions tls_options;
   tls_options.set_verify_server_certs(false);
   tls_options.set_check_call_host(false);

@@ -182,7 +182,12 @@ absl::Status TlsContext::Impl::LoadTrust(Side side, SSL_CTX* context) const {
   if (side == Side::kServer ? !options.DemandsCertificate() : options.skip_verify) return absl::OkStatus();
   const std::string& path = options.trusted_ca_file;
   if (path.empty()) {
-    if (SSL_CTX_set_default_verify_paths(context) != 1) return absl::InternalError("no system authorities");
+    X509_STORE* store = SSL_CTX_get_cert_store(context);
+    for (const tls_internal::X509Ptr& ca : tls_internal::ReadSystemCas())
+      X509_STORE_add_cert(store, ca.get());
+    // OpenSSL searches its own directory at each handshake, so a CA that is added there needs no restart.
+    if (SSL_CTX_set_default_verify_dir(context) != 1)
+      return absl::InternalError(base::ToAbsl(TakeSslError()));
   } else {
     if (absl::Status readable = CheckReadable(path); !readable.ok()) return readable;
     if (SSL_CTX_load_verify_locations(context, path.c_str(), nullptr) != 1) {

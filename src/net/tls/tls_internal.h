@@ -33,6 +33,9 @@ using KeyPtr = std::unique_ptr<EVP_PKEY, Freer<EVP_PKEY_free>>;
 // Returns the text of the first error in OpenSSL's queue, and empties the queue.
 std::string TakeSslError();
 
+// The certificates that system_cas.h describes.
+std::vector<X509Ptr> ReadSystemCas();
+
 struct CipherLists {
   std::string tls12;  // in OpenSSL's names; empty if there is no suite for TLS 1.2
 };
