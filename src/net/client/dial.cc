@@ -6,17 +6,33 @@
 #include <algorithm>
 #include <boost/asio/connect.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/read_until.hpp>
+#include <boost/asio/write.hpp>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "base/strings.h"
+#include "net/http/http_wire.h"
 #include "net/localhost.h"
 
 namespace kvd::net {
 namespace asio = boost::asio;
 using asio::ip::tcp;
 using boost::system::error_code;
+
+namespace {
+
+std::string TunnelRequest(const HttpUrl& server, const HttpProxy& proxy) {
+  PeerRequest request;
+  request.method = "CONNECT";
+  request.path = server.Authority();
+  if (server.port == "443") request.path += ":443";
+  if (!proxy.authorization.empty()) request.headers.Add("Proxy-Authorization", proxy.authorization);
+  return EncodeHttpRequest(request, request.path, /*keep_alive=*/true);
+}
+
+}  // namespace
 
 absl::Status SocketError(std::string_view what, const error_code& ec) {
   return absl::UnavailableError(base::StrCat(what, ": ", ec.message()));
@@ -88,8 +104,10 @@ absl::StatusOr<HttpUrl> ParseHttpUrl(std::string_view url) {
   return out;
 }
 
-Dial::Dial(asio::io_context& io, const HttpUrl& url, Tls tls, Done done)
-    : url_(url),
+Dial::Dial(asio::io_context& io, const HttpUrl& url, Tls tls, Done done, const HttpProxy* proxy)
+    : server_(url),
+      url_(proxy != nullptr ? proxy->url : url),
+      tunnel_(proxy != nullptr && url.Secure() ? TunnelRequest(url, *proxy) : ""),
       tls_(std::move(tls)),
       resolver_(io),
       connecting_(io),
@@ -98,8 +116,8 @@ Dial::Dial(asio::io_context& io, const HttpUrl& url, Tls tls, Done done)
       done_(std::move(done)) {}
 
 std::shared_ptr<Dial> Dial::Start(asio::io_context& io, const HttpUrl& url, Tls tls, base::Nanos timeout,
-                                  Done done, NameLookup* names) {
-  auto dial = std::make_shared<Dial>(io, url, std::move(tls), std::move(done));
+                                  Done done, NameLookup* names, const HttpProxy* proxy) {
+  auto dial = std::make_shared<Dial>(io, url, std::move(tls), std::move(done), proxy);
   dial->Run(timeout, names);
   return dial;
 }
@@ -139,8 +157,36 @@ void Dial::Connect(const tcp::resolver::results_type& endpoints) {
                       [self = shared_from_this()](error_code ec, const tcp::endpoint&) {
                         if (!self->done_) return;
                         if (ec) return self->Fail(SocketError("dial", ec));
+                        if (!self->tunnel_.empty()) return self->RequestTunnel();
                         self->OnConnected(std::move(self->connecting_));
                       });
+}
+
+void Dial::RequestTunnel() {
+  asio::async_write(connecting_, asio::buffer(tunnel_), [self = shared_from_this()](error_code ec, size_t) {
+    if (!self->done_) return;
+    if (ec) return self->Fail(SocketError("CONNECT", ec));
+    self->ReadTunnelResponse();
+  });
+}
+
+// A TLS server waits for its client, so nothing follows the head.
+void Dial::ReadTunnelResponse() {
+  tunnel_.clear();
+  asio::async_read_until(
+      connecting_, asio::dynamic_buffer(tunnel_, kMaxHttpHeadBytes), "\r\n\r\n",
+      [self = shared_from_this()](error_code ec, size_t size) {
+        if (!self->done_) return;
+        if (ec) return self->Fail(SocketError("CONNECT", ec));
+        const absl::StatusOr<HttpHead> head =
+            ParseHttpResponseHead(std::string_view(self->tunnel_).substr(0, size));
+        if (!head.ok()) return self->Fail(absl::UnavailableError("CONNECT: the response is not HTTP"));
+        if (head->status / 100 == 2) return self->OnConnected(std::move(self->connecting_));
+        const bool refused = head->status == 403 || head->status == 407;
+        self->Fail(absl::Status(
+            refused ? absl::StatusCode::kPermissionDenied : absl::StatusCode::kUnavailable,
+            base::StrCat("CONNECT: HTTP status ", head->status, " ", HttpStatusText(head->status))));
+      });
 }
 
 void Dial::ConnectUnix() {
@@ -163,15 +209,15 @@ void Dial::ConnectUnix() {
 
 void Dial::OnConnected(StreamSocket socket) {
   TuneSocket(socket);
-  if (!url_.Secure()) {
+  if (!server_.Secure()) {
     socket_.emplace(std::move(socket));
     return Finish();
   }
   if (tls_.context == nullptr) {
-    return Fail(absl::UnimplementedError(base::StrCat("no TLS context to connect to ", url_.Authority())));
+    return Fail(absl::UnimplementedError(base::StrCat("no TLS context to connect to ", server_.Authority())));
   }
   absl::StatusOr<Socket> secure =
-      Socket::ConnectTls(std::move(socket), *tls_.context, url_.host, tls_.protocols);
+      Socket::ConnectTls(std::move(socket), *tls_.context, server_.host, tls_.protocols);
   if (!secure.ok()) return Fail(secure.status());
   socket_.emplace(*std::move(secure));
   socket_->AsyncHandshake([self = shared_from_this()](const absl::Status& status) {

@@ -30,23 +30,30 @@ class Dial : public std::enable_shared_from_this<Dial> {
   };
 
   // Calls `done` once after Start has returned, unless the attempt is cancelled. `names` resolves the host,
-  // for URLs that others choose; if it is null, the event loop does.
+  // for URLs that others choose; if it is null, the event loop does. With a `proxy`, the socket for an http URL
+  // is connected to the proxy, and that for an https URL to the server, through a tunnel.
   static std::shared_ptr<Dial> Start(boost::asio::io_context& io, const HttpUrl& url, Tls tls,
-                                     base::Nanos timeout, Done done, NameLookup* names = nullptr);
+                                     base::Nanos timeout, Done done, NameLookup* names = nullptr,
+                                     const HttpProxy* proxy = nullptr);
   void Cancel();
 
-  Dial(boost::asio::io_context& io, const HttpUrl& url, Tls tls, Done done);
+  Dial(boost::asio::io_context& io, const HttpUrl& url, Tls tls, Done done, const HttpProxy* proxy);
 
  private:
   void Run(base::Nanos timeout, NameLookup* names);
   void Connect(const boost::asio::ip::tcp::resolver::results_type& endpoints);
   void ConnectUnix();
+  void RequestTunnel();
+  void ReadTunnelResponse();
   void OnConnected(StreamSocket socket);
   void Fail(absl::Status status);
   void Finish();
   void Close();
 
-  const HttpUrl url_;
+  const HttpUrl server_;
+  const HttpUrl url_;  // of the first hop: the server or the proxy
+  // The request for a tunnel, and then the proxy's response. Empty if no tunnel is needed.
+  std::string tunnel_;
   const Tls tls_;
   boost::asio::ip::tcp::resolver resolver_;
   boost::asio::ip::tcp::socket connecting_;

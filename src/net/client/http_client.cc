@@ -20,9 +20,7 @@ using boost::system::error_code;
 
 namespace {
 
-// Members close connections that are idle for 5 s (PeerTransportOptions::read_timeout). This must be well
-// below.
-constexpr base::Nanos kIdleLimit = std::chrono::seconds(2);
+constexpr base::Nanos kPruneEvery = std::chrono::seconds(2);
 constexpr size_t kIdlePerHost = 4;
 
 }  // namespace
@@ -39,7 +37,7 @@ struct HttpClient::Impl : std::enable_shared_from_this<HttpClient::Impl> {
 
   // `host` is the key of `idle`.
   std::optional<Socket> TakeIdle(const std::string& host);
-  void GiveIdle(const std::string& host, Socket socket);
+  void GiveIdle(const std::string& host, Socket socket, base::Nanos limit);
   void Prune(base::Nanos now);
   void ArmPrune();
   void StopOnThread();
@@ -70,8 +68,18 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
         options_(options),
         done_(std::move(done)),
         timer_(client_->io) {
-    if (url_.ok()) {
-      host_ = base::StrCat(url_->scheme, "://", url_->Authority(), url_->socket_path);
+    if (!url_.ok()) return;
+    host_ = base::StrCat(url_->scheme, "://", url_->Authority(), url_->socket_path);
+    if (options.proxy != nullptr) {
+      proxy_ = *options.proxy;
+      base::StrAppend(&host_, " via ", proxy_->url.Authority());
+    }
+    if (proxy_ && !url_->Secure()) {
+      PeerRequest forwarded = request;
+      forwarded.path = base::StrCat("http://", url_->Authority(), request.path);
+      if (!proxy_->authorization.empty()) forwarded.headers.Add("Proxy-Authorization", proxy_->authorization);
+      out_ = EncodeHttpRequest(forwarded, url_->Authority(), /*keep_alive=*/true);
+    } else {
       out_ = EncodeHttpRequest(request, url_->Authority(), /*keep_alive=*/true);
     }
   }
@@ -102,7 +110,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     if (dial_) dial_->Cancel();
     bool reusable = result.ok() && socket_ && head_.keep_alive && body_.done() && leftover_.empty();
     if (reusable && !client_->stopped) {
-      client_->GiveIdle(host_, *std::move(socket_));
+      client_->GiveIdle(host_, *std::move(socket_), options_.idle_timeout);
       socket_.reset();
     } else if (socket_) {
       error_code ignored;
@@ -127,7 +135,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
           self->socket_ = *std::move(socket);
           self->Write();
         },
-        options_.names);
+        options_.names, proxy_ ? &*proxy_ : nullptr);
   }
 
   void Write() {
@@ -212,6 +220,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
   HttpClient::Done done_;
   asio::steady_timer timer_;
   std::string host_;  // the key of Impl::idle
+  std::optional<HttpProxy> proxy_;
   std::string out_;
   std::shared_ptr<Dial> dial_;
   std::optional<Socket> socket_;
@@ -234,10 +243,10 @@ std::optional<Socket> HttpClient::Impl::TakeIdle(const std::string& host) {
   return socket;
 }
 
-void HttpClient::Impl::GiveIdle(const std::string& host, Socket socket) {
+void HttpClient::Impl::GiveIdle(const std::string& host, Socket socket, base::Nanos limit) {
   std::vector<Idle>& sockets = idle[host];
   if (sockets.size() >= kIdlePerHost) sockets.erase(sockets.begin());
-  sockets.push_back({std::move(socket), clock.Monotonic() + kIdleLimit});
+  sockets.push_back({std::move(socket), clock.Monotonic() + limit});
   ArmPrune();
 }
 
@@ -251,7 +260,7 @@ void HttpClient::Impl::Prune(base::Nanos now) {
 void HttpClient::Impl::ArmPrune() {
   if (prune_armed) return;
   prune_armed = true;
-  prune_timer.expires_after(kIdleLimit);
+  prune_timer.expires_after(kPruneEvery);
   prune_timer.async_wait([weak = weak_from_this()](error_code ec) {
     auto self = weak.lock();
     if (!self || ec) return;

@@ -4,8 +4,8 @@
 // Thread-safety: thread-safe. Callbacks run on the thread of the event loop.
 // Errors: kUnavailable (the host cannot be resolved or connected, or the connection was lost),
 // kDeadlineExceeded, kResourceExhausted (the body is too large), kInvalidArgument (a malformed URL),
-// kUnimplemented (an unknown scheme, or https without a TLS context), kCancelled (the client was stopped). An
-// HTTP status is never an error.
+// kUnimplemented (an unknown scheme, or https without a TLS context), kCancelled (the client was stopped),
+// kPermissionDenied (a proxy refuses the tunnel). The server's HTTP status is never an error.
 #pragma once
 
 #include <cstddef>
@@ -42,11 +42,21 @@ struct HttpUrl {
 };
 absl::StatusOr<HttpUrl> ParseHttpUrl(std::string_view url);
 
+// An HTTP proxy. It is reached without TLS. Calls of https URLs pass through it in a tunnel (CONNECT).
+struct HttpProxy {
+  HttpUrl url;
+  std::string authorization;  // the value of Proxy-Authorization; empty: none
+};
+
 struct HttpCallOptions {
   base::Nanos connect_timeout = std::chrono::seconds(2);
   base::Nanos timeout = std::chrono::seconds(5);  // of the whole call
   size_t max_body_bytes = 4 << 20;
   NameLookup* names = nullptr;  // as for Dial::Start
+  // How long the connection is kept for another call. Members close connections that are idle for 5 s
+  // (PeerTransportOptions::read_timeout). For them this must be well below.
+  base::Nanos idle_timeout = std::chrono::seconds(2);
+  const HttpProxy* proxy = nullptr;  // used only until Call returns; null: connect directly
 };
 
 class HttpClient {

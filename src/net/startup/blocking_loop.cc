@@ -61,18 +61,29 @@ absl::Status BlockingLoop::Pause(base::Nanos time) {
 absl::StatusOr<PeerResponse> BlockingLoop::Http(std::string_view base_url, const PeerRequest& request,
                                                 HttpCallOptions options,
                                                 std::shared_ptr<const TlsContext> tls) {
-  std::optional<absl::StatusOr<PeerResponse>> result;
-  auto answered = [&result] { return result.has_value(); };
-  HttpClient client(impl_->io, std::move(tls));
-  client.Call(base_url, request, options,
-              [&result](absl::StatusOr<PeerResponse> response) { result = std::move(response); });
+  return BlockingHttpClient(*this, std::move(tls)).Call(base_url, request, options);
+}
+
+BlockingHttpClient::BlockingHttpClient(BlockingLoop& loop, std::shared_ptr<const TlsContext> tls)
+    : loop_(loop), client_(loop.context(), std::move(tls)) {}
+
+BlockingHttpClient::~BlockingHttpClient() {
+  client_.Stop();
+  // The client stops in a handler of the event loop. RunUntil runs the handlers that were posted before it.
+  loop_.RunUntil([] { return true; }, std::chrono::hours(1)).IgnoreError();
+}
+
+absl::StatusOr<PeerResponse> BlockingHttpClient::Call(std::string_view base_url, const PeerRequest& request,
+                                                      HttpCallOptions options) {
+  // Shared, because an interrupted call ends after this function has returned.
+  const auto result = std::make_shared<std::optional<absl::StatusOr<PeerResponse>>>();
+  client_.Call(base_url, request, options,
+               [result](absl::StatusOr<PeerResponse> response) { *result = std::move(response); });
   // The client ends the call when its time limit has passed. The limit here is only a safeguard.
-  absl::Status run = RunUntil(answered, options.connect_timeout + options.timeout + std::chrono::seconds(1));
-  client.Stop();
-  impl_->io.restart();
-  while (!answered()) impl_->io.run_one();
+  absl::Status run = loop_.RunUntil([&result] { return result->has_value(); },
+                                    options.connect_timeout + options.timeout + std::chrono::seconds(1));
   if (!run.ok()) return run;
-  return *std::move(result);
+  return *std::move(*result);
 }
 
 }  // namespace kvd::net

@@ -45,4 +45,21 @@ class BlockingLoop {
   const std::unique_ptr<Impl> impl_;
 };
 
+// Blocking HTTP calls that reuse their connections. `loop` must outlive the object.
+class BlockingHttpClient {
+ public:
+  BlockingHttpClient(BlockingLoop& loop, std::shared_ptr<const TlsContext> tls);
+  ~BlockingHttpClient();  // closes the connections
+  BlockingHttpClient(const BlockingHttpClient&) = delete;
+  BlockingHttpClient& operator=(const BlockingHttpClient&) = delete;
+
+  // Like HttpClient::Call.
+  absl::StatusOr<PeerResponse> Call(std::string_view base_url, const PeerRequest& request,
+                                    HttpCallOptions options);
+
+ private:
+  BlockingLoop& loop_;
+  HttpClient client_;
+};
+
 }  // namespace kvd::net

@@ -14,7 +14,7 @@ kvd_test(net_http_test
   DEPS kvd_net_test_server)
 
 kvd_test(net_parts_test
-  SOURCES http/http_wire_test.cc parts_test.cc
+  SOURCES client/proxy_test.cc http/http_wire_test.cc parts_test.cc
   DEPS kvd_net kvd_net_client kvd_net_http absl::flat_hash_map absl::flat_hash_set)
 
 add_library(kvd_net_test_certificates STATIC tls/certificates.cc)
