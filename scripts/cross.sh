@@ -16,7 +16,9 @@ esac
 command -v mmdebstrap > /dev/null || { echo "cross.sh: install the package mmdebstrap" >&2; exit 1; }
 
 root=$PWD/build/cross/$architecture
-if [[ ! -e $root/installed ]]; then
+# The system is installed anew when the list of packages has changed.
+wanted=$(scripts/install-deps.sh names dist)
+if [[ $(cat "$root/installed" 2> /dev/null) != "$wanted" ]]; then
   echo "cross.sh: installing Debian with a compiler for $architecture"
   packages=("crossbuild-essential-$architecture" ca-certificates "qemu-user-static")
   while read -r package; do
@@ -25,14 +27,14 @@ if [[ ! -e $root/installed ]]; then
       *-dev) packages+=("$package:$architecture") ;;
       *) packages+=("$package") ;;
     esac
-  done < <(scripts/install-deps.sh names dist)
+  done <<< "$wanted"
   rm -rf "$root"
   mkdir -p "$root"
   (IFS=,; exec mmdebstrap --quiet --variant=minbase --architectures="$(dpkg --print-architecture),$architecture" \
     --include="${packages[*]}" bookworm "$root")
   # g++ looks for the linker under the name of its target.
   ln -s mold "$root/usr/bin/$triplet-ld.mold"
-  touch "$root/installed"
+  echo "$wanted" > "$root/installed"
 fi
 mkdir -p "$root$PWD"
 exec unshare --mount --fork bash -euc '

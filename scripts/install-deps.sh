@@ -9,12 +9,12 @@ build_packages=(
   libprotobuf-dev protobuf-compiler libgrpc++-dev protobuf-compiler-grpc
   libnghttp2-dev libssl-dev zlib1g-dev
   libboost-dev librocksdb-dev libjemalloc-dev libabsl-dev libc-ares-dev libyaml-cpp-dev nlohmann-json3-dev
-  libspdlog-dev libfmt-dev libcrypt-dev
+  libspdlog-dev libfmt-dev libcrypt-dev libpugixml-dev
   libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev
 )
 test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-grpcio python3-pip groff-base ca-certificates)
-dist_packages=(binutils jq python3 mmdebstrap)
+dist_packages=(binutils ca-certificates jq python3 mmdebstrap)
 long_test_packages=(buildah systemd-container)
 lint_packages=(clang-format-14 clang-tidy-14 jq shellcheck python3 python3-venv)
 profile_packages=(linux-perf)

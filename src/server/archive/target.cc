@@ -4,7 +4,7 @@
 
 #include "base/random.h"
 #include "base/strings.h"
-#include "server/archive/s3_target.h"
+#include "server/archive/s3/s3_target.h"
 #include "server/archive/sealed_target.h"
 
 namespace kvd::server::archive {
@@ -42,7 +42,7 @@ namespace {
 
 absl::StatusOr<std::unique_ptr<Target>> OpenPlain(std::string_view url, base::FileSystem& fs,
                                                   const S3Access& access) {
-  if (url.starts_with(kS3Scheme)) return MakeS3Target(url, access);
+  if (url.starts_with(kS3Scheme)) return MakeS3Target(url, access, fs);
   if (url.starts_with(kFileScheme)) {
     std::string_view directory = url.substr(kFileScheme.size());
     if (!directory.starts_with('/')) {

@@ -75,8 +75,8 @@ struct TargetOptions {
   S3Access s3;
   std::string key_file;  // encrypts the files (sealed_target.h); empty: they are not encrypted
 };
-// The target of a URL: file:///DIRECTORY, or s3://BUCKET/PREFIX (s3_target.h). Does not use it yet. Errors:
-// kInvalidArgument; those of reading the key.
+// The target of a URL: file:///DIRECTORY, or s3://BUCKET/PREFIX (s3/s3_target.h). Does not use it yet. `fs`
+// must outlive it. Errors: kInvalidArgument; those of reading the key.
 absl::StatusOr<std::unique_ptr<Target>> OpenTarget(std::string_view url, base::FileSystem& fs,
                                                    const TargetOptions& options);
 

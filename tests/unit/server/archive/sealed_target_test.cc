@@ -1,4 +1,4 @@
-// Encrypted files, and signatures of requests to an object store.
+// Encrypted files.
 #include "server/archive/sealed_target.h"
 
 #include <gmock/gmock.h>
@@ -7,10 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "base/mem_file_system.h"
-#include "server/archive/aws_signature.h"
-#include "server/archive/s3_target.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -105,43 +102,6 @@ TEST_F(SealedTargetTest, KeyFile_HasHexadecimalDigits) {
     ASSERT_TRUE(base::WriteFileAtomically(fs_, "/key", text).ok());
     EXPECT_FALSE(ReadKeyFile(fs_, "/key").ok()) << text;
   }
-}
-
-// The examples in Amazon's documentation of signature version 4 for S3.
-std::string Signature(net::PeerRequest request) {
-  S3Access access;
-  access.access_key_id = "AKIAIOSFODNN7EXAMPLE";
-  access.secret_access_key = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
-  SignRequest(request, "examplebucket.s3.amazonaws.com", access, "us-east-1",
-              absl::FromCivil(absl::CivilDay(2013, 5, 24), absl::UTCTimeZone()));
-  const std::string authorization(request.headers.Get("Authorization"));
-  return authorization.substr(authorization.rfind('=') + 1);
-}
-
-TEST(AwsSignature, IsThatOfAmazonsExamples) {
-  net::PeerRequest object;
-  object.path = "/test.txt";
-  object.headers.Add("Range", "bytes=0-9");
-  EXPECT_EQ(Signature(object), "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41");
-  net::PeerRequest list;
-  list.query = EncodeQuery({{"prefix", "J"}, {"max-keys", "2"}});
-  EXPECT_EQ(Signature(list), "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7");
-  net::PeerRequest lifecycle;
-  lifecycle.query = EncodeQuery({{"lifecycle", ""}});
-  EXPECT_EQ(Signature(lifecycle), "fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543");
-}
-
-TEST(S3Url, Wrong_IsRefused) {
-  S3Access access;
-  access.access_key_id = "id";
-  access.secret_access_key = "secret";
-  EXPECT_TRUE(MakeS3Target("s3://bucket", access).ok());
-  EXPECT_TRUE(MakeS3Target("s3://bucket/a/b/?endpoint=http://127.0.0.1:1&region=x", access).ok());
-  for (const char* url :
-       {"s3://", "s3:///x", "s3://b?endpoint=ftp://x", "s3://b?region=%zz", "s3://b?other=1"}) {
-    EXPECT_TRUE(absl::IsInvalidArgument(MakeS3Target(url, access).status())) << url;
-  }
-  EXPECT_TRUE(absl::IsInvalidArgument(MakeS3Target("s3://bucket", S3Access()).status()));
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-#include "server/archive/aws_signature.h"
+#include "server/archive/s3/aws_signature.h"
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -15,6 +15,7 @@ namespace {
 
 constexpr std::string_view kAlgorithm = "AWS4-HMAC-SHA256";
 constexpr size_t kSha256Bytes = 32;
+constexpr size_t kMd5Bytes = 16;
 
 std::string Sha256Hex(std::string_view data) {
   std::string digest(kSha256Bytes, '\0');
@@ -63,14 +64,22 @@ std::string EncodeQuery(std::vector<std::pair<std::string, std::string>> paramet
   return query;
 }
 
-void SignRequest(net::PeerRequest& request, std::string_view authority, const S3Access& access,
+std::string ContentMd5(std::string_view body) {
+  std::string digest(kMd5Bytes, '\0');
+  const int done = EVP_Digest(body.data(), body.size(), reinterpret_cast<unsigned char*>(digest.data()),
+                              nullptr, EVP_md5(), nullptr);
+  return done == 1 ? absl::Base64Escape(digest) : "";
+}
+
+void SignRequest(net::PeerRequest& request, std::string_view authority, const AwsCredentials& credentials,
                  std::string_view region, absl::Time now) {
   const std::string time = absl::FormatTime("%Y%m%dT%H%M%SZ", now, absl::UTCTimeZone());
   const std::string day = time.substr(0, 8);
   const std::string body = Sha256Hex(request.body);
   request.headers.Add("x-amz-content-sha256", body);
   request.headers.Add("x-amz-date", time);
-  if (!access.session_token.empty()) request.headers.Add("x-amz-security-token", access.session_token);
+  if (!credentials.session_token.empty())
+    request.headers.Add("x-amz-security-token", credentials.session_token);
 
   std::vector<std::pair<std::string, std::string>> headers{{"host", std::string(authority)}};
   for (const auto& [name, value] : request.headers.fields()) {
@@ -87,13 +96,13 @@ void SignRequest(net::PeerRequest& request, std::string_view authority, const S3
                                              lines, "\n", names, "\n", body);
   const std::string scope = base::StrCat(day, "/", region, "/s3/aws4_request");
   const std::string to_sign = base::StrCat(kAlgorithm, "\n", time, "\n", scope, "\n", Sha256Hex(canonical));
-  std::string key = base::StrCat("AWS4", access.secret_access_key);
+  std::string key = base::StrCat("AWS4", credentials.secret_access_key);
   for (const std::string_view part : {std::string_view(day), region, std::string_view("s3"),
                                       std::string_view("aws4_request"), std::string_view(to_sign)}) {
     key = HmacSha256(key, part);
   }
   request.headers.Add("Authorization",
-                      base::StrCat(kAlgorithm, " Credential=", access.access_key_id, "/", scope,
+                      base::StrCat(kAlgorithm, " Credential=", credentials.access_key_id, "/", scope,
                                    ", SignedHeaders=", names, ", Signature=", absl::BytesToHexString(key)));
 }
 

@@ -10,7 +10,7 @@
 
 #include "absl/time/time.h"
 #include "net/http/http_types.h"
-#include "server/config/config.h"
+#include "server/archive/s3/aws_credentials.h"
 
 namespace kvd::server::archive {
 
@@ -18,10 +18,12 @@ namespace kvd::server::archive {
 std::string UriEncode(std::string_view text, bool keep_slashes);
 // The query of a URL, sorted as the signature needs it.
 std::string EncodeQuery(std::vector<std::pair<std::string, std::string>> parameters);
+// The value of the Content-MD5 header. Empty if OpenSSL is configured without MD5, as in FIPS mode.
+std::string ContentMd5(std::string_view body);
 
 // Adds the headers that authorise `request`. Its path and query are encoded by the functions above.
 // `authority` is the value of the Host header.
-void SignRequest(net::PeerRequest& request, std::string_view authority, const S3Access& access,
+void SignRequest(net::PeerRequest& request, std::string_view authority, const AwsCredentials& credentials,
                  std::string_view region, absl::Time now);
 
 }  // namespace kvd::server::archive
