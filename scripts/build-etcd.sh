@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds releases of etcd that Debian does not have, for tests beside real members: etcd, etcdctl and etcdutl in
-# build/etcd/VERSION. What is there already stays. Exit code 77, and one line that says why, where Go is missing.
+# build/etcd/VERSION. What is there already stays. Installs Go if it is missing. Exit code 1 if a build fails.
 #
 #   scripts/build-etcd.sh 3.5.36 3.6.17 3.7.4
 set -euo pipefail
@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 for version in "$@"; do
   target=build/etcd/$version
   if [[ -x $target/etcd && -x $target/etcdctl && -x $target/etcdutl ]]; then continue; fi
-  go=$(scripts/find-go.sh) || { echo "cannot build etcd $version: $go"; exit 77; }
+  go=$(scripts/find-go.sh)
   module=$target/module
   mkdir -p "$module"
   # Through a module of our own: the releases' go.mod files replace modules, which "go install" refuses.
@@ -29,8 +29,9 @@ MOD
     # Builds under a temporary name, so that an interrupted build leaves no incomplete file with the final name.
     if ! (cd "$module" && GOTOOLCHAIN=auto GOFLAGS=-mod=mod CGO_ENABLED=0 nice "$go" build -p 2 -trimpath \
       -o "../${program#*:}.new" "go.etcd.io/etcd/${program%%:*}/v3") 2> "$module/log"; then
-      echo "etcd $version cannot be built: $(tail -n 1 "$module/log")"
-      exit 77
+      tail -n 20 "$module/log" >&2
+      echo "etcd $version cannot be built" >&2
+      exit 1
     fi
     mv "$target/${program#*:}.new" "$target/${program#*:}"
   done

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Builds a program of another project from its Go module: build/NAME/VERSION/NAME. Exit code 77, and one line that says why,
-# if it cannot be built.
+# Builds a program of another project from its Go module: build/NAME/VERSION/NAME. Exit code 1 if the build fails.
 #
 #   scripts/build-go-program.sh kine 0.17.6        serves a part of etcd's API from SQLite; for the benchmarks
 #   scripts/build-go-program.sh versitygw 1.8.0    serves the API of S3 from a directory; for the tests of backups
@@ -15,14 +14,15 @@ case $name in
 esac
 target=build/$name/$version
 [[ ! -x $target/$name ]] || exit 0
-go=$(scripts/find-go.sh) || { echo "cannot build $name: $go"; exit 77; }
+go=$(scripts/find-go.sh)
 mkdir -p "$target"
 cd "$target"
 printf 'module kvd/%s\n\ngo 1.26\n\nrequire %s v%s\n' "$name" "$module" "$version" > go.mod
 echo "building $name $version"
 if ! GOTOOLCHAIN=auto GOFLAGS=-mod=mod CGO_ENABLED=$cgo nice "$go" build -trimpath -tags "$tags" -o "$name.new" "$package" 2> log
 then
-  echo "$name $version cannot be built: $(tail -n 1 log)"
-  exit 77
+  tail -n 20 log >&2
+  echo "$name $version cannot be built" >&2
+  exit 1
 fi
 mv "$name.new" "$name"

@@ -1,5 +1,5 @@
-# Tests against real clients and a real etcd: processes on loopback. Each skips, with the reason, where something
-# that it needs is not installed.
+# Tests against real clients and a real etcd: processes on loopback. Each skips, with the reason, where a tool
+# that it needs is not installed. In CI a skip is a failure.
 
 add_executable(conformance_killload killload.cc)
 add_executable(conformance_apiserver apiserver.cc)

@@ -196,7 +196,7 @@ def sleeping_reader(args):
 def full_disk(args):
     """In a mount namespace of its own, which needs root."""
     if ctypes.CDLL(None).unshare(0x00020000) != 0 or subprocess.run(["mount", "--make-rprivate", "/"], check=False).returncode:
-        return testing.step("left out without root: a full disk")
+        return testing.skip_part("a full disk needs root")
     cluster = AuditedCluster(args.implementation)
     small = os.path.join(cluster.directory, "small")
     os.mkdir(small)

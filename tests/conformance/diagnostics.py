@@ -2,7 +2,6 @@
 import json
 import os
 import queue
-import shutil
 import subprocess
 import sys
 import threading
@@ -11,7 +10,7 @@ import urllib.request
 from concurrent import futures
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from lib import testing
+from lib import releases, testing
 from lib.cluster import Cluster, wait_until
 from lib.python_packages import install
 
@@ -106,11 +105,10 @@ def profile(args):
             raise AssertionError("an invalid time was accepted")
         except urllib.error.HTTPError as error:
             assert error.code == 400, error
-        if shutil.which("go"):
-            binary = os.path.join(args.bin_dir, "kvd")
-            top = subprocess.run(["go", "tool", "pprof", "-top", "-cum", binary, path], capture_output=True, text=True,
-                                 timeout=120)
-            assert "ApplyEntries" in top.stdout, (top.stdout[:3000], top.stderr[:1000])
+        binary = os.path.join(args.bin_dir, "kvd")
+        top = subprocess.run([releases.go(), "tool", "pprof", "-top", "-cum", binary, path], capture_output=True, text=True,
+                             timeout=120)
+        assert "ApplyEntries" in top.stdout, (top.stdout[:3000], top.stderr[:1000])
     testing.step("a profile names the functions that are busy")
 
 

@@ -201,6 +201,8 @@ def named_metrics(page):
     if shutil.which("promtool"):
         subprocess.run(["promtool", "check", "rules", os.path.join(directory, "kvd-alerts.yml")], check=True,
                        stdout=subprocess.DEVNULL)
+    else:
+        testing.skip_part("there is no promtool")
 
 
 def slow_requests(implementation):

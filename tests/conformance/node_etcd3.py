@@ -21,13 +21,7 @@ def install(directory):
         return
     for name in ("package.json", "package-lock.json"):
         shutil.copy(os.path.join(HERE, name), directory)
-    try:
-        result = subprocess.run(["npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"], cwd=directory,
-                                capture_output=True, text=True, timeout=180)
-    except subprocess.TimeoutExpired:
-        testing.skip("npm did not answer within 180 s")
-    if result.returncode != 0:
-        testing.skip(f"npm could not install etcd3: {result.stderr.strip().splitlines()[-1:]}")
+    subprocess.run(["npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"], cwd=directory, timeout=180, check=True)
     shutil.copy(lock, done)
 
 

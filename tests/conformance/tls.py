@@ -80,7 +80,7 @@ def plain_http(member, authority, extra_http, extra_metrics):
 
 def python_client(member, authority):
     if etcd3 is None:
-        return testing.step("there is no python3-etcd3: left out")
+        return testing.skip_part("there is no python3-etcd3")
     client = etcd3.client(host="127.0.0.1", port=member.client_port, ca_cert=authority.ca,
                           cert_cert=authority.path("client.pem"), cert_key=authority.path("client.key"), timeout=10)
     client.put("python", "3")

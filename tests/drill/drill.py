@@ -20,7 +20,7 @@ import full_disk  # noqa: E402
 import network  # noqa: E402
 import power_loss  # noqa: E402
 from lib.cluster import Implementation, die_with_parent  # noqa: E402
-from lib.testing import SKIPPED, need_helper, need_program, skip  # noqa: E402
+from lib.testing import SKIPPED, need_helper, need_program  # noqa: E402
 from scene import Tools, step  # noqa: E402
 
 # Name: what to run, and the namespaces that it needs.
@@ -76,9 +76,7 @@ def main():
         parser.error(f"no such drill: {', '.join(unknown)}")
     need_program("etcdctl")
     implementation = Implementation("kvd", args.bin_dir)
-    if not implementation.available():
-        skip(f"there is no {implementation.binary}")
-    for program in ("drill_clients", "kvd-check-history"):
+    for program in ("kvd", "drill_clients", "kvd-check-history"):
         need_helper(args, program)
     tools = Tools(args.bin_dir, args.seed, args.short)
     inside = os.environ.get(INSIDE)

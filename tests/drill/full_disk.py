@@ -170,6 +170,8 @@ def from_inside(tools, implementation, left):
 
 def full_disk(tools, implementation):
     from_outside(tools, implementation)
-    if os.access(tools.killload, os.X_OK) and shutil.which("curl"):
-        for left in (100 * MB, 75 * MB):
-            from_inside(tools, implementation, left)
+    if shutil.which("curl") is None:
+        step("full disk: skipped: there is no curl")
+        return
+    for left in (100 * MB, 75 * MB):
+        from_inside(tools, implementation, left)

@@ -25,3 +25,5 @@ with tempfile.TemporaryDirectory() as out:
             warnings = subprocess.run(["groff", "-man", "-Tutf8", "-ww", os.path.join(out, f"{name}.1")], stderr=subprocess.PIPE,
                                       stdout=subprocess.DEVNULL, text=True, check=True).stderr
             assert not warnings, (name, warnings)
+        else:
+            print(f"skipped: there is no groff to read {name}.1")

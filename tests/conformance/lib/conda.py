@@ -6,7 +6,7 @@ from lib import testing
 
 
 def install(work_dir, *packages):
-    """Returns the folder with the programs of these packages, NAME=VERSION each; skips the test where they cannot be had."""
+    """Returns the folder with the programs of these packages, NAME=VERSION each. Skips the test without micromamba."""
     testing.need_program("micromamba")
     target = os.path.join(os.path.abspath(work_dir), "conda", "+".join(packages))
     done = os.path.join(target, "installed")
@@ -14,9 +14,7 @@ def install(work_dir, *packages):
         testing.step(f"installing {' '.join(packages)} from conda-forge")
         made = subprocess.run(["micromamba", "create", "-y", "-p", target, "-c", "conda-forge", *packages],
                               capture_output=True, text=True, check=False)
-        if made.returncode != 0:
-            said = (made.stderr or made.stdout).strip().splitlines()
-            testing.skip(f"{' '.join(packages)} cannot be installed: {said[-1] if said else made.returncode}")
+        assert made.returncode == 0, f"{' '.join(packages)} cannot be installed: {made.stderr or made.stdout}"
         with open(done, "w", encoding="utf-8"):
             pass
     return os.path.join(target, "bin")

@@ -10,7 +10,7 @@ import re
 import subprocess
 import tempfile
 
-from lib import testing
+from lib import releases, testing
 from lib.cluster import clean_environment
 from lib.releases import RELEASES, ROOT, program
 
@@ -23,15 +23,11 @@ ISOLATED = ["setpriv", "--pdeathsig=KILL", "unshare", *(["--map-root-user"] if o
 
 
 def go(directory, *arguments):
-    found = subprocess.run([os.path.join(ROOT, "scripts", "find-go.sh")], capture_output=True, text=True, check=False)
-    if found.returncode == testing.SKIPPED:
-        testing.skip(found.stdout.strip())
     # As build-etcd.sh builds, so that both use the same compiled packages.
     environment = {**os.environ, "GOTOOLCHAIN": "auto", "GOFLAGS": "-mod=mod -trimpath", "CGO_ENABLED": "0"}
-    result = subprocess.run(["nice", found.stdout.strip(), *arguments], cwd=directory, env=environment,
+    result = subprocess.run(["nice", releases.go(), *arguments], cwd=directory, env=environment,
                             capture_output=True, text=True, check=False)
-    if result.returncode != 0:
-        testing.skip(f"the suite cannot be built: {result.stderr.strip().splitlines()[-1]}")
+    assert result.returncode == 0, f"the suite cannot be built: {result.stderr}"
     return result.stdout.strip()
 
 

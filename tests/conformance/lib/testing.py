@@ -13,8 +13,14 @@ from lib.cluster import Implementation  # noqa: E402
 SKIPPED = 77
 
 
+def skip_part(reason):
+    """Reports a check that this machine cannot run. The test continues. In CI, scripts/check-skips.py fails on this line."""
+    print(f"skipped: {reason}", flush=True)
+
+
 def skip(reason):
-    print(f"skipped: {reason}")
+    """For a tool or a permission that the machine lacks. A program of kvd that is missing, or a failed build, is a failure."""
+    skip_part(reason)
     sys.exit(SKIPPED)
 
 
@@ -38,7 +44,7 @@ def enter_own_network(*addresses):
 
 
 def arguments(description, **choices):
-    """--impl, --bin-dir and the implementation that they name, or a skip where it is not there; `choices` are
+    """--impl, --bin-dir and the implementation that they name; `choices` are
     arguments by place, each with the values that it takes."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     for name, values in choices.items():
@@ -50,10 +56,12 @@ def arguments(description, **choices):
     args = parser.parse_args()
     if args.keep:
         os.environ["KEEP"] = "1"
+    if args.impl == "kvd":
+        need_helper(args, "kvd")
+    else:
+        need_program("etcd")
     need_program("etcdctl")
     args.implementation = Implementation(args.impl, args.bin_dir)
-    if not args.implementation.available():
-        skip(f"there is no {args.impl} ({args.implementation.binary})")
     return args
 
 
@@ -67,7 +75,7 @@ def real_etcd():
 def need_helper(args, name):
     path = os.path.join(args.bin_dir, name)
     if not os.access(path, os.X_OK):
-        skip(f"there is no {path}")
+        sys.exit(f"there is no {path}; `make build` builds it")
     return path
 
 
