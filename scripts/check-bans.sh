@@ -3,6 +3,7 @@
 # every forbidden line with its replacement.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source scripts/search-lib.sh
 bad=0
 
 # ban PATTERN WHERE... -- ALLOWED_FILES INSTEAD: ALLOWED_FILES is an extended pattern of paths ("-" for none).
@@ -10,9 +11,9 @@ ban() {
   local pattern=$1 allowed=$2 instead=$3
   shift 3
   local hits
-  hits=$(grep -rnE --include='*.h' --include='*.cc' "$pattern" "$@" 2> /dev/null |
-    grep -vE '^[^:]*:[0-9]+:\s*//' || true)
-  [[ "$allowed" == - ]] || hits=$(grep -vE "^($allowed)" <<< "$hits" || true)
+  hits=$(search -rnE --include='*.h' --include='*.cc' "$pattern" "$@" |
+    search -vE '^[^:]*:[0-9]+:\s*//')
+  [[ "$allowed" == - ]] || hits=$(search -vE "^($allowed)" <<< "$hits")
   [[ -n "$hits" ]] || return 0
   sed "s|\$|  <- $instead|" <<< "$hits" >&2
   bad=1
@@ -35,11 +36,9 @@ ban '\b(TODO|FIXME|XXX|HACK)\b' - 'finish it, or leave it out' src tools tests b
 ban '\bstd::(cout|cerr)\b|\bprintf\(' 'tools/|src/base/(check|log)\.cc' 'KVD_LOG' src
 
 while IFS= read -r file; do
-  if ! grep -q '^#pragma once' "$file"; then
-    echo "$file  <- a header begins with what it is for, then #pragma once" >&2
-    bad=1
-  fi
-done < <(find src tools tests -name '*.h')
+  echo "$file  <- a header begins with what it is for, then #pragma once" >&2
+  bad=1
+done < <(search -rL --include='*.h' '^#pragma once' src tools tests)
 
 [[ $bad -eq 0 ]] && echo "ban list: clean"
 exit "$bad"

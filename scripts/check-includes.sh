@@ -7,6 +7,7 @@
 # named from the root of src/ ("wal/wal.h"), never by "../". Prints every line that breaks the rule.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source scripts/search-lib.sh
 bad=0
 
 # complain FILE:LINE:TEXT REASON
@@ -32,28 +33,28 @@ for room in base raft wal storage net server; do
     [[ "$target" == */* ]] || continue
     grep -qE "^($rooms)$" <<< "$first" || continue
     grep -qE "^($(allowed "$room"))$" <<< "$first" || complain "$hit" "$room must not include $first"
-  done < <(grep -rnE '^\s*#\s*include "' --include='*.h' --include='*.cc' "src/$room" || true)
+  done < <(search -rnE '^\s*#\s*include "' --include='*.h' --include='*.cc' "src/$room")
 done
 
 while IFS= read -r hit; do
   complain "$hit" 'headers are named from the root of src/'
-done < <(grep -rnE '^\s*#\s*include [<"]\.\./|/\.\./' --include='*.h' --include='*.cc' src tools tests bench |
-  grep -E '#\s*include' || true)
+done < <(search -rnE '^\s*#\s*include [<"]\.\./|/\.\./' --include='*.h' --include='*.cc' src tools tests bench |
+  search -E '#\s*include')
 
 # The consensus core is pure: no I/O, no threads, no clock, no logging.
 while IFS= read -r hit; do
   complain "$hit" 'the consensus core is a pure state machine'
-done < <(grep -rnE '^\s*#\s*include ["<](thread|mutex|condition_variable|fstream|iostream|fcntl.h|unistd.h|base/(log|file_system|executor|clock).h|absl/synchronization/|absl/time/clock)' \
-  src/raft || true)
+done < <(search -rnE '^\s*#\s*include ["<](thread|mutex|condition_variable|fstream|iostream|fcntl.h|unistd.h|base/(log|file_system|executor|clock).h|absl/synchronization/|absl/time/clock)' \
+  src/raft)
 
 # Heavy libraries must not spread through headers: a header that includes one is not included by another room's headers.
 while IFS= read -r header; do
   room=$(cut -d/ -f2 <<< "$header")
   while IFS= read -r hit; do
     complain "$hit" "this header pulls in a heavy library; headers of other rooms must not"
-  done < <(grep -rnF "#include \"${header#src/}\"" --include='*.h' src tools | grep -v "^src/$room/" || true)
-done < <(grep -rlE '^\s*#\s*include [<"](rocksdb/|boost/asio|boost/beast|nghttp2/|openssl/|yaml-cpp/|spdlog/|grpcpp/)' \
-  --include='*.h' src || true)
+  done < <(search -rnF "#include \"${header#src/}\"" --include='*.h' src tools | search -v "^src/$room/")
+done < <(search -rlE '^\s*#\s*include [<"](rocksdb/|boost/asio|boost/beast|nghttp2/|openssl/|yaml-cpp/|spdlog/|grpcpp/)' \
+  --include='*.h' src)
 
 # The parts of server, lowest first, are those of its CMakeLists.txt.
 read -r -a parts < <(sed -nE 's/^foreach\(part (.*)\)$/\1/p' src/server/CMakeLists.txt)
@@ -62,7 +63,7 @@ for i in "${!parts[@]}"; do
   for above in "${parts[@]:i+1}"; do
     while IFS= read -r hit; do
       complain "$hit" "server/${parts[i]} must not include server/$above"
-    done < <(grep -rnE "#\s*include \"server/$above/" "src/server/${parts[i]}" 2> /dev/null || true)
+    done < <(search -rnE "#\s*include \"server/$above/" "src/server/${parts[i]}")
   done
 done
 
@@ -70,11 +71,11 @@ done
 for part in api http gateway compaction; do
   while IFS= read -r hit; do
     complain "$hit" "server/$part reaches the node through server/gate"
-  done < <(grep -rnE '#\s*include "server/(node|replica)/' "src/server/$part" || true)
+  done < <(search -rnE '#\s*include "server/(node|replica)/' "src/server/$part")
 done
 while IFS= read -r hit; do
   complain "$hit" 'headers of the gate hide the node from those who include them'
-done < <(grep -rnE '#\s*include "server/(node|replica)/' --include='*.h' src/server/gate || true)
+done < <(search -rnE '#\s*include "server/(node|replica)/' --include='*.h' src/server/gate)
 
 [[ $bad -eq 0 ]] && echo "include rule: clean"
 exit "$bad"

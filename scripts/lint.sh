@@ -28,7 +28,8 @@ if [[ -n "$ref" ]]; then
 else
   list=(git ls-files --)
 fi
-mapfile -t files < <("${list[@]}" 'src/*.h' 'src/*.cc' 'tools/*.h' 'tools/*.cc' 'tests/*.h' 'tests/*.cc' 'bench/*.h' 'bench/*.cc')
+listed=$("${list[@]}" 'src/*.h' 'src/*.cc' 'tools/*.h' 'tools/*.cc' 'tests/*.h' 'tests/*.cc' 'bench/*.h' 'bench/*.cc')
+mapfile -t files < <(printf '%s' "$listed")
 
 if [[ $fix -eq 1 ]]; then
   [[ ${#files[@]} -eq 0 ]] || clang-format-14 -i "${files[@]}"
@@ -51,7 +52,8 @@ if [[ $tidy -eq 1 ]]; then
   # clang-tidy takes the settings of a group of files from the folder of CMake's file that includes them.
   printf 'InheritParentConfig: true\nChecks: "-bugprone-suspicious-include"\n' > "$build/.clang-tidy"
   cp tests/.clang-tidy "$build/tests/"
-  mapfile -t sources < <(jq -r '.[].file' "$build/compile_commands.json" | grep -vE "/$build/(proto|tests/drill/gen)/" | sort -u)
+  listed=$(jq -r '.[].file' "$build/compile_commands.json" | grep -vE "/$build/(proto|tests/drill/gen)/" | sort -u)
+  mapfile -t sources <<< "$listed"
   if [[ -n "$ref" ]]; then
     mapfile -t sources < <(printf '%s\n' "${sources[@]}" | grep -Fxf <(printf "$PWD/%s\n" "${files[@]}"))
   fi
