@@ -10,7 +10,10 @@
 #
 # Both compile several source files at once (KVD_UNITY), so names in anonymous namespaces differ within a folder.
 #
-# kvd_test(NAME SOURCES ... DEPS ... [LABELS ...]): a GoogleTest binary, registered with ctest as NAME.
+# kvd_test(NAME SOURCES ... DEPS ... [LABELS ...]): a GoogleTest binary, registered with ctest as NAME. The target
+# thread_tests builds the tests with the label `threads`, which CI also runs under ThreadSanitizer.
+#
+# kvd_skipped_test(NAME REASON LABEL...): stands for a test that this configuration cannot build, so that ctest reports a skip.
 
 # Runs the tests that are scripts. It is not searched for: `make test` installs it after CMake has run, and a test
 # must fail without it rather than be left out.
@@ -56,6 +59,13 @@ function(kvd_part room part)
   kvd_compile_together(kvd_${room}_${part})
 endfunction()
 
+add_custom_target(thread_tests)
+
+function(kvd_skipped_test name reason)
+  add_test(NAME ${name} COMMAND ${CMAKE_COMMAND} -E echo "skipped: ${reason}")
+  set_tests_properties(${name} PROPERTIES LABELS "${ARGN}" SKIP_REGULAR_EXPRESSION "skipped: ")
+endfunction()
+
 function(kvd_test name)
   cmake_parse_arguments(T "" "TIMEOUT" "SOURCES;DEPS;LABELS" ${ARGN})
   add_executable(${name} ${T_SOURCES})
@@ -70,10 +80,14 @@ function(kvd_test name)
   if(NOT T_LABELS)
     set(T_LABELS unit)
   endif()
+  if("threads" IN_LIST T_LABELS)
+    add_dependencies(thread_tests ${name})
+  endif()
   add_test(NAME ${name} COMMAND ${name} --gtest_brief=1)
   set_tests_properties(${name} PROPERTIES LABELS "${T_LABELS}" TIMEOUT ${T_TIMEOUT})
   if(KVD_SANITIZE MATCHES "thread")
+    # A suppression needs the stack of the earlier access too. The longest history keeps it.
     set_tests_properties(${name} PROPERTIES ENVIRONMENT
-      "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/cmake/tsan.supp:second_deadlock_stack=1")
+      "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/cmake/tsan.supp:second_deadlock_stack=1:history_size=7")
   endif()
 endfunction()

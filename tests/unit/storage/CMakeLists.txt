@@ -13,11 +13,13 @@ kvd_test(storage_test
     storage_test_util.cc
     store_test.cc
     stored_record_test.cc
-  DEPS kvd_storage kvd_proto kvd_base)
+  DEPS kvd_storage kvd_proto kvd_base
+  LABELS unit threads)
 
 add_subdirectory(image)
 
 # Its own process, since it leaves the mount namespace that it was started in.
 kvd_test(storage_full_disk_test
   SOURCES full_disk_test.cc
-  DEPS kvd_storage)
+  DEPS kvd_storage
+  LABELS unit threads)

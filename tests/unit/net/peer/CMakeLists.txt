@@ -7,7 +7,8 @@ kvd_test(net_peer_test
     peer_transport_test.cc
     snapshot_transfer_test.cc
     test_peers.cc
-  DEPS kvd_net_test_certificates kvd_net_tls kvd_net_peer kvd_net kvd_base kvd_proto kvd_asio absl::strings)
+  DEPS kvd_net_test_certificates kvd_net_tls kvd_net_peer kvd_net kvd_base kvd_proto kvd_asio absl::strings
+  LABELS unit threads)
 
 # Against a real etcd, where one is installed.
 kvd_test(net_peer_etcd_test
