@@ -4,7 +4,7 @@ PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)
 
-.PHONY: run build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps format
+.PHONY: run build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format
 
 run: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl
@@ -19,26 +19,32 @@ $(BUILD)/build.ninja: deps
 build: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS)
 
-# Unit tests, 50 seeds of the simulation and one short process test for each feature: less than 40 minutes.
-test: build
+# The releases of etcd that the short tests need (tests/conformance/lib/releases.py). Installs Go if it is missing.
+etcd: deps
+	scripts/build-etcd.sh 3.7.4 3.5.36
+
+# Unit tests, 50 seeds of the simulation and one short process test for each feature. With CI=true a skip is a failure.
+test: build etcd
 	scripts/install-deps.sh test
-	ctest --test-dir $(BUILD) --output-on-failure -j 2 -LE long
+	scripts/run-tests.sh $(BUILD) -LE long
 
 # The tests of `make test` and those with the label `long`: planted bugs, gigabytes of data, mixed versions.
-test-all: build
+test-all: build etcd
 	scripts/install-deps.sh test-all
-	ctest --test-dir $(BUILD) --output-on-failure -j 2
+	scripts/run-tests.sh $(BUILD)
 
-# The test suites of etcd and Kubernetes on kvd. Writes docs/compatibility.md. Needs Go 1.21 or newer.
+# The test suites of etcd and Kubernetes on kvd. Writes docs/compatibility.md.
 proof: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd
 	scripts/install-deps.sh test
 	/usr/bin/python3 tests/conformance/proof.py all --bin-dir $(BUILD)/bin --work-dir $(BUILD)/tests/conformance
 
-# For the loop while you work: unit tests, 50 seeds of the simulation, source rules, and the format of changed files.
+# For the loop while you work: unit tests, 50 seeds of the simulation, source rules, the format of changed files, and the
+# quick linters on new files.
 check: build
-	ctest --test-dir $(BUILD) --output-on-failure -j 2 -L 'unit|sim|lint' -LE long
+	scripts/lint-new.sh
 	scripts/lint.sh --changed --no-tidy
+	scripts/run-tests.sh $(BUILD) -L 'unit|sim|lint' -LE long
 
 # The programs for release, which need no library of the machine, and the Debian packages: in build/dist. For 64-bit ARM
 # too, which needs root; ARM64=no leaves that out.
@@ -66,6 +72,7 @@ drill: build
 	/usr/bin/python3 tests/drill/drill.py --bin-dir $(BUILD)/bin $(if $(SEED),--seed $(SEED)) $(DRILLS)
 
 lint: deps
+	scripts/lint-new.sh
 	scripts/lint.sh
 
 format:

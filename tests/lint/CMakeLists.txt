@@ -19,3 +19,18 @@ add_test(NAME include_rule
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/include_rule.sh ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR}
           ${CMAKE_CURRENT_BINARY_DIR} ${rooms})
 set_tests_properties(include_rule include_rule_sources ban_list active_flags man_pages PROPERTIES LABELS lint TIMEOUT 120)
+
+# The checks of CI must be able to fail.
+add_executable(skipping_cases skipping_cases.cc)
+target_link_libraries(skipping_cases PRIVATE kvd_warnings GTest::gtest_main)
+set_target_properties(skipping_cases PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+add_test(NAME skip_check COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/skip_check.py $<TARGET_FILE:skipping_cases>)
+add_test(NAME new_files COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/new_files.py)
+set_tests_properties(skip_check new_files PROPERTIES LABELS lint TIMEOUT 120)
+
+# Builds with a sanitizer leave some tests out.
+if(NOT KVD_SANITIZE)
+  add_test(NAME registered_tests
+    COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/registered_tests.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
+  set_tests_properties(registered_tests PROPERTIES LABELS lint TIMEOUT 120)
+endif()

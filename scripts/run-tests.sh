@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Runs ctest, and lists the tests and the parts of tests that were skipped. With CI=true, a skip is a failure unless
+# .ci/allowed-skips.txt names it. BUILD_DIR/results/summary.txt keeps ctest's closing lines.
+#
+#   scripts/run-tests.sh BUILD_DIR [CTEST_ARGUMENT...]
+set -euo pipefail
+scripts=$(dirname "$0")
+build=$(realpath -e "$1")
+shift
+results=$build/results
+rm -rf "$results"
+mkdir "$results"
+
+status=0
+# A skipped part shows only in the output of a test, so ctest must keep all of it.
+GTEST_OUTPUT=xml:$results/gtest/ ctest --test-dir "$build" --output-on-failure --no-tests=error -j 2 \
+  --output-junit "$results/ctest.xml" --test-output-size-passed 100000000 "$@" 2>&1 | tee "$results/ctest.log" || status=1
+sed -nE '/^[0-9]+% tests passed/,$p' "$results/ctest.log" > "$results/summary.txt"
+
+strict=()
+[[ ${CI:-} != true ]] || strict=(--allowed "$scripts/../.ci/allowed-skips.txt")
+"$scripts/check-skips.py" "$results" "${strict[@]}" || status=1
+exit "$status"

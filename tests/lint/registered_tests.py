@@ -1,0 +1,24 @@
+"""No test is left out of the build: CMake compiles each unit test file, and ctest runs each conformance script.
+
+  registered_tests.py SOURCE_DIR BUILD_DIR
+"""
+import json
+import pathlib
+import re
+import sys
+
+source, build = map(pathlib.Path, sys.argv[1:])
+compiled = {entry["file"] for entry in json.loads((build / "compile_commands.json").read_text())}
+for group in [path for path in compiled if "/Unity/" in path]:
+    compiled.update(re.findall(r'#include "(.*)"', pathlib.Path(group).read_text()))
+registered = (build / "tests/conformance/CTestTestfile.cmake").read_text()
+
+unit_tests = list(source.glob("tests/unit/**/*_test.cc"))
+# `make proof` runs proof.py, which writes docs/compatibility.md.
+scripts = [path for path in source.glob("tests/conformance/*.py")
+           if "testing.arguments(" in path.read_text() and path.name != "proof.py"]
+assert unit_tests and scripts, f"there are no tests in {source}"
+missing = [path for path in unit_tests if str(path) not in compiled] + [path for path in scripts if str(path) not in registered]
+for path in missing:
+    print(f"no CMakeLists.txt registers {path.relative_to(source)}")
+sys.exit(1 if missing else 0)
