@@ -1,10 +1,12 @@
 // backup list: what the archive that kvd writes with --backup-to can restore. It needs no server.
+#include <map>
 #include <memory>
 
 #include "archive_flags.h"
 #include "base/strings.h"
 #include "command.h"
 #include "server/archive/catalogue.h"
+#include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
 #include "table.h"
 
@@ -18,19 +20,36 @@ struct Line {
   archive::Range range;
 };
 
-absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags) {
+// Writes a warning to `err` for each file that is known to be damaged, and for each cluster whose newest
+// state cannot be restored.
+absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags, std::ostream& err) {
   const absl::StatusOr<std::unique_ptr<archive::Target>> target = flags.Open();
   if (!target.ok()) return target.status();
-  const absl::StatusOr<std::vector<archive::TimelineName>> names = archive::ListTimelines(**target);
+  archive::RecoveryPlanner planner(**target);
+  const absl::StatusOr<std::vector<archive::TimelineName>> names = planner.AllTimelines();
   if (!names.ok()) return names.status();
   std::vector<Line> lines;
+  std::map<uint64_t, std::string> warning_of_cluster;  // about its last timeline
   for (const archive::TimelineName& name : *names) {
-    const absl::StatusOr<archive::Timeline> timeline = archive::ReadTimeline(**target, name);
-    if (!timeline.ok()) return timeline.status();
-    for (const archive::Range& range : archive::RestorableRanges(*timeline)) {
-      lines.push_back({name.ToString(), range});
+    const absl::StatusOr<const archive::Timeline*> listed = planner.Listed(name);
+    if (!listed.ok()) return listed.status();
+    archive::Timeline timeline = **listed;
+    timeline.Exclude(timeline.unreadable);
+    for (const std::string& file : timeline.unreadable) {
+      err << "Warning: the cluster has found " << timeline.directory() << "/" << file << " damaged\n";
+    }
+    const std::vector<archive::Range> ranges = archive::RestorableRanges(timeline);
+    for (const archive::Range& range : ranges) lines.push_back({name.ToString(), range});
+    std::string& warning = warning_of_cluster[name.cluster_id];
+    warning.clear();
+    if (const absl::Status whole = archive::CheckReachesEnd(timeline, ranges); !whole.ok()) {
+      warning = base::StrCat("Warning: the newest state cannot be restored: ", whole.message(), "\n");
+    } else if (!timeline.newest_error.ok()) {
+      warning = base::StrCat("Warning: cannot tell whether the last segments are there: ",
+                             timeline.newest_error.message(), "\n");
     }
   }
+  for (const auto& [cluster, warning] : warning_of_cluster) err << warning;
   return lines;
 }
 
@@ -41,7 +60,7 @@ class BackupListCommand final : public Command {
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "backup list takes flags only");
-    const absl::StatusOr<std::vector<Line>> lines = ReadArchive(archive_);
+    const absl::StatusOr<std::vector<Line>> lines = ReadArchive(archive_, session.err());
     if (!lines.ok()) return Fail(kExitError, std::string(lines.status().message()));
     const std::string& format = session.options().write_out;
     if (format == "json") {

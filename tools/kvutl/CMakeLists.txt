@@ -1,6 +1,7 @@
 # The offline tool. Everything but main is a library, so that tests reach it; its headers are included by their names.
 add_library(kvutl_lib STATIC
   archive_restore.cc
+  archive_verify.cc
   backup_hash.cc
   command.cc
   directory_commands.cc

@@ -4,6 +4,7 @@
 
 #include "absl/time/time.h"
 #include "archive_flags.h"
+#include "archive_verify.h"
 #include "base/executor.h"
 #include "base/file_system.h"
 #include "base/log.h"
@@ -40,6 +41,8 @@ class RestoreMomentCommand final : public Command {
                  "the moment, such as 2026-12-17T04:00Z; the newest one if there is none");
     flags.Int64("to-revision", &to_revision_, "the moment after this revision, instead of --to-time");
     flags.String("timeline", &timeline_, "the part of the archive, as `kvctl backup list` names it");
+    flags.Bool("skip-hash-check", &skip_hash_check_,
+               "restore a state that differs from the hashes that the cluster recorded");
     member_.Define(flags);
   }
 
@@ -81,7 +84,8 @@ class RestoreMomentCommand final : public Command {
     if (absl::Status free = target.CheckFree(); !free.ok()) return free;
     const absl::StatusOr<std::unique_ptr<archive::Target>> from = archive_.Open();
     if (!from.ok()) return from.status();
-    const absl::StatusOr<archive::RecoveryPlan> plan = archive::PlanRecovery(**from, wanted);
+    archive::RecoveryPlanner planner(**from);
+    const absl::StatusOr<archive::RecoveryPlan> plan = planner.Plan(wanted);
     if (!plan.ok()) return plan.status();
     KVD_LOG(kInfo, "restoring from the archive", {"archive", archive_.url()}, {"timeline", plan->directory},
             {"base-revision", plan->base.mark.revision}, {"segments", plan->segments.size()},
@@ -93,9 +97,13 @@ class RestoreMomentCommand final : public Command {
     absl::StatusOr<server::Recovered> recovered;
     {
       base::ThreadExecutor apply("apply"), background("background");
-      recovered = server::Recover(**from, *plan, {fs, scratch}, {apply, background}, GoOnUnlessInterrupted);
+      recovered = server::Recover(planner, wanted, {.compare = !skip_hash_check_}, {fs, scratch},
+                                  {apply, background}, GoOnUnlessInterrupted);
     }
     if (!recovered.ok()) return recovered.status();
+    for (const absl::Status& damage : DamageSeen(planner, recovered->plan)) {
+      KVD_LOG(kWarn, "restoring without a damaged file of the archive", {"error", damage});
+    }
 
     absl::StatusOr<server::RestoredRevisions> revisions;
     {
@@ -118,9 +126,9 @@ class RestoreMomentCommand final : public Command {
     LogMembers(identity);
     KVD_LOG(kInfo, "restored from the archive", {"data-dir", member_.data_dir()},
             {"wal-dir", member_.wal_dir()}, {"member-id", base::HexId(identity.member_id)},
-            {"moment", plan->time == 0 ? "" : archive::ShownTime(plan->time)},
-            {"applied-entries", recovered->entries}, {"revision-in-archive", revisions->in_backup},
-            {"revision", revisions->restored});
+            {"moment", recovered->plan.time == 0 ? "" : archive::ShownTime(recovered->plan.time)},
+            {"compared-hashes", recovered->compared.hashes}, {"applied-entries", recovered->entries},
+            {"revision-in-archive", revisions->in_backup}, {"revision", revisions->restored});
     return absl::OkStatus();
   }
 
@@ -128,6 +136,7 @@ class RestoreMomentCommand final : public Command {
   ctl::ArchiveFlags archive_;
   std::string to_time_, timeline_;
   int64_t to_revision_ = 0;
+  bool skip_hash_check_ = false;
   NewMemberFlags member_;
 };
 
@@ -135,7 +144,9 @@ class RestoreMomentCommand final : public Command {
 
 std::vector<CommandEntry> ArchiveCommands() {
   return {{"restore", "--from URL --data-dir DIR", "make the data directory of a new member from an archive",
-           [] { return std::make_unique<RestoreMomentCommand>(); }}};
+           [] { return std::make_unique<RestoreMomentCommand>(); }},
+          {"backup verify", "--from URL",
+           "replay an archive, and compare it with the hashes that the cluster recorded", MakeVerifyCommand}};
 }
 
 }  // namespace kvd::utl

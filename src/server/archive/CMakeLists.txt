@@ -4,10 +4,16 @@ kvd_part(server archive
   SOURCES
     archiver.cc
     catalogue.cc
+    chain_watch.cc
     file_target.cc
+    files.cc
     format.cc
+    mark_queue.cc
     recovery_plan.cc
+    retention.cc
+    scrubber.cc
     sealed_target.cc
+    segment_writer.cc
     target.cc
   DEPS kvd_base kvd_raft kvd_net_http kvd_server_config absl::status absl::statusor absl::function_ref
-  PRIVATE_DEPS kvd_server_archive_s3 absl::strings absl::str_format absl::time OpenSSL::Crypto)
+  PRIVATE_DEPS kvd_server_archive_s3 kvd_storage_image absl::strings absl::str_format absl::time OpenSSL::Crypto)

@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <future>
+#include <string>
 #include <utility>
 
-#include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/archive/retention.h"
+#include "server/archive/scrubber.h"
+#include "server/archive/segment_writer.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -18,17 +21,12 @@ constexpr base::Nanos kCleanEvery = std::chrono::hours(1);
 // another, and the member shall not write bases all the time.
 constexpr base::Nanos kAfterGap = std::chrono::seconds(10);
 constexpr int kAfterGapTimes = 4;
+// The same holds for a target that loses or hides each base. The pause doubles up to this.
+constexpr base::Nanos kLongestRepairPause = std::chrono::minutes(10);
+// Between two hashes of the store for one base. The second one is needed only if the first one was lost.
+constexpr base::Nanos kHashAgain = std::chrono::minutes(10);
 // A follower keeps entries for the archive unless it seems to be given up, or is not the leader's.
 constexpr WallTime kGivenUpMs = 300'000;
-// Marks in memory while the target does not answer.
-constexpr size_t kMostMarks = 4096;
-// Files removed between two looks at the log.
-constexpr size_t kRemoveAtOnce = 100;
-
-// From where on the log is needed: GoOnWith compares the last entry that the archive has.
-raft::Index BeforeLast(raft::Index archived) {
-  return archived == 0 ? archived : archived - 1;
-}
 
 WallTime Milliseconds(base::Nanos time) {
   return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
@@ -36,35 +34,31 @@ WallTime Milliseconds(base::Nanos time) {
 
 }  // namespace
 
-// The state of a writer.
+// The state of a leader for one timeline.
 struct Archiver::Writing {
-  Writing(const TimelineName& timeline, uint64_t cluster_id, const Mark& before, raft::Index first)
-      : name(timeline),
-        directory(timeline.ToString()),
-        next(first),
-        archived(first - 1),
-        mark(before),
-        segment(std::make_unique<SegmentBuilder>(cluster_id, before)) {}
+  Writing(Target& target, std::unique_ptr<SegmentWriter> opened)
+      : segments(std::move(opened)),
+        scrubber(target, segments->archived()),
+        retention(target, scrubber, segments->timeline()) {}
 
-  const TimelineName name;
-  const std::string directory;
-  raft::Index next;      // the first entry that neither the archive nor `segment` has
-  raft::Index archived;  // the last entry that the archive has
-  Mark mark;             // what had taken effect at the last look
-  std::unique_ptr<SegmentBuilder> segment;
-  // A finished segment that the target has not taken yet.
-  SegmentName finished_name;
-  std::string finished;
+  const std::unique_ptr<SegmentWriter> segments;
+  Scrubber scrubber;
+  Retention retention;
 
-  WallTime until = 0;  // the newest time that the archive has
+  base::Nanos pumped_at{0};
+  bool has_gap = false;  // the log no longer has the next entry
+  bool scrub_is_due = false;
+  base::Nanos next_clean{0};
+  base::Nanos next_hash{0};
 
-  base::Nanos looked_at{0};
-  base::Nanos written_at{0};
-  bool has_base = false;
-  base::Nanos next_base{0};
+  bool found_damage = false;             // since the last base
+  std::optional<base::Nanos> next_base;  // nothing until a check has found a base
   uint64_t base_bytes = 0;
   uint64_t bytes_since_base = 0;
-  base::Nanos next_clean{0};
+
+  // A later timeline of the same cluster: its end, and since when it has had that end.
+  std::optional<WallTime> later_end;
+  base::Nanos later_end_since{0};
 };
 
 Archiver::Archiver(const ArchiverOptions& options, Target& target, LogSource& source,
@@ -76,7 +70,9 @@ Archiver::Archiver(const ArchiverOptions& options, Target& target, LogSource& so
       timer_(timer),
       started_(WallNow()),
       role_(executor),
-      random_(options.seed) {}
+      random_(options.seed),
+      before_term_(started_),
+      watch_(target, options.cluster_id) {}
 
 Archiver::~Archiver() = default;
 
@@ -100,8 +96,9 @@ void Archiver::Stop(base::Nanos limit) {
 void Archiver::WriteRest() {
   role_.AssertHeld();
   if (writing_ == nullptr || source_.leads_in() != term_) return;
-  absl::Status written = Pump();
-  if (written.ok() && !writing_->segment->empty()) written = WriteSegment();
+  const std::optional<RecordedHash> hash = ReadyHash();
+  absl::Status written = writing_->segments->Flush();
+  if (written.ok() && hash) written = WriteHash(*hash);
   if (written.ok()) return;
   KVD_LOG(kWarn, "the archive misses the last entries", {"archive", target_.url()}, {"error", written});
 }
@@ -111,59 +108,37 @@ base::Nanos Archiver::age() const {
   return std::chrono::milliseconds(std::max<WallTime>(0, WallNow() - (newest == 0 ? started_ : newest)));
 }
 
-void Archiver::SetArchived(WallTime until) {
-  role_.AssertHeld();
-  writing_->until = until;
-  writing_->written_at = Now();
-  if (writing_->has_base) newest_.store(until, std::memory_order_relaxed);
+bool Archiver::restorable() const {
+  return Now().count() < restorable_until_ns_.load(std::memory_order_relaxed);
+}
+
+base::Nanos Archiver::Patience() const {
+  return std::max(kWarnEvery, 3 * options_.sync_interval);
 }
 
 void Archiver::Run() {
   role_.AssertHeld();
   if (stopping_) return;
+  const WallTime time = WallNow();
   if (const std::optional<raft::Term> term = source_.leads_in(); term != term_) {
     // Another member may have written meanwhile.
     term_ = term;
     writing_.reset();
-    following_.reset();
-    base::MutexLock lock(mutex_);
-    marks_.clear();
-    next_attempt_ = next_look_ = base::Nanos(0);
+    next_attempt_ = next_check_ = base::Nanos(0);
   }
-  if (Now() >= next_attempt_) Report(term_ ? Write() : Follow());
+  if (term_) {
+    Write();
+  } else {
+    before_term_ = time;
+  }
+  Check();
+  if (writing_ != nullptr) Maintain();
   executor_.PostAfter(options_.mark_interval, [this] { Run(); });
 }
 
-void Archiver::Report(const absl::Status& status) {
-  role_.AssertHeld();
-  if (status.ok()) {
-    if (failing_) KVD_LOG(kInfo, "the archive is written again", {"archive", target_.url()});
-    failing_ = false;
-    return;
-  }
-  if (stopping_ || absl::IsCancelled(status)) return;
-  if (absl::IsOutOfRange(status)) {
-    next_timeline_ = Now() + std::max(kAfterGap, kAfterGapTimes * base_took_);
-    writing_.reset();
-    KVD_LOG(
-        kWarn,
-        "the archive lacks entries that the log no longer has; a new timeline with a new base will follow",
-        {"archive", target_.url()});
-    return;
-  }
-  failures_.fetch_add(1, std::memory_order_relaxed);
-  next_attempt_ = Now() + kRetry;
-  if (failing_ && Now() < next_warning_) return;
-  failing_ = true;
-  next_warning_ = Now() + kWarnEvery;
-  KVD_LOG(kWarn, "cannot write the archive; trying again", {"archive", target_.url()}, {"error", status},
-          {"newest-restorable-seconds-ago", std::chrono::duration_cast<std::chrono::seconds>(age()).count()});
-}
-
-// On `timer`: the executor may be blocked by the target.
 void Archiver::WarnIfBehind() {
   if (stopping_) return;
-  if (source_.leads_in() && age() > std::max(kWarnEvery, 3 * options_.sync_interval)) {
+  if (source_.leads_in() && age() > Patience()) {
     KVD_LOG(
         kWarn, "the archive is behind: the newest moments cannot be restored", {"archive", target_.url()},
         {"newest-restorable-seconds-ago", std::chrono::duration_cast<std::chrono::seconds>(age()).count()});
@@ -173,339 +148,302 @@ void Archiver::WarnIfBehind() {
 
 void Archiver::TakeMarks() {
   if (stopping_) return;
-  if (source_.leads_in()) {
-    source_.AskApplied([this](LogSource::Position applied) {
-      const Mark mark{applied.index, applied.revision, WallNow()};
-      base::MutexLock lock(mutex_);
-      if (!marks_.empty() && marks_.back().index >= mark.index) return;
-      marks_.push_back(mark);
-      if (marks_.size() <= kMostMarks) return;
-      // The target has been away for long: every other one goes.
-      size_t kept = 0;
-      for (size_t i = 0; i < marks_.size(); i += 2) marks_[kept++] = marks_[i];
-      marks_.resize(kept);
-    });
-  }
+  source_.AskApplied(
+      [this](LogSource::Position applied) { marks_.Record(applied, WallNow(), source_.has_leader()); });
   timer_.PostAfter(options_.mark_interval, [this] { TakeMarks(); });
 }
 
-std::optional<Mark> Archiver::FirstMark() {
-  base::MutexLock lock(mutex_);
-  return marks_.empty() ? std::nullopt : std::optional<Mark>(marks_.front());
-}
+// --- Every member. ---
 
-void Archiver::RemoveMark() {
-  base::MutexLock lock(mutex_);
-  if (!marks_.empty()) marks_.pop_front();
-}
-
-// --- While another member writes. ---
-
-absl::Status Archiver::Follow() {
+void Archiver::Check() {
   role_.AssertHeld();
-  if (Now() < next_look_) return absl::OkStatus();
-  next_look_ = Now() + options_.sync_interval;
-  const absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target_);
-  if (!names.ok()) return names.status();
-  const auto ours = std::find_if(names->rbegin(), names->rend(), [this](const TimelineName& name) {
-    return name.cluster_id == options_.cluster_id;
-  });
-  if (ours == names->rend()) return absl::OkStatus();
-  if (!following_ || following_->bases.empty() || following_->directory() != ours->ToString()) {
-    absl::StatusOr<Timeline> timeline = ReadTimeline(target_, *ours);
-    if (!timeline.ok()) return timeline.status();
-    following_ = *std::move(timeline);
-  } else if (absl::Status read = ReadNews(target_, *following_); !read.ok()) {
-    return read;
+  if (stopping_ || Now() < next_check_) return;
+  std::optional<ChainWatch::Written> written;
+  if (writing_ != nullptr) {
+    written = ChainWatch::Written{writing_->segments->timeline(), writing_->segments->archived(),
+                                  writing_->scrubber.damaged()};
   }
-  if (following_->segments.empty()) return absl::OkStatus();
-  const WallTime end = following_->end();
-  if (!following_->bases.empty()) newest_.store(end, std::memory_order_relaxed);
-  const bool given_up = WallNow() - end > kGivenUpMs;
-  source_.KeepAfter(given_up ? std::nullopt
-                             : std::optional<raft::Index>(BeforeLast(following_->segments.back().last)));
-  // The names of old segments are of no use here.
-  following_->segments.erase(following_->segments.begin(), following_->segments.end() - 1);
-  return absl::OkStatus();
+  absl::StatusOr<ChainWatch::Found> found = watch_.Check(written);
+  next_check_ = Now() + options_.sync_interval;
+  if (!found.ok()) {
+    found_.reset();
+    restorable_until_ns_.store(0, std::memory_order_relaxed);
+    ReportUpkeep(found.status());
+    return;
+  }
+  found_ = *std::move(found);
+  const absl::Status problem =
+      found_->newest == nullptr ? absl::NotFoundError("the archive is empty") : found_->newest->problem;
+  newest_.store(found_->restorable_until, std::memory_order_relaxed);
+  restorable_until_ns_.store(problem.ok() ? (Now() + Patience()).count() : 0, std::memory_order_relaxed);
+  if (was_whole_ && !problem.ok()) {
+    KVD_LOG(kWarn, "the newest state cannot be restored from the archive until it has a new base",
+            {"archive", target_.url()}, {"error", problem});
+    CountBreak();
+  }
+  was_whole_ = problem.ok();
+  if (writing_ != nullptr) writing_->scrub_is_due = true;
+  if (!term_) Follow();
 }
 
-// --- While this member writes. ---
-
-absl::Status Archiver::Write() {
+void Archiver::CheckAllNames() {
   role_.AssertHeld();
+  watch_.Forget();
+  next_check_ = base::Nanos(0);
+  Check();
+}
+
+void Archiver::CountBreak() {
+  role_.AssertHeld();
+  was_whole_ = false;
+  breaks_.fetch_add(1, std::memory_order_relaxed);
+}
+
+void Archiver::Follow() {
+  role_.AssertHeld();
+  if (found_->newest == nullptr || found_->newest->timeline.segments.empty()) return;
+  const Timeline& timeline = found_->newest->timeline;
+  if (WallNow() - timeline.end() > kGivenUpMs) {
+    source_.KeepAfter(std::nullopt);
+    return;
+  }
+  KeepLogFor(source_, timeline.segments.back().last);
+  marks_.RemoveThrough(timeline.segments.back().last);
+}
+
+// --- The leader. ---
+
+void Archiver::Write() {
+  role_.AssertHeld();
+  if (Now() < next_attempt_) return;
   if (writing_ == nullptr) {
-    if (Now() < next_timeline_) return absl::OkStatus();
-    if (absl::Status begun = Begin(); !begun.ok()) return begun;
+    if (Now() < next_timeline_) return;
+    absl::StatusOr<std::unique_ptr<SegmentWriter>> opened =
+        SegmentWriter::Open({target_, source_, marks_, executor_.clock(), options_.cluster_id,
+                             options_.sync_interval, options_.segment_bytes, *term_, before_term_},
+                            random_.Next());
+    if (!opened.ok()) return ReportWrite(opened.status());
+    writing_ = std::make_unique<Writing>(target_, *std::move(opened));
+    found_.reset();
+    next_check_ = base::Nanos(0);
   }
-  // First, since the target may be full.
-  if (Now() >= writing_->next_clean) {
-    if (absl::Status removed = RemoveOld(); !removed.ok()) return removed;
-  }
-  if (absl::Status pumped = Pump(); !pumped.ok()) return pumped;
-  if (!BaseIsDue()) return absl::OkStatus();
-  const base::Nanos start = Now();
-  absl::Status made = MakeBase();
-  writing_->next_clean = base::Nanos(0);
-  // Each attempt reads the whole store, and a target that has room for segments may have none for a base.
-  if (!made.ok()) next_base_attempt_ = Now() + std::max(kWarnEvery, kAfterGapTimes * (Now() - start));
-  return made;
-}
-
-absl::Status Archiver::Begin() {
-  role_.AssertHeld();
-  const absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target_);
-  if (!names.ok()) return names.status();
-  const auto newest = std::find_if(names->rbegin(), names->rend(), [this](const TimelineName& name) {
-    return name.cluster_id == options_.cluster_id;
-  });
-  absl::StatusOr<std::unique_ptr<Writing>> writing = nullptr;
-  if (newest != names->rend()) {
-    const absl::StatusOr<Timeline> timeline = ReadTimeline(target_, *newest);
-    if (!timeline.ok()) return timeline.status();
-    writing = GoOnWith(*timeline);
-    if (!writing.ok()) return writing.status();
-  }
-  if (*writing == nullptr) writing = NewTimeline(newest == names->rend() ? 0 : newest->begun + 1);
-  if (!writing.ok()) return writing.status();
-  writing_ = *std::move(writing);
-  SetArchived(writing_->until);
-  source_.KeepAfter(BeforeLast(writing_->archived));
-  return absl::OkStatus();
-}
-
-// The timeline continues here if its last entry is also in this member's log. The number and the term are not
-// enough: a restored cluster counts anew, under the same ID.
-absl::StatusOr<std::unique_ptr<Archiver::Writing>> Archiver::GoOnWith(const Timeline& timeline) {
-  role_.AssertHeld();
-  if (timeline.segments.empty()) return nullptr;
-  const SegmentName& name =
-      *std::max_element(timeline.segments.begin(), timeline.segments.end(),
-                        [](const SegmentName& a, const SegmentName& b) { return a.last < b.last; });
-  const absl::StatusOr<std::string> bytes = GetBytes(target_, timeline.PathOf(name), kMaxSegmentBytes);
-  const bool unreadable = IsUnreadable(bytes.status());
-  if (!bytes.ok() && !unreadable) return bytes.status();
-  const absl::StatusOr<Segment> segment = unreadable ? bytes.status() : ParseSegment(*bytes);
-  if (!segment.ok() || segment->entries.empty()) {
-    KVD_LOG(kWarn, "the last segment of the archive cannot be read; beginning a new timeline",
-            {"path", base::StrCat(target_.url(), "/", timeline.PathOf(name))}, {"error", segment.status()});
-    return nullptr;
-  }
-  const raft::Entry& last = segment->entries.back();
-  Mark mark = segment->marks.empty() ? Mark{0, name.revision, name.latest} : segment->marks.back();
-  const absl::StatusOr<std::vector<raft::Entry>> own = source_.Read(last.index, last.index);
-  if (absl::IsOutOfRange(own.status())) {
-    // After an orderly restart the log can begin just behind the entry.
-    const absl::StatusOr<std::optional<raft::Term>> term = source_.TermAt(last.index);
-    if (!term.ok()) return term.status();
-    const LogSource::Position start = source_.AtStart();
-    if (*term != last.term || start.index != last.index || mark.index != last.index ||
-        start.revision != mark.revision) {
-      return nullptr;
-    }
-  } else if (!own.ok() && !absl::IsNotFound(own.status())) {
-    return own.status();
-  } else if (!own.ok() || own->front() != last) {
-    return nullptr;
-  }
-  auto writing = std::make_unique<Writing>(timeline.name, options_.cluster_id, mark, last.index + 1);
-  if (!timeline.bases.empty()) {
-    writing->has_base = true;
-    const WallTime base_age = std::max<WallTime>(0, WallNow() - timeline.bases.back().mark.time);
-    writing->next_base = Now() + options_.base_interval - std::chrono::milliseconds(base_age);
-    writing->until = timeline.end();
-  }
-  if (absl::Status tidied = target_.Tidy(writing->directory); !tidied.ok()) return tidied;
-  KVD_LOG(kInfo, "continuing the archive", {"archive", target_.url()}, {"timeline", writing->directory},
-          {"index", writing->next});
-  return writing;
-}
-
-absl::StatusOr<std::unique_ptr<Archiver::Writing>> Archiver::NewTimeline(WallTime earliest) {
-  role_.AssertHeld();
-  const absl::StatusOr<LogSource::Position> at = source_.Applied();
-  if (!at.ok()) return at.status();
-  const Mark mark{at->index, at->revision, WallNow()};
-  // From the last entry on, if the log still has it: the next leader recognises the timeline by it.
-  const bool has_last = at->index > 0 && source_.Read(at->index, at->index).ok();
-  const TimelineName name{std::max(mark.time, earliest), options_.cluster_id, random_.Next()};
-  auto writing =
-      std::make_unique<Writing>(name, options_.cluster_id, mark, has_last ? at->index : at->index + 1);
-  KVD_LOG(kInfo, "beginning a new timeline in the archive", {"archive", target_.url()},
-          {"timeline", writing->directory}, {"index", writing->next});
-  return writing;
-}
-
-absl::Status Archiver::Pump() {
-  role_.AssertHeld();
   Writing& writing = *writing_;
-  writing.looked_at = Now();
-  if (!writing.finished.empty()) {
-    if (absl::Status written = WriteSegment(); !written.ok()) return written;
-  }
-  while (const std::optional<Mark> mark = FirstMark()) {
-    if (absl::Status pumped = PumpTo(*mark); !pumped.ok()) return pumped;
-    RemoveMark();
-  }
-  const absl::StatusOr<LogSource::Position> applied = source_.Applied();
-  if (!applied.ok()) return applied.status();
-  const Mark now{applied->index, applied->revision, WallNow()};
-  if (absl::Status pumped = PumpTo(now); !pumped.ok()) return pumped;
-  if (now.index + 1 < writing.next) return absl::OkStatus();  // a new leader that has yet to catch up
-  writing.mark = now;
-  if (Now() - writing.written_at < options_.sync_interval) return absl::OkStatus();
-  return writing.segment->empty() ? WriteNewest() : WriteSegment();
+  if (writing.has_gap) return;
+  const uint64_t files = writing.segments->files_written();
+  // A hash is of use only with the entries up to it.
+  const std::optional<RecordedHash> hash = ReadyHash();
+  const absl::Status pumped = hash && hash->index > writing.segments->archived() ? writing.segments->Flush()
+                                                                                 : writing.segments->Pump();
+  const uint64_t bytes = writing.segments->TakeWrittenBytes();
+  written_bytes_.fetch_add(bytes, std::memory_order_relaxed);
+  writing.bytes_since_base += bytes;
+  if (writing.segments->files_written() != files) next_check_ = base::Nanos(0);
+  writing.has_gap = absl::IsOutOfRange(pumped);
+  if (!writing.has_gap) ReportWrite(pumped.ok() && hash ? WriteHash(*hash) : pumped);
 }
 
-absl::Status Archiver::PumpTo(const Mark& mark) {
+// A segment that fails, even for good, does not end the work: a base is useful without the segments after it.
+absl::Status Archiver::WriteMeanwhile() {
   role_.AssertHeld();
-  Writing& writing = *writing_;
-  while (writing.next <= mark.index) {
-    const absl::StatusOr<std::vector<raft::Entry>> entries = source_.Read(writing.next, mark.index);
-    if (!entries.ok()) return entries.status();
-    for (const raft::Entry& entry : *entries) writing.segment->Add(entry);
-    writing.next = entries->back().index + 1;
-    if (writing.segment->bytes() < options_.segment_bytes) continue;
-    if (writing.next > mark.index) writing.segment->Add(mark);
-    if (absl::Status written = WriteSegment(); !written.ok()) return written;
-  }
-  if (mark.index + 1 == writing.next && mark.index > writing.segment->last_mark().index) {
-    writing.segment->Add(mark);
-  }
-  return absl::OkStatus();
-}
-
-absl::Status Archiver::PumpMeanwhile() {
-  role_.AssertHeld();
-  if (Now() - writing_->looked_at < options_.mark_interval) return absl::OkStatus();
+  if (Now() - writing_->pumped_at < options_.mark_interval) return absl::OkStatus();
   if (stopping_) return absl::CancelledError("the member stops");
   if (source_.leads_in() != term_) return absl::CancelledError("another member leads");
-  return Pump();
+  Write();
+  Check();
+  writing_->pumped_at = Now();
+  return absl::OkStatus();
 }
 
-// While this fails, nothing is taken from the log, so the memory for it is limited.
-absl::Status Archiver::WriteSegment() {
+absl::Status Archiver::WriteWhileWhole() {
+  role_.AssertHeld();
+  if (absl::Status go_on = WriteMeanwhile(); !go_on.ok()) return go_on;
+  const bool broken = writing_->has_gap || (found_ && !found_->own->problem.ok());
+  return broken ? absl::CancelledError("the archive needs a new base") : absl::OkStatus();
+}
+
+void Archiver::Maintain() {
   role_.AssertHeld();
   Writing& writing = *writing_;
-  if (writing.finished.empty()) {
-    if (writing.mark.time > writing.segment->last_mark().time && writing.mark.index + 1 == writing.next) {
-      writing.segment->Add(writing.mark);
-    }
-    writing.finished_name = writing.segment->name();
-    const Mark last = writing.segment->last_mark();
-    writing.finished = std::move(*writing.segment).Finish();
-    writing.segment = std::make_unique<SegmentBuilder>(options_.cluster_id, last);
+  writing.pumped_at = Now();
+  if (writing.has_gap || IsSuperseded()) {
+    KVD_LOG(kWarn, "the timeline of the archive has ended; a new timeline with a new base will follow",
+            {"archive", target_.url()},
+            {"reason", writing.has_gap ? "the archive lacks entries that the log no longer has"
+                                       : "a later timeline exists, and nobody writes it"});
+    if (was_whole_) CountBreak();
+    next_timeline_ = Now() + std::max(kAfterGap, kAfterGapTimes * base_took_);
+    writing_.reset();
+    return;
   }
-  const std::string path = base::StrCat(writing.directory, "/", writing.finished_name.ToString());
-  if (absl::Status put = PutBytes(target_, path, writing.finished); !put.ok()) return put;
-  written_bytes_.fetch_add(writing.finished.size(), std::memory_order_relaxed);
-  writing.bytes_since_base += writing.finished.size();
-  writing.finished = std::string();
-  writing.archived = writing.finished_name.last;
-  SetArchived(writing.finished_name.latest);
-  source_.KeepAfter(BeforeLast(writing.archived));
-  return absl::OkStatus();
+  Scrub();
+  RemoveOld();  // before a base, since the target may be full
+  if (!BaseIsDue()) return AskHash();
+
+  const base::Nanos start = Now();
+  const bool repairs = writing.found_damage || !found_->own->problem.ok();
+  const absl::Status made = MakeBase();
+  writing.next_clean = base::Nanos(0);
+  // Each attempt reads the whole store, and a target that has space for segments may have none for a base.
+  base::Nanos pause = made.ok() ? base::Nanos(0) : kWarnEvery;
+  if (repairs)
+    pause = std::min(kLongestRepairPause, 3 * options_.sync_interval * (1 << std::min(repairs_++, 8)));
+  if (repairs || !made.ok()) next_base_attempt_ = Now() + std::max(pause, kAfterGapTimes * (Now() - start));
+  if (!made.ok()) ReportWrite(made);
 }
 
-absl::Status Archiver::WriteNewest() {
+// A restore takes the timeline that was begun last. That can be one of a leader that was deposed at once.
+bool Archiver::IsSuperseded() {
   role_.AssertHeld();
-  Writing& writing = *writing_;
-  SegmentBuilder file(options_.cluster_id, writing.mark);
-  file.Add(writing.mark);
-  const std::string path = base::StrCat(writing.directory, "/", kNewestName);
-  if (absl::Status put = PutBytes(target_, path, std::move(file).Finish()); !put.ok()) return put;
-  SetArchived(writing.mark.time);
-  return absl::OkStatus();
+  if (!found_) return false;
+  std::optional<WallTime> end;
+  if (found_->newest != found_->own) end = found_->newest->timeline.end();
+  if (std::exchange(writing_->later_end, end) != end) writing_->later_end_since = Now();
+  return end && Now() - writing_->later_end_since > Patience();
+}
+
+void Archiver::Scrub() {
+  role_.AssertHeld();
+  if (!found_ || !found_->own->problem.ok() || !writing_->scrub_is_due) return;
+  const std::shared_ptr<const Chain> chain = found_->own;
+  if (!writing_->next_base) {
+    const WallTime age = std::max<WallTime>(0, WallNow() - chain->timeline.bases.back().mark.time);
+    writing_->next_base = Now() + options_.base_interval - std::chrono::milliseconds(age);
+  }
+  const absl::StatusOr<bool> intact =
+      writing_->scrubber.Step(chain->timeline, [this] { return WriteWhileWhole(); });
+  writing_->scrub_is_due = false;
+  if (!intact.ok()) return ReportUpkeep(intact.status());
+  if (*intact) {
+    if (!writing_->found_damage) repairs_ = 0;
+    return;
+  }
+  writing_->found_damage = true;
+  CountBreak();
+  CheckAllNames();
+}
+
+void Archiver::RemoveOld() {
+  role_.AssertHeld();
+  if (options_.retention <= base::Nanos(0) || Now() < writing_->next_clean) return;
+  if (!found_ || !found_->own->problem.ok()) return;
+  writing_->next_clean = Now() + kCleanEvery;
+  ReportUpkeep(writing_->retention.RemoveBefore(WallNow() - Milliseconds(options_.retention),
+                                                [this] { return WriteWhileWhole(); }));
+  CheckAllNames();
 }
 
 bool Archiver::BaseIsDue() const {
   role_.AssertHeld();
   const Writing& writing = *writing_;
-  if (Now() < next_base_attempt_) return false;
-  return !writing.has_base || Now() >= writing.next_base ||
+  if (!found_ || stopping_ || Now() < std::max(next_base_attempt_, next_attempt_)) return false;
+  return !found_->own->problem.ok() || writing.found_damage ||
+         (writing.next_base && Now() >= *writing.next_base) ||
          writing.bytes_since_base >
              std::max(options_.min_entry_bytes, options_.entries_per_base * writing.base_bytes);
 }
 
 absl::Status Archiver::MakeBase() {
   role_.AssertHeld();
+  Writing& writing = *writing_;
   const base::Nanos start = Now();
   const WallTime time = WallNow();
-  absl::StatusOr<LogSource::Image> image = source_.MakeImage([this] { return PumpMeanwhile(); });
+  absl::StatusOr<LogSource::Image> image = source_.MakeImage([this] { return WriteMeanwhile(); });
   if (!image.ok()) return image.status();
   // The time at which the state was read, or one before.
   const BaseName name{{image->position.index, image->position.revision, time}};
   const auto next = [&]() -> absl::StatusOr<std::string> {
-    role_.AssertHeld();
-    if (absl::Status pumped = PumpMeanwhile(); !pumped.ok()) return pumped;
+    if (absl::Status go_on = WriteMeanwhile(); !go_on.ok()) return go_on;
     return image->read(kPieceBytes);
   };
-  absl::Status put = target_.Put(base::StrCat(writing_->directory, "/", name.ToString()), next);
+  const std::string& directory = writing.segments->directory();
+  absl::Status put = target_.PutSized(base::StrCat(directory, "/", name.ToString()), image->bytes, next);
   if (!put.ok()) return put;
-  Writing& writing = *writing_;
   base_took_ = Now() - start;
-  writing.has_base = true;
+  writing.found_damage = false;
   writing.next_base = start + options_.base_interval;
   writing.base_bytes = image->bytes;
   writing.bytes_since_base = 0;
+  writing.next_hash = base::Nanos(0);
   written_bytes_.fetch_add(image->bytes, std::memory_order_relaxed);
-  SetArchived(std::max(time, writing.until));
-  KVD_LOG(kInfo, "the archive has a new base", {"archive", target_.url()}, {"timeline", writing.directory},
+  CheckAllNames();
+  AskHash();
+  KVD_LOG(kInfo, "the archive has a new base", {"archive", target_.url()}, {"timeline", directory},
           {"revision", image->position.revision}, {"bytes", image->bytes},
           {"took-ms", Milliseconds(base_took_)});
   return absl::OkStatus();
 }
 
-absl::Status Archiver::RemoveFiles(const std::string& directory, const std::vector<std::string>& names) {
+// The newest base gets one hash of the whole store, of its own state or a later one.
+void Archiver::AskHash() {
   role_.AssertHeld();
-  size_t removed = 0;
-  for (const std::string& name : names) {
-    if (absl::Status done = target_.Remove(base::StrCat(directory, "/", name)); !done.ok()) return done;
-    if (++removed % kRemoveAtOnce != 0 || failing_) continue;
-    if (absl::Status pumped = PumpMeanwhile(); !pumped.ok()) return pumped;
+  if (!found_ || !found_->own->problem.ok() || Now() < writing_->next_hash) return;
+  const Timeline& timeline = found_->own->timeline;
+  if (!timeline.hashes.empty() && timeline.hashes.back().mark.index >= timeline.bases.back().mark.index)
+    return;
+  {
+    base::MutexLock lock(mutex_);
+    if (hash_ || std::exchange(hashing_, true)) return;
   }
+  writing_->next_hash = Now() + Patience();
+  source_.AskStoreHash([this](std::optional<RecordedHash> hash) {
+    {
+      base::MutexLock lock(mutex_);
+      hashing_ = false;
+      hash_ = hash;
+    }
+    executor_.Post([this] {
+      role_.AssertHeld();
+      if (!stopping_ && writing_ != nullptr) Write();
+    });
+  });
+}
+
+std::optional<RecordedHash> Archiver::ReadyHash() {
+  base::MutexLock lock(mutex_);
+  return hash_;
+}
+
+absl::Status Archiver::WriteHash(const RecordedHash& hash) {
+  role_.AssertHeld();
+  const HashName name{{hash.index, hash.revision, WallNow()}};
+  SegmentBuilder file(options_.cluster_id, name.mark);
+  file.Add(hash);
+  const std::string path = base::StrCat(writing_->segments->directory(), "/", name.ToString());
+  if (absl::Status put = PutBytes(target_, path, std::move(file).Finish()); !put.ok()) return put;
+  // Under load, a base that was made meanwhile needs another hash, and has set the time for it.
+  if (writing_->next_hash > base::Nanos(0)) writing_->next_hash = Now() + kHashAgain;
+  watch_.Forget();
+  next_check_ = base::Nanos(0);
+  base::MutexLock lock(mutex_);
+  hash_.reset();
   return absl::OkStatus();
 }
 
-// Removes what is not needed for any moment within the retention. The timeline that is being written has a base,
-// so something can be restored at any time.
-absl::Status Archiver::RemoveOld() {
+void Archiver::ReportWrite(const absl::Status& status) {
   role_.AssertHeld();
-  writing_->next_clean = Now() + kCleanEvery;
-  if (options_.retention <= base::Nanos(0) || !writing_->has_base) return absl::OkStatus();
-  const WallTime oldest = WallNow() - Milliseconds(options_.retention);
-  const absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target_);
-  if (!names.ok()) return names.status();
-  for (const TimelineName& name : *names) {
-    if (name.cluster_id != options_.cluster_id) continue;
-    const absl::StatusOr<Timeline> timeline = ReadTimeline(target_, name);
-    if (!timeline.ok()) return timeline.status();
-    const std::string directory = name.ToString();
-    std::vector<std::string> old;
-    if (directory != writing_->directory) {
-      if (timeline->end() >= oldest) continue;
-      // Bases come first by name: without them nobody takes the rest for complete.
-      absl::StatusOr<std::vector<std::string>> all = target_.Files(directory, "");
-      if (!all.ok()) return all.status();
-      old = *std::move(all);
-    } else {
-      const auto needed = std::find_if(timeline->bases.rbegin(), timeline->bases.rend(),
-                                       [&](const BaseName& base) { return base.mark.time <= oldest; });
-      if (needed == timeline->bases.rend()) continue;
-      for (const BaseName& base : timeline->bases) {
-        if (base.mark.index < needed->mark.index) old.push_back(base.ToString());
-      }
-      for (const SegmentName& segment : timeline->segments) {
-        if (segment.last <= needed->mark.index) old.push_back(segment.ToString());
-      }
-    }
-    if (old.empty()) continue;
-    KVD_LOG(kInfo, "removing what is older than the retention from the archive", {"archive", target_.url()},
-            {"timeline", directory}, {"files", old.size()});
-    if (absl::Status removed = RemoveFiles(directory, old); !removed.ok()) return removed;
-    if (directory == writing_->directory) continue;
-    if (absl::Status tidied = target_.Tidy(directory); !tidied.ok()) return tidied;
+  if (status.ok()) {
+    if (failing_) KVD_LOG(kInfo, "the archive is written again", {"archive", target_.url()});
+    failing_ = false;
+    return;
   }
-  return absl::OkStatus();
+  if (stopping_ || absl::IsCancelled(status)) return;
+  failures_.fetch_add(1, std::memory_order_relaxed);
+  next_attempt_ = Now() + kRetry;
+  if (failing_ && Now() < next_warning_) return;
+  failing_ = true;
+  next_warning_ = Now() + kWarnEvery;
+  KVD_LOG(kWarn, "cannot write the archive; trying again", {"archive", target_.url()}, {"error", status},
+          {"newest-restorable-seconds-ago", std::chrono::duration_cast<std::chrono::seconds>(age()).count()});
+}
+
+void Archiver::ReportUpkeep(const absl::Status& status) {
+  role_.AssertHeld();
+  if (status.ok() || stopping_ || absl::IsCancelled(status)) return;
+  failures_.fetch_add(1, std::memory_order_relaxed);
+  if (Now() < next_upkeep_warning_) return;
+  next_upkeep_warning_ = Now() + kWarnEvery;
+  KVD_LOG(kWarn, "cannot check the archive, or remove its old files; trying again",
+          {"archive", target_.url()}, {"error", status});
 }
 
 }  // namespace kvd::server::archive

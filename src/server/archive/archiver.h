@@ -7,6 +7,10 @@
 // memory, as those for a slow follower do, and what it has to drop is missing in the archive. A new base then
 // ends the gap.
 //
+// A successful write is no proof that the target keeps the file. So every member checks the names on the
+// target once in each sync_interval (chain_watch.h), and takes its numbers only from these checks. The leader
+// also reads the files (scrubber.h), and writes a new base if the chain is broken.
+//
 // Thread-safety: Start before the executor runs other tasks of this object; Stop and the numbers on any thread.
 // Ownership: borrows everything. The executor must have stopped before this object is destroyed; its tasks block
 // while the target does.
@@ -14,23 +18,20 @@
 
 #include <atomic>
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <optional>
-#include <string>
-#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/random.h"
 #include "base/thread_role.h"
-#include "server/archive/catalogue.h"
+#include "server/archive/chain_watch.h"
 #include "server/archive/format.h"
 #include "server/archive/log_source.h"
+#include "server/archive/mark_queue.h"
 #include "server/archive/target.h"
 
 namespace kvd::server::archive {
@@ -61,9 +62,13 @@ class Archiver {
   // Writes what has been applied so far, if this member leads. Blocks for at most `limit`.
   void Stop(base::Nanos limit);
 
-  // How long ago the newest moment was that can be restored; since the start if none is known.
+  // How long ago the newest point in time was that the target can restore; since the start if none is known.
   base::Nanos age() const;
+  // Whether a recent check has found that the newest state in the archive can be restored.
+  bool restorable() const;
   uint64_t failures() const { return failures_.load(std::memory_order_relaxed); }
+  // How often this member has found that the archive has lost something.
+  uint64_t breaks() const { return breaks_.load(std::memory_order_relaxed); }
   uint64_t written_bytes() const { return written_bytes_.load(std::memory_order_relaxed); }
 
  private:
@@ -71,38 +76,40 @@ class Archiver {
 
   base::Nanos Now() const { return executor_.clock().Monotonic(); }
   WallTime WallNow() const { return ToWallTime(executor_.clock().Wall()); }
+  // From this time on, the archive is behind, and a check is out of date.
+  base::Nanos Patience() const;
 
   void Run();
   void WriteRest();
-  absl::Status Follow();
-  absl::Status Write();
-  // Makes `writing_`: goes on with the newest timeline, or begins one.
-  absl::Status Begin();
-  // Null if the timeline does not continue in this member's log.
-  absl::StatusOr<std::unique_ptr<Writing>> GoOnWith(const Timeline& timeline);
-  // `earliest` is the least time for its name. The names give the order of the timelines, and the last one
-  // may have been begun with a clock that was ahead.
-  absl::StatusOr<std::unique_ptr<Writing>> NewTimeline(WallTime earliest);
-  // Moves applied entries to the segment, and writes it if it is due. Errors: also kOutOfRange after a gap.
-  absl::Status Pump();
-  // The same for the entries up to a mark.
-  absl::Status PumpTo(const Mark& mark);
-  // Pump during long work. Errors: also kCancelled if the work has become useless.
-  absl::Status PumpMeanwhile();
-  absl::Status WriteSegment();
-  absl::Status WriteNewest();
+  // On `timer`: the executor may be blocked by the target.
+  void WarnIfBehind();
+  void TakeMarks();
+
+  // Checks the chain if that is due, and derives the numbers from it.
+  void Check();
+  void CheckAllNames();
+  void CountBreak();
+  void Follow();
+  // Writes segments and hashes. Makes `writing_` if there is none.
+  void Write();
+  // Write and Check during long work. Errors: kCancelled if the work has become useless.
+  absl::Status WriteMeanwhile();
+  // The same for work that must give way to a repair.
+  absl::Status WriteWhileWhole();
+  // The long work of a leader. REQUIRES: `writing_`.
+  void Maintain();
+  bool IsSuperseded();
+  void Scrub();
+  void RemoveOld();
   bool BaseIsDue() const;
   absl::Status MakeBase();
-  absl::Status RemoveOld();
-  absl::Status RemoveFiles(const std::string& directory, const std::vector<std::string>& names);
-  void SetArchived(WallTime until);
-  void Report(const absl::Status& status);
-  void WarnIfBehind();
-  // Takes a mark every mark_interval, on `timer`: the executor may be blocked by the target.
-  void TakeMarks();
-  // The oldest mark that is not in a segment yet.
-  std::optional<Mark> FirstMark();
-  void RemoveMark();
+  void AskHash();
+  std::optional<RecordedHash> ReadyHash();
+  absl::Status WriteHash(const RecordedHash& hash);
+
+  void ReportWrite(const absl::Status& status);
+  // For work that does not hold up the writing.
+  void ReportUpkeep(const absl::Status& status);
 
   const ArchiverOptions options_;
   Target& target_;
@@ -110,26 +117,35 @@ class Archiver {
   base::Executor& executor_;
   base::Executor& timer_;
   const WallTime started_;
+  MarkQueue marks_;
 
   base::ThreadRole role_;  // that of `executor`
   base::Random random_ ABSL_GUARDED_BY(role_);
-  std::optional<raft::Term> term_ ABSL_GUARDED_BY(role_);     // in which this member leads
-  std::unique_ptr<Writing> writing_ ABSL_GUARDED_BY(role_);   // while it does
-  std::optional<Timeline> following_ ABSL_GUARDED_BY(role_);  // what another member has written
-  base::Nanos next_look_ ABSL_GUARDED_BY(role_){0};           // at that
-  base::Nanos next_attempt_ ABSL_GUARDED_BY(role_){0};        // after a failure
-  base::Nanos next_timeline_ ABSL_GUARDED_BY(role_){0};       // after a gap
-  base::Nanos next_base_attempt_ ABSL_GUARDED_BY(role_){0};   // after a failure
+  std::optional<raft::Term> term_ ABSL_GUARDED_BY(role_);    // in which this member leads
+  WallTime before_term_ ABSL_GUARDED_BY(role_);              // when it did not yet
+  std::unique_ptr<Writing> writing_ ABSL_GUARDED_BY(role_);  // while it does
+  ChainWatch watch_ ABSL_GUARDED_BY(role_);
+  std::optional<ChainWatch::Found> found_ ABSL_GUARDED_BY(role_);  // by the last check, unless it has failed
+  bool was_whole_ ABSL_GUARDED_BY(role_) = false;                  // the chain, at the last successful check
+  base::Nanos next_check_ ABSL_GUARDED_BY(role_){0};
+  base::Nanos next_attempt_ ABSL_GUARDED_BY(role_){0};       // after a failure
+  base::Nanos next_timeline_ ABSL_GUARDED_BY(role_){0};      // after a gap
+  base::Nanos next_base_attempt_ ABSL_GUARDED_BY(role_){0};  // after a failure or a repair
+  int repairs_ ABSL_GUARDED_BY(role_) = 0;                   // bases since the chain was last read intact
+  base::Nanos base_took_ ABSL_GUARDED_BY(role_){0};          // to write
   base::Nanos next_warning_ ABSL_GUARDED_BY(role_){0};
-  base::Nanos base_took_ ABSL_GUARDED_BY(role_){0};  // to write
+  base::Nanos next_upkeep_warning_ ABSL_GUARDED_BY(role_){0};
   bool failing_ ABSL_GUARDED_BY(role_) = false;
 
   base::Mutex mutex_;
-  std::deque<Mark> marks_ ABSL_GUARDED_BY(mutex_);  // not in a segment yet, while this member leads
+  bool hashing_ ABSL_GUARDED_BY(mutex_) = false;              // the source computes a hash of the store
+  std::optional<RecordedHash> hash_ ABSL_GUARDED_BY(mutex_);  // its result, until it is written
 
   std::atomic<bool> stopping_{false};
-  std::atomic<WallTime> newest_{0};  // the newest moment that can be restored; 0: none is known
+  std::atomic<WallTime> newest_{0};              // the newest time that can be restored; 0: none is known
+  std::atomic<int64_t> restorable_until_ns_{0};  // monotonic: until when the last check vouches for the chain
   std::atomic<uint64_t> failures_{0};
+  std::atomic<uint64_t> breaks_{0};
   std::atomic<uint64_t> written_bytes_{0};
 };
 

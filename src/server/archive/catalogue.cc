@@ -10,38 +10,67 @@ namespace {
 
 constexpr size_t kMaxNewestBytes = 64 << 10;
 
-void AddNames(const std::vector<std::string>& names, Timeline& timeline, bool* has_newest) {
+void AddNames(const std::vector<std::string>& names, Timeline& timeline) {
   for (const std::string& name : names) {
     if (std::optional<BaseName> base = BaseName::Parse(name)) timeline.bases.push_back(*base);
     if (std::optional<SegmentName> segment = SegmentName::Parse(name)) timeline.segments.push_back(*segment);
-    if (name == kNewestName) *has_newest = true;
+    if (std::optional<HashName> hash = HashName::Parse(name)) timeline.hashes.push_back(*hash);
+    if (name.starts_with(kUnreadablePrefix))
+      timeline.unreadable.insert(name.substr(kUnreadablePrefix.size()));
+    if (!name.starts_with(kNextPrefix)) continue;
+    const std::optional<TimelineName> next = TimelineName::Parse(name.substr(kNextPrefix.size()));
+    if (next && next->begun > timeline.name.begun) timeline.next = next;
   }
 }
 
-// The file only extends what the others have, so nothing depends on it. It cannot be read without the key.
+// To be called before the names are listed: the writer replaces this file after the segment that it refers
+// to. It is read whether or not a list has it, because it is what reveals a list that ends early.
 absl::Status ReadNewest(Target& target, Timeline& timeline) {
-  const absl::StatusOr<std::string> bytes =
-      GetBytes(target, base::StrCat(timeline.directory(), "/", kNewestName), kMaxNewestBytes);
-  if (!bytes.ok()) return IsUnreadable(bytes.status()) ? absl::OkStatus() : bytes.status();
+  const std::string path = base::StrCat(timeline.directory(), "/", kNewestName);
+  const absl::StatusOr<std::string> bytes = GetBytes(target, path, kMaxNewestBytes);
+  if (!bytes.ok() && !IsUnreadable(bytes.status())) return bytes.status();
+  timeline.newest.reset();
+  timeline.newest_error = absl::IsNotFound(bytes.status()) ? absl::OkStatus() : bytes.status();
+  if (!bytes.ok()) return absl::OkStatus();
   const absl::StatusOr<Segment> content = ParseSegment(*bytes);
-  if (content.ok() && !content->marks.empty()) timeline.newest = content->marks.back();
+  if (content.ok() && !content->marks.empty()) {
+    timeline.newest = content->marks.back();
+  } else {
+    timeline.newest_error = absl::DataLossError(base::StrCat(
+        target.url(), "/", path, " ", content.ok() ? "has no mark" : content.status().message()));
+  }
   return absl::OkStatus();
-}
-
-raft::Index LastIndex(const Timeline& timeline) {
-  raft::Index last = 0;
-  for (const SegmentName& segment : timeline.segments) last = std::max(last, segment.last);
-  for (const BaseName& base : timeline.bases) last = std::max(last, base.mark.index);
-  return last;
 }
 
 }  // namespace
 
 WallTime Timeline::end() const {
-  WallTime end = newest && newest->index >= LastIndex(*this) ? newest->time : 0;
+  WallTime end = newest && newest->index >= last_known() ? newest->time : 0;
   for (const BaseName& base : bases) end = std::max(end, base.mark.time);
   for (const SegmentName& segment : segments) end = std::max(end, segment.latest);
   return end;
+}
+
+raft::Index Timeline::last_known() const {
+  raft::Index last = last_missing;
+  if (newest) last = std::max(last, newest->index);
+  for (const SegmentName& segment : segments) last = std::max(last, segment.last);
+  for (const BaseName& base : bases) last = std::max(last, base.mark.index);
+  return last;
+}
+
+void Timeline::Exclude(const std::set<std::string>& files) {
+  for (const std::string& file : files) {
+    if (const std::optional<BaseName> base = BaseName::Parse(file)) {
+      last_missing = std::max(last_missing, base->mark.index);
+      std::erase(bases, *base);
+    } else if (const std::optional<SegmentName> segment = SegmentName::Parse(file)) {
+      last_missing = std::max(last_missing, segment->last);
+      std::erase(segments, *segment);
+    } else if (const std::optional<HashName> hash = HashName::Parse(file)) {
+      std::erase(hashes, *hash);
+    }
+  }
 }
 
 absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target) {
@@ -54,27 +83,35 @@ absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target) {
   return timelines;
 }
 
+absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target, uint64_t cluster_id) {
+  absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target);
+  if (names.ok())
+    std::erase_if(*names, [&](const TimelineName& name) { return name.cluster_id != cluster_id; });
+  return names;
+}
+
 absl::StatusOr<Timeline> ReadTimeline(Target& target, const TimelineName& name) {
   Timeline timeline;
   timeline.name = name;
+  if (absl::Status read = ReadNewest(target, timeline); !read.ok()) return read;
   const absl::StatusOr<std::vector<std::string>> names = target.Files(timeline.directory(), "");
   if (!names.ok()) return names.status();
-  bool has_newest = false;
-  AddNames(*names, timeline, &has_newest);
-  if (has_newest) {
-    if (absl::Status read = ReadNewest(target, timeline); !read.ok()) return read;
-  }
+  AddNames(*names, timeline);
   return timeline;
 }
 
-absl::Status ReadNews(Target& target, Timeline& timeline) {
-  const std::string after = timeline.segments.empty() ? "" : timeline.segments.back().ToString();
-  const absl::StatusOr<std::vector<std::string>> names = target.Files(timeline.directory(), after);
+absl::StatusOr<bool> ReadNews(Target& target, Timeline& timeline) {
+  if (timeline.segments.empty()) return false;
+  if (absl::Status read = ReadNewest(target, timeline); !read.ok()) return read;
+  const std::string last = timeline.segments.back().ToString();
+  // Without its last character the name sorts just before itself.
+  const absl::StatusOr<std::vector<std::string>> names =
+      target.Files(timeline.directory(), last.substr(0, last.size() - 1));
   if (!names.ok()) return names.status();
-  if (after.empty()) timeline.bases.clear();
-  bool has_newest = false;
-  AddNames(*names, timeline, &has_newest);
-  return has_newest ? ReadNewest(target, timeline) : absl::OkStatus();
+  if (names->empty() || names->front() != last) return false;
+  timeline.segments.pop_back();
+  AddNames(*names, timeline);
+  return true;
 }
 
 std::vector<SegmentName> SegmentsAfter(const Timeline& timeline, raft::Index after) {
@@ -97,7 +134,12 @@ std::vector<SegmentName> SegmentsAfter(const Timeline& timeline, raft::Index aft
 std::vector<Range> RestorableRanges(const Timeline& timeline) {
   std::vector<Range> ranges;
   for (const BaseName& base : timeline.bases) {
-    if (!ranges.empty() && base.mark.index <= ranges.back().last.index) continue;
+    if (!ranges.empty() && base.mark.index <= ranges.back().last.index) {
+      Mark& last = ranges.back().last;
+      last.revision = std::max(last.revision, base.mark.revision);
+      last.time = std::max(last.time, base.mark.time);
+      continue;
+    }
     Range range{base.mark, base.mark};
     for (const SegmentName& segment : SegmentsAfter(timeline, base.mark.index)) {
       range.last.index = segment.last;
@@ -105,11 +147,21 @@ std::vector<Range> RestorableRanges(const Timeline& timeline) {
       range.last.time = std::max(range.last.time, segment.latest);
     }
     if (timeline.newest && timeline.newest->index == range.last.index) {
+      range.last.revision = std::max(range.last.revision, timeline.newest->revision);
       range.last.time = std::max(range.last.time, timeline.newest->time);
     }
     ranges.push_back(range);
   }
   return ranges;
+}
+
+absl::Status CheckReachesEnd(const Timeline& timeline, const std::vector<Range>& ranges) {
+  if (ranges.empty()) {
+    return absl::NotFoundError(base::StrCat("the timeline ", timeline.directory(), " has no complete base"));
+  }
+  if (ranges.back().last.index >= timeline.last_known()) return absl::OkStatus();
+  return absl::DataLossError(base::StrCat("the archive lacks the segment with the log entry ",
+                                          ranges.back().last.index + 1, " in ", timeline.directory()));
 }
 
 }  // namespace kvd::server::archive

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -18,20 +19,34 @@ struct Timeline {
   TimelineName name;
   std::vector<BaseName> bases;        // ascending
   std::vector<SegmentName> segments;  // ascending by their first entry
-  std::optional<Mark> newest;         // if nothing has been written since the last segment
+  std::vector<HashName> hashes;       // ascending
+  std::optional<Mark> newest;         // what the archive had when its writer last wrote
+  absl::Status newest_error;          // why that file cannot be read, if it exists
+  std::set<std::string> unreadable;   // the names of files that a writer has found damaged
+  std::optional<TimelineName> next;   // the timeline that was begun after this one
+  raft::Index last_missing = 0;       // the last entry of files that are known to be missing or damaged
 
   std::string directory() const { return name.ToString(); }
   std::string PathOf(const BaseName& base) const { return directory() + "/" + base.ToString(); }
   std::string PathOf(const SegmentName& segment) const { return directory() + "/" + segment.ToString(); }
   // The newest time that it knows; 0 for an empty one.
   WallTime end() const;
+  // The last entry that the timeline is known to have had, whether or not its file is still there.
+  raft::Index last_known() const;
+  // Treats the files with these names as missing.
+  void Exclude(const std::set<std::string>& files);
 };
 
 // Ascending by the time at which they were begun. Other directories are left out.
 absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target);
+// The same for one cluster.
+absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target, uint64_t cluster_id);
+// Empty if it does not exist.
 absl::StatusOr<Timeline> ReadTimeline(Target& target, const TimelineName& name);
-// Adds what has been written since the timeline was read, except for bases.
-absl::Status ReadNews(Target& target, Timeline& timeline);
+// Adds what has been written since the timeline was read, except for bases and hashes. Lists only the last
+// names. False if the last known segment is gone, or none is known: the timeline must then be read again as a
+// whole.
+absl::StatusOr<bool> ReadNews(Target& target, Timeline& timeline);
 
 // The segments that continue the log without a gap after the entry `after`, in order. They may begin with
 // entries before it.
@@ -44,5 +59,8 @@ struct Range {
 };
 // Ascending. More than one if a segment is missing.
 std::vector<Range> RestorableRanges(const Timeline& timeline);
+// OK if the last of the timeline's `ranges` reaches its last known entry. Errors: kNotFound without a base;
+// kDataLoss with the first entry that is missing.
+absl::Status CheckReachesEnd(const Timeline& timeline, const std::vector<Range>& ranges);
 
 }  // namespace kvd::server::archive

@@ -14,6 +14,7 @@ namespace kvd::server::archive {
 namespace {
 
 constexpr std::string_view kBasePrefix = "base-";
+constexpr std::string_view kHashPrefix = "hash-";
 constexpr std::string_view kSegmentPrefix = "log-";
 constexpr char kTimeFormat[] = "%E4Y%m%dT%H%M%E3SZ";
 constexpr size_t kHexDigits = 16;
@@ -65,11 +66,23 @@ class NameParser {
   bool expects_more_ = false;
 };
 
+std::string NameOfState(std::string_view prefix, const Mark& mark) {
+  return base::StrCat(prefix, Hex(mark.index), "-", Hex(static_cast<uint64_t>(mark.revision)), "-",
+                      FormatWallTime(mark.time));
+}
+
+bool ParseNameOfState(std::string_view prefix, std::string_view name, Mark* mark) {
+  NameParser parser(name);
+  return parser.Skip(prefix) && parser.TakeHex(&mark->index) && parser.TakeHex(&mark->revision) &&
+         parser.TakeTime(&mark->time) && parser.done();
+}
+
 std::string EncodeMark(const Mark& mark) {
   std::string out;
   base::AppendUint64Field(out, 1, mark.index);
   base::AppendInt64Field(out, 2, mark.revision);
   base::AppendInt64Field(out, 3, mark.time);
+  base::AppendInt64Field(out, 4, mark.since);
   return out;
 }
 
@@ -79,8 +92,31 @@ bool DecodeMark(std::string_view bytes, Mark* mark) {
     if (fields.field() == 1) mark->index = raft::Index(fields.varint());
     if (fields.field() == 2) mark->revision = static_cast<int64_t>(fields.varint());
     if (fields.field() == 3) mark->time = static_cast<int64_t>(fields.varint());
+    if (fields.field() == 4) mark->since = static_cast<int64_t>(fields.varint());
   }
   return fields.ok();
+}
+
+bool DecodeHashes(std::string_view bytes, std::vector<RecordedHash>* hashes) {
+  base::FieldReader all(bytes);
+  while (all.Next()) {
+    if (all.field() != 1) continue;
+    RecordedHash hash;
+    uint64_t kind = 0;
+    base::FieldReader fields(all.bytes());
+    while (fields.Next()) {
+      if (fields.field() == 1) hash.index = raft::Index(fields.varint());
+      if (fields.field() == 2) kind = fields.varint();
+      if (fields.field() == 3) hash.revision = static_cast<int64_t>(fields.varint());
+      if (fields.field() == 4) hash.after = static_cast<int64_t>(fields.varint());
+      if (fields.field() == 5) hash.value = static_cast<uint32_t>(fields.varint());
+    }
+    if (!fields.ok()) return false;
+    if (kind == 0 || kind > static_cast<uint64_t>(RecordedHash::Kind::kStore)) continue;
+    hash.kind = static_cast<RecordedHash::Kind>(kind);
+    hashes->push_back(hash);
+  }
+  return all.ok();
 }
 
 bool DecodeEntry(std::string_view bytes, raft::Entry* entry) {
@@ -135,17 +171,22 @@ std::optional<TimelineName> TimelineName::Parse(std::string_view name) {
 }
 
 std::string BaseName::ToString() const {
-  return base::StrCat(kBasePrefix, Hex(mark.index), "-", Hex(static_cast<uint64_t>(mark.revision)), "-",
-                      FormatWallTime(mark.time));
+  return NameOfState(kBasePrefix, mark);
 }
 
 std::optional<BaseName> BaseName::Parse(std::string_view name) {
   BaseName out;
-  NameParser parser(name);
-  if (!parser.Skip(kBasePrefix) || !parser.TakeHex(&out.mark.index) || !parser.TakeHex(&out.mark.revision) ||
-      !parser.TakeTime(&out.mark.time) || !parser.done()) {
-    return std::nullopt;
-  }
+  if (!ParseNameOfState(kBasePrefix, name, &out.mark)) return std::nullopt;
+  return out;
+}
+
+std::string HashName::ToString() const {
+  return NameOfState(kHashPrefix, mark);
+}
+
+std::optional<HashName> HashName::Parse(std::string_view name) {
+  HashName out;
+  if (!ParseNameOfState(kHashPrefix, name, &out.mark)) return std::nullopt;
   return out;
 }
 
@@ -211,9 +252,19 @@ void SegmentBuilder::Add(const Mark& mark) {
   AddFrame(message);
 }
 
+void SegmentBuilder::Add(const RecordedHash& hash) {
+  std::string encoded;
+  base::AppendUint64Field(encoded, 1, hash.index);
+  base::AppendUint64Field(encoded, 2, static_cast<uint64_t>(hash.kind));
+  base::AppendInt64Field(encoded, 3, hash.revision);
+  base::AppendInt64Field(encoded, 4, hash.after);
+  base::AppendUint64Field(encoded, 5, hash.value);
+  base::AppendBytesField(hashes_, 1, encoded);
+}
+
 std::string SegmentBuilder::Finish() && {
   std::string message;
-  base::AppendBytesField(message, kEnd, {});
+  base::AppendBytesField(message, kEnd, hashes_);
   AddFrame(message);
   return std::move(bytes_);
 }
@@ -253,6 +304,7 @@ absl::StatusOr<Segment> ParseSegment(std::string_view bytes) {
         intact = DecodeMark(fields.bytes(), &segment.marks.emplace_back());
         break;
       case kEnd:
+        intact = DecodeHashes(fields.bytes(), &segment.hashes);
         ended = true;
         break;
       default:

@@ -4,6 +4,9 @@
 //   <target>/<timeline>/base-<index>-<revision>-<time>
 //   <target>/<timeline>/log-<first>-<last>-<revision>-<earliest>-<latest>
 //   <target>/<timeline>/newest
+//   <target>/<timeline>/hash-<index>-<revision>-<time>
+//   <target>/<timeline>/unreadable-<name of another file>
+//   <target>/<timeline>/next-<name of another timeline>
 //
 // A timeline is an unbroken part of the log of one cluster. Its name is <time>-<cluster ID>-<random>, with the
 // time at which it was begun. The next one begins where the log cannot be continued: after a gap, and after a
@@ -12,7 +15,11 @@
 // base-…  is the state after the entry `index`, in the format of a backup (`kvctl snapshot save`).
 // log-…   is a segment: the entries from `first` to `last`. Segments of different writers may overlap. Entries
 //         with the same index are equal, because only committed ones are archived.
-// newest  has one mark. It is replaced while nothing is written to the cluster.
+// newest  has one mark. It is replaced after each segment, and while nothing is written to the cluster. So it
+//         shows that the last segments are missing.
+// hash-…  has one hash: the cluster's HashKV after the entry `index`.
+// unreadable-…  says that a writer found the named file damaged. Its content is the error text.
+// next-…  says that the named timeline was begun after this one. So it shows that a whole timeline is missing.
 //
 // Indexes and revisions are hexadecimal with 16 digits. Times are UTC with milliseconds:
 // 20261223T040000.123Z. So names sort. `revision`, `earliest` and `latest` of a segment come from its marks, or
@@ -23,13 +30,16 @@
 // time of at most T. If a clock goes back, the same time comes twice, and the later state is the one that
 // counts.
 //
-// Segments and `newest` are sequences of frames: length (4 bytes, little-endian), checksum (4 bytes), and a
-// protobuf message with one of these fields. The checksum is the CRC-32C of all messages up to here.
+// Segments, hashes and `newest` are sequences of frames: length (4 bytes, little-endian), checksum (4 bytes),
+// and a protobuf message with one of these fields. The checksum is the CRC-32C of all messages up to here.
 //
 //   1 header  {1 version, 2 cluster ID}; the first frame
 //   2 entry   raftpb.Entry
-//   3 mark    {1 index, 2 revision, 3 milliseconds since 1970}
-//   4 end     {}; the last frame
+//   3 mark    {1 index, 2 revision, 3 milliseconds since 1970, 4 since}
+//   4 end     {1 hash, repeated: {1 index, 2 kind, 3 revision, 4 after, 5 value}}; the last frame
+//
+// Readers skip unknown files, and unknown fields within a frame. kvd 0.2.0 neither writes nor reads `hash-…`,
+// `unreadable-…`, `next-…`, `since` and the hashes of a segment, so each of them may be absent.
 //
 // Every file appears as a whole or not at all, and is never changed, except for `newest`.
 //
@@ -51,6 +61,8 @@ namespace kvd::server::archive {
 
 inline constexpr uint64_t kFormatVersion = 1;
 inline constexpr std::string_view kNewestName = "newest";
+inline constexpr std::string_view kUnreadablePrefix = "unreadable-";
+inline constexpr std::string_view kNextPrefix = "next-";
 // For reading. Writers begin a new segment much earlier, but a single entry may be large.
 inline constexpr size_t kMaxSegmentBytes = size_t{1} << 31;
 
@@ -64,7 +76,24 @@ struct Mark {
   raft::Index index = 0;
   int64_t revision = 0;
   WallTime time = 0;
+  // The entries since the mark before took effect between this time and `time`. 0: not recorded.
+  WallTime since = 0;
   friend bool operator==(const Mark&, const Mark&) = default;
+};
+
+// A hash that a member has computed from its store. A replay must have the same one after the entry `index`.
+struct RecordedHash {
+  enum class Kind : uint8_t {
+    kChanges = 1,  // of the puts and deletions with a revision above `after`, up to `revision`
+    kStore = 2,    // HashKV at `revision`; `after` is the compact revision
+  };
+
+  raft::Index index = 0;
+  Kind kind = Kind::kChanges;
+  int64_t revision = 0;
+  int64_t after = 0;
+  uint32_t value = 0;
+  friend bool operator==(const RecordedHash&, const RecordedHash&) = default;
 };
 
 struct TimelineName {
@@ -74,6 +103,7 @@ struct TimelineName {
 
   std::string ToString() const;
   static std::optional<TimelineName> Parse(std::string_view name);
+  friend bool operator==(const TimelineName&, const TimelineName&) = default;
 };
 
 struct BaseName {
@@ -81,6 +111,15 @@ struct BaseName {
 
   std::string ToString() const;
   static std::optional<BaseName> Parse(std::string_view name);
+  friend bool operator==(const BaseName&, const BaseName&) = default;
+};
+
+struct HashName {
+  Mark mark;  // the state that was hashed
+
+  std::string ToString() const;
+  static std::optional<HashName> Parse(std::string_view name);
+  friend bool operator==(const HashName&, const HashName&) = default;
 };
 
 struct SegmentName {
@@ -92,6 +131,7 @@ struct SegmentName {
 
   std::string ToString() const;
   static std::optional<SegmentName> Parse(std::string_view name);
+  friend bool operator==(const SegmentName&, const SegmentName&) = default;
 };
 
 // Collects entries and marks in memory until they are written as a segment.
@@ -103,6 +143,7 @@ class SegmentBuilder {
   // REQUIRES: the entries are consecutive.
   void Add(const raft::Entry& entry);
   void Add(const Mark& mark);
+  void Add(const RecordedHash& hash);
 
   bool empty() const { return name_.last == 0; }
   size_t bytes() const { return bytes_.size(); }
@@ -119,12 +160,14 @@ class SegmentBuilder {
   bool has_mark_ = false;
   uint32_t checksum_ = 0;
   std::string bytes_;
+  std::string hashes_;  // the content of the last frame
 };
 
 struct Segment {
   uint64_t cluster_id = 0;
   std::vector<raft::Entry> entries;  // consecutive
   std::vector<Mark> marks;
+  std::vector<RecordedHash> hashes;  // ascending; without those of unknown kinds
 };
 absl::StatusOr<Segment> ParseSegment(std::string_view bytes);
 

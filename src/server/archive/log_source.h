@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "raft/types.h"
+#include "server/archive/format.h"
 
 namespace kvd::server::archive {
 
@@ -34,6 +35,8 @@ class LogSource {
   virtual ~LogSource() = default;
   // The term in which this member leads; nothing if it does not.
   virtual std::optional<raft::Term> leads_in() const = 0;
+  // Whether this member leads or knows a leader, and so learns what is committed. Any thread.
+  virtual bool has_leader() const = 0;
   // What this member has applied.
   virtual absl::StatusOr<Position> Applied() = 0;
   // The same without waiting: `done` gets the answer, perhaps on another executor. Any thread.
@@ -47,6 +50,12 @@ class LogSource {
   virtual absl::StatusOr<std::vector<raft::Entry>> Read(raft::Index first, raft::Index last) = 0;
   // The log shall keep the entries behind `index`, as far as there is room in memory. Nothing: none of them.
   virtual void KeepAfter(std::optional<raft::Index> index) = 0;
+  // The hash of the changes above the revision `after`, up to `at`, which is applied. It begins later if a
+  // compaction has removed some of them; nothing if none is left.
+  virtual std::optional<RecordedHash> HashChanges(int64_t after, Position at) = 0;
+  // Computes the hash of the whole store without blocking the caller. `done` gets it, perhaps on another
+  // executor, or nothing if a compaction has interfered.
+  virtual void AskStoreHash(std::function<void(std::optional<RecordedHash>)> done) = 0;
   // `go_on` is called from time to time, and its error ends the call.
   virtual absl::StatusOr<Image> MakeImage(absl::FunctionRef<absl::Status()> go_on) = 0;
 };

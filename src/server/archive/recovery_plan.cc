@@ -1,174 +1,303 @@
 #include "server/archive/recovery_plan.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 #include "base/strings.h"
+#include "server/archive/files.h"
 
 namespace kvd::server::archive {
 namespace {
 
-absl::Status NotInArchive(std::string_view what, const Range& nearest) {
-  return absl::NotFoundError(base::StrCat(what, "; the nearest part of the archive reaches from ",
-                                          ShownTime(nearest.first.time), " (revision ",
-                                          nearest.first.revision, ") to ", ShownTime(nearest.last.time),
-                                          " (revision ", nearest.last.revision, ")"));
+// Marks are a second apart, and a busy member takes them late. A restore to a time fails if it could lack
+// writes that are older than this.
+constexpr WallTime kMarkToleranceMs = 3000;
+
+// Nothing: the timeline has no answer, and an earlier one is asked.
+using PlanIfAny = std::optional<absl::StatusOr<RecoveryPlan>>;
+
+std::string Nearest(const Timeline& timeline, const Range& range) {
+  return base::StrCat("; the nearest part of the archive reaches from ", ShownTime(range.first.time),
+                      " (revision ", range.first.revision, ") to ", ShownTime(range.last.time), " (revision ",
+                      range.last.revision, "), and its newest revision is restored with --to-revision ",
+                      range.last.revision, " --timeline ", timeline.directory());
 }
 
-// The timelines that may be used. If several clusters write to the target, the operator has to say which.
-absl::StatusOr<std::vector<TimelineName>> Choose(Target& target, const std::string& wanted) {
-  absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target);
+absl::Status NoBase(const Target& target) {
+  return absl::NotFoundError(base::StrCat("the archive in ", target.url(), " has no complete base yet"));
+}
+
+// The wanted point lies after the range.
+absl::Status BeyondRange(std::string_view what, const Timeline& timeline, const Range& range) {
+  const absl::Status gap = CheckReachesEnd(timeline, {range});
+  if (gap.ok()) return absl::NotFoundError(base::StrCat(what, Nearest(timeline, range)));
+  return absl::DataLossError(base::StrCat(what, ": ", gap.message(), Nearest(timeline, range)));
+}
+
+// The files that lead from a base to the entry `last`. REQUIRES: both are in one range.
+RecoveryPlan PlanFrom(const Timeline& timeline, const BaseName& base, raft::Index last) {
+  RecoveryPlan plan;
+  plan.directory = timeline.directory();
+  plan.base = base;
+  plan.last = last;
+  raft::Index reached = base.mark.index;
+  for (const SegmentName& segment : SegmentsAfter(timeline, reached)) {
+    if (reached >= last) break;
+    plan.segments.push_back(segment);
+    reached = segment.last;
+  }
+  for (const HashName& hash : timeline.hashes) {
+    if (hash.mark.index >= base.mark.index && hash.mark.index <= last) plan.hashes.push_back(hash);
+  }
+  return plan;
+}
+
+// From the last base that is beyond neither the entry nor the revision. REQUIRES: a range has both.
+RecoveryPlan PlanTo(const Timeline& timeline, raft::Index last, int64_t revision = INT64_MAX) {
+  const auto base = std::find_if(timeline.bases.rbegin(), timeline.bases.rend(), [&](const BaseName& b) {
+    return b.mark.index <= last && b.mark.revision <= revision;
+  });
+  return PlanFrom(timeline, *base, last);
+}
+
+absl::StatusOr<Segment> ReadForPlan(RecoveryPlanner& planner, const Timeline& timeline,
+                                    const SegmentName& name) {
+  absl::StatusOr<Segment> content = ReadSegment(planner.target(), timeline.directory(), name);
+  planner.NoteRead(timeline.directory(), name.ToString(), content.status());
+  return content;
+}
+
+// The last mark of the range with a time of at most `time`, in the order of the log; nothing if there is
+// none.
+absl::StatusOr<std::optional<Mark>> LastMark(RecoveryPlanner& planner, const Timeline& timeline,
+                                             const Range& range, WallTime time) {
+  std::optional<Mark> found;
+  const auto consider = [&](const Mark& mark) {
+    if (mark.time > time || mark.index < range.first.index || mark.index > range.last.index) return;
+    if (!found || mark.index > found->index || (mark.index == found->index && mark.time > found->time)) {
+      found = mark;
+    }
+  };
+  for (const BaseName& base : timeline.bases) consider(base.mark);
+  // Segments of two writers overlap, so the last one by name need not have the last mark.
+  for (auto segment = timeline.segments.rbegin(); segment != timeline.segments.rend(); ++segment) {
+    if (segment->earliest > time || segment->first > range.last.index || segment->last < range.first.index ||
+        (found && segment->last <= found->index)) {
+      continue;
+    }
+    const absl::StatusOr<Segment> content = ReadForPlan(planner, timeline, *segment);
+    if (!content.ok()) return content.status();
+    for (const Mark& mark : content->marks) consider(mark);
+  }
+  return found;
+}
+
+// kvd 0.2.0 does not record `since`. Its marks are late only for writes that an earlier leader has committed.
+WallTime SinceOf(const Mark& mark, const Segment& segment, raft::Index previous) {
+  if (mark.since != 0) return mark.since;
+  bool has_write = false;
+  raft::Term term_of_write = 0;
+  for (const raft::Entry& entry : segment.entries) {
+    if (entry.index <= previous || entry.index > mark.index) continue;
+    if (has_write && entry.term != term_of_write) return 0;
+    if (entry.data.empty()) continue;
+    has_write = true;
+    term_of_write = entry.term;
+  }
+  return mark.time;
+}
+
+// OK unless writes after the mark `last` may have taken effect well before `time`. That is so if no member
+// that saw them take effect has archived them.
+absl::Status CheckNothingHappened(RecoveryPlanner& planner, const Timeline& timeline, const Mark& last,
+                                  WallTime time) {
+  if (time - last.time <= kMarkToleranceMs) return absl::OkStatus();
+  for (const SegmentName& name : SegmentsAfter(timeline, last.index)) {
+    const absl::StatusOr<Segment> content = ReadForPlan(planner, timeline, name);
+    if (!content.ok()) return content.status();
+    for (const Mark& next : content->marks) {
+      if (next.index <= last.index) continue;
+      const WallTime since = std::max(last.time, SinceOf(next, *content, last.index));
+      if (next.revision == last.revision || time - since <= kMarkToleranceMs) return absl::OkStatus();
+      return absl::NotFoundError(base::StrCat(
+          "the archive does not record whether the revisions ", last.revision + 1, " to ", next.revision,
+          " were written before ", ShownTime(time), ", only that it was between ", ShownTime(since), " and ",
+          ShownTime(next.time), "; the newest revision before them is restored with --to-revision ",
+          last.revision, " --timeline ", timeline.directory()));
+    }
+  }
+  return absl::OkStatus();
+}
+
+PlanIfAny PlanForTime(RecoveryPlanner& planner, const Timeline& timeline, const Range& range, WallTime time) {
+  const absl::StatusOr<std::optional<Mark>> mark = LastMark(planner, timeline, range, time);
+  if (!mark.ok()) return mark.status();
+  if (!*mark) return std::nullopt;
+  if (time > range.last.time) {
+    return BeyondRange(base::StrCat("the archive has nothing at ", ShownTime(time)), timeline, range);
+  }
+  if (absl::Status quiet = CheckNothingHappened(planner, timeline, **mark, time); !quiet.ok()) return quiet;
+  RecoveryPlan plan = PlanTo(timeline, (*mark)->index);
+  plan.time = (*mark)->time;
+  return plan;
+}
+
+PlanIfAny PlanForRevision(RecoveryPlanner& planner, const Timeline& timeline, const Range& range,
+                          int64_t revision) {
+  if (range.first.revision > revision) return std::nullopt;
+  const raft::Index end = range.last.index;
+  // The entries behind the last mark may have the revision. Each of them raises it by one at most.
+  int64_t most = range.last.revision;
+  const auto last = std::find_if(timeline.segments.rbegin(), timeline.segments.rend(),
+                                 [&](const SegmentName& segment) { return segment.last == end; });
+  if (most < revision && last != timeline.segments.rend()) {
+    const absl::StatusOr<Segment> content = ReadForPlan(planner, timeline, *last);
+    if (!content.ok()) return content.status();
+    most +=
+        static_cast<int64_t>(end - (content->marks.empty() ? last->first - 1 : content->marks.back().index));
+  }
+  if (most < revision) {
+    return BeyondRange(base::StrCat("the archive does not have revision ", revision), timeline, range);
+  }
+  // The end is found while the entries are applied.
+  RecoveryPlan plan = PlanTo(timeline, end, revision);
+  plan.revision = revision;
+  return plan;
+}
+
+// `later`: why a later timeline cannot be restored; OK if there is none.
+absl::StatusOr<RecoveryPlan> PlanForNewest(const Timeline& timeline, const Range& range,
+                                           const absl::Status& later) {
+  const absl::Status problem = later.ok() ? CheckReachesEnd(timeline, {range}) : later;
+  if (!problem.ok()) {
+    return absl::DataLossError(
+        base::StrCat("the newest state cannot be restored: ", problem.message(), Nearest(timeline, range)));
+  }
+  RecoveryPlan plan = PlanTo(timeline, range.last.index);
+  plan.time = range.last.time;
+  return plan;
+}
+
+}  // namespace
+
+absl::StatusOr<const Timeline*> RecoveryPlanner::Listed(const TimelineName& name) {
+  auto known = listed_.find(name.ToString());
+  if (known == listed_.end()) {
+    absl::StatusOr<Timeline> timeline = ReadTimeline(target_, name);
+    if (!timeline.ok()) return timeline.status();
+    known = listed_.emplace(name.ToString(), *std::move(timeline)).first;
+  }
+  return &known->second;
+}
+
+absl::StatusOr<std::vector<TimelineName>> RecoveryPlanner::AllTimelines() {
+  if (names_) return *names_;
+  absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target_);
   if (!names.ok()) return names;
-  if (names->empty()) return absl::NotFoundError(base::StrCat("there is no archive in ", target.url()));
+  std::map<uint64_t, TimelineName> last_of_cluster;
+  for (const TimelineName& name : *names) last_of_cluster[name.cluster_id] = name;
+  for (const auto& [cluster, last] : last_of_cluster) {
+    for (std::optional<TimelineName> name = last; name;) {
+      const absl::StatusOr<const Timeline*> timeline = Listed(*name);
+      if (!timeline.ok()) return timeline.status();
+      name = (*timeline)->next;
+      if (name) names->push_back(*name);
+    }
+  }
+  names_ = *names;
+  return names;
+}
+
+// If several clusters write to the target, the operator has to say which.
+absl::StatusOr<std::vector<TimelineName>> RecoveryPlanner::Timelines(const std::string& wanted) {
+  absl::StatusOr<std::vector<TimelineName>> names = AllTimelines();
+  if (!names.ok()) return names;
+  if (names->empty()) return absl::NotFoundError(base::StrCat("there is no archive in ", target_.url()));
   if (!wanted.empty()) {
     std::erase_if(*names, [&](const TimelineName& name) { return name.ToString() != wanted; });
     if (names->empty()) {
-      return absl::NotFoundError(base::StrCat("there is no timeline ", wanted, " in ", target.url()));
+      return absl::NotFoundError(base::StrCat("there is no timeline ", wanted, " in ", target_.url()));
     }
     return names;
   }
   std::set<uint64_t> clusters;
   for (const TimelineName& name : *names) clusters.insert(name.cluster_id);
   if (clusters.size() == 1) return names;
-  return absl::InvalidArgumentError(base::StrCat(target.url(), " has archives of ", clusters.size(),
+  return absl::InvalidArgumentError(base::StrCat(target_.url(), " has archives of ", clusters.size(),
                                                  " clusters: name one of the timelines with --timeline"));
 }
 
-// The last mark with a time of at most `time`, in the order of the log; nothing if there is none.
-absl::StatusOr<std::optional<Mark>> LastMark(Target& target, const Timeline& timeline, WallTime time) {
-  std::optional<Mark> found;
-  for (auto segment = timeline.segments.rbegin(); segment != timeline.segments.rend() && !found; ++segment) {
-    if (segment->earliest > time) continue;
-    const absl::StatusOr<Segment> content = ReadSegment(target, timeline.directory(), *segment);
-    if (!content.ok()) return content.status();
-    for (const Mark& mark : content->marks) {
-      if (mark.time <= time) found = mark;
-    }
-  }
-  for (const BaseName& base : timeline.bases) {
-    if (base.mark.time <= time && (!found || base.mark.index > found->index)) found = base.mark;
-  }
-  return found;
+void RecoveryPlanner::NoteRead(const std::string& directory, const std::string& file,
+                               const absl::Status& read) {
+  if (IsUnreadable(read) && damaged_[directory].insert(file).second) damage_.push_back(read);
 }
 
-// The files that lead to the entry `last`.
-absl::StatusOr<RecoveryPlan> PlanTo(const Timeline& timeline, raft::Index last) {
-  RecoveryPlan plan;
-  plan.directory = timeline.directory();
-  plan.last = last;
-  const auto base = std::find_if(timeline.bases.rbegin(), timeline.bases.rend(),
-                                 [&](const BaseName& b) { return b.mark.index <= last; });
-  if (base == timeline.bases.rend()) return absl::InternalError("there is no base before the moment");
-  plan.base = *base;
-  raft::Index reached = base->mark.index;
-  for (const SegmentName& segment : SegmentsAfter(timeline, reached)) {
-    if (reached >= last) break;
-    plan.segments.push_back(segment);
-    reached = segment.last;
+absl::StatusOr<RecoveryPlan> RecoveryPlanner::Plan(const Wanted& wanted) {
+  while (true) {
+    const size_t damaged = damage_.size();
+    absl::StatusOr<RecoveryPlan> plan = PlanOnce(wanted, /*trust_writer=*/true);
+    if (plan.ok()) return plan;
+    if (damage_.size() > damaged) continue;
+    if (!absl::IsNotFound(plan.status()) && !absl::IsDataLoss(plan.status())) return plan;
+    // The operator may have repaired a marked file, or the writer may have had the wrong key.
+    absl::StatusOr<RecoveryPlan> with_marked = PlanOnce(wanted, /*trust_writer=*/false);
+    if (with_marked.ok()) return with_marked;
+    if (damage_.size() > damaged) continue;
+    if (damage_.empty()) return plan;
+    if (plan.status() == NoBase(target_)) return damage_.back();
+    return absl::Status(damage_.back().code(), base::StrCat(damage_.back().message(), "; without that file, ",
+                                                            plan.status().message()));
   }
-  if (reached >= last) return plan;
-  return absl::DataLossError(base::StrCat("the archive lacks the segment with the log entry ", reached + 1,
-                                          " in ", timeline.directory()));
 }
 
-absl::StatusOr<RecoveryPlan> PlanForTime(Target& target, const std::vector<TimelineName>& names,
-                                         WallTime time) {
-  std::optional<Range> later;
-  for (auto name = names.rbegin(); name != names.rend(); ++name) {
-    const absl::StatusOr<Timeline> timeline = ReadTimeline(target, *name);
-    if (!timeline.ok()) return timeline.status();
-    const std::vector<Range> ranges = RestorableRanges(*timeline);
-    if (ranges.empty()) continue;
-    const absl::StatusOr<std::optional<Mark>> mark = LastMark(target, *timeline, time);
-    if (!mark.ok()) return mark.status();
-    if (!*mark || (*mark)->index < ranges.front().first.index) {
-      later = ranges.front();
-      continue;
-    }
-    if (time > timeline->end()) {
-      return NotInArchive(base::StrCat("the archive has nothing at ", ShownTime(time)), ranges.back());
-    }
-    absl::StatusOr<RecoveryPlan> plan = PlanTo(*timeline, (*mark)->index);
-    if (plan.ok()) plan->time = (*mark)->time;
-    return plan;
-  }
-  if (later) return NotInArchive(base::StrCat(ShownTime(time), " is before the archive begins"), *later);
-  return absl::NotFoundError(base::StrCat("the archive in ", target.url(), " has no complete base yet"));
-}
-
-absl::StatusOr<RecoveryPlan> PlanForRevision(Target& target, const std::vector<TimelineName>& names,
-                                             int64_t revision) {
-  std::optional<Range> nearest;
-  for (auto name = names.rbegin(); name != names.rend(); ++name) {
-    const absl::StatusOr<Timeline> timeline = ReadTimeline(target, *name);
-    if (!timeline.ok()) return timeline.status();
-    const std::vector<Range> ranges = RestorableRanges(*timeline);
+absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, bool trust_writer) {
+  const absl::StatusOr<std::vector<TimelineName>> names = Timelines(wanted.timeline);
+  if (!names.ok()) return names.status();
+  absl::Status later;    // the problem of the last timeline, if that has no base
+  std::string earliest;  // the description of the first range
+  for (auto name = names->rbegin(); name != names->rend(); ++name) {
+    const absl::StatusOr<const Timeline*> listed = Listed(*name);
+    if (!listed.ok()) return listed.status();
+    Timeline timeline = **listed;
+    timeline.Exclude(damaged_[timeline.directory()]);
+    if (trust_writer) timeline.Exclude(timeline.unreadable);
+    const std::vector<Range> ranges = RestorableRanges(timeline);
+    if (ranges.empty()) later.Update(CheckReachesEnd(timeline, ranges));
     for (auto range = ranges.rbegin(); range != ranges.rend(); ++range) {
-      if (!nearest || range->first.revision > revision) nearest = *range;
-      if (range->first.revision > revision) continue;
-      const raft::Index end = range->last.index;
-      if (range->last.revision < revision) {
-        // The entries behind the last mark may have it.
-        const auto last = std::find_if(timeline->segments.rbegin(), timeline->segments.rend(),
-                                       [&](const SegmentName& segment) { return segment.last == end; });
-        if (last == timeline->segments.rend()) return NotInArchive("the archive ends before", *range);
-        const absl::StatusOr<Segment> content = ReadSegment(target, timeline->directory(), *last);
-        if (!content.ok()) return content.status();
-        const raft::Index marked = content->marks.empty() ? last->first - 1 : content->marks.back().index;
-        if (range->last.revision + static_cast<int64_t>(end - marked) < revision) {
-          return NotInArchive(base::StrCat("the archive does not have revision ", revision), *range);
-        }
-      }
-      // The last base that is not beyond the revision; the end is found while the entries are applied.
-      Timeline before = *timeline;
-      std::erase_if(before.bases, [&](const BaseName& base) { return base.mark.revision > revision; });
-      absl::StatusOr<RecoveryPlan> plan = PlanTo(before, end);
-      if (plan.ok()) plan->revision = revision;
-      return plan;
+      if (!wanted.time && !wanted.revision) return PlanForNewest(timeline, *range, later);
+      PlanIfAny plan = wanted.time ? PlanForTime(*this, timeline, *range, *wanted.time)
+                                   : PlanForRevision(*this, timeline, *range, *wanted.revision);
+      if (plan) return *std::move(plan);
+      earliest = Nearest(timeline, *range);
     }
   }
-  if (nearest) {
-    return NotInArchive(base::StrCat("revision ", revision, " is before the archive begins"), *nearest);
-  }
-  return absl::NotFoundError(base::StrCat("the archive in ", target.url(), " has no complete base yet"));
-}
-
-absl::StatusOr<RecoveryPlan> PlanForNewest(Target& target, const std::vector<TimelineName>& names) {
-  for (auto name = names.rbegin(); name != names.rend(); ++name) {
-    const absl::StatusOr<Timeline> timeline = ReadTimeline(target, *name);
-    if (!timeline.ok()) return timeline.status();
-    const std::vector<Range> ranges = RestorableRanges(*timeline);
-    if (ranges.empty()) continue;
-    absl::StatusOr<RecoveryPlan> plan = PlanTo(*timeline, ranges.back().last.index);
-    if (plan.ok()) plan->time = ranges.back().last.time;
-    return plan;
-  }
-  return absl::NotFoundError(base::StrCat("the archive in ", target.url(), " has no complete base yet"));
-}
-
-}  // namespace
-
-absl::StatusOr<Segment> ReadSegment(Target& target, const std::string& directory, const SegmentName& name) {
-  const std::string path = base::StrCat(directory, "/", name.ToString());
-  const absl::StatusOr<std::string> bytes = GetBytes(target, path, kMaxSegmentBytes);
-  if (!bytes.ok()) return bytes.status();
-  absl::StatusOr<Segment> segment = ParseSegment(*bytes);
-  if (segment.ok() && !segment->entries.empty() && segment->entries.front().index == name.first &&
-      segment->entries.back().index == name.last) {
-    return segment;
-  }
-  return absl::DataLossError(
-      base::StrCat(target.url(), "/", path, " ",
-                   segment.ok() ? "has other entries than its name says" : segment.status().message()));
+  if (earliest.empty()) return NoBase(target_);
+  const std::string point =
+      wanted.time ? ShownTime(*wanted.time) : base::StrCat("revision ", *wanted.revision);
+  return absl::NotFoundError(base::StrCat(point, " is before the archive begins", earliest));
 }
 
 absl::StatusOr<RecoveryPlan> PlanRecovery(Target& target, const Wanted& wanted) {
-  const absl::StatusOr<std::vector<TimelineName>> names = Choose(target, wanted.timeline);
-  if (!names.ok()) return names.status();
-  if (wanted.time) return PlanForTime(target, *names, *wanted.time);
-  if (wanted.revision) return PlanForRevision(target, *names, *wanted.revision);
-  return PlanForNewest(target, *names);
+  return RecoveryPlanner(target).Plan(wanted);
+}
+
+std::vector<RecoveryPlan> PlanEveryBase(const Timeline& timeline) {
+  std::vector<RecoveryPlan> plans;
+  for (const Range& range : RestorableRanges(timeline)) {
+    for (auto base = timeline.bases.begin(); base != timeline.bases.end(); ++base) {
+      if (base->mark.index < range.first.index || base->mark.index > range.last.index) continue;
+      Mark end = range.last;
+      if (const auto next = base + 1; next != timeline.bases.end()) {
+        const auto hash = std::find_if(timeline.hashes.begin(), timeline.hashes.end(),
+                                       [&](const HashName& h) { return h.mark.index >= next->mark.index; });
+        const Mark& joint = hash == timeline.hashes.end() ? next->mark : hash->mark;
+        if (joint.index <= end.index) end = joint;
+      }
+      plans.push_back(PlanFrom(timeline, *base, end.index));
+      plans.back().time = end.time;
+    }
+  }
+  return plans;
 }
 
 }  // namespace kvd::server::archive

@@ -1,12 +1,14 @@
-// Finds the files that the state of a moment is made of.
+// Finds the files that the state of a point in time is made of.
 //
-// Thread-safety: functions of their arguments. Errors: those of the target; kNotFound if the archive does not
-// have the moment, with those that it has; kDataLoss if a file is missing or damaged; kInvalidArgument if the
-// request is not clear.
+// Errors: those of the target; kNotFound if the archive does not have the point in time; kDataLoss if a file
+// is missing or damaged; kInvalidArgument if the request is not clear. The text names the newest revision
+// that can be restored instead, if there is one.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -29,15 +31,50 @@ struct RecoveryPlan {
   std::string directory;  // of the timeline
   BaseName base;
   std::vector<SegmentName> segments;  // with all entries behind the base that are needed
+  std::vector<HashName> hashes;       // of states from the base to the entry `last`
   // Where the restore ends: with this entry, or with this revision.
   raft::Index last = 0;
   std::optional<int64_t> revision;
   WallTime time = 0;  // of the moment; 0 for a revision
 };
 
+// Lists each timeline once, and remembers damaged files, so that a further plan does without them.
+// Thread-compatible. Ownership: borrows the target.
+class RecoveryPlanner {
+ public:
+  explicit RecoveryPlanner(Target& target) : target_(target) {}
+
+  // A plan never ends before the wanted point. For the newest state that is the last one of which the archive
+  // has any trace.
+  absl::StatusOr<RecoveryPlan> Plan(const Wanted& wanted);
+  // The timelines of all clusters, in order, with those that are missing although the one before names them.
+  absl::StatusOr<std::vector<TimelineName>> AllTimelines();
+  // The timelines that a plan may use. `wanted`: as in Wanted.
+  absl::StatusOr<std::vector<TimelineName>> Timelines(const std::string& wanted);
+  // As it is listed, with all damaged files. The pointer is valid as long as this object.
+  absl::StatusOr<const Timeline*> Listed(const TimelineName& name);
+
+  // Takes note of the result of reading a file. Later plans do without the file if it is unreadable.
+  void NoteRead(const std::string& directory, const std::string& file, const absl::Status& read);
+  // The errors of these files, in the order in which they were noted.
+  const std::vector<absl::Status>& damage() const { return damage_; }
+
+  Target& target() const { return target_; }
+
+ private:
+  // `trust_writer`: also does without the files that are marked as unreadable.
+  absl::StatusOr<RecoveryPlan> PlanOnce(const Wanted& wanted, bool trust_writer);
+
+  Target& target_;
+  std::optional<std::vector<TimelineName>> names_;
+  std::map<std::string, Timeline> listed_;                // by directory
+  std::map<std::string, std::set<std::string>> damaged_;  // the names of files, by directory
+  std::vector<absl::Status> damage_;
+};
+
 absl::StatusOr<RecoveryPlan> PlanRecovery(Target& target, const Wanted& wanted);
 
-// The segment's content. Errors: kDataLoss with its path.
-absl::StatusOr<Segment> ReadSegment(Target& target, const std::string& directory, const SegmentName& name);
+// One plan for each base, up to the next base and its hash. Together they cover all that can be restored.
+std::vector<RecoveryPlan> PlanEveryBase(const Timeline& timeline);
 
 }  // namespace kvd::server::archive

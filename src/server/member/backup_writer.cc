@@ -13,12 +13,14 @@
 #include "server/archive/archiver.h"
 #include "server/disk/backup_reader.h"
 #include "server/node/node.h"
+#include "server/recovery/recorded_hashes.h"
 #include "storage/store.h"
 
 namespace kvd::server {
 namespace {
 
 using archive::LogSource;
+using archive::RecordedHash;
 
 // For the last entries of an orderly stop.
 constexpr base::Nanos kStopLimit = std::chrono::seconds(3);
@@ -53,6 +55,8 @@ class NodeLog final : public LogSource {
     if (state.role != raft::Role::kLeader) return std::nullopt;
     return state.term;
   }
+
+  bool has_leader() const override { return node_.replica().driver().state().leader != raft::kNoNode; }
 
   // On the apply executor, so that the two numbers belong together.
   absl::StatusOr<Position> Applied() override {
@@ -97,6 +101,30 @@ class NodeLog final : public LogSource {
 
   void KeepAfter(std::optional<raft::Index> index) override {
     node_.replica().driver().KeepLogAfter(index.value_or(raft::Index(UINT64_MAX)));
+  }
+
+  std::optional<RecordedHash> HashChanges(int64_t after, Position at) override {
+    after = std::max(after, node_.store().compact_revision());
+    if (after >= at.revision) return std::nullopt;
+    const std::optional<uint32_t> hash = HashOfChanges(node_.store(), after, at.revision);
+    if (!hash) return std::nullopt;
+    return RecordedHash{at.index, RecordedHash::Kind::kChanges, at.revision, after, *hash};
+  }
+
+  // The hash depends on the compact revision, so that is taken on the apply executor too.
+  void AskStoreHash(std::function<void(std::optional<RecordedHash>)> done) override {
+    AskApplied([this, done = std::move(done)](Position at) {
+      const int64_t compact = node_.store().compact_revision();
+      auto hashed = [done, at, compact](const storage::HashResult& result) {
+        const bool fits = result.error == storage::StoreError::kNone && !result.of_compaction &&
+                          result.hash_revision == at.revision && result.compact_revision == compact;
+        if (!fits) return done(std::nullopt);
+        done(RecordedHash{at.index, RecordedHash::Kind::kStore, at.revision, compact, result.hash});
+      };
+      // For the compact revision itself, HashKv would give the hash of the compaction.
+      const int64_t revision = at.revision == compact ? 0 : at.revision;
+      if (!node_.hashes().HashKv(revision, {nullptr, std::move(hashed)})) done(std::nullopt);
+    });
   }
 
   absl::StatusOr<Image> MakeImage(GoOn go_on) override {
@@ -173,6 +201,12 @@ void BackupWriter::Collect(base::MetricSink& sink) const {
   sink.Gauge("kvd_backup_newest_restorable_age_seconds",
              "How long ago the newest moment was that the archive of --backup-to can restore.",
              std::chrono::duration<double>(archiver.age()).count());
+  sink.Gauge("kvd_backup_restorable",
+             "1 if this member's last check found that the newest state in the archive can be restored.",
+             archiver.restorable() ? 1 : 0);
+  sink.Counter("kvd_backup_breaks_total",
+               "Times that this member found files of the archive missing or damaged.",
+               static_cast<double>(archiver.breaks()));
   sink.Counter("kvd_backup_failures_total", "Failed attempts of this member to use the archive.",
                static_cast<double>(archiver.failures()));
   sink.Counter("kvd_backup_written_bytes_total", "Bytes that this member has written to the archive.",

@@ -10,6 +10,7 @@
 #include "base/mutex.h"
 #include "base/notification.h"
 #include "base/strings.h"
+#include "server/archive/files.h"
 #include "server/auth/auth_store.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/database_import.h"
@@ -20,16 +21,15 @@
 #include "server/replica/applier.h"
 #include "server/replica/proposal_table.h"
 #include "server/replica/state_machine.h"
-#include "storage/image/image_reader.h"
 #include "storage/store.h"
 
 namespace kvd::server {
 namespace {
 
 using archive::RecoveryPlan;
+using archive::RecoveryPlanner;
 using archive::Segment;
 using archive::SegmentName;
-using archive::Target;
 
 constexpr std::string_view kDatabaseNumber = "1";
 // A full disk makes the engine wait for room, or ends the process. So the work ends before the disk is full.
@@ -120,102 +120,152 @@ class OfflineMachine {
   raft::Index applied_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
-absl::Status FetchBase(Target& target, const std::string& path, base::FileSystem& fs, const std::string& to,
-                       GoOn go_on) {
+absl::Status FetchBase(RecoveryPlanner& planner, const RecoveryPlan& plan, base::FileSystem& fs,
+                       const std::string& to, GoOn go_on) {
   const absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(to, base::FileSystem::Mode::kCreateNew);
   if (!file.ok()) return file.status();
   uint64_t offset = 0;
-  absl::Status got = target.Get(path, [&](std::string_view piece) {
-    absl::Status written = go_on();
+  absl::Status written;
+  absl::Status read = ReadBase(planner.target(), plan.directory, plan.base, [&](std::string_view piece) {
+    written = go_on();
     if (written.ok()) written = (*file)->WriteAt(offset, piece);
     offset += piece.size();
     return written;
   });
-  if (!got.ok()) return got;
-  const absl::StatusOr<storage::image::Sha256Trailer> checksum = storage::image::CheckSha256(**file, go_on);
-  if (checksum.ok() && *checksum == storage::image::Sha256Trailer::kMatches) return absl::OkStatus();
-  if (!checksum.ok() && !absl::IsDataLoss(checksum.status())) return checksum.status();
-  return absl::DataLossError(base::StrCat(target.url(), "/", path, " is damaged: ",
-                                          checksum.ok() ? "it is cut off" : checksum.status().message()));
+  if (!written.ok()) return written;
+  planner.NoteRead(plan.directory, plan.base.ToString(), read);
+  return read;
+}
+
+absl::Status ExpectStoreHashes(RecoveryPlanner& planner, const RecoveryPlan& plan, ReplayCheck& check) {
+  for (const archive::HashName& name : plan.hashes) {
+    const absl::StatusOr<archive::RecordedHash> hash = ReadHash(planner.target(), plan.directory, name);
+    if (!hash.ok() && !archive::IsUnreadable(hash.status())) return hash.status();
+    planner.NoteRead(plan.directory, name.ToString(), hash.status());
+    if (hash.ok()) check.Expect(*hash);
+  }
+  return absl::OkStatus();
 }
 
 // Applies the entries behind the base until the end of the plan. Returns their number.
-absl::StatusOr<uint64_t> ApplyEntries(Target& target, const RecoveryPlan& plan, OfflineMachine& machine,
-                                      GoOn go_on) {
-  uint64_t count = 0;
-  const auto revision = [&] { return machine.store().current_revision(); };
+absl::StatusOr<uint64_t> ApplyEntries(RecoveryPlanner& planner, const RecoveryPlan& plan, bool compare,
+                                      OfflineMachine& machine, ReplayCheck& check, GoOn go_on) {
   raft::Index given = plan.base.mark.index;
+  const auto compare_if_due = [&] {
+    if (check.next() != given) return absl::OkStatus();
+    machine.Finish();
+    return check.Compare(machine.store());
+  };
+  // How many entries can be applied without passing the end. An entry raises the revision by one at most.
+  const auto allowed = [&] {
+    const auto entries = static_cast<int64_t>(plan.last - given);
+    if (!plan.revision) return entries;
+    machine.Finish();
+    return std::min(entries, *plan.revision - machine.store().current_revision());
+  };
+  if (absl::Status equal = compare_if_due(); !equal.ok()) return equal;
   for (const SegmentName& name : plan.segments) {
-    absl::StatusOr<Segment> segment = ReadSegment(target, plan.directory, name);
+    if (allowed() <= 0) break;
+    absl::StatusOr<Segment> segment = ReadSegment(planner.target(), plan.directory, name);
+    planner.NoteRead(plan.directory, name.ToString(), segment.status());
     if (!segment.ok()) return segment.status();
-    std::vector<raft::Entry>& entries = segment->entries;
-    auto next = std::find_if(entries.begin(), entries.end(),
-                             [&](const raft::Entry& entry) { return entry.index > given; });
-    const auto end =
-        std::find_if(next, entries.end(), [&](const raft::Entry& entry) { return entry.index > plan.last; });
-    while (next != end) {
-      if (absl::Status on = go_on(); !on.ok()) return on;
-      auto until = end;
-      if (plan.revision) {
-        // An entry raises the revision by one at most.
-        machine.Finish();
-        const int64_t missing = *plan.revision - revision();
-        if (missing <= 0) return count;
-        until = next + std::min<int64_t>(missing, end - next);
+    if (compare) {
+      for (const archive::Mark& mark : segment->marks) {
+        if (mark.index > given) check.Expect(mark);
       }
-      count += static_cast<uint64_t>(until - next);
-      machine.Apply({std::make_move_iterator(next), std::make_move_iterator(until)});
-      next = until;
+      for (const archive::RecordedHash& hash : segment->hashes) {
+        if (hash.index > given) check.Expect(hash);
+      }
     }
-    if (!entries.empty()) given = std::max(given, std::min(entries.back().index, plan.last));
+    auto next = segment->entries.begin() + static_cast<int64_t>(given + 1 - name.first);
+    while (true) {
+      if (absl::Status on = go_on(); !on.ok()) return on;
+      int64_t count = std::min<int64_t>(allowed(), segment->entries.end() - next);
+      if (check.next()) count = std::min(count, static_cast<int64_t>(*check.next() - given));
+      if (count <= 0) break;
+      given = next[count - 1].index;
+      machine.Apply({std::make_move_iterator(next), std::make_move_iterator(next + count)});
+      next += count;
+      if (absl::Status equal = compare_if_due(); !equal.ok()) return equal;
+    }
   }
   machine.Finish();
-  if (!plan.revision || revision() >= *plan.revision) return count;
-  return absl::NotFoundError(base::StrCat("the archive ends at revision ", revision()));
+  const int64_t revision = machine.store().current_revision();
+  if (!plan.revision || revision >= *plan.revision)
+    return static_cast<uint64_t>(given - plan.base.mark.index);
+  return absl::NotFoundError(base::StrCat("the archive ends at revision ", revision,
+                                          ", which is restored with --to-revision ", revision, " --timeline ",
+                                          plan.directory));
 }
 
 }  // namespace
 
-absl::StatusOr<Recovered> Recover(Target& target, const RecoveryPlan& plan, const RecoveryFiles& files,
-                                  const RecoveryExecutors& executors, GoOn go_on) {
+absl::StatusOr<Recovered> Replay(RecoveryPlanner& planner, const RecoveryPlan& plan,
+                                 const RecoveryOptions& options, const RecoveryFiles& files,
+                                 const RecoveryExecutors& executors, GoOn go_on) {
   base::FileSystem& fs = files.fs;
-  const auto check = [&]() -> absl::Status {
-    const absl::StatusOr<uint64_t> free = fs.FreeBytes(files.scratch);
+  const std::string scratch = base::JoinPath(files.scratch, "replay");
+  if (absl::Status removed = fs.RemoveAll(scratch); !removed.ok()) return removed;
+  if (absl::Status made = fs.CreateDirs(scratch); !made.ok()) return made;
+  const auto has_space = [&]() -> absl::Status {
+    const absl::StatusOr<uint64_t> free = fs.FreeBytes(scratch);
     if (free.ok() && *free < kReserveBytes) {
       return absl::ResourceExhaustedError(base::StrCat("no space left on the disk of ", files.scratch));
     }
     return go_on();
   };
-  const std::string backup = base::JoinPath(files.scratch, "base.db");
-  const std::string base_path = base::StrCat(plan.directory, "/", plan.base.ToString());
-  if (absl::Status fetched = FetchBase(target, base_path, fs, backup, check); !fetched.ok()) return fetched;
-  if (plan.base.mark.index >= plan.last || plan.revision == plan.base.mark.revision) {
-    return Recovered{backup, plan.base.mark.revision, 0};
+  const std::string backup = base::JoinPath(scratch, "base.db");
+  if (absl::Status fetched = FetchBase(planner, plan, fs, backup, has_space); !fetched.ok()) return fetched;
+  ReplayCheck check(plan.base.mark);
+  if (options.compare) {
+    if (absl::Status read = ExpectStoreHashes(planner, plan, check); !read.ok()) return read;
+  }
+  const bool base_only = plan.base.mark.index >= plan.last || plan.revision == plan.base.mark.revision;
+  if (base_only && options.make_backup && check.next() != plan.base.mark.index) {
+    return Recovered{plan, backup, plan.base.mark.revision, 0, {}};
   }
 
-  DiskOptions options;
-  options.backend_dir = files.scratch;
-  Databases databases(options, fs, executors.background);
+  DiskOptions disk;
+  disk.backend_dir = scratch;
+  Databases databases(disk, fs, executors.background);
   const std::string number(kDatabaseNumber);
   {
     const absl::StatusOr<std::unique_ptr<storage::Engine>> engine =
         databases.OpenEngine(number, /*create=*/true);
     if (!engine.ok()) return engine.status();
-    if (absl::Status filled = ImportDatabase(fs, backup, **engine, {}, check); !filled.ok()) return filled;
+    if (absl::Status filled = ImportDatabase(fs, backup, **engine, {}, has_space); !filled.ok())
+      return filled;
   }
   if (absl::Status removed = fs.Remove(backup); !removed.ok()) return removed;
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases.Open(number);
   if (!store.ok()) return store.status();
   OfflineMachine machine(*std::move(store), executors);
   if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
-  const absl::StatusOr<uint64_t> applied = ApplyEntries(target, plan, machine, check);
+  const absl::StatusOr<uint64_t> applied =
+      ApplyEntries(planner, plan, options.compare, machine, check, has_space);
   if (!applied.ok()) return applied.status();
+  Recovered recovered{plan, "", machine.store().current_revision(), *applied, check.compared()};
+  if (!options.make_backup) return recovered;
 
-  const std::string state = base::JoinPath(files.scratch, "state.db");
+  recovered.path = base::JoinPath(scratch, "state.db");
   const std::unique_ptr<storage::StoreImage> image = machine.store().OpenImage();
-  const absl::StatusOr<uint64_t> written = WriteSnapshotFile(*image, fs, state, Checksum::kNone, check);
+  const absl::StatusOr<uint64_t> written =
+      WriteSnapshotFile(*image, fs, recovered.path, Checksum::kNone, has_space);
   if (!written.ok()) return written.status();
-  return Recovered{state, image->revision(), *applied};
+  return recovered;
+}
+
+absl::StatusOr<Recovered> Recover(RecoveryPlanner& planner, const archive::Wanted& wanted,
+                                  const RecoveryOptions& options, const RecoveryFiles& files,
+                                  const RecoveryExecutors& executors, GoOn go_on) {
+  while (true) {
+    const absl::StatusOr<RecoveryPlan> plan = planner.Plan(wanted);
+    if (!plan.ok()) return plan.status();
+    const size_t damaged = planner.damage().size();
+    absl::StatusOr<Recovered> recovered = Replay(planner, *plan, options, files, executors, go_on);
+    // A damaged file with a hash is noted too, but is not what a replay fails for.
+    if (planner.damage().size() == damaged || recovered.status() != planner.damage().back()) return recovered;
+  }
 }
 
 }  // namespace kvd::server

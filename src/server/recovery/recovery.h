@@ -12,6 +12,7 @@
 #include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
 #include "server/disk/snapshot_file.h"
+#include "server/recovery/recorded_hashes.h"
 
 namespace kvd::base {
 class Executor;
@@ -29,15 +30,30 @@ struct RecoveryExecutors {
   base::Executor& apply;
   base::Executor& background;
 };
+struct RecoveryOptions {
+  bool compare = true;      // with the hashes that the cluster has recorded
+  bool make_backup = true;  // false: the state is only built and compared
+};
 struct Recovered {
+  archive::RecoveryPlan plan;
   std::string path;  // of the backup, in the scratch directory
   int64_t revision = 0;
   uint64_t entries = 0;  // that were applied
+  Compared compared;
 };
 
-// `go_on` is called from time to time, and its error ends the work. Errors: also kDataLoss for a damaged file,
-// kNotFound if the archive ends before the wanted revision, and kResourceExhausted.
-absl::StatusOr<Recovered> Recover(archive::Target& target, const archive::RecoveryPlan& plan,
-                                  const RecoveryFiles& files, const RecoveryExecutors& executors, GoOn go_on);
+// Follows one plan. Files that cannot be read are noted in the planner; the work goes on without a file that
+// only has a hash. `go_on` is called from time to time, and its error ends the work. Errors: also kDataLoss
+// for a damaged file or a different hash, kNotFound if the archive ends before the wanted revision, and
+// kResourceExhausted.
+absl::StatusOr<Recovered> Replay(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan,
+                                 const RecoveryOptions& options, const RecoveryFiles& files,
+                                 const RecoveryExecutors& executors, GoOn go_on);
+
+// Plans and replays. After a damaged file it plans again, since an earlier base or the segment of another
+// writer may lead to the same state. Errors: those of the planner and of Replay.
+absl::StatusOr<Recovered> Recover(archive::RecoveryPlanner& planner, const archive::Wanted& wanted,
+                                  const RecoveryOptions& options, const RecoveryFiles& files,
+                                  const RecoveryExecutors& executors, GoOn go_on);
 
 }  // namespace kvd::server

@@ -8,8 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/mem_file_system.h"
-#include "base/sim_executor.h"
+#include "archiver_fixture.h"
 #include "server/archive/recovery_plan.h"
 
 namespace kvd::server::archive {
@@ -18,86 +17,6 @@ namespace {
 using std::chrono::minutes;
 using std::chrono::seconds;
 using ::testing::SizeIs;
-
-// A member's log. Each entry is a write.
-class FakeLog final : public LogSource {
- public:
-  void Write(int count, const std::string& data = "data") {
-    for (int i = 0; i < count; ++i) {
-      entries.push_back(
-          {.term = term, .index = raft::Index(entries.size() + 1), .data = base::SharedBytes(data)});
-    }
-  }
-
-  std::optional<raft::Term> leads_in() const override {
-    return leads ? std::optional<raft::Term>(term) : std::nullopt;
-  }
-  absl::StatusOr<Position> Applied() override {
-    return Position{raft::Index(entries.size()), static_cast<int64_t>(entries.size())};
-  }
-  void AskApplied(std::function<void(Position)> done) override { done(Applied().value()); }
-  Position AtStart() const override { return at_start; }
-  absl::StatusOr<std::optional<raft::Term>> TermAt(raft::Index index) override {
-    if (index + 1 < first || index > entries.size()) return std::nullopt;
-    return entries[index - 1].term;
-  }
-  absl::StatusOr<std::vector<raft::Entry>> Read(raft::Index from, raft::Index last) override {
-    if (from < first) return absl::OutOfRangeError("trimmed");
-    if (last > entries.size()) return absl::NotFoundError("too short");
-    return std::vector<raft::Entry>(entries.begin() + static_cast<ptrdiff_t>(uint64_t{from}) - 1,
-                                    entries.begin() + static_cast<ptrdiff_t>(uint64_t{last}));
-  }
-  void KeepAfter(std::optional<raft::Index> index) override { keep_after = index; }
-  absl::StatusOr<Image> MakeImage(absl::FunctionRef<absl::Status()> go_on) override {
-    ++images;
-    if (absl::Status status = go_on(); !status.ok()) return status;
-    auto read = [rest = std::string("image")](size_t) mutable -> absl::StatusOr<std::string> {
-      return std::exchange(rest, {});
-    };
-    return Image{std::move(read), 5, Applied().value()};
-  }
-
-  bool leads = true;
-  raft::Term term = 1;
-  raft::Index first = 1;
-  std::vector<raft::Entry> entries;
-  Position at_start;
-  std::optional<raft::Index> keep_after;
-  int images = 0;
-};
-
-class ArchiverTest : public ::testing::Test {
- protected:
-  ArchiverTest() { EXPECT_TRUE(fs_.CreateDirs("/backup").ok()); }
-
-  struct Member {
-    Member(ArchiverTest& test, uint64_t seed, base::Nanos mark_interval = seconds(1))
-        : executor(test.scheduler_.NewExecutor("archive")),
-          target(MakeFileTarget(test.fs_, "/backup", 0, seed)),
-          archiver({.cluster_id = 7, .seed = seed, .mark_interval = mark_interval, .segment_bytes = 1000},
-                   *target, log, *executor, *executor) {}
-    std::unique_ptr<base::Executor> executor;
-    FakeLog log;
-    std::unique_ptr<Target> target;
-    Archiver archiver;
-  };
-
-  std::vector<Timeline> Timelines() {
-    const auto target = MakeFileTarget(fs_, "/backup", 0, 99);
-    std::vector<Timeline> timelines;
-    const auto names = ListTimelines(*target);
-    EXPECT_TRUE(names.ok()) << names.status();
-    for (const TimelineName& name : *names) {
-      auto timeline = ReadTimeline(*target, name);
-      EXPECT_TRUE(timeline.ok()) << timeline.status();
-      timelines.push_back(*timeline);
-    }
-    return timelines;
-  }
-
-  base::MemFileSystem fs_;
-  base::SimScheduler scheduler_{1};
-};
 
 TEST_F(ArchiverTest, Leader_WritesABaseAndAllEntriesBehindIt) {
   Member member(*this, 1);

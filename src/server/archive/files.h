@@ -1,0 +1,26 @@
+// Reads single files of an archive, and checks their content.
+//
+// Thread-safety: functions of their arguments. Errors: those of the target; kDataLoss with the path for a
+// damaged file. IsUnreadable (target.h) tells errors of one file from those of the target.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "server/archive/format.h"
+#include "server/archive/target.h"
+
+namespace kvd::server::archive {
+
+// Called from time to time during long work. Its error ends the work.
+using Meanwhile = absl::FunctionRef<absl::Status()>;
+
+absl::StatusOr<Segment> ReadSegment(Target& target, const std::string& directory, const SegmentName& name);
+absl::StatusOr<RecordedHash> ReadHash(Target& target, const std::string& directory, const HashName& name);
+// Passes the bytes of a base to `sink`, and checks the SHA-256 at their end. Errors: also those of `sink`.
+absl::Status ReadBase(Target& target, const std::string& directory, const BaseName& name, WritePiece sink);
+
+}  // namespace kvd::server::archive

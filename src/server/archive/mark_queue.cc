@@ -1,0 +1,48 @@
+#include "server/archive/mark_queue.h"
+
+#include <cstddef>
+
+namespace kvd::server::archive {
+namespace {
+
+// Marks in memory while the target does not respond. An even number.
+constexpr size_t kMostMarks = 4096;
+
+}  // namespace
+
+Mark MarkQueue::Record(LogSource::Position applied, WallTime time, bool has_leader) {
+  base::MutexLock lock(mutex_);
+  if (applied.index < newest_.index) return newest_;
+  if (applied.index > newest_.index) marks_.push_back({applied.index, applied.revision, time, current_at_});
+  newest_ = {applied.index, applied.revision, time};
+  // A member that has only just found a leader may still be catching up.
+  if (has_leader && had_leader_) current_at_ = time;
+  had_leader_ = has_leader;
+  if (marks_.size() >= kMostMarks) {
+    for (size_t i = 0; i < kMostMarks / 2; ++i) {
+      const WallTime since = marks_[2 * i].since;
+      marks_[i] = marks_[2 * i + 1];
+      marks_[i].since = since;
+    }
+    marks_.resize(kMostMarks / 2);
+  }
+  return newest_;
+}
+
+std::optional<Mark> MarkQueue::First() const {
+  base::MutexLock lock(mutex_);
+  return marks_.empty() ? std::nullopt : std::optional<Mark>(marks_.front());
+}
+
+void MarkQueue::RemoveThrough(raft::Index index) {
+  base::MutexLock lock(mutex_);
+  for (; !marks_.empty() && marks_.front().index <= index; marks_.pop_front())
+    removed_ = marks_.front().index;
+}
+
+raft::Index MarkQueue::removed() const {
+  base::MutexLock lock(mutex_);
+  return removed_;
+}
+
+}  // namespace kvd::server::archive

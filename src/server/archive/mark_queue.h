@@ -1,0 +1,39 @@
+// The marks (format.h) that a member has taken, and that no segment has yet. Followers take marks too: the
+// marks of a leader are lost with it, and the next leader has to archive the same entries with their times.
+//
+// Thread-safe.
+#pragma once
+
+#include <deque>
+#include <optional>
+
+#include "absl/base/thread_annotations.h"
+#include "base/mutex.h"
+#include "server/archive/format.h"
+#include "server/archive/log_source.h"
+
+namespace kvd::server::archive {
+
+class MarkQueue {
+ public:
+  // Records what the member had applied at `time`. It becomes a mark if entries were applied since the last
+  // call. `has_leader`: see LogSource. Returns the newest state that was recorded, which is not older than
+  // this.
+  Mark Record(LogSource::Position applied, WallTime time, bool has_leader);
+  // The oldest mark.
+  std::optional<Mark> First() const;
+  // Removes the marks up to this entry.
+  void RemoveThrough(raft::Index index);
+  // The entry of the last mark that was removed.
+  raft::Index removed() const;
+
+ private:
+  mutable base::Mutex mutex_;
+  std::deque<Mark> marks_ ABSL_GUARDED_BY(mutex_);
+  raft::Index removed_ ABSL_GUARDED_BY(mutex_) = 0;
+  Mark newest_ ABSL_GUARDED_BY(mutex_);
+  bool had_leader_ ABSL_GUARDED_BY(mutex_) = false;
+  WallTime current_at_ ABSL_GUARDED_BY(mutex_) = 0;  // when this member was last known to be up to date
+};
+
+}  // namespace kvd::server::archive

@@ -1,0 +1,46 @@
+// Removes the files of a cluster that no point in time within the retention period needs. It removes nothing
+// unless the newest state of the writer's timeline can be restored, and the oldest base that stays there has
+// been read and found intact.
+//
+// Thread-compatible. Ownership: borrows the target and the scrubber.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "server/archive/catalogue.h"
+#include "server/archive/files.h"
+#include "server/archive/scrubber.h"
+#include "server/archive/target.h"
+
+namespace kvd::server::archive {
+
+class Retention {
+ public:
+  // `own`: the timeline that is being written.
+  Retention(Target& target, Scrubber& scrubber, const TimelineName& own)
+      : target_(target), scrubber_(scrubber), own_(own) {}
+
+  // Keeps every point in time from `oldest` on. Errors: those of the target and of `meanwhile`; kDataLoss if
+  // the base that would stay is damaged. That base is then marked, and the next call keeps an earlier one.
+  absl::Status RemoveBefore(WallTime oldest, Meanwhile meanwhile);
+
+ private:
+  // The files of a timeline that can go. `kept`: the oldest base of the own timeline that stays.
+  absl::StatusOr<std::vector<std::string>> Expired(const TimelineName& name, WallTime oldest,
+                                                   const BaseName& kept);
+  absl::Status Remove(const TimelineName& timeline, const std::vector<std::string>& files,
+                      Meanwhile meanwhile);
+
+  Target& target_;
+  Scrubber& scrubber_;
+  const TimelineName own_;
+  // After a removal was refused: the base that was read for it. It is not read again for each further
+  // attempt.
+  std::optional<BaseName> read_for_refused_;
+};
+
+}  // namespace kvd::server::archive

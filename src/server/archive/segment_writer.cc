@@ -1,0 +1,201 @@
+#include "server/archive/segment_writer.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "base/log.h"
+#include "base/strings.h"
+#include "server/archive/files.h"
+
+namespace kvd::server::archive {
+namespace {
+
+using OpenedWriter = absl::StatusOr<std::unique_ptr<SegmentWriter>>;
+
+// The timeline continues here if its last entry is also in this member's log. The number and the term are not
+// enough: a restored cluster counts anew, under the same ID. Null if it does not continue.
+OpenedWriter ContinueTimeline(const SegmentWriter::Parts& parts, const Timeline& timeline) {
+  if (timeline.segments.empty()) return nullptr;
+  const SegmentName& name =
+      *std::max_element(timeline.segments.begin(), timeline.segments.end(),
+                        [](const SegmentName& a, const SegmentName& b) { return a.last < b.last; });
+  const absl::StatusOr<Segment> segment = ReadSegment(parts.target, timeline.directory(), name);
+  if (!segment.ok()) {
+    if (!IsUnreadable(segment.status())) return segment.status();
+    KVD_LOG(kWarn, "the last segment of the archive cannot be read; beginning a new timeline",
+            {"path", base::StrCat(parts.target.url(), "/", timeline.PathOf(name))},
+            {"error", segment.status()});
+    return nullptr;
+  }
+  const raft::Entry& last = segment->entries.back();
+  const Mark mark = segment->marks.empty() ? Mark{0, name.revision, name.latest} : segment->marks.back();
+  const absl::StatusOr<std::vector<raft::Entry>> own = parts.source.Read(last.index, last.index);
+  if (absl::IsOutOfRange(own.status())) {
+    // After an orderly restart the log can begin just behind the entry.
+    const absl::StatusOr<std::optional<raft::Term>> term = parts.source.TermAt(last.index);
+    if (!term.ok()) return term.status();
+    const LogSource::Position start = parts.source.AtStart();
+    if (*term != last.term || start.index != last.index || mark.index != last.index ||
+        start.revision != mark.revision) {
+      return nullptr;
+    }
+  } else if (!own.ok() && !absl::IsNotFound(own.status())) {
+    return own.status();
+  } else if (!own.ok() || own->front() != last) {
+    return nullptr;
+  }
+  if (absl::Status tidied = parts.target.Tidy(timeline.directory()); !tidied.ok()) return tidied;
+  KVD_LOG(kInfo, "continuing the archive", {"archive", parts.target.url()},
+          {"timeline", timeline.directory()}, {"index", last.index + 1});
+  return std::make_unique<SegmentWriter>(parts, timeline.name, mark, last.index + 1);
+}
+
+OpenedWriter BeginTimeline(const SegmentWriter::Parts& parts, const std::optional<TimelineName>& previous,
+                           uint64_t random) {
+  const absl::StatusOr<LogSource::Position> at = parts.source.Applied();
+  if (!at.ok()) return at.status();
+  const Mark mark{at->index, at->revision, ToWallTime(parts.clock.Wall())};
+  // From the last entry on, if the log still has it: the next leader recognises the timeline by it.
+  const bool has_last = at->index > 0 && parts.source.Read(at->index, at->index).ok();
+  const raft::Index first = has_last ? at->index : at->index + 1;
+  // The names give the order of the timelines, and the last one may have been begun with a clock that was
+  // ahead.
+  const TimelineName name{std::max(mark.time, previous ? previous->begun + 1 : 0), parts.cluster_id, random};
+  if (previous) {
+    // An old directory that cannot be written must not stop the new timeline.
+    const std::string path = base::StrCat(previous->ToString(), "/", kNextPrefix, name.ToString());
+    if (const absl::Status put = PutBytes(parts.target, path, "\n"); !put.ok()) {
+      KVD_LOG(kWarn, "cannot record the new timeline in the one before", {"error", put});
+    }
+  }
+  KVD_LOG(kInfo, "beginning a new timeline in the archive", {"archive", parts.target.url()},
+          {"timeline", name.ToString()}, {"index", first});
+  return std::make_unique<SegmentWriter>(parts, name, mark, first);
+}
+
+}  // namespace
+
+// ContinueTimeline compares the last entry that the archive has.
+void KeepLogFor(LogSource& source, raft::Index archived) {
+  source.KeepAfter(archived == 0 ? archived : archived - 1);
+}
+
+OpenedWriter SegmentWriter::Open(const Parts& parts, uint64_t random) {
+  const absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(parts.target, parts.cluster_id);
+  if (!names.ok()) return names.status();
+  if (names->empty()) return BeginTimeline(parts, std::nullopt, random);
+  absl::StatusOr<Timeline> timeline = ReadTimeline(parts.target, names->back());
+  while (timeline.ok() && timeline->next) timeline = ReadTimeline(parts.target, *timeline->next);
+  if (!timeline.ok()) return timeline.status();
+  OpenedWriter writer = ContinueTimeline(parts, *timeline);
+  if (!writer.ok() || *writer != nullptr) return writer;
+  return BeginTimeline(parts, timeline->name, random);
+}
+
+SegmentWriter::SegmentWriter(const Parts& parts, const TimelineName& timeline, const Mark& before,
+                             raft::Index first)
+    : parts_(parts),
+      timeline_(timeline),
+      directory_(timeline.ToString()),
+      next_(first),
+      archived_(first - 1),
+      now_(before),
+      lacks_marks_(before.index < archived_ || parts.marks.removed() > archived_),
+      segment_(std::make_unique<SegmentBuilder>(parts.cluster_id, before)),
+      written_at_(parts.clock.Monotonic()) {
+  KeepLogFor(parts_.source, archived_);
+}
+
+uint64_t SegmentWriter::TakeWrittenBytes() {
+  return std::exchange(written_bytes_, 0);
+}
+
+absl::Status SegmentWriter::Advance(bool flush) {
+  const raft::Index archived_before = archived_;
+  if (!finished_.empty()) {
+    if (absl::Status written = WriteSegment(); !written.ok()) return written;
+  }
+  const absl::StatusOr<LogSource::Position> applied = parts_.source.Applied();
+  if (!applied.ok()) return applied.status();
+  const Mark now = parts_.marks.Record(*applied, ToWallTime(parts_.clock.Wall()), /*has_leader=*/true);
+  for (std::optional<Mark> mark; (mark = parts_.marks.First()) && mark->index <= now.index;) {
+    if (absl::Status taken = TakeEntriesTo(*mark); !taken.ok()) return taken;
+    parts_.marks.RemoveThrough(mark->index);
+  }
+  // The marks of these entries are gone if the entries were in a segment that the archive has lost.
+  if (absl::Status taken = TakeEntriesTo(now); !taken.ok()) return taken;
+  if (now.index + 1 < next_) return absl::OkStatus();  // a new leader that has yet to catch up
+  now_ = now;
+  if (flush || parts_.clock.Monotonic() - written_at_ >= parts_.sync_interval) {
+    if (!segment_->empty()) {
+      if (absl::Status written = WriteSegment(); !written.ok()) return written;
+    }
+    return WriteNewest(now_);
+  }
+  if (archived_ == archived_before) return absl::OkStatus();
+  return WriteNewest({archived_, finished_name_.revision, finished_name_.latest});
+}
+
+absl::Status SegmentWriter::TakeEntriesTo(const Mark& mark) {
+  while (next_ <= mark.index) {
+    const absl::StatusOr<std::vector<raft::Entry>> entries = parts_.source.Read(next_, mark.index);
+    if (!entries.ok()) return entries.status();
+    for (const raft::Entry& entry : *entries) {
+      segment_->Add(entry);
+      if (entry.term != parts_.term && !entry.data.empty()) has_older_writes_ = true;
+    }
+    next_ = entries->back().index + 1;
+    if (segment_->bytes() < parts_.segment_bytes) continue;
+    if (next_ > mark.index) AddMark(mark);
+    if (absl::Status written = WriteSegment(); !written.ok()) return written;
+  }
+  if (mark.index + 1 == next_) AddMark(mark);
+  return absl::OkStatus();
+}
+
+void SegmentWriter::AddMark(Mark mark) {
+  const Mark before = segment_->last_mark();
+  if (mark.index <= before.index) return;
+  mark.since = std::max(mark.since, before.time);
+  if (!std::exchange(has_older_writes_, false)) mark.since = std::max(mark.since, parts_.term_begun);
+  if (std::exchange(lacks_marks_, false)) mark.since = before.time;
+  segment_->Add(mark);
+  if (mark.revision <= before.revision) return;
+  const std::optional<RecordedHash> hash =
+      parts_.source.HashChanges(before.revision, {mark.index, mark.revision});
+  if (hash) segment_->Add(*hash);
+}
+
+// While this fails, nothing is taken from the log, so the memory for it is limited.
+absl::Status SegmentWriter::WriteSegment() {
+  if (finished_.empty()) {
+    if (now_.time >= segment_->last_mark().time && now_.index + 1 == next_) segment_->Add(now_);
+    finished_name_ = segment_->name();
+    const Mark last = segment_->last_mark();
+    finished_ = std::move(*segment_).Finish();
+    segment_ = std::make_unique<SegmentBuilder>(parts_.cluster_id, last);
+  }
+  const std::string path = base::StrCat(directory_, "/", finished_name_.ToString());
+  if (absl::Status put = PutBytes(parts_.target, path, finished_); !put.ok()) return put;
+  ++files_written_;
+  written_bytes_ += finished_.size();
+  written_at_ = parts_.clock.Monotonic();
+  finished_ = std::string();
+  archived_ = finished_name_.last;
+  KeepLogFor(parts_.source, archived_);
+  return absl::OkStatus();
+}
+
+absl::Status SegmentWriter::WriteNewest(const Mark& mark) {
+  SegmentBuilder file(parts_.cluster_id, mark);
+  file.Add(mark);
+  const std::string path = base::StrCat(directory_, "/", kNewestName);
+  if (absl::Status put = PutBytes(parts_.target, path, std::move(file).Finish()); !put.ok()) return put;
+  ++files_written_;
+  written_at_ = parts_.clock.Monotonic();
+  return absl::OkStatus();
+}
+
+}  // namespace kvd::server::archive
