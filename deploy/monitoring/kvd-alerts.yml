@@ -162,3 +162,32 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can soon accept no more connections."
           description: "{{ $value | humanizePercentage }} of its file descriptors are open."
+
+      # The leader decides: where each member has a directory of its own, those of the followers are out of date.
+      - alert: KvdBackupNotRestorable
+        expr: |
+          min by (job) (kvd_backup_restorable{job=~".*(kvd|etcd).*"} and on (job, instance) etcd_server_is_leader == 1) == 0
+            or max by (job) (kvd_backup_restorable{job=~".*(kvd|etcd).*"}) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The newest state of {{ $labels.job }} cannot be restored from its archive.
+          description: The target cannot be read, or lacks a file, and the leader has not been able to write a new base.
+
+      - alert: KvdBackupOld
+        expr: min by (job) (kvd_backup_newest_restorable_age_seconds{job=~".*(kvd|etcd).*"}) > 300
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The archive of {{ $labels.job }} is not up to date.
+          description: The newest state that can be restored is {{ $value | humanizeDuration }} old.
+
+      - alert: KvdBackupLostFiles
+        expr: max by (job) (increase(kvd_backup_breaks_total{job=~".*(kvd|etcd).*"}[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The archive of {{ $labels.job }} had a break within the last hour.
+          description: Files were missing or damaged. Points in time between the break and the next base may be lost.
