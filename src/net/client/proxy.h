@@ -15,13 +15,14 @@ namespace kvd::net {
 struct ProxySettings {
   std::string http_proxy;   // [http://][USER:PASSWORD@]HOST[:PORT]
   std::string https_proxy;  // the same
-  // Entries with commas between them: "*", an address, a network in CIDR form, a domain with its subdomains, or
-  // ".DOMAIN" for the subdomains only. An address or a domain may have a port.
+  // Entries with commas between them: "*", an address, a network in CIDR form, a domain with its subdomains,
+  // or ".DOMAIN" for the subdomains only. An address or a domain may have a port.
   std::string no_proxy;
 };
 
-// Nothing if `server` is reached directly, as a loopback host always is. Errors: kInvalidArgument if the proxy
-// that applies cannot be used. The text names the variable, and never its value, which may hold a password.
+// Nothing if `server` is reached directly, as a loopback host always is. Errors: kInvalidArgument if the
+// proxy that applies cannot be used. The text names the variable, and never its value, which may hold a
+// password.
 absl::StatusOr<std::optional<HttpProxy>> ProxyFor(const HttpUrl& server, const ProxySettings& settings);
 
 // Whether `host` is an IPv4 or IPv6 address, without brackets.

@@ -1,9 +1,9 @@
-// HTTP for an object store and for the services that give credentials: one attempt for each call, on connections
-// that are kept, with the CA certificates and the proxy that the environment names.
+// HTTP for an object store and for the services that give credentials: one attempt for each call, on
+// connections that are kept, with the CA certificates and the proxy that the environment names.
 //
 // Thread-compatible, except for Interrupt.
-// Errors: kUnavailable and kDeadlineExceeded if another attempt may succeed; kCancelled after Interrupt; others if
-// the settings are wrong. The text names the server. An HTTP status is no error.
+// Errors: kUnavailable and kDeadlineExceeded if another attempt may succeed; kCancelled after Interrupt;
+// others if the settings are wrong. The text names the server. An HTTP status is no error.
 #pragma once
 
 #include <atomic>

@@ -29,11 +29,12 @@ struct AwsProfile {
   std::string Get(const std::string& setting) const;
 };
 
-// Reads the profile of AWS_PROFILE, or "default". The credentials file takes precedence over the config file. A
-// file may be missing. A profile may be missing only if it is "default".
+// Reads the profile of AWS_PROFILE, or "default". The credentials file takes precedence over the config file.
+// A file may be missing. A profile may be missing only if it is "default".
 absl::StatusOr<AwsProfile> ReadProfile(base::FileSystem& fs, const S3Access& access);
 
-// The content of a text file as editors save it: without a byte order mark, and in UTF-8 if it is ASCII in UTF-16.
+// The content of a text file as editors save it: without a byte order mark, and in UTF-8 if it is ASCII in
+// UTF-16.
 // Errors: those of the file system.
 absl::StatusOr<std::string> ReadTextFile(base::FileSystem& fs, const std::string& path);
 

@@ -1,10 +1,10 @@
-// Sends requests to one bucket. It signs them, follows redirects, and repeats them with exponential backoff and
-// jitter after errors that may pass.
+// Sends requests to one bucket. It signs them, follows redirects, and repeats them with exponential backoff
+// and jitter after errors that may pass.
 //
 // Thread-compatible, except for Interrupt.
-// Errors: kNotFound if the store says that the key does not exist; kPermissionDenied if it refuses the credentials
-// or a deletion, or there are no credentials; kCancelled after Interrupt; kUnavailable for all others. The text
-// names the archive, the request and the store's reason.
+// Errors: kNotFound if the store says that the key does not exist; kPermissionDenied if it refuses the
+// credentials or a deletion, or there are no credentials; kCancelled after Interrupt; kUnavailable for all
+// others. The text names the archive, the request and the store's reason.
 #pragma once
 
 #include <functional>
@@ -41,8 +41,8 @@ struct S3Request {
     kNormal,
     kTwice,  // twice the normal number of attempts: a failure would discard a long transfer
   } effort = Effort::kNormal;
-  // Judges a response with status 2xx, or 416 for a range. After kUnavailable the request is repeated. Any other
-  // error is final.
+  // Judges a response with status 2xx, or 416 for a range. After kUnavailable the request is repeated. Any
+  // other error is final.
   std::function<absl::Status(const net::PeerResponse&)> check;
 };
 

@@ -1,4 +1,5 @@
-// Reads a file of a bucket in ranges, so that memory is limited and a broken connection repeats only one range.
+// Reads a file of a bucket in ranges, so that memory is limited and a broken connection repeats only one
+// range.
 //
 // Thread: that of the client. Errors: those of S3Client.
 #pragma once

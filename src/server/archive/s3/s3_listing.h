@@ -1,4 +1,5 @@
-// Lists of a bucket. A result is the whole list: pages that are cut off, repeat names or go in circles are errors.
+// Lists of a bucket. A result is the whole list: pages that are cut off, repeat names or go in circles are
+// errors.
 //
 // Thread: that of the client. Errors: those of S3Client.
 #pragma once

@@ -22,7 +22,8 @@ struct WebAddress {
   // "SCHEME://HOST[:PORT]"
   std::string Origin() const;
 };
-// Errors: kInvalidArgument unless `url` is an http or https URL without a user. The text does not repeat `url`.
+// Errors: kInvalidArgument unless `url` is an http or https URL without a user. The text does not repeat
+// `url`.
 absl::StatusOr<WebAddress> ParseWebAddress(std::string_view url);
 
 struct S3Location {
@@ -37,7 +38,8 @@ struct S3Location {
 
   // The address of the file `path` below the prefix, or of the bucket if `path` is empty.
   WebAddress AddressOf(const std::string& path) const;
-  // Changes the region, and with it a default endpoint. Does nothing and returns false if `name` is no region.
+  // Changes the region, and with it a default endpoint. Does nothing and returns false if `name` is no
+  // region.
   bool MoveTo(const std::string& name);
 };
 

@@ -51,8 +51,8 @@ class S3Target final : public Target {
     return absl::IsNotFound(removed) ? absl::OkStatus() : removed;
   }
 
-  // Aborts the uploads that others have not finished. They only take space, and not every store or policy allows
-  // these requests. So a failure does not stop the archive.
+  // Aborts the uploads that others have not finished. They only take space, and not every store or policy
+  // allows these requests. So a failure does not stop the archive.
   absl::Status Tidy(const std::string& directory) override {
     const absl::StatusOr<std::vector<UnfinishedUpload>> uploads = ListUploads(*client_, directory);
     absl::Status tidied = uploads.status();

@@ -18,8 +18,8 @@ namespace kvd::server::archive {
 
 inline constexpr std::string_view kS3Scheme = "s3://";
 
-// Makes no request. `fs` has the files with credentials, and must outlive the target. Errors: kInvalidArgument for
-// a wrong URL or setting, and without a source of credentials.
+// Makes no request. `fs` has the files with credentials, and must outlive the target. Errors:
+// kInvalidArgument for a wrong URL or setting, and without a source of credentials.
 absl::StatusOr<std::unique_ptr<Target>> MakeS3Target(std::string_view url, const S3Access& access,
                                                      base::FileSystem& fs);
 

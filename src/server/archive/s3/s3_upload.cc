@@ -139,7 +139,8 @@ class MultipartUpload {
     request.body = body.str();
     request.timeout = kCompleteLimit;
     absl::Status completed = AskFor(client_, std::move(request), "ETag").status();
-    // If the response to an attempt was lost, the next attempt finds no such upload although the file is there.
+    // If the response to an attempt was lost, the next attempt finds no such upload although the file is
+    // there.
     if (absl::IsUnavailable(completed) && FileEndsWith(client_, path_, size_, tail_)) return absl::OkStatus();
     return completed;
   }

@@ -1,5 +1,5 @@
-// Writes a file to a bucket: with one request, or in parts so that memory is limited. All parts but the last have
-// one size, which Cloudflare R2 requires.
+// Writes a file to a bucket: with one request, or in parts so that memory is limited. All parts but the last
+// have one size, which Cloudflare R2 requires.
 //
 // Thread: that of the client. Errors: those of S3Client.
 #pragma once
@@ -13,7 +13,8 @@
 
 namespace kvd::server::archive {
 
-// The size of the parts for a file of about `file_bytes`: 8 MiB, or more if the file would need too many of them.
+// The size of the parts for a file of about `file_bytes`: 8 MiB, or more if the file would need too many of
+// them.
 // Errors: kOutOfRange if the file is too large for S3.
 absl::StatusOr<uint64_t> PartBytesFor(uint64_t file_bytes);
 

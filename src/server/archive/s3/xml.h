@@ -13,8 +13,8 @@
 namespace kvd::server::archive {
 
 // Parses `body` into `document`. `root` is the name that the root element must have; empty: any.
-// Errors: kUnavailable if the document is cut off, so that another attempt may succeed; kInvalidArgument if it is
-// another document, such as a web page.
+// Errors: kUnavailable if the document is cut off, so that another attempt may succeed; kInvalidArgument if
+// it is another document, such as a web page.
 absl::Status ParseXml(std::string_view body, std::string_view root, pugi::xml_document& document);
 
 // The error document of a response. All fields are empty if it has none.

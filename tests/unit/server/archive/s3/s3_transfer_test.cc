@@ -1,5 +1,5 @@
-// The S3 target against a server on loopback whose responses each test writes. tests/conformance/s3.py runs the
-// programs against a whole store.
+// The S3 target against a server on loopback whose responses each test writes. tests/conformance/s3.py runs
+// the programs against a whole store.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
@@ -79,8 +79,8 @@ class S3TransferTest : public ::testing::Test {
     close(listener_);
   }
 
-  // A new target, whose requests get these responses in turn, and then the last one again. The server closes the
-  // connection after a response that says so.
+  // A new target, whose requests get these responses in turn, and then the last one again. The server closes
+  // the connection after a response that says so.
   Target& With(std::vector<std::string> responses, int attempts = 1) {
     target_.reset();
     TargetOptions options;
