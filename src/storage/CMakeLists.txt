@@ -9,6 +9,7 @@ kvd_room(storage
     image.cc
     key_index.cc
     latest_records.cc
+    latest_repair.cc
     list_cache.cc
     meta.cc
     model_engine.cc

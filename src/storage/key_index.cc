@@ -346,6 +346,10 @@ struct KeyIndex::Tree {
 KeyIndex::KeyIndex() : tree_(std::make_unique<Tree>()) {}
 KeyIndex::~KeyIndex() = default;
 
+void KeyIndex::Clear() {
+  tree_ = std::make_unique<Tree>();
+}
+
 LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version) {
   Tree::Path path = tree_->Descend(key);
   if (!path.found) {

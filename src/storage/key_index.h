@@ -139,6 +139,8 @@ class KeyIndex {
   void LoadLatest(std::string_view key, const KeyVersion& version);
   void LoadVersion(std::string_view key, const KeyVersion& version);
   bool FinishLoad();
+  // Makes the index empty, for another load.
+  void Clear();
 
   // An estimate of the memory in use.
   size_t memory_bytes() const;

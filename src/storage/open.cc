@@ -1,6 +1,7 @@
 // Opening a store: builds the published state and the index from the engine's tables.
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "base/executor.h"
@@ -23,6 +24,26 @@ bool DecodeHistory(const EngineIterator& at, Revision* revision, bool* tombstone
   return DecodeRevisionKey(at.key().substr(1), revision, tombstone) && DecodeStored(at.value(), record);
 }
 
+// The sub revision of a latest record, until the history gives the real one.
+constexpr uint32_t kSubNotFound = UINT32_MAX;
+
+// The latest records that the history lacks. Empty if the history has another version of one of their keys.
+std::vector<OrphanedRecord> FindOrphans(const KeyIndex& index) {
+  std::vector<OrphanedRecord> orphans;
+  bool has_versions = false;
+  std::string unused;
+  index.WalkVersions(
+      base::KeyInterval::All(), {}, SIZE_MAX,
+      [&](std::string_view key, absl::Span<const KeyVersion> versions) {
+        if (versions.back().mod_sub != kSubNotFound) return;
+        orphans.push_back({std::string(key), versions.back().mod_main});
+        has_versions |= versions.size() > 1;
+      },
+      &unused);
+  if (has_versions) orphans.clear();
+  return orphans;
+}
+
 }  // namespace
 
 absl::Status StoreImpl::Load() {
@@ -36,11 +57,48 @@ absl::Status StoreImpl::Load() {
   engine_->Get(TableKey(Table::kMeta, kConfStateKey), &conf_state);
   if (absl::Status restored = RestoreLatest(state.revision); !restored.ok()) return restored;
 
+  std::vector<OrphanedRecord> orphans;
+  absl::Status loaded = LoadIndex(state, &orphans);
+  if (!orphans.empty() && DeleteOrphanedRecords(*engine_, orphans, state.compact_revision)) {
+    KVD_LOG(kWarn, "removed deleted keys that an interrupted compaction had left in the database",
+            {"keys", orphans.size()}, {"compact-revision", state.compact_revision});
+    loaded = LoadIndex(state, &orphans);
+  }
+  if (!loaded.ok()) return loaded;
+
+  revision_ = state.revision;
+  compact_revision_ = state.compact_revision;
+  {
+    base::MutexLock applied(applied_mu_);
+    applied_ = {state.applied_index, state.applied_term};
+    conf_state_ = conf_state;
+  }
+  writer_ = std::make_unique<Writer>(*this);
+  writer_->state_ = state;
+  sweeper_ = std::make_shared<Sweeper>(*this);
+  int64_t swept = -1;
+  if (engine_->Get(TableKey(Table::kMeta, kSweptRevisionKey), &bytes)) DecodeRevisionMark(bytes, &swept);
+  if (swept < state.compact_revision) {
+    KVD_PROBE("storage/interrupted sweep resumed");
+    sweeper_->Request(state.compact_revision, {});
+  }
+
+  base::ReaderLock lock(index_mu_);
+  auto took = background_.clock().Monotonic() - start;
+  KVD_LOG(kInfo, "opened the store", {"revision", state.revision},
+          {"compact-revision", state.compact_revision}, {"applied-index", state.applied_index},
+          {"keys", index_.live_keys()}, {"took-ms", static_cast<int64_t>(took.count() / 1'000'000)});
+  return absl::OkStatus();
+}
+
+absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRecord>* orphans) {
   engine_->PauseCompactions(true);
   absl::Cleanup resume_compactions = [this] { engine_->PauseCompactions(false); };
   // The list cache is still empty, so the loader may use that much memory.
   HistoryLoader history(*engine_, background_, options_.list_cache_bytes);
   base::WriterLock lock(index_mu_);
+  index_.Clear();
+  raised_revisions_.clear();
   // First the live keys, in key order. The history then adds their older versions and the deleted keys.
   int64_t live = 0;
   bool leased = false;
@@ -54,6 +112,7 @@ absl::Status StoreImpl::Load() {
     KeyVersion version{.mod_main = record.kv.mod_revision,
                        .create_main = record.kv.create_revision,
                        .version = record.kv.version,
+                       .mod_sub = kSubNotFound,
                        .leased = record.kv.lease != 0,
                        .large = record.large};
     version.set_record_bytes(record.record_size);
@@ -76,32 +135,10 @@ absl::Status StoreImpl::Load() {
       keys.remove_prefix(key_size);
     }
   }
-  if (!index_.FinishLoad() || index_.live_keys() != live)
-    return Damaged("the history and the latest records disagree");
-
-  std::move(resume_compactions).Invoke();
+  const bool found_all = index_.FinishLoad();
+  if (!found_all && index_.live_keys() == live) *orphans = FindOrphans(index_);
+  if (!found_all || index_.live_keys() != live) return Damaged("the history and the latest records disagree");
   has_leased_keys_ = leased;
-  revision_ = state.revision;
-  compact_revision_ = state.compact_revision;
-  {
-    base::MutexLock applied(applied_mu_);
-    applied_ = {state.applied_index, state.applied_term};
-    conf_state_ = conf_state;
-  }
-  writer_ = std::make_unique<Writer>(*this);
-  writer_->state_ = state;
-  sweeper_ = std::make_shared<Sweeper>(*this);
-  int64_t swept = -1;
-  if (engine_->Get(TableKey(Table::kMeta, kSweptRevisionKey), &bytes)) DecodeRevisionMark(bytes, &swept);
-  if (swept < state.compact_revision) {
-    KVD_PROBE("storage/interrupted sweep resumed");
-    sweeper_->Request(state.compact_revision, {});
-  }
-
-  auto took = background_.clock().Monotonic() - start;
-  KVD_LOG(kInfo, "opened the store", {"revision", state.revision},
-          {"compact-revision", state.compact_revision}, {"applied-index", state.applied_index},
-          {"keys", live}, {"took-ms", static_cast<int64_t>(took.count() / 1'000'000)});
   return absl::OkStatus();
 }
 

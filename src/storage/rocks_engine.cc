@@ -156,6 +156,9 @@ class RocksIterator final : public EngineIterator {
     if (!upper_.empty()) read.iterate_upper_bound = &upper_slice_;
     if (options.snapshot) read.snapshot = static_cast<const RocksSnapshot*>(options.snapshot)->snapshot;
     read.fill_cache = options.keep_cached;
+    // kvd writes no range deletions. With their handling on, RocksDB before 8.7 skips the rest of a level without
+    // an error if it cannot read the first block of a file.
+    read.ignore_range_deletions = true;
     if (!options.keep_cached && !options.short_scan) read.readahead_size = 1 << 20;
     it_.reset(db->NewIterator(read));
     if (!options.seek_to_first) return;

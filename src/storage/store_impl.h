@@ -20,6 +20,7 @@
 #include "storage/event.h"
 #include "storage/key_index.h"
 #include "storage/latest_records.h"
+#include "storage/latest_repair.h"
 #include "storage/list_cache.h"
 #include "storage/meta.h"
 #include "storage/pins.h"
@@ -49,6 +50,9 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   absl::Status Load();
   // Adds the changes to the table kLatest that a crash has lost, from the history.
   absl::Status RestoreLatest(int64_t current_revision);
+  // Builds the index from the tables kLatest and kRevision. If they disagree, the result is an error, and
+  // *orphans has the latest records that the history lacks.
+  absl::Status LoadIndex(const MetaState& state, std::vector<OrphanedRecord>* orphans);
 
   // --- Views. ---
   // Opens a view at `revision` (<= 0: the current one). `reads_intervals`: records of whole intervals will be

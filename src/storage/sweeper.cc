@@ -3,6 +3,7 @@
 #include <iterator>
 #include <utility>
 
+#include "base/check.h"
 #include "base/log.h"
 #include "base/sites.h"
 #include "storage/store_impl.h"
@@ -94,12 +95,21 @@ Sweeper::Progress Sweeper::Advance() {
 }
 
 bool Sweeper::BeginPass() {
-  // Latest records that are not in the engine yet could not be rebuilt from the history after the sweep.
+  {
+    base::MutexLock lock(mu_);
+    revision_ = requested_;
+    std::move(waiting_.begin(), waiting_.end(), std::back_inserter(done_));
+    waiting_.clear();
+  }
+  // Latest records that are not in the engine yet could not be rebuilt from the history after the sweep. Commits
+  // continue during this call, so a compaction that is requested meanwhile has to wait for the next pass.
   if (!store_.TryCompleteLatest()) return false;
-  base::MutexLock lock(mu_);
+  {
+    base::ReaderLock gate(store_.gate_);
+    KVD_CHECK(store_.latest_.WrittenThrough(revision_),
+              "a sweep needs the latest records up to its revision");
+  }
   in_pass_ = true;
-  revision_ = requested_;
-  done_ = std::exchange(waiting_, {});
   resume_.clear();
   at_end_ = false;
   kept_for_pins_ = false;

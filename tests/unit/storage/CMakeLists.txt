@@ -2,6 +2,7 @@ kvd_test(storage_test
   SOURCES
     bulk_loader_test.cc
     concurrency_test.cc
+    damaged_table_test.cc
     engine_test.cc
     history_loader_test.cc
     key_index_test.cc
@@ -13,6 +14,7 @@ kvd_test(storage_test
     storage_test_util.cc
     store_test.cc
     stored_record_test.cc
+    sweep_race_test.cc
   DEPS kvd_storage kvd_proto kvd_base
   LABELS unit threads)
 
