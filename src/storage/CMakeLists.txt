@@ -5,6 +5,8 @@ kvd_room(storage
     compaction_hash.cc
     hash.cc
     history.cc
+    history_census.cc
+    history_gaps.cc
     history_loader.cc
     image.cc
     key_index.cc
@@ -23,6 +25,7 @@ kvd_room(storage
     store_impl.cc
     stored_record.cc
     sweeper.cc
+    table_census.cc
     txn.cc
     txn_answer.cc
     txn_compare.cc

@@ -86,11 +86,13 @@ OpResult ApplyBatch::Compact(int64_t revision, absl::AnyInvocable<void()> on_swe
 void ApplyBatch::PutTable(Table table, std::string_view key, std::string_view value) {
   CheckForeign(table);
   impl_->writer_->batch_->Put(TableKey(table, key), value);
+  impl_->table_census_.Put(table, key);
 }
 
 void ApplyBatch::DeleteTable(Table table, std::string_view key) {
   CheckForeign(table);
   impl_->writer_->batch_->Delete(TableKey(table, key));
+  impl_->table_census_.Delete(table, key);
 }
 
 void ApplyBatch::SetConfState(std::string_view conf_state) {

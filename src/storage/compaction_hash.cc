@@ -54,6 +54,7 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
       expected_.front() = reading;
       return false;
     }
+    reading.read.Add(at.main);
     uint32_t crc = base::Crc32c(reading.hash.added_crc, key);
     UseRecord(engine_, it->value(), nullptr, [&](std::string_view record) {
       crc = base::Crc32c(crc, record);
@@ -61,6 +62,9 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
     });
     reading.hash.added_crc = crc;
   }
+  const std::optional<Tally> expected = census_.Between(reading.hash.previous + 1, reading.hash.revision);
+  KVD_CHECK(expected.has_value(), "a compaction is hashed before its sweep");
+  CheckComplete("hash of a compaction", reading.read, *expected);
   base::MutexLock lock(mu_);
   expected_.pop_front();
   known_.push_back(reading.hash);

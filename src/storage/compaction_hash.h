@@ -18,10 +18,9 @@
 #include <optional>
 
 #include "base/mutex.h"
+#include "storage/history_census.h"
 
 namespace kvd::storage {
-
-class Engine;
 
 struct CompactionHash {
   int64_t revision = 0;   // the compacted revision
@@ -35,7 +34,7 @@ struct CompactionHash {
 // Thread-safe.
 class CompactionHashes {
  public:
-  explicit CompactionHashes(Engine& engine) : engine_(engine) {}
+  CompactionHashes(Engine& engine, const HistoryCensus& census) : engine_(engine), census_(census) {}
 
   // Adds a compaction. To be called when it is published, and before its sweep begins.
   void Expect(int64_t revision, int64_t previous);
@@ -54,9 +53,11 @@ class CompactionHashes {
     CompactionHash hash;
     int64_t next_main = 0;  // the revision to read next
     int64_t next_sub = 0;
+    Tally read;
   };
 
   Engine& engine_;
+  const HistoryCensus& census_;
   mutable base::Mutex mu_;
   std::deque<Reading> expected_ ABSL_GUARDED_BY(mu_);  // revisions ascend
   std::deque<CompactionHash> known_ ABSL_GUARDED_BY(mu_);

@@ -22,15 +22,22 @@ namespace {
 
 constexpr std::string_view kBucket = "key";
 
-// Opens a view, and pins its compact revision.
-std::optional<View> OpenHashView(const StoreImpl& store, int64_t revision, Pins::Pin* compact_pin,
-                                 StoreError* error) {
-  while (true) {
-    std::optional<View> view = store.OpenView(revision, /*reads_intervals=*/true, error);
-    if (!view || view->compact < 0) return view;
-    *compact_pin = store.pins_.Add(view->compact);
-    if (store.compact_revision_.load(std::memory_order_acquire) == view->compact) return view;
-  }
+// What a hash reads. The pins keep the versions in the index that decide which compacted records are hashed.
+struct HashView : View {
+  Pins::Pin compact_pin;
+  Tally records;  // of the history, up to read_revision
+};
+
+std::optional<HashView> OpenHashView(const StoreImpl& store, int64_t revision, StoreError* error) {
+  base::ReaderLock gate(store.gate_);
+  std::optional<View> opened = store.MakeView(revision, error);
+  if (!opened) return std::nullopt;
+  HashView view{*std::move(opened), {}, {}};
+  if (view.compact >= 0) view.compact_pin = store.pins_.Add(view.compact);
+  HistoryCensus::Snapshot history = store.history_census_.UpTo(view.read_revision, *store.engine_);
+  view.snapshot = std::move(history.engine);
+  view.records = history.records;
+  return view;
 }
 
 // The last raised revision up to `revision`; 0 if there is none.
@@ -53,19 +60,22 @@ bool AnyLive(const StoreImpl& store, const View& view) {
 }
 
 // Continues `crc` with the records up to revision `last`. Of the records up to `compact`, it takes only those
-// that are live at `keep_at`.
-uint32_t HashRecords(const StoreImpl& store, const View& view, int64_t last, int64_t compact, int64_t keep_at,
-                     uint32_t crc) {
+// that are live at `keep_at`. It reads on to the revision of the view, for which the number of records is known.
+uint32_t HashRecords(const StoreImpl& store, const HashView& view, int64_t last, int64_t compact,
+                     int64_t keep_at, uint32_t crc) {
   const int64_t raised = LastRaised(store, keep_at);
   auto it = store.engine_->NewIterator({.lower = TableKey(Table::kRevision, {}),
-                                        .upper = RevisionTableKey({last + 1, 0}, false),
+                                        .upper = RevisionTableKey({view.read_revision + 1, 0}, false),
                                         .snapshot = view.snapshot.get(),
                                         .keep_cached = false});
+  Tally read;
   for (; it->Valid(); it->Next()) {
     std::string_view key = it->key().substr(1);
     Revision at;
     bool tombstone;
     KVD_CHECK(DecodeRevisionKey(key, &at, &tombstone), "a stored revision does not decode");
+    read.Add(at.main);
+    if (at.main > last) continue;
     if (at.main <= compact) {
       if (tombstone) continue;
       if (IsRaisedRevision(it->value(), tombstone)) {
@@ -82,6 +92,7 @@ uint32_t HashRecords(const StoreImpl& store, const View& view, int64_t last, int
     UseRecord(*store.engine_, it->value(), view.snapshot.get(),
               [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
   }
+  CheckComplete("hash", read, view.records);
   return crc;
 }
 
@@ -100,8 +111,7 @@ HashResult Store::HashKv(int64_t revision) const {
     result.of_compaction = true;
     return result;
   }
-  Pins::Pin compact_pin;
-  std::optional<View> view = OpenHashView(*impl, revision, &compact_pin, &result.error);
+  std::optional<HashView> view = OpenHashView(*impl, revision, &result.error);
   if (!view) return result;
   result.current_revision = view->current;
   result.compact_revision = view->compact;

@@ -1,4 +1,6 @@
 // Store::Events: reads the history as events, for watchers that have to catch up.
+#include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "base/check.h"
@@ -60,6 +62,7 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
   std::vector<KeyVersion> of_key;
   std::unique_ptr<EngineSnapshot> snapshot;
   std::unique_ptr<EngineIterator> it;
+  Tally swept;  // records of from_revision that are gone
   int64_t to;
   {
     // The gate gives a consistent state of compaction, index and engine. The engine snapshot keeps records
@@ -74,17 +77,24 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
     }
     history.next_revision = std::max(query.from_revision, to + 1);
     if (query.from_revision > to || interval.empty()) return history;
-    snapshot = impl->engine_->TakeSnapshot();
+    if (query.from_revision == history.compact_revision) {
+      HistoryCensus::Snapshot taken = impl->history_census_.RemovedAt(query.from_revision, *impl->engine_);
+      snapshot = std::move(taken.engine);
+      swept = taken.records;
+    } else {
+      snapshot = impl->engine_->TakeSnapshot();
+    }
     if (interval.is_single()) {
       base::ReaderLock lock(impl->index_mu_);
       for (const KeyVersion& v : impl->index_.Versions(interval.start())) {
         if (v.mod_main >= query.from_revision && v.mod_main <= to) of_key.push_back(v);
       }
     } else {
-      it = impl->engine_->NewIterator({.lower = RevisionTableKey({query.from_revision, 0}, false),
-                                       .upper = RevisionTableKey({to + 1, 0}, false),
-                                       .snapshot = snapshot.get(),
-                                       .keep_cached = true});
+      it = impl->engine_->NewIterator(
+          {.lower = RevisionTableKey({std::max(query.from_revision, int64_t{0}), 0}, false),
+           .upper = RevisionTableKey({to + 1, 0}, false),
+           .snapshot = snapshot.get(),
+           .keep_cached = true});
     }
   }
   Budget budget(query);
@@ -110,12 +120,15 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
     budget.Scanned();
     budget.Took(history.events.back().kv.size());
   }
-  for (; it && it->Valid(); it->Next()) {
+  if (it == nullptr) return history;
+  Tally read;
+  for (; it->Valid(); it->Next()) {
     Revision revision;
     bool tombstone;
     KVD_CHECK(DecodeRevisionKey(it->key().substr(1), &revision, &tombstone),
               "a stored revision does not decode");
-    if (ends_before(revision.main)) return history;
+    if (ends_before(revision.main)) break;
+    read.Add(revision.main);
     budget.Scanned();
     StoredRecord stored;
     KVD_CHECK(DecodeStored(it->value(), &stored), "a stored record does not decode");
@@ -125,6 +138,16 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
     });
     budget.Took(stored.record_size);
   }
+  if (history.next_revision == query.from_revision) return history;
+  const std::optional<Tally> added =
+      impl->history_census_.Between(query.from_revision, history.next_revision - 1);
+  if (!added) {
+    // A compaction has passed from_revision during the read.
+    return {.error = StoreError::kCompacted,
+            .events = {},
+            .compact_revision = impl->compact_revision_.load(std::memory_order_acquire)};
+  }
+  CheckComplete("history for a watcher", read, *added - swept);
   return history;
 }
 

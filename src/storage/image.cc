@@ -61,7 +61,14 @@ std::string BigEndian(uint64_t v) {
 class StoreImageImpl final : public StoreImage {
  public:
   explicit StoreImageImpl(std::shared_ptr<StoreImpl> store)
-      : store_(std::move(store)), engine_(*store_->engine_), snapshot_(engine_.TakeSnapshot()) {
+      : store_(std::move(store)), engine_(*store_->engine_) {
+    {
+      base::ReaderLock gate(store_->gate_);
+      HistoryCensus::Snapshot history = store_->history_census_.UpTo(store_->revision_, engine_);
+      snapshot_ = std::move(history.engine);
+      history_ = history.records;
+      rows_ = store_->table_census_.rows();
+    }
     std::string bytes;
     if (engine_.Get(TableKey(Table::kMeta, kStateKey), &bytes, snapshot_.get())) {
       KVD_CHECK(DecodeState(bytes, &state_), "the record of the applied state does not decode");
@@ -91,16 +98,7 @@ class StoreImageImpl final : public StoreImage {
           if (key > last && !give(key, value)) return;
         }
       } else {
-        auto it = Iterate(bucket.table, last);
-        for (; go_on && it->Valid(); it->Next()) {
-          std::string_view key = it->key().substr(1);
-          if (bucket.table != Table::kRevision) {
-            give(key, it->value());
-            continue;
-          }
-          UseRecord(engine_, it->value(), snapshot_.get(),
-                    [&](std::string_view record) { give(key, record); });
-        }
+        VisitTable(bucket, last, give);
       }
       if (!any) go_on = visit(bucket.name, {}, {});
       if (!go_on) return;
@@ -118,17 +116,65 @@ class StoreImageImpl final : public StoreImage {
                                 .keep_cached = false});
   }
 
+  static void AddTo(Tally& read, Table table, std::string_view key) {
+    Revision revision;
+    bool tombstone;
+    if (table == Table::kRevision) {
+      KVD_CHECK(DecodeRevisionKey(key, &revision, &tombstone), "a stored revision does not decode");
+    }
+    read.Add(revision.main);
+  }
+
+  // The records up to and including the key `last`; empty: none.
+  Tally ReadUpTo(Table table, std::string_view last) {
+    if (last.empty()) return {};
+    if (const auto stop = stops_.find(TableKey(table, last)); stop != stops_.end()) return stop->second;
+    Tally read;
+    for (auto it = Iterate(table); it->Valid() && it->key().substr(1) <= last; it->Next()) {
+      AddTo(read, table, it->key().substr(1));
+    }
+    return read;
+  }
+
+  // Visits the records after `last`. A visit that reaches the end of the table has proved that it and the visits
+  // that it continues were complete.
+  void VisitTable(const Bucket& bucket, std::string_view last,
+                  absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) {
+    const bool is_history = bucket.table == Table::kRevision;
+    Tally read = ReadUpTo(bucket.table, last);
+    for (auto it = Iterate(bucket.table, last); it->Valid(); it->Next()) {
+      const std::string_view key = it->key().substr(1);
+      AddTo(read, bucket.table, key);
+      bool go_on = true;
+      if (is_history) {
+        UseRecord(engine_, it->value(), snapshot_.get(),
+                  [&](std::string_view record) { go_on = visit(key, record); });
+      } else {
+        go_on = visit(key, it->value());
+      }
+      if (go_on) continue;
+      stops_[std::string(it->key())] = read;
+      return;
+    }
+    CheckComplete("image of the bucket " + std::string(bucket.name), read,
+                  is_history ? history_ : Tally{.records = rows_.Of(bucket.table)});
+  }
+
   std::map<std::string, std::string> Meta() {
     std::map<std::string, std::string> meta;
-    int64_t swept = -1;
+    Tally read;
     for (auto it = Iterate(Table::kMeta); it->Valid(); it->Next()) {
-      std::string_view key = it->key().substr(1);
-      if (key == kSweptRevisionKey) {
-        DecodeRevisionMark(it->value(), &swept);
-      } else if (key != kStateKey && key != kLatestThroughKey && key != kStorageVersionKey) {
-        meta.emplace(key, it->value());
-      }
+      const std::string_view key = it->key().substr(1);
+      if (!TableCensus::Counts(Table::kMeta, key)) continue;
+      ++read.records;
+      if (key != kStorageVersionKey) meta.emplace(key, it->value());
     }
+    CheckComplete("image of the bucket meta", read, {.records = rows_.Of(Table::kMeta)});
+    if (!conf_state_.empty()) meta.emplace(kConfStateKey, conf_state_);
+    int64_t swept = -1;
+    engine_.Get(
+        TableKey(Table::kMeta, kSweptRevisionKey),
+        [&swept](std::string_view mark) { DecodeRevisionMark(mark, &swept); }, snapshot_.get());
     std::string version;
     engine_.Get(TableKey(Table::kCluster, kClusterVersion), &version, snapshot_.get());
     if (HasStorageVersion(version)) meta[std::string(kStorageVersionKey)] = version;
@@ -148,6 +194,10 @@ class StoreImageImpl final : public StoreImage {
   std::unique_ptr<EngineSnapshot> snapshot_;
   MetaState state_;
   std::string conf_state_;
+  // What snapshot_ must have.
+  Tally history_;
+  TableCensus::Rows rows_;
+  std::map<std::string, Tally> stops_;  // the engine key at which a visit stopped -> ReadUpTo
 };
 
 }  // namespace

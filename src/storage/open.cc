@@ -1,12 +1,15 @@
 // Opening a store: builds the published state and the index from the engine's tables.
+#include <algorithm>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "base/executor.h"
 #include "base/log.h"
 #include "base/sites.h"
+#include "storage/history_gaps.h"
 #include "storage/history_loader.h"
 #include "storage/store_impl.h"
 #include "storage/sweeper.h"
@@ -19,6 +22,8 @@ absl::Status Damaged(std::string_view what) {
   return absl::DataLossError("storage: " + std::string(what) +
                              "; the database is damaged: restore this member from its peers or a backup");
 }
+
+constexpr std::string_view kScanIncomplete = "records of the history are missing or cannot be read";
 
 bool DecodeHistory(const EngineIterator& at, Revision* revision, bool* tombstone, StoredRecord* record) {
   return DecodeRevisionKey(at.key().substr(1), revision, tombstone) && DecodeStored(at.value(), record);
@@ -55,7 +60,7 @@ absl::Status StoreImpl::Load() {
   }
   std::string conf_state;
   engine_->Get(TableKey(Table::kMeta, kConfStateKey), &conf_state);
-  if (absl::Status restored = RestoreLatest(state.revision); !restored.ok()) return restored;
+  if (absl::Status restored = RestoreLatest(state); !restored.ok()) return restored;
 
   std::vector<OrphanedRecord> orphans;
   absl::Status loaded = LoadIndex(state, &orphans);
@@ -65,6 +70,7 @@ absl::Status StoreImpl::Load() {
     loaded = LoadIndex(state, &orphans);
   }
   if (!loaded.ok()) return loaded;
+  LoadTableCensus();
 
   revision_ = state.revision;
   compact_revision_ = state.compact_revision;
@@ -99,6 +105,7 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
   base::WriterLock lock(index_mu_);
   index_.Clear();
   raised_revisions_.clear();
+  history_census_.Reset(state.compact_revision);
   // First the live keys, in key order. The history then adds their older versions and the deleted keys.
   int64_t live = 0;
   bool leased = false;
@@ -120,12 +127,20 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
     ++live;
   }
   latest.reset();
+  HistoryGaps gaps(*engine_, state.compact_revision);
+  int64_t revision = 0;
+  uint64_t records = 0;  // of `revision`
   for (HistoryLoader::Chunk chunk; !chunk.last;) {
     chunk = history.Next();
     if (chunk.damaged) return Damaged("a record of the history does not decode");
     std::string_view keys = chunk.keys;
     for (const auto& [version, key_size, raised] : chunk.records) {
       if (version.mod_main > state.revision) return Damaged("the history goes beyond the current revision");
+      if (!gaps.Next(version.revision())) return Damaged(kScanIncomplete);
+      if (version.mod_main != revision && records > 0)
+        history_census_.Add(revision, std::exchange(records, 0));
+      revision = version.mod_main;
+      ++records;
       if (raised) {
         raised_revisions_.push_back(version.mod_main);
       } else {
@@ -135,14 +150,31 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
       keys.remove_prefix(key_size);
     }
   }
+  if (records > 0) history_census_.Add(revision, records);
+  if (!gaps.Finish(state.revision)) return Damaged(kScanIncomplete);
   const bool found_all = index_.FinishLoad();
   if (!found_all && index_.live_keys() == live) *orphans = FindOrphans(index_);
   if (!found_all || index_.live_keys() != live) return Damaged("the history and the latest records disagree");
+  if (gaps.first_missing() != 0) {
+    KVD_LOG(kWarn,
+            "the history lacks revisions that are not compacted; the data may come from an incomplete backup",
+            {"first-missing-revision", gaps.first_missing()}, {"compact-revision", state.compact_revision});
+  }
   has_leased_keys_ = leased;
   return absl::OkStatus();
 }
 
-absl::Status StoreImpl::RestoreLatest(int64_t current_revision) {
+void StoreImpl::LoadTableCensus() {
+  for (const Table table : TableCensus::kTables) {
+    auto it = engine_->NewIterator(
+        {.lower = TableKey(table, {}), .upper = TableEnd(table), .snapshot = nullptr, .keep_cached = false});
+    for (; it->Valid(); it->Next()) table_census_.Put(table, it->key().substr(1));
+  }
+  table_census_.Publish();
+}
+
+absl::Status StoreImpl::RestoreLatest(const MetaState& state) {
+  const int64_t current_revision = state.revision;
   base::WriterLock gate(gate_);
   std::string bytes;
   int64_t through = current_revision;
@@ -156,6 +188,7 @@ absl::Status StoreImpl::RestoreLatest(int64_t current_revision) {
                                        .upper = TableEnd(Table::kRevision),
                                        .snapshot = nullptr,
                                        .keep_cached = false});
+  HistoryGaps gaps(*engine_, std::max(through, state.compact_revision));
   for (; history->Valid(); history->Next()) {
     Revision revision;
     bool tombstone;
@@ -163,10 +196,12 @@ absl::Status StoreImpl::RestoreLatest(int64_t current_revision) {
     if (!DecodeHistory(*history, &revision, &tombstone, &record)) {
       return Damaged("a record of the history does not decode");
     }
+    if (!gaps.Next(revision)) return Damaged(kScanIncomplete);
     if (IsRaisedRevision(history->value(), tombstone)) continue;
     latest[TableKey(Table::kLatest, record.kv.key)].assign(tombstone ? std::string_view() : history->value());
   }
   history.reset();
+  if (!gaps.Finish(current_revision)) return Damaged(kScanIncomplete);
   if (!latest.empty()) KVD_PROBE("storage/latest records restored from the history");
   for (const auto& [key, record] : latest) {
     if (record.empty()) {

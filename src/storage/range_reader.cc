@@ -67,6 +67,15 @@ KeyValueView WithoutValue(std::string_view record) {
   return kv;
 }
 
+// Faster than DecodeKeyValue, because the field comes before the value.
+int64_t ModRevisionOf(std::string_view record) {
+  constexpr uint32_t kModRevisionField = 3;
+  for (base::FieldReader fields(record); fields.Next();) {
+    if (fields.field() == kModRevisionField) return static_cast<int64_t>(fields.varint());
+  }
+  return 0;
+}
+
 void AppendKv(const KeyValueView& kv, std::string* out) {
   base::AppendLength(*out, kKvsField, KeyValueSize(kv));
   AppendKeyValue(*out, kv);
@@ -166,19 +175,42 @@ bool LatestSource::Open() {
 }
 
 size_t LatestSource::Next(size_t max_keys, size_t max_size, std::string* out) {
-  size_t keys = 0;
-  for (; keys < max_keys && out->size() < max_size; ++keys) {
-    KVD_CHECK(iterator_->Valid(), "the index counts more keys than the engine has");
+  Tally read;
+  size_t last_bytes = 0;
+  const auto append = [out, &last_bytes, &read](std::string_view record) {
+    base::AppendBytesField(*out, kKvsField, record);
+    last_bytes = record.size();
+    read.Add(ModRevisionOf(record));
+  };
+  for (; read.records < max_keys && out->size() < max_size; iterator_->Next()) {
+    if (!iterator_->Valid()) FailIncompleteRead("list", read, {.records = max_keys});
     // The view's pin protects large records, so they are read from the present state of the engine.
-    UseRecord(*query_.store.engine_, iterator_->value(), nullptr,
-              [out](std::string_view record) { base::AppendBytesField(*out, kKvsField, record); });
-    iterator_->Next();
+    UseRecord(*query_.store.engine_, iterator_->value(), nullptr, append);
   }
-  return keys;
+  if (read.records == 0) return 0;
+  KeyValueView last;
+  DecodeKeyValue(std::string_view(*out).substr(out->size() - last_bytes), &last);
+  CompareWithIndex(read, last.key);
+  next_.replace(1, std::string::npos, last.key).push_back('\0');
+  return read.records;
+}
+
+void LatestSource::CompareWithIndex(Tally read, std::string_view last_key) const {
+  Tally expected;
+  bool same_end = false;
+  query_.store.ForEachLive(
+      query_.view, query_.interval,
+      [&](std::string_view key, const KeyVersion& version) {
+        expected.Add(version.mod_main);
+        if (expected.records < read.records) return true;
+        same_end = key == last_key;
+        return false;
+      },
+      next_key());
+  if (read != expected || !same_end) FailIncompleteRead("list", read, expected);
 }
 
 void LatestSource::ReleaseIterator() {
-  if (positioned_ && iterator_->Valid()) next_ = iterator_->key();
   positioned_ = false;
   iterator_.reset();
 }

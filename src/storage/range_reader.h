@@ -3,7 +3,8 @@
 // There are three ways to read, with a class for each. RangeReader::ChooseSource picks one:
 //
 //  - LatestSource: whole records of an interval at the current revision, in key order. It walks over the
-//    engine's table kLatest. It serves lists that do not suit the list cache.
+//    engine's table kLatest. It serves lists that do not suit the list cache. It compares each slice
+//    with the key index.
 //  - IndexSource: other requests in key order. It walks over the key index, and looks up each record in the
 //    list cache (list_cache.h) or in the engine.
 //  - CollectedSource: requests that sort or filter. It collects all keys from the index first, and then looks
@@ -22,6 +23,7 @@
 #include <vector>
 
 #include "base/key_interval.h"
+#include "storage/history_census.h"
 #include "storage/key_index.h"
 #include "storage/store.h"
 #include "storage/view.h"
@@ -81,11 +83,13 @@ class LatestSource {
 
  private:
   std::unique_ptr<EngineIterator> NewIterator() const;
+  // Aborts unless the index has the same records from next_ up to `last_key`.
+  void CompareWithIndex(Tally read, std::string_view last_key) const;
 
   const RangeQuery& query_;
   std::unique_ptr<EngineIterator> iterator_;
   bool positioned_ = false;  // the iterator is at the next key
-  std::string next_;         // the engine key to continue from, if it is not
+  std::string next_;         // the engine key after the last record that was returned
 };
 
 class IndexSource {

@@ -84,12 +84,29 @@ AppliedState Store::PersistedApplied() const {
 void Store::ForEachLeasedKey(absl::FunctionRef<void(std::string_view key, int64_t lease)> visit) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   if (!impl->has_leased_keys_) return;
-  impl->CompleteLatest();
-  ForEachInTable(Table::kLatest, [&visit](std::string_view key, std::string_view record) {
+  StoreError error;
+  std::optional<View> view;
+  do {
+    impl->CompleteLatest();
+    view = impl->OpenView(0, /*reads_intervals=*/true, &error);
+  } while (!view->latest_complete);
+  auto it = impl->engine_->NewIterator({.lower = TableKey(Table::kLatest, {}),
+                                        .upper = TableEnd(Table::kLatest),
+                                        .snapshot = view->snapshot.get(),
+                                        .keep_cached = false});
+  Tally read, expected;
+  for (; it->Valid(); it->Next()) {
     StoredRecord stored;
-    KVD_CHECK(DecodeStored(record, &stored), "a stored record does not decode");
-    if (stored.kv.lease != 0) visit(key, stored.kv.lease);
-  });
+    KVD_CHECK(DecodeStored(it->value(), &stored), "a stored record does not decode");
+    read.Add(stored.kv.mod_revision);
+    if (stored.kv.lease != 0) visit(it->key().substr(1), stored.kv.lease);
+  }
+  impl->ForEachLive(*view, base::KeyInterval::All(),
+                    [&expected](std::string_view, const KeyVersion& version) {
+                      expected.Add(version.mod_main);
+                      return true;
+                    });
+  CheckComplete("keys with leases", read, expected);
 }
 
 bool Store::GetTable(Table table, std::string_view key, std::string* value) const {
@@ -100,9 +117,23 @@ bool Store::GetTable(Table table, std::string_view key, std::string* value) cons
 void Store::ForEachInTable(
     Table table, absl::FunctionRef<void(std::string_view key, std::string_view value)> visit) const {
   std::shared_ptr<StoreImpl> impl = Impl();
-  auto it = impl->engine_->NewIterator(
-      {.lower = TableKey(table, {}), .upper = TableEnd(table), .snapshot = nullptr, .keep_cached = false});
-  for (; it->Valid(); it->Next()) visit(it->key().substr(1), it->value());
+  std::unique_ptr<EngineIterator> it;
+  Tally read, expected;
+  {
+    base::ReaderLock gate(impl->gate_);
+    expected.records = impl->table_census_.rows().Of(table);
+    it = impl->engine_->NewIterator({.lower = TableKey(table, {}),
+                                     .upper = TableEnd(table),
+                                     .snapshot = nullptr,
+                                     .keep_cached = false,
+                                     .seek_to_first = false});
+  }
+  for (it->Seek(TableKey(table, {})); it->Valid(); it->Next()) {
+    const std::string_view key = it->key().substr(1);
+    if (TableCensus::Counts(table, key)) ++read.records;
+    visit(key, it->value());
+  }
+  CheckComplete("table", read, expected);
 }
 
 void Store::Flush() {

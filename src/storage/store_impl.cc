@@ -65,7 +65,7 @@ StoreImpl::StoreImpl(std::unique_ptr<Engine> engine, base::Executor& background,
       background_(background),
       options_(options),
       stats_(options.stats != nullptr ? options.stats : std::make_shared<StoreStats>()),
-      compaction_hashes_(*engine_),
+      compaction_hashes_(*engine_, history_census_),
       latest_(options.latest),
       list_cache_(options.list_cache_bytes),
       latest_batch_(engine_->NewBatch()) {}
@@ -214,10 +214,10 @@ void StoreImpl::Fetch(const View& view, const KeyVersion& version,
   KVD_CHECK(found, "the index names a revision that the engine does not have");
 }
 
-void StoreImpl::ForEachLive(
-    const View& view, const base::KeyInterval& interval,
-    absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit) const {
-  std::string resume, next;
+void StoreImpl::ForEachLive(const View& view, const base::KeyInterval& interval,
+                            absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,
+                            std::string resume) const {
+  std::string next;
   bool stopped = false;
   while (!stopped) {
     base::ReaderLock lock(index_mu_);

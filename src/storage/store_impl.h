@@ -4,7 +4,7 @@
 // Sweeper (sweeper.h) removes compacted versions. Views (view.h) are opened here.
 //
 // Locks, in the order of locking: Sweeper::slice_mu_, gate_, index_mu_, then one of the others: applied_mu_,
-// or a lock within pins_, compaction_hashes_, latest_ or list_cache_.
+// or a lock within pins_, history_census_, compaction_hashes_, latest_ or list_cache_.
 #pragma once
 
 #include <atomic>
@@ -18,6 +18,7 @@
 #include "storage/compaction_hash.h"
 #include "storage/engine.h"
 #include "storage/event.h"
+#include "storage/history_census.h"
 #include "storage/key_index.h"
 #include "storage/latest_records.h"
 #include "storage/latest_repair.h"
@@ -27,6 +28,7 @@
 #include "storage/store.h"
 #include "storage/store_stats.h"
 #include "storage/stored_record.h"
+#include "storage/table_census.h"
 #include "storage/view.h"
 
 namespace kvd::storage {
@@ -49,10 +51,11 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   // Reads the published state and builds the index.
   absl::Status Load();
   // Adds the changes to the table kLatest that a crash has lost, from the history.
-  absl::Status RestoreLatest(int64_t current_revision);
+  absl::Status RestoreLatest(const MetaState& state);
   // Builds the index from the tables kLatest and kRevision. If they disagree, the result is an error, and
   // *orphans has the latest records that the history lacks.
   absl::Status LoadIndex(const MetaState& state, std::vector<OrphanedRecord>* orphans);
+  void LoadTableCensus();
 
   // --- Views. ---
   // Opens a view at `revision` (<= 0: the current one). `reads_intervals`: records of whole intervals will be
@@ -80,9 +83,10 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   void Fetch(const View& view, const KeyVersion& version,
              absl::FunctionRef<void(std::string_view)> use) const;
   // Visits the keys of the interval that exist in the view, in ascending order, until `visit` returns false.
-  // Unlocks the index from time to time.
+  // Starts at `resume`; empty: at the start of the interval. Unlocks the index from time to time.
   void ForEachLive(const View& view, const base::KeyInterval& interval,
-                   absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit) const;
+                   absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,
+                   std::string resume = {}) const;
   // Estimates the work of a range request. Without `with_bytes`, `bytes` counts only records that have to be
   // sorted.
   RangeCost CostOf(const RangeArgs& args, bool with_bytes) const;
@@ -138,6 +142,8 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   std::string conf_state_ ABSL_GUARDED_BY(applied_mu_);
 
   mutable Pins pins_;
+  HistoryCensus history_census_;
+  TableCensus table_census_;
   mutable CompactionHashes compaction_hashes_;
   mutable LatestRecords latest_;
   mutable ListCache list_cache_;

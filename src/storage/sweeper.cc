@@ -141,11 +141,14 @@ void Sweeper::SweepSlice() {
     if (v.large) deletions_->Delete(LargeTableKey(v.revision));
   }
   dropped_ += dead.size();
+  dead_ = std::move(dead);
 }
 
 bool Sweeper::WriteDeletions() {
   if (deletions_ == nullptr) return true;
-  if (KVD_BUGGIFY("storage/no room for a sweep") || !store_.engine_->TryWrite(*deletions_)) return false;
+  if (KVD_BUGGIFY("storage/no room for a sweep")) return false;
+  if (!store_.history_census_.Remove(dead_, *store_.engine_, *deletions_)) return false;
+  dead_ = {};
   deletions_.reset();
   return true;
 }
@@ -161,6 +164,7 @@ bool Sweeper::EndPass() {
     batch->Put(TableKey(Table::kMeta, kSweptRevisionKey), EncodeRevisionMark(revision_));
     if (!store_.engine_->TryWrite(*batch)) return false;
   }
+  store_.history_census_.ForgetBelow(revision_);
   in_pass_ = false;
   passes_.fetch_add(1, std::memory_order_release);
   const base::Nanos took = Now() - started_;

@@ -17,6 +17,7 @@
 #include "absl/functional/any_invocable.h"
 #include "base/executor.h"
 #include "base/mutex.h"
+#include "storage/key_index.h"
 
 namespace kvd::storage {
 
@@ -76,6 +77,7 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
   bool at_end_ ABSL_GUARDED_BY(slice_mu_) = false;  // the pass has reached the last key of the index
   // Deletes versions that are already removed from the index. Null: all of them are deleted.
   std::unique_ptr<WriteBatch> deletions_ ABSL_GUARDED_BY(slice_mu_);
+  std::vector<DeadVersion> dead_ ABSL_GUARDED_BY(slice_mu_);  // the versions of deletions_
   bool kept_for_pins_ ABSL_GUARDED_BY(slice_mu_) = false;
   uint64_t dropped_ ABSL_GUARDED_BY(slice_mu_) = 0;
   base::Nanos started_ ABSL_GUARDED_BY(slice_mu_){0};

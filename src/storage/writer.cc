@@ -246,6 +246,12 @@ bool Writer::WriteAndPublish() {
   base::WriterLock gate(store_.gate_);
   if (!store_.WriteDueLatest(events_.size()) || !store_.engine_->TryWrite(*batch_)) return false;
   store_.latest_.Add(events_);
+  for (size_t i = 0; i < events_.size(); ++i) {
+    const Revision revision = events_[i].revision;
+    const bool is_last = i + 1 == events_.size() || events_[i + 1].revision.main != revision.main;
+    if (is_last) store_.history_census_.Add(revision.main, static_cast<uint64_t>(revision.sub) + 1);
+  }
+  store_.table_census_.Publish();
   store_.Publish(state_, conf_state_ ? &*conf_state_ : nullptr);
   return true;
 }

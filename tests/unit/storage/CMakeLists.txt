@@ -4,7 +4,9 @@ kvd_test(storage_test
     concurrency_test.cc
     damaged_table_test.cc
     engine_test.cc
+    history_census_test.cc
     history_loader_test.cc
+    incomplete_scan_test.cc
     key_index_test.cc
     latest_records_test.cc
     list_cache_test.cc

@@ -1,0 +1,99 @@
+#include "storage/history_census.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <iterator>
+
+#include "base/check.h"
+#include "base/log.h"
+
+namespace kvd::storage {
+namespace {
+
+// first + (first + 1) + ..., with `count` terms, modulo 2^64.
+uint64_t SumOfRevisions(int64_t first, uint64_t count) {
+  const uint64_t steps = count % 2 == 0 ? count / 2 * (count - 1) : (count - 1) / 2 * count;
+  return count * static_cast<uint64_t>(first) + steps;
+}
+
+}  // namespace
+
+void FailIncompleteRead(std::string_view what, Tally read, Tally expected) {
+  KVD_LOG(kFatal, "the database returned other records than the key index expects; stopping", {"read", what},
+          {"records", read.records}, {"expected-records", expected.records},
+          {"revision-sum", read.revision_sum}, {"expected-revision-sum", expected.revision_sum},
+          {"advice", "check the disk, then restore this member from its peers or a backup"});
+  std::abort();
+}
+
+void HistoryCensus::Reset(int64_t compact_revision) {
+  base::MutexLock removal(removal_mu_);
+  base::MutexLock lock(mu_);
+  removed_ = removed_at_highest_ = added_ = {};
+  highest_removed_ = end_ = 0;
+  runs_.clear();
+  floor_ = compact_revision;
+}
+
+void HistoryCensus::Add(int64_t revision, uint64_t records) {
+  base::MutexLock lock(mu_);
+  if (revision >= floor_) {
+    KVD_CHECK(revision >= end_, "the revisions of the history must ascend");
+    if (!runs_.empty() && revision > end_) runs_.push_back({end_, 0, added_});
+    if (runs_.empty() || runs_.back().records_each != records) runs_.push_back({revision, records, added_});
+    end_ = revision + 1;
+  }
+  added_.Add(revision, records);
+}
+
+bool HistoryCensus::Remove(absl::Span<const DeadVersion> versions, Engine& engine, WriteBatch& deletions) {
+  base::MutexLock removal(removal_mu_);
+  if (!engine.TryWrite(deletions)) return false;
+  for (const DeadVersion& version : versions) {
+    const int64_t revision = version.revision.main;
+    removed_.Add(revision);
+    if (revision > highest_removed_) {
+      highest_removed_ = revision;
+      removed_at_highest_ = {};
+    }
+    if (revision == highest_removed_) removed_at_highest_.Add(revision);
+  }
+  return true;
+}
+
+void HistoryCensus::ForgetBelow(int64_t revision) {
+  base::MutexLock lock(mu_);
+  floor_ = std::max(floor_, revision);
+  while (runs_.size() > 1 && runs_[1].first <= floor_) runs_.pop_front();
+}
+
+Tally HistoryCensus::AddedBelow(int64_t revision) const {
+  if (runs_.empty() || revision >= end_) return added_;
+  if (revision <= runs_.front().first) return runs_.front().before;
+  const Run& run = *std::prev(std::upper_bound(
+      runs_.begin(), runs_.end(), revision, [](int64_t wanted, const Run& r) { return wanted < r.first; }));
+  const auto revisions = static_cast<uint64_t>(revision - run.first);
+  return run.before +
+         Tally{revisions * run.records_each, SumOfRevisions(run.first, revisions) * run.records_each};
+}
+
+std::optional<Tally> HistoryCensus::Between(int64_t first, int64_t last) const {
+  base::MutexLock lock(mu_);
+  if (first < floor_) return std::nullopt;
+  return last < first ? Tally{} : AddedBelow(last + 1) - AddedBelow(first);
+}
+
+HistoryCensus::Snapshot HistoryCensus::UpTo(int64_t last, Engine& engine) const {
+  base::MutexLock removal(removal_mu_);
+  Snapshot snapshot{engine.TakeSnapshot(), {}};
+  base::MutexLock lock(mu_);
+  snapshot.records = AddedBelow(last + 1) - removed_;
+  return snapshot;
+}
+
+HistoryCensus::Snapshot HistoryCensus::RemovedAt(int64_t compact_revision, Engine& engine) const {
+  base::MutexLock removal(removal_mu_);
+  return {engine.TakeSnapshot(), highest_removed_ == compact_revision ? removed_at_highest_ : Tally{}};
+}
+
+}  // namespace kvd::storage

@@ -1,0 +1,55 @@
+// The keys of the tables that other parts keep in the store: leases, members, users and so on. The key index does
+// not know these tables, so a scan of one compares the number of its rows with this census.
+//
+// Threads: Put, Delete and Publish run on the apply thread, Publish with the exclusive lock on StoreImpl::gate_.
+// rows() may run on any thread that holds the gate.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "absl/container/flat_hash_set.h"
+#include "storage/records.h"
+
+namespace kvd::storage {
+
+class TableCensus {
+ public:
+  static constexpr std::array kTables = {Table::kAlarm,          Table::kMembers, Table::kCluster,
+                                         Table::kMembersRemoved, Table::kAuth,    Table::kAuthRoles,
+                                         Table::kAuthUsers,      Table::kMeta,    Table::kLease};
+  // False for the history, the latest records, large values, and the store's own records in kMeta.
+  static bool Counts(Table table, std::string_view key);
+
+  // Both ignore a key that does not count.
+  void Put(Table table, std::string_view key);
+  void Delete(Table table, std::string_view key);
+  // The changes so far are in the engine now.
+  void Publish();
+
+  // The published number of rows. The type has all tables at one point in time.
+  class Rows {
+   public:
+    uint64_t Of(Table table) const;
+
+   private:
+    friend class TableCensus;
+    std::array<uint64_t, kTables.size()> counts_ = {};
+  };
+  const Rows& rows() const { return published_; }
+
+ private:
+  struct Keys {
+    absl::flat_hash_set<uint64_t> numbers;  // keys of eight bytes: there may be millions of leases
+    absl::flat_hash_set<std::string> others;
+  };
+
+  std::array<Keys, kTables.size()> keys_;
+  Rows published_;
+  bool changed_ = false;
+};
+
+}  // namespace kvd::storage
