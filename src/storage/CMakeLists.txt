@@ -21,6 +21,7 @@ kvd_room(storage
     records.cc
     rocks_engine.cc
     rocks_files.cc
+    rocks_guards.cc
     store.cc
     store_impl.cc
     stored_record.cc

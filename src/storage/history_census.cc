@@ -22,7 +22,7 @@ void FailIncompleteRead(std::string_view what, Tally read, Tally expected) {
   KVD_LOG(kFatal, "the database returned other records than the key index expects; stopping", {"read", what},
           {"records", read.records}, {"expected-records", expected.records},
           {"revision-sum", read.revision_sum}, {"expected-revision-sum", expected.revision_sum},
-          {"advice", "check the disk, then restore this member from its peers or a backup"});
+          {"advice", kDamageAdvice});
   std::abort();
 }
 

@@ -27,8 +27,10 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "storage/bulk_loader.h"
+#include "storage/history_census.h"
 #include "storage/records.h"
 #include "storage/rocks_files.h"
+#include "storage/rocks_guards.h"
 
 namespace kvd::storage {
 namespace {
@@ -42,7 +44,8 @@ std::string_view ToView(const rocksdb::Slice& s) {
 
 // Ends the process, because the database cannot be read or written any more.
 [[noreturn]] void FailStop(std::string_view operation, const rocksdb::Status& status) {
-  KVD_LOG(kFatal, "storage engine failed; stopping", {"operation", operation}, {"error", status.ToString()});
+  KVD_LOG(kFatal, "storage engine failed; stopping", {"operation", operation}, {"error", status.ToString()},
+          {"advice", kDamageAdvice});
   base::FlushLogging();
   std::abort();
 }
@@ -234,7 +237,7 @@ class CompactionLimiter final : public rocksdb::RateLimiter {
 
 // A RocksDB database, and what it uses.
 struct OpenedRocks {
-  std::unique_ptr<rocksdb::Env> env;  // null: RocksDB's own
+  std::unique_ptr<rocksdb::Env> env;
   std::shared_ptr<DiskListener> disk;
   std::unique_ptr<rocksdb::DB> db;
 };
@@ -532,10 +535,12 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   o.max_write_buffer_number = in.max_write_buffers;
   o.min_write_buffer_number_to_merge = 1;
   // The keys of the history ascend. With the position of a table's last key as a hint, an insertion needs no
-  // search.
+  // search. Before RocksDB 9.2 the hint and DeleteRange together corrupt the memtable, so kvd must not use that.
   o.memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewFixedPrefixTransform(1));
 
-  o.max_background_jobs = in.max_background_jobs;
+  // One flush and one compaction at a time. With more, RocksDB 7.8 can reorder or lose flushes after an error,
+  // and can stall writes or its rate limiter for good (decision 23).
+  o.max_background_jobs = 2;
   o.max_subcompactions = 1;
   o.compaction_style = rocksdb::kCompactionStyleLevel;
   o.level_compaction_dynamic_level_bytes = true;
@@ -607,8 +612,15 @@ bool HasAllValues(rocksdb::DB& db) {
 }
 
 // Opens the newest state of which all files are there and complete. RocksDB removes the files that are newer.
-rocksdb::Status OpenEarlierState(rocksdb::Options options, const std::string& path, rocksdb::DB** db) {
-  options.best_efforts_recovery = true;
+rocksdb::Status OpenEarlierState(const rocksdb::Options& options, const std::string& path, rocksdb::DB** db) {
+  rocksdb::Options recovery = options;
+  recovery.best_efforts_recovery = true;
+  recovery.disable_auto_compactions = true;
+  rocksdb::Status status = rocksdb::DB::Open(recovery, path, db);
+  if (!status.ok()) return status;
+  // If the recovery has tried a second manifest, RocksDB before 10.10 keeps tables open that point to freed
+  // memory. The recovery has written a new manifest, so a normal open finds the same state.
+  delete *db;
   return rocksdb::DB::Open(options, path, db);
 }
 
@@ -618,13 +630,13 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
   if (std::error_code ignored; options.create_if_missing) std::filesystem::create_directory(path, ignored);
   rocksdb::DB* raw = nullptr;
   std::shared_ptr<RocksFiles> files;
-  std::unique_ptr<rocksdb::Env> env;
   if (options.background != nullptr && !for_loading) {
     files = std::make_shared<RocksFiles>(path, *options.background, options.keep_deleted);
-    env = rocksdb::NewCompositeEnv(files);
   }
+  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(
+      std::make_shared<RocksGuards>(files != nullptr ? files : rocksdb::FileSystem::Default()));
   auto disk = std::make_shared<DiskListener>(files);
-  rocksdb::Options rocks = MakeOptions(options, env != nullptr ? env.get() : rocksdb::Env::Default(), disk);
+  rocksdb::Options rocks = MakeOptions(options, env.get(), disk);
   // If RocksDB opens a database without a limit of open files, reads of these files skip the lookup in its
   // table cache. So if there are far fewer files than the limit, the limit is set after opening.
   const bool limited = options.max_open_files >= 0;

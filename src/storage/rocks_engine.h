@@ -19,7 +19,6 @@ struct RocksOptions {
   uint64_t block_cache_bytes = 256ull << 20;
   uint64_t write_buffer_bytes = 64ull << 20;
   int max_write_buffers = 4;
-  int max_background_jobs = 2;
   uint64_t level_base_bytes = 256ull << 20;
   uint64_t target_file_bytes = 64ull << 20;
   // Values of at least this size lie in files of their own (RocksDB's blob files), so that compactions of

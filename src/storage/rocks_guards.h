@@ -1,0 +1,29 @@
+// RocksDB's access to files, with two corrections (decision 23):
+//
+//  - An exceeded disk quota is a full disk. RocksDB knows only ENOSPC, and would fail for good.
+//  - The manifest that the file CURRENT names is never deleted. RocksDB before 9.5 can delete it after it has
+//    failed to write a new manifest, and the database does not open without it.
+//
+// Thread-safety: thread-safe. Errors: those of the wrapped file system.
+#pragma once
+
+#include <rocksdb/file_system.h>
+
+#include <memory>
+#include <string>
+
+namespace kvd::storage {
+
+class RocksGuards final : public rocksdb::FileSystemWrapper {
+ public:
+  using FileSystemWrapper::FileSystemWrapper;
+
+  const char* Name() const override { return "kvd.Guards"; }
+  rocksdb::IOStatus DeleteFile(const std::string& path, const rocksdb::IOOptions& options,
+                               rocksdb::IODebugContext* debug) override;
+  rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
+                                    std::unique_ptr<rocksdb::FSWritableFile>* file,
+                                    rocksdb::IODebugContext* debug) override;
+};
+
+}  // namespace kvd::storage
