@@ -39,7 +39,38 @@ class QuotaFile final : public rocksdb::FSWritableFileOwnerWrapper {
   }
 };
 
+class FixedSizeFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
+ public:
+  FixedSizeFile(std::unique_ptr<rocksdb::FSRandomAccessFile> file, std::string path, uint64_t size)
+      : FSRandomAccessFileOwnerWrapper(std::move(file)), path_(std::move(path)), size_(size) {}
+
+  rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options,
+                         rocksdb::Slice* result, char* scratch,
+                         rocksdb::IODebugContext* debug) const override {
+    rocksdb::IOStatus read =
+        FSRandomAccessFileOwnerWrapper::Read(offset, bytes, options, result, scratch, debug);
+    if (!read.ok() || result->size() == bytes || offset + result->size() >= size_) return read;
+    *result = {};
+    return rocksdb::IOStatus::Corruption(path_, "the file was truncated while it was open");
+  }
+
+ private:
+  const std::string path_;
+  const uint64_t size_;
+};
+
 }  // namespace
+
+rocksdb::IOStatus RocksGuards::NewRandomAccessFile(const std::string& path,
+                                                   const rocksdb::FileOptions& options,
+                                                   std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
+                                                   rocksdb::IODebugContext* debug) {
+  uint64_t size = 0;
+  rocksdb::IOStatus opened = target()->NewRandomAccessFile(path, options, file, debug);
+  if (opened.ok()) opened = target()->GetFileSize(path, {}, &size, debug);
+  if (opened.ok()) *file = std::make_unique<FixedSizeFile>(std::move(*file), path, size);
+  return opened;
+}
 
 rocksdb::IOStatus RocksGuards::DeleteFile(const std::string& path, const rocksdb::IOOptions& options,
                                           rocksdb::IODebugContext* debug) {

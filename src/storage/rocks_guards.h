@@ -1,6 +1,8 @@
-// RocksDB's access to files, with two corrections (decision 23):
+// RocksDB's access to files, with three corrections (decision 23):
 //
 //  - An exceeded disk quota is a full disk. RocksDB knows only ENOSPC, and would fail for good.
+//  - A read fails if its file has become shorter since it was opened. RocksDB's read-ahead buffer does not expect
+//    that, and fails an assertion or returns old contents.
 //  - The manifest that the file CURRENT names is never deleted. RocksDB before 9.5 can delete it after it has
 //    failed to write a new manifest, and the database does not open without it.
 //
@@ -21,6 +23,9 @@ class RocksGuards final : public rocksdb::FileSystemWrapper {
   const char* Name() const override { return "kvd.Guards"; }
   rocksdb::IOStatus DeleteFile(const std::string& path, const rocksdb::IOOptions& options,
                                rocksdb::IODebugContext* debug) override;
+  rocksdb::IOStatus NewRandomAccessFile(const std::string& path, const rocksdb::FileOptions& options,
+                                        std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
+                                        rocksdb::IODebugContext* debug) override;
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* file,
                                     rocksdb::IODebugContext* debug) override;
