@@ -26,3 +26,23 @@ target_link_libraries(drill_clients PRIVATE
 add_test(NAME drill COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/drill.py
   --short --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)
+
+# The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
+# preload theirs in such a build.
+if(NOT KVD_SANITIZE)
+  add_library(drill_faults MODULE faults.cc)
+  set_target_properties(drill_faults PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  target_link_libraries(drill_faults PRIVATE kvd_warnings ${CMAKE_DL_LIBS})
+  add_executable(drill_split_tables split_tables.cc)
+  target_link_libraries(drill_split_tables PRIVATE kvd_warnings kvd_storage)
+
+  function(kvd_engine_drill drill form labels timeout)
+    add_test(NAME drill_${drill}_${form} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/engine_drill.py
+      ${drill} ${ARGN} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(drill_${drill}_${form} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout} RUN_SERIAL TRUE)
+  endfunction()
+  kvd_engine_drill(damage short drill 300 --rounds 80 --seed 1)
+  kvd_engine_drill(crashes short drill 300 --rounds 50 --seed 1)
+  kvd_engine_drill(damage long "drill;long" 3600 --rounds 2000)
+  kvd_engine_drill(crashes long "drill;long" 3600 --rounds 1000)
+endif()
