@@ -72,8 +72,9 @@ def metric(member, name):
 def archive_a_write(member):
     put(member, f"at {time.time()}")
     start = time.monotonic()
+    # The clock is read first: a slow response must not make the age look smaller than the time since the write.
     wait_until("the write is in the archive",
-               lambda: metric(member, "kvd_backup_newest_restorable_age_seconds") < time.monotonic() - start, WAIT)
+               lambda: time.monotonic() - start > metric(member, "kvd_backup_newest_restorable_age_seconds"), WAIT)
 
 
 class Programs:
@@ -141,7 +142,7 @@ def large_base(programs):
         archive_a_write(member)
         assert metric(member, "kvd_backup_failures_total") == 0
         begun = [request for request in store.requests if request.method == "POST" and "uploads" in request.query]
-        assert len(begun) == 1 and not store.uploads, "the upload was begun anew"
+        assert len(begun) == 1 and not store.uploads, [(request.method, request.target) for request in store.requests]
         for request in begun + [request for request in store.requests if request.method == "PUT" and not request.query]:
             assert request.headers["x-amz-server-side-encryption"] == "aws:kms"
             assert request.headers["x-amz-server-side-encryption-aws-kms-key-id"] == "alias/kvd"
