@@ -1,6 +1,6 @@
-"""Three members under load write an archive whose target goes away, is emptied, loses or damages files, responds with 503 and cuts
-its lists: first a directory, then an object store. In each round `kvutl restore` gives the cluster's HashKV or fails with the
-reason. If it fails, an alert of deploy/monitoring/kvd-alerts.yml fires, and the revision that it names can be restored. After
+"""Three members under load write an archive whose target goes away, is emptied, loses or damages files, responds with 503 and
+cuts its lists: first a directory, then an object store. In each round `kvutl restore` gives the cluster's HashKV or fails with
+the reason. If it fails, an alert of deploy/monitoring/kvd-alerts.yml fires, and the revision that it names can be restored. After
 the fault the cluster repairs the archive. `short`: four rounds; `long`: all faults at 2,000 writes a second, for five minutes.
 SEED=N in the environment repeats the choices of a run."""
 import collections
@@ -71,8 +71,8 @@ class Directory:
 
 
 class Bucket:
-    faults = ["away", "503", *CUTS, *LOSSES]
-    short_faults = ["503", "silent"]
+    faults = ["away", "503", "short lists", *CUTS, *LOSSES]
+    short_faults = ["503", "short lists"]
     name = "object store"
 
     def __init__(self, store):
@@ -93,8 +93,18 @@ class Bucket:
         store.away, store.slow_down = fault == "away", fault == "503"
         if fault in CUTS:
             store.cut_lists, store.page_size = fault, 3
+        if fault == "short lists":
+            store.amend = with_three_names
         yield
-        store.away, store.slow_down, store.cut_lists, store.page_size = False, False, None, 1000
+        store.away, store.slow_down, store.cut_lists, store.page_size, store.amend = False, False, None, 1000, None
+
+
+def with_three_names(request, response):
+    """A list that ends early, and of which the response shows nothing."""
+    if not request.key and (names := list(re.finditer(rb"<Contents>.*?</Contents>", response.body)))[3:]:
+        body = response.body[:names[3].start()] + response.body[names[-1].end():]
+        response.body = re.sub(rb"<KeyCount>\d+", b"<KeyCount>3", body)
+    return response
 
 
 def numbers(path):
