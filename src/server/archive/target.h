@@ -46,7 +46,7 @@ class Target {
   virtual absl::Status PutSized(const std::string& path, uint64_t /*bytes*/, ReadPiece next) {
     return Put(path, next);
   }
-  // Errors: also kNotFound, and those of `sink`.
+  // `sink` may call other functions of the target. Errors: also kNotFound, and those of `sink`.
   virtual absl::Status Get(const std::string& path, WritePiece sink) = 0;
   // OK if there is no such file. Errors: also kPermissionDenied if the target refuses it, as a bucket with Object
   // Lock may. Other calls can still succeed then.
