@@ -11,7 +11,7 @@ from store_model import Model
 
 MEMBER_ARGS = ("--snapshot-count=10", "--snapshot-catchup-entries=2", "--max-txn-ops=1000")
 KIND_WEIGHTS = {"sst": 20, "blob": 4, "MANIFEST": 4, "wal": 5}
-PART_WEIGHTS = {"first block": 4, "data": 3}
+PART_WEIGHTS = {"first block": 6, "data": 3}
 LEASES = range(1, 21)
 
 
@@ -104,7 +104,7 @@ class DamageDrill:
         """Returns the kind of file, the kind of block and the fault."""
         files = file_parts.files_by_kind(self.member.data_dir)
         kind, = rng.choices(list(files), [KIND_WEIGHTS.get(name, 1) for name in files])
-        path = rng.choice(files[kind])
+        path, = rng.choices(files[kind], [min(os.path.getsize(name), 50_000) + 5000 for name in files[kind]])
         parts = file_parts.parts_of(kind, path)
         part, = rng.choices(list(parts), [PART_WEIGHTS.get(name, 1) for name in parts])
         offset = rng.randrange(*parts[part])
@@ -161,7 +161,7 @@ class DamageDrill:
 
     def round(self, rng):
         """Returns what was done, and the outcome."""
-        member, original = self.member, rng.choice(self.originals)
+        member, original = self.member, rng.choices(self.originals, (2, 1))[0]
         client = CheckedClient(member, original.model.copy())
         member.set_faults()
         original.restore()

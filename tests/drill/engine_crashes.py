@@ -48,10 +48,15 @@ class CrashDrill:
             return rng.randbytes(9000 if rng.random() < 0.05 else rng.randrange(100))
 
         choice = rng.random()
-        if choice < 0.12:
+        if choice < 0.2:
             self.write([("put", b"bulk/%04d" % i, b"", 0) for i in range(rng.randrange(300, 1200))])
             if rng.random() < 0.7:
+                # A clean-up by a script: deletions and compactions in quick succession.
                 self.write([("delete", b"bulk/", b"bulk0")])
+                self.compact(self.model.revision)
+                self.write([("delete", b"a/", b"a0")])
+                self.write([("put", key(), value(), 0)])
+                self.compact(self.model.revision)
         elif choice < 0.4:
             self.write([("delete", key(), b"")])
         else:

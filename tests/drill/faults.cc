@@ -111,7 +111,7 @@ int pthread_rwlock_wrlock(pthread_rwlock_t* lock) noexcept {
 }
 
 int sched_yield() noexcept {
-  MaybeSleep(1, 20'000);
+  MaybeSleep(1, 40'000);
   return Real<sched_yield>("sched_yield")();
 }
 

@@ -9,7 +9,8 @@ from lib.cluster import Member, wait_until
 
 # Each of these lines means that a second line of defence was needed.
 FORBIDDEN_IN_LOG = ("other records than the key index expects", "that an interrupted compaction had left",
-                    "the history lacks revisions", "invariant violated")
+                    "the history lacks revisions", "records of the history are missing", "latest records disagree",
+                    "invariant violated")
 
 
 class FaultyMember(Member):
