@@ -34,6 +34,7 @@ class MemberThreads {
   std::optional<base::ThreadExecutor> audit;    // writes the audit log, if there is one
   std::optional<base::ThreadExecutor> tracing;  // sends traces to their collector, if there is one
   std::optional<base::ThreadExecutor> archive;  // writes the archive, if there is one
+  bool archive_stopped = false;
   net::IoThreads peer_io{1, "peer"};
   net::IoThreads client_io{ClientThreads(), "client"};
 
@@ -52,12 +53,13 @@ class MemberThreads {
   // Joins the thread that writes the archive. To be called before the others stop, since its tasks ask them.
   // False if the thread is still blocked after `limit`, for example by a directory on a mount that hangs.
   bool StopArchive(base::Nanos limit) {
-    if (!archive) return true;
+    if (!archive || archive_stopped) return true;
     auto idle = std::make_shared<std::promise<void>>();
     std::future<void> reached = idle->get_future();
     archive->Post([idle] { idle->set_value(); });
     if (reached.wait_for(limit) != std::future_status::ready) return false;
     archive->Stop();
+    archive_stopped = true;
     return true;
   }
   // Each finishes the running tasks, drops the others and joins the threads. Sockets still work between the
