@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(kvd VERSION 0.2.0 LANGUAGES CXX)
+project(kvd VERSION 0.3.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(KvdCompiler)

@@ -108,7 +108,7 @@ spec:
                   matchLabels: {app: kvd}
       containers:
         - name: kvd
-          image: kvd:0.2.0
+          image: kvd:0.3.0
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -18,7 +18,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: kvd:0.2.0
+      image: kvd:0.3.0
       imagePullPolicy: IfNotPresent
       command:
         - etcd
