@@ -25,15 +25,16 @@ class Original:
         paths = [os.path.join(folder, name) for folder, _, names in os.walk(member.data_dir) for name in names]
         self.files = {path: (file_parts.used_bytes(path), os.path.getsize(path)) for path in paths}
         self.folders = [folder for folder, _, _ in os.walk(member.data_dir)]
-        # With another inode of this file the member would take the directory for a copy, and trust its log less.
+        # With another inode of this file the member takes the directory for a copy.
         self.synced, self.link = os.path.join(member.data_dir, "member", "wal", "synced"), link
         os.link(self.synced, link)
 
-    def restore(self):
+    def restore(self, as_copy=False):
         shutil.rmtree(self.folders[0])
         for folder in self.folders:
             os.mkdir(folder, 0o700)
-        os.link(self.link, self.synced)
+        if not as_copy:
+            os.link(self.link, self.synced)
         for path, (data, size) in self.files.items():
             with open(path, "wb") as file:
                 file.write(data)
@@ -100,9 +101,11 @@ class DamageDrill:
         self.write_some(client, rng, 4)
         return Original(member, client, source.compacted, os.path.join(self.cluster.directory, "synced-restored"))
 
-    def damage(self, rng):
+    def damage(self, rng, in_copy):
         """Returns the kind of file, the kind of block and the fault."""
         files = file_parts.files_by_kind(self.member.data_dir)
+        if in_copy:
+            del files["wal"]  # a copy of a running member may end anywhere in its log (decision 11)
         kind, = rng.choices(list(files), [KIND_WEIGHTS.get(name, 1) for name in files])
         path, = rng.choices(files[kind], [min(os.path.getsize(name), 50_000) + 5000 for name in files[kind]])
         parts = file_parts.parts_of(kind, path)
@@ -164,11 +167,12 @@ class DamageDrill:
         member, original = self.member, rng.choices(self.originals, (2, 1))[0]
         client = CheckedClient(member, original.model.copy())
         member.set_faults()
-        original.restore()
-        running = rng.random() < 0.6
+        state, = rng.choices(("running", "at rest", "in a copy"), (6, 3, 2))
+        running = state == "running"
+        original.restore(as_copy=state == "in a copy")
         if running:
             assert member.serve(client), "the member does not start on undamaged data"
-        kind, part, fault = self.damage(rng)
+        kind, part, fault = self.damage(rng, state == "in a copy")
         right = running or member.serve(client)
         if right:
             steps = self.reads(client, original, rng)
@@ -189,7 +193,7 @@ class DamageDrill:
             assert whole or fault != "unreadable", "data are lost after a read has failed"
             right = right and whole
             member.finish()
-        return [f"{kind} {part}", fault, "running" if running else "at rest", "all right" if right else "error"]
+        return [f"{kind} {part}", fault, state, "all right" if right else "error"]
 
     def over_quota(self):
         """An exceeded quota is a full disk: the member goes on, and its database recovers."""
