@@ -78,7 +78,7 @@ def age(member):
 def wait_archived(member):
     """Until the archive has everything that is committed now."""
     start = time.monotonic()
-    wait_until("the archive has caught up", lambda: age(member) < time.monotonic() - start, 60)
+    wait_until("the archive has caught up", lambda: time.monotonic() - start > age(member), 60)
 
 
 def other_data(cluster):

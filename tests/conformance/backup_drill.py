@@ -1,4 +1,4 @@
-"""Three members under load write an archive whose target goes away, is emptied, loses or damages files, responds with 503 and
+"""Three members under load write an archive whose target goes away, is emptied, loses or damages files, returns 503 and
 cuts its lists: first a directory, then an object store. In each round `kvutl restore` gives the cluster's HashKV or fails with
 the reason. If it fails, an alert of deploy/monitoring/kvd-alerts.yml fires, and the revision that it names can be restored. After
 the fault the cluster repairs the archive. `short`: four rounds; `long`: all faults at 2,000 writes a second, for five minutes.
