@@ -32,6 +32,33 @@ std::string ReadSubject(const std::vector<std::string>& args, WriteLimit* limit)
   return "";
 }
 
+// Reads the records below one of WriteLimit::kKeys.
+grpc::Status ReadLimits(Session& session, std::string_view keys, etcdserverpb::RangeResponse* answer) {
+  etcdserverpb::RangeRequest request;
+  request.set_key(std::string(keys));
+  request.set_range_end(base::PrefixRangeEnd(keys));
+  return session.client().Call(&etcdserverpb::KV::Stub::Range, request, answer, Retry::kRead);
+}
+
+// Stored limits are not in force on a member of etcd, nor for users while nobody logs in.
+void WarnIfNotInForce(Session& session, bool for_users) {
+  kvdpb::SpaceRequest request;
+  request.set_prefix(std::string(WriteLimit::kUserKeys));
+  request.set_most(1);
+  kvdpb::SpaceResponse space;
+  if (session.client().Call(&kvdpb::Usage::Stub::Space, request, &space, Retry::kRead).error_code() ==
+      grpc::StatusCode::UNIMPLEMENTED) {
+    session.err() << "Warning: this member runs etcd, which does not enforce limits.\n";
+  }
+  if (!for_users) return;
+  etcdserverpb::AuthStatusResponse auth;
+  const grpc::Status status = session.client().Call(&etcdserverpb::Auth::Stub::AuthStatus,
+                                                    etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
+  if (status.ok() && !auth.enabled()) {
+    session.err() << "Warning: limits for users are not in force until authentication is enabled.\n";
+  }
+}
+
 class LimitSetCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
@@ -56,18 +83,64 @@ class LimitSetCommand final : public Command {
     if (!limit_.user.empty() && limit_.max_bytes > 0) {
       return Fail(kExitBadArgs, "--max-bytes is for keys with a prefix: keys do not belong to a user");
     }
-    etcdserverpb::PutRequest put;
-    put.set_key(KeyOf(limit_));
-    put.set_value(ValueOf(limit_));
-    etcdserverpb::PutResponse answer;
-    const grpc::Status status =
-        session.client().Call(&etcdserverpb::KV::Stub::Put, put, &answer, Retry::kWrite);
-    if (!status.ok()) return FailedCall(status);
+    if (server::StoresLimit(limit_.prefix)) {
+      return Fail(kExitBadArgs, "the keys that store limits cannot have a limit");
+    }
+    if (!server::ParseLimit(KeyOf(limit_), ValueOf(limit_))) {
+      return Fail(kExitBadArgs, base::StrCat("the prefix or name is too long: a limit takes at most ",
+                                             WriteLimit::kMostBytes, " bytes"));
+    }
+    if (Exit exit = Store(session); !exit.ok()) return exit;
     session.out() << "OK\n";
+    WarnIfNotInForce(session, !limit_.user.empty());
     return Success();
   }
 
  private:
+  // A member counts only the new limits of its own clients. The comparison also stops those that reach several
+  // members at once. It fails only if another limit was added, so the attempts end when no place is left.
+  Exit Store(Session& session) const {
+    const std::string_view keys = limit_.user.empty() ? WriteLimit::kPrefixKeys : WriteLimit::kUserKeys;
+    for (size_t attempt = 0; attempt <= 2 * WriteLimit::kMostLimits; ++attempt) {
+      etcdserverpb::TxnRequest txn;
+      etcdserverpb::PutRequest& put = *txn.add_success()->mutable_request_put();
+      put.set_key(KeyOf(limit_));
+      put.set_value(ValueOf(limit_));
+      etcdserverpb::RangeResponse stored;
+      grpc::Status status = ReadLimits(session, keys, &stored);
+      if (status.ok()) {
+        if (IsOneTooMany(stored)) {
+          return Fail(kExitError, base::StrCat("too many limits: there can be ", WriteLimit::kMostLimits,
+                                               " for ", limit_.user.empty() ? "prefixes" : "users",
+                                               "; remove one first (kvctl limit list)"));
+        }
+        etcdserverpb::Compare& compare = *txn.add_compare();
+        compare.set_key(std::string(keys));
+        compare.set_range_end(base::PrefixRangeEnd(keys));
+        compare.set_target(etcdserverpb::Compare::CREATE);
+        compare.set_result(etcdserverpb::Compare::LESS);
+        compare.set_create_revision(stored.header().revision() + 1);
+      } else if (status.error_code() != grpc::StatusCode::PERMISSION_DENIED) {
+        return FailedCall(status);  // a user may write a limit without the permission to read all of them
+      }
+      etcdserverpb::TxnResponse response;
+      status = session.client().Call(&etcdserverpb::KV::Stub::Txn, txn, &response, Retry::kWrite);
+      if (!status.ok()) return FailedCall(status);
+      if (response.succeeded()) return Success();
+    }
+    return Fail(kExitError, "other clients keep adding limits; try again");
+  }
+
+  bool IsOneTooMany(const etcdserverpb::RangeResponse& stored) const {
+    size_t count = 0;
+    for (const mvccpb::KeyValue& kv : stored.kvs()) {
+      if (!server::ParseLimit(kv.key(), kv.value())) continue;
+      if (kv.key() == KeyOf(limit_)) return false;
+      ++count;
+    }
+    return count >= WriteLimit::kMostLimits;
+  }
+
   WriteLimit limit_;
   std::string max_bytes_;
 };
@@ -99,21 +172,16 @@ class LimitListCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "limit list takes no arguments");
     etcdserverpb::RangeResponse prefixes, users;
-    grpc::Status status = Read(session, WriteLimit::kPrefixKeys, &prefixes);
-    if (status.ok()) status = Read(session, WriteLimit::kUserKeys, &users);
+    grpc::Status status = ReadLimits(session, WriteLimit::kPrefixKeys, &prefixes);
+    if (status.ok()) status = ReadLimits(session, WriteLimit::kUserKeys, &users);
     if (!status.ok()) return FailedCall(status);
     ListPrefixes(session, prefixes);
     if (users.kvs_size() > 0) ListUsers(session, users);
+    if (prefixes.kvs_size() + users.kvs_size() > 0) WarnIfNotInForce(session, users.kvs_size() > 0);
     return Success();
   }
 
  private:
-  static grpc::Status Read(Session& session, std::string_view keys, etcdserverpb::RangeResponse* answer) {
-    etcdserverpb::RangeRequest request;
-    request.set_key(std::string(keys));
-    request.set_range_end(base::PrefixRangeEnd(keys));
-    return session.client().Call(&etcdserverpb::KV::Stub::Range, request, answer, Retry::kRead);
-  }
   static std::string Rate(const WriteLimit& limit) {
     return limit.writes_per_second > 0 ? std::to_string(limit.writes_per_second) : "-";
   }

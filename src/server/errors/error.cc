@@ -58,6 +58,8 @@ constexpr Row kRows[] = {
      "limit list)"},
     {Error::kUserWritesTooMuch, kResourceExhausted,
      "etcdserver: this user writes more keys per second than it may (kvctl limit list)"},
+    {Error::kTooManyLimits, kResourceExhausted,
+     "etcdserver: too many limits: there can be 100 for prefixes and 100 for users (kvctl limit list)"},
     {Error::kWatchCanceled, kCanceledCode, "etcdserver: watch canceled"},
     {Error::kMemberExists, kFailedPrecondition, "etcdserver: member ID already exist"},
     {Error::kPeerUrlExists, kFailedPrecondition, "etcdserver: Peer URLs already exists"},

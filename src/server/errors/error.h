@@ -38,6 +38,7 @@ enum class [[nodiscard]] Error : uint8_t{
     kPrefixFull,
     kTooManyWrites,
     kUserWritesTooMuch,
+    kTooManyLimits,
     // Watch.
     kWatchCanceled,
     // Membership.

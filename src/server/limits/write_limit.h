@@ -23,6 +23,10 @@ struct WriteLimit {
   static constexpr std::string_view kPrefixKeys = "/_kvd/limits/";
   static constexpr std::string_view kUserKeys = "/_kvd/user-limits/";
   static constexpr std::array<std::string_view, 2> kKeys = {kPrefixKeys, kUserKeys};
+  // A further limit below one of kKeys is refused. Limits that are stored all the same are in force.
+  static constexpr size_t kMostLimits = 100;
+  // Of key and value together. A longer record is not a limit.
+  static constexpr size_t kMostBytes = 4096;
 
   std::string prefix = {};  // of the keys; unused if there is a user
   std::string user = {};
@@ -49,11 +53,13 @@ inline std::string ValueOf(const WriteLimit& limit) {
   return value.dump();
 }
 
-// Returns nothing if the key or the value is not valid for a limit.
+// Returns nothing if the key or the value is not valid for a limit. Members enforce exactly the valid ones.
 inline std::optional<WriteLimit> ParseLimit(std::string_view key, std::string_view value) {
+  if (key.size() + value.size() > WriteLimit::kMostBytes) return std::nullopt;
   WriteLimit limit;
   if (key.starts_with(WriteLimit::kPrefixKeys)) {
     limit.prefix = key.substr(WriteLimit::kPrefixKeys.size());
+    if (StoresLimit(limit.prefix)) return std::nullopt;
   } else if (key.starts_with(WriteLimit::kUserKeys) && key.size() > WriteLimit::kUserKeys.size()) {
     limit.user = key.substr(WriteLimit::kUserKeys.size());
   } else {

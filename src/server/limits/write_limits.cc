@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -19,8 +20,8 @@ namespace {
 
 // A record has about this much beside key and value: revisions, version and lengths.
 constexpr int64_t kRecordBytes = 16;
-// So many keys are searched for limits, deleted ones included.
-constexpr size_t kMostKeys = 1000;
+// No record of a valid limit is longer than this, with the largest revisions, version and lease.
+constexpr size_t kLongestLimitRecord = WriteLimit::kMostBytes + 64;
 
 // What a request adds to the keys of one limit, at most.
 struct Effect {
@@ -182,32 +183,46 @@ std::shared_ptr<const WriteLimits::Limits> WriteLimits::Current() {
   return limits_;
 }
 
-// Anybody may write there while there are no users, so a long or a wrong value must cost nothing.
 void WriteLimits::Load() {
-  std::vector<std::string> keys;
+  std::set<std::string> keys;
+  for (const auto& [key, limit] : by_key_) keys.insert(key);
+  const auto add = [&keys](std::string_view key, const auto& space) {
+    if (space.keys > 0) keys.emplace(key);
+  };
   for (std::string_view stored : WriteLimit::kKeys) {
-    const size_t most = keys.size() + kMostLimits;
-    store_.VisitKeys(base::KeyInterval::Between(stored, base::PrefixRangeEnd(stored)), kMostKeys,
-                     [&keys, most](std::string_view key, int64_t record_bytes) {
-                       if (record_bytes <= kMostLimitBytes) keys.emplace_back(key);
-                       return keys.size() < most;
-                     });
+    const std::string end = base::PrefixRangeEnd(stored);
+    std::string resume;
+    while (!store_.VisitSpace(base::KeyInterval::Between(stored, end), &resume, add)) {
+    }
   }
-  const std::shared_ptr<const Limits> before = Current();
+  for (const std::string& key : keys) Reload(key);
+  Publish();
+}
+
+// Anybody may write there while there are no users, so a long or a wrong value must cost nothing.
+void WriteLimits::Reload(const std::string& key) {
+  std::optional<WriteLimit> limit;
+  std::string record;
+  mvccpb::KeyValue kv;
+  if (store_.RecordBytes(key) <= kLongestLimitRecord && store_.GetAt(key, 0, &record) &&
+      kv.ParseFromString(record)) {
+    limit = ParseLimit(key, kv.value());
+  }
+  keys_->SetStored(key, limit.has_value());
+  if (!limit) {
+    by_key_.erase(key);
+    return;
+  }
+  // A limit that has not changed keeps its counts.
+  std::shared_ptr<Limit>& known = by_key_[key];
+  if (known == nullptr || known->limit() != *limit) {
+    known = std::make_shared<Limit>(*std::move(limit), clock_.Monotonic());
+  }
+}
+
+void WriteLimits::Publish() {
   auto limits = std::make_shared<Limits>();
-  for (const std::string& key : keys) {
-    std::string record;
-    mvccpb::KeyValue kv;
-    if (!store_.GetAt(key, 0, &record) || !kv.ParseFromString(record)) continue;
-    std::optional<WriteLimit> limit = ParseLimit(kv.key(), kv.value());
-    if (!limit) continue;
-    // A limit that has not changed keeps its counts.
-    const auto same =
-        std::find_if(before->begin(), before->end(),
-                     [&limit](const std::shared_ptr<Limit>& old) { return old->limit() == *limit; });
-    limits->push_back(same != before->end() ? *same
-                                            : std::make_shared<Limit>(*std::move(limit), clock_.Monotonic()));
-  }
+  for (const auto& [key, limit] : by_key_) limits->push_back(limit);
   const bool has_limits = !limits->empty();
   has_user_limits_ = std::any_of(limits->begin(), limits->end(), [](const std::shared_ptr<Limit>& limit) {
     return !limit->limit().user.empty();
@@ -219,8 +234,28 @@ void WriteLimits::Load() {
 
 Error WriteLimits::Admit(const Caller& caller, RequestField field, std::string_view request,
                          ApplyCallback* done) {
-  if (!has_limits_.load(std::memory_order_relaxed)) return Error::kOk;
   if (field != RequestField::kPut && field != RequestField::kTxn) return Error::kOk;
+  if (!MayPutLimit(field, request)) return AdmitWrites(caller, field, request, done);
+  const auto may_write = [&](std::string_view key) {
+    return auth_.CheckKeys(caller, AuthStore::Access::kWrite, key, {}) == Error::kOk;
+  };
+  std::optional<std::vector<std::string>> reserved = keys_->Reserve(field, request, may_write);
+  if (!reserved) return Error::kTooManyLimits;
+  if (const Error refused = AdmitWrites(caller, field, request, done); refused != Error::kOk) {
+    keys_->Release(*reserved);
+    return refused;
+  }
+  *done = [keys = keys_, reserved = *std::move(reserved),
+           done = std::move(*done)](ApplyOutcome&& outcome) mutable {
+    keys->Release(reserved);
+    done(std::move(outcome));
+  };
+  return Error::kOk;
+}
+
+Error WriteLimits::AdmitWrites(const Caller& caller, RequestField field, std::string_view request,
+                               ApplyCallback* done) {
+  if (!has_limits_.load(std::memory_order_relaxed)) return Error::kOk;
   const std::shared_ptr<const Limits> limits = Current();
   Measure measure(*limits, store_, auth_, caller);
   std::vector<Effect> effects = field == RequestField::kPut ? measure.OfPut(request) : measure.OfTxn(request);
@@ -259,9 +294,13 @@ void WriteLimits::OnCommit(int64_t first_revision, int64_t last_revision,
   next_.OnCommit(first_revision, last_revision, events);
   if (has_limits_.load(std::memory_order_relaxed)) CountPuts(events);
   user_writes_.clear();
-  const bool changes_limits = std::any_of(events.begin(), events.end(),
-                                          [](const storage::Event& event) { return StoresLimit(event.key); });
-  if (changes_limits) Load();
+  bool changes_limits = false;
+  for (const storage::Event& event : events) {
+    if (!StoresLimit(event.key)) continue;
+    Reload(std::string(event.key));
+    changes_limits = true;
+  }
+  if (changes_limits) Publish();
 }
 
 void WriteLimits::CountPuts(absl::Span<const storage::Event> events) {

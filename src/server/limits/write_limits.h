@@ -7,13 +7,14 @@
 //
 // Deletions are never refused: they make room, and give up locks.
 //
-// Without limits a request costs one atomic load.
+// Without limits a request costs one atomic load, and a look at its keys for new limits.
 //
 // Threads: Admit from any thread. The observer's functions run on the apply thread. Ownership: borrows everything.
 #pragma once
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -24,6 +25,7 @@
 #include "base/mutex.h"
 #include "server/auth/auth_store.h"
 #include "server/errors/error.h"
+#include "server/limits/limit_keys.h"
 #include "server/limits/write_limit.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/wire_codec.h"
@@ -37,10 +39,6 @@ namespace kvd::server {
 
 class WriteLimits final : public storage::StoreObserver {
  public:
-  // Further limits have no effect, and neither have keys and values that are longer than this together.
-  static constexpr size_t kMostLimits = 100;
-  static constexpr int64_t kMostLimitBytes = 4096;
-
   // Passes everything that it observes on to `next`.
   WriteLimits(const storage::Store& store, const AuthStore& auth, storage::StoreObserver& next,
               const base::Clock& clock)
@@ -51,7 +49,7 @@ class WriteLimits final : public storage::StoreObserver {
 
   // Whether a client's request may be proposed. If so, and if a limit counts it, *done is replaced by a callback that
   // also ends the count. A request that the caller has no permission for does not count: it is refused when it is
-  // applied. Errors: kPrefixFull, kTooManyWrites, kUserWritesTooMuch.
+  // applied. Errors: kPrefixFull, kTooManyWrites, kUserWritesTooMuch, kTooManyLimits.
   Error Admit(const Caller& caller, RequestField field, std::string_view request, ApplyCallback* done);
 
   // (apply) A request of this user made the changes of `revision`. OnCommit follows for them.
@@ -66,6 +64,10 @@ class WriteLimits final : public storage::StoreObserver {
   class Measure;
   using Limits = std::vector<std::shared_ptr<Limit>>;
 
+  Error AdmitWrites(const Caller& caller, RequestField field, std::string_view request, ApplyCallback* done);
+  // Takes the limit of this key from the store. Publish puts the changes in force.
+  void Reload(const std::string& key);
+  void Publish();
   std::shared_ptr<const Limits> Current();
   void CountPuts(absl::Span<const storage::Event> events);
 
@@ -81,6 +83,8 @@ class WriteLimits final : public storage::StoreObserver {
   };
   std::vector<UserWrite> user_writes_;
   bool has_user_limits_ = false;
+  std::map<std::string, std::shared_ptr<Limit>> by_key_;  // on the apply thread
+  const std::shared_ptr<LimitKeys> keys_ = std::make_shared<LimitKeys>();
   base::Mutex mutex_;
   std::shared_ptr<const Limits> limits_ ABSL_GUARDED_BY(mutex_) = std::make_shared<const Limits>();
 };

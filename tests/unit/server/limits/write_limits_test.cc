@@ -30,6 +30,11 @@ TEST(WriteLimit, ValuesRoundTrip) {
   }
 }
 
+TEST(WriteLimit, WhatMembersDoNotEnforce_IsInvalid) {
+  EXPECT_FALSE(ParseLimit("/_kvd/limits/" + std::string(5000, 'a'), R"({"max_bytes":5})"));
+  EXPECT_FALSE(ParseLimit("/_kvd/limits//_kvd/limits/", R"({"max_bytes":5})"));
+}
+
 TEST(WriteLimit, OfAUser) {
   const WriteLimit limit{.user = "ann", .writes_per_second = 7};
   EXPECT_EQ(KeyOf(limit), "/_kvd/user-limits/ann");
@@ -153,6 +158,96 @@ TEST_F(WriteLimitsTest, ALimitForAllKeys_LeavesTheSettingsAlone) {
   for (int i = 0; i < 10; ++i) Set("/a/", R"({"max_bytes":10000})");
   Set("", "nonsense");
   EXPECT_EQ(TryPut("a"), "") << "a limit that cannot be read has no effect";
+}
+
+constexpr char kTooManyLimits[] =
+    "8 etcdserver: too many limits: there can be 100 for prefixes and 100 for users (kvctl limit list)";
+
+class ManyLimitsTest : public WriteLimitsTest {
+ protected:
+  static pb::PutRequest LimitOf(const std::string& name) {
+    pb::PutRequest put;
+    put.set_key("/_kvd/limits//" + name + "/");
+    put.set_value(R"({"max_bytes":100})");
+    return put;
+  }
+  void SetMany(int count) {
+    for (int i = 0; i < count; ++i) Call<pb::PutResponse>("KV/Put", LimitOf(std::to_string(i)));
+  }
+  // As a member of etcd or of an older version proposes it: without counting.
+  void SetUncounted(const std::string& name) {
+    auto result = cluster_.Propose(0, RequestField::kPut, LimitOf(name).SerializeAsString());
+    ASSERT_TRUE(cluster_.RunUntil([&] { return result->finished; }));
+  }
+  bool IsInForce(const std::string& name) { return TryPut("/" + name + "/key", 1000) == kFull; }
+};
+
+TEST_F(ManyLimitsTest, OneTooMany_IsRefused) {
+  SetMany(100);
+  EXPECT_EQ(ErrorOf("KV/Put", LimitOf("a")), kTooManyLimits);
+  EXPECT_FALSE(IsInForce("a"));
+  EXPECT_TRUE(IsInForce("99"));
+  EXPECT_EQ(ErrorOf("KV/Put", LimitOf("7")), "0 ") << "a change is not a further limit";
+  Put("/_kvd/user-limits/ann", R"({"writes_per_second":1})");
+}
+
+TEST_F(ManyLimitsTest, InATransaction_EachBranchIsCounted) {
+  SetMany(99);
+  pb::TxnRequest two;
+  *two.add_failure()->mutable_request_put() = LimitOf("a");
+  *two.add_failure()->mutable_request_txn()->add_success()->mutable_request_put() = LimitOf("b");
+  EXPECT_EQ(ErrorOf("KV/Txn", two), kTooManyLimits);
+  pb::TxnRequest either;
+  *either.add_success()->mutable_request_put() = LimitOf("a");
+  *either.add_failure()->mutable_request_put() = LimitOf("b");
+  EXPECT_EQ(ErrorOf("KV/Txn", either), "0 ");
+  pb::TxnRequest exchange;
+  *exchange.add_success()->mutable_request_put() = LimitOf("b");
+  EXPECT_EQ(ErrorOf("KV/Txn", exchange), kTooManyLimits);
+  exchange.add_success()->mutable_request_delete_range()->set_key(LimitOf("a").key());
+  EXPECT_EQ(ErrorOf("KV/Txn", exchange), "0 ");
+  EXPECT_TRUE(IsInForce("b"));
+  EXPECT_FALSE(IsInForce("a"));
+}
+
+TEST_F(ManyLimitsTest, LimitsUnderWay_Count) {
+  SetMany(95);
+  std::vector<std::shared_ptr<support::FakeUnaryCall>> calls(20);
+  for (size_t i = 0; i < calls.size(); ++i) calls[i] = Start("KV/Put", LimitOf("new" + std::to_string(i)));
+  int accepted = 0;
+  for (const auto& call : calls) {
+    ASSERT_TRUE(cluster_.RunUntil([&] { return call->finished(); }));
+    accepted += call->error().empty() ? 1 : 0;
+  }
+  EXPECT_EQ(accepted, 5);
+}
+
+TEST_F(ManyLimitsTest, InvalidRecords_TakeNoPlace) {
+  for (int i = 0; i < 150; ++i) Set("/!" + std::to_string(i) + "/", "nonsense");
+  SetMany(100);
+  EXPECT_TRUE(IsInForce("99"));
+  EXPECT_EQ(ErrorOf("KV/Put", LimitOf("!1")), kTooManyLimits) << "a record that becomes valid is a new limit";
+}
+
+TEST_F(ManyLimitsTest, MoreThanAllowedInTheStore_AreAllInForce) {
+  for (int i = 0; i < 130; ++i) SetUncounted(std::to_string(i));
+  for (int i = 0; i < 130; ++i) EXPECT_TRUE(IsInForce(std::to_string(i))) << i;
+  EXPECT_EQ(ErrorOf("KV/Put", LimitOf("a")), kTooManyLimits);
+  EXPECT_EQ(ErrorOf("KV/Put", LimitOf("7")), "0 ");
+}
+
+TEST_F(ManyLimitsTest, RemovedLimits_HideNone) {
+  Call<pb::PutResponse>("KV/Put", LimitOf("z"));
+  for (int round = 0; round < 12; ++round) {
+    for (int i = 0; i < 99; ++i) {
+      Call<pb::PutResponse>("KV/Put", LimitOf("job" + std::to_string(round * 100 + i)));
+    }
+    pb::DeleteRangeRequest remove;
+    remove.set_key("/_kvd/limits//job");
+    remove.set_range_end("/_kvd/limits//joc");
+    Call<pb::DeleteRangeResponse>("KV/DeleteRange", remove);
+  }
+  EXPECT_TRUE(IsInForce("z"));
 }
 
 }  // namespace
