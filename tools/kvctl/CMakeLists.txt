@@ -41,6 +41,7 @@ add_library(kvctl_lib STATIC
   other_printers.cc
   password_prompt.cc
   printer.cc
+  quorum_check.cc
   role_commands.cc
   simple_printer.cc
   snapshot_commands.cc

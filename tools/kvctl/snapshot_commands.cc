@@ -1,12 +1,15 @@
 // snapshot save, status.
+#include <algorithm>
 #include <memory>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "command.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
+#include "quorum_check.h"
 #include "storage/image/image_reader.h"
 
 namespace kvd::ctl {
@@ -20,7 +23,11 @@ namespace image = storage::image;
 // complete.
 class SaveCommand final : public Command {
  public:
-  void DefineFlags(FlagSet& flags) override { flags_ = &flags; }
+  void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
+    flags.Bool("require-quorum", &require_quorum_,
+               "fail if the member cannot confirm with a quorum that it has all committed writes");
+  }
   bool shows_login_error() const override { return true; }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
@@ -46,16 +53,34 @@ class SaveCommand final : public Command {
   }
 
  private:
+  // A backup has what the member has applied. Without a quorum that can be any old state, which is still worth
+  // saving if the member is the last one.
+  absl::Status CatchUp(Session& session, const std::shared_ptr<grpc::Channel>& channel) const {
+    // --command-timeout may be hours, for a large backup.
+    const absl::Duration limit =
+        std::min(session.options().command_timeout, absl::Seconds(require_quorum_ ? 60 : 10));
+    const absl::Status quorum = ConfirmQuorum(session.client(), session.options(), channel, limit);
+    if (quorum.ok()) return quorum;
+    const std::string problem = base::StrCat(session.client().endpoints().front(),
+                                             " cannot confirm with a quorum that its data are current (",
+                                             absl::StripTrailingAsciiWhitespace(quorum.message()), ")");
+    if (require_quorum_) return absl::UnavailableError(problem + "; no backup was written");
+    session.err() << "Warning: " << problem
+                  << ". The backup may lack committed writes; --require-quorum makes this an error.\n";
+    return absl::OkStatus();
+  }
+
   absl::Status Receive(Session& session, FileSystem& fs, const std::string& path, std::string* version) {
     // A backup has no deadline unless the user sets one.
     const bool limited = flags_->Changed("command-timeout");
-    const absl::Time deadline =
-        limited ? absl::Now() + session.options().command_timeout : absl::InfiniteFuture();
     const auto channel = session.client().Connect(absl::Now() + session.options().command_timeout);
     if (!channel.ok()) return channel.status();
     if (grpc::Status login = session.client().LogIn(); !login.ok()) {
       return absl::UnavailableError(ErrorText(login));
     }
+    if (absl::Status current = CatchUp(session, *channel); !current.ok()) return current;
+    const absl::Time deadline =
+        limited ? absl::Now() + session.options().command_timeout : absl::InfiniteFuture();
     absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(path, FileSystem::Mode::kCreate);
     if (!file.ok()) return file.status();
     if (absl::Status status = (*file)->Truncate(0); !status.ok()) return status;
@@ -82,6 +107,7 @@ class SaveCommand final : public Command {
   }
 
   FlagSet* flags_ = nullptr;
+  bool require_quorum_ = false;
 };
 
 class SnapshotStatusCommand final : public Command {

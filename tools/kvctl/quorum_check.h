@@ -1,0 +1,20 @@
+// Finds out whether one member has everything that its cluster has committed.
+//
+// Thread-safety: as Client. It blocks.
+#pragma once
+
+#include <memory>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "client.h"
+
+namespace kvd::ctl {
+
+// OK if the member behind `channel` has applied all that was committed when the call began. The member is the
+// only endpoint of `client`; it may be a learner, and it may run etcd. Tries again until `limit` has passed, since
+// an election interrupts reads. Errors: kUnavailable with the last reason.
+absl::Status ConfirmQuorum(Client& client, const GlobalOptions& options,
+                           const std::shared_ptr<grpc::Channel>& channel, absl::Duration limit);
+
+}  // namespace kvd::ctl
