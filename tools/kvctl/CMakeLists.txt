@@ -35,6 +35,7 @@ add_library(kvctl_lib STATIC
   migrate_observer.cc
   migrate_plan.cc
   migrate_settings.cc
+  migrate_v2.cc
   mirror_command.cc
   old_commands.cc
   options.cc

@@ -40,7 +40,9 @@ absl::StatusOr<std::string> ReadPage(const GlobalOptions& options, const std::st
   absl::StatusOr<net::PeerResponse> response = loop.Http(url, request, limits, tls);
   if (!response.ok()) return response.status();
   if (response->status != 200) {
-    return absl::UnavailableError(base::StrCat("HTTP status ", response->status, ": ", response->body));
+    return absl::Status(
+        response->status == 401 ? absl::StatusCode::kUnauthenticated : absl::StatusCode::kUnavailable,
+        base::StrCat("HTTP status ", response->status, ": ", response->body));
   }
   return std::move(response->body);
 }

@@ -12,8 +12,8 @@
 namespace kvd::ctl {
 
 // `endpoint`: as in --endpoints. Uses the certificates, --dial-timeout and --command-timeout of `options`.
-// Errors: kInvalidArgument for certificates that cannot be used, kUnavailable for an answer other than 200,
-// and those of net::HttpClient.
+// Errors: kInvalidArgument for certificates that cannot be used, kUnauthenticated for the status 401,
+// kUnavailable for any other status but 200, and those of net::HttpClient.
 absl::StatusOr<std::string> ReadPage(const GlobalOptions& options, const std::string& endpoint,
                                      std::string_view path);
 

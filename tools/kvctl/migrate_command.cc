@@ -17,9 +17,11 @@
 #include "migrate_observer.h"
 #include "migrate_plan.h"
 #include "migrate_settings.h"
+#include "migrate_v2.h"
 #include "server/config/config.h"
 #include "server/config/url.h"
 #include "server/lease/lease_record.h"
+#include "server/membership/v2_store.h"
 #include "table.h"
 
 namespace kvd::ctl {
@@ -40,6 +42,7 @@ struct MigrateOptions {
   ServerProgram to = ServerProgram::kKvd;
   bool dry_run = false;
   bool yes = false;
+  bool drop_v2_data = false;
   std::string run;  // the command that starts a new member; empty: the operator does
   absl::Duration wait = absl::Hours(1);
 };
@@ -63,6 +66,9 @@ class Migration {
     absl::StatusOr<MigrateState> state = observer_.Observe();
     if (!state.ok()) return Fail(kExitError, std::string(state.status().message()));
     Describe(*state);
+    if (Exit exit = CheckV2Data(*state); !exit.ok()) {
+      return state->replacement.has_value() && !options_.dry_run ? Stopped(exit, *state) : exit;
+    }
     if (options_.dry_run) return ShowPlan(*state);
     if (NextMigrateStep(*state, options_.to).kind == Kind::kBegin) {
       if (Exit exit = CompareData(*state); !exit.ok()) return Stopped(exit, *state);
@@ -141,6 +147,36 @@ class Migration {
                              "`kvctl member recover NAME`: it gets a new copy of the data."));
   }
 
+  // The hashes that CompareData compares do not cover the data of the v2 API.
+  Exit CheckV2Data(const MigrateState& state) {
+    if (options_.to != ServerProgram::kKvd) return Success();
+    const V2Findings found = FindV2Data(session_.options(), state);
+    std::string note;
+    if (!found.paths.empty()) {
+      if (!options_.drop_v2_data)
+        return Fail(kExitError, "the cluster has " + server::V2Refusal(found.paths));
+      note = "The move drops these data of etcd's v2 API: " + server::DescribeV2Data(found.paths);
+    } else if (found.unknown) {
+      note = base::StrCat(
+          "No member serves the v2 API, so it is not known whether the cluster still has data of it.\n",
+          options_.drop_v2_data
+              ? "A new member drops such data, and names them in its log."
+              : base::StrCat("A new member that finds such data names them and exits, unless "
+                             "this command has ",
+                             server::kDropV2DataFlag, "."));
+    }
+    if (!note.empty() && note != v2_note_) Say(note);
+    v2_note_ = note;
+    return Success();
+  }
+
+  std::vector<std::string> FlagsOfNew(const MigrateState& state, const etcdserverpb::Member& old) const {
+    std::vector<std::string> flags = StartFlags(state, old, options_.to);
+    if (options_.drop_v2_data && options_.to == ServerProgram::kKvd)
+      flags.emplace_back(server::kDropV2DataFlag);
+    return flags;
+  }
+
   Exit ShowPlan(const MigrateState& state) {
     const MigrateStep step = NextMigrateStep(state, options_.to);
     if (step.kind == Kind::kStop || step.kind == Kind::kWait) return Fail(kExitError, step.reason);
@@ -176,7 +212,7 @@ class Migration {
       out() << " " << state.version.substr(0, state.version.rfind('.')) << " or newer";
     }
     out() << " with an empty data directory and the flags of the old member, but with\n";
-    for (const std::string& flag : StartFlags(state, old, options_.to)) out() << "      " << flag << "\n";
+    for (const std::string& flag : FlagsOfNew(state, old)) out() << "      " << flag << "\n";
     out() << "\n";
     out().flush();
   }
@@ -190,6 +226,8 @@ class Migration {
       case Kind::kWait:
         return Wait(step.reason);
       case Kind::kBegin:
+        // Clients may have written such data since the command began.
+        if (Exit exit = CheckV2Data(state); !exit.ok()) return exit;
         return Begin(*state.Find(step.member));
       case Kind::kForget:
         return Forget();
@@ -395,7 +433,7 @@ class Migration {
 
   // Runs the command of --run. It gets what the new member needs in environment variables.
   Exit RunHook(const MigrateState& state, const etcdserverpb::Member& old, const std::string& what) {
-    const std::vector<std::string> flags = StartFlags(state, old, options_.to);
+    const std::vector<std::string> flags = FlagsOfNew(state, old);
     const std::map<std::string, std::string> variables = {
         {"MIGRATE_STEP", what},
         {"MIGRATE_TO", std::string(ProgramName(options_.to))},
@@ -477,6 +515,7 @@ class Migration {
   std::set<std::string> stopped_, started_;  // names of members that this run has had stopped and started
   bool dropped_ = false;                     // whether a learner of the wrong program was removed
   std::string waits_for_;                    // the last reason that was shown
+  std::string v2_note_;                      // the last one that was shown
   bool waited_ = false;                      // whether the last step has called Wait
   std::optional<absl::Time> waits_since_;
   std::optional<absl::Time> deadline_;  // for the member that is to stop or to catch up
@@ -494,6 +533,9 @@ class MigrateCommand final : public Command {
         "shell command that stops the old member (MIGRATE_STEP=stop), then starts the new one (start), as "
         "MIGRATE_NAME, MIGRATE_HOST, MIGRATE_TO, MIGRATE_FLAGS, MIGRATE_PEER_URLS and "
         "MIGRATE_CLIENT_URLS say");
+    flags.String(
+        "v2-deprecation", &v2_deprecation_,
+        "write-only: stop if etcd has data of its v2 API; write-only-drop-data: go on, and lose them");
     flags.Duration("wait", &options_.wait, "how long to wait until a new member has caught up");
     flags.String(
         "settings", &settings_,
@@ -505,6 +547,10 @@ class MigrateCommand final : public Command {
     if (!args.empty()) return Fail(kExitBadArgs, "migrate takes no arguments");
     if (to_ != "kvd" && to_ != "etcd") return Fail(kExitBadArgs, "--to must be kvd or etcd");
     options_.to = to_ == "kvd" ? ServerProgram::kKvd : ServerProgram::kEtcd;
+    options_.drop_v2_data = server::DropsV2Data(v2_deprecation_);
+    if (!options_.drop_v2_data && v2_deprecation_ != "write-only") {
+      return Fail(kExitBadArgs, "--v2-deprecation must be write-only or write-only-drop-data");
+    }
     if (!settings_.empty()) {
       if (Exit exit = ShowSettings(session); !exit.ok()) return exit;
     }
@@ -523,7 +569,7 @@ class MigrateCommand final : public Command {
     return Success();
   }
 
-  std::string to_ = "kvd", settings_;
+  std::string to_ = "kvd", settings_, v2_deprecation_ = "write-only";
   MigrateOptions options_;
 };
 

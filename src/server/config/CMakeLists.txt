@@ -1,6 +1,7 @@
 kvd_part(server config
   SOURCES
     auth_token.cc
+    backup_settings.cc
     bootstrap_checks.cc
     config.cc
     config_file.cc

@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/config/flag.h"
+#include "server/membership/v2_store.h"
 
 namespace kvd::server {
 namespace {
@@ -141,13 +142,7 @@ absl::Status CheckLimits(const Config& config) {
     return Invalid(base::StrCat("--memory-limit must be at least ", kMinMemoryLimit,
                                 ", or 0 for none (set to ", *config.memory_limit, ")"));
   }
-  if (config.backup_sync_interval < std::chrono::seconds(1)) {
-    return Invalid("--backup-sync-interval must be at least 1s");
-  }
-  if (config.backup_base_interval < std::chrono::minutes(1)) {
-    return Invalid("--backup-base-interval must be at least 1m");
-  }
-  if (config.backup_retention < Duration::zero()) return Invalid("--backup-retention must not be negative");
+  if (absl::Status backup = config_internal::CheckBackup(config); !backup.ok()) return backup;
   if (config.max_txn_ops == 0) return Invalid("--max-txn-ops must be >0");
   if (config.max_concurrent_streams == 0) return Invalid("--max-concurrent-streams must be >0");
   if (config.bcrypt_cost < 4 || config.bcrypt_cost > 31) {
@@ -302,6 +297,10 @@ void Advise(const Config& config, std::vector<Notice>& warnings) {
          "LeaseCheckpointPersist",
          {}});
   }
+  if (config.v2_deprecation != Config().v2_deprecation && !config.MayDropV2Data()) {
+    warnings.push_back({"--v2-deprecation is ignored: the v2 API is not served, and its data stop a takeover",
+                        {{"value", config.v2_deprecation}}});
+  }
   if (config.unsafe_no_fsync) {
     warnings.push_back({"--unsafe-no-fsync: a crash of the machine will lose acknowledged writes", {}});
   }
@@ -382,6 +381,10 @@ bool Config::ServesClientsWithTls() const {
     }
   }
   return false;
+}
+
+bool Config::MayDropV2Data() const {
+  return DropsV2Data(v2_deprecation);
 }
 
 std::string Config::MemberDir() const {

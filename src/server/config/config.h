@@ -230,7 +230,10 @@ struct Config {
   // --- unsafe
   bool force_new_cluster = false;
   bool unsafe_no_fsync = false;
+  std::string v2_deprecation = "write-only";
 
+  // Whether --v2-deprecation lets the member go on without the data of etcd's v2 API.
+  bool MayDropV2Data() const;
   // Whether the members of a new cluster find each other through a discovery service.
   bool ShouldDiscover() const { return !discovery_url.empty() || !discovery.endpoints.empty(); }
 

@@ -106,9 +106,17 @@ absl::Status Reader::ReadValue(const std::string& key, const Flag& flag, const Y
   } else {
     return Wrong(key, "a map is not expected");
   }
-  // In the file a duration is a number of nanoseconds, or a text with a unit.
-  int64_t nanoseconds = 0;
-  if (IsDuration(flag) && absl::SimpleAtoi(value, &nanoseconds)) value = base::StrCat(nanoseconds, "ns");
+  // In the file a duration of etcd is a number of nanoseconds, or a text with a unit.
+  if (int64_t nanoseconds = 0; IsDuration(flag) && absl::SimpleAtoi(value, &nanoseconds)) {
+    const bool is_own = flag.group == FlagGroup::kBackup && nanoseconds != 0;
+    if (!is_own || IsBackupNanoseconds(flag, nanoseconds)) {
+      value = base::StrCat(nanoseconds, "ns");
+      if (is_own) {
+        warnings_.push_back({"a duration without a unit is read as nanoseconds; write it with a unit",
+                             {{"key", key}, {"duration", FormatDuration(Duration(nanoseconds))}}});
+      }
+    }
+  }
   // An empty list of URLs means the default.
   if (value.empty() && std::holds_alternative<UrlsField>(Resolve(flag).target)) return absl::OkStatus();
   // etcd's sample file has this value, so it must be accepted.

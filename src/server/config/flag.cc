@@ -80,6 +80,9 @@ struct Setter {
   absl::Status operator()(DurationField field) const {
     auto duration = ParseDuration(value);
     if (duration.ok()) field(draft.config) = *duration;
+    if (!duration.ok() && flag.group == FlagGroup::kBackup) {
+      return Invalid("parse error: a duration needs the unit s, m or h, as in 10s or 168h");
+    }
     return duration.status();
   }
   absl::Status operator()(StringField field) const {

@@ -121,6 +121,11 @@ absl::Status CheckBootstrap(const Config& config);
 // Checks the TLS settings against the URLs, without reading the files. Errors: kInvalidArgument, with etcd's
 // text if etcd has one.
 absl::Status CheckTls(const Config& config);
+// Checks the durations of the archive. Errors: kInvalidArgument.
+absl::Status CheckBackup(const Config& config);
+// Whether a number without a unit, as a duration of the archive in a file, is so large that only nanoseconds
+// can be meant. Programs that write files for etcd give durations in this form.
+bool IsBackupNanoseconds(const Flag& flag, int64_t number);
 // Adds a warning for each TLS setting that is ignored.
 void AdviseTls(const Config& config, std::vector<Notice>& warnings);
 // Reads a configuration file's text into `draft`. Unknown keys go to `warnings`, the keys seen to `seen`.

@@ -299,7 +299,7 @@ std::vector<Flag> SecurityFlags() {
       {"backup-base-interval", kBackup, FIELD(DurationField, backup_base_interval), kActive,
        "Time between two copies of the whole database in the archive; a restore starts from one.", ""},
       {"backup-retention", kBackup, FIELD(DurationField, backup_retention), kActive,
-       "How far back the archive reaches; older parts are removed. 0: nothing is.", ""},
+       "How far back the archive reaches, with a unit: 168h. Older parts are removed. 0: nothing is.", ""},
       {"backup-encryption-key-file", kBackup, FIELD(StringField, backup_encryption_key_file), kActive,
        "File with the key that the archive is encrypted with, as `openssl rand -hex 32` makes it.", ""},
       {"auth-token", kAuth, FIELD(StringField, auth_token), kActive,
@@ -373,6 +373,10 @@ std::vector<Flag> OperationFlags() {
        "Make a cluster of this member alone, with its data; also where its log is lost.", ""},
       {"unsafe-no-fsync", kUnsafe, FIELD(BoolField, unsafe_no_fsync), kActive,
        "Never wait for the disk; a crash of the machine loses data.", ""},
+      {"v2-deprecation", kUnsafe, FIELD(StringField, v2_deprecation), kActive,
+       "write-only: do not take over or join where etcd has data of its v2 API. write-only-drop-data: go on "
+       "without these data.",
+       ""},
   };
 }
 
@@ -427,7 +431,6 @@ std::vector<Flag> GoneFlags() {
       {"proxy", kHistory, CustomField{SetProxy, GetNothing}, kIgnored, kNoV2, ""},
       {"enable-v2", kHistory, OddField{true}, kIgnored, kNoV2, ""},
       {"experimental-enable-v2v3", kHistory, OddField{false}, kIgnored, kNoV2, ""},
-      {"v2-deprecation", kHistory, OddField{false}, kIgnored, kNoV2, ""},
       {"proxy-failure-wait", kHistory, OddField{false}, kIgnored, kNoV2, ""},
       {"proxy-refresh-interval", kHistory, OddField{false}, kIgnored, kNoV2, ""},
       {"proxy-dial-timeout", kHistory, OddField{false}, kIgnored, kNoV2, ""},

@@ -70,6 +70,8 @@ class Parser {
   void NoteIfOld(const Flag& flag);
   void DropDefaults();
   void ReportKept();
+  void ReportUnused();
+  void ReportHiddenByFile();
   bool Given(std::string_view name) const { return given_.count(std::string(name)) != 0; }
   bool Stop(ParseResult result) {
     result_ = std::move(result);
@@ -248,6 +250,43 @@ void Parser::ReportKept() {
   }
 }
 
+// Warns about kvd's own settings that other settings leave without an effect.
+void Parser::ReportUnused() {
+  const Config& config = draft_.config;
+  const Draft defaults = config_internal::NewDraft();
+  const auto report = [this](std::string_view flag, std::string_view why) {
+    result_.warnings.push_back({base::StrCat("--", flag, " has no effect ", why), {}});
+  };
+  for (const Flag& flag : config_internal::FlagTable()) {
+    if (!Given(flag.name) || GetFlag(flag, draft_) == GetFlag(flag, defaults)) continue;
+    if (flag.group == config_internal::FlagGroup::kBackup && config.backup_to.empty()) {
+      report(flag.name, "without --backup-to: no archive is written");
+    } else if (flag.name == "audit-log-requests" && config.audit_log.empty()) {
+      report(flag.name, "without --audit-log: no audit log is written");
+    }
+  }
+  if (Given("auto-promote-learners") && !config.auto_promote_learners &&
+      config.initial_cluster_state == ClusterState::kAuto) {
+    report("auto-promote-learners=false", "with --initial-cluster-state=auto, which promotes learners");
+  }
+}
+
+// As in etcd, a configuration file replaces all flags and variables.
+void Parser::ReportHiddenByFile() {
+  std::string names;
+  for (const Flag& flag : config_internal::FlagTable()) {
+    if (flag.group == config_internal::FlagGroup::kMisc) continue;
+    if (by_argument_.count(std::string(flag.name)) != 0) base::StrAppend(&names, " --", flag.name);
+    for (const std::string& variable : {EnvName("ETCD", flag.name), EnvName("KVD", flag.name)}) {
+      if (!Environment(variable).empty()) base::StrAppend(&names, " ", variable);
+    }
+  }
+  if (names.empty()) return;
+  result_.warnings.push_back(
+      {"flags and variables have no effect beside --config-file; put them into the file",
+       {{"settings", names.substr(1)}}});
+}
+
 bool Parser::Complete() {
   DropDefaults();
   Config& config = draft_.config;
@@ -257,6 +296,7 @@ bool Parser::Complete() {
   if (absl::Status status = Validate(config); !status.ok())
     return Stop(Failed(base::FromAbsl(status.message())));
   ReportKept();
+  ReportUnused();
   return true;
 }
 
@@ -273,6 +313,7 @@ ParseResult Parser::Run() {
   if (!path.empty()) {
     result_.warnings.clear();
     if (!ReadFile(path)) return std::move(result_);
+    ReportHiddenByFile();
   } else {
     if (!ReadEnvironment()) return std::move(result_);
     if (Given("listen-client-urls") && !Given("advertise-client-urls"))

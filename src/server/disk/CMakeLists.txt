@@ -18,6 +18,7 @@ kvd_part(server disk
     snapshot_membership.cc
     snapshot_records.cc
     staged_directory.cc
+    v2_keys.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_wal kvd_server_membership absl::status absl::statusor
     absl::function_ref absl::synchronization
   PRIVATE_DEPS kvd_storage_image kvd_server_auth kvd_server_requests kvd_proto absl::strings)

@@ -130,12 +130,14 @@ absl::StatusOr<LogTail> ReadLogTail(base::FileSystem& fs, const DiskOptions& opt
   return tail;
 }
 
-// Reads the *.snap file at the log's marker: snappb.Snapshot{crc=1, data=2}, whose data is a raftpb.Snapshot.
-// Nothing if it is missing or damaged.
+std::string MembersFileName(uint64_t term, uint64_t index) {
+  return absl::StrFormat("%016x-%016x%s", term, index, base::ToAbsl(kMembersSuffix));
+}
+
+// Reads a *.snap file: snappb.Snapshot{crc=1, data=2}, whose data is a raftpb.Snapshot. Nothing if it is missing
+// or damaged.
 std::optional<raftpb::Snapshot> ReadMembersFile(base::FileSystem& fs, const DiskOptions& options,
-                                                const raft::SnapshotMeta& at) {
-  const std::string name =
-      absl::StrFormat("%016x-%016x%s", uint64_t{at.term}, uint64_t{at.index}, base::ToAbsl(kMembersSuffix));
+                                                const std::string& name) {
   const absl::StatusOr<std::string> bytes = base::ReadFile(fs, base::JoinPath(options.snap_dir, name));
   if (!bytes.ok()) return std::nullopt;
   uint64_t crc = 0;
@@ -151,6 +153,52 @@ std::optional<raftpb::Snapshot> ReadMembersFile(base::FileSystem& fs, const Disk
     return std::nullopt;
   }
   return snapshot;
+}
+
+// The newest *.snap file that can be read.
+std::optional<raftpb::Snapshot> ReadNewestMembersFile(base::FileSystem& fs, const DiskOptions& options) {
+  std::vector<std::string> names = fs.List(options.snap_dir).value_or(std::vector<std::string>());
+  std::sort(names.rbegin(), names.rend());
+  for (const std::string& name : names) {
+    if (!name.ends_with(kMembersSuffix)) continue;
+    if (std::optional<raftpb::Snapshot> snapshot = ReadMembersFile(fs, options, name)) return snapshot;
+  }
+  return std::nullopt;
+}
+
+void ReplayV2(const DatabaseHead& head, const std::vector<raft::Entry>& entries, V2Keys* keys) {
+  if (head.term == 0) keys->UseRulesOfEtcd34();
+  for (const raft::Entry& entry : entries) {
+    if (entry.type == raft::EntryType::kConfChange && entry.index <= head.index) {
+      const std::optional<raft::ConfChange> change = raft::DecodeConfChange(entry.data.view());
+      if (!change || !head.Knows(change->node)) continue;  // etcd has refused it
+    }
+    keys->Apply(entry);
+  }
+}
+
+// The v2 store after the whole log. The last entries count too: the commit index on disk may be behind.
+// `at_marker`: the *.snap file at the start of `log`.
+V2Keys FindV2Keys(base::FileSystem& fs, const DiskOptions& options, const DatabaseHead& head,
+                  const LogTail& log, const std::optional<raftpb::Snapshot>& at_marker) {
+  V2Keys keys;
+  if (at_marker) {
+    keys = V2Keys::FromSnapshot(at_marker->data());
+  } else if (log.start.index > 0) {
+    // As etcd does, begin with an older file, or with the first entry.
+    wal::SnapshotMarker from;
+    if (const std::optional<raftpb::Snapshot> older = ReadNewestMembersFile(fs, options)) {
+      keys = V2Keys::FromSnapshot(older->data());
+      from.index = raft::Index(older->metadata().index());
+      from.term = raft::Term(older->metadata().term());
+    }
+    if (absl::StatusOr<wal::Contents> longer = wal::Wal::Read(fs, options.wal_dir, from); longer.ok()) {
+      ReplayV2(head, RemoveReplaced(FromWal(longer->entries), from.term), &keys);
+      return keys;
+    }
+  }
+  ReplayV2(head, log.entries, &keys);
+  return keys;
 }
 
 // Finds the membership after the entry `state->applied`.
@@ -336,9 +384,15 @@ absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions&
   if (!has_log) {
     state.applied.term = head->term;
     UseMembersOf(*head, &state);
+    if (const std::optional<raftpb::Snapshot> newest = ReadNewestMembersFile(fs, options)) {
+      state.v2_keys = V2Keys::FromSnapshot(newest->data());
+    }
     return state;
   }
-  const MembershipFinder finder(*head, log, ReadMembersFile(fs, options, log.start));
+  std::optional<raftpb::Snapshot> at_marker =
+      ReadMembersFile(fs, options, MembersFileName(log.start.term, log.start.index));
+  state.v2_keys = FindV2Keys(fs, options, *head, log, at_marker);
+  const MembershipFinder finder(*head, log, std::move(at_marker));
   state.applied.conf_state = finder.conf();
   if (absl::Status fits = CheckBelongsToLog(options, *head, log, &state); !fits.ok()) return fits;
   state.applied.term = state.ahead_of_log ? head->term : log.TermAt(head->index);
@@ -351,6 +405,14 @@ absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions&
   if (!members.ok()) return members.status();
   state.members = *std::move(members);
   return state;
+}
+
+absl::Status CheckV2Data(const DiskOptions& options, const EtcdState& state, base::Nanos now) {
+  const std::vector<std::string> paths = state.v2_keys.Paths(now);
+  if (paths.empty()) return absl::OkStatus();
+  if (!options.may_drop_v2_data) return absl::FailedPreconditionError("the member has " + V2Refusal(paths));
+  KVD_LOG(kWarn, "dropping data of etcd's v2 API", {"data", DescribeV2Data(paths)});
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::string> EtcdBeforeDir(base::FileSystem& fs, const DiskOptions& options) {

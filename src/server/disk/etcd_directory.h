@@ -4,8 +4,8 @@
 //   <data-dir>/member/snap/db                   etcd's database
 //   <data-dir>/member/snap/<index>.snap.db      a database that another member has sent, and that etcd has
 //                                               not put in the place of its own yet
-//   <data-dir>/member/snap/<term>-<index>.snap  the members at one index. etcd 3.4 and 3.5 trust this file,
-//                                               and not their database
+//   <data-dir>/member/snap/<term>-<index>.snap  the members and the data of the v2 API at one index. etcd 3.4
+//                                               and 3.5 trust this file, and not their database
 //   <data-dir>/member/etcd-before/              where the databases are after the takeover. No start reads
 //                                               it. If etcd has run again since, etcd-before-2 has the next
 //
@@ -21,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "raft/types.h"
 #include "server/disk/database_import.h"
+#include "server/disk/v2_keys.h"
 
 namespace kvd::base {
 class FileLock;
@@ -47,6 +48,7 @@ struct EtcdState {
   // Whether the log ends before `applied`. etcd may write the effects of an entry to its database before the
   // entry is in its log.
   bool ahead_of_log = false;
+  V2Keys v2_keys;  // after the last entry of the log
 };
 
 // Reads and checks the state in the directory with etcd's database at `path`. Without a log, the membership
@@ -54,6 +56,10 @@ struct EtcdState {
 // etcd, and for a log and a database that do not belong together.
 absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions& options,
                                         const std::string& path, bool has_log);
+
+// Whether the takeover may go on without the data of etcd's v2 API. If so, logs what it drops. `now`: since 1970.
+// Errors: kFailedPrecondition.
+absl::Status CheckV2Data(const DiskOptions& options, const EtcdState& state, base::Nanos now);
 
 // The last entry whose effects the database at `path` has. Errors: kDataLoss.
 absl::StatusOr<raft::Index> EtcdAppliedIndex(base::FileSystem& fs, const std::string& path);

@@ -377,6 +377,12 @@ absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<Dat
 absl::StatusOr<std::unique_ptr<storage::Store>> MemberDisk::OpenStore(bool has_log, bool has_database,
                                                                       const std::string& etcds) {
   if (!has_database) return TakeOverFromEtcd(has_log, etcds);
+  if (!etcds.empty() && !options_.may_drop_v2_data) {
+    // etcd may have run after an incomplete takeover. Writes of the v2 API do not always change its database.
+    const absl::StatusOr<EtcdState> etcd = ReadEtcdState(fs_, options_, etcds, has_log);
+    absl::Status v2 = etcd.ok() ? CheckV2Data(options_, *etcd, background_.clock().Wall()) : absl::OkStatus();
+    if (!v2.ok()) return v2;
+  }
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.Open(databases_.active());
   if (!store.ok() || etcds.empty()) return store;
   // Either an earlier start has taken over etcd's data, and ended before it moved the files away. Or etcd has
@@ -396,6 +402,8 @@ absl::StatusOr<std::unique_ptr<storage::Store>> MemberDisk::TakeOverFromEtcd(boo
   };
   const absl::StatusOr<EtcdState> etcd = ReadEtcdState(fs_, options_, etcds, has_log);
   if (!etcd.ok()) return unchanged(etcd.status());
+  if (absl::Status v2 = CheckV2Data(options_, *etcd, background_.clock().Wall()); !v2.ok())
+    return unchanged(v2);
   KVD_LOG(kInfo, "building the database from that of etcd", {"path", etcd->database},
           {"applied-index", etcd->applied.index});
   const absl::StatusOr<bool> existed = fs_.Exists(options_.backend_dir);

@@ -13,6 +13,7 @@ kvd_part(server member
     peer_metrics.cc
     run_member.cc
     thread_delays.cc
+    v2_guard.cc
   DEPS kvd_base kvd_server_config
   PRIVATE_DEPS kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_audit
     kvd_server_bootstrap kvd_server_compaction kvd_server_gate kvd_server_gateway kvd_server_http kvd_server_membership

@@ -25,6 +25,7 @@
 #include "server/member/node_metrics.h"
 #include "server/member/part_options.h"
 #include "server/member/peer_metrics.h"
+#include "server/member/v2_guard.h"
 #include "server/membership/version.h"
 #include "server/metrics/metrics.h"
 #include "server/node/node.h"
@@ -75,6 +76,7 @@ struct MemberServer::Impl {
   std::unique_ptr<JwtTokens> jwt;  // null: tokens are simple ones
   std::unique_ptr<MemberDisk> disk;
   std::unique_ptr<PeerLink> peers;
+  std::unique_ptr<V2Guard> v2_guard;
   std::unique_ptr<Node> node;
   std::unique_ptr<Gate> gate;
   std::unique_ptr<ClientPorts> clients;
@@ -220,8 +222,18 @@ absl::Status MemberServer::Impl::Start() {
           {"local-member-id", base::HexId(state->member_id)}, {"cluster-id", base::HexId(state->cluster_id)},
           {"name", config.name}, {"data-dir", config.data_dir},
           {"revision", state->store->current_revision()});
+  v2_guard = std::make_unique<V2Guard>(V2Guard::Options{.member_dir = config.MemberDir(),
+                                                        .is_new = how->mode != StartMode::kRestart,
+                                                        .joins = how->mode == StartMode::kJoin,
+                                                        .may_drop = config.MayDropV2Data(),
+                                                        .log_at_start = state->log->LastIndex()},
+                                       fs, threads.background.clock());
+  if (absl::Status loaded = v2_guard->Load(); !loaded.ok()) return loaded;
   Node::Events events;
+  events.on_v2_entry = [this](const raft::Entry& entry) { v2_guard->OnEntry(entry); };
+  events.on_v2_store = [this](std::string_view json) { v2_guard->OnSnapshot(json); };
   events.on_ready = [this] {
+    if (absl::Status v2 = v2_guard->CheckCaughtUp(*node->cluster().View()); !v2.ok()) return End(v2);
     clients->Serve();
     if (options.on_ready) options.on_ready();
   };

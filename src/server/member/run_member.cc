@@ -161,7 +161,8 @@ int RunMember(const ParseResult& parsed, int* signal_out) {
   int code = 1;
   if (const auto descriptors = PrepareDescriptors(); descriptors.ok()) {
     code = RunUntilStopped(parsed.config, *descriptors, stop, signal_out);
-    KVD_LOG(kInfo, "closed kvd server");
+    // After a failure, the last line of the log is its cause.
+    if (code == 0) KVD_LOG(kInfo, "closed kvd server");
   } else {
     KVD_LOG(kFatal, base::FromAbsl(descriptors.status().message()));
   }

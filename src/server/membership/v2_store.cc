@@ -3,6 +3,7 @@
 #include <map>
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/membership/json.h"
@@ -117,6 +118,35 @@ std::string EncodeV2Store(const ClusterView& cluster) {
   std::string out = "{\"Root\":";
   Append(&out, "/", root);
   return out + ",\"CurrentIndex\":0,\"CurrentVersion\":2}";
+}
+
+bool DropsV2Data(std::string_view deprecation) {
+  return deprecation == "write-only-drop-data" || deprecation == "write-only-skip-check" ||
+         deprecation == "gone";
+}
+
+std::string DescribeV2Data(const std::vector<std::string>& paths) {
+  constexpr size_t kMostNames = 20;
+  constexpr size_t kLongestName = 200;
+  constexpr std::pair<std::string_view, std::string_view> kKinds[] = {
+      {"/1/", "/"}, {"/2/users/", "user "}, {"/2/roles/", "role "}};
+  std::string text;
+  for (size_t i = 0; i < paths.size() && i < kMostNames; ++i) {
+    std::string name = paths[i];
+    for (const auto& [prefix, shown] : kKinds) {
+      if (paths[i].starts_with(prefix)) name.replace(0, prefix.size(), shown);
+    }
+    if (name.size() > kLongestName) name = name.substr(0, kLongestName) + "...";
+    base::StrAppend(&text, i == 0 ? "" : ", ", absl::Utf8SafeCHexEscape(name));
+  }
+  if (paths.size() > kMostNames) base::StrAppend(&text, ", and ", paths.size() - kMostNames, " more");
+  return text;
+}
+
+std::string V2Refusal(const std::vector<std::string>& paths) {
+  return base::StrCat("data of etcd's v2 API, which kvd would lose: ", DescribeV2Data(paths),
+                      ". Copy them to the v3 API and delete them with etcd, or accept the loss with ",
+                      kDropV2DataFlag);
 }
 
 }  // namespace kvd::server

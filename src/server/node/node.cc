@@ -95,6 +95,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
     : options_(std::move(options)),
       executors_(executors),
       on_disk_failure_(std::move(events.on_disk_failure)),
+      on_v2_entry_(std::move(events.on_v2_entry)),
+      on_v2_store_(std::move(events.on_v2_store)),
       network_(network),
       member_id_(state.member_id),
       cluster_id_(state.cluster_id),
@@ -216,6 +218,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
   hooks.on_user_write = [this](std::string_view user, int64_t revision) {
     limits_->OnUserWrite(user, revision);
   };
+  hooks.on_v2_entry = on_v2_entry_;
   hooks.on_membership = [this] {
     own_membership_->OnMembership();
     log_trimmer_->OnMembership();
@@ -296,6 +299,7 @@ void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
 }
 
 bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
+  if (on_v2_store_) on_v2_store_(snapshot.data.view());
   const absl::Status installed = snapshots_->Install(snapshot);
   if (!installed.ok()) {
     OnDiskFailure(installed);

@@ -70,6 +70,10 @@ class Node final : public PeerReceiver, public HeaderSource {
     // The data of this member differ from those of the majority (corruption_check.h): the process stops without
     // serving clients. May be empty.
     std::function<void()> on_fenced = nullptr;
+    // These two are called any number of times, on the apply executor, and may be empty: with an entry that changes
+    // the store of etcd's v2 API, and with that store in a snapshot that is about to be installed.
+    std::function<void(const raft::Entry&)> on_v2_entry = nullptr;
+    std::function<void(std::string_view json)> on_v2_store = nullptr;
   };
 
   // `members`: the cluster as it is known now. The log may name others.
@@ -155,6 +159,8 @@ class Node final : public PeerReceiver, public HeaderSource {
   const NodeOptions options_;
   const NodeExecutors executors_;
   const std::function<void(const absl::Status&)> on_disk_failure_;
+  const std::function<void(const raft::Entry&)> on_v2_entry_;
+  const std::function<void(std::string_view json)> on_v2_store_;
   PeerNetwork& network_;
   const uint64_t member_id_;
   const uint64_t cluster_id_;

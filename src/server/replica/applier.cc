@@ -321,6 +321,11 @@ void Applier::ApplyEntry(const raft::Entry& entry, Batch& batch) {
       hooks_.on_user_write(request.caller.user, revision);
     }
   }
+  if ((request.field == RequestField::kV2Request || request.field == RequestField::kClusterVersionSet ||
+       request.field == RequestField::kClusterMemberAttrSet) &&
+      hooks_.on_v2_entry) {
+    hooks_.on_v2_entry(entry);
+  }
   batch.CountEntry(request.field, entry);
 }
 
@@ -654,6 +659,7 @@ void Applier::FinishConfChange(const raft::Entry& entry, const raft::ConfChange&
   changing_conf_ = false;
   Publish(entry.index, entry.term, entry.data.size());
   if (changes) {
+    if (hooks_.on_v2_entry) hooks_.on_v2_entry(entry);
     hooks_.on_membership();
     if (change.type == raft::ConfChangeType::kRemoveNode && change.node == parts_.member_id)
       hooks_.on_removed();

@@ -58,6 +58,8 @@ class Applier final : public CommitSink {
     // A request of this user has changed keys, as the given revision. Called before the store's observer. May be
     // null.
     std::function<void(std::string_view user, int64_t revision)> on_user_write = nullptr;
+    // An entry has taken effect that changes the store of the v2 API on members of etcd 3.5. May be null.
+    std::function<void(const raft::Entry&)> on_v2_entry = nullptr;
     // A member joined, left or changed its URLs.
     std::function<void()> on_membership;
     // This member was removed.

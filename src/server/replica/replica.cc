@@ -63,6 +63,7 @@ Replica::Replica(Options options, Executors executors, const StateMachine& machi
                     },
                 .on_applied = [this](const Applier::Applied& applied) { OnApplied(applied); },
                 .on_user_write = hooks_.on_user_write,
+                .on_v2_entry = hooks_.on_v2_entry,
                 .on_membership = hooks_.on_membership,
                 .on_removed = hooks_.on_removed,
                 .install_snapshot = hooks_.install_snapshot}),

@@ -24,6 +24,66 @@ ParseResult Load(const std::string& text, std::vector<std::string> args = {},
   return ParseCommandLine(args, env, host_access);
 }
 
+std::string WarningsOf(const ParseResult& result) {
+  std::string text;
+  for (const Notice& notice : result.warnings) {
+    text += notice.message;
+    for (const auto& [name, value] : notice.fields) text.append(" ").append(value);
+    text += "\n";
+  }
+  return text;
+}
+
+TEST(ConfigFile, DurationOfTheArchiveWithoutUnit_IsRefused) {
+  for (const std::string key : {"backup-retention", "backup-base-interval", "backup-sync-interval"}) {
+    for (const char* value : {"168", "'168'", "+168", "-1", "604800", "604800000", "1.5", "7d"}) {
+      const ParseResult result = Load(key + ": " + value);
+      EXPECT_EQ(result.exit_code, 1) << key << ": " << value;
+      EXPECT_THAT(result.err, testing::AllOf(HasSubstr(key), HasSubstr("needs the unit")));
+    }
+  }
+  EXPECT_EQ(Load("backup-retention: 1209600000").exit_code, 1) << "two weeks in milliseconds";
+  EXPECT_THAT(ParseCommandLine({"--backup-retention=168"}, {}).err, HasSubstr("needs the unit"));
+  EXPECT_THAT(ParseCommandLine({}, {"KVD_BACKUP_RETENTION=168"}).err, HasSubstr("needs the unit"));
+}
+
+TEST(ConfigFile, DurationOfTheArchive_KeepsItsClearForms) {
+  EXPECT_EQ(Load("backup-retention: 48h").config.backup_retention, std::chrono::hours(48));
+  EXPECT_EQ(Load("backup-retention: 0").config.backup_retention, Duration::zero());
+  const ParseResult result = Load("backup-retention: 172800000000000\nbackup-sync-interval: 2000000000");
+  EXPECT_EQ(result.config.backup_retention, std::chrono::hours(48));
+  EXPECT_EQ(result.config.backup_sync_interval, seconds(2));
+  EXPECT_THAT(WarningsOf(result), HasSubstr("with a unit backup-retention 48h"));
+  EXPECT_EQ(Load("compaction-sleep-interval: 168").config.compaction_sleep_interval, Duration(168))
+      << "etcd's";
+}
+
+TEST(ConfigFile, IntervalThatWouldOverflow_IsRefused) {
+  EXPECT_THAT(Load("backup-base-interval: 2562047h").err, HasSubstr("at most"));
+  EXPECT_THAT(Load("backup-sync-interval: 999999h").err, HasSubstr("at most"));
+  EXPECT_EQ(Load("backup-base-interval: 999999h").action, Action::kRun);
+}
+
+TEST(ConfigFile, SettingWithoutEffect_IsReported) {
+  EXPECT_THAT(WarningsOf(Load("backup-retention: 1h")), HasSubstr("--backup-retention has no effect"));
+  EXPECT_THAT(WarningsOf(Load("audit-log-requests: writes")),
+              HasSubstr("--audit-log-requests has no effect"));
+  EXPECT_THAT(WarningsOf(Load("initial-cluster-state: auto\nauto-promote-learners: false")),
+              HasSubstr("--auto-promote-learners=false has no effect"));
+  EXPECT_THAT(WarningsOf(Load("name: a", {"--backup-to=file:///a"}, {"KVD_AUDIT_LOG=/b"})),
+              testing::AllOf(HasSubstr("--backup-to"), HasSubstr("KVD_AUDIT_LOG")));
+  EXPECT_EQ(WarningsOf(Load("{name: a, data-dir: d, backup-to: 'file:///a', backup-retention: 1h}")), "");
+}
+
+TEST(ConfigFile, V2Deprecation_AllowsTheLossOnlyIfItSaysSo) {
+  EXPECT_TRUE(Load("v2-deprecation: write-only-drop-data").config.MayDropV2Data());
+  for (const std::string value : {"", "not-yet", "write-only", "drop"}) {
+    const ParseResult result = Load("v2-deprecation: " + value);
+    EXPECT_EQ(result.action, Action::kRun) << result.err;
+    EXPECT_FALSE(result.config.MayDropV2Data()) << value;
+  }
+}
+
 TEST(ConfigFile, KeysAreFlagNames) {
   ParseResult result = Load(R"(
 # a comment
