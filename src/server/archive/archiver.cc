@@ -285,8 +285,10 @@ void Archiver::Maintain() {
   writing.next_clean = base::Nanos(0);
   // Each attempt reads the whole store, and a target that has space for segments may have none for a base.
   base::Nanos pause = made.ok() ? base::Nanos(0) : kWarnEvery;
-  if (repairs)
-    pause = std::min(kLongestRepairPause, 3 * options_.sync_interval * (1 << std::min(repairs_++, 8)));
+  if (repairs) {
+    const base::Nanos first = std::min(kLongestRepairPause, 3 * options_.sync_interval);
+    pause = std::min(kLongestRepairPause, first * (1 << std::min(repairs_++, 8)));
+  }
   if (repairs || !made.ok()) next_base_attempt_ = Now() + std::max(pause, kAfterGapTimes * (Now() - start));
   if (!made.ok()) ReportWrite(made);
 }
