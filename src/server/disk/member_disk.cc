@@ -232,6 +232,11 @@ absl::Status MemberDisk::OpenLog(State& state, bool from_first) {
     state.store = std::move(active->store);
   }
   wal::Contents& contents = opened->contents;
+  if (is_copy_ && !from_first && state.store->applied().index == 0 && BeginsWithABackup(contents)) {
+    return absl::DataLossError(absl::StrCat("the copy of the database in ", options_.backend_dir,
+                                            " is incomplete, and the log in ", options_.wal_dir,
+                                            " begins with a backup, whose data it does not hold"));
+  }
   const raft::Index end = contents.entries.empty() ? from.index : contents.entries.back().index;
   if (is_copy_ && end < state.store->applied().index) {
     // The log was copied first, and the database has applied what it lacks.

@@ -251,6 +251,14 @@ TEST_F(EtcdDirectoryTest, LostDatabase_OfARestoredBackup_IsNotBuiltFromTheLog) {
   const absl::Status status = disk.Open().status();
   EXPECT_EQ(status.code(), absl::StatusCode::kDataLoss) << status;
   EXPECT_THAT(std::string(status.message()), HasSubstr("begins with a backup"));
+
+  // A copy whose table files are incomplete opens as an empty database.
+  base::FileSystem& fs = machine_.fs();
+  const std::string synced = "/data/member/wal/synced";
+  ASSERT_TRUE(base::WriteFileAtomically(fs, synced, base::ReadFile(fs, synced).value_or("")).ok());
+  ASSERT_TRUE(fs.CreateDirs("/data/member/rocksdb").ok());
+  ASSERT_TRUE(base::WriteFileAtomically(fs, "/data/member/rocksdb/ACTIVE", "1").ok());
+  EXPECT_THAT(std::string(machine_.Disk().Open().status().message()), HasSubstr("begins with a backup"));
 }
 
 // The process ends at operation `first` of the takeover, and at operation `second` of the start after it.
