@@ -3,7 +3,6 @@
 #include <iterator>
 #include <utility>
 
-#include "base/check.h"
 #include "base/log.h"
 #include "base/sites.h"
 #include "storage/store_impl.h"
@@ -104,11 +103,6 @@ bool Sweeper::BeginPass() {
   // Latest records that are not in the engine yet could not be rebuilt from the history after the sweep. Commits
   // continue during this call, so a compaction that is requested meanwhile has to wait for the next pass.
   if (!store_.TryCompleteLatest()) return false;
-  {
-    base::ReaderLock gate(store_.gate_);
-    KVD_CHECK(store_.latest_.WrittenThrough(revision_),
-              "a sweep needs the latest records up to its revision");
-  }
   in_pass_ = true;
   resume_.clear();
   at_end_ = false;
