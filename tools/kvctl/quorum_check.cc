@@ -16,7 +16,7 @@ constexpr absl::Duration kNextQuorumCheck = absl::Milliseconds(100);
 absl::Status ReadOnLearner(GlobalOptions options, const std::string& endpoint, absl::Time deadline) {
   options.command_timeout = deadline - absl::Now();
   const absl::Status read = ReadPage(options, endpoint, "/readyz/linearizable_read").status();
-  if (read.ok()) return read;
+  if (read.ok()) return absl::OkStatus();
   return absl::UnavailableError(
       base::StrCat("it is a learner, and its health check fails: ", read.message()));
 }

@@ -38,8 +38,9 @@ class IncompleteScanDeathTest : public ::testing::Test {
     engine_ = engine.get();
     Hide(hidden);
     auto opened = Store::Open(std::move(engine), *background_);
-    if (opened.ok()) store_ = *std::move(opened);
-    return opened.status();
+    if (!opened.ok()) return opened.status();
+    store_ = *std::move(opened);
+    return absl::OkStatus();
   }
   void Hide(const std::string& engine_key) {
     engine_->hidden = [engine_key](std::string_view key) { return key == engine_key; };

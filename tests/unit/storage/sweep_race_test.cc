@@ -26,8 +26,9 @@ class SweepRace : public ::testing::TestWithParam<EngineKind> {
     auto engine = std::make_unique<FaultyEngine>(home_.Open());
     engine_ = engine.get();
     auto opened = Store::Open(std::move(engine), background_, {.sweep_pause_ns = 0});
-    if (opened.ok()) store_ = *std::move(opened);
-    return opened.status();
+    if (!opened.ok()) return opened.status();
+    store_ = *std::move(opened);
+    return absl::OkStatus();
   }
   void Apply(absl::FunctionRef<void(ApplyBatch&)> operations) {
     ApplyBatch batch = store_->BeginApply();
