@@ -290,7 +290,8 @@ void Watches(ApiServer& api, ApiServer& writer) {
   WatchCache cache(api, from + 1);
   // Freshness: the revision of now, known without an event.
   EXPECT(writer.Create("/registry/other/x", "v").succeeded() || true);
-  const int64_t now = writer.Get("/registry/pods").header().revision();
+  // From the cache's member: as in etcd, a progress request gets no response before that has the watch's revision.
+  const int64_t now = api.Get("/registry/pods").header().revision();
   EXPECT(cache.WaitUntilFresh(now) >= now);
   int64_t last = 0;
   for (int i = 0; i < 300; ++i) {
