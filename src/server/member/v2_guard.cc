@@ -13,6 +13,10 @@ namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kV2WarningInterval = std::chrono::minutes(1);
+// The file is not rewritten for each entry. Until the member has caught up, this path stands for the later keys.
+// No deletion in the log removes it.
+constexpr std::string_view kUnknownV2Keys =
+    "/1/ (perhaps others: the join was interrupted; to find out, remove the member and add it again)";
 
 // Only members of etcd 3.5 and older keep v2 data. Without them, the v2 requests in the log are history. A
 // cluster whose version is kept for the way back has had a member of kvd that accepted the loss.
@@ -46,7 +50,6 @@ absl::Status V2Guard::Load() {
   }
   keys_ = V2Keys::FromPaths(paths);
   joining_ = has_file_ = true;
-  file_has_paths_ = !paths.empty();
   return absl::OkStatus();
 }
 
@@ -66,8 +69,12 @@ void V2Guard::OnSnapshot(std::string_view v2_store) {
 
 void V2Guard::OnData() {
   if (joining_) {
-    if (file_has_paths_) return;
-    if (const std::vector<std::string> paths = keys_.Paths(clock_.Wall()); !paths.empty()) Save(paths);
+    if (file_is_partial_) return;
+    std::vector<std::string> paths = keys_.Paths(clock_.Wall());
+    if (paths.empty()) return;
+    paths.emplace_back(kUnknownV2Keys);
+    Save(paths);
+    file_is_partial_ = true;
     return;
   }
   const V2Keys written = std::exchange(keys_, {});
@@ -83,7 +90,6 @@ void V2Guard::Save(const std::vector<std::string>& paths) {
   std::string text;
   for (const std::string& path : paths) base::StrAppend(&text, absl::CEscape(path), "\n");
   has_file_ = true;
-  file_has_paths_ = true;
   if (const absl::Status written = base::WriteFileAtomically(fs_, file_, text); !written.ok()) {
     KVD_LOG(kError, "cannot record the keys of etcd's v2 API for the next start", {"error", written});
   }

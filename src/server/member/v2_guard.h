@@ -61,7 +61,7 @@ class V2Guard {
   V2Keys keys_ ABSL_GUARDED_BY(mutex_);
   bool joining_ ABSL_GUARDED_BY(mutex_);  // the member has never served clients
   bool has_file_ ABSL_GUARDED_BY(mutex_) = false;
-  bool file_has_paths_ ABSL_GUARDED_BY(mutex_) = false;
+  bool file_is_partial_ ABSL_GUARDED_BY(mutex_) = false;  // and says so
   base::Nanos next_warning_ ABSL_GUARDED_BY(mutex_){0};
 };
 
