@@ -351,6 +351,9 @@ absl::Status Archiver::MakeBase() {
   const WallTime time = WallNow();
   absl::StatusOr<LogSource::Image> image = source_.MakeImage([this] { return WriteMeanwhile(); });
   if (!image.ok()) return image.status();
+  // A base beyond the last segment would look like a gap. The next Write reports a failure.
+  if (!writing.has_gap && writing.segments->archived() < image->position.index)
+    writing.segments->Flush().IgnoreError();
   // The time at which the state was read, or one before.
   const BaseName name{{image->position.index, image->position.revision, time}};
   const auto next = [&]() -> absl::StatusOr<std::string> {

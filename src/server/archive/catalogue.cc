@@ -42,6 +42,19 @@ absl::Status ReadNewest(Target& target, Timeline& timeline) {
   return absl::OkStatus();
 }
 
+// Reads `newest`, and lists the names after `after`.
+absl::StatusOr<std::vector<std::string>> ReadNewestAndNames(Target& target, Timeline& timeline,
+                                                            const std::string& after) {
+  const absl::Status newest = ReadNewest(target, timeline);
+  if (!newest.ok() && !absl::IsPermissionDenied(newest)) return newest;
+  absl::StatusOr<std::vector<std::string>> names = target.Files(timeline.directory(), after);
+  if (!names.ok() || newest.ok()) return names;
+  // S3 hides that a key is missing from a user who may list only some prefixes.
+  if (std::binary_search(names->begin(), names->end(), kNewestName)) return newest;
+  timeline.newest.reset();
+  return names;
+}
+
 }  // namespace
 
 WallTime Timeline::end() const {
@@ -93,8 +106,7 @@ absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target, uint64_t
 absl::StatusOr<Timeline> ReadTimeline(Target& target, const TimelineName& name) {
   Timeline timeline;
   timeline.name = name;
-  if (absl::Status read = ReadNewest(target, timeline); !read.ok()) return read;
-  const absl::StatusOr<std::vector<std::string>> names = target.Files(timeline.directory(), "");
+  const absl::StatusOr<std::vector<std::string>> names = ReadNewestAndNames(target, timeline, "");
   if (!names.ok()) return names.status();
   AddNames(*names, timeline);
   return timeline;
@@ -102,11 +114,10 @@ absl::StatusOr<Timeline> ReadTimeline(Target& target, const TimelineName& name) 
 
 absl::StatusOr<bool> ReadNews(Target& target, Timeline& timeline) {
   if (timeline.segments.empty()) return false;
-  if (absl::Status read = ReadNewest(target, timeline); !read.ok()) return read;
   const std::string last = timeline.segments.back().ToString();
   // Without its last character the name sorts just before itself.
   const absl::StatusOr<std::vector<std::string>> names =
-      target.Files(timeline.directory(), last.substr(0, last.size() - 1));
+      ReadNewestAndNames(target, timeline, last.substr(0, last.size() - 1));
   if (!names.ok()) return names.status();
   if (names->empty() || names->front() != last) return false;
   timeline.segments.pop_back();

@@ -165,6 +165,13 @@ PlanIfAny PlanForRevision(RecoveryPlanner& planner, const Timeline& timeline, co
   return plan;
 }
 
+// Whether the timeline had reached a revision of at most this one. Restores can repeat revisions, so an earlier
+// timeline may have the same number with other data.
+bool BeginsAtOrBefore(const Timeline& timeline, int64_t revision) {
+  return (!timeline.bases.empty() && timeline.bases.front().mark.revision <= revision) ||
+         (!timeline.segments.empty() && timeline.segments.front().revision <= revision);
+}
+
 // `later`: why a later timeline cannot be restored; OK if there is none.
 absl::StatusOr<RecoveryPlan> PlanForNewest(const Timeline& timeline, const Range& range,
                                            const absl::Status& later) {
@@ -255,6 +262,7 @@ absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, boo
   if (!names.ok()) return names.status();
   absl::Status later;    // the problem of the last timeline, if that has no base
   std::string earliest;  // the description of the first range
+  std::string lost_in;   // a later timeline that had the wanted revision
   for (auto name = names->rbegin(); name != names->rend(); ++name) {
     const absl::StatusOr<const Timeline*> listed = Listed(*name);
     if (!listed.ok()) return listed.status();
@@ -267,9 +275,17 @@ absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, boo
       if (!wanted.time && !wanted.revision) return PlanForNewest(timeline, *range, later);
       PlanIfAny plan = wanted.time ? PlanForTime(*this, timeline, *range, *wanted.time)
                                    : PlanForRevision(*this, timeline, *range, *wanted.revision);
+      if (plan && plan->ok() && !lost_in.empty()) {
+        return absl::DataLossError(
+            base::StrCat("revision ", *wanted.revision, " cannot be restored from the timeline ", lost_in,
+                         "; an earlier timeline, whose data may differ, has it with --to-revision ",
+                         *wanted.revision, " --timeline ", timeline.directory()));
+      }
       if (plan) return *std::move(plan);
       earliest = Nearest(timeline, *range);
     }
+    if (!wanted.time && wanted.revision && BeginsAtOrBefore(**listed, *wanted.revision))
+      lost_in = timeline.directory();
   }
   if (earliest.empty()) return NoBase(target_);
   const std::string point =

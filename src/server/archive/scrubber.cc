@@ -91,7 +91,7 @@ absl::StatusOr<bool> Scrubber::CheckSegment(const std::string& directory, const 
 absl::StatusOr<bool> Scrubber::Judge(const std::string& directory, const std::string& name,
                                      const absl::Status& read) {
   if (read.ok()) return true;
-  if (!IsUnreadable(read)) return read;
+  if (!IsUnreadable(read) && !absl::IsPermissionDenied(read)) return read;
   // The list shows that the error is not one of the whole target. A file that is not listed needs no mark,
   // and may come back with its volume.
   const absl::StatusOr<std::vector<std::string>> names = target_.Files(directory, "");

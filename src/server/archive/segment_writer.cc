@@ -30,7 +30,11 @@ OpenedWriter ContinueTimeline(const SegmentWriter::Parts& parts, const Timeline&
     return nullptr;
   }
   const raft::Entry& last = segment->entries.back();
-  const Mark mark = segment->marks.empty() ? Mark{0, name.revision, name.latest} : segment->marks.back();
+  Mark mark = segment->marks.empty() ? Mark{0, name.revision, name.latest} : segment->marks.back();
+  // The file is replaced soon, and only it shows for how long the cluster was idle.
+  if (timeline.newest && timeline.newest->index == last.index && mark.index == last.index) {
+    mark.time = std::max(mark.time, timeline.newest->time);
+  }
   const absl::StatusOr<std::vector<raft::Entry>> own = parts.source.Read(last.index, last.index);
   if (absl::IsOutOfRange(own.status())) {
     // After an orderly restart the log can begin just behind the entry.

@@ -360,6 +360,78 @@ TEST_F(ArchiveFaultsTest, Retention_KeepsAnExpiredTimeline_WhileNothingElseCanBe
   EXPECT_EQ(Restore().value_or(0), 100);
 }
 
+TEST_F(ArchiveFaultsTest, BaseThatMayNotBeRead_IsReplaced) {
+  Member leader(*this, 1);
+  leader.archiver.Start();
+  Work({&leader}, 30);
+  fs_.SetFaultHook([base = Paths("base-").at(0)](FileOp, const std::string& path) {
+    return path == base ? absl::PermissionDeniedError("denied") : absl::OkStatus();
+  });
+  Work({&leader}, 120);
+  EXPECT_EQ(leader.archiver.breaks(), 1);
+  EXPECT_EQ(leader.log.images, 2);
+}
+
+TEST_F(ArchiveFaultsTest, MissingNewestThatTheTargetCallsForbidden_IsMissing) {
+  Member leader(*this, 1);
+  leader.archiver.Start();
+  Work({&leader}, 30);
+  const std::string newest = Paths("newest").at(0);
+  const auto forbid = [&] {
+    fs_.SetFaultHook([newest](FileOp, const std::string& path) {
+      return path == newest ? absl::PermissionDeniedError("denied") : absl::OkStatus();
+    });
+  };
+  forbid();
+  EXPECT_THAT(Refusal(), HasSubstr("denied"));
+  fs_.SetFaultHook(nullptr);
+  Remove(newest);
+  forbid();
+  EXPECT_TRUE(Restore().ok()) << Refusal();
+}
+
+TEST_F(ArchiveFaultsTest, RevisionOfADamagedTimeline_IsNotTakenFromAnEarlierOne) {
+  Member first(*this, 1), restored(*this, 2);
+  first.archiver.Start();
+  Work({&first}, 60);
+  first.log.leads = false;
+  const std::string earlier = Timelines().back().directory();
+  restored.log.Write(10, "other");
+  restored.archiver.Start();
+  Work({&restored}, 50);
+  FlipBit(Paths("base-").at(0));
+  EXPECT_THAT(Refusal({std::nullopt, 30, ""}), HasSubstr("--to-revision 30 --timeline " + earlier));
+  EXPECT_TRUE(Restore({std::nullopt, 30, earlier}).ok());
+}
+
+TEST_F(ArchiveFaultsTest, WriteAndCrashAfterALongIdleTime_TheIdleTimeCanStillBeRestored) {
+  Member before(*this, 1), after(*this, 2);
+  before.log.Write(5);
+  before.archiver.Start();
+  scheduler_.RunFor(minutes(10));
+  const WallTime idle = WallNow();
+  scheduler_.RunFor(minutes(10));
+  before.log.leads = false;
+  after.log.entries = before.log.entries;
+  after.log.Write(1);
+  after.log.term = 2;
+  after.archiver.Start();
+  scheduler_.RunFor(seconds(30));
+  EXPECT_EQ(Restore(At(idle)).value_or(0), 5) << Refusal(At(idle));
+}
+
+TEST_F(ArchiveFaultsTest, NewBaseUnderWrites_LeavesNoGapBeforeIt) {
+  Member leader(*this, 1);
+  leader.archiver.Start();
+  scheduler_.RunFor(hours(24) - seconds(25));
+  leader.log.Write(500);  // full segments, so that the next one is not due together with the base
+  leader.log.while_reading = [&] {
+    EXPECT_EQ(Timelines().back().segments.back().last, leader.log.entries.size());
+  };
+  Work({&leader}, 60);
+  EXPECT_EQ(leader.log.images, 2);
+}
+
 // Counts the requests that an object store would get.
 class CountingTarget final : public Target {
  public:
