@@ -220,6 +220,19 @@ class Drill:
             self.counts["equal hashes"] += 1
         return got["hashRevision"], None
 
+    def restore_named(self, error, below=2**63):
+        """The named revision can be restored, unless its restore is the first to read a file that an earlier round damaged."""
+        named = re.search(r"--to-revision (\d+) --timeline \S+", error)
+        if not named:
+            return
+        assert int(named[1]) < below, error
+        revision, further = self.restore(*named[0].split())
+        if further and re.search("cut off|checksum", further.split(";")[0]):
+            self.restore_named(further, int(named[1]))
+            return
+        assert (revision, further) == (int(named[1]), None), (error, revision, further)
+        self.counts["named revisions restored"] += 1
+
     def try_newest(self, before):
         """The error, if the restore fails."""
         self.floor = max(self.floor, newest_revision(self.target))
@@ -229,10 +242,7 @@ class Drill:
             return None
         self.counts["failed restores"] += 1
         assert re.search(r"lacks the segment|no complete base|no archive|does not exist|cut off|checksum|s3://", error), error
-        if named := re.search(r"--to-revision (\d+) --timeline \S+", error):
-            restored = self.restore(*named[0].split())
-            assert restored == (int(named[1]), None), (error, restored)
-            self.counts["named revisions restored"] += 1
+        self.restore_named(error)
         wait_until(f"an alert for {error}", lambda: alert_is(True, before, scrape(self.cluster), self.cluster.directory), 120, 1)
         self.counts["alerts"] += 1
         return error
