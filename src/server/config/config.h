@@ -221,6 +221,10 @@ struct Config {
   // --- features
   Duration corrupt_check_time{0};
   Duration compact_hash_check_time = std::chrono::minutes(1);
+  Duration digest_check_interval = std::chrono::seconds(2);  // 0: members do not compare their digests
+  Duration scrub_interval = std::chrono::hours(24);          // 0: no scrub
+  uint64_t scrub_rate = uint64_t{8} << 20;                   // bytes per second
+  bool self_repair = true;
   int64_t compaction_batch_limit = 1000;
   Duration compaction_sleep_interval = std::chrono::milliseconds(10);
   Duration watch_progress_notify_interval = std::chrono::minutes(10);
@@ -229,6 +233,7 @@ struct Config {
 
   // --- unsafe
   bool force_new_cluster = false;
+  std::vector<std::string> skip_start_checks;  // names of the checks that only warn
   bool unsafe_no_fsync = false;
   std::string v2_deprecation = "write-only";
 
