@@ -139,7 +139,7 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
                                                       const RestoredIdentity& identity, int64_t raise,
                                                       StagedDirectory& target, base::FileSystem& fs,
                                                       base::Executor& sorting, base::Executor& syncing,
-                                                      GoOn go_on) {
+                                                      GoOn go_on, const OpenEngineFunction& open_engine) {
   DiskOptions options;
   options.member_dir = target.member_dir();
   options.wal_dir = target.wal_dir();
@@ -147,6 +147,7 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
   options.open_engine = [&sorting, &syncing](const std::string& path, bool) {
     return storage::CreateRocksEngineForLoading(path, storage::RocksOptions(), sorting, syncing);
   };
+  if (open_engine) options.open_engine = open_engine;
   if (absl::Status made = fs.CreateDirs(options.backend_dir); !made.ok()) return made;
   absl::StatusOr<RestoredRevisions> revisions =
       BuildDatabase(backup, identity, raise, options, target.data_dir(), fs, sorting, go_on);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "server/disk/disk_options.h"
 #include "server/disk/snapshot_file.h"
 #include "server/membership/member.h"
 
@@ -20,6 +21,9 @@ class FileSystem;
 namespace kvd::server {
 
 class StagedDirectory;
+
+// Opens a database. Null: RocksDB.
+using OpenEngineFunction = decltype(DiskOptions::open_engine);
 
 // The new member and its cluster.
 struct RestoredIdentity {
@@ -41,6 +45,7 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
                                                       const RestoredIdentity& identity, int64_t raise,
                                                       StagedDirectory& target, base::FileSystem& fs,
                                                       base::Executor& sorting, base::Executor& syncing,
-                                                      GoOn go_on = AlwaysGoOn);
+                                                      GoOn go_on = AlwaysGoOn,
+                                                      const OpenEngineFunction& open_engine = nullptr);
 
 }  // namespace kvd::server

@@ -36,7 +36,8 @@ class Answer {
     value_ = std::move(value);
     ready_.Notify();
   }
-  absl::StatusOr<T> Wait() {
+  absl::StatusOr<T> Wait(const BackupWriter::BeforeWait& before_wait) {
+    if (before_wait) before_wait(ready_);
     if (ready_.WaitForNotificationWithTimeout(kAnswerLimit)) return std::move(value_);
     return absl::DeadlineExceededError("the member is too busy to read its log");
   }
@@ -48,7 +49,8 @@ class Answer {
 
 class NodeLog final : public LogSource {
  public:
-  explicit NodeLog(Node& node) : node_(node), at_start_(Now()) {}
+  NodeLog(Node& node, BackupWriter::BeforeWait before_wait)
+      : node_(node), before_wait_(std::move(before_wait)), at_start_(Now()) {}
 
   std::optional<raft::Term> leads_in() const override {
     const RaftDriver::State state = node_.replica().driver().state();
@@ -62,7 +64,7 @@ class NodeLog final : public LogSource {
   absl::StatusOr<Position> Applied() override {
     auto answer = std::make_shared<Answer<Position>>();
     AskApplied([answer](Position position) { answer->Set(position); });
-    return answer->Wait();
+    return answer->Wait(before_wait_);
   }
   void AskApplied(std::function<void(Position)> done) override {
     node_.apply().Post([this, done = std::move(done)] { done(Now()); });
@@ -73,7 +75,7 @@ class NodeLog final : public LogSource {
     auto answer = std::make_shared<Answer<std::optional<raft::Term>>>();
     node_.replica().driver().WithLog(
         [answer, index](const raft::MemoryLog& log) { answer->Set(log.TermAt(index)); });
-    return answer->Wait();
+    return answer->Wait(before_wait_);
   }
 
   absl::StatusOr<std::vector<raft::Entry>> Read(raft::Index first, raft::Index last) override {
@@ -93,7 +95,7 @@ class NodeLog final : public LogSource {
       }
       answer->Set(std::move(found));
     });
-    absl::StatusOr<Found> found = answer->Wait();
+    absl::StatusOr<Found> found = answer->Wait(before_wait_);
     if (!found.ok()) return found.status();
     if (!found->status.ok()) return found->status;
     return std::move(found->entries);
@@ -147,13 +149,14 @@ class NodeLog final : public LogSource {
   }
 
   Node& node_;
+  const BackupWriter::BeforeWait before_wait_;
   const Position at_start_;
 };
 
-archive::ArchiverOptions OptionsOf(const Config& config, uint64_t cluster_id) {
+archive::ArchiverOptions OptionsOf(const Config& config, const Node& node) {
   archive::ArchiverOptions options;
-  options.cluster_id = cluster_id;
-  options.seed = base::SystemSeed();
+  options.cluster_id = node.cluster_id();
+  options.seed = base::Random(node.options().seed).Split("archive").Next();
   options.sync_interval = config.backup_sync_interval;
   options.base_interval = config.backup_base_interval;
   options.retention = config.backup_retention;
@@ -163,10 +166,11 @@ archive::ArchiverOptions OptionsOf(const Config& config, uint64_t cluster_id) {
 }  // namespace
 
 struct BackupWriter::Impl {
-  Impl(const Config& config, Node& node, std::unique_ptr<archive::Target> where, base::Executor& executor)
+  Impl(const Config& config, Node& node, std::unique_ptr<archive::Target> where, base::Executor& executor,
+       BeforeWait before_wait)
       : target(std::move(where)),
-        log(node),
-        archiver(OptionsOf(config, node.cluster_id()), *target, log, executor, node.background()) {}
+        log(node, std::move(before_wait)),
+        archiver(OptionsOf(config, node), *target, log, executor, node.background()) {}
 
   const std::unique_ptr<archive::Target> target;
   NodeLog log;
@@ -174,8 +178,8 @@ struct BackupWriter::Impl {
 };
 
 BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
-                           base::Executor& executor)
-    : impl_(std::make_unique<Impl>(config, node, std::move(target), executor)) {}
+                           base::Executor& executor, BeforeWait before_wait)
+    : impl_(std::make_unique<Impl>(config, node, std::move(target), executor, std::move(before_wait))) {}
 BackupWriter::~BackupWriter() = default;
 
 absl::StatusOr<std::unique_ptr<archive::Target>> BackupWriter::OpenTarget(const Config& config,

@@ -4,11 +4,13 @@
 // The executor must have stopped before it is destroyed.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "absl/status/statusor.h"
 #include "base/executor.h"
 #include "base/metrics.h"
+#include "base/notification.h"
 #include "server/archive/target.h"
 #include "server/config/config.h"
 
@@ -18,12 +20,16 @@ class Node;
 
 class BackupWriter {
  public:
+  // Called before `executor` blocks until another executor of the node has notified. A simulation, which has
+  // one thread, runs the other executors in it. May be empty.
+  using BeforeWait = std::function<void(const base::Notification&)>;
+
   // Checks the settings. Null without --backup-to. Errors: kInvalidArgument; those of reading the key.
   static absl::StatusOr<std::unique_ptr<archive::Target>> OpenTarget(const Config& config,
                                                                      base::FileSystem& fs);
   // Before the node starts.
   BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
-               base::Executor& executor);
+               base::Executor& executor, BeforeWait before_wait = nullptr);
   ~BackupWriter();
 
   void Start();

@@ -227,6 +227,7 @@ absl::StatusOr<Recovered> Replay(RecoveryPlanner& planner, const RecoveryPlan& p
 
   DiskOptions disk;
   disk.backend_dir = scratch;
+  disk.open_engine = files.open_engine;
   Databases databases(disk, fs, executors.background);
   const std::string number(kDatabaseNumber);
   {

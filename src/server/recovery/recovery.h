@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
+#include "server/disk/restored_member.h"
 #include "server/disk/snapshot_file.h"
 #include "server/recovery/recorded_hashes.h"
 
@@ -24,6 +25,7 @@ namespace kvd::server {
 struct RecoveryFiles {
   base::FileSystem& fs;
   std::string scratch;  // an existing directory; what is in it can be removed afterwards
+  OpenEngineFunction open_engine = nullptr;
 };
 // Two threads that do nothing else meanwhile.
 struct RecoveryExecutors {
