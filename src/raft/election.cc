@@ -33,6 +33,7 @@ void Impl::Reset(Term term) {
   const auto ticks = static_cast<uint64_t>(config_.election_ticks);
   election_timeout_ = static_cast<int>(ticks + random_.Below(ticks));
   acknowledged_ = 0;
+  relied_on_ = 0;
   votes_.clear();
   transferee_ = kNoNode;
   uncommitted_bytes_ = 0;

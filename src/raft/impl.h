@@ -89,7 +89,7 @@ struct RaftCore::Impl {
   bool SendAppend(Progress& p);
   bool SendSnapshot(Progress& p);
   void BroadcastHeartbeat(const std::string& context);
-  void HandleAppend(Message& m);  // at a follower
+  StepResult HandleAppend(Message& m);  // at a follower
   StepResult HandleHeartbeat(const Message& m);
   StepResult HandleAppendAnswer(const Message& m);  // at a leader
   void HandleHeartbeatAnswer(const Message& m);
@@ -103,6 +103,8 @@ struct RaftCore::Impl {
   void HandleSnapshot(const Message& m);
   bool Restore(std::shared_ptr<const Snapshot> snapshot);
   void ReportSnapshot(NodeId id, bool ok);
+  void OfferSnapshot(NodeId id);
+  bool StartSnapshot(Progress& p);
 
   // --- read_index.cc ---
   struct PendingRead {
@@ -166,6 +168,9 @@ struct RaftCore::Impl {
 
   // Follower only: the index in the last answer to an accepted append of the present leader.
   Index acknowledged_ = 0;
+  // Follower only: the commit index in the last heartbeat of the present leader. This member has acknowledged
+  // the entries up to it, perhaps before a restart.
+  Index relied_on_ = 0;
 
   // Candidate only.
   std::vector<std::pair<NodeId, bool>> votes_;

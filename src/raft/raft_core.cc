@@ -199,11 +199,8 @@ StepResult Impl::StepFollower(Message& m) {
       election_elapsed_ = 0;
       SetRole(Role::kFollower, m.from);
       if (m.type == MessageType::kHeartbeat) return HandleHeartbeat(m);
-      if (m.type == MessageType::kApp) {
-        HandleAppend(m);
-      } else {
-        HandleSnapshot(m);
-      }
+      if (m.type == MessageType::kApp) return HandleAppend(m);
+      HandleSnapshot(m);
       return StepResult::kOk;
     case MessageType::kProp:
       (void)ForwardProposals(std::move(m.entries));
@@ -323,6 +320,9 @@ void RaftCore::ReportStopped(NodeId id) {
 }
 void RaftCore::ReportSnapshot(NodeId id, bool ok) {
   impl_->ReportSnapshot(id, ok);
+}
+void RaftCore::OfferSnapshot(NodeId id) {
+  impl_->OfferSnapshot(id);
 }
 void RaftCore::OnPersisted(const Persisted& ack) {
   impl_->OnPersisted(ack);

@@ -237,6 +237,9 @@ class RaftCore {
   void ReportStopped(NodeId id);
   // Reports that the transfer of a MsgSnap to this member has ended. `ok` is false if it failed.
   void ReportSnapshot(NodeId id, bool ok);
+  // Makes a leader send a snapshot to a member that has asked for one, whatever its log holds. Does nothing
+  // while a snapshot is on its way to that member.
+  void OfferSnapshot(NodeId id);
 
   // Acknowledges all Readys up to ack.number. `ack` is the Ready::ack of the last one.
   void OnPersisted(const Persisted& ack);

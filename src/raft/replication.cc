@@ -93,12 +93,12 @@ void Impl::BroadcastHeartbeat(const std::string& context) {
   }
 }
 
-void Impl::HandleAppend(Message& m) {
+StepResult Impl::HandleAppend(Message& m) {
   Message answer{.type = MessageType::kAppResp, .to = m.from};
   if (m.index < log_.commit()) {
     answer.index = log_.commit();
     Send(std::move(answer));
-    return;
+    return StepResult::kOk;
   }
   if (!log_.Matches(m.index, m.log_term)) {
     // Entries of this log with a term higher than m.log_term cannot match, so the hint skips them.
@@ -110,7 +110,7 @@ void Impl::HandleAppend(Message& m) {
     answer.reject_hint = hint.index;
     answer.log_term = hint.term;
     Send(std::move(answer));
-    return;
+    return m.index <= relied_on_ ? Refuse(m, StepResult::kLostEntries) : StepResult::kOk;
   }
   const Index last = m.index + m.entries.size();
   const Index before = log_.LastIndex();
@@ -126,18 +126,22 @@ void Impl::HandleAppend(Message& m) {
     Trace(trace::CommitAdvanced{commit, term_});
     // The leader has only announced its commit index, and an answer would repeat the last one. If that one
     // was lost, the leader sends the append again. The commit index then stays, so this member answers.
-    if (last == m.index && last == acknowledged_) return;
+    if (last == m.index && last == acknowledged_) return StepResult::kOk;
   }
   answer.index = acknowledged_ = last;
   Send(std::move(answer));
+  return StepResult::kOk;
 }
 
 StepResult Impl::HandleHeartbeat(const Message& m) {
   // A heartbeat has a commit index that this member has acknowledged. If the log is shorter, this member has
-  // lost entries. A probe shows this to the leader, and a later leader sends the entries again. Until then
-  // this member must not commit anything.
+  // lost entries, and must not commit anything.
   const bool lost = m.commit > log_.LastIndex();
-  if (m.commit > log_.commit() && !lost) {
+  // A log that was rolled back can also be long enough, with entries that a later leader has replaced. So the
+  // entries must be known to be this leader's. If they are not, an append brings the commit index.
+  const bool same_entries = log_.LastTerm() == term_ || m.commit <= acknowledged_;
+  relied_on_ = m.commit;
+  if (m.commit > log_.commit() && !lost && same_entries) {
     log_.CommitTo(m.commit);
     Trace(trace::CommitAdvanced{m.commit, term_});
   }

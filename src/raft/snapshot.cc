@@ -1,4 +1,6 @@
 // Snapshots for followers that need entries which the leader has compacted.
+#include <algorithm>
+
 #include "base/check.h"
 #include "base/sites.h"
 #include "raft/impl.h"
@@ -13,11 +15,21 @@ bool Impl::SendSnapshot(Progress& p) {
     KVD_PROBE("raft/no snapshot for a silent member");
     return false;
   }
+  return StartSnapshot(p);
+}
+
+void Impl::OfferSnapshot(NodeId id) {
+  Progress* p = role_ == Role::kLeader && id != id_ ? Find(id) : nullptr;
+  if (p != nullptr && p->state != ProgressState::kSnapshot) StartSnapshot(*p);
+}
+
+bool Impl::StartSnapshot(Progress& p) {
   std::optional<SnapshotMeta> meta = log_.view().SnapshotToSend();
   if (!meta.has_value()) return false;
   KVD_CHECK(meta->index + 1 >= log_.FirstIndex(), "the log must continue the snapshot");
   Trace(trace::SnapshotSent{p.id, meta->index, meta->term});
-  ChangeProgress(p, ProgressState::kSnapshot, meta->index);
+  // A member that has asked for the snapshot can have later entries.
+  ChangeProgress(p, ProgressState::kSnapshot, std::max(meta->index, p.match));
   p.append_due = false;
   auto snapshot = std::make_shared<Snapshot>();
   snapshot->meta = std::move(*meta);

@@ -89,6 +89,19 @@ def of_the_log(args, cluster):
     back(cluster, member, "repaired the torn end")
     testing.step("a torn end: repaired")
 
+    member = cluster.follower()
+    member.stop()
+    earlier = shutil.copytree(member.data_dir, member.data_dir + ".earlier")
+    member.start()
+    member.wait_healthy()
+    cluster.kvctl("put", "after the copy", "1", endpoint=member)
+    member.stop()
+    shutil.rmtree(member.data_dir)
+    os.rename(earlier, member.data_dir)
+    message = refuses(member, "rolled back", "member recover " + member.name)
+    follow(args, cluster, member, message)
+    testing.step("the directory rolled back: stopped, recovered")
+
 
 def of_the_database(args, cluster, load):
     member = cluster.follower()

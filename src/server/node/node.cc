@@ -204,6 +204,9 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
   Replica::Options options;
   options.core = CoreConfig(options_, state, raft::Index(store_->applied().index));
   options.driver = DriverOptions(options_);
+  options.driver.on_lost_log = [this](raft::NodeId leader, raft::Index last_index) {
+    own_membership_->OnLostLog(leader, last_index);
+  };
   options.seed = options_.seed;
   options.max_request_bytes = options_.max_request_bytes;
   options.max_pending_bytes = options_.limits.max_pending_bytes;

@@ -149,6 +149,16 @@ void OwnMembership::OnToldRemoved(uint64_t by) {
   }
 }
 
+// With its old ID the member could vote twice in a term, or elect a leader that lacks acknowledged writes.
+void OwnMembership::OnLostLog(uint64_t leader, uint64_t last_index) const {
+  if (!events_.on_failed) return;
+  events_.on_failed(absl::StrCat(
+      "the log of this member, ", base::HexId(members_.local_id()), ", ends at index ", last_index,
+      " and lacks entries that it had acknowledged to the leader ", base::HexId(leader),
+      ": its data directory was rolled back, or its disk has lost writes. It must not "
+      "serve with the other members under this ID"));
+}
+
 // One member with a wrong data directory must not stop the others. So this member stops only if most members
 // say that it belongs to another cluster, and none is connected to it.
 void OwnMembership::OnClusterMismatch(uint64_t by) {

@@ -42,6 +42,7 @@ RaftDriver::RaftDriver(const raft::Config& config, std::unique_ptr<raft::MemoryL
       consensus_role_(parts.consensus),
       log_(std::move(log)),
       core_(std::make_unique<raft::RaftCore>(config, log_.get(), base::Random(seed), options.trace)),
+      lost_log_(options.tick * config.election_ticks),
       inbox_(parts.consensus, [this] { ProcessInbox(); }) {
   // Rounds start at a random number: a late answer to a round from before a restart must not match one of
   // now.
@@ -137,6 +138,18 @@ void RaftDriver::ReportStopped(raft::NodeId id) {
 
 void RaftDriver::ReportSnapshot(raft::NodeId id, bool ok) {
   Run([id, ok](raft::RaftCore& core) { core.ReportSnapshot(id, ok); });
+}
+
+void RaftDriver::SupportRepair(raft::NodeId id, bool send_snapshot) {
+  Run([this, id, send_snapshot](raft::RaftCore& core) {
+    consensus_role_.AssertHeld();
+    const auto follower = followers_.find(id);
+    if (follower != followers_.end()) {
+      follower->second.heard_from = consensus_.clock().Monotonic();
+      follower->second.needs_snapshot = true;
+    }
+    if (send_snapshot) core.OfferSnapshot(id);
+  });
 }
 
 void RaftDriver::TransferLeadership(raft::NodeId to, absl::AnyInvocable<void(raft::TransferResult)> done) {
@@ -248,12 +261,27 @@ void RaftDriver::StepMessage(raft::Message message) {
   const raft::NodeId from = message.from;
   const raft::MessageType type = message.type;
   const raft::Term term = message.term;
+  const raft::Index commit = message.commit;
   const raft::StepResult result = core_->Step(std::move(message));
-  if (result == raft::StepResult::kOk || result == raft::StepResult::kIgnored) return;
+  if (result == raft::StepResult::kOk || result == raft::StepResult::kIgnored) {
+    if (type == raft::MessageType::kHeartbeat && term == core_->term() && commit <= core_->commit()) {
+      lost_log_.OnAgreement();
+    }
+    return;
+  }
   const uint64_t refused = refused_messages_.fetch_add(1, std::memory_order_relaxed) + 1;
   const base::Nanos now = consensus_.clock().Monotonic();
+  const bool lost = result == raft::StepResult::kLostEntries;
+  if (lost && lost_log_.OnSign(term, now) && options_.on_lost_log) {
+    return options_.on_lost_log(from, core_->last_index());
+  }
   if (now < next_refusal_log_) return;
   next_refusal_log_ = now + kRefusalLogInterval;
+  if (lost) {
+    KVD_LOG(kWarn, "the leader counts on entries that are not in the log of this member",
+            {"leader", base::HexId(from)}, {"term", term}, {"last-index", core_->last_index()});
+    return;
+  }
   KVD_LOG(kError, "refused a raft message that no correct member sends",
           {"reason", raft::StepResultName(result)}, {"from", base::HexId(from)},
           {"type", raft::MessageTypeName(type)}, {"message-term", term}, {"term", core_->term()},

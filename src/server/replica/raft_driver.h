@@ -33,6 +33,7 @@
 #include "server/errors/error.h"
 #include "server/replica/commit_sink.h"
 #include "server/replica/inbox.h"
+#include "server/replica/lost_log_watch.h"
 #include "server/replica/raft_transport.h"
 
 namespace kvd::server {
@@ -64,6 +65,9 @@ class RaftDriver {
     // Entries applied between two trims of the log in memory.
     uint64_t trim_every = 1000;
     raft::TraceSink* trace = nullptr;  // receives the core's events; borrowed
+    // This member has lost entries that it had acknowledged to `leader` (lost_log_watch.h). Called at most
+    // once, on the consensus executor. May be empty.
+    std::function<void(raft::NodeId leader, raft::Index last_index)> on_lost_log = nullptr;
   };
   struct Parts {
     base::Executor& consensus;
@@ -106,6 +110,9 @@ class RaftDriver {
   void ReportUnreachable(raft::NodeId id);
   void ReportStopped(raft::NodeId id);
   void ReportSnapshot(raft::NodeId id, bool ok);
+  // For a follower that replaces its database and sends no messages meanwhile. A leader keeps the entries that
+  // the follower will need, for follower_grace from now. With `send_snapshot` it also sends a snapshot.
+  void SupportRepair(raft::NodeId id, bool send_snapshot);
   void TransferLeadership(raft::NodeId to, absl::AnyInvocable<void(raft::TransferResult)> done);
   void Campaign();
 
@@ -241,6 +248,7 @@ class RaftDriver {
   base::Nanos next_refusal_log_ ABSL_GUARDED_BY(consensus_role_){0};
   base::Nanos next_heartbeat_log_ ABSL_GUARDED_BY(consensus_role_){0};
   base::Nanos last_tick_ ABSL_GUARDED_BY(consensus_role_){0};
+  LostLogWatch lost_log_ ABSL_GUARDED_BY(consensus_role_);
   Stats stats_;  // written on the consensus executor
   mutable base::Mutex lags_mutex_;
   std::vector<Lag> lags_ ABSL_GUARDED_BY(lags_mutex_);

@@ -63,5 +63,25 @@ TEST(Replication, NewCommitIndexAlone_ToAProbedFollower_DelaysNoEntry) {
   EXPECT_EQ(sent[0].entries.size(), 1u);
 }
 
+// A former leader had entries 2 and 3 of term 1. The leader of term 2 replaced them, and then the disk of the
+// former leader was rolled back.
+TEST(Replication, RolledBackToReplacedEntries_CommitsNothing_AndReportsTheLoss) {
+  Solo s({.log = LogOf({1, 1, 1}), .hard = {1, 1, 1}});
+  s.Step({.type = MessageType::kHeartbeat, .from = 2, .term = 2, .commit = 3});
+  EXPECT_EQ(s.core().commit(), 1u);
+  EXPECT_EQ(
+      s.core().Step({.type = MessageType::kApp, .to = 1, .from = 2, .term = 2, .log_term = 2, .index = 3}),
+      StepResult::kLostEntries);
+  EXPECT_EQ(
+      s.core().Step({.type = MessageType::kApp, .to = 1, .from = 2, .term = 2, .log_term = 2, .index = 4}),
+      StepResult::kOk);
+}
+
+TEST(Replication, HeartbeatAfterARestart_CommitsEntriesOfTheLeadersTerm) {
+  Solo s({.log = LogOf({1, 1, 2}), .hard = {2, 2, 1}});
+  s.Step({.type = MessageType::kHeartbeat, .from = 2, .term = 2, .commit = 2});
+  EXPECT_EQ(s.core().commit(), 2u);
+}
+
 }  // namespace
 }  // namespace kvd::raft

@@ -265,5 +265,52 @@ TEST_F(SnapshotUnderLoad, MoreThanTheLogMayHold_IsCut) {
   EXPECT_GE(follower().driver().commit() + 100, leader().driver().commit());
 }
 
+class LostLogTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    RaftDriver::Options options;
+    options.on_lost_log = [this](raft::NodeId, raft::Index) { ++losses_; };
+    for (raft::NodeId id = 1; id <= kMembers; ++id) {
+      members_.push_back(std::make_unique<DriverMember>(id, scheduler_, members_, options));
+    }
+    members_[0]->driver().Campaign();
+    scheduler_.RunFor(std::chrono::seconds(1));
+    ASSERT_TRUE(members_[0]->driver().is_leader());
+  }
+  // Sends member 2 a heartbeat that counts on entries which it does not have, every 200 ms.
+  void HeartbeatsBeyondTheLog(int count) {
+    const raft::Term term = members_[0]->driver().term();
+    for (int i = 0; i < count; ++i) {
+      members_[1]->driver().Step(
+          {{.type = raft::MessageType::kHeartbeat, .to = 2, .from = 1, .term = term, .commit = 1000}});
+      scheduler_.RunFor(std::chrono::milliseconds(200));
+    }
+  }
+
+  base::SimScheduler scheduler_{5};
+  std::vector<std::unique_ptr<DriverMember>> members_;
+  int losses_ = 0;
+};
+
+TEST_F(LostLogTest, WrongHeartbeats_BetweenThoseOfTheLeader_StopNobody) {
+  HeartbeatsBeyondTheLog(50);
+  EXPECT_EQ(members_[1]->driver().refused_messages(), 50u);
+  EXPECT_EQ(losses_, 0);
+}
+
+TEST_F(LostLogTest, OneWrongHeartbeat_AtAnIsolatedMember_StopsNobody) {
+  members_[1]->Isolate(true);
+  scheduler_.RunFor(std::chrono::milliseconds(100));
+  HeartbeatsBeyondTheLog(1);
+  scheduler_.RunFor(std::chrono::seconds(30));
+  EXPECT_EQ(losses_, 0);
+}
+
+TEST_F(LostLogTest, EveryHeartbeatIsBeyondTheLog_IsReportedOnce) {
+  members_[1]->Isolate(true);
+  HeartbeatsBeyondTheLog(50);
+  EXPECT_EQ(losses_, 1);
+}
+
 }  // namespace
 }  // namespace kvd::server
