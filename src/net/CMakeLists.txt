@@ -13,6 +13,7 @@ kvd_room(net
     method_stats.cc
     method_table.cc
     out_buffer.cc
+    port_reservation.cc
     request_headers.cc
     router.cc
     timer_wheel.cc

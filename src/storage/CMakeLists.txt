@@ -27,6 +27,7 @@ kvd_room(storage
     stored_record.cc
     sweeper.cc
     table_census.cc
+    trial_files.cc
     txn.cc
     txn_answer.cc
     txn_compare.cc

@@ -20,6 +20,7 @@
 #include <string_view>
 
 #include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
 
 namespace kvd::storage {
 
@@ -123,6 +124,12 @@ class Engine {
   // flush or compaction may block until the pause ends. REQUIRES: the pause ends before the engine is destroyed.
   virtual void PauseCompactions(bool /*paused*/) {}
   virtual EngineSizes Sizes() = 0;
+
+  // An engine on trial changes nothing on disk. It keeps its writes in memory, and discards them when it is destroyed.
+  virtual bool on_trial() const { return false; }
+  // Opens the files for writing, with the writes so far. After an error the engine is still on trial. REQUIRES:
+  // on_trial(); no other thread uses the engine; no iterator or engine snapshot exists. Errors: those of opening.
+  virtual absl::Status EndTrial() { return absl::OkStatus(); }
 };
 
 // What an engine in memory has stored. It outlives the engine, as files outlive a process.

@@ -82,12 +82,7 @@ absl::Status StoreImpl::Load() {
   writer_ = std::make_unique<Writer>(*this);
   writer_->state_ = state;
   sweeper_ = std::make_shared<Sweeper>(*this);
-  int64_t swept = -1;
-  if (engine_->Get(TableKey(Table::kMeta, kSweptRevisionKey), &bytes)) DecodeRevisionMark(bytes, &swept);
-  if (swept < state.compact_revision) {
-    KVD_PROBE("storage/interrupted sweep resumed");
-    sweeper_->Request(state.compact_revision, {});
-  }
+  if (!engine_->on_trial()) ResumeSweep();
 
   base::ReaderLock lock(index_mu_);
   auto took = background_.clock().Monotonic() - start;
@@ -95,6 +90,27 @@ absl::Status StoreImpl::Load() {
           {"compact-revision", state.compact_revision}, {"applied-index", state.applied_index},
           {"keys", index_.live_keys()}, {"took-ms", static_cast<int64_t>(took.count() / 1'000'000)});
   return absl::OkStatus();
+}
+
+void StoreImpl::ResumeSweep() {
+  const int64_t compacted = compact_revision_;
+  int64_t swept = -1;
+  std::string bytes;
+  if (engine_->Get(TableKey(Table::kMeta, kSweptRevisionKey), &bytes)) DecodeRevisionMark(bytes, &swept);
+  if (swept >= compacted) return;
+  KVD_PROBE("storage/interrupted sweep resumed");
+  sweeper_->Request(compacted, {});
+}
+
+absl::Status StoreImpl::EndTrial() {
+  if (!engine_->on_trial()) return absl::OkStatus();
+  absl::Status ended = engine_->EndTrial();
+  if (ended.ok()) ResumeSweep();
+  return ended;
+}
+
+absl::Status Store::EndTrial() {
+  return Impl()->EndTrial();
 }
 
 absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRecord>* orphans) {

@@ -22,6 +22,7 @@
 #include <optional>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include "base/crc32c.h"
 #include "base/log.h"
@@ -31,6 +32,7 @@
 #include "storage/records.h"
 #include "storage/rocks_files.h"
 #include "storage/rocks_guards.h"
+#include "storage/trial_files.h"
 
 namespace kvd::storage {
 namespace {
@@ -235,17 +237,32 @@ class CompactionLimiter final : public rocksdb::RateLimiter {
   bool paused_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
+// What is needed to open a database again at the end of its trial.
+struct RocksTrial {
+  std::string path;
+  RocksOptions options;
+  std::shared_ptr<TrialFiles> files;
+  rocksdb::SequenceNumber found = 0;  // the state on disk
+  std::vector<rocksdb::WriteBatch> writes;
+};
+
 // A RocksDB database, and what it uses.
 struct OpenedRocks {
   std::unique_ptr<rocksdb::Env> env;
   std::shared_ptr<DiskListener> disk;
   std::unique_ptr<rocksdb::DB> db;
+  std::unique_ptr<RocksTrial> trial;  // null: the files are open for writing
 };
+
+absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOptions& options, bool for_loading);
 
 class RocksEngine : public Engine {
  public:
   explicit RocksEngine(OpenedRocks opened)
-      : env_(std::move(opened.env)), disk_(std::move(opened.disk)), db_(std::move(opened.db)) {
+      : env_(std::move(opened.env)),
+        disk_(std::move(opened.disk)),
+        db_(std::move(opened.db)),
+        trial_(std::move(opened.trial)) {
     write_.disableWAL = true;
     write_at_once_ = write_;
     write_at_once_.no_slowdown = true;
@@ -254,6 +271,7 @@ class RocksEngine : public Engine {
     flush_.allow_write_stall = true;
   }
   ~RocksEngine() override {
+    if (trial_ != nullptr) return;
     // So that the next start has no log entries to apply again.
     rocksdb::Status status = db_->Flush(flush_);
     if (status.ok()) AwaitFlushed();
@@ -279,6 +297,7 @@ class RocksEngine : public Engine {
     }
     if (IsFull(status)) return false;
     MustSucceed("write", status);
+    if (trial_ != nullptr) trial_->writes.push_back(*changes);
     return true;
   }
   void WaitForRoom() override { disk_->WaitForRoom(); }
@@ -334,6 +353,26 @@ class RocksEngine : public Engine {
       rocksdb::Slice from(span->first), to(span->second);
       if (!Compact(options, &from, &to)) return;
     }
+  }
+  bool on_trial() const override { return trial_ != nullptr; }
+  absl::Status EndTrial() override {
+    trial_->files->ReleaseLock();
+    trial_->options.on_trial = false;
+    absl::StatusOr<OpenedRocks> opened = OpenRocks(trial_->path, trial_->options, /*for_loading=*/false);
+    if (!opened.ok()) return opened.status();
+    if (opened->db->GetLatestSequenceNumber() != trial_->found) {
+      return absl::FailedPreconditionError(trial_->path + ": another process has changed the database");
+    }
+    db_ = std::move(opened->db);
+    disk_ = std::move(opened->disk);
+    env_ = std::move(opened->env);
+    const std::unique_ptr<RocksTrial> trial = std::move(trial_);
+    RocksBatch again;
+    for (rocksdb::WriteBatch& write : trial->writes) {
+      again.batch = std::move(write);
+      Write(again);
+    }
+    return absl::OkStatus();
   }
   rocksdb::DB& db() { return *db_; }
   void StopCompacting() override { stop_compacting_.store(true, std::memory_order_release); }
@@ -420,9 +459,10 @@ class RocksEngine : public Engine {
     return false;
   }
 
-  const std::unique_ptr<rocksdb::Env> env_;
-  const std::shared_ptr<DiskListener> disk_;
+  std::unique_ptr<rocksdb::Env> env_;
+  std::shared_ptr<DiskListener> disk_;
   std::unique_ptr<rocksdb::DB> db_;
+  std::unique_ptr<RocksTrial> trial_;  // null: the files are open for writing
   rocksdb::WriteOptions write_;
   rocksdb::WriteOptions write_at_once_;
   rocksdb::ReadOptions persisted_;
@@ -530,7 +570,8 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   // There is only one writer thread, and the Raft log replaces RocksDB's.
   o.allow_concurrent_memtable_write = false;
   o.enable_pipelined_write = false;
-  o.avoid_flush_during_shutdown = false;
+  o.avoid_flush_during_shutdown = in.on_trial;
+  o.disable_auto_compactions = in.on_trial;
   o.write_buffer_size = in.write_buffer_bytes;
   o.max_write_buffer_number = in.max_write_buffers;
   o.min_write_buffer_number_to_merge = 1;
@@ -630,11 +671,16 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
   if (std::error_code ignored; options.create_if_missing) std::filesystem::create_directory(path, ignored);
   rocksdb::DB* raw = nullptr;
   std::shared_ptr<RocksFiles> files;
-  if (options.background != nullptr && !for_loading) {
-    files = std::make_shared<RocksFiles>(path, *options.background, options.keep_deleted);
+  std::shared_ptr<rocksdb::FileSystem> file_system = rocksdb::FileSystem::Default();
+  std::unique_ptr<RocksTrial> trial;
+  if (options.on_trial) {
+    trial =
+        std::make_unique<RocksTrial>(RocksTrial{path, options, std::make_shared<TrialFiles>(path), 0, {}});
+    file_system = trial->files;
+  } else if (options.background != nullptr && !for_loading) {
+    file_system = files = std::make_shared<RocksFiles>(path, *options.background, options.keep_deleted);
   }
-  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(
-      std::make_shared<RocksGuards>(files != nullptr ? files : rocksdb::FileSystem::Default()));
+  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(std::make_shared<RocksGuards>(file_system));
   auto disk = std::make_shared<DiskListener>(files);
   rocksdb::Options rocks = MakeOptions(options, env.get(), disk);
   // If RocksDB opens a database without a limit of open files, reads of these files skip the lookup in its
@@ -659,7 +705,8 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
       return OpenError(path, status);
     }
   }
-  return OpenedRocks{std::move(env), std::move(disk), std::unique_ptr<rocksdb::DB>(raw)};
+  if (trial != nullptr) trial->found = raw->GetLatestSequenceNumber();
+  return OpenedRocks{std::move(env), std::move(disk), std::unique_ptr<rocksdb::DB>(raw), std::move(trial)};
 }
 
 }  // namespace

@@ -37,6 +37,8 @@ struct RocksOptions {
   // The directory is a copy that was made while the database was in use. It may lack the newest files, or have only a
   // part of them. The engine then opens an earlier state, which was complete when the copy began.
   bool is_copy = false;
+  // The engine changes nothing on disk until Engine::EndTrial. Only for a database that exists.
+  bool on_trial = false;
   // How many data files stay open. A read of a closed file has to open it first. -1: all.
   int max_open_files = -1;
 };

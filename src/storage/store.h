@@ -249,6 +249,9 @@ class Store {
                                                      const StoreOptions& options = {});
   // Waits for a running slice of a sweep. The rest of the sweep follows when the store is opened again.
   ~Store();
+  // Lets a store whose engine is on trial write to disk (Engine::EndTrial), and resumes the sweep. Does nothing for
+  // another store. REQUIRES: no other thread uses the store. Errors: those of opening the engine.
+  absl::Status EndTrial();
 
   // (apply) To be called before the first batch. Either may be null. Both must outlive the store.
   void SetObserver(StoreObserver* observer);

@@ -50,6 +50,8 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   // --- Opening (open.cc). ---
   // Reads the published state and builds the index.
   absl::Status Load();
+  absl::Status EndTrial();
+  void ResumeSweep();
   // Adds the changes to the table kLatest that a crash has lost, from the history.
   absl::Status RestoreLatest(const MetaState& state);
   // Builds the index from the tables kLatest and kRevision. If they disagree, the result is an error, and

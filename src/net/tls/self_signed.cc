@@ -1,5 +1,7 @@
 // The certificate of --auto-tls and --peer-auto-tls.
 
+#include "net/tls/self_signed.h"
+
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -82,6 +84,13 @@ std::string Text(BIO* bio) {
 }
 
 }  // namespace
+
+absl::Status CheckSelfSignedCertificate(absl::Span<const std::string> hosts, uint64_t validity_years) {
+  ERR_clear_error();
+  const KeyPtr key(EVP_EC_gen("P-521"));
+  return key == nullptr || MakeCertificate(key.get(), hosts, validity_years) == nullptr ? Failed()
+                                                                                        : absl::OkStatus();
+}
 
 absl::Status MakeSelfSignedCertificate(const std::string& dir, absl::Span<const std::string> hosts,
                                        uint64_t validity_years) {

@@ -8,6 +8,7 @@ kvd_part(server bootstrap
     discovery_v2.cc
     discovery_v3.cc
     environment.cc
+    identity_check.cc
     member_tls.cc
     recovery.cc
     srv_cluster.cc

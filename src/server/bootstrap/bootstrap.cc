@@ -14,6 +14,7 @@
 #include "server/bootstrap/recovery.h"
 #include "server/bootstrap/srv_cluster.h"
 #include "server/bootstrap/url_matcher.h"
+#include "server/config/start_checks.h"
 
 namespace kvd::server {
 namespace {
@@ -148,11 +149,14 @@ absl::Status CheckNotBootstrapped(const Config& config, const std::vector<Member
     const bool ours =
         member.id == local_id || (remote->cluster_id == cluster_id && member.peer_urls == own->peer_urls);
     if (ours && !member.client_urls.empty()) {
-      return Refused(base::StrCat(
+      const absl::Status refused = Refused(base::StrCat(
           "member ", base::HexId(member.id),
           " has already been bootstrapped, and its data directory is empty; to get it "
           "back: `",
           RecoverCommand(config, remote->members, member.id), "`, which shows how to start it again"));
+      // A cluster with another ID accepts no vote of this member.
+      return remote->cluster_id == cluster_id ? refused
+                                              : UnlessSkipped(config, StartCheck::kBootstrapped, refused);
     }
   }
   return absl::OkStatus();
@@ -306,12 +310,17 @@ absl::StatusOr<const Member*> FindLocal(const std::vector<Member>& ours, const R
 }
 
 // Joins a cluster that has `local_id` as a member that has not started.
-absl::StatusOr<BootstrapResult> JoinAs(uint64_t local_id, const RemoteCluster& remote,
+absl::StatusOr<BootstrapResult> JoinAs(const Config& config, uint64_t local_id, const RemoteCluster& remote,
                                        const BootstrapEnvironment& environment) {
   // A new cluster decides its version soon after its start.
   bool undecided = false;
   for (int asked = 1; !Compatible(remote, local_id, environment, &undecided); ++asked) {
-    if (!undecided || asked == kAskUndecided) return Refused("incompatible with current running cluster");
+    if (!undecided || asked == kAskUndecided) {
+      absl::Status refused =
+          UnlessSkipped(config, StartCheck::kVersions, Refused("incompatible with current running cluster"));
+      if (!refused.ok()) return refused;
+      break;
+    }
     if (absl::Status status = environment.pause(kUndecidedPause); !status.ok()) return status;
   }
 
@@ -356,7 +365,7 @@ absl::StatusOr<BootstrapResult> Join(const Config& config, const BootstrapEnviro
         "without its data could lose writes; to get it back: `",
         RecoverCommand(config, remote->members, (*local)->id), "`, which shows how to start it again"));
   }
-  return JoinAs((*local)->id, *remote, environment);
+  return JoinAs(config, (*local)->id, *remote, environment);
 }
 
 // --initial-cluster-state=auto.
@@ -373,7 +382,7 @@ absl::StatusOr<BootstrapResult> FormOrJoin(const Config& config, const Bootstrap
       AwaitCluster(config, founders, IdOfCluster(*members), environment);
   if (!admission.ok()) return admission.status();
   if (!admission->has_value()) return StartNew(config, environment, dir);
-  return JoinAs((*admission)->local_id, (*admission)->cluster, environment);
+  return JoinAs(config, (*admission)->local_id, (*admission)->cluster, environment);
 }
 
 absl::StatusOr<BootstrapResult> Start(const Config& config, const BootstrapEnvironment& environment,
@@ -441,81 +450,6 @@ absl::Status CheckVersionsOfOthers(uint64_t local_id, const std::vector<Member>&
         version->ToString(),
         ", which ends when it reads log entries of a kvd. Either stop all members and start ",
         "them all as kvd, or upgrade them to etcd 3.5 first. etcd can still start on this data directory"));
-  }
-  return absl::OkStatus();
-}
-
-absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t cluster_id,
-                           const std::vector<Member>& members) {
-  auto foreign = [&](const Member& owner) {
-    return Refused(base::StrCat(
-        "the data directory ", config.data_dir, " belongs to member ", base::HexId(local_id), " (\"",
-        owner.name, "\", ", absl::StrJoin(owner.peer_urls, ","), ") of cluster ", base::HexId(cluster_id),
-        ", not to \"", config.name, "\": --name, --initial-advertise-peer-urls or --data-dir is wrong"));
-  };
-  // The data directory is foreign if this process advertises the URL of another member and none of its owner.
-  const std::vector<std::string> advertised = ToStrings(config.advertise_peer_urls);
-  auto advertises = [&advertised](const Member& member) {
-    for (const std::string& url : member.peer_urls) {
-      if (std::find(advertised.begin(), advertised.end(), url) != advertised.end()) return true;
-    }
-    return false;
-  };
-  auto urls_of = [](const std::vector<Member>& list) {
-    std::vector<std::string> urls;
-    for (const Member& member : list)
-      urls.insert(urls.end(), member.peer_urls.begin(), member.peer_urls.end());
-    return absl::StrJoin(urls, ",");
-  };
-  const Member* owner = nullptr;
-  bool anothers = false;
-  for (const Member& member : members) {
-    if (member.id == local_id) {
-      owner = &member;
-    } else if (advertises(member)) {
-      anothers = true;
-    }
-  }
-  if (owner != nullptr) {
-    if (advertises(*owner)) return absl::OkStatus();
-    if (anothers) return foreign(*owner);
-    // Either the member's URLs have changed, or the data come from another cluster. In the second case
-    // --initial-cluster names no member that the data know.
-    bool names_others = false;
-    bool knows_one = false;
-    for (const auto& [name, urls] : StaticMap(config)) {
-      if (name == config.name) continue;
-      names_others = true;
-      for (const Member& member : members) {
-        for (const std::string& url : ToStrings(urls)) {
-          knows_one = knows_one || std::count(member.peer_urls.begin(), member.peer_urls.end(), url) > 0;
-        }
-      }
-    }
-    if (names_others && !knows_one) {
-      return Refused(base::StrCat(
-          "the data directory ", config.data_dir, " belongs to member ", base::HexId(local_id), " (\"",
-          owner->name, "\") of cluster ", base::HexId(cluster_id), " (", urls_of(members),
-          "), and --initial-cluster names other members: --data-dir is wrong, or it is left from another "
-          "cluster; to join this one: `",
-          RecoverCommand(config, {}, 0), "`"));
-    }
-    KVD_LOG(kWarn,
-            "this member advertises other peer URLs than the cluster knows; the others do not reach it there "
-            "until they are told",
-            {"registered", owner->peer_urls}, {"advertised", advertised},
-            {"command", base::StrCat("kvctl member update ", base::HexId(local_id),
-                                     " --peer-urls=", absl::StrJoin(advertised, ","))});
-    return absl::OkStatus();
-  }
-
-  // The database has no members yet, so compare with the IDs that follow from --initial-cluster.
-  auto initial = InitialMembers(config);
-  if (!initial.ok()) return absl::OkStatus();
-  for (const Member& member : *initial) {
-    if (member.id == local_id && member.name != config.name && ByName(*initial, config.name) != nullptr) {
-      return foreign(member);
-    }
   }
   return absl::OkStatus();
 }

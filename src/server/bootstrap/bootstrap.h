@@ -119,7 +119,8 @@ class DataDir {
 };
 
 // On a restart: checks that the data directory belongs to this member. `local_id` and `cluster_id` come from
-// the log, `members` from the database. kFailedPrecondition if the settings are those of another member.
+// the log, `members` from the database and the log. kFailedPrecondition if the settings seem to be those of another
+// member or cluster, unless --skip-start-checks names that check.
 absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t cluster_id,
                            const std::vector<Member>& members);
 

@@ -8,6 +8,7 @@
 #include "absl/types/span.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "net/tls/self_signed.h"
 
 namespace kvd::server {
 namespace {
@@ -95,6 +96,22 @@ absl::StatusOr<std::shared_ptr<const TlsContext>> DiscoveryTls(const Config& con
   options.skip_verify = config.discovery.insecure_skip_tls_verify;
   return Create("TLS for the discovery service (--discovery-cert, --discovery-key, --discovery-cacert)",
                 options);
+}
+
+absl::Status CheckOwnCertificates(const Config& config) {
+  const uint64_t years = config.self_signed_cert_validity_years;
+  const auto is_missing = [&config](const TlsConfig& tls, std::string_view side) {
+    return MakesItsOwn(tls) &&
+           !base::PosixFileSystem().Exists(base::JoinPath(OwnDir(config, side), "cert.pem")).value_or(false);
+  };
+  absl::Status status;
+  if (is_missing(config.client_tls, "client")) {
+    status = net::CheckSelfSignedCertificate(HostsOf(config.ListenClientLists()), years);
+  }
+  if (status.ok() && is_missing(config.peer_tls, "peer")) {
+    status = net::CheckSelfSignedCertificate(HostsOf({&config.listen_peer_urls}), years);
+  }
+  return status;
 }
 
 absl::Status MakeOwnCertificates(const Config& config) {

@@ -20,6 +20,8 @@ absl::StatusOr<std::shared_ptr<const net::TlsContext>> ClientTls(const Config& c
 absl::StatusOr<std::shared_ptr<const net::TlsContext>> PeerTls(const Config& config);
 absl::StatusOr<std::shared_ptr<const net::TlsContext>> DiscoveryTls(const Config& config);
 
+// Checks that the certificates below can be generated, without writing them.
+absl::Status CheckOwnCertificates(const Config& config);
 // Creates the missing certificates of --auto-tls and --peer-auto-tls in the data directory, which must exist.
 // Until then, the contexts above have no certificate if these flags are set.
 absl::Status MakeOwnCertificates(const Config& config);

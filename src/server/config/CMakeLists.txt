@@ -10,6 +10,7 @@ kvd_part(server config
     help.cc
     parse.cc
     sd_notify.cc
+    start_checks.cc
     tls_checks.cc
     url.cc
   DEPS absl::status absl::statusor absl::strings absl::span

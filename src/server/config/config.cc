@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/config/flag.h"
+#include "server/config/start_checks.h"
 #include "server/membership/v2_store.h"
 
 namespace kvd::server {
@@ -478,6 +479,7 @@ absl::Status Validate(const Config& config) {
   status.Update(CheckLimits(config));
   status.Update(CheckTlsVersions(config));
   status.Update(config_internal::CheckTls(config));
+  status.Update(ValidateSkippedChecks(config));
   return status;
 }
 

@@ -371,6 +371,8 @@ std::vector<Flag> OperationFlags() {
        "Entries kept for a slow follower when the log is cut.", ""},
       {"force-new-cluster", kUnsafe, FIELD(BoolField, force_new_cluster), kActive,
        "Make a cluster of this member alone, with its data; also where its log is lost.", ""},
+      {"skip-start-checks", kUnsafe, FIELD(ListField, skip_start_checks), kActive,
+       "Checks of a start that only warn: member, cluster, bootstrapped, versions, corruption.", ""},
       {"unsafe-no-fsync", kUnsafe, FIELD(BoolField, unsafe_no_fsync), kActive,
        "Never wait for the disk; a crash of the machine loses data.", ""},
       {"v2-deprecation", kUnsafe, FIELD(StringField, v2_deprecation), kActive,

@@ -3,18 +3,23 @@ kvd_part(server member
     backup_writer.cc
     call_metrics.cc
     client_ports.cc
+    credentials.cc
     descriptors.cc
     initial_check.cc
     member_server.cc
+    member_start.cc
     memory_shares.cc
     memory_watch.cc
     node_metrics.cc
     part_options.cc
+    path_checks.cc
     peer_metrics.cc
+    reserved_ports.cc
     run_member.cc
     thread_delays.cc
     v2_guard.cc
   DEPS kvd_base kvd_server_config
   PRIVATE_DEPS kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_audit
+    kvd_server_auth kvd_server_disk kvd_server_replica kvd_server_requests
     kvd_server_bootstrap kvd_server_compaction kvd_server_gate kvd_server_gateway kvd_server_http kvd_server_membership
     kvd_server_metrics kvd_server_node kvd_server_profiling kvd_server_recovery kvd_server_tracing kvd_server_ui)

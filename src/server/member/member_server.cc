@@ -13,13 +13,13 @@
 #include "base/metrics.h"
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/bootstrap/member_tls.h"
 #include "server/bootstrap/recovery.h"
 #include "server/compaction/automatic_compaction.h"
 #include "server/gate/gate.h"
 #include "server/member/backup_writer.h"
 #include "server/member/client_ports.h"
-#include "server/member/initial_check.h"
+#include "server/member/credentials.h"
+#include "server/member/member_start.h"
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
 #include "server/member/node_metrics.h"
@@ -40,11 +40,6 @@ constexpr base::Nanos kHandOverLimit = std::chrono::milliseconds(1500);
 // For the archive's thread, after the last entries have had their time.
 constexpr base::Nanos kArchiveLimit = std::chrono::seconds(3);
 
-// For an answer of another member: as long as etcd waits for one.
-base::Nanos PeerTimeout(const Config& config) {
-  return std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config.election_timeout_ms);
-}
-
 }  // namespace
 
 struct MemberServer::Impl {
@@ -55,12 +50,6 @@ struct MemberServer::Impl {
   // As MemberServer::Stop, but the object stays.
   bool Stop();
 
-  absl::StatusOr<bool> HasData();
-  absl::StatusOr<MemberDisk::State> OpenDisk(const BootstrapResult& how);
-  absl::Status WithAdvice(const absl::Status& status) const;
-  absl::Status LoadTls();
-  absl::Status LoadTokenKeys();
-  absl::Status CheckData();
   absl::Status WithOthersData(absl::string_view why) const;
   absl::Status ListenForPeers();
   void End(const absl::Status& why);
@@ -71,9 +60,7 @@ struct MemberServer::Impl {
   base::MetricRegistry metrics;
   base::MemoryBudget memory{options.memory.limit};
   MemberThreads threads;
-  std::shared_ptr<const net::TlsContext> client_tls;  // null: no client URL needs TLS
-  std::shared_ptr<const net::TlsContext> peer_tls;
-  std::unique_ptr<JwtTokens> jwt;  // null: tokens are simple ones
+  Credentials credentials;
   std::unique_ptr<MemberDisk> disk;
   std::unique_ptr<PeerLink> peers;
   std::unique_ptr<V2Guard> v2_guard;
@@ -87,81 +74,6 @@ struct MemberServer::Impl {
   std::atomic<bool> removed{false};  // from the cluster
   bool stopped = false;
 };
-
-// Whether the member restarts from what its data directory holds. kDataLoss if a part of that is lost.
-absl::StatusOr<bool> MemberServer::Impl::HasData() {
-  absl::StatusOr<bool> has_log = disk->HasLog();
-  if (!has_log.ok() || *has_log) return has_log;
-  if (config.force_new_cluster) {
-    absl::StatusOr<bool> has_state = disk->HasState();
-    if (!has_state.ok() || *has_state) return has_state;
-  }
-  if (absl::Status lost = disk->CheckLogNotLost(); !lost.ok()) return WithAdvice(lost);
-  return false;
-}
-
-// Adds the commands that get the member back to an error about lost or damaged data.
-absl::Status MemberServer::Impl::WithAdvice(const absl::Status& status) const {
-  if (!absl::IsDataLoss(status)) return status;
-  const std::vector<Member>& known = disk->known_members();
-  return absl::Status(status.code(),
-                      absl::StrCat(status.message(), HowToRecover(config, known, 0, !known.empty())));
-}
-
-absl::StatusOr<MemberDisk::State> MemberServer::Impl::OpenDisk(const BootstrapResult& how) {
-  switch (how.mode) {
-    case StartMode::kNew:
-      return disk->Create(how.local_id, how.cluster_id, how.members);
-    case StartMode::kJoin:
-      return disk->Create(how.local_id, how.cluster_id, {});
-    case StartMode::kRestart:
-      break;
-  }
-  absl::StatusOr<MemberDisk::State> state = disk->Open();
-  if (!state.ok()) return WithAdvice(state.status());
-  return state;
-}
-
-absl::Status MemberServer::Impl::LoadTls() {
-  auto for_clients = ClientTls(config);
-  if (!for_clients.ok()) return for_clients.status();
-  auto for_peers = PeerTls(config);
-  if (!for_peers.ok()) return for_peers.status();
-  client_tls = *std::move(for_clients);
-  peer_tls = *std::move(for_peers);
-  return absl::OkStatus();
-}
-
-absl::Status MemberServer::Impl::LoadTokenKeys() {
-  const absl::StatusOr<AuthTokenSettings> settings = ParseAuthToken(config.auth_token);
-  if (!settings.ok()) return settings.status();
-  if (!settings->unknown_options.empty()) {
-    KVD_LOG(kWarn, "unknown options of --auth-token have no effect", {"options", settings->unknown_options});
-  }
-  if (settings->kind != AuthTokenSettings::Kind::kJwt) return absl::OkStatus();
-  absl::StatusOr<std::unique_ptr<JwtTokens>> loaded =
-      JwtTokens::Create({.method = settings->sign_method,
-                         .private_key_file = settings->private_key_file,
-                         .public_key_file = settings->public_key_file,
-                         .time_to_live = settings->ttl},
-                        fs, threads.background.clock());
-  if (!loaded.ok()) {
-    return absl::Status(loaded.status().code(), absl::StrCat("--auth-token: ", loaded.status().message()));
-  }
-  jwt = *std::move(loaded);
-  return absl::OkStatus();
-}
-
-// After a restart: whether the data are this member's, and those of its cluster.
-absl::Status MemberServer::Impl::CheckData() {
-  const std::vector<Member> members = node->cluster().View()->Members();
-  absl::Status ours = CheckIdentity(config, node->member_id(), node->cluster_id(), members);
-  if (!ours.ok() || !config.features.initial_corrupt_check) return ours;
-  const absl::Status equal = CheckAgainstPeers(
-      {node->member_id(), node->cluster_id(), members, peer_tls, PeerTimeout(config), options.cancel_fd},
-      node->store());
-  return absl::IsDataLoss(equal) ? WithOthersData(equal.message()) : equal;
-}
 
 // Adds to an error the command that gives this member the data of the others.
 absl::Status MemberServer::Impl::WithOthersData(absl::string_view why) const {
@@ -190,31 +102,23 @@ void MemberServer::Impl::End(const absl::Status& why) {
 }
 
 absl::Status MemberServer::Impl::Start() {
-  // Wrong certificate and key files end the start before anything is written.
-  if (absl::Status loaded = LoadTls(); !loaded.ok()) return loaded;
-  if (absl::Status loaded = LoadTokenKeys(); !loaded.ok()) return loaded;
   absl::StatusOr<std::unique_ptr<archive::Target>> backup_target = BackupWriter::OpenTarget(config, fs);
   if (!backup_target.ok()) return backup_target.status();
-  const absl::StatusOr<BootstrapEnvironment> environment =
-      SystemBootstrapEnvironment(config, options.cancel_fd);
-  if (!environment.ok()) return environment.status();
   disk = std::make_unique<MemberDisk>(DiskOptionsOf(config, options.descriptors, options.memory), fs,
                                       threads.background);
-  const absl::StatusOr<bool> has_data = HasData();
-  if (!has_data.ok()) return has_data.status();
-  const absl::StatusOr<BootstrapResult> how = Bootstrap(config, *has_data, *environment);
-  if (!how.ok()) return how.status();
-  absl::StatusOr<MemberDisk::State> state = OpenDisk(*how);
-  if (!state.ok()) return state.status();
-  if (config.client_tls.auto_tls || config.peer_tls.auto_tls) {
-    if (absl::Status made = MakeOwnCertificates(config); !made.ok()) return made;
-    if (absl::Status loaded = LoadTls(); !loaded.ok()) return loaded;
-  }
+  MemberStart start(config, *disk, threads.background.clock(), options.cancel_fd);
+  if (absl::Status checked = start.Check(); !checked.ok()) return checked;
+  // Whatever can refuse a start belongs into MemberStart::Check. From here on the start writes.
+  absl::StatusOr<MemberStart::Opened> opened_member = start.Open();
+  if (!opened_member.ok()) return opened_member.status();
+  const BootstrapResult* const how = &opened_member->how;
+  MemberDisk::State* const state = &opened_member->state;
+  credentials = std::move(opened_member->credentials);
 
   PeerLink::Options link = PeerOptionsOf(config, options.descriptors, options.memory);
   link.member_id = state->member_id;
   link.cluster_id = state->cluster_id;
-  link.tls = peer_tls;
+  link.tls = credentials.peer_tls;
   peers = std::make_unique<PeerLink>(link, threads.peer_io.thread(0), fs, threads.files,
                                      [this]() -> PeerReceiver& { return *node; });
 
@@ -252,14 +156,6 @@ absl::Status MemberServer::Impl::Start() {
   node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), *disk,
                                 std::move(*state), how->members, *peers, std::move(events));
   if (absl::Status loaded = node->Load(); !loaded.ok()) return loaded;
-  if (how->mode == StartMode::kRestart) {
-    if (absl::Status checked = CheckData(); !checked.ok()) return checked;
-  }
-  if (disk->has_etcd_files()) {
-    absl::Status others =
-        CheckVersionsOfOthers(node->member_id(), node->cluster().View()->Members(), *environment);
-    if (!others.ok()) return others;
-  }
 
   metrics.AddCollector(CollectProcessMetrics);
   metrics.AddCollector(CollectVersionMetrics);
@@ -268,8 +164,8 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectFeatureMetrics(config, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectMemoryMetrics(memory, sink); });
   threads.MeasureDelaysIn(metrics);
-  gate = std::make_unique<Gate>(
-      *node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth, .jwt = jwt.get()});
+  gate = std::make_unique<Gate>(*node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
+                                                   .jwt = credentials.jwt.get()});
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRequestMetrics(*node, *gate, sink); });
   clients = std::make_unique<ClientPorts>(config, options.descriptors, memory, *gate, metrics, threads);
   if (!config.audit_log.empty()) {
@@ -289,9 +185,11 @@ absl::Status MemberServer::Impl::Start() {
           .hold_history = [this](bool hold) { node->watch_hub().HoldHistory(hold); }},
       threads.background);
   memory_watch->Start();
+  start.ports().ReleaseForPeers();
   if (absl::Status listening = ListenForPeers(); !listening.ok()) return listening;
-  if (absl::Status listening = clients->Listen(client_tls); !listening.ok()) return listening;
-  if (absl::Status moved = disk->MoveEtcdFilesAway(); !moved.ok()) return moved;
+  start.ports().ReleaseForClients();
+  if (absl::Status listening = clients->Listen(credentials.client_tls); !listening.ok()) return listening;
+  if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
   node->Start();
   if (backup != nullptr) backup->Start();
   compactors = StartAutomaticCompaction(*gate, threads.background,

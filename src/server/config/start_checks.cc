@@ -1,0 +1,42 @@
+#include "server/config/start_checks.h"
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <string_view>
+
+#include "absl/strings/str_join.h"
+#include "base/log.h"
+#include "base/strings.h"
+
+namespace kvd::server {
+namespace {
+
+// In the order of StartCheck.
+constexpr std::array kStartCheckNames = {"member", "cluster", "bootstrapped", "versions", "corruption"};
+
+}  // namespace
+
+absl::Status ValidateSkippedChecks(const Config& config) {
+  for (const std::string& name : config.skip_start_checks) {
+    if (std::find(kStartCheckNames.begin(), kStartCheckNames.end(), name) != kStartCheckNames.end()) continue;
+    return absl::InvalidArgumentError(base::StrCat("--skip-start-checks: unknown check \"", name,
+                                                   "\"; the checks are ",
+                                                   absl::StrJoin(kStartCheckNames, ", ")));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status UnlessSkipped(const Config& config, StartCheck check, const absl::Status& result) {
+  if (result.ok() || absl::IsCancelled(result)) return result;
+  const std::string_view name = kStartCheckNames.at(static_cast<size_t>(check));
+  const auto& skipped = config.skip_start_checks;
+  if (std::find(skipped.begin(), skipped.end(), name) == skipped.end()) {
+    return {result.code(), base::StrCat(result.message(), "; to start anyway: --skip-start-checks=", name)};
+  }
+  KVD_LOG(kWarn, "a check of the start has failed, and --skip-start-checks names it", {"check", name},
+          {"error", result});
+  return absl::OkStatus();
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,127 @@
+#include "server/member/member_start.h"
+
+#include <chrono>
+#include <filesystem>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "base/file_system.h"
+#include "base/log.h"
+#include "server/bootstrap/recovery.h"
+#include "server/config/start_checks.h"
+#include "server/member/initial_check.h"
+#include "server/member/path_checks.h"
+#include "storage/store.h"
+#include "wal/wal.h"
+
+namespace kvd::server {
+namespace {
+
+// For a response of another member: as long as etcd waits for one.
+base::Nanos PeerTimeout(const Config& config) {
+  return std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config.election_timeout_ms);
+}
+
+}  // namespace
+
+MemberStart::MemberStart(const Config& config, MemberDisk& disk, base::Clock& clock, int cancel_fd)
+    : config_(config), disk_(disk), clock_(clock), cancel_fd_(cancel_fd), ports_(config) {}
+
+MemberStart::~MemberStart() = default;
+
+// Adds the commands that get the member back to an error about lost or damaged data.
+absl::Status MemberStart::WithAdvice(const absl::Status& status) const {
+  if (!absl::IsDataLoss(status)) return status;
+  const std::vector<Member>& known = disk_.known_members();
+  return {status.code(), absl::StrCat(status.message(), HowToRecover(config_, known, 0, !known.empty()))};
+}
+
+// Whether the member restarts from what its data directory holds. kDataLoss if a part of that is lost.
+absl::StatusOr<bool> MemberStart::HasData() {
+  absl::StatusOr<bool> has_log = disk_.HasLog();
+  if (!has_log.ok() || *has_log) return has_log;
+  if (config_.force_new_cluster) {
+    absl::StatusOr<bool> has_state = disk_.HasState();
+    if (!has_state.ok() || *has_state) return has_state;
+  }
+  if (absl::Status lost = disk_.CheckLogNotLost(); !lost.ok()) return WithAdvice(lost);
+  return false;
+}
+
+// On a restart: whether the data are intact, this member's, and those of its cluster.
+absl::Status MemberStart::CheckData() {
+  absl::StatusOr<MemberDisk::State> state = disk_.Open();
+  if (!state.ok()) return WithAdvice(state.status());
+  state_ = *std::move(state);
+  const std::vector<Member>& members = disk_.known_members();
+  absl::Status status = CheckIdentity(config_, state_.member_id, state_.cluster_id, members);
+  if (!status.ok() || config_.force_new_cluster) return status;
+  if (disk_.has_etcd_files()) {
+    status = UnlessSkipped(config_, StartCheck::kVersions,
+                           CheckVersionsOfOthers(state_.member_id, members, environment_));
+  }
+  if (!status.ok() || !config_.features.initial_corrupt_check) return status;
+  status = CheckAgainstPeers(
+      {state_.member_id, state_.cluster_id, members, credentials_.peer_tls, PeerTimeout(config_), cancel_fd_},
+      *state_.store);
+  if (!absl::IsDataLoss(status)) return status;
+  return UnlessSkipped(
+      config_, StartCheck::kCorruption,
+      absl::DataLossError(absl::StrCat(status.message(), "; to get the data of the other members: `",
+                                       RecoverCommand(config_, members, state_.member_id), "`")));
+}
+
+absl::Status MemberStart::Check() {
+  absl::StatusOr<Credentials> credentials = LoadCredentials(config_, clock_);
+  if (!credentials.ok()) return credentials.status();
+  credentials_ = *std::move(credentials);
+  absl::StatusOr<BootstrapEnvironment> environment = SystemBootstrapEnvironment(config_, cancel_fd_);
+  if (!environment.ok()) return environment.status();
+  environment_ = *std::move(environment);
+
+  absl::Status status = CheckPaths(config_);
+  if (status.ok()) status = ports_.ReserveForPeers();
+  if (status.ok()) status = ports_.ReserveForClients();
+  if (!status.ok()) return status;
+
+  const absl::StatusOr<bool> has_data = HasData();
+  if (!has_data.ok()) return has_data.status();
+  has_data_ = *has_data;
+  return has_data_ ? CheckData() : absl::OkStatus();
+}
+
+absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
+  // A member that waits for the others of a new cluster serves its peer URLs itself.
+  if (!has_data_ && config_.initial_cluster_state == ClusterState::kAuto) ports_.ReleaseForPeers();
+  absl::StatusOr<BootstrapResult> how = Bootstrap(config_, has_data_, environment_);
+  if (!how.ok()) return how;
+  if (absl::Status reserved = ports_.ReserveForPeers(); !reserved.ok()) return reserved;
+  return how;
+}
+
+absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& how) {
+  switch (how.mode) {
+    case StartMode::kNew:
+      return disk_.Create(how.local_id, how.cluster_id, how.members);
+    case StartMode::kJoin:
+      return disk_.Create(how.local_id, how.cluster_id, {});
+    case StartMode::kRestart:
+      break;
+  }
+  return std::move(state_);
+}
+
+absl::StatusOr<MemberStart::Opened> MemberStart::Open() {
+  absl::StatusOr<BootstrapResult> how = DecideHowToStart();
+  if (!how.ok()) return how.status();
+  if (absl::Status added = AddOwnCertificates(config_, credentials_); !added.ok()) return added;
+  absl::StatusOr<MemberDisk::State> state = OpenDisk(*how);
+  if (!state.ok()) return state.status();
+  return Opened{*std::move(how), *std::move(state), std::move(credentials_)};
+}
+
+absl::Status MemberStart::Finish() {
+  return disk_.MoveEtcdFilesAway();
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,74 @@
+// The part of a start that comes before the member runs: it checks everything, and then opens or creates the
+// data directory (decision 26).
+//
+//   MemberStart start(config, disk, clock, cancel_fd);
+//   start.Check();  // reads only
+//   start.Open();   // decides how a member without data starts, and writes
+//   ...             // build the member, release the ports, listen
+//   start.Finish();
+//
+// If the object is destroyed before Finish, it removes the directories and certificates that it has created. They
+// would override the corrected settings of the next start.
+//
+// Thread-compatible; Check and Open block on the disk and on other members. Ownership: borrows its arguments.
+// Errors: the message says what is wrong with the settings, the data directory or the cluster, and what to do;
+// kCancelled.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "base/clock.h"
+#include "server/bootstrap/bootstrap.h"
+#include "server/config/config.h"
+#include "server/disk/member_disk.h"
+#include "server/member/credentials.h"
+#include "server/member/reserved_ports.h"
+
+namespace kvd::server {
+
+class MemberStart {
+ public:
+  struct Opened {
+    BootstrapResult how;
+    MemberDisk::State state;
+    Credentials credentials;
+  };
+
+  // `cancel_fd`: as in MemberServer::Options.
+  MemberStart(const Config& config, MemberDisk& disk, base::Clock& clock, int cancel_fd);
+  ~MemberStart();
+  MemberStart(const MemberStart&) = delete;
+  MemberStart& operator=(const MemberStart&) = delete;
+
+  // Checks the certificates, the paths and the ports, then the data and the other members.
+  absl::Status Check();
+  // REQUIRES: Check was OK.
+  absl::StatusOr<Opened> Open();
+  ReservedPorts& ports() { return ports_; }
+  // The last step, once nothing else can end the start. Moves the files of an etcd away.
+  absl::Status Finish();
+
+ private:
+  absl::StatusOr<bool> HasData();
+  absl::Status CheckData();
+  absl::Status WithAdvice(const absl::Status& status) const;
+  absl::StatusOr<BootstrapResult> DecideHowToStart();
+  absl::StatusOr<MemberDisk::State> OpenDisk(const BootstrapResult& how);
+
+  const Config& config_;
+  MemberDisk& disk_;
+  base::Clock& clock_;
+  const int cancel_fd_;
+  ReservedPorts ports_;
+  Credentials credentials_;
+  BootstrapEnvironment environment_;
+  bool has_data_ = false;
+  MemberDisk::State state_;
+  std::vector<std::string> new_trees_;    // removed with their contents after a failure
+  std::vector<std::string> new_parents_;  // removed if they are empty then; innermost first
+};
+
+}  // namespace kvd::server
