@@ -66,8 +66,14 @@ void SimCluster::Network::Send(std::vector<raft::Message> messages) {
 }
 
 void SimCluster::Network::Deliver(size_t to, raft::Message message) {
-  Later([this, to, message = std::move(message)]() mutable {
+  Later([this, to, from = cluster_.id(self_), life = cluster_.life(self_),
+         greeting = cluster_.node(self_).GreetingFor(message.to), message = std::move(message)]() mutable {
     if (!cluster_.alive(to) || cluster_.Cut(self_, to) || cluster_.members_[to].id != message.to) return;
+    if (!cluster_.node(to).OnGreeting(from, greeting).ok()) {
+      // The refusal has the receiver's greeting.
+      if (!Same(self_, life) || cluster_.Cut(to, self_)) return;
+      return cluster_.node(self_).OnGreeting(message.to, cluster_.node(to).GreetingFor(from)).IgnoreError();
+    }
     std::vector<raft::Message> one;
     one.push_back(std::move(message));
     cluster_.node(to).OnMessages(std::move(one));

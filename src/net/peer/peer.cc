@@ -235,7 +235,7 @@ void Peer::Post(const OutgoingMessage& message) {
   request.method = "POST";
   request.path = "/raft";
   request.headers.Add("Content-Type", "application/protobuf");
-  core_->AddRequestFields(request.headers);
+  core_->AddRequestFields(id_, request.headers);
   request.body.assign(encoded.data(), encoded.size());
   HttpCallOptions options;
   options.connect_timeout = core_->options.dial_timeout;

@@ -17,6 +17,7 @@ namespace {
 // Only a few members are ever missing in the configuration of this one. More indicate an error or an attack.
 constexpr size_t kMaxRemotes = 32;
 constexpr size_t kMaxRemoteUrls = 16;
+constexpr std::string_view kGreetingField = "X-Kvd-History";
 // A member has about five connections besides its streams.
 constexpr size_t kLeastConnectionsPerSender = 4;
 
@@ -194,7 +195,19 @@ void PeerCore::NotifyClusterMismatch(uint64_t by) {
   if (running()) handler.OnClusterMismatch(by);
 }
 
-void PeerCore::AddRequestFields(HttpFields& fields) const {
+void PeerCore::AddGreeting(uint64_t to, HttpFields& fields) const {
+  if (!running()) return;
+  if (const std::string greeting = handler.GreetingFor(to); !greeting.empty())
+    fields.Add(kGreetingField, greeting);
+}
+
+absl::Status PeerCore::CheckGreeting(uint64_t from, const HttpFields& fields) const {
+  if (!running()) return absl::UnavailableError("the member stops");
+  return handler.OnGreeting(from, fields.Get(kGreetingField));
+}
+
+void PeerCore::AddRequestFields(uint64_t to, HttpFields& fields) const {
+  AddGreeting(to, fields);
   fields.Add("X-Server-From", member_hex);
   fields.Add("X-Server-Version", options.server_version);
   fields.Add("X-Min-Cluster-Version", options.min_cluster_version);

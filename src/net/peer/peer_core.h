@@ -80,7 +80,10 @@ class PeerCore : public std::enable_shared_from_this<PeerCore> {
   void NotifyRemoved(uint64_t by);
   void NotifyClusterMismatch(uint64_t by);
   // Adds the header fields that every request to a peer has.
-  void AddRequestFields(HttpFields& fields) const;
+  void AddRequestFields(uint64_t to, HttpFields& fields) const;
+  // See PeerHandler::GreetingFor and OnGreeting.
+  void AddGreeting(uint64_t to, HttpFields& fields) const;
+  absl::Status CheckGreeting(uint64_t from, const HttpFields& fields) const;
   // Compares version and cluster ID of a request with this member's. Returns "" if they are compatible,
   // otherwise the text that etcd sends with status 412.
   std::string_view CheckCompatible(const HttpFields& fields);

@@ -253,6 +253,17 @@ bool PeerSession::RequireCompatible() {
   return false;
 }
 
+bool PeerSession::RequireGreeting(uint64_t from) {
+  const absl::Status welcome = core_->CheckGreeting(from, head_.fields);
+  if (welcome.ok()) return true;
+  PeerResponse response =
+      TextResponse(absl::IsUnavailable(welcome) ? 503 : 412, std::string(welcome.message()));
+  response.headers.Add("X-Etcd-Cluster-ID", core_->cluster_hex);
+  core_->AddGreeting(from, response.headers);
+  Reply(response);
+  return false;
+}
+
 void PeerSession::RaftMessage() {
   if (!RequireMethod("POST") || !RequireCompatible()) return;
   uint64_t from = 0;
@@ -273,6 +284,10 @@ void PeerSession::OnMessageBody() {
   // etcd answers with 403. A member of etcd takes any 403 as its own removal, and ends.
   if (m.to() != core_->options.member_id) return ReplyText(412, "cannot process message to mismatch member");
   if (m.type() == raftpb::MsgSnap) return ReplyText(400, "a snapshot must come with its database");
+  // A forwarded proposal names the member that first made it, which need not be the sender.
+  uint64_t sender = 0;
+  if (!base::ParseHexId(head_.fields.Get("X-Server-From"), &sender)) sender = m.from();
+  if (!RequireGreeting(sender)) return;
   if (std::shared_ptr<Peer> peer = core_->FindAny(m.from())) peer->CountReceived(collected_.size());
   auto keep = shared_from_this();
   core_->Deliver(std::move(messages));
@@ -287,6 +302,7 @@ void PeerSession::RaftSnapshot() {
   if (!RequireMethod("POST") || !RequireCompatible()) return;
   uint64_t from = 0;
   if (base::ParseHexId(head_.fields.Get("X-Server-From"), &from)) SetSender(from);
+  if (!RequireGreeting(from)) return;
   if (!ReserveBody(kSnapshotReadBytes)) return ReplyText(503, kNoBodyMemory);
   buffer_ = std::make_unique_for_overwrite<char[]>(kSnapshotReadBytes);
   buffer_bytes_ = kSnapshotReadBytes;
@@ -317,6 +333,7 @@ void PeerSession::RaftStream(std::string_view path) {
     }
     return ReplyText(410, "removed member");
   }
+  if (!RequireGreeting(from)) return;
   std::shared_ptr<Peer> peer = core_->Find(from);
   if (!peer) {
     core_->LearnRemote(from, head_.fields);

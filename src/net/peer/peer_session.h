@@ -63,6 +63,7 @@ class PeerSession final : public PeerConnection {
   void Custom(PeerTransport::PathHandler& handler, std::string path, std::string query);
   bool RequireMethod(std::string_view method);
   bool RequireCompatible();
+  bool RequireGreeting(uint64_t from);
   // `from` is the sender that the request names.
   void SetSender(uint64_t from);
   // Removes the connection from PeerCore.

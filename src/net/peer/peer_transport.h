@@ -113,6 +113,13 @@ class PeerHandler {
   virtual void OnRemoved(uint64_t by) = 0;
   // The peer has answered that it belongs to another cluster. May be called repeatedly.
   virtual void OnClusterMismatch(uint64_t) {}
+  // A text for the header X-Kvd-History of requests to `peer` and of responses to its streams; empty: none.
+  virtual std::string GreetingFor(uint64_t /*peer*/) { return {}; }
+  // Gets that header of the peer, or an empty text, before any of its messages. An error refuses the stream, message
+  // or snapshot: kUnavailable with status 503, others with 412.
+  virtual absl::Status OnGreeting(uint64_t /*peer*/, std::string_view /*greeting*/) {
+    return absl::OkStatus();
+  }
   // True if this member was removed from the cluster. Its requests get status 410 (streams) or 403 (POST).
   virtual bool IsIdRemoved(uint64_t id) = 0;
 };

@@ -46,7 +46,7 @@ void SnapshotUpload::Start() {
   fields.Add("Content-Type", "application/octet-stream");
   fields.Add("Content-Length", base::StrCat(out_.size() + left_));
   fields.Add("Connection", "close");
-  core_->AddRequestFields(fields);
+  core_->AddRequestFields(peer_->id(), fields);
   fields.Add("X-Raft-To", peer_->hex_id());
   for (const auto& [name, value] : fields.fields()) AppendHttpField(head, name, value);
   head += "\r\n";

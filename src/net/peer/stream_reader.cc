@@ -60,7 +60,7 @@ void StreamReader::StartDial() {
   PeerRequest request;
   request.path = base::StrCat("/raft/stream/", kind_ == StreamKind::kMsgApp ? "msgapp" : "message", "/",
                               core_->member_hex);
-  core_->AddRequestFields(request.headers);
+  core_->AddRequestFields(peer_->id(), request.headers);
   request.headers.Add("X-Raft-To", peer_->hex_id());
   request_ = EncodeHttpRequest(request, url->Authority(), /*keep_alive=*/true);
   dial_ = Dial::Start(core_->thread.context(), *url, {core_->options.tls}, core_->options.dial_timeout,
@@ -109,7 +109,12 @@ void StreamReader::OnRead(std::string_view bytes) {
   head_ = *std::move(head);
   have_head_ = true;
   body_ = BodyOfResponse(head_, "GET");
-  if (head_.status == 200) OnHead();
+  // A refusal has a greeting too, from which this member learns that it is the one that does not belong.
+  const absl::Status welcome = core_->CheckGreeting(peer_->id(), head_.fields);
+  if (head_.status == 200) {
+    if (!welcome.ok()) return Fail("dial", welcome);
+    OnHead();
+  }
   std::string rest = head_bytes_.substr(*size);
   head_bytes_.clear();
   OnBody(rest);

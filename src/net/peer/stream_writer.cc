@@ -38,6 +38,9 @@ void StreamWriter::Start() {
   std::string head = HttpStatusLine(200);
   AppendHttpField(head, "X-Server-Version", core_->options.server_version);
   AppendHttpField(head, "X-Etcd-Cluster-ID", core_->cluster_hex);
+  HttpFields greeting;
+  core_->AddGreeting(peer_->id(), greeting);
+  for (const auto& [name, value] : greeting.fields()) AppendHttpField(head, name, value);
   AppendHttpField(head, "Transfer-Encoding", "chunked");
   head += "\r\n";
   WatchForClose();

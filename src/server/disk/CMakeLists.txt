@@ -7,6 +7,7 @@ kvd_part(server disk
     databases.cc
     etcd_directory.cc
     force_new_cluster.cc
+    history_state.cc
     log_records.cc
     member_disk.cc
     received_snapshots.cc
@@ -21,4 +22,4 @@ kvd_part(server disk
     v2_keys.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_wal kvd_server_membership absl::status absl::statusor
     absl::function_ref absl::synchronization
-  PRIVATE_DEPS kvd_storage_image kvd_server_auth kvd_server_requests kvd_proto absl::strings)
+  PRIVATE_DEPS kvd_storage_image kvd_server_auth kvd_server_lease kvd_server_requests kvd_proto absl::strings)

@@ -22,6 +22,7 @@ bool Decode(const std::string& text, DataVersion* out) {
     if (words.size() != 2) return false;
     if (words[0] == "format" && !absl::SimpleAtoi(words[1], &out->format)) return false;
     if (words[0] == "kvd") out->kvd = words[1];
+    if (words[0] == "history") out->history = DecodeHistoryState(words[1]);
     if (words[0] == "member" && !absl::SimpleHexAtoi(words[1], &out->member_id)) return false;
     if (words[0] == "cluster" && !absl::SimpleHexAtoi(words[1], &out->cluster_id)) return false;
   }
@@ -51,10 +52,17 @@ absl::StatusOr<std::optional<DataVersion>> ReadDataVersion(base::FileSystem& fs,
 
 absl::Status WriteDataVersion(base::FileSystem& fs, const std::string& member_dir,
                               const DataVersion& version) {
-  return base::WriteFileAtomically(
-      fs, PathIn(member_dir),
+  std::string text =
       base::StrCat("format ", version.format, "\nkvd ", version.kvd, "\nmember ",
-                   base::HexId(version.member_id), "\ncluster ", base::HexId(version.cluster_id), "\n"));
+                   base::HexId(version.member_id), "\ncluster ", base::HexId(version.cluster_id), "\n");
+  if (version.history) base::StrAppend(&text, "history ", EncodeHistoryState(*version.history), "\n");
+  return base::WriteFileAtomically(fs, PathIn(member_dir), text);
+}
+
+absl::Status RemoveDataVersion(base::FileSystem& fs, const std::string& member_dir) {
+  const absl::Status removed = fs.Remove(PathIn(member_dir));
+  if (absl::IsNotFound(removed)) return absl::OkStatus();
+  return removed.ok() ? fs.SyncDir(member_dir) : removed;
 }
 
 }  // namespace kvd::server

@@ -1,6 +1,7 @@
-// The file <data-dir>/member/version: the program that wrote the data directory last, the format, and the IDs
-// of member and cluster. It has lines of "key value"; unknown keys are skipped. Directories of kvd 0.1.0 and
-// before have no such file.
+// The file <data-dir>/member/version: the program that wrote the data directory last, the format, the IDs
+// of member and cluster, and the history. It has lines of "key value"; unknown keys are skipped. Directories of
+// kvd 0.1.0 and before have no such file. kvd 0.2.0 drops the history when it starts, so a history that it may
+// have outdated is never read.
 //
 // Thread-safety: functions of their arguments.
 #pragma once
@@ -11,6 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/membership/history.h"
 
 namespace kvd::base {
 class FileSystem;
@@ -26,6 +28,7 @@ struct DataVersion {
   std::string kvd;  // version of the program
   uint64_t member_id = 0;
   uint64_t cluster_id = 0;
+  std::optional<HistoryState> history = std::nullopt;
   friend bool operator==(const DataVersion&, const DataVersion&) = default;
 };
 
@@ -36,5 +39,7 @@ absl::StatusOr<std::optional<DataVersion>> ReadDataVersion(base::FileSystem& fs,
 // Writes the file atomically.
 absl::Status WriteDataVersion(base::FileSystem& fs, const std::string& member_dir,
                               const DataVersion& version);
+// Removes the file durably, if there is one.
+absl::Status RemoveDataVersion(base::FileSystem& fs, const std::string& member_dir);
 
 }  // namespace kvd::server

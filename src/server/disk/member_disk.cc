@@ -12,6 +12,7 @@
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/etcd_directory.h"
 #include "server/disk/force_new_cluster.h"
+#include "server/disk/history_state.h"
 #include "server/disk/log_records.h"
 #include "server/requests/wire_codec.h"
 #include "storage/store.h"
@@ -117,6 +118,8 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
   for (const std::string& dir : {options_.member_dir, options_.snap_dir, options_.backend_dir}) {
     if (absl::Status made = fs_.CreateDirs(dir); !made.ok()) return made;
   }
+  // The history of an earlier member must not be taken for that of the new log.
+  if (absl::Status removed = RemoveDataVersion(fs_, options_.member_dir); !removed.ok()) return removed;
   State state;
   state.member_id = member_id;
   state.cluster_id = cluster_id;
@@ -141,6 +144,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
     if (!written.ok()) return written;
     state.log->Append(entries);
   }
+  state.history = FirstHistoryState(state);
   if (absl::Status saved = SaveVersion(state, std::nullopt); !saved.ok()) return saved;
   return state;
 }
@@ -190,10 +194,14 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Open() {
   if (state.store->applied().index > 0 && !ConfStateFromJson(state.store->conf_state(), &state.conf_state)) {
     return absl::DataLossError("the membership in the state machine cannot be read");
   }
+  if (version->has_value()) state.history = (*version)->history;
+  if (options_.force_new_cluster) state.history = ForcedHistoryState(state, options_.seed);
+  if (!state.history.has_value()) state.history = FirstHistoryState(state);
+  // The new history comes first, so that a changed log never meets the members of the old one.
+  if (absl::Status saved = SaveVersion(state, *version); !saved.ok()) return saved;
   if (options_.force_new_cluster) {
     if (absl::Status alone = RemoveOtherMembers(known_members_, state); !alone.ok()) return alone;
   }
-  if (absl::Status saved = SaveVersion(state, *version); !saved.ok()) return saved;
   if (etcds->empty()) RemoveLeftOver(/*keep_received=*/false);  // it would remove files of etcd
   return state;
 }
@@ -371,12 +379,17 @@ void MemberDisk::RememberMembers(const storage::Store& store) {
 }
 
 absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<DataVersion>& found) {
-  DataVersion version;
-  version.kvd = options_.program_version;
-  version.member_id = state.member_id;
-  version.cluster_id = state.cluster_id;
-  if (found == version) return absl::OkStatus();
-  return WriteDataVersion(fs_, options_.member_dir, version);
+  version_.kvd = options_.program_version;
+  version_.member_id = state.member_id;
+  version_.cluster_id = state.cluster_id;
+  version_.history = state.history;
+  if (found == version_) return absl::OkStatus();
+  return WriteDataVersion(fs_, options_.member_dir, version_);
+}
+
+absl::Status MemberDisk::SaveHistory(const HistoryState& history) {
+  version_.history = history;
+  return WriteDataVersion(fs_, options_.member_dir, version_);
 }
 
 absl::StatusOr<std::unique_ptr<storage::Store>> MemberDisk::OpenStore(bool has_log, bool has_database,

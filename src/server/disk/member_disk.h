@@ -57,7 +57,8 @@ class MemberDisk {
     std::unique_ptr<storage::Store> store;
     std::unique_ptr<raft::MemoryLog> log;
     raft::HardState hard;
-    raft::ConfState conf_state;  // at the index that the store has applied
+    raft::ConfState conf_state;           // at the index that the store has applied
+    std::optional<HistoryState> history;  // nothing: the data are those of etcd or of an earlier version
   };
 
   // What an offline tool reads. While this object lives, no member can start on the directory.
@@ -102,6 +103,8 @@ class MemberDisk {
 
   // --- While the member runs ---
 
+  // Stores the state of the history durably. One call at a time. Errors: those of the file system.
+  absl::Status SaveHistory(const HistoryState& history);
   // The free bytes of the volume with the database.
   absl::StatusOr<uint64_t> DatabaseFreeBytes() const;
   // The smaller of that and the free bytes of the volume with the log.
@@ -143,6 +146,7 @@ class MemberDisk {
   Databases databases_;
   ReceivedSnapshots received_;
   bool is_copy_ = false;
+  DataVersion version_;  // as SaveVersion has left it
   std::vector<Member> known_members_;
   std::unique_ptr<base::FileLock> etcd_lock_;  // of etcd's database; keeps etcd from starting
 };

@@ -75,6 +75,9 @@ void CollectConsensus(const Node& node, NodeSink sink) {
              replica.requests_pending());
   sink.Counter("etcd_server_proposals_failed_total", "Requests that were not committed in time.",
                replica.proposals().failed());
+  sink.Gauge("kvd_server_members_of_other_history",
+             "Members that this one refuses, because they have another history or have lost their log.",
+             static_cast<double>(node.history().refused_members()));
   sink.Gauge("kvd_server_apply_level",
              "The changed rules of what log entries do that are in force, since all members have them.",
              node.version().apply_level());

@@ -27,6 +27,7 @@ DiskOptions DiskOptionsOf(const Config& config, const DescriptorShares& descript
   disk.program_version = std::string(KvdVersion());
   disk.name = config.name;
   disk.force_new_cluster = config.force_new_cluster;
+  disk.seed = base::SystemSeed();
   disk.may_drop_v2_data = config.MayDropV2Data();
   disk.max_open_files = descriptors.database_files;
   disk.block_cache_bytes = memory.block_cache;

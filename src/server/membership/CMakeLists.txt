@@ -1,6 +1,7 @@
 kvd_part(server membership
   SOURCES
     cluster.cc
+    history.cc
     json.cc
     member.cc
     v2_store.cc

@@ -3,6 +3,7 @@ kvd_part(server node
     cluster_version.cc
     corruption_check.cc
     hash_queue.cc
+    history_keeper.cc
     join_requests.cc
     lease_keeper.cc
     log_trimmer.cc

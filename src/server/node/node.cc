@@ -122,6 +122,11 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   store_->SetObserver(limits_.get());
   store_->SetLeaseBinder(&lessor_.binder());
   const raft::Index log_start = state.log->FirstIndex();
+  HistoryKeeper::Options history{
+      .state = state.history.value_or(HistoryState()),
+      .committed = state.hard.commit,
+      .published = PublishedInLog(*state.log, raft::Index(store_->applied().index)),
+      .seed = options_.seed};
   replica_ = MakeReplica(state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
 
@@ -161,17 +166,29 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   snapshots_ =
       std::make_unique<SnapshotTransfer>(disk, machine(), options_.max_learners, snapshot_images_,
                                          replica_->driver(), *access_, executors.bulk, executors.background);
-  own_membership_ =
-      std::make_unique<OwnMembership>(OwnMembership::Options{.name = options_.name,
-                                                             .client_urls = options_.client_urls,
-                                                             .election_timeout = options_.ElectionTimeout()},
-                                      OwnMembership::Events{.on_ready =
-                                                                [this, serve = std::move(events.on_ready)] {
-                                                                  if (!corruption_->EndIfFenced()) serve();
-                                                                },
-                                                            .on_removed = std::move(events.on_removed),
-                                                            .on_failed = std::move(events.on_failed)},
-                                      cluster_, network, *access_, executors.apply, executors.background);
+  history_ = std::make_unique<HistoryKeeper>(
+      std::move(history),
+      HistoryKeeper::Events{.save = [&disk](const HistoryState& saved) { return disk.SaveHistory(saved); },
+                            .on_settled = [this] { own_membership_->Publish(); },
+                            .on_failed = events.on_failed},
+      HistoryKeeper::Parts{.store = *store_,
+                           .members = cluster_,
+                           .alarms = alarms_,
+                           .lessor = lessor_,
+                           .cluster = *access_,
+                           .background = executors_.background});
+  own_membership_ = std::make_unique<OwnMembership>(
+      OwnMembership::Options{.name = options_.name,
+                             .client_urls = options_.client_urls,
+                             .election_timeout = options_.ElectionTimeout(),
+                             .may_publish = [this] { return history_->may_publish(); }},
+      OwnMembership::Events{.on_ready =
+                                [this, serve = std::move(events.on_ready)] {
+                                  if (!corruption_->EndIfFenced()) serve();
+                                },
+                            .on_removed = std::move(events.on_removed),
+                            .on_failed = std::move(events.on_failed)},
+      cluster_, network, *access_, executors.apply, executors.background);
   peer_requests_ =
       std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
                                                          .cluster = cluster_,
@@ -277,6 +294,7 @@ void Node::Housekeep() {
   if (replica_->stopped()) return;
   replica_->ExpireRequests();
   space_->Check();
+  history_->Check(own_membership_->ready());
   own_membership_->Publish();
   version_->CheckMembers();
   version_->CheckLeader();
@@ -295,6 +313,7 @@ void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
       // The version goes first: a voter that joins a cluster without a version could not start, and the
       // cluster might need its vote.
       version_->CheckMembers();
+      history_->Check(/*ready=*/false);
       own_membership_->Publish();
     });
   }

@@ -9,6 +9,7 @@
 //   limits()          limits for the keys with a prefix, and for the writes of a user
 //   version()         version and apply level of the cluster
 //   CorruptionCheck   compares the data of the members
+//   history()         the identity of the cluster's history
 //   own_membership()  this member's name and URLs, and its removal
 //   snapshots()       databases from and to other members
 //   LogTrimmer        how much of the log is kept
@@ -38,6 +39,7 @@
 #include "server/node/cluster_version.h"
 #include "server/node/corruption_check.h"
 #include "server/node/hash_queue.h"
+#include "server/node/history_keeper.h"
 #include "server/node/lease_keeper.h"
 #include "server/node/log_trimmer.h"
 #include "server/node/membership_changes.h"
@@ -100,6 +102,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   SpaceGuard& space() { return *space_; }
   const SpaceGuard& space() const { return *space_; }
   const ClusterVersion& version() const { return *version_; }
+  const HistoryKeeper& history() const { return *history_; }
   const OwnMembership& own_membership() const { return *own_membership_; }
   storage::Store& store() { return *store_; }
   const storage::Store& store() const { return *store_; }
@@ -138,6 +141,10 @@ class Node final : public PeerReceiver, public HeaderSource {
   void OnPeerStopped(uint64_t id) override { replica_->driver().ReportStopped(id); }
   void OnRemoved(uint64_t by) override;
   void OnClusterMismatch(uint64_t by) override;
+  std::string GreetingFor(uint64_t peer) override { return history_->GreetingFor(peer); }
+  absl::Status OnGreeting(uint64_t peer, std::string_view greeting) override {
+    return history_->OnGreeting(peer, greeting);
+  }
   bool IsIdRemoved(uint64_t id) override { return cluster_.View()->removed.contains(id); }
   SnapshotTransfer& snapshots() override { return *snapshots_; }
   const SnapshotTransfer& snapshots() const { return *snapshots_; }
@@ -185,6 +192,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<ClusterVersion> version_;
   std::unique_ptr<CorruptionCheck> corruption_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
+  std::unique_ptr<HistoryKeeper> history_;
   std::unique_ptr<OwnMembership> own_membership_;
   std::unique_ptr<PeerRequests> peer_requests_;
 };

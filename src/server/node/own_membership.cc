@@ -41,7 +41,7 @@ bool OwnMembership::CanPublish() const {
 
 void OwnMembership::Publish() {
   background_role_.AssertHeld();
-  if (!CanPublish()) return;
+  if (!CanPublish() || !options_.may_publish()) return;
   publishing_ = true;
   membershippb::ClusterMemberAttrSetRequest request;
   request.set_member_id(members_.local_id());

@@ -28,6 +28,7 @@ class OwnMembership {
     std::string name;
     std::vector<std::string> client_urls;
     base::Nanos election_timeout{0};
+    std::function<bool()> may_publish = [] { return true; };
   };
   // Each is called once, on one of the node's executors.
   struct Events {
@@ -45,7 +46,7 @@ class OwnMembership {
 
   // Whether the member still has to be published, and a leader can take the proposal. Background executor.
   bool CanPublish() const;
-  // Does nothing unless CanPublish. Background executor.
+  // Does nothing unless CanPublish and Options::may_publish. Background executor.
   void Publish();
   // A snapshot has replaced this member's state: publishes again. Any thread.
   void OnSnapshot();

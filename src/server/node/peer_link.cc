@@ -171,6 +171,10 @@ class PeerLink::Impl final : public net::PeerHandler {
   void OnSnapshotSent(uint64_t peer, bool ok) override { receiver_().snapshots().OnSent(peer, ok); }
   void OnRemoved(uint64_t by) override { receiver_().OnRemoved(by); }
   void OnClusterMismatch(uint64_t by) override { receiver_().OnClusterMismatch(by); }
+  std::string GreetingFor(uint64_t peer) override { return receiver_().GreetingFor(peer); }
+  absl::Status OnGreeting(uint64_t peer, std::string_view greeting) override {
+    return receiver_().OnGreeting(peer, greeting);
+  }
   bool IsIdRemoved(uint64_t id) override { return receiver_().IsIdRemoved(id); }
 
  private:

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -53,6 +54,10 @@ class PeerReceiver {
   virtual void OnRemoved(uint64_t by) = 0;
   // Member `by` says that it belongs to another cluster. May be called often.
   virtual void OnClusterMismatch(uint64_t /*by*/) {}
+  // What this member tells `peer` about its history, and whether it exchanges messages with a peer that has said
+  // `greeting` (history_keeper.h).
+  virtual std::string GreetingFor(uint64_t peer) = 0;
+  virtual absl::Status OnGreeting(uint64_t peer, std::string_view greeting) = 0;
   virtual bool IsIdRemoved(uint64_t id) = 0;
   // Makes the snapshots to send, and takes those that arrive.
   virtual SnapshotTransfer& snapshots() = 0;

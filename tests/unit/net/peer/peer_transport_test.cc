@@ -344,6 +344,38 @@ TEST(PeerTransport, WrongClusterId_NothingIsExchanged) {
   EXPECT_FALSE(a.transport->ActiveSince(2).has_value());
 }
 
+// Only one side refuses here, so each direction is checked by itself.
+TEST(PeerTransport, RefusedGreeting_NoMessageArrivesByStreamOrPost_UntilItIsAccepted) {
+  TestPeer a(1), b(2);
+  {
+    std::scoped_lock lock(a.handler.mutex, b.handler.mutex);
+    a.handler.greeting = "a to ";
+    b.handler.greeting = "b to ";
+    b.handler.welcome = absl::FailedPreconditionError("history mismatch");
+  }
+  Join(a, b);
+  const auto greeted = [](uint64_t peer, const std::string& text) {
+    return [peer, text](RecordingHandler& h) { return h.greeted[peer] == text; };
+  };
+  ASSERT_TRUE(a.handler.WaitFor(greeted(2, "b to 1")));
+  ASSERT_TRUE(b.handler.WaitFor(greeted(1, "a to 2")));
+  for (int round = 0; round < 5; ++round) {
+    const int before = a.handler.Unreachable(2);
+    a.Send(2, {TestMessage(raftpb::MsgVote, 1, 2, 5)});
+    ASSERT_TRUE(Eventually([&] { return a.handler.Unreachable(2) > before; }));
+  }
+  EXPECT_EQ(b.handler.MessageCount(), 0u);
+  EXPECT_FALSE(b.transport->Counters(1)->stream_message);
+  {
+    std::lock_guard lock(b.handler.mutex);
+    b.handler.welcome = absl::OkStatus();
+  }
+  EXPECT_TRUE(Eventually([&] {
+    a.Send(2, {TestMessage(raftpb::MsgVote, 1, 2, 6)});
+    return b.handler.MessageCount() > 0;
+  }));
+}
+
 TEST(PeerTransport, RemovePeer_StopsItsStreams) {
   TestPeer a(1), b(2);
   Join(a, b);

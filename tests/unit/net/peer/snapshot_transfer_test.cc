@@ -196,6 +196,26 @@ TEST_F(SnapshotTransfer, ReceiverRefuses_SenderNotified) {
   EXPECT_GT(a.handler.Unreachable(2), 0);
 }
 
+TEST_F(SnapshotTransfer, RefusedGreeting_TheHandlerNeverSeesTheSnapshot) {
+  std::atomic<bool> seen{false};
+  TestPeer a(1), b(2);
+  auto disks = StopDisksFirst();
+  {
+    std::lock_guard lock(b.handler.mutex);
+    b.handler.welcome = absl::FailedPreconditionError("history mismatch");
+    b.handler.on_snapshot = [&seen](raftpb::Message) -> absl::StatusOr<std::unique_ptr<SnapshotSink>> {
+      seen = true;
+      return absl::InternalError("not expected");
+    };
+  }
+  Join(a, b);
+  Send(a, 2, 1000, 1000);
+  bool ok = true;
+  ASSERT_TRUE(Outcome(a, &ok));
+  EXPECT_FALSE(ok);
+  EXPECT_FALSE(seen);
+}
+
 TEST_F(SnapshotTransfer, DiskOfReceiverFails_SenderNotified) {
   TestPeer a(1), b(2);
   auto disks = StopDisksFirst();

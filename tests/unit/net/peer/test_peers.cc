@@ -55,6 +55,18 @@ bool RecordingHandler::IsIdRemoved(uint64_t id) {
   return std::find(removed_ids.begin(), removed_ids.end(), id) != removed_ids.end();
 }
 
+std::string RecordingHandler::GreetingFor(uint64_t peer) {
+  std::lock_guard lock(mutex);
+  return greeting.empty() ? greeting : greeting + std::to_string(peer);
+}
+
+absl::Status RecordingHandler::OnGreeting(uint64_t peer, std::string_view text) {
+  std::lock_guard lock(mutex);
+  greeted[peer] = text;
+  changed.notify_all();
+  return welcome;
+}
+
 bool RecordingHandler::WaitFor(const std::function<bool(RecordingHandler&)>& done) {
   std::unique_lock lock(mutex);
   return changed.wait_for(lock, std::chrono::seconds(60), [&] { return done(*this); });

@@ -27,6 +27,8 @@ class RecordingHandler : public PeerHandler {
   void OnSnapshotSent(uint64_t peer, bool ok) override;
   void OnRemoved(uint64_t by) override;
   bool IsIdRemoved(uint64_t id) override;
+  std::string GreetingFor(uint64_t peer) override;
+  absl::Status OnGreeting(uint64_t peer, std::string_view text) override;
 
   // Waits until `done` returns true; it is called with the mutex locked. Returns false after 20 s.
   bool WaitFor(const std::function<bool(RecordingHandler&)>& done);
@@ -43,6 +45,9 @@ class RecordingHandler : public PeerHandler {
   std::vector<std::pair<uint64_t, bool>> snapshots_sent;
   std::vector<uint64_t> removed_by;
   std::vector<uint64_t> removed_ids;
+  std::string greeting;                     // sent with the peer's ID behind it; empty: none
+  absl::Status welcome;                     // the result of OnGreeting
+  std::map<uint64_t, std::string> greeted;  // the last greeting of each peer
   std::function<absl::StatusOr<std::unique_ptr<SnapshotSink>>(raftpb::Message)> on_snapshot;
 };
 

@@ -62,11 +62,36 @@ class MemberDiskTest : public ::testing::Test {
 
 TEST_F(MemberDiskTest, VersionFile_NamesProgramMemberAndCluster) {
   Create();
-  EXPECT_EQ(VersionFile(), "format 1\nkvd 1.2.3\nmember a\ncluster c\n");
+  const std::string first = VersionFile();
+  EXPECT_THAT(first, ::testing::StartsWith("format 1\nkvd 1.2.3\nmember a\ncluster c\nhistory 0 "));
   // Directories of kvd 0.1.0 have no such file.
   Lose("version");
   ASSERT_TRUE(Disk().Open().ok());
-  EXPECT_EQ(VersionFile(), "format 1\nkvd 1.2.3\nmember a\ncluster c\n");
+  EXPECT_EQ(VersionFile(), first);
+}
+
+TEST_F(MemberDiskTest, History_SurvivesARestart_ButNotANewLog) {
+  Create();
+  const HistoryState known{.id = MakeHistoryId(1, false, 77), .origin = 5, .first_generation = 1};
+  {
+    MemberDisk disk = Disk();
+    ASSERT_TRUE(disk.Open().value().history.value().blank);
+    ASSERT_TRUE(disk.SaveHistory(known).ok());
+  }
+  EXPECT_EQ(Disk().Open().value().history, known);
+  Lose("wal");
+  Lose("rocksdb");
+  Create();
+  EXPECT_EQ(Disk().Open().value().history.value().id, 0U);
+}
+
+TEST_F(MemberDiskTest, ForceNewCluster_BeginsAHistoryEachTime) {
+  Create();
+  const uint64_t first = Disk(true).Open().value().history.value().id;
+  EXPECT_EQ(Disk().Open().value().history.value().id, first);
+  const uint64_t second = Disk(true).Open().value().history.value().id;
+  EXPECT_EQ(GenerationOf(first), 1U);
+  EXPECT_EQ(GenerationOf(second), 2U);
 }
 
 TEST_F(MemberDiskTest, DataOfALaterProgram_AreRefusedAndLeftAlone) {

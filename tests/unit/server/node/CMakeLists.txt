@@ -36,3 +36,7 @@ kvd_test(server_node_corruption_check_test
 kvd_test(server_node_member_hash_test
   SOURCES member_hash_test.cc
   DEPS kvd_server_node)
+kvd_test(server_node_history_keeper_test
+  SOURCES history_keeper_test.cc
+  DEPS kvd_sim kvd_proto
+  LABELS unit sim)

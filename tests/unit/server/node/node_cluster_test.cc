@@ -112,7 +112,8 @@ TEST(NodeCluster, ThreeMembers_AnswerOnLeaderAndFollowers) {
 
 TEST(NodeCluster, Followers_ApplyAPutAsSoonAsItsCommitIndexArrives) {
   constexpr base::Nanos kMaxDelay = std::chrono::microseconds(100);
-  SimCluster cluster({.members = 3, .seed = 12, .max_delay = kMaxDelay});
+  // Messages that overtake one another would cost a further round trip.
+  SimCluster cluster({.members = 3, .seed = 12, .min_delay = kMaxDelay, .max_delay = kMaxDelay});
   ASSERT_TRUE(cluster.WaitForLeader());
   ASSERT_TRUE(
       cluster.RunUntil([&] { return cluster.Converged() && cluster.node(0).own_membership().ready(); }));
@@ -289,9 +290,18 @@ TEST(NodeCluster, RenewalOfACheckpointedLease_OutlivesItsLeader) {
   ASSERT_TRUE(cluster.RunUntil([&] { return !cluster.node((old + 1) % 3).lessor().Exists(77); }));
 }
 
+bool WaitUntilAllServe(SimCluster& cluster) {
+  return cluster.RunUntil([&] {
+    for (size_t i = 0; i < cluster.size(); ++i) {
+      if (!cluster.node(i).own_membership().ready()) return false;
+    }
+    return cluster.Leader().has_value();
+  });
+}
+
 TEST(NodeCluster, LeadershipMoves) {
   SimCluster cluster({.members = 3, .seed = 23});
-  ASSERT_TRUE(cluster.WaitForLeader());
+  ASSERT_TRUE(WaitUntilAllServe(cluster));
   size_t from = *cluster.Leader();
   size_t to = (from + 1) % 3;
   std::optional<Error> result;
@@ -501,7 +511,7 @@ SimCluster::Options SmallSegments(uint64_t seed) {
 
 TEST(NodeCluster, LeaderWithAFullDisk_HandsOver) {
   SimCluster cluster(SmallSegments(59));
-  ASSERT_TRUE(cluster.WaitForLeader());
+  ASSERT_TRUE(WaitUntilAllServe(cluster));
   const size_t old = *cluster.Leader();
   cluster.SetDiskRoom(old, 0);
   const std::string value(1000, 'v');
@@ -527,7 +537,7 @@ TEST(NodeCluster, LeaderWithAFullDisk_HandsOver) {
 TEST(NodeCluster, AllDisksFull_TheLeadershipDoesNotGoRound) {
   for (uint64_t seed = 61; seed < 65; ++seed) {
     SimCluster cluster(SmallSegments(seed));
-    ASSERT_TRUE(cluster.WaitForLeader());
+    ASSERT_TRUE(WaitUntilAllServe(cluster));
     const size_t first = *cluster.Leader();
     for (size_t i = 0; i < 3; ++i) cluster.SetDiskRoom(i, 300 * ((i + 3 - first) % 3));
     std::vector<std::shared_ptr<SimCluster::Result>> puts;

@@ -1,0 +1,61 @@
+#include "server/disk/history_state.h"
+
+#include <algorithm>
+#include <string_view>
+
+#include "base/crc32c.h"
+#include "base/random.h"
+#include "base/strings.h"
+#include "server/lease/lease_record.h"
+#include "storage/store.h"
+
+namespace kvd::server {
+namespace {
+
+uint32_t GenerationAfter(uint64_t history) {
+  return std::min(GenerationOf(history) + 1, kLastGeneration);
+}
+
+// Reserved leases and alarms are left out, because the tools that restore treat them differently.
+uint64_t OriginOf(const storage::Store& store) {
+  uint32_t tables = base::Crc32c(0, base::StrCat(store.current_revision()));
+  store.ForEachInTable(storage::Table::kLease, [&tables](std::string_view key, std::string_view value) {
+    const absl::StatusOr<LeaseRecord> lease = DecodeLeaseRecord(value);
+    if (lease.ok() && !IsReservedLease(lease->id)) tables = base::Crc32c(tables, key);
+  });
+  for (const storage::Table table : {storage::Table::kAuthRoles, storage::Table::kAuthUsers}) {
+    store.ForEachInTable(table, [&tables](std::string_view key, std::string_view value) {
+      tables = base::Crc32c(base::Crc32c(tables, key), value);
+    });
+  }
+  return std::max<uint64_t>((uint64_t{store.HashKv(0).hash} << 32) | tables, 1);
+}
+
+}  // namespace
+
+uint64_t NewestHistoryIn(const storage::Store& store) {
+  uint64_t newest = 0;
+  store.ForEachInTable(storage::Table::kLease, [&newest](std::string_view, std::string_view value) {
+    const absl::StatusOr<LeaseRecord> lease = DecodeLeaseRecord(value);
+    if (lease.ok()) newest = std::max(newest, HistoryOfLease(lease->id, lease->ttl_s));
+  });
+  return newest;
+}
+
+std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state) {
+  // A founding and a restore write term 1. The first vote and the first leader come in term 2.
+  if (state.hard.term > 1) return std::nullopt;
+  const bool joins = state.log->LastIndex() == 0;
+  if (joins) return HistoryState{.blank = true};
+  return HistoryState{.origin = OriginOf(*state.store),
+                      .first_generation = GenerationAfter(NewestHistoryIn(*state.store)),
+                      .blank = true};
+}
+
+HistoryState ForcedHistoryState(const MemberDisk::State& state, uint64_t seed) {
+  const uint64_t before = std::max(state.history.value_or(HistoryState()).id, NewestHistoryIn(*state.store));
+  base::Random random(seed ^ state.member_id ^ before);
+  return {.id = MakeHistoryId(GenerationAfter(before), /*named_late=*/false, random.Next())};
+}
+
+}  // namespace kvd::server

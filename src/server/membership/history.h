@@ -1,0 +1,89 @@
+// The identity of a history: one line of log entries from a founding, a restore or --force-new-cluster on. The
+// cluster ID follows from URLs and a token, so several histories can share it. Members tell each other their
+// identity in a greeting, and exchange Raft messages only within one history
+// (docs/decisions/0025-history-identity.md).
+//
+// Thread-safety: pure functions and values.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace kvd::server {
+
+// A history's ID has a generation in its upper half. The generation is 1 after a founding, and rises with each
+// restore and each --force-new-cluster. The lower half has the bit kNamedLate and 31 random bits. 0 is no ID.
+//
+// kNamedLate: members served before the history had its ID, because they were of etcd or of an earlier kvd.
+inline constexpr uint64_t kNamedLate = uint64_t{1} << 31;
+inline constexpr uint32_t kLastGeneration = 0xffffff;
+constexpr uint64_t MakeHistoryId(uint32_t generation, bool named_late, uint64_t random) {
+  return (uint64_t{generation} << 32) | (named_late ? kNamedLate : 0) | (random & (kNamedLate - 1));
+}
+constexpr uint32_t GenerationOf(uint64_t history) {
+  return static_cast<uint32_t>(history >> 32);
+}
+
+// The ID is stored in the replicated state as a lease, which members of every version keep. The lease's ID is
+// "kvd-h" and the generation, so only the first grant of a generation succeeds. Its TTL, at least 31 years,
+// carries the lower half.
+inline constexpr int64_t kHistoryLeases = 0x6b76642d68000000;
+inline constexpr int64_t kLeastHistoryTtlSeconds = 1'000'000'000;
+constexpr bool IsHistoryLease(int64_t lease) {
+  return lease > kHistoryLeases && lease <= kHistoryLeases + kLastGeneration;
+}
+constexpr int64_t LeaseOfGeneration(uint32_t generation) {
+  return kHistoryLeases + generation;
+}
+constexpr int64_t TtlOfHistory(uint64_t history) {
+  return kLeastHistoryTtlSeconds + static_cast<int64_t>(history & 0xffffffff);
+}
+// 0 if this is not the lease of a history.
+constexpr uint64_t HistoryOfLease(int64_t lease, int64_t granted_ttl_s) {
+  if (!IsHistoryLease(lease)) return 0;
+  return (static_cast<uint64_t>(lease - kHistoryLeases) << 32) |
+         (static_cast<uint64_t>(granted_ttl_s - kLeastHistoryTtlSeconds) & 0xffffffff);
+}
+
+// What a member stores about its history. The default is that of data which an earlier version has written.
+struct HistoryState {
+  uint64_t id = 0;  // 0: not known yet
+  // Of a member that began with a founding or a restore: a hash of the data that it began with, and the generation
+  // that follows from them. 0 for all other members.
+  uint64_t origin = 0;
+  uint32_t first_generation = 0;
+  // The member has not yet published itself from this data directory.
+  bool blank = false;
+  friend bool operator==(const HistoryState&, const HistoryState&) = default;
+};
+// One line of text with a checksum. Decode returns nothing for a damaged one.
+std::string EncodeHistoryState(const HistoryState& state);
+std::optional<HistoryState> DecodeHistoryState(std::string_view text);
+
+// What a member tells one other member.
+struct Greeting {
+  uint64_t id = 0;
+  uint64_t origin = 0;
+  bool blank = false;
+  bool replaying = false;  // it may still find its ID in its log
+  bool knows_you = false;  // its log says that the other member has published itself
+  friend bool operator==(const Greeting&, const Greeting&) = default;
+};
+// Words such as "id=1a2b origin=3c blank". Decode skips unknown words, and returns nothing for a bad number.
+std::string EncodeGreeting(const Greeting& greeting);
+std::optional<Greeting> DecodeGreeting(std::string_view text);
+
+enum class Kinship {
+  kSame,
+  kUndecided,     // ask again soon
+  kOtherHistory,  // the IDs differ, or one member's data are older than the other's history
+  kOtherOrigin,   // the members began with different data
+  kOwnLogLost,    // this member has run before, from a data directory that it no longer has
+  kPeerLogLost,
+};
+// Both members come to the same result, apart from the direction of a lost log.
+Kinship CompareGreetings(const Greeting& own, const Greeting& peer);
+
+}  // namespace kvd::server
