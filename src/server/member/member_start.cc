@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/mutant.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
 #include "server/member/initial_check.h"
@@ -71,18 +72,26 @@ absl::Status MemberStart::CheckData() {
                                        RecoverCommand(config_, members, state_.member_id), "`")));
 }
 
+absl::Status MemberStart::CheckPathsAndPorts() {
+  if (simulation_) return simulation_->paths_and_ports;
+  absl::Status status = CheckPaths(config_);
+  if (status.ok()) status = ports_.ReserveForPeers();
+  if (status.ok()) status = ports_.ReserveForClients();
+  return status;
+}
+
 absl::Status MemberStart::Check() {
   absl::StatusOr<Credentials> credentials = LoadCredentials(config_, clock_);
   if (!credentials.ok()) return credentials.status();
   credentials_ = *std::move(credentials);
-  absl::StatusOr<BootstrapEnvironment> environment = SystemBootstrapEnvironment(config_, cancel_fd_);
+  absl::StatusOr<BootstrapEnvironment> environment =
+      simulation_ ? simulation_->environment : SystemBootstrapEnvironment(config_, cancel_fd_);
   if (!environment.ok()) return environment.status();
   environment_ = *std::move(environment);
 
-  absl::Status status = CheckPaths(config_);
-  if (status.ok()) status = ports_.ReserveForPeers();
-  if (status.ok()) status = ports_.ReserveForClients();
-  if (!status.ok()) return status;
+  if (!KVD_MUTANT("start_writes_before_refusal")) {
+    if (absl::Status usable = CheckPathsAndPorts(); !usable.ok()) return usable;
+  }
 
   const absl::StatusOr<bool> has_data = HasData();
   if (!has_data.ok()) return has_data.status();
@@ -121,6 +130,9 @@ absl::StatusOr<MemberStart::Opened> MemberStart::Open() {
 }
 
 absl::Status MemberStart::Finish() {
+  if (KVD_MUTANT("start_writes_before_refusal")) {
+    if (absl::Status usable = CheckPathsAndPorts(); !usable.ok()) return usable;
+  }
   return disk_.MoveEtcdFilesAway();
 }
 

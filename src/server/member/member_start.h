@@ -15,7 +15,9 @@
 // kCancelled.
 #pragma once
 
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -37,12 +39,20 @@ class MemberStart {
     Credentials credentials;
   };
 
+  // What a simulation puts in the place of the machine.
+  struct Simulation {
+    BootstrapEnvironment environment;
+    absl::Status paths_and_ports;  // the result of their checks
+  };
+
   // `cancel_fd`: as in MemberServer::Options.
   MemberStart(const Config& config, MemberDisk& disk, base::Clock& clock, int cancel_fd);
   ~MemberStart();
   MemberStart(const MemberStart&) = delete;
   MemberStart& operator=(const MemberStart&) = delete;
 
+  // Before Check.
+  void Simulate(Simulation simulation) { simulation_ = std::move(simulation); }
   // Checks the certificates, the paths and the ports, then the data and the other members.
   absl::Status Check();
   // REQUIRES: Check was OK.
@@ -52,6 +62,7 @@ class MemberStart {
   absl::Status Finish();
 
  private:
+  absl::Status CheckPathsAndPorts();
   absl::StatusOr<bool> HasData();
   absl::Status CheckData();
   absl::Status WithAdvice(const absl::Status& status) const;
@@ -62,6 +73,7 @@ class MemberStart {
   MemberDisk& disk_;
   base::Clock& clock_;
   const int cancel_fd_;
+  std::optional<Simulation> simulation_;
   ReservedPorts ports_;
   Credentials credentials_;
   BootstrapEnvironment environment_;
