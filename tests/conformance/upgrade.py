@@ -17,24 +17,25 @@ from lib.cluster import Cluster, Implementation, wait_until
 from lib.load import Load
 
 OLDER = "e46489d"
+FIRST_HISTORY_LEASE = "6b76642d68000001"
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
-def older_kvd():
+def older_kvd(commit=OLDER):
     """The path of kvd as of the older commit, built if it is not there yet."""
     given = os.environ.get("KVD_OLDER")
     if given:
         return given
-    source = os.path.join(ROOT, "build", "older", OLDER)
+    source = os.path.join(ROOT, "build", "older", commit)
     binary = os.path.join(source, "build", "release", "bin", "kvd")
     if os.access(binary, os.X_OK):
         return binary
-    known = subprocess.run(["git", "-C", ROOT, "cat-file", "-e", OLDER + "^{commit}"], capture_output=True)
+    known = subprocess.run(["git", "-C", ROOT, "cat-file", "-e", commit + "^{commit}"], capture_output=True)
     if known.returncode != 0:
-        testing.skip(f"the commit {OLDER} is not in this checkout")
+        testing.skip(f"the commit {commit} is not in this checkout")
     if not os.path.isdir(source):
         subprocess.run(["git", "-C", ROOT, "worktree", "prune"], check=True)
-        subprocess.run(["git", "-C", ROOT, "worktree", "add", "--detach", source, OLDER], check=True, capture_output=True)
+        subprocess.run(["git", "-C", ROOT, "worktree", "add", "--detach", source, commit], check=True, capture_output=True)
     subprocess.run(["cmake", "--preset", "release"], cwd=source, check=True, capture_output=True)
     subprocess.run(["cmake", "--build", "build/release", "--target", "kvd"], cwd=source, check=True)
     return binary
@@ -87,7 +88,8 @@ def main():
         cluster.wait_equal()
         for member in cluster.members:
             count = load.verify(member)
-        assert cluster.etcdctl("lease", "list").stdout.startswith("found 0 leases"), "the lease of an apply level is left"
+        leases = cluster.etcdctl("lease", "list").stdout.splitlines()[1:]
+        assert leases == [FIRST_HISTORY_LEASE], f"the lease of an apply level is left: {leases}"
         testing.step(f"{count} acknowledged writes are on each member")
 
 
