@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "base/bytes.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/protobuf_wire.h"
 #include "base/strings.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/data_version.h"
@@ -14,7 +16,9 @@
 #include "server/disk/log_records.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/staged_directory.h"
+#include "server/lease/lease_record.h"
 #include "server/membership/version.h"
+#include "server/requests/alarm.h"
 #include "storage/image/image_reader.h"
 #include "storage/rocks_engine.h"
 #include "storage/store.h"
@@ -29,6 +33,8 @@ constexpr std::string_view kDatabaseNumber = "1";
 constexpr raft::Term kFirstTerm = 1;
 // A full disk makes RocksDB wait for room, or ends the process. So a restore ends before the disk is full.
 constexpr uint64_t kReserveBytes = 64 << 20;
+constexpr uint64_t kFenceBit = 0x80000000;  // in the ID of a reserved lease
+constexpr uint32_t kAlarmTypeField = 2;     // of etcdserverpb.AlarmMember
 
 // The index up to which the new log counts as applied: that of the entries which would add the members (ETCD:
 // etcdutl's saveWALAndSnap). The log does not have these entries: with them it would seem to hold all data,
@@ -71,6 +77,33 @@ absl::Status CheckOrigin(const ImageReader& reader, const std::vector<std::strin
       ServerVersion().Cluster().ToString(), ": restore it with a newer one"));
 }
 
+// Whether a record says that the data of a member differ: a fence (replica/fence.h) or a CORRUPT alarm. All
+// restored members have the same data, and may have the IDs of the former ones.
+bool BlamesAMember(std::string_view bucket, std::string_view key) {
+  if (bucket == "lease") {
+    if (key.size() != sizeof(int64_t)) return false;
+    const uint64_t id = base::LoadBigEndian64(key.data());
+    return IsReservedLease(static_cast<int64_t>(id)) && (id & kFenceBit) != 0;
+  }
+  base::FieldReader alarm(key);
+  while (alarm.Next()) {
+    if (alarm.field() == kAlarmTypeField) return alarm.varint() == static_cast<uint64_t>(AlarmType::kCorrupt);
+  }
+  return false;
+}
+
+absl::Status ReadWithoutBlame(const ImageReader& reader, const std::string& bucket,
+                              storage::StoreBuilder& builder, GoOn go_on) {
+  if (absl::Status on = go_on(); !on.ok()) return on;
+  return reader.ForEach(bucket, [&](std::string_view key, std::string_view value) {
+    if (!BlamesAMember(bucket, key)) return builder.Add(bucket, key, value);
+    KVD_LOG(kWarn,
+            "the backup was made while the data of a member differed; the restore drops this CORRUPT alarm. "
+            "Make sure that the backup is not from that member");
+    return absl::OkStatus();
+  });
+}
+
 absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const RestoredIdentity& identity,
                                                 int64_t raise, const DiskOptions& options,
                                                 const std::string& data_dir, base::FileSystem& fs,
@@ -95,7 +128,10 @@ absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const 
   };
   for (const std::string& bucket : *buckets) {
     if (bucket == "members" || bucket == "members_removed") continue;
-    if (absl::Status read = ReadBucket(**reader, bucket, builder, check); !read.ok()) return read;
+    absl::Status read = bucket == "lease" || bucket == "alarm"
+                            ? ReadWithoutBlame(**reader, bucket, builder, check)
+                            : ReadBucket(**reader, bucket, builder, check);
+    if (!read.ok()) return read;
   }
   for (const Member& member : identity.members) {
     absl::Status added = builder.Add("members", base::HexId(member.id), MemberToJson(member));

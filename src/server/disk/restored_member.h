@@ -1,5 +1,6 @@
 // Makes the data of a new member from a backup, which is an etcd database file of kvd or etcd. The member has
 // the data of the backup, and the IDs and members that the caller names, as after `etcdutl snapshot restore`.
+// Fences and CORRUPT alarms are dropped.
 //
 // Thread-safety: functions of their arguments.
 #pragma once
