@@ -22,6 +22,7 @@ kvd_room(storage
     rocks_engine.cc
     rocks_files.cc
     rocks_guards.cc
+    rocks_peek.cc
     store.cc
     store_impl.cc
     stored_record.cc

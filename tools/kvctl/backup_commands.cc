@@ -6,6 +6,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/archive/catalogue.h"
+#include "server/archive/histories.h"
 #include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
 #include "table.h"
@@ -17,11 +18,12 @@ namespace archive = server::archive;
 
 struct Line {
   std::string timeline;
+  std::string history;
   archive::Range range;
 };
 
-// Writes a warning to `err` for each file that is known to be damaged, and for each cluster whose newest
-// state cannot be restored.
+// Writes a warning to `err` for each file that is known to be damaged, for each cluster whose newest state
+// cannot be restored, and for rival timelines.
 absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags, std::ostream& err) {
   const absl::StatusOr<std::unique_ptr<archive::Target>> target = flags.Open();
   if (!target.ok()) return target.status();
@@ -39,7 +41,8 @@ absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags, std::os
       err << "Warning: the cluster has found " << timeline.directory() << "/" << file << " damaged\n";
     }
     const std::vector<archive::Range> ranges = archive::RestorableRanges(timeline);
-    for (const archive::Range& range : ranges) lines.push_back({name.ToString(), range});
+    for (const archive::Range& range : ranges)
+      lines.push_back({name.ToString(), archive::ShownHistory(timeline.history), range});
     std::string& warning = warning_of_cluster[name.cluster_id];
     warning.clear();
     if (const absl::Status whole = archive::CheckReachesEnd(timeline, ranges); !whole.ok()) {
@@ -50,6 +53,15 @@ absl::StatusOr<std::vector<Line>> ReadArchive(const ArchiveFlags& flags, std::os
     }
   }
   for (const auto& [cluster, warning] : warning_of_cluster) err << warning;
+  const absl::StatusOr<std::vector<const archive::Timeline*>> all = planner.AllListed();
+  if (!all.ok()) return all.status();
+  for (auto first = all->begin(); first != all->end(); ++first) {
+    for (auto second = first + 1; second != all->end(); ++second) {
+      if (!archive::AreRivals(**first, **second)) continue;
+      err << "Warning: two clusters with one cluster ID have written " << (*first)->directory() << " and "
+          << (*second)->directory() << " at the same time; a restore from them needs --timeline\n";
+    }
+  }
   return lines;
 }
 
@@ -72,9 +84,10 @@ class BackupListCommand final : public Command {
       for (const Line& line : *lines) {
         rows.push_back({archive::ShownTime(line.range.first.time), archive::ShownTime(line.range.last.time),
                         base::StrCat(line.range.first.revision), base::StrCat(line.range.last.revision),
-                        line.timeline});
+                        line.timeline, line.history});
       }
-      session.out() << RenderTable({"from", "to", "first revision", "last revision", "timeline"}, rows);
+      session.out() << RenderTable({"from", "to", "first revision", "last revision", "timeline", "history"},
+                                   rows);
     } else {
       return Fail(kExitBadFeature, base::StrCat("backup list has no output format \"", format, "\""));
     }
@@ -89,7 +102,7 @@ class BackupListCommand final : public Command {
       out << separator << R"({"from":")" << archive::ShownTime(line.range.first.time) << R"(","to":")"
           << archive::ShownTime(line.range.last.time) << R"(","firstRevision":)" << line.range.first.revision
           << R"(,"lastRevision":)" << line.range.last.revision << R"(,"timeline":")" << line.timeline
-          << "\"}";
+          << R"(","history":")" << line.history << "\"}";
       separator = ",";
     }
     out << "]\n";

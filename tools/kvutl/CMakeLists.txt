@@ -6,10 +6,12 @@ add_library(kvutl_lib STATIC
   command.cc
   directory_commands.cc
   etcd_export.cc
+  former_directories.cc
   hashkv_command.cc
   new_member.cc
   offline_member.cc
   print_facts.cc
+  repeated_revisions.cc
   snapshot_commands.cc
   snapshot_restore.cc
   version_command.cc)

@@ -2,6 +2,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "archive_flags.h"
 #include "archive_verify.h"
@@ -12,10 +13,14 @@
 #include "command.h"
 #include "new_member.h"
 #include "progress.h"
+#include "repeated_revisions.h"
+#include "server/archive/histories.h"
 #include "server/archive/recovery_plan.h"
+#include "server/archive/restored_revision.h"
 #include "server/archive/target.h"
 #include "server/disk/restored_member.h"
 #include "server/disk/staged_directory.h"
+#include "server/recovery/member_state.h"
 #include "server/recovery/recovery.h"
 
 namespace kvd::utl {
@@ -30,6 +35,34 @@ std::optional<archive::WallTime> ParseMoment(const std::string& text) {
     if (absl::ParseTime(format, text, &time, nullptr)) return absl::ToUnixMillis(time);
   }
   return std::nullopt;
+}
+
+absl::Status SleepUnlessInterrupted(base::Nanos time) {
+  absl::SleepFor(absl::FromChrono(time));
+  return GoOnUnlessInterrupted();
+}
+
+void LogAwaiting(const archive::AwaitingCluster& cluster, const server::MemberState& state) {
+  const std::string history = archive::ShownHistory(cluster.history);
+  const int64_t raise = cluster.first_revision - state.recovered.revision;
+  if (state.raise.joins) {
+    KVD_LOG(kInfo,
+            "the other members were restored to the same state and run; this member gets their revision",
+            {"history", history}, {"revision", cluster.first_revision});
+  } else if (cluster.runs) {
+    KVD_LOG(kWarn,
+            "the other members run, and were restored in another way: this member cannot join them. Repeat "
+            "their command, or restore all members again",
+            {"history", history}, {"their-first-revision", cluster.first_revision});
+  } else if (raise > 0 && raise % archive::kRaiseStep == 0 && raise != state.raise.raise) {
+    KVD_LOG(
+        kWarn,
+        base::StrCat("the other members were restored to this state before, have run, and no longer write "
+                     "the archive. Restore them again too. If they keep their data instead, restore this "
+                     "member with ",
+                     RaiseFlags(raise)),
+        {"history", history});
+  }
 }
 
 class RestoreMomentCommand final : public Command {
@@ -85,7 +118,10 @@ class RestoreMomentCommand final : public Command {
     const absl::StatusOr<std::unique_ptr<archive::Target>> from = archive_.Open();
     if (!from.ok()) return from.status();
     archive::RecoveryPlanner planner(**from);
-    const absl::StatusOr<archive::RecoveryPlan> plan = planner.Plan(wanted);
+    const absl::StatusOr<std::optional<archive::AwaitingCluster>> awaiting = archive::FindAwaitingCluster(
+        planner, identity.cluster_id, identity.member_id, SleepUnlessInterrupted);
+    if (!awaiting.ok()) return awaiting.status();
+    const absl::StatusOr<archive::RecoveryPlan> plan = server::PlanForMember(planner, wanted, *awaiting);
     if (!plan.ok()) return plan.status();
     KVD_LOG(kInfo, "restoring from the archive", {"archive", archive_.url()}, {"timeline", plan->directory},
             {"base-revision", plan->base.mark.revision}, {"segments", plan->segments.size()},
@@ -94,40 +130,48 @@ class RestoreMomentCommand final : public Command {
     if (absl::Status begun = target.Begin(); !begun.ok()) return begun;
     const std::string scratch = base::JoinPath(target.member_dir(), "recovery");
     if (absl::Status made = fs.CreateDirs(scratch); !made.ok()) return made;
-    absl::StatusOr<server::Recovered> recovered;
+    absl::StatusOr<server::MemberState> state;
     {
       base::ThreadExecutor apply("apply"), background("background");
-      recovered = server::Recover(planner, wanted, {.compare = !skip_hash_check_}, {fs, scratch},
-                                  {apply, background}, GoOnUnlessInterrupted);
+      const auto recover = [&] {
+        return server::Recover(planner, wanted, {.compare = !skip_hash_check_}, {fs, scratch},
+                               {apply, background}, GoOnUnlessInterrupted);
+      };
+      state = server::RecoverForMember(planner, *awaiting, member_.given_raise(), recover);
     }
-    if (!recovered.ok()) return recovered.status();
-    for (const absl::Status& damage : DamageSeen(planner, recovered->plan)) {
+    if (!state.ok()) return state.status();
+    const server::Recovered& recovered = state->recovered;
+    if (*awaiting) LogAwaiting(**awaiting, *state);
+    for (const absl::Status& damage : DamageSeen(planner, recovered.plan)) {
       KVD_LOG(kWarn, "restoring without a damaged file of the archive", {"error", damage});
     }
 
     absl::StatusOr<server::RestoredRevisions> revisions;
     {
-      const absl::StatusOr<std::unique_ptr<base::File>> state =
-          fs.Open(recovered->path, base::FileSystem::Mode::kRead);
-      if (!state.ok()) return state.status();
+      const absl::StatusOr<std::unique_ptr<base::File>> file =
+          fs.Open(recovered.path, base::FileSystem::Mode::kRead);
+      if (!file.ok()) return file.status();
       base::ThreadExecutor syncing("syncing"), sorting("sorting");  // the second uses the first
-      ctl::Progress progress(streams.terminal, "restoring", (*state)->Size().value_or(0));
+      ctl::Progress progress(streams.terminal, "restoring", (*file)->Size().value_or(0));
       const auto go_on = [&] {
         progress.Advance(server::kGoOnBytes);
         return GoOnUnlessInterrupted();
       };
-      revisions = server::BuildRestoredMember(**state, identity, member_.raise(), target, fs, sorting,
+      revisions = server::BuildRestoredMember(**file, identity, state->raise.raise, target, fs, sorting,
                                               syncing, go_on);
     }
     if (!revisions.ok()) return revisions.status();
+    if (absl::Status fresh = CheckRepeatedRevisions(member_, identity, *revisions, state->raise); !fresh.ok())
+      return fresh;
     if (absl::Status removed = fs.RemoveAll(scratch); !removed.ok()) return removed;
     if (absl::Status go_on = GoOnUnlessInterrupted(); !go_on.ok()) return go_on;
     if (absl::Status published = target.Publish(); !published.ok()) return published;
     LogMembers(identity);
     KVD_LOG(kInfo, "restored from the archive", {"data-dir", member_.data_dir()},
             {"wal-dir", member_.wal_dir()}, {"member-id", base::HexId(identity.member_id)},
-            {"moment", recovered->plan.time == 0 ? "" : archive::ShownTime(recovered->plan.time)},
-            {"compared-hashes", recovered->compared.hashes}, {"applied-entries", recovered->entries},
+            {"history-in-archive", archive::ShownHistory(recovered.plan.history)},
+            {"moment", recovered.plan.time == 0 ? "" : archive::ShownTime(recovered.plan.time)},
+            {"compared-hashes", recovered.compared.hashes}, {"applied-entries", recovered.entries},
             {"revision-in-archive", revisions->in_backup}, {"revision", revisions->restored});
     return absl::OkStatus();
   }

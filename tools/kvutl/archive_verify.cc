@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "print_facts.h"
+#include "server/archive/histories.h"
 #include "server/recovery/recovery.h"
 
 namespace kvd::utl {
@@ -171,16 +172,18 @@ class VerifyCommand final : public Command {
     const std::string revision = base::StrCat(verified.newest.revision);
     const std::string time = archive::ShownTime(plan.time);
     const std::string hashes = base::StrCat(verified.hashes);
+    const std::string history = archive::ShownHistory(plan.history);
     if (format == "simple") {
       streams.out << "revision " << revision << " of " << time << " can be restored; equal hashes: " << hashes
-                  << "\n";
+                  << "\nhistory: " << history << "\n";
       return;
     }
     PrintFacts(format,
                {{"revision", revision, "Revision", "revision", revision},
                 {"time", time, "Time", "time", time, /*quoted=*/true},
                 {"equal hashes", hashes, "Equal hashes", "equalHashes", hashes},
-                {"timeline", plan.directory, "Timeline", "timeline", plan.directory, /*quoted=*/true}},
+                {"timeline", plan.directory, "Timeline", "timeline", plan.directory, /*quoted=*/true},
+                {"history", history, "History", "history", history, /*quoted=*/true}},
                streams.out);
   }
 

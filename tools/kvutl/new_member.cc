@@ -10,17 +10,9 @@
 #include "server/config/config.h"
 
 namespace kvd::utl {
-namespace {
-
-// The revision is raised by so much unless the user says otherwise. No cluster writes so many revisions
-// between a backup and its restore: it is 10,000 writes a second for more than a day.
-constexpr uint64_t kUsualRaise = 1'000'000'000;
-
-}  // namespace
 
 void NewMemberFlags::Define(FlagSet& flags) {
   flags_ = &flags;
-  raise_ = kUsualRaise;
   flags.String("data-dir", &data_dir_, "the new data directory; NAME.etcd if there is none");
   flags.String("wal-dir", &wal_dir_, "directory for the log; within --data-dir if there is none");
   flags.String("name", &name_, "name of this member");
@@ -28,22 +20,21 @@ void NewMemberFlags::Define(FlagSet& flags) {
   flags.String("initial-cluster-token", &token_, "token of the new cluster");
   flags.String("initial-advertise-peer-urls", &peer_urls_, "this member's peer URLs");
   flags.Uint64("bump-revision", &raise_,
-               "how much to raise the revision; 0: not at all, which is etcdutl's default");
+               "how much to raise the revision; 0: not at all, which is etcdutl's default. If not set: by "
+               "1000000000, or by a multiple that leads beyond all revisions in the archive");
   flags.Bool("mark-compacted", &mark_compacted_,
              "mark the revisions up to the raised one as compacted; required with --bump-revision above 0");
 }
 
 Exit NewMemberFlags::Resolve() {
-  if (!flags_->Changed("bump-revision")) {
-    // `--mark-compacted=false` alone can only mean etcdutl's default.
-    const bool usual = mark_compacted_ || !flags_->Changed("mark-compacted");
-    raise_ = usual ? kUsualRaise : 0;
-    mark_compacted_ = usual;
+  // `--mark-compacted=false` alone can only mean etcdutl's default.
+  if (flags_->Changed("bump-revision") || (flags_->Changed("mark-compacted") && !mark_compacted_)) {
+    if ((raise_ > 0) != mark_compacted_) {
+      return Fail(ctl::kExitBadArgs, "--mark-compacted required if --revision-bump > 0");
+    }
+    if (raise_ > INT64_MAX) return Fail(ctl::kExitBadArgs, "--bump-revision is too large");
+    given_raise_ = static_cast<int64_t>(raise_);
   }
-  if ((raise_ > 0) != mark_compacted_) {
-    return Fail(ctl::kExitBadArgs, "--mark-compacted required if --revision-bump > 0");
-  }
-  if (raise_ > INT64_MAX) return Fail(ctl::kExitBadArgs, "--bump-revision is too large");
   if (data_dir_.empty()) data_dir_ = name_ + ".etcd";
   return Success();
 }
@@ -64,6 +55,10 @@ absl::StatusOr<server::RestoredIdentity> NewMemberFlags::Identity() const {
   absl::StatusOr<server::BootstrapResult> result = server::StaticCluster(config, *environment);
   if (!result.ok()) return result.status();
   return server::RestoredIdentity{result->local_id, result->cluster_id, std::move(result->members)};
+}
+
+std::string RaiseFlags(int64_t raise) {
+  return base::StrCat("--bump-revision=", raise, " --mark-compacted");
 }
 
 void LogMembers(const server::RestoredIdentity& identity) {

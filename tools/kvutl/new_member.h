@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -18,8 +19,8 @@ class NewMemberFlags {
 
   const std::string& data_dir() const { return data_dir_; }
   const std::string& wal_dir() const { return wal_dir_; }
-  // How much the revision is raised.
-  int64_t raise() const { return static_cast<int64_t>(raise_); }
+  // How much the operator wants the revision to be raised; nothing if the restore chooses.
+  std::optional<int64_t> given_raise() const { return given_raise_; }
   absl::StatusOr<server::RestoredIdentity> Identity() const;
 
  private:
@@ -31,7 +32,11 @@ class NewMemberFlags {
   std::string peer_urls_ = "http://localhost:2380";
   uint64_t raise_ = 0;
   bool mark_compacted_ = false;
+  std::optional<int64_t> given_raise_;
 };
+
+// The flags that ask for this raise, which is above 0.
+std::string RaiseFlags(int64_t raise);
 
 // For the log, after a restore.
 void LogMembers(const server::RestoredIdentity& identity);

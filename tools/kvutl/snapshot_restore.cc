@@ -10,6 +10,8 @@
 #include "base/strings.h"
 #include "new_member.h"
 #include "progress.h"
+#include "repeated_revisions.h"
+#include "server/archive/restored_revision.h"
 #include "server/disk/restored_member.h"
 #include "server/disk/staged_directory.h"
 #include "storage/image/image_reader.h"
@@ -101,14 +103,16 @@ class RestoreCommand final : public Command {
         if (checksum != nullptr && !checksum->Failure().ok()) return checksum->Failure();
         return GoOnUnlessInterrupted();
       };
-      revisions =
-          server::BuildRestoredMember(**file, identity, member_.raise(), target, fs, sorting, syncing, go_on);
+      const int64_t raise = member_.given_raise().value_or(server::archive::kRaiseStep);
+      revisions = server::BuildRestoredMember(**file, identity, raise, target, fs, sorting, syncing, go_on);
     }
     // A wrong hash explains every error in the file.
     if (checksum != nullptr && (revisions.ok() || absl::IsDataLoss(revisions.status()))) {
       if (absl::Status intact = checksum->Wait(); !intact.ok()) return intact;
     }
     if (!revisions.ok()) return revisions.status();
+    if (absl::Status fresh = CheckRepeatedRevisions(member_, identity, *revisions, std::nullopt); !fresh.ok())
+      return fresh;
     if (absl::Status go_on = GoOnUnlessInterrupted(); !go_on.ok()) return go_on;
     if (absl::Status published = target.Publish(); !published.ok()) return published;
     LogMembers(identity);

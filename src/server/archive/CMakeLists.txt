@@ -8,8 +8,10 @@ kvd_part(server archive
     file_target.cc
     files.cc
     format.cc
+    histories.cc
     mark_queue.cc
     recovery_plan.cc
+    restored_revision.cc
     retention.cc
     scrubber.cc
     sealed_target.cc

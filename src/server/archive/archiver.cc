@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <future>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/archive/files.h"
 #include "server/archive/retention.h"
 #include "server/archive/scrubber.h"
 #include "server/archive/segment_writer.h"
@@ -25,6 +27,11 @@ constexpr int kAfterGapTimes = 4;
 constexpr base::Nanos kLongestRepairPause = std::chrono::minutes(10);
 // Between two hashes of the store for one base. The second one is needed only if the first one was lost.
 constexpr base::Nanos kHashAgain = std::chrono::minutes(10);
+// A new history gets its ID just after the first election. A cluster with members of earlier versions may
+// have none for long.
+constexpr base::Nanos kWaitForHistory = std::chrono::seconds(3);
+// Until its timeline has begun, nothing shows a further restore which revisions a restored cluster uses.
+constexpr base::Nanos kLookSoon = std::chrono::milliseconds(100);
 // A follower keeps entries for the archive unless it seems to be given up, or is not the leader's.
 constexpr WallTime kGivenUpMs = 300'000;
 
@@ -59,6 +66,8 @@ struct Archiver::Writing {
   // A later timeline of the same cluster: its end, and since when it has had that end.
   std::optional<WallTime> later_end;
   base::Nanos later_end_since{0};
+
+  std::set<std::string> warned_of;  // the directories of rivals
 };
 
 Archiver::Archiver(const ArchiverOptions& options, Target& target, LogSource& source,
@@ -95,6 +104,11 @@ void Archiver::Stop(base::Nanos limit) {
 
 void Archiver::WriteRest() {
   role_.AssertHeld();
+  if (writing_ == nullptr && source_.leads_in()) {
+    // Even a restored cluster that stops at once leaves its revision in the archive.
+    term_ = source_.leads_in();
+    Write();
+  }
   if (writing_ == nullptr || source_.leads_in() != term_) return;
   const std::optional<RecordedHash> hash = ReadyHash();
   absl::Status written = writing_->segments->Flush();
@@ -123,8 +137,14 @@ void Archiver::Run() {
   if (const std::optional<raft::Term> term = source_.leads_in(); term != term_) {
     // Another member may have written meanwhile.
     term_ = term;
+    leads_since_ = Now();
     writing_.reset();
     next_attempt_ = next_check_ = base::Nanos(0);
+  }
+  if (writing_ != nullptr && writing_->segments->history() != 0) {
+    // The log of a forced cluster continues that of the history before.
+    const uint64_t history = source_.State().history;
+    if (history != 0 && history != writing_->segments->history()) writing_.reset();
   }
   if (term_) {
     Write();
@@ -133,7 +153,15 @@ void Archiver::Run() {
   }
   Check();
   if (writing_ != nullptr) Maintain();
-  executor_.PostAfter(options_.mark_interval, [this] { Run(); });
+  const bool may_begin_soon = !source_.has_leader() || AwaitsHistory();
+  executor_.PostAfter(may_begin_soon ? std::min(kLookSoon, options_.mark_interval) : options_.mark_interval,
+                      [this] { Run(); });
+}
+
+bool Archiver::AwaitsHistory() const {
+  role_.AssertHeld();
+  return term_ && writing_ == nullptr && Now() - leads_since_ < kWaitForHistory &&
+         source_.State().history == 0;
 }
 
 void Archiver::WarnIfBehind() {
@@ -163,7 +191,7 @@ void Archiver::Check() {
     written = ChainWatch::Written{writing_->segments->timeline(), writing_->segments->archived(),
                                   writing_->scrubber.damaged()};
   }
-  absl::StatusOr<ChainWatch::Found> found = watch_.Check(written);
+  absl::StatusOr<ChainWatch::Found> found = watch_.Check(written, source_.State().history);
   next_check_ = Now() + options_.sync_interval;
   if (!found.ok()) {
     found_.reset();
@@ -218,6 +246,7 @@ void Archiver::Write() {
   if (Now() < next_attempt_) return;
   if (writing_ == nullptr) {
     if (Now() < next_timeline_) return;
+    if (AwaitsHistory() && !stopping_) return;
     absl::StatusOr<std::unique_ptr<SegmentWriter>> opened =
         SegmentWriter::Open({target_, source_, marks_, executor_.clock(), options_.cluster_id,
                              options_.sync_interval, options_.segment_bytes, *term_, before_term_},
@@ -275,6 +304,7 @@ void Archiver::Maintain() {
     writing_.reset();
     return;
   }
+  if (writing.scrub_is_due) RecordRivals();
   Scrub();
   RemoveOld();  // before a base, since the target may be full
   if (!BaseIsDue()) return AskHash();
@@ -303,6 +333,29 @@ bool Archiver::IsSuperseded() {
   return end && Now() - writing_->later_end_since > Patience();
 }
 
+// The history that came first finds the other one, and tells it through a file in its timeline.
+void Archiver::RecordRivals() {
+  role_.AssertHeld();
+  if (!found_) return;
+  const Timeline& own = found_->own->timeline;
+  std::set<std::string> rivals = found_->rivals;
+  for (const TimelineName& other : found_->later_others) {
+    const std::string directory = other.ToString();
+    if (rivals.contains(directory)) continue;
+    absl::Status put = PutMarker(target_, own.directory(), base::StrCat(kRivalPrefix, directory));
+    if (!put.ok()) return ReportUpkeep(put);
+    ReportUpkeep(PutMarker(target_, directory, base::StrCat(kRivalPrefix, own.directory())));
+    rivals.insert(directory);
+  }
+  for (const std::string& rival : rivals) {
+    if (!writing_->warned_of.insert(rival).second) continue;
+    KVD_LOG(kWarn,
+            "another cluster with the same cluster ID has written to the archive, such as a trial restore; "
+            "give it another --backup-to. A restore needs --timeline while the archive has both timelines",
+            {"archive", target_.url()}, {"timeline", own.directory()}, {"other-timeline", rival});
+  }
+}
+
 void Archiver::Scrub() {
   role_.AssertHeld();
   if (!found_ || !found_->own->problem.ok() || !writing_->scrub_is_due) return;
@@ -329,7 +382,7 @@ void Archiver::RemoveOld() {
   if (options_.retention <= base::Nanos(0) || Now() < writing_->next_clean) return;
   if (!found_ || !found_->own->problem.ok()) return;
   writing_->next_clean = Now() + kCleanEvery;
-  ReportUpkeep(writing_->retention.RemoveBefore(WallNow() - Milliseconds(options_.retention),
+  ReportUpkeep(writing_->retention.RemoveBefore(WallNow() - Milliseconds(options_.retention), WallNow(),
                                                 [this] { return WriteWhileWhole(); }));
   CheckAllNames();
 }

@@ -11,6 +11,9 @@
 // target once in each sync_interval (chain_watch.h), and takes its numbers only from these checks. The leader
 // also reads the files (scrubber.h), and writes a new base if the chain is broken.
 //
+// Another history with the same cluster ID may write to the target (histories.h). Its timelines count for
+// nothing here. The leader records that both are written, and warns.
+//
 // Thread-safety: Start before the executor runs other tasks of this object; Stop and the numbers on any thread.
 // Ownership: borrows everything. The executor must have stopped before this object is destroyed; its tasks block
 // while the target does.
@@ -80,6 +83,7 @@ class Archiver {
   base::Nanos Patience() const;
 
   void Run();
+  bool AwaitsHistory() const;
   void WriteRest();
   // On `timer`: the executor may be blocked by the target.
   void WarnIfBehind();
@@ -99,6 +103,7 @@ class Archiver {
   // The long work of a leader. REQUIRES: `writing_`.
   void Maintain();
   bool IsSuperseded();
+  void RecordRivals();
   void Scrub();
   void RemoveOld();
   bool BaseIsDue() const;
@@ -121,8 +126,9 @@ class Archiver {
 
   base::ThreadRole role_;  // that of `executor`
   base::Random random_ ABSL_GUARDED_BY(role_);
-  std::optional<raft::Term> term_ ABSL_GUARDED_BY(role_);    // in which this member leads
-  WallTime before_term_ ABSL_GUARDED_BY(role_);              // when it did not yet
+  std::optional<raft::Term> term_ ABSL_GUARDED_BY(role_);  // in which this member leads
+  WallTime before_term_ ABSL_GUARDED_BY(role_);            // when it did not yet
+  base::Nanos leads_since_ ABSL_GUARDED_BY(role_){0};
   std::unique_ptr<Writing> writing_ ABSL_GUARDED_BY(role_);  // while it does
   ChainWatch watch_ ABSL_GUARDED_BY(role_);
   std::optional<ChainWatch::Found> found_ ABSL_GUARDED_BY(role_);  // by the last check, unless it has failed

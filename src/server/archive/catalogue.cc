@@ -17,29 +17,19 @@ void AddNames(const std::vector<std::string>& names, Timeline& timeline) {
     if (std::optional<HashName> hash = HashName::Parse(name)) timeline.hashes.push_back(*hash);
     if (name.starts_with(kUnreadablePrefix))
       timeline.unreadable.insert(name.substr(kUnreadablePrefix.size()));
-    if (!name.starts_with(kNextPrefix)) continue;
+    if (name.starts_with(kRivalPrefix)) timeline.rivals.insert(name.substr(kRivalPrefix.size()));
+    if (const std::optional<uint64_t> id = NumberInName(kHistoryPrefix, name)) timeline.history = *id;
+    if (const std::optional<uint64_t> revision = NumberInName(kRevisionPrefix, name)) {
+      timeline.revision_elsewhere = std::max(timeline.revision_elsewhere, static_cast<int64_t>(*revision));
+    }
+  }
+  if (timeline.history == 0) timeline.history = timeline.writer.history;
+  timeline.next.reset();
+  for (const std::string& name : names) {
+    if (!name.starts_with(kNextPrefix) || timeline.rivals.contains(name.substr(kNextPrefix.size()))) continue;
     const std::optional<TimelineName> next = TimelineName::Parse(name.substr(kNextPrefix.size()));
     if (next && next->begun > timeline.name.begun) timeline.next = next;
   }
-}
-
-// To be called before the names are listed: the writer replaces this file after the segment that it refers
-// to. It is read whether or not a list has it, because it is what reveals a list that ends early.
-absl::Status ReadNewest(Target& target, Timeline& timeline) {
-  const std::string path = base::StrCat(timeline.directory(), "/", kNewestName);
-  const absl::StatusOr<std::string> bytes = GetBytes(target, path, kMaxNewestBytes);
-  if (!bytes.ok() && !IsUnreadable(bytes.status())) return bytes.status();
-  timeline.newest.reset();
-  timeline.newest_error = absl::IsNotFound(bytes.status()) ? absl::OkStatus() : bytes.status();
-  if (!bytes.ok()) return absl::OkStatus();
-  const absl::StatusOr<Segment> content = ParseSegment(*bytes);
-  if (content.ok() && !content->marks.empty()) {
-    timeline.newest = content->marks.back();
-  } else {
-    timeline.newest_error = absl::DataLossError(base::StrCat(
-        target.url(), "/", path, " ", content.ok() ? "has no mark" : content.status().message()));
-  }
-  return absl::OkStatus();
 }
 
 // Reads `newest`, and lists the names after `after`.
@@ -72,6 +62,13 @@ raft::Index Timeline::last_known() const {
   return last;
 }
 
+int64_t Timeline::highest_revision() const {
+  int64_t highest = std::max(revision_elsewhere, newest ? newest->revision : 0);
+  for (const SegmentName& segment : segments) highest = std::max(highest, segment.revision);
+  for (const BaseName& base : bases) highest = std::max(highest, base.mark.revision);
+  return highest;
+}
+
 void Timeline::Exclude(const std::set<std::string>& files) {
   for (const std::string& file : files) {
     if (const std::optional<BaseName> base = BaseName::Parse(file)) {
@@ -101,6 +98,27 @@ absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target, uint64_t
   if (names.ok())
     std::erase_if(*names, [&](const TimelineName& name) { return name.cluster_id != cluster_id; });
   return names;
+}
+
+// To be called before the names are listed: the writer replaces this file after the segment that it refers
+// to. It is read whether or not a list has it, because it is what reveals a list that ends early.
+absl::Status ReadNewest(Target& target, Timeline& timeline) {
+  const std::string path = base::StrCat(timeline.directory(), "/", kNewestName);
+  const absl::StatusOr<std::string> bytes = GetBytes(target, path, kMaxNewestBytes);
+  if (!bytes.ok() && !IsUnreadable(bytes.status())) return bytes.status();
+  timeline.newest.reset();
+  timeline.writer = {};
+  timeline.newest_error = absl::IsNotFound(bytes.status()) ? absl::OkStatus() : bytes.status();
+  if (!bytes.ok()) return absl::OkStatus();
+  const absl::StatusOr<Segment> content = ParseSegment(*bytes);
+  if (content.ok() && !content->marks.empty()) {
+    timeline.newest = content->marks.back();
+    timeline.writer = content->writer;
+  } else {
+    timeline.newest_error = absl::DataLossError(base::StrCat(
+        target.url(), "/", path, " ", content.ok() ? "has no mark" : content.status().message()));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<Timeline> ReadTimeline(Target& target, const TimelineName& name) {

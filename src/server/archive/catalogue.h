@@ -23,8 +23,12 @@ struct Timeline {
   std::optional<Mark> newest;         // what the archive had when its writer last wrote
   absl::Status newest_error;          // why that file cannot be read, if it exists
   std::set<std::string> unreadable;   // the names of files that a writer has found damaged
-  std::optional<TimelineName> next;   // the timeline that was begun after this one
+  std::optional<TimelineName> next;   // the timeline that was begun after this one, unless it is a rival
   raft::Index last_missing = 0;       // the last entry of files that are known to be missing or damaged
+  uint64_t history = 0;               // 0: not recorded
+  WriterState writer;                 // from `newest`
+  std::set<std::string> rivals;       // the directories that are recorded as such
+  int64_t revision_elsewhere = 0;     // the highest one that is recorded for other timelines
 
   std::string directory() const { return name.ToString(); }
   std::string PathOf(const BaseName& base) const { return directory() + "/" + base.ToString(); }
@@ -33,6 +37,10 @@ struct Timeline {
   WallTime end() const;
   // The last entry that the timeline is known to have had, whether or not its file is still there.
   raft::Index last_known() const;
+  // The highest revision that it knows, also of other timelines.
+  int64_t highest_revision() const;
+  // False if either history is not known.
+  bool IsOfOtherHistoryThan(uint64_t other) const { return history != 0 && other != 0 && history != other; }
   // Treats the files with these names as missing.
   void Exclude(const std::set<std::string>& files);
 };
@@ -43,6 +51,8 @@ absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target);
 absl::StatusOr<std::vector<TimelineName>> ListTimelines(Target& target, uint64_t cluster_id);
 // Empty if it does not exist.
 absl::StatusOr<Timeline> ReadTimeline(Target& target, const TimelineName& name);
+// Reads only the file `newest` again.
+absl::Status ReadNewest(Target& target, Timeline& timeline);
 // Adds what has been written since the timeline was read, except for bases and hashes. Lists only the last
 // names. False if the last known segment is gone, or none is known: the timeline must then be read again as a
 // whole.

@@ -39,7 +39,7 @@ absl::StatusOr<ChainWatch::Known> ChainWatch::Read(const TimelineName& name, con
   return Known{ChainOf(*std::move(timeline), written), short_checks};
 }
 
-absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>& written) {
+absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>& written, uint64_t history) {
   absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target_, cluster_id_);
   if (!names.ok()) return names.status();
   std::map<std::string, Known> read;
@@ -52,26 +52,54 @@ absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>
     return entry.chain;
   };
 
+  // Null for a timeline of another history.
+  const auto own_chain_of = [&](const TimelineName& name) -> absl::StatusOr<std::shared_ptr<const Chain>> {
+    const auto seen = histories_.find(name.ToString());
+    if (seen != histories_.end() && history != 0 && seen->second != history) return nullptr;
+    absl::StatusOr<std::shared_ptr<const Chain>> chain = chain_of(name);
+    if (!chain.ok() || !(*chain)->timeline.IsOfOtherHistoryThan(history)) return chain;
+    histories_[name.ToString()] = (*chain)->timeline.history;
+    return nullptr;
+  };
+  std::erase_if(histories_, [&](const auto& seen) {
+    return std::none_of(names->begin(), names->end(),
+                        [&](const TimelineName& name) { return name.ToString() == seen.first; });
+  });
+
   Found found;
   if (written) {
     const absl::StatusOr<std::shared_ptr<const Chain>> own = chain_of(written->timeline);
     if (!own.ok()) return own.status();
     found.own = *own;
-    if (names->empty() || names->back().ToString() < written->timeline.ToString()) {
-      names->push_back(written->timeline);
+    for (const TimelineName& name : *names) {
+      if (found.own->timeline.rivals.contains(name.ToString())) found.rivals.insert(name.ToString());
     }
+    const auto place = std::find_if(names->begin(), names->end(), [&](const TimelineName& name) {
+      return name.ToString() >= written->timeline.ToString();
+    });
+    if (place == names->end() || *place != written->timeline) names->insert(place, written->timeline);
   }
-  while (!names->empty()) {
-    const absl::StatusOr<std::shared_ptr<const Chain>> newest = chain_of(names->back());
-    if (!newest.ok()) return newest.status();
-    found.newest = *newest;
-    if (!found.newest->timeline.next) break;
-    names->push_back(*found.newest->timeline.next);
+  while (!names->empty() && found.newest == nullptr) {
+    const absl::StatusOr<std::shared_ptr<const Chain>> last = own_chain_of(names->back());
+    if (!last.ok()) return last.status();
+    found.newest = *last;
+    if (found.newest != nullptr) continue;
+    if (written) found.later_others.push_back(names->back());
+    names->pop_back();
+  }
+  while (found.newest != nullptr && found.newest->timeline.next) {
+    const TimelineName name = *found.newest->timeline.next;
+    const absl::StatusOr<std::shared_ptr<const Chain>> next = own_chain_of(name);
+    if (!next.ok()) return next.status();
+    if (*next == nullptr) break;
+    found.newest = *next;
+    names->push_back(name);
   }
   for (auto name = names->rbegin(); name != names->rend() && found.restorable_until == 0; ++name) {
-    const absl::StatusOr<std::shared_ptr<const Chain>> chain = chain_of(*name);
+    const absl::StatusOr<std::shared_ptr<const Chain>> chain = own_chain_of(*name);
     if (!chain.ok()) return chain.status();
-    if (!(*chain)->ranges.empty()) found.restorable_until = (*chain)->ranges.back().last.time;
+    if (*chain != nullptr && !(*chain)->ranges.empty())
+      found.restorable_until = (*chain)->ranges.back().last.time;
   }
   known_ = std::move(read);
   return found;

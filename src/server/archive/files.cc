@@ -57,4 +57,8 @@ absl::Status ReadBase(Target& target, const std::string& directory, const BaseNa
       base::StrCat(target.url(), "/", path, " is damaged: it is cut off, or has a wrong checksum"));
 }
 
+absl::Status PutMarker(Target& target, const std::string& directory, const std::string& name) {
+  return PutBytes(target, base::StrCat(directory, "/", name), "\n");
+}
+
 }  // namespace kvd::server::archive

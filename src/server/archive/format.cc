@@ -136,6 +136,10 @@ absl::Status ReadHeader(std::string_view bytes, Segment* segment) {
   while (fields.Next()) {
     if (fields.field() == 1) version = fields.varint();
     if (fields.field() == 2) segment->cluster_id = fields.varint();
+    if (fields.field() == 3) segment->writer.history = fields.varint();
+    if (fields.field() == 4) segment->writer.restored_to = static_cast<int64_t>(fields.varint());
+    if (fields.field() == 5) segment->writer.absent.push_back(fields.varint());
+    if (fields.field() == 6) segment->writer.sync_interval = static_cast<int64_t>(fields.varint());
   }
   if (version == kFormatVersion) return absl::OkStatus();
   return absl::DataLossError(
@@ -154,6 +158,17 @@ std::string FormatWallTime(WallTime time) {
 
 std::string ShownTime(WallTime time) {
   return absl::FormatTime("%Y-%m-%dT%H:%M:%E*SZ", absl::FromUnixMillis(time), absl::UTCTimeZone());
+}
+
+std::string NameWithNumber(std::string_view prefix, uint64_t number) {
+  return base::StrCat(prefix, Hex(number));
+}
+
+std::optional<uint64_t> NumberInName(std::string_view prefix, std::string_view name) {
+  uint64_t number = 0;
+  NameParser parser(name);
+  if (!parser.Skip(prefix) || !parser.TakeHex(&number) || !parser.done()) return std::nullopt;
+  return number;
 }
 
 std::string TimelineName::ToString() const {
@@ -206,12 +221,17 @@ std::optional<SegmentName> SegmentName::Parse(std::string_view name) {
   return out;
 }
 
-SegmentBuilder::SegmentBuilder(uint64_t cluster_id, const Mark& before) : last_mark_(before) {
+SegmentBuilder::SegmentBuilder(uint64_t cluster_id, const Mark& before, const WriterState& writer)
+    : last_mark_(before) {
   name_.revision = before.revision;
   name_.earliest = name_.latest = before.time;
   std::string header;
   base::AppendUint64Field(header, 1, kFormatVersion);
   base::AppendUint64Field(header, 2, cluster_id);
+  base::AppendUint64Field(header, 3, writer.history);
+  base::AppendInt64Field(header, 4, writer.restored_to);
+  for (const uint64_t member : writer.absent) base::AppendUint64Field(header, 5, member);
+  base::AppendInt64Field(header, 6, writer.sync_interval);
   std::string message;
   base::AppendBytesField(message, kHeader, header);
   AddFrame(message);

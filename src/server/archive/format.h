@@ -7,10 +7,14 @@
 //   <target>/<timeline>/hash-<index>-<revision>-<time>
 //   <target>/<timeline>/unreadable-<name of another file>
 //   <target>/<timeline>/next-<name of another timeline>
+//   <target>/<timeline>/of-history-<history ID>
+//   <target>/<timeline>/rival-<name of another timeline>
+//   <target>/<timeline>/revision-<revision>
 //
 // A timeline is an unbroken part of the log of one cluster. Its name is <time>-<cluster ID>-<random>, with the
 // time at which it was begun. The next one begins where the log cannot be continued: after a gap, and after a
-// restore, since a restored cluster numbers its entries anew. Several clusters may share a target.
+// restore, since a restored cluster numbers its entries anew. Several clusters may share a target. So may
+// several histories of one cluster ID (histories.h).
 //
 // base-…  is the state after the entry `index`, in the format of a backup (`kvctl snapshot save`).
 // log-…   is a segment: the entries from `first` to `last`. Segments of different writers may overlap. Entries
@@ -20,6 +24,9 @@
 // hash-…  has one hash: the cluster's HashKV after the entry `index`.
 // unreadable-…  says that a writer found the named file damaged. Its content is the error text.
 // next-…  says that the named timeline was begun after this one. So it shows that a whole timeline is missing.
+// of-history-…  names the history that writes the timeline. It appears once the writer knows the ID.
+// rival-…  says that the named timeline is of another history, and that both were written at the same time.
+// revision-…  says that another timeline has reached this revision. It outlasts that timeline.
 //
 // Indexes and revisions are hexadecimal with 16 digits. Times are UTC with milliseconds:
 // 20261223T040000.123Z. So names sort. `revision`, `earliest` and `latest` of a segment come from its marks, or
@@ -33,13 +40,15 @@
 // Segments, hashes and `newest` are sequences of frames: length (4 bytes, little-endian), checksum (4 bytes),
 // and a protobuf message with one of these fields. The checksum is the CRC-32C of all messages up to here.
 //
-//   1 header  {1 version, 2 cluster ID}; the first frame
+//   1 header  {1 version, 2 cluster ID}; the first frame. In `newest` also the fields of WriterState:
+//             {3 history, 4 restored_to, 5 absent (repeated), 6 sync_interval}
 //   2 entry   raftpb.Entry
 //   3 mark    {1 index, 2 revision, 3 milliseconds since 1970, 4 since}
 //   4 end     {1 hash, repeated: {1 index, 2 kind, 3 revision, 4 after, 5 value}}; the last frame
 //
 // Readers skip unknown files, and unknown fields within a frame. kvd 0.2.0 neither writes nor reads `hash-…`,
-// `unreadable-…`, `next-…`, `since` and the hashes of a segment, so each of them may be absent.
+// `unreadable-…`, `next-…`, `since` and the hashes of a segment, so each of them may be absent. The same holds
+// for `of-history-…`, `rival-…`, `revision-…` and WriterState, which came later still.
 //
 // Every file appears as a whole or not at all, and is never changed, except for `newest`.
 //
@@ -63,6 +72,10 @@ inline constexpr uint64_t kFormatVersion = 1;
 inline constexpr std::string_view kNewestName = "newest";
 inline constexpr std::string_view kUnreadablePrefix = "unreadable-";
 inline constexpr std::string_view kNextPrefix = "next-";
+// These sort after the segments, so that a list of the last names has them.
+inline constexpr std::string_view kHistoryPrefix = "of-history-";
+inline constexpr std::string_view kRivalPrefix = "rival-";
+inline constexpr std::string_view kRevisionPrefix = "revision-";
 // For reading. Writers begin a new segment much earlier, but a single entry may be large.
 inline constexpr size_t kMaxSegmentBytes = size_t{1} << 31;
 
@@ -95,6 +108,20 @@ struct RecordedHash {
   uint32_t value = 0;
   friend bool operator==(const RecordedHash&, const RecordedHash&) = default;
 };
+
+// What the writer of `newest` records about its cluster. 0 or empty: not known.
+struct WriterState {
+  uint64_t history = 0;
+  // The compact revision with which the history began to archive. A restore sets it to the first revision.
+  int64_t restored_to = 0;
+  std::vector<uint64_t> absent{};  // the IDs of the members that have never started
+  WallTime sync_interval = 0;      // `newest` is replaced so often
+  friend bool operator==(const WriterState&, const WriterState&) = default;
+};
+
+// For kHistoryPrefix and kRevisionPrefix.
+std::string NameWithNumber(std::string_view prefix, uint64_t number);
+std::optional<uint64_t> NumberInName(std::string_view prefix, std::string_view name);
 
 struct TimelineName {
   WallTime begun = 0;
@@ -138,7 +165,7 @@ struct SegmentName {
 class SegmentBuilder {
  public:
   // `before`: the last mark before the segment.
-  SegmentBuilder(uint64_t cluster_id, const Mark& before);
+  SegmentBuilder(uint64_t cluster_id, const Mark& before, const WriterState& writer = {});
 
   // REQUIRES: the entries are consecutive.
   void Add(const raft::Entry& entry);
@@ -165,6 +192,7 @@ class SegmentBuilder {
 
 struct Segment {
   uint64_t cluster_id = 0;
+  WriterState writer;
   std::vector<raft::Entry> entries;  // consecutive
   std::vector<Mark> marks;
   std::vector<RecordedHash> hashes;  // ascending; without those of unknown kinds

@@ -5,6 +5,7 @@
 
 #include "base/strings.h"
 #include "server/archive/files.h"
+#include "server/archive/histories.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -38,6 +39,7 @@ absl::Status BeyondRange(std::string_view what, const Timeline& timeline, const 
 RecoveryPlan PlanFrom(const Timeline& timeline, const BaseName& base, raft::Index last) {
   RecoveryPlan plan;
   plan.directory = timeline.directory();
+  plan.history = timeline.history;
   plan.base = base;
   plan.last = last;
   raft::Index reached = base.mark.index;
@@ -215,6 +217,34 @@ absl::StatusOr<std::vector<TimelineName>> RecoveryPlanner::AllTimelines() {
   return names;
 }
 
+absl::StatusOr<std::vector<const Timeline*>> RecoveryPlanner::AllListed() {
+  const absl::StatusOr<std::vector<TimelineName>> names = AllTimelines();
+  if (!names.ok()) return names.status();
+  std::vector<const Timeline*> all;
+  for (const TimelineName& name : *names) {
+    const absl::StatusOr<const Timeline*> timeline = Listed(name);
+    if (!timeline.ok()) return timeline.status();
+    all.push_back(*timeline);
+  }
+  return all;
+}
+
+absl::Status RecoveryPlanner::CheckNoRival(const Timeline& timeline, const Wanted& wanted) {
+  if (!wanted.timeline.empty()) return absl::OkStatus();
+  absl::StatusOr<std::vector<const Timeline*>> all = AllListed();
+  if (!all.ok()) return all.status();
+  std::erase_if(*all, [&](const Timeline* other) {
+    return (passed_over_ != 0 && other->history == passed_over_) ||
+           (wanted.time && other->name.begun > *wanted.time && other != &timeline);
+  });
+  const std::vector<const Timeline*> choices = ChoicesBeside(timeline, *all);
+  if (choices.empty()) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      base::StrCat("several clusters with one cluster ID have written to ", target_.url(),
+                   " at the same time, such as the real one and a trial restore; choose one with ",
+                   DescribeChoices(choices)));
+}
+
 // If several clusters write to the target, the operator has to say which.
 absl::StatusOr<std::vector<TimelineName>> RecoveryPlanner::Timelines(const std::string& wanted) {
   absl::StatusOr<std::vector<TimelineName>> names = AllTimelines();
@@ -227,9 +257,16 @@ absl::StatusOr<std::vector<TimelineName>> RecoveryPlanner::Timelines(const std::
     }
     return names;
   }
+  if (passed_over_ != 0) {
+    const absl::StatusOr<std::vector<const Timeline*>> all = AllListed();
+    if (!all.ok()) return all.status();
+    for (const Timeline* timeline : *all) {
+      if (timeline->history == passed_over_) std::erase(*names, timeline->name);
+    }
+  }
   std::set<uint64_t> clusters;
   for (const TimelineName& name : *names) clusters.insert(name.cluster_id);
-  if (clusters.size() == 1) return names;
+  if (clusters.size() <= 1) return names;
   return absl::InvalidArgumentError(base::StrCat(target_.url(), " has archives of ", clusters.size(),
                                                  " clusters: name one of the timelines with --timeline"));
 }
@@ -272,9 +309,12 @@ absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, boo
     const std::vector<Range> ranges = RestorableRanges(timeline);
     if (ranges.empty()) later.Update(CheckReachesEnd(timeline, ranges));
     for (auto range = ranges.rbegin(); range != ranges.rend(); ++range) {
-      if (!wanted.time && !wanted.revision) return PlanForNewest(timeline, *range, later);
-      PlanIfAny plan = wanted.time ? PlanForTime(*this, timeline, *range, *wanted.time)
-                                   : PlanForRevision(*this, timeline, *range, *wanted.revision);
+      PlanIfAny plan = wanted.time       ? PlanForTime(*this, timeline, *range, *wanted.time)
+                       : wanted.revision ? PlanForRevision(*this, timeline, *range, *wanted.revision)
+                                         : PlanIfAny(PlanForNewest(timeline, *range, later));
+      if (plan) {
+        if (absl::Status clear = CheckNoRival(**listed, wanted); !clear.ok()) return clear;
+      }
       if (plan && plan->ok() && !lost_in.empty()) {
         return absl::DataLossError(
             base::StrCat("revision ", *wanted.revision, " cannot be restored from the timeline ", lost_in,

@@ -24,11 +24,12 @@ namespace kvd::server::archive {
 struct Wanted {
   std::optional<WallTime> time;
   std::optional<int64_t> revision;
-  std::string timeline;  // its name; empty: the newest one that has the moment
+  std::string timeline;  // its name; empty: the newest one that has the moment, unless it has rivals
 };
 
 struct RecoveryPlan {
   std::string directory;  // of the timeline
+  uint64_t history = 0;   // of the timeline; 0: not recorded
   BaseName base;
   std::vector<SegmentName> segments;  // with all entries behind the base that are needed
   std::vector<HashName> hashes;       // of states from the base to the entry `last`
@@ -53,6 +54,10 @@ class RecoveryPlanner {
   absl::StatusOr<std::vector<TimelineName>> Timelines(const std::string& wanted);
   // As it is listed, with all damaged files. The pointer is valid as long as this object.
   absl::StatusOr<const Timeline*> Listed(const TimelineName& name);
+  // The same for all of AllTimelines.
+  absl::StatusOr<std::vector<const Timeline*>> AllListed();
+  // Later plans do without the timelines of this history, unless Wanted names one. 0: they use all.
+  void PassOver(uint64_t history) { passed_over_ = history; }
 
   // Takes note of the result of reading a file. Later plans do without the file if it is unreadable.
   void NoteRead(const std::string& directory, const std::string& file, const absl::Status& read);
@@ -64,12 +69,15 @@ class RecoveryPlanner {
  private:
   // `trust_writer`: also does without the files that are marked as unreadable.
   absl::StatusOr<RecoveryPlan> PlanOnce(const Wanted& wanted, bool trust_writer);
+  // Fails if the operator has to choose between this timeline and one of another history.
+  absl::Status CheckNoRival(const Timeline& timeline, const Wanted& wanted);
 
   Target& target_;
   std::optional<std::vector<TimelineName>> names_;
   std::map<std::string, Timeline> listed_;                // by directory
   std::map<std::string, std::set<std::string>> damaged_;  // the names of files, by directory
   std::vector<absl::Status> damage_;
+  uint64_t passed_over_ = 0;
 };
 
 absl::StatusOr<RecoveryPlan> PlanRecovery(Target& target, const Wanted& wanted);

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/archive/histories.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -19,9 +20,31 @@ bool Precedes(std::string_view file, const BaseName& kept) {
   return segment && segment->last <= kept.mark.index;
 }
 
+// A writer that is late by so many intervals has stopped.
+constexpr WallTime kIntervalsUntilSilent = 3;
+constexpr WallTime kUsualSyncIntervalMs = 10'000;
+// A rival may be the real cluster, which is down for a while, and the writer a trial with a short retention.
+constexpr WallTime kRivalSilentMs = WallTime{24} * 3600 * 1000;
+
+// Whether the history of `timeline` is another one that may still run. A timeline without a history may be a
+// part of any rival.
+bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others,
+                WallTime now) {
+  if (timeline.history != 0 && timeline.history == own.history) return false;
+  return std::any_of(others.begin(), others.end(), [&](const Timeline& other) {
+    const bool is_rival = AreRivals(own, other);
+    const bool related =
+        &other == &timeline || (timeline.history == 0 ? is_rival : other.history == timeline.history);
+    const WallTime interval =
+        other.writer.sync_interval > 0 ? other.writer.sync_interval : kUsualSyncIntervalMs;
+    const WallTime silent = now - std::max(other.end(), other.newest ? other.newest->time : 0);
+    return related && (silent / kIntervalsUntilSilent < interval || (is_rival && silent < kRivalSilentMs));
+  });
+}
+
 }  // namespace
 
-absl::Status Retention::RemoveBefore(WallTime oldest, Meanwhile meanwhile) {
+absl::Status Retention::RemoveBefore(WallTime oldest, WallTime now, Meanwhile meanwhile) {
   const absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(target_, own_.cluster_id);
   if (!names.ok()) return names.status();
   absl::StatusOr<Timeline> own = ReadTimeline(target_, own_);
@@ -34,10 +57,32 @@ absl::Status Retention::RemoveBefore(WallTime oldest, Meanwhile meanwhile) {
     if (base.mark.time <= oldest) kept = base;
   }
 
+  std::vector<Timeline> others;
+  for (const TimelineName& name : *names) {
+    if (name == own_) continue;
+    absl::StatusOr<Timeline> timeline = ReadTimeline(target_, name);
+    if (!timeline.ok()) return timeline.status();
+    others.push_back(*std::move(timeline));
+  }
+  std::vector<TimelineName> expired;
+  int64_t highest = 0;
+  for (const Timeline& timeline : others) {
+    if (timeline.end() >= oldest || MayBeInUse(timeline, *own, others, now)) continue;
+    expired.push_back(timeline.name);
+    highest = std::max(highest, timeline.highest_revision());
+  }
+  if (highest > own->highest_revision()) {
+    absl::Status put =
+        PutMarker(target_, own->directory(), NameWithNumber(kRevisionPrefix, static_cast<uint64_t>(highest)));
+    if (!put.ok()) return put;
+  }
+  expired.push_back(own_);
+
   bool is_read = std::exchange(read_for_refused_, std::nullopt) == kept;
   absl::Status refused;
-  for (const TimelineName& name : *names) {
-    const absl::StatusOr<std::vector<std::string>> files = Expired(name, oldest, kept);
+  for (const TimelineName& name : expired) {
+    const absl::StatusOr<std::vector<std::string>> files =
+        name == own_ ? ExpiredOwn(oldest, kept) : target_.Files(name.ToString(), "");
     if (!files.ok()) return files.status();
     if (files->empty()) continue;
     if (!std::exchange(is_read, true)) {
@@ -53,18 +98,11 @@ absl::Status Retention::RemoveBefore(WallTime oldest, Meanwhile meanwhile) {
   return refused;
 }
 
-absl::StatusOr<std::vector<std::string>> Retention::Expired(const TimelineName& name, WallTime oldest,
-                                                            const BaseName& kept) {
-  if (name == own_) {
-    if (kept.mark.time > oldest) return std::vector<std::string>();
-    absl::StatusOr<std::vector<std::string>> files = target_.Files(name.ToString(), "");
-    if (files.ok()) std::erase_if(*files, [&](const std::string& file) { return !Precedes(file, kept); });
-    return files;
-  }
-  const absl::StatusOr<Timeline> timeline = ReadTimeline(target_, name);
-  if (!timeline.ok()) return timeline.status();
-  if (timeline->end() >= oldest) return std::vector<std::string>();
-  return target_.Files(name.ToString(), "");
+absl::StatusOr<std::vector<std::string>> Retention::ExpiredOwn(WallTime oldest, const BaseName& kept) {
+  if (kept.mark.time > oldest) return std::vector<std::string>();
+  absl::StatusOr<std::vector<std::string>> files = target_.Files(own_.ToString(), "");
+  if (files.ok()) std::erase_if(*files, [&](const std::string& file) { return !Precedes(file, kept); });
+  return files;
 }
 
 // Bases come first by name: without them nobody takes the rest for complete.

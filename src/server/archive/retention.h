@@ -1,6 +1,7 @@
 // Removes the files of a cluster that no point in time within the retention period needs. It removes nothing
 // unless the newest state of the writer's timeline can be restored, and the oldest base that stays there has
-// been read and found intact.
+// been read and found intact. It leaves another history alone while that is written. The highest revision of a
+// removed timeline is recorded in the writer's.
 //
 // Thread-compatible. Ownership: borrows the target and the scrubber.
 #pragma once
@@ -26,12 +27,11 @@ class Retention {
 
   // Keeps every point in time from `oldest` on. Errors: those of the target and of `meanwhile`; kDataLoss if
   // the base that would stay is damaged. That base is then marked, and the next call keeps an earlier one.
-  absl::Status RemoveBefore(WallTime oldest, Meanwhile meanwhile);
+  absl::Status RemoveBefore(WallTime oldest, WallTime now, Meanwhile meanwhile);
 
  private:
-  // The files of a timeline that can go. `kept`: the oldest base of the own timeline that stays.
-  absl::StatusOr<std::vector<std::string>> Expired(const TimelineName& name, WallTime oldest,
-                                                   const BaseName& kept);
+  // The files of the own timeline that can go. `kept`: its oldest base that stays.
+  absl::StatusOr<std::vector<std::string>> ExpiredOwn(WallTime oldest, const BaseName& kept);
   absl::Status Remove(const TimelineName& timeline, const std::vector<std::string>& files,
                       Meanwhile meanwhile);
 

@@ -14,6 +14,53 @@ namespace {
 
 using OpenedWriter = absl::StatusOr<std::unique_ptr<SegmentWriter>>;
 
+// `recorded`: what the history's timeline has so far.
+WriterState StateToRecord(const SegmentWriter::Parts& parts, const WriterState& recorded) {
+  WriterState state = parts.source.State();
+  if (recorded.history != 0) state.history = recorded.history;
+  if (recorded.restored_to != 0) state.restored_to = recorded.restored_to;
+  state.sync_interval = ToWallTime(parts.sync_interval);
+  return state;
+}
+
+// The name with the history is readable without the key, and a leader of an earlier version leaves it alone.
+absl::Status PutNewest(const SegmentWriter::Parts& parts, const std::string& directory, const Mark& mark,
+                       const WriterState& state, uint64_t recorded_history) {
+  if (state.history != recorded_history) {
+    absl::Status put = PutMarker(parts.target, directory, NameWithNumber(kHistoryPrefix, state.history));
+    if (!put.ok()) return put;
+  }
+  SegmentBuilder file(parts.cluster_id, mark, state);
+  file.Add(mark);
+  return PutBytes(parts.target, base::StrCat(directory, "/", kNewestName), std::move(file).Finish());
+}
+
+// The timelines that a new one follows.
+struct LastTimelines {
+  std::optional<Timeline> own;    // the last one that is not of another history
+  std::optional<Timeline> other;  // the last one of all, if it is of another history
+};
+
+absl::StatusOr<LastTimelines> FindLastTimelines(const SegmentWriter::Parts& parts) {
+  absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(parts.target, parts.cluster_id);
+  if (!names.ok()) return names.status();
+  const uint64_t history = parts.source.State().history;
+  LastTimelines last;
+  while (!names->empty()) {
+    absl::StatusOr<Timeline> timeline = ReadTimeline(parts.target, names->back());
+    if (!timeline.ok()) return timeline.status();
+    names->pop_back();
+    if (timeline->IsOfOtherHistoryThan(history)) {
+      if (!last.other) last.other = *std::move(timeline);
+      continue;
+    }
+    names->clear();
+    if (timeline->next) names->push_back(*timeline->next);
+    last.own = *std::move(timeline);
+  }
+  return last;
+}
+
 // The timeline continues here if its last entry is also in this member's log. The number and the term are not
 // enough: a restored cluster counts anew, under the same ID. Null if it does not continue.
 OpenedWriter ContinueTimeline(const SegmentWriter::Parts& parts, const Timeline& timeline) {
@@ -53,30 +100,47 @@ OpenedWriter ContinueTimeline(const SegmentWriter::Parts& parts, const Timeline&
   if (absl::Status tidied = parts.target.Tidy(timeline.directory()); !tidied.ok()) return tidied;
   KVD_LOG(kInfo, "continuing the archive", {"archive", parts.target.url()},
           {"timeline", timeline.directory()}, {"index", last.index + 1});
-  return std::make_unique<SegmentWriter>(parts, timeline.name, mark, last.index + 1);
+  return std::make_unique<SegmentWriter>(parts, timeline, mark, last.index + 1);
 }
 
-OpenedWriter BeginTimeline(const SegmentWriter::Parts& parts, const std::optional<TimelineName>& previous,
-                           uint64_t random) {
+OpenedWriter BeginTimeline(const SegmentWriter::Parts& parts, const LastTimelines& last, uint64_t random) {
   const absl::StatusOr<LogSource::Position> at = parts.source.Applied();
   if (!at.ok()) return at.status();
   const Mark mark{at->index, at->revision, ToWallTime(parts.clock.Wall())};
   // From the last entry on, if the log still has it: the next leader recognises the timeline by it.
   const bool has_last = at->index > 0 && parts.source.Read(at->index, at->index).ok();
   const raft::Index first = has_last ? at->index : at->index + 1;
-  // The names give the order of the timelines, and the last one may have been begun with a clock that was
-  // ahead.
-  const TimelineName name{std::max(mark.time, previous ? previous->begun + 1 : 0), parts.cluster_id, random};
-  if (previous) {
-    // An old directory that cannot be written must not stop the new timeline.
-    const std::string path = base::StrCat(previous->ToString(), "/", kNextPrefix, name.ToString());
-    if (const absl::Status put = PutBytes(parts.target, path, "\n"); !put.ok()) {
-      KVD_LOG(kWarn, "cannot record the new timeline in the one before", {"error", put});
+  std::vector<const Timeline*> before;
+  if (last.own) before.push_back(&*last.own);
+  if (last.other) before.push_back(&*last.other);
+  // The names give the order of the timelines, and the last one may have been written with a clock that was
+  // ahead. Only a timeline that is written on ends after this one has begun.
+  Timeline timeline;
+  timeline.name = {mark.time, parts.cluster_id, random};
+  for (const Timeline* previous : before) {
+    timeline.name.begun = std::max({timeline.name.begun, previous->name.begun + 1, previous->end() + 1});
+  }
+  timeline.writer = parts.source.State();
+  timeline.history = timeline.writer.history;
+  const bool same_history = last.own && timeline.history != 0 && last.own->history == timeline.history;
+  timeline.writer = StateToRecord(parts, same_history ? last.own->writer : WriterState());
+  // At once, so that a further restore learns the revision of this one. The mark claims no entry.
+  absl::Status begun = PutNewest(parts, timeline.directory(), {0, mark.revision, mark.time}, timeline.writer,
+                                 /*recorded_history=*/0);
+  if (!begun.ok()) return begun;
+  for (const Timeline* previous : before) {
+    absl::Status put =
+        PutMarker(parts.target, previous->directory(), base::StrCat(kNextPrefix, timeline.directory()));
+    if (!same_history) {
+      put.Update(PutMarker(parts.target, previous->directory(),
+                           NameWithNumber(kRevisionPrefix, static_cast<uint64_t>(mark.revision))));
     }
+    // An old directory that cannot be written must not stop the new timeline.
+    if (!put.ok()) KVD_LOG(kWarn, "cannot record the new timeline in the one before", {"error", put});
   }
   KVD_LOG(kInfo, "beginning a new timeline in the archive", {"archive", parts.target.url()},
-          {"timeline", name.ToString()}, {"index", first});
-  return std::make_unique<SegmentWriter>(parts, name, mark, first);
+          {"timeline", timeline.directory()}, {"history", base::HexId(timeline.history)}, {"index", first});
+  return std::make_unique<SegmentWriter>(parts, timeline, mark, first);
 }
 
 }  // namespace
@@ -87,28 +151,28 @@ void KeepLogFor(LogSource& source, raft::Index archived) {
 }
 
 OpenedWriter SegmentWriter::Open(const Parts& parts, uint64_t random) {
-  const absl::StatusOr<std::vector<TimelineName>> names = ListTimelines(parts.target, parts.cluster_id);
-  if (!names.ok()) return names.status();
-  if (names->empty()) return BeginTimeline(parts, std::nullopt, random);
-  absl::StatusOr<Timeline> timeline = ReadTimeline(parts.target, names->back());
-  while (timeline.ok() && timeline->next) timeline = ReadTimeline(parts.target, *timeline->next);
-  if (!timeline.ok()) return timeline.status();
-  OpenedWriter writer = ContinueTimeline(parts, *timeline);
-  if (!writer.ok() || *writer != nullptr) return writer;
-  return BeginTimeline(parts, timeline->name, random);
+  const absl::StatusOr<LastTimelines> last = FindLastTimelines(parts);
+  if (!last.ok()) return last.status();
+  if (last->own) {
+    OpenedWriter writer = ContinueTimeline(parts, *last->own);
+    if (!writer.ok() || *writer != nullptr) return writer;
+  }
+  return BeginTimeline(parts, *last, random);
 }
 
-SegmentWriter::SegmentWriter(const Parts& parts, const TimelineName& timeline, const Mark& before,
+SegmentWriter::SegmentWriter(const Parts& parts, const Timeline& timeline, const Mark& before,
                              raft::Index first)
     : parts_(parts),
-      timeline_(timeline),
-      directory_(timeline.ToString()),
+      timeline_(timeline.name),
+      directory_(timeline.directory()),
+      recorded_(timeline.writer),
       next_(first),
       archived_(first - 1),
       now_(before),
       lacks_marks_(before.index < archived_ || parts.marks.removed() > archived_),
       segment_(std::make_unique<SegmentBuilder>(parts.cluster_id, before)),
       written_at_(parts.clock.Monotonic()) {
+  recorded_.history = timeline.history;
   KeepLogFor(parts_.source, archived_);
 }
 
@@ -132,7 +196,10 @@ absl::Status SegmentWriter::Advance(bool flush) {
   if (absl::Status taken = TakeEntriesTo(now); !taken.ok()) return taken;
   if (now.index + 1 < next_) return absl::OkStatus();  // a new leader that has yet to catch up
   now_ = now;
-  if (flush || parts_.clock.Monotonic() - written_at_ >= parts_.sync_interval) {
+  // A restore of a further member looks at this state, so a change does not wait for the interval.
+  const WriterState state = StateToRecord(parts_, recorded_);
+  const bool changed = state.history != recorded_.history || state.absent != recorded_.absent;
+  if (flush || changed || parts_.clock.Monotonic() - written_at_ >= parts_.sync_interval) {
     if (!segment_->empty()) {
       if (absl::Status written = WriteSegment(); !written.ok()) return written;
     }
@@ -193,10 +260,9 @@ absl::Status SegmentWriter::WriteSegment() {
 }
 
 absl::Status SegmentWriter::WriteNewest(const Mark& mark) {
-  SegmentBuilder file(parts_.cluster_id, mark);
-  file.Add(mark);
-  const std::string path = base::StrCat(directory_, "/", kNewestName);
-  if (absl::Status put = PutBytes(parts_.target, path, std::move(file).Finish()); !put.ok()) return put;
+  WriterState state = StateToRecord(parts_, recorded_);
+  if (absl::Status put = PutNewest(parts_, directory_, mark, state, recorded_.history); !put.ok()) return put;
+  recorded_ = std::move(state);
   ++files_written_;
   written_at_ = parts_.clock.Monotonic();
   return absl::OkStatus();

@@ -38,12 +38,12 @@ class SegmentWriter {
     WallTime term_begun = 0;       // it did not lead in this term before
   };
 
-  // Continues the cluster's newest timeline if this member's log continues it, and begins a new one
+  // Continues the newest timeline of this history if this member's log continues it, and begins a new one
   // otherwise. `random` is for the name of a new one.
   static absl::StatusOr<std::unique_ptr<SegmentWriter>> Open(const Parts& parts, uint64_t random);
 
-  // `before`: the last mark before the entry `first`.
-  SegmentWriter(const Parts& parts, const TimelineName& timeline, const Mark& before, raft::Index first);
+  // `timeline`: as the target has it. `before`: the last mark before the entry `first`.
+  SegmentWriter(const Parts& parts, const Timeline& timeline, const Mark& before, raft::Index first);
 
   // Takes what has been applied, and writes it if that is due.
   absl::Status Pump() { return Advance(/*flush=*/false); }
@@ -52,7 +52,8 @@ class SegmentWriter {
 
   const TimelineName& timeline() const { return timeline_; }
   const std::string& directory() const { return directory_; }
-  raft::Index archived() const { return archived_; }  // the last entry that was written
+  uint64_t history() const { return recorded_.history; }  // of the timeline; 0: not known yet
+  raft::Index archived() const { return archived_; }      // the last entry that was written
   uint64_t files_written() const { return files_written_; }
   // The bytes of the segments that were written since the last call.
   uint64_t TakeWrittenBytes();
@@ -67,7 +68,8 @@ class SegmentWriter {
   const Parts parts_;
   const TimelineName timeline_;
   const std::string directory_;
-  raft::Index next_;  // the first entry that neither the archive nor `segment_` has
+  WriterState recorded_;  // in `newest`
+  raft::Index next_;      // the first entry that neither the archive nor `segment_` has
   raft::Index archived_;
   Mark now_;                       // what had taken effect at the last call
   bool has_older_writes_ = false;  // an entry since the last mark has data, and is of an earlier term

@@ -50,7 +50,10 @@ class Answer {
 class NodeLog final : public LogSource {
  public:
   NodeLog(Node& node, BackupWriter::BeforeWait before_wait)
-      : node_(node), before_wait_(std::move(before_wait)), at_start_(Now()) {}
+      : node_(node),
+        before_wait_(std::move(before_wait)),
+        at_start_(Now()),
+        compacted_at_start_(node.store().compact_revision()) {}
 
   std::optional<raft::Term> leads_in() const override {
     const RaftDriver::State state = node_.replica().driver().state();
@@ -59,6 +62,17 @@ class NodeLog final : public LogSource {
   }
 
   bool has_leader() const override { return node_.replica().driver().state().leader != raft::kNoNode; }
+
+  archive::WriterState State() const override {
+    archive::WriterState state;
+    state.restored_to = compacted_at_start_;
+    // A restored member has its name before it starts.
+    const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+    for (const auto& [id, member] : view->members) {
+      if (member.client_urls.empty()) state.absent.push_back(id);
+    }
+    return state;
+  }
 
   // On the apply executor, so that the two numbers belong together.
   absl::StatusOr<Position> Applied() override {
@@ -151,6 +165,7 @@ class NodeLog final : public LogSource {
   Node& node_;
   const BackupWriter::BeforeWait before_wait_;
   const Position at_start_;
+  const int64_t compacted_at_start_;
 };
 
 archive::ArchiverOptions OptionsOf(const Config& config, const Node& node) {

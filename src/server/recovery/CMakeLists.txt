@@ -1,5 +1,6 @@
 kvd_part(server recovery
   SOURCES
+    member_state.cc
     recorded_hashes.cc
     recovery.cc
   DEPS kvd_server_archive kvd_server_disk absl::statusor

@@ -15,6 +15,10 @@
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_file.h"
+#include "server/lease/lease_record.h"
+#include "server/replica/alarms.h"
+#include "server/replica/apply_level.h"
+#include "server/replica/fence.h"
 #include "storage/image/image_writer.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -152,6 +156,62 @@ TEST_F(KvutlTest, Restore_RaisesTheRevisionUnlessToldOtherwise) {
   EXPECT_EQ(RunKvutl({"snapshot", "restore", "x", "--bump-revision=7"}).code, 128);
   EXPECT_EQ(RunKvutl({"snapshot", "restore", "x", "--bump-revision=0", "--mark-compacted"}).err,
             "Error: --mark-compacted required if --revision-bump > 0\n");
+}
+
+TEST_F(KvutlTest, SecondRestore_BesideTheUsedDirectory_NamesARaiseThatWorks) {
+  const std::vector<std::string> args = {"snapshot", "restore", In("backup.db"), "--data-dir", In("data")};
+  ASSERT_EQ(RunKvutl(args).code, 0);
+  std::filesystem::rename(In("data"), In("data.unused"));
+  ASSERT_EQ(RunKvutl(args).code, 0) << "no member has run on the other directory";
+  {
+    // A write that only the log has, as after a crash.
+    const server::MemberDisk::State state = Start(In("data"));
+    const wal::HardState hard{.term = 2, .vote = 0, .commit = 2};
+    ASSERT_TRUE(state.wal->Append(&hard, {{{.index = 2, .term = 2, .type = 0, .data = {}}}}).ok());
+    ASSERT_TRUE(state.wal->Sync().ok());
+  }
+  disk_.reset();
+  std::filesystem::rename(In("data"), In("data.old"));
+  const int64_t used = hash_.current_revision + 1'000'000'001;
+  ExpectRefused(args, "data.old has revisions up to " + std::to_string(used));
+
+  const std::string error = RunKvutl(args).err;
+  const size_t flag = error.find("--bump-revision=");
+  ASSERT_NE(flag, std::string::npos) << error;
+  ASSERT_EQ(RunKvutl(With(args, {error.substr(flag, error.find(' ', flag) - flag), "--mark-compacted"})).code,
+            0);
+  EXPECT_GT(Start(In("data")).store->compact_revision(), used);
+  EXPECT_EQ(RunKvutl({"snapshot", "restore", In("backup.db"), "--data-dir", In("copy")}).code, 0);
+}
+
+TEST_F(KvutlTest, Restore_DropsFencesAndCorruptAlarms_AndKeepsTheRest) {
+  using storage::Table;
+  const std::string fence = server::EncodeLeaseKey(server::FenceOf(0xa));
+  const std::string level = server::EncodeLeaseKey(server::LeaseOfApplyLevel(1));
+  const std::string history = std::string("kvd-h\0\0\1", 8);
+  const std::string of_client = server::EncodeLeaseKey(0x80000001);
+  const std::string corrupt = server::Alarms::Encode({0xa, server::AlarmType::kCorrupt});
+  const std::string full = server::Alarms::Encode({0xa, server::AlarmType::kNoSpace});
+  {
+    const server::MemberDisk::State state = Start(In("member1"));
+    storage::ApplyBatch batch = state.store->BeginApply();
+    for (const std::string& lease : {fence, level, history, of_client})
+      batch.PutTable(Table::kLease, lease, "x");
+    for (const std::string& alarm : {corrupt, full}) batch.PutTable(Table::kAlarm, alarm, "");
+    batch.Commit({.index = 2, .term = 1});
+    ASSERT_TRUE(server::WriteSnapshotFile(*state.store->OpenImage(), fs_, In("fenced.db"),
+                                          server::Checksum::kAppended)
+                    .ok());
+  }
+  ASSERT_EQ(RunKvutl({"snapshot", "restore", In("fenced.db"), "--data-dir", In("new")}).code, 0);
+  const server::MemberDisk::State state = Start(In("new"));
+  std::string value;
+  EXPECT_FALSE(state.store->GetTable(Table::kLease, fence, &value));
+  EXPECT_FALSE(state.store->GetTable(Table::kAlarm, corrupt, &value));
+  EXPECT_TRUE(state.store->GetTable(Table::kAlarm, full, &value));
+  for (const std::string& lease : {level, history, of_client}) {
+    EXPECT_TRUE(state.store->GetTable(Table::kLease, lease, &value));
+  }
 }
 
 // The log does not pretend to hold the data.

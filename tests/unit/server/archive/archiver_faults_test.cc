@@ -466,7 +466,7 @@ TEST(ArchiveChainWatch, WeekOfSegments_CostsFourRequestsACheck_AndAGapIsFound) {
   }
   CountingTarget target(std::move(names));
   ChainWatch watch(target, 7);
-  const auto is_whole = [&] { return watch.Check(std::nullopt).value().newest->problem.ok(); };
+  const auto is_whole = [&] { return watch.Check(std::nullopt, 1).value().newest->problem.ok(); };
   constexpr size_t kChecks = kSegments / 1000 + 1;
   for (size_t i = 0; i < kChecks; ++i) ASSERT_TRUE(is_whole());
   EXPECT_LE(target.requests, 4 * kChecks);

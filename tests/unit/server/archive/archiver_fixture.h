@@ -31,8 +31,9 @@ class FakeLog final : public LogSource {
     return leads ? std::optional<raft::Term>(term) : std::nullopt;
   }
   bool has_leader() const override { return true; }
+  WriterState State() const override { return state; }
   absl::StatusOr<Position> Applied() override {
-    return Position{raft::Index(entries.size()), static_cast<int64_t>(entries.size())};
+    return Position{raft::Index(entries.size()), state.restored_to + static_cast<int64_t>(entries.size())};
   }
   void AskApplied(std::function<void(Position)> done) override { done(Applied().value()); }
   Position AtStart() const override { return at_start; }
@@ -69,6 +70,7 @@ class FakeLog final : public LogSource {
     return Image{std::move(read), 5, Applied().value()};
   }
 
+  WriterState state{.history = 1};
   bool leads = true;
   raft::Term term = 1;
   raft::Index first = 1;

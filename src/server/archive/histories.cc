@@ -1,0 +1,82 @@
+#include "server/archive/histories.h"
+
+#include <algorithm>
+
+#include "base/log.h"
+#include "base/strings.h"
+
+namespace kvd::server::archive {
+namespace {
+
+// Writers that record no history begin a timeline by their own clock, which may be behind that of the last one.
+constexpr WallTime kClockDifferenceMs = 3000;
+
+bool HaveOneHistory(const Timeline& a, const Timeline& b) {
+  return &a == &b || (a.history != 0 && a.history == b.history);
+}
+
+// Whether the history of `a` was written after that of `b` had begun.
+bool Outlasts(const Timeline& a, const Timeline& b, const std::vector<const Timeline*>& all) {
+  WallTime end = 0;
+  WallTime begun = b.name.begun;
+  for (const Timeline* part : all) {
+    if (HaveOneHistory(*part, a)) end = std::max(end, part->end());
+    if (HaveOneHistory(*part, b)) begun = std::min(begun, part->name.begun);
+  }
+  return end > begun;
+}
+
+bool HistoriesAreRivals(const Timeline& a, const Timeline& b, const std::vector<const Timeline*>& all) {
+  if (a.name.cluster_id != b.name.cluster_id || HaveOneHistory(a, b)) return false;
+  if (a.IsOfOtherHistoryThan(b.history) && Outlasts(a, b, all) && Outlasts(b, a, all)) return true;
+  return std::any_of(all.begin(), all.end(),
+                     [&](const Timeline* part) { return HaveOneHistory(*part, a) && AreRivals(*part, b); });
+}
+
+}  // namespace
+
+bool AreRivals(const Timeline& a, const Timeline& b) {
+  if (a.name.cluster_id != b.name.cluster_id || HaveOneHistory(a, b)) return false;
+  if (a.end() == 0 || b.end() == 0) return false;
+  if (a.rivals.contains(b.directory()) || b.rivals.contains(a.directory())) return true;
+  const bool a_is_first = a.name.begun < b.name.begun;
+  const WallTime overlap = a_is_first ? a.end() - b.name.begun : b.end() - a.name.begun;
+  return overlap > (a.IsOfOtherHistoryThan(b.history) ? 0 : kClockDifferenceMs);
+}
+
+std::vector<const Timeline*> ChoicesBeside(const Timeline& timeline,
+                                           const std::vector<const Timeline*>& all) {
+  std::vector<const Timeline*> choices;
+  bool has_rival = false;
+  for (const Timeline* other : all) {
+    const bool is_rival = HistoriesAreRivals(timeline, *other, all);
+    has_rival = has_rival || is_rival;
+    if (is_rival || HaveOneHistory(timeline, *other)) choices.push_back(other);
+  }
+  if (!has_rival) choices.clear();
+  return choices;
+}
+
+std::string DescribeChoices(const std::vector<const Timeline*>& choices) {
+  std::string text;
+  for (const Timeline* timeline : choices) {
+    base::StrAppend(&text, text.empty() ? "" : " or ", "--timeline ", timeline->directory(), " (history ",
+                    ShownHistory(timeline->history), ", ");
+    const std::vector<Range> ranges = RestorableRanges(*timeline);
+    if (ranges.empty()) {
+      base::StrAppend(&text, "no complete base)");
+      continue;
+    }
+    const Mark& first = ranges.front().first;
+    const Mark& last = ranges.back().last;
+    base::StrAppend(&text, "from ", ShownTime(first.time), " to ", ShownTime(last.time), ", revisions ",
+                    first.revision, " to ", last.revision, ")");
+  }
+  return text;
+}
+
+std::string ShownHistory(uint64_t history) {
+  return history == 0 ? "unknown" : base::HexId(history);
+}
+
+}  // namespace kvd::server::archive

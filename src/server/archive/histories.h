@@ -1,0 +1,31 @@
+// Tells a history that has succeeded another one from one that has run beside it.
+//
+// A cluster ID follows from URLs and a token. So a trial restore, or a second copy of a deployment, can write
+// timelines with the ID of the real cluster to its target. Timelines of different histories that were written
+// at the same time are rivals. Only the operator knows which of them is the real one.
+//
+// Thread-safety: pure functions.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/archive/catalogue.h"
+
+namespace kvd::server::archive {
+
+// Timelines without a recorded history are rivals if their times overlap by more than a few seconds.
+bool AreRivals(const Timeline& a, const Timeline& b);
+
+// The timelines of the history of `timeline`, and those of the histories that have run beside it, in the
+// order of `all`. Empty if there is no such history. REQUIRES: `all` has `timeline`.
+std::vector<const Timeline*> ChoicesBeside(const Timeline& timeline, const std::vector<const Timeline*>& all);
+
+// For the operator, in one line: "--timeline A (history …, from … to …, revisions … to …) or …".
+std::string DescribeChoices(const std::vector<const Timeline*>& choices);
+
+// The history's ID as it is shown; "unknown" for 0.
+std::string ShownHistory(uint64_t history);
+
+}  // namespace kvd::server::archive

@@ -1,0 +1,62 @@
+// Chooses how much a restore raises the revision. No revision that a client has seen may come again, and each
+// member must get the same one from the same command, although the commands run at different times.
+//
+// A restore raises by whole steps, and takes as many as lead well beyond every revision in the archive. So the
+// result stays the same while clusters write on. The exception is a member that is restored after the others
+// have started: the archive then has their revisions too. It shows that they run without this member, and at
+// which revision they began.
+//
+// Thread-safety: functions of their arguments. Errors: those of the target.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "base/clock.h"
+#include "server/archive/format.h"
+#include "server/archive/recovery_plan.h"
+
+namespace kvd::server::archive {
+
+// 10,000 writes a second for more than a day. A restore from a file raises by one step.
+inline constexpr int64_t kRaiseStep = 1'000'000'000;
+
+// The raise of `revision` that leads at least half a step beyond `highest`, for the writes that were not
+// archived. Errors: kOutOfRange if there is no such revision.
+absl::StatusOr<int64_t> RaiseBeyond(int64_t revision, int64_t highest);
+
+// A raise of `revision` for the operator to pass if nothing shows which revisions earlier restores have used.
+// It leads to the microseconds since 1970 or beyond, which no cluster overtakes: so each one is higher than
+// those before. It also leads beyond `highest`, and beyond a restore with one step. Errors: as RaiseBeyond.
+absl::StatusOr<int64_t> RaiseByClock(int64_t revision, int64_t highest, WallTime now);
+
+// A restored cluster in which one of its members has never started.
+struct AwaitingCluster {
+  uint64_t history = 0;
+  int64_t first_revision = 0;
+  bool runs = false;  // it was seen to write the archive
+};
+// The last history with this cluster ID, if it awaits this member. To see whether it runs, the function calls
+// `sleep` for up to its --backup-sync-interval and a few seconds, and at most two minutes. Errors: also those
+// of `sleep`.
+absl::StatusOr<std::optional<AwaitingCluster>> FindAwaitingCluster(
+    RecoveryPlanner& planner, uint64_t cluster_id, uint64_t member_id,
+    absl::FunctionRef<absl::Status(base::Nanos)> sleep);
+
+struct RaiseChoice {
+  int64_t raise = 0;
+  int64_t highest = 0;   // of all timelines of all clusters
+  bool joins = false;    // the member gets the first revision of the awaiting cluster
+  bool repeats = false;  // the archive has revisions that the restored cluster will use again
+  // The archive is close to the revision from which a restore takes one more step.
+  bool is_close = false;
+};
+// `revision`: of the restored state. `given`: the operator's raise, which is kept. Errors: also kOutOfRange.
+absl::StatusOr<RaiseChoice> ChooseRaise(RecoveryPlanner& planner, int64_t revision,
+                                        const std::optional<AwaitingCluster>& awaiting,
+                                        std::optional<int64_t> given = std::nullopt);
+
+}  // namespace kvd::server::archive

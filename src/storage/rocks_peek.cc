@@ -1,0 +1,28 @@
+#include "storage/rocks_peek.h"
+
+#include <rocksdb/db.h>
+#include <rocksdb/options.h>
+
+#include <memory>
+
+#include "storage/records.h"
+
+namespace kvd::storage {
+
+absl::StatusOr<MetaState> PeekRocksState(const std::string& path) {
+  rocksdb::Options options;
+  options.max_open_files = 64;  // without a limit, RocksDB opens every file at once
+  options.skip_stats_update_on_db_open = true;
+  rocksdb::DB* opened = nullptr;
+  rocksdb::Status status = rocksdb::DB::OpenForReadOnly(options, path, &opened);
+  const std::unique_ptr<rocksdb::DB> db(opened);
+  std::string bytes;
+  if (status.ok()) status = db->Get(rocksdb::ReadOptions(), TableKey(Table::kMeta, kStateKey), &bytes);
+  MetaState state;
+  if (status.IsNotFound() && db != nullptr) return state;
+  if (!status.ok()) return absl::UnavailableError(status.ToString());
+  if (!DecodeState(bytes, &state)) return absl::DataLossError("the state of the database cannot be read");
+  return state;
+}
+
+}  // namespace kvd::storage

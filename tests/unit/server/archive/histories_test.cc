@@ -1,0 +1,292 @@
+// Several histories of one cluster ID on one target, and the revision with which a restore begins the next one.
+#include "server/archive/histories.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "archiver_fixture.h"
+#include "server/archive/recovery_plan.h"
+#include "server/archive/restored_revision.h"
+
+namespace kvd::server::archive {
+namespace {
+
+using std::chrono::hours;
+using std::chrono::minutes;
+using std::chrono::seconds;
+using ::testing::AllOf;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::SizeIs;
+
+constexpr uint64_t kLateMember = 3;
+
+class ArchiveHistoriesTest : public ArchiverTest {
+ protected:
+  // The leader of a history that begins at this revision, and has five entries of its own.
+  Member& Begin(uint64_t history, int64_t revision = 0, base::Nanos mark_interval = seconds(1)) {
+    members_.push_back(std::make_unique<Member>(*this, members_.size() + 1, mark_interval));
+    Member& member = *members_.back();
+    member.log.state.history = history;
+    member.log.state.restored_to = revision;
+    member.log.Write(5, "of " + std::to_string(members_.size()));
+    member.archiver.Start();
+    return member;
+  }
+  void Run(const std::vector<Member*>& members, int duration_seconds) {
+    for (int i = 0; i < duration_seconds; ++i) {
+      for (Member* member : members) member->log.Write(1);
+      scheduler_.RunFor(seconds(1));
+    }
+  }
+  void End(Member& member) {
+    member.archiver.Stop(base::Nanos(0));
+    scheduler_.RunFor(seconds(1));
+  }
+  WallTime Time() { return ToWallTime(scheduler_.clock().Wall()); }
+  std::vector<uint64_t> Histories() {
+    std::vector<uint64_t> ids;
+    for (const Timeline& timeline : Timelines()) ids.push_back(timeline.history);
+    return ids;
+  }
+
+  absl::StatusOr<RecoveryPlan> Plan(const Wanted& wanted = {}) { return PlanRecovery(*reader_, wanted); }
+  // The history from which a restore comes.
+  std::string Source(const Wanted& wanted = {}) {
+    const absl::StatusOr<RecoveryPlan> plan = Plan(wanted);
+    return plan.ok() ? ShownHistory(plan->history) : std::string(plan.status().message());
+  }
+  RaiseChoice Choose(int64_t revision, uint64_t member = 1, std::optional<int64_t> given = std::nullopt) {
+    RecoveryPlanner planner(*reader_);
+    const auto sleep = [this](base::Nanos time) {
+      scheduler_.RunFor(time);
+      return absl::OkStatus();
+    };
+    return ChooseRaise(planner, revision, FindAwaitingCluster(planner, 7, member, sleep).value(), given)
+        .value();
+  }
+  int64_t Restored(int64_t revision, uint64_t member = 1) {
+    return revision + Choose(revision, member).raise;
+  }
+
+ private:
+  const std::unique_ptr<Target> reader_ = MakeFileTarget(fs_, "/backup", 0, 99);
+  std::vector<std::unique_ptr<Member>> members_;
+};
+
+TEST_F(ArchiveHistoriesTest, Successor_IsRestoredWithoutAFlag) {
+  Member& first = Begin(1);
+  Run({&first}, 30);
+  const WallTime before = Time();
+  End(first);
+  Member& second = Begin(2, kRaiseStep);
+  Run({&second}, 30);
+  EXPECT_EQ(Source(), "2");
+  EXPECT_EQ(Source({before, std::nullopt, ""}), "1");
+  EXPECT_EQ(Source({std::nullopt, 20, ""}), "1");
+}
+
+TEST_F(ArchiveHistoriesTest, Trial_MakesEveryLaterPointAChoice) {
+  Member& real = Begin(1);
+  Run({&real}, 30);
+  const WallTime before = Time() - 5000;
+  Member& trial = Begin(2, kRaiseStep);
+  Run({&real, &trial}, 15);
+  End(trial);
+  Run({&real}, 200);
+  const std::vector<Timeline> timelines = Timelines();
+  ASSERT_THAT(Histories(), ElementsAre(1, 2)) << "the real cluster stays in its timeline";
+  const auto asks = AllOf(HasSubstr("--timeline " + timelines[0].directory() + " (history 1, "),
+                          HasSubstr("--timeline " + timelines[1].directory() + " (history 2, "));
+  EXPECT_THAT(Source(), asks);
+  EXPECT_THAT(Source({Time() - 20'000, std::nullopt, ""}), asks);
+  EXPECT_THAT(Source({std::nullopt, 100, ""}), asks);
+  EXPECT_EQ(Source({before, std::nullopt, ""}), "1");
+  EXPECT_EQ(Source({std::nullopt, std::nullopt, timelines[0].directory()}), "1");
+  EXPECT_THAT(timelines[0].rivals, ElementsAre(timelines[1].directory()));
+  EXPECT_THAT(timelines[1].rivals, ElementsAre(timelines[0].directory()));
+  EXPECT_TRUE(real.archiver.restorable());
+  EXPECT_LE(real.archiver.age(), seconds(11));
+  EXPECT_EQ(real.log.images, 1);
+
+  ASSERT_TRUE(fs_.RemoveAll("/backup/" + timelines[1].directory()).ok());
+  EXPECT_EQ(Source(), "1") << "the operator has removed the trial's timeline";
+  Run({&real}, 200);
+  EXPECT_EQ(real.archiver.breaks(), 0);
+  EXPECT_GT(Restored(10), kRaiseStep + 100);
+}
+
+TEST_F(ArchiveHistoriesTest, SuccessorOfTwoRivals_IsRestoredWithoutAFlag) {
+  Member& one = Begin(1);
+  Member& twin = Begin(2);
+  Run({&one, &twin}, 30);
+  EXPECT_THAT(Source(), HasSubstr("at the same time"));
+  End(one);
+  End(twin);
+  Run({&Begin(3, kRaiseStep)}, 30);
+  EXPECT_EQ(Source(), "3");
+}
+
+TEST_F(ArchiveHistoriesTest, TrialWhileTheClusterIsDown_IsARivalOnceTheClusterReturns) {
+  Member& real = Begin(1);
+  Run({&real}, 30);
+  real.log.leads = false;
+  Member& trial = Begin(2, kRaiseStep);
+  Run({&trial}, 30);
+  End(trial);
+  real.log.leads = true;
+  Run({&real}, 30);
+  EXPECT_THAT(Histories(), ElementsAre(1, 2));
+  EXPECT_THAT(Source(), HasSubstr("at the same time"));
+}
+
+TEST_F(ArchiveHistoriesTest, OverlappingTimelinesWithoutHistory_AreAChoice) {
+  Member& real = Begin(0);
+  Run({&real}, 30);
+  Member& trial = Begin(0, kRaiseStep);
+  Run({&real, &trial}, 30);
+  EXPECT_THAT(Source(), AllOf(HasSubstr("at the same time"), HasSubstr("history unknown")));
+}
+
+TEST_F(ArchiveHistoriesTest, Follower_BesideATwin_ReportsTheAgeOfItsOwnHistory) {
+  Member& leader = Begin(1);
+  Member& follower = Begin(1);
+  follower.log.leads = false;
+  Run({&leader}, 30);
+  Member& twin = Begin(2);
+  leader.log.leads = false;
+  Run({&twin}, 100);
+  EXPECT_GE(follower.archiver.age(), seconds(100));
+  EXPECT_LE(twin.archiver.age(), seconds(11));
+}
+
+TEST_F(ArchiveHistoriesTest, IdThatComesLate_NamesTheSameTimeline) {
+  Member& upgraded = Begin(0);
+  Run({&upgraded}, 30);
+  EXPECT_EQ(Source(), "unknown");
+  upgraded.log.state.history = 1;
+  Run({&upgraded}, 30);
+  EXPECT_THAT(Histories(), ElementsAre(1));
+  EXPECT_EQ(Source(), "1");
+  EXPECT_EQ(upgraded.log.images, 1);
+}
+
+TEST_F(ArchiveHistoriesTest, NewIdWithTheSameLog_BeginsATimeline) {
+  Member& forced = Begin(1);
+  Run({&forced}, 30);
+  forced.log.state.history = 2;
+  Run({&forced}, 30);
+  EXPECT_THAT(Histories(), ElementsAre(1, 2));
+  EXPECT_EQ(Source(), "2");
+}
+
+TEST_F(ArchiveHistoriesTest, Retention_LeavesARunningHistoryAlone_AndRemembersItsRevision) {
+  Member& earlier = Begin(1, 5 * kRaiseStep);
+  Run({&earlier}, 2);
+  End(earlier);
+  Member& real = Begin(1, 5 * kRaiseStep, minutes(30));
+  Begin(2, 0, minutes(30));
+  // The real cluster's own retention would remove its first timeline.
+  fs_.SetFaultHook([&real](base::MemFileSystem::Op op, const std::string&) {
+    const bool refused = op == base::MemFileSystem::Op::kRemove && real.executor->IsCurrent();
+    return refused ? absl::PermissionDeniedError("locked") : absl::OkStatus();
+  });
+  scheduler_.RunFor(hours(24 * 8));
+  EXPECT_THAT(Timelines(), SizeIs(3));
+  const int64_t restored = Restored(3);
+  End(real);
+  scheduler_.RunFor(hours(24 * 8));
+  EXPECT_THAT(Histories(), ElementsAre(2));
+  EXPECT_EQ(Restored(3), restored);
+  EXPECT_GT(restored, 5 * kRaiseStep + 5);
+}
+
+TEST_F(ArchiveHistoriesTest, Restores_ToAnyPoint_NeverRepeatARevision) {
+  int64_t first = 0;
+  for (uint64_t history = 1; history <= 5; ++history) {
+    Member& cluster = Begin(history, first);
+    Run({&cluster}, 20);
+    const int64_t point = history % 2 == 0 ? 10 : first + 10;
+    const int64_t while_it_runs = Restored(point);
+    Run({&cluster}, 20);
+    End(cluster);
+    EXPECT_EQ(Restored(point), while_it_runs);
+    EXPECT_GT(while_it_runs, first + 45);
+    first = while_it_runs;
+  }
+}
+
+TEST_F(ArchiveHistoriesTest, RestoredCluster_WhoseFilesAreLost_StillCounts) {
+  Member& old = Begin(1);
+  Run({&old}, 20);
+  End(old);
+  Member& restored = Begin(2, kRaiseStep + 20);
+  Run({&restored}, 2);
+  End(restored);
+  ASSERT_TRUE(fs_.RemoveAll("/backup/" + Timelines().back().directory()).ok());
+  EXPECT_EQ(Restored(10), 2 * kRaiseStep + 10);
+}
+
+TEST_F(ArchiveHistoriesTest, RestoredCluster_ThatStopsAtOnce_Counts) {
+  Member& old = Begin(1);
+  Run({&old}, 20);
+  End(old);
+  End(Begin(2, kRaiseStep + 20));
+  EXPECT_EQ(Restored(10), 2 * kRaiseStep + 10);
+}
+
+TEST_F(ArchiveHistoriesTest, LateMember_GetsTheRevisionOfTheRunningOnes_ButOnlyThen) {
+  Member& old = Begin(1);
+  Run({&old}, 20);
+  End(old);
+  const int64_t first = Restored(10);
+  Member& restored = Begin(2, first);
+  restored.log.state.absent = {kLateMember};
+  Run({&restored}, 20);
+  EXPECT_EQ(Restored(10, kLateMember), first);
+  EXPECT_FALSE(Choose(10, kLateMember, kRaiseStep).repeats);
+  EXPECT_EQ(Restored(10), first + kRaiseStep) << "a member that has run";
+  EXPECT_EQ(Restored(9, kLateMember), first + kRaiseStep - 1) << "another point";
+
+  restored.log.leads = false;
+  EXPECT_EQ(Restored(10, kLateMember), first + kRaiseStep) << "all members are restored again";
+  restored.log.leads = true;
+  restored.log.state.absent.clear();
+  Run({&restored}, 2);
+  EXPECT_THAT(Timelines().back().writer.absent, IsEmpty());
+  EXPECT_EQ(Restored(10, kLateMember), first + kRaiseStep) << "it has started";
+}
+
+TEST_F(ArchiveHistoriesTest, GivenRaise_IsKept_AndARepetitionIsFound) {
+  Member& cluster = Begin(1);
+  Run({&cluster}, 20);
+  End(cluster);
+  EXPECT_EQ(Choose(10, 1, 14).raise, 14);
+  EXPECT_TRUE(Choose(10, 1, 14).repeats);
+  EXPECT_FALSE(Choose(10, 1, 15).repeats);
+  EXPECT_FALSE(Choose(25, 1, 0).repeats);
+}
+
+TEST(RestoredRevision, Raise_LeavesHalfAStep_AndFailsAtTheEndOfTheNumbers) {
+  EXPECT_EQ(RaiseBeyond(100, 0).value(), kRaiseStep);
+  EXPECT_EQ(RaiseBeyond(100, 99 + kRaiseStep / 2).value(), kRaiseStep);
+  EXPECT_EQ(RaiseBeyond(100, 100 + kRaiseStep / 2).value(), 2 * kRaiseStep);
+  EXPECT_TRUE(absl::IsOutOfRange(RaiseBeyond(100, INT64_MAX).status()));
+}
+
+TEST(RestoredRevision, RaiseByClock_LeadsBeyondEveryEarlierOne) {
+  constexpr WallTime kNow = 1'800'000'000'000;
+  const int64_t first = 500 + RaiseByClock(500, 0, kNow).value();
+  EXPECT_GT(7 + RaiseByClock(7, 0, kNow + 1000).value(), first + 100'000);
+  EXPECT_GT(RaiseByClock(first, 0, kNow).value(), kRaiseStep);
+  EXPECT_GT(7 + RaiseByClock(7, first, /*now=*/0).value(), first);
+}
+
+}  // namespace
+}  // namespace kvd::server::archive

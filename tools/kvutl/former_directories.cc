@@ -1,0 +1,76 @@
+#include "former_directories.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <optional>
+#include <system_error>
+
+#include "absl/strings/ascii.h"
+#include "base/file_system.h"
+#include "offline_member.h"
+#include "server/disk/data_version.h"
+#include "storage/rocks_peek.h"
+#include "wal/wal.h"
+
+namespace kvd::utl {
+namespace {
+
+// No log has more entries that its database lacks.
+constexpr int64_t kMostUnflushedEntries = 100'000'000;
+
+// 0 if the log is elsewhere, or cannot be read.
+int64_t EntriesAfter(base::FileSystem& fs, const std::string& wal_dir, uint64_t applied) {
+  const absl::StatusOr<std::vector<wal::SnapshotMarker>> markers = wal::Wal::ReadSnapshotMarkers(fs, wal_dir);
+  if (!markers.ok() || markers->empty()) return 0;
+  const absl::StatusOr<wal::Contents> log = wal::Wal::Read(fs, wal_dir, markers->back());
+  if (!log.ok()) return 0;
+  const uint64_t last = markers->back().index + log->entries.size();
+  return last > applied ? static_cast<int64_t>(last - applied) : 0;
+}
+
+// The log is read only if it can decide whether the directory is beyond `limit`.
+std::optional<int64_t> RevisionOf(base::FileSystem& fs, const server::DiskOptions& disk, int64_t limit) {
+  const absl::StatusOr<std::string> active = base::ReadFile(fs, base::JoinPath(disk.backend_dir, "ACTIVE"));
+  if (!active.ok()) return std::nullopt;
+  const absl::StatusOr<storage::MetaState> state = storage::PeekRocksState(
+      base::JoinPath(disk.backend_dir, std::string(absl::StripAsciiWhitespace(*active))));
+  if (!state.ok()) return std::nullopt;
+  if (state->revision > limit || limit - state->revision > kMostUnflushedEntries) return state->revision;
+  return state->revision + EntriesAfter(fs, disk.wal_dir, state->applied_index);
+}
+
+bool HasSuffixAfter(const std::string& name, const std::string& stem) {
+  return name.size() > stem.size() && name.starts_with(stem) &&
+         !absl::ascii_isalnum(static_cast<unsigned char>(name[stem.size()]));
+}
+
+}  // namespace
+
+std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir,
+                                               const server::RestoredIdentity& identity, int64_t revision) {
+  base::FileSystem& fs = base::PosixFileSystem();
+  std::error_code error;
+  std::filesystem::path target = std::filesystem::absolute(data_dir, error).lexically_normal();
+  if (!target.has_filename()) target = target.parent_path();
+  const absl::StatusOr<std::vector<std::string>> names = fs.List(target.parent_path().string());
+  std::vector<FormerDirectory> found;
+  if (!names.ok()) return found;
+  for (const std::string& name : *names) {
+    if (name == target.filename()) continue;
+    const std::string path = (target.parent_path() / name).string();
+    const server::DiskOptions disk = DiskOptionsFor(path, "");
+    const absl::StatusOr<std::optional<server::DataVersion>> read =
+        server::ReadDataVersion(fs, disk.member_dir);
+    const std::optional<server::DataVersion> version = read.value_or(std::nullopt);
+    if (!version) continue;
+    const bool is_same = version->member_id == identity.member_id;
+    const auto is_that = [&](const server::Member& member) { return member.id == version->member_id; };
+    if (!is_same && std::any_of(identity.members.begin(), identity.members.end(), is_that)) continue;
+    const std::optional<int64_t> reached = RevisionOf(fs, disk, revision);
+    if (!reached || *reached <= revision) continue;
+    found.push_back({path, *reached, is_same && HasSuffixAfter(name, target.filename().string())});
+  }
+  return found;
+}
+
+}  // namespace kvd::utl

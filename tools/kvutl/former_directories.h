@@ -1,0 +1,27 @@
+// Finds out which revisions the data directories beside a new one have reached. An operator moves the old
+// directory aside before a restore, and it may be all that shows an earlier restore.
+//
+// Thread-safety: a function of its arguments. It changes no file, and passes over what it cannot read.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/disk/restored_member.h"
+
+namespace kvd::utl {
+
+struct FormerDirectory {
+  std::string path;
+  int64_t revision = 0;  // at most; each log entry that the database lacks counts as a write
+  // It is of the same member, and its name is that of the new directory with a suffix such as ".old".
+  bool was_moved_aside = false;
+};
+
+// The directories of kvd in the parent of `data_dir` that may have gone beyond `revision`, without those of the
+// other members of `identity`.
+std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir,
+                                               const server::RestoredIdentity& identity, int64_t revision);
+
+}  // namespace kvd::utl
