@@ -8,7 +8,7 @@ namespace kvd::storage {
 namespace {
 
 constexpr size_t kListBlockBytes = 256 << 10;
-// A Record and a slot of the hash table, with the spare room of both containers.
+// An upper bound for a Record and a slot of the hash table, also while both containers grow.
 constexpr size_t kListRecordOverhead = 112;
 // After a run of fewer than kShortRun records, Append prefetches kPrefetchedRecords.
 constexpr size_t kShortRun = 4;
@@ -16,8 +16,16 @@ constexpr size_t kPrefetchedRecords = 16;
 
 }  // namespace
 
+ListCache::Key::Key(int64_t main_revision, int64_t sub_revision)
+    : main_high(static_cast<uint32_t>(main_revision >> 32)),
+      main_low(static_cast<uint32_t>(main_revision)),
+      sub(static_cast<uint32_t>(sub_revision)) {}
+
+// Add begins a block before it evicts one, so the ring has one more than fit.
 ListCache::ListCache(size_t capacity_bytes)
-    : capacity_bytes_(capacity_bytes), block_bytes_(std::min(kListBlockBytes, capacity_bytes / 8)) {}
+    : capacity_bytes_(std::min(capacity_bytes, UINT16_MAX * kListBlockBytes)),
+      block_bytes_(std::clamp<size_t>(capacity_bytes / 8, 1, kListBlockBytes)),
+      blocks_(capacity_bytes_ / block_bytes_ + 1) {}
 
 bool ListCache::Fits(const LiveSum& list) const {
   const size_t bytes = static_cast<size_t>(list.bytes) + static_cast<size_t>(list.keys) * kListRecordOverhead;
@@ -29,9 +37,9 @@ size_t ListCache::Append(absl::Span<const KeyVersion> versions, size_t max_size,
   size_t done = 0;
   size_t prefetched = 0;
   while (done < versions.size() && out->size() < max_size) {
-    const auto found = places_.find(Key(versions[done].mod_main, versions[done].mod_sub));
+    const auto found = places_.find(Key(versions[done]));
     if (found == places_.end()) break;
-    const Block& block = *found->second.block;
+    const Block& block = blocks_[found->second.block];
     size_t next = found->second.record;
     const size_t begin = next == 0 ? 0 : block.records[next - 1].end;
     size_t bytes = 0;
@@ -39,7 +47,7 @@ size_t ListCache::Append(absl::Span<const KeyVersion> versions, size_t max_size,
       bytes = block.records[next++].end - begin;
       ++done;
     } while (done < versions.size() && out->size() + bytes < max_size && next < block.records.size() &&
-             block.records[next].revision == versions[done].revision());
+             block.records[next].key == Key(versions[done]));
     out->append(block.fields, begin, bytes);
     if (next - found->second.record < kShortRun && done >= prefetched) {
       Prefetch(versions.subspan(done, kPrefetchedRecords));
@@ -52,18 +60,19 @@ size_t ListCache::Append(absl::Span<const KeyVersion> versions, size_t max_size,
 // Records of keys that change often are scattered. Each misses the processor's cache three times: for its place,
 // its bounds and its bytes. Each loop starts one of these loads for all records, so that they overlap.
 void ListCache::Prefetch(absl::Span<const KeyVersion> versions) const {
-  for (const KeyVersion& version : versions) places_.prefetch(Key(version.mod_main, version.mod_sub));
+  for (const KeyVersion& version : versions) places_.prefetch(Key(version));
   absl::InlinedVector<Place, kPrefetchedRecords> places;
   for (const KeyVersion& version : versions) {
-    const auto found = places_.find(Key(version.mod_main, version.mod_sub));
+    const auto found = places_.find(Key(version));
     if (found == places_.end()) break;
     const Place& place = places.emplace_back(found->second);
-    __builtin_prefetch(&place.block->records[place.record]);
+    __builtin_prefetch(&blocks_[place.block].records[place.record]);
   }
-  for (const auto& [block, record] : places) {
+  for (const Place& place : places) {
+    const Block& block = blocks_[place.block];
     // A copy reads both ends first.
-    __builtin_prefetch(block->fields.data() + (record == 0 ? 0 : block->records[record - 1].end));
-    __builtin_prefetch(block->fields.data() + block->records[record].end);
+    __builtin_prefetch(block.fields.data() + (place.record == 0 ? 0 : block.records[place.record - 1].end));
+    __builtin_prefetch(block.fields.data() + block.records[place.record].end);
   }
 }
 
@@ -71,25 +80,29 @@ void ListCache::Add(Revision revision, std::string_view field) {
   // A block that ends before a large field leaves that much unused.
   if (field.size() > block_bytes_ / 4) return;
   base::WriterLock lock(mutex_);
-  const auto [place, is_new] = places_.try_emplace(Key(revision.main, revision.sub));
+  const Key key(revision.main, revision.sub);
+  const auto [place, is_new] = places_.try_emplace(key);
   if (!is_new) return;
-  if (blocks_.empty() || blocks_.back().fields.size() + field.size() > block_bytes_) {
-    blocks_.emplace_back().fields.reserve(block_bytes_);
+  size_t newest = (oldest_ + used_ + blocks_.size() - 1) % blocks_.size();
+  if (used_ == 0 || blocks_[newest].fields.size() + field.size() > block_bytes_ ||
+      blocks_[newest].records.size() > UINT16_MAX) {
+    newest = (oldest_ + used_++) % blocks_.size();
+    blocks_[newest].fields.reserve(block_bytes_);
   }
-  Block& block = blocks_.back();
-  place->second = {&block, block.records.size()};
+  Block& block = blocks_[newest];
+  place->second = {static_cast<uint16_t>(newest), static_cast<uint16_t>(block.records.size())};
   block.fields.append(field);
-  block.records.push_back({revision, block.fields.size()});
-  while (blocks_.size() * block_bytes_ + places_.size() * kListRecordOverhead > capacity_bytes_) {
-    EvictOldestBlock();
-  }
+  block.records.push_back({key, static_cast<uint32_t>(block.fields.size())});
+  while (used_ * block_bytes_ + places_.size() * kListRecordOverhead > capacity_bytes_) EvictOldestBlock();
 }
 
 void ListCache::EvictOldestBlock() {
-  for (const Record& record : blocks_.front().records) {
-    places_.erase(Key(record.revision.main, record.revision.sub));
-  }
-  blocks_.pop_front();
+  // Assigning an empty string would keep its memory.
+  const Block evicted = std::move(blocks_[oldest_]);
+  blocks_[oldest_] = Block();
+  for (const Record& record : evicted.records) places_.erase(record.key);
+  oldest_ = (oldest_ + 1) % blocks_.size();
+  --used_;
 }
 
 }  // namespace kvd::storage

@@ -9,7 +9,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -36,19 +35,31 @@ class ListCache {
   void Add(Revision revision, std::string_view field);
 
  private:
+  // A revision in 12 bytes, so that it takes 16 together with its end or its place.
+  struct Key {
+    Key(int64_t main_revision, int64_t sub_revision);
+    explicit Key(const KeyVersion& version) : Key(version.mod_main, version.mod_sub) {}
+    friend bool operator==(const Key&, const Key&) = default;
+    template <typename H>
+    friend H AbslHashValue(H state, const Key& key) {
+      return H::combine(std::move(state), (uint64_t{key.main_high} << 32) | key.main_low, key.sub);
+    }
+    uint32_t main_high;
+    uint32_t main_low;
+    uint32_t sub;
+  };
   struct Record {
-    Revision revision;
-    size_t end;  // in Block::fields; the next record begins there
+    Key key;
+    uint32_t end;  // in Block::fields; the next record begins there
   };
   struct Block {
     std::string fields;
     std::vector<Record> records;
   };
   struct Place {
-    const Block* block;
-    size_t record;
+    uint16_t block;  // in blocks_
+    uint16_t record;
   };
-  using Key = std::pair<int64_t, int64_t>;
 
   void Prefetch(absl::Span<const KeyVersion> versions) const ABSL_SHARED_LOCKS_REQUIRED(mutex_);
   void EvictOldestBlock() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -56,7 +67,9 @@ class ListCache {
   const size_t capacity_bytes_;
   const size_t block_bytes_;
   mutable base::SharedMutex mutex_;
-  std::deque<Block> blocks_ ABSL_GUARDED_BY(mutex_);  // oldest first
+  std::vector<Block> blocks_ ABSL_GUARDED_BY(mutex_);  // a ring: used_ blocks from oldest_ on have records
+  size_t oldest_ ABSL_GUARDED_BY(mutex_) = 0;
+  size_t used_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::flat_hash_map<Key, Place> places_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -39,5 +39,21 @@ TEST(ListCache, MoreThanTheCapacity_OldestRecordsAreEvicted) {
   EXPECT_FALSE(cache.Fits({.keys = 400, .bytes = 40'000}));
 }
 
+TEST(ListCache, RevisionsThatDifferOnlyInTheirUpperHalf_AreToldApart) {
+  ListCache cache(1 << 20);
+  const int64_t high = (int64_t{1} << 32) + 5;
+  cache.Add({5, 0}, "low");
+  cache.Add({high, 0}, "high");
+  EXPECT_EQ(Listed(cache, {{high, 0}, {5, 0}}), "highlow/2");
+}
+
+TEST(ListCache, MoreTinyRecordsThanABlockCanNumber_AreAllFound) {
+  ListCache cache(64 << 20);
+  for (int64_t revision = 1; revision <= 70'000; ++revision) {
+    cache.Add({revision, 0}, std::string(1, static_cast<char>('a' + revision % 26)));
+  }
+  EXPECT_EQ(Listed(cache, {{65'536, 0}, {65'537, 0}, {70'000, 0}, {1, 0}}), "qrib/4");
+}
+
 }  // namespace
 }  // namespace kvd::storage
