@@ -4,8 +4,8 @@
 #   kubectl scale statefulset kvd --replicas=5
 #   kubectl scale statefulset kvd --replicas=3
 #
-# --initial-cluster names the first three pods, which form the cluster. Leave it as it is when you scale. With 0 replicas
-# the cluster is switched off, and keeps its members and data.
+# --initial-cluster names the first three pods, which form the cluster. It must name a majority of the pods: for more than
+# five replicas, add the further pods to it first. With 0 replicas the cluster is switched off, and keeps its members and data.
 apiVersion: v1
 kind: Service
 metadata:

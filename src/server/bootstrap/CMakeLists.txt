@@ -2,12 +2,14 @@ kvd_part(server bootstrap
   SOURCES
     announcement.cc
     bootstrap.cc
+    cluster_search.cc
     cluster_wait.cc
     data_dir.cc
     discovery.cc
     discovery_v2.cc
     discovery_v3.cc
     environment.cc
+    founding_record.cc
     identity_check.cc
     member_tls.cc
     recovery.cc

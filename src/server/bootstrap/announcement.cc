@@ -1,21 +1,77 @@
 #include "server/bootstrap/announcement.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/strings.h"
+#include "server/membership/founders.h"
 
 namespace kvd::server::bootstrap_internal {
+namespace {
+
+// The URLs come from the network, and each one is queried in every round of the wait.
+constexpr size_t kMaxCallers = 64;
+constexpr size_t kMaxNoticeBytes = 4096;
+
+// The sender of a notice, or of a request of the Raft transport, with its cluster's ID in place of its own.
+absl::StatusOr<Member> CallerOf(const net::HttpRequest& request) {
+  if (request.path == kFounderNoticePath && request.body.size() <= kMaxNoticeBytes) {
+    return MemberFromJson(request.body);
+  }
+  const absl::StatusOr<uint64_t> cluster_id = ParseHexId(request.Header("x-etcd-cluster-id"));
+  if (!cluster_id.ok()) return cluster_id.status();
+  const absl::StatusOr<Urls> urls = ParseUrlList(request.Header("x-peerurls"));
+  if (!urls.ok()) return urls.status();
+  Member caller;
+  caller.id = *cluster_id;
+  caller.peer_urls = ToStrings(*urls);
+  return caller;
+}
+
+}  // namespace
+
+void Announcement::Publish(const char* path, FounderState from, const std::string& cluster) {
+  door_.RegisterHttp("GET", path, [this, from, cluster](const std::shared_ptr<net::HttpCall>& call) {
+    net::HttpResponse response;
+    if (state_.load() >= from) {
+      response.body = net::Message(cluster);
+    } else {
+      response.status = 404;
+    }
+    call->Reply(std::move(response));
+  });
+}
+
+void Announcement::NoteCaller(const net::HttpRequest& request) {
+  const absl::StatusOr<Member> caller = CallerOf(request);
+  if (!caller.ok() || caller->id != cluster_id_) return;
+  const absl::StatusOr<Urls> urls = ParseUrls(caller->peer_urls);
+  if (!urls.ok()) return;
+  const base::MutexLock lock(mutex_);
+  for (const Url& url : *urls) {
+    // A request must not make this member connect to a Unix domain socket, unless this cluster uses them.
+    if (callers_.size() < kMaxCallers && (unix_peers_ || !url.IsUnix())) callers_.insert(url.ToString());
+  }
+}
+
+std::vector<std::string> Announcement::Callers() const {
+  const base::MutexLock lock(mutex_);
+  return {callers_.begin(), callers_.end()};
+}
 
 absl::StatusOr<std::shared_ptr<Announcement>> Announcement::Create(const Config& config,
                                                                    std::shared_ptr<const net::TlsContext> tls,
-                                                                   std::string cluster) {
-  std::shared_ptr<Announcement> made(new Announcement());
-  made->door_.RegisterHttp("GET", kAnnouncementPath,
-                           [cluster = std::move(cluster)](const std::shared_ptr<net::HttpCall>& call) {
-                             net::HttpResponse response;
-                             response.body = net::Message(cluster);
-                             call->Reply(std::move(response));
-                           });
+                                                                   const std::string& cluster,
+                                                                   uint64_t cluster_id) {
+  const bool unix_peers = std::any_of(config.advertise_peer_urls.begin(), config.advertise_peer_urls.end(),
+                                      [](const Url& url) { return url.IsUnix(); });
+  std::shared_ptr<Announcement> made(new Announcement(cluster_id, unix_peers));
+  made->Publish(kWaitingPath, FounderState::kWaiting, cluster);
+  made->Publish(kReadyPath, FounderState::kReady, cluster);
+  made->door_.SetHttpFilter([self = made.get()](const std::shared_ptr<net::HttpCall>& call) {
+    self->NoteCaller(call->request());
+    return false;
+  });
   for (const Url& url : config.listen_peer_urls) {
     const net::ListenOptions listen{.grpc = false, .tls = url.IsSecure() ? tls : nullptr};
     const absl::Status listening = url.IsUnix()

@@ -1,30 +1,54 @@
-// Tells the other members of a new cluster that this one is there and has no data (cluster_wait.h). Until the member runs,
-// this serves its peer URLs. Only this folder includes it.
+// The peer port of a member of --initial-cluster that has no data (cluster_wait.h). It tells the other founders
+// the state of this one, and notes the running members that connect. Only this folder includes it.
 //
-// Threads: has one of its own. The constructor and the destructor block for a moment.
+// Threads: has one of its own. Create and the destructor block briefly. The other methods are thread-safe.
 #pragma once
 
+#include <atomic>
+#include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
+#include <vector>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
+#include "base/mutex.h"
 #include "net/front_door.h"
+#include "server/bootstrap/bootstrap.h"
 #include "server/config/config.h"
 
 namespace kvd::server::bootstrap_internal {
 
-inline constexpr char kAnnouncementPath[] = "/members/forming";
+// A GET of each path returns the text of --initial-cluster in these states, and 404 in the others.
+// kvd 0.2 knows only kReadyPath, and founds the cluster as soon as all other founders respond on it.
+inline constexpr char kWaitingPath[] = "/members/waiting";  // kWaiting and kReady
+inline constexpr char kReadyPath[] = "/members/forming";    // kReady
 
-class Announcement {
+class Announcement final : public Announcer {
  public:
-  // GET kAnnouncementPath answers `cluster`. Errors: an address of --listen-peer-urls cannot be used.
+  // The arguments are those of BootstrapEnvironment::announce. Errors: an address of --listen-peer-urls cannot
+  // be used.
   static absl::StatusOr<std::shared_ptr<Announcement>> Create(const Config& config,
                                                               std::shared_ptr<const net::TlsContext> tls,
-                                                              std::string cluster);
+                                                              const std::string& cluster,
+                                                              uint64_t cluster_id);
+
+  void SetState(FounderState state) override { state_.store(state); }
+  std::vector<std::string> Callers() const override;
 
  private:
-  Announcement() : door_(threads_, {.max_connections = 64}) {}
+  Announcement(uint64_t cluster_id, bool unix_peers)
+      : cluster_id_(cluster_id), unix_peers_(unix_peers), door_(threads_, {.max_connections = 64}) {}
 
+  void Publish(const char* path, FounderState from, const std::string& cluster);
+  void NoteCaller(const net::HttpRequest& request);
+
+  const uint64_t cluster_id_;
+  const bool unix_peers_;  // this member has a peer URL on a Unix domain socket
+  std::atomic<FounderState> state_{FounderState::kNone};
+  mutable base::Mutex mutex_;
+  std::set<std::string> callers_ ABSL_GUARDED_BY(mutex_);
   net::IoThreads threads_{1, "form"};
   net::FrontDoor door_;
 };

@@ -1,6 +1,7 @@
 #include "server/bootstrap/bootstrap.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "absl/strings/escaping.h"
@@ -118,13 +119,30 @@ absl::Status CheckAdvertised(const Config& config, const UrlsMap& map,
                               " but missing from --initial-cluster=", ToString(map)));
 }
 
-std::vector<std::string> OthersUrls(const std::vector<Member>& members, std::string_view local_name) {
-  std::vector<std::string> urls;
+// What each other member that responds reports. One alone may be out of date. `timeout` is for each URL until the
+// first response. Errors: kCancelled; the last one if nobody responds.
+absl::StatusOr<std::vector<RemoteCluster>> ViewsOfOthers(const std::vector<Member>& members,
+                                                         std::string_view local_name, Duration timeout,
+                                                         const BootstrapEnvironment& environment) {
+  std::vector<std::vector<std::string>> others;
   for (const Member& member : members) {
-    if (member.name != local_name) urls.insert(urls.end(), member.peer_urls.begin(), member.peer_urls.end());
+    if (member.name != local_name) others.push_back(member.peer_urls);
   }
-  std::sort(urls.begin(), urls.end());
-  return urls;
+  std::sort(others.begin(), others.end());
+  std::vector<RemoteCluster> views;
+  absl::Status last = absl::UnavailableError("there is no other member to ask");
+  for (const std::vector<std::string>& urls : others) {
+    absl::StatusOr<RemoteCluster> view =
+        environment.fetch_cluster(urls, views.empty() ? timeout : kAskBeforeNew);
+    if (absl::IsCancelled(view.status())) return view.status();
+    if (view.ok()) {
+      views.push_back(*std::move(view));
+    } else {
+      last = view.status();
+    }
+  }
+  if (views.empty()) return last;
+  return views;
 }
 
 const Member* ByName(const std::vector<Member>& members, std::string_view name) {
@@ -138,25 +156,25 @@ const Member* ByName(const std::vector<Member>& members, std::string_view name) 
 // vote twice in one term.
 absl::Status CheckNotBootstrapped(const Config& config, const std::vector<Member>& members, uint64_t local_id,
                                   uint64_t cluster_id, const BootstrapEnvironment& environment) {
-  const std::vector<std::string> others = OthersUrls(members, config.name);
-  if (others.empty()) return absl::OkStatus();
-  auto remote = environment.fetch_cluster(others, kAskBeforeNew);
-  if (!remote.ok()) return absl::IsCancelled(remote.status()) ? remote.status() : absl::OkStatus();
+  const auto views = ViewsOfOthers(members, config.name, kAskBeforeNew, environment);
+  if (!views.ok()) return absl::IsCancelled(views.status()) ? views.status() : absl::OkStatus();
   const Member* own = ByName(members, config.name);
-  for (const Member& member : remote->members) {
-    // A member that was removed and added again has the same URLs and another ID. A member of another cluster
-    // is not this one, because its votes do not count here.
-    const bool ours =
-        member.id == local_id || (remote->cluster_id == cluster_id && member.peer_urls == own->peer_urls);
-    if (ours && !member.client_urls.empty()) {
+  for (const RemoteCluster& remote : *views) {
+    for (const Member& member : remote.members) {
+      // A member that was removed and added again has the same URLs and another ID. A member of another cluster
+      // is not this one, because its votes do not count here.
+      const bool ours =
+          member.id == local_id || (remote.cluster_id == cluster_id && member.peer_urls == own->peer_urls);
+      if (!ours || member.client_urls.empty()) continue;
       const absl::Status refused = Refused(base::StrCat(
           "member ", base::HexId(member.id),
           " has already been bootstrapped, and its data directory is empty; to get it "
           "back: `",
-          RecoverCommand(config, remote->members, member.id), "`, which shows how to start it again"));
+          RecoverCommand(config, remote.members, member.id), "`, which shows how to start it again"));
+      if (remote.cluster_id == cluster_id) return refused;
       // A cluster with another ID accepts no vote of this member.
-      return remote->cluster_id == cluster_id ? refused
-                                              : UnlessSkipped(config, StartCheck::kBootstrapped, refused);
+      if (absl::Status kept = UnlessSkipped(config, StartCheck::kBootstrapped, refused); !kept.ok())
+        return kept;
     }
   }
   return absl::OkStatus();
@@ -336,6 +354,29 @@ absl::StatusOr<BootstrapResult> JoinAs(const Config& config, uint64_t local_id, 
   return result;
 }
 
+// The ID of this member in `remote`, if none of `views` shows that it has started.
+absl::StatusOr<uint64_t> UnusedId(const Config& config, const std::vector<Member>& ours,
+                                  const RemoteCluster& remote, const std::vector<RemoteCluster>& views,
+                                  const BootstrapEnvironment& environment) {
+  auto local = FindLocal(ours, remote, config.name, environment);
+  if (!local.ok()) {
+    return Refused(base::StrCat("error validating peerURLs of cluster ", base::HexId(remote.cluster_id), ": ",
+                                local.status().message()));
+  }
+  const uint64_t id = (*local)->id;
+  for (const RemoteCluster& view : views) {
+    for (const Member& member : view.members) {
+      if (member.id != id || !member.IsStarted()) continue;
+      return Refused(
+          base::StrCat("member ", base::HexId(id),
+                       " has already been bootstrapped, and its data directory is empty: starting it again "
+                       "without its data could lose writes; to get it back: `",
+                       RecoverCommand(config, view.members, id), "`, which shows how to start it again"));
+    }
+  }
+  return id;
+}
+
 absl::StatusOr<BootstrapResult> Join(const Config& config, const BootstrapEnvironment& environment) {
   if (config.ShouldDiscover()) {
     return Refused("discovery URL should not be set when joining existing initial cluster");
@@ -346,26 +387,27 @@ absl::StatusOr<BootstrapResult> Join(const Config& config, const BootstrapEnviro
   if (absl::Status status = CheckDuplicates("initial", *map); !status.ok()) return status;
   auto ours = MembersOf(*map, config.initial_cluster_token);
   if (!ours.ok()) return ours.status();
-  auto remote = environment.fetch_cluster(OthersUrls(*ours, config.name), kAskBeforeJoin);
-  if (absl::IsCancelled(remote.status())) return remote.status();
-  if (!remote.ok()) {
+  const auto views = ViewsOfOthers(*ours, config.name, kAskBeforeJoin, environment);
+  if (absl::IsCancelled(views.status())) return views.status();
+  if (!views.ok()) {
     return absl::Status(
-        remote.status().code(),
-        base::ToAbsl(base::StrCat("cannot fetch cluster info from peer urls: ", remote.status().message())));
+        views.status().code(),
+        base::ToAbsl(base::StrCat("cannot fetch cluster info from peer urls: ", views.status().message())));
   }
-  auto local = FindLocal(*ours, *remote, config.name, environment);
-  if (!local.ok()) {
-    return Refused(base::StrCat("error validating peerURLs of cluster ", base::HexId(remote->cluster_id),
-                                ": ", local.status().message()));
+  // A member that is behind may lack this one, or have an ID for it that was removed since.
+  absl::Status refusal;
+  std::map<uint64_t, int> reports;
+  Admission best;
+  int most = 0;
+  for (const RemoteCluster& remote : *views) {
+    const absl::StatusOr<uint64_t> id = UnusedId(config, *ours, remote, *views, environment);
+    refusal.Update(id.status());
+    if (!id.ok() || ++reports[*id] <= most) continue;
+    most = reports[*id];
+    best = {remote, *id};
   }
-  if ((*local)->IsStarted()) {
-    return Refused(base::StrCat(
-        "member ", base::HexId((*local)->id),
-        " has already been bootstrapped, and its data directory is empty: starting it again "
-        "without its data could lose writes; to get it back: `",
-        RecoverCommand(config, remote->members, (*local)->id), "`, which shows how to start it again"));
-  }
-  return JoinAs(config, (*local)->id, *remote, environment);
+  if (most == 0) return refusal;
+  return JoinAs(config, best.local_id, best.cluster, environment);
 }
 
 // --initial-cluster-state=auto.
@@ -378,8 +420,9 @@ absl::StatusOr<BootstrapResult> FormOrJoin(const Config& config, const Bootstrap
   if (!usable.ok()) return usable;
   const absl::StatusOr<std::vector<Member>> members = MembersOf(founders, config.initial_cluster_token);
   if (!members.ok()) return members.status();
+  const Member* own = ByName(*members, config.name);
   const absl::StatusOr<std::optional<Admission>> admission =
-      AwaitCluster(config, founders, IdOfCluster(*members), environment);
+      AwaitCluster(config, {founders, IdOfCluster(*members), own == nullptr ? 0 : own->id}, dir, environment);
   if (!admission.ok()) return admission.status();
   if (!admission->has_value()) return StartNew(config, environment, dir);
   return JoinAs(config, (*admission)->local_id, (*admission)->cluster, environment);

@@ -55,6 +55,27 @@ struct RemoteCluster {
   std::vector<Member> members;
 };
 
+// What a member of --initial-cluster without data tells the others, with --initial-cluster-state=auto.
+enum class FounderState {
+  kNone,     // nothing: it knows that the cluster exists
+  kWaiting,  // it has no data
+  kReady,    // it has no data, and can take its founding ID also after a crash
+};
+struct Announced {
+  std::string cluster;  // the text of its --initial-cluster
+  bool ready = false;   // kReady; otherwise kWaiting
+};
+
+// The peer port of such a member. Its first state is kNone.
+class Announcer {
+ public:
+  virtual ~Announcer() = default;
+  virtual void SetState(FounderState state) = 0;
+  // The peer URLs of the running members of the cluster that have sent a Raft request or a notice
+  // (server/node/founder_notices.h) so far.
+  virtual std::vector<std::string> Callers() const = 0;
+};
+
 // The disk, the network and the name service that a bootstrap uses. Tests replace them.
 struct BootstrapEnvironment {
   base::FileSystem* fs = nullptr;
@@ -69,15 +90,18 @@ struct BootstrapEnvironment {
   // The version of the program that one member runs, from the same request.
   std::function<absl::StatusOr<Version>(const std::vector<std::string>& peer_urls, Duration timeout)>
       fetch_server_version;
-  // For --initial-cluster-state=auto. Until the result is destroyed, the other members can learn that this one has no
-  // data and waits to form `cluster`, a text of --initial-cluster.
-  std::function<absl::StatusOr<std::shared_ptr<void>>(const std::string& cluster)> announce;
-  // What the member at these peer URLs announces. kUnavailable if it does not.
-  std::function<absl::StatusOr<std::string>(const std::vector<std::string>& peer_urls, Duration timeout)>
+  // For --initial-cluster-state=auto. Serves the peer port until the result is destroyed. `cluster`: the text of
+  // --initial-cluster; `cluster_id`: the ID of the cluster that its members found.
+  std::function<absl::StatusOr<std::shared_ptr<Announcer>>(const std::string& cluster, uint64_t cluster_id)>
+      announce;
+  // What the member at these peer URLs announces. An error if it announces nothing.
+  std::function<absl::StatusOr<Announced>(const std::vector<std::string>& peer_urls, Duration timeout)>
       fetch_announcement;
   // Asks the members at these peer URLs, one after the other, to add this one as a learner (join_requests.h).
-  // Returns the cluster after that.
-  std::function<absl::StatusOr<RemoteCluster>(const std::vector<std::string>& peer_urls, Duration timeout)>
+  // `former_id`: the ID that the cluster has had for this member, or 0. Returns the cluster after that. Errors:
+  // kFailedPrecondition for the HTTP status 412; otherwise kUnavailable.
+  std::function<absl::StatusOr<RemoteCluster>(const std::vector<std::string>& peer_urls, uint64_t former_id,
+                                              Duration timeout)>
       ask_to_join;
   // The addresses of a host name, sorted.
   std::function<absl::StatusOr<std::vector<std::string>>(const std::string& host)> resolve;
@@ -102,13 +126,17 @@ class DataDir {
   DataDir(const Config& config, base::FileSystem& fs) : config_(config), fs_(fs) {}
 
   // Creates missing directories (mode 0700), checks that they can be written, and warns about unknown files.
-  // Call it once.
+  // After a success, further calls do nothing.
   absl::Status Prepare();
   // Removes the directories that Prepare has created, if they are empty.
   void Undo();
   // Renames the data of a member that was removed from its cluster to "member.removed", and --wal-dir likewise, so
   // that the next start finds no data. Replaces what an earlier call has left. The member must be stopped.
-  absl::Status SetAside();
+  // `peer_urls`: those of the remaining members, which the next start queries.
+  absl::Status SetAside(const std::vector<std::string>& peer_urls);
+  // Ends the member's right to take its founding ID without data. Call it in every start, after the log was created
+  // or opened and before the member runs.
+  absl::Status EndFounding();
 
  private:
   absl::Status Create(const std::string& dir);
@@ -116,6 +144,7 @@ class DataDir {
   const Config& config_;
   base::FileSystem& fs_;
   std::vector<std::string> created_;  // outermost first
+  bool prepared_ = false;
 };
 
 // On a restart: checks that the data directory belongs to this member. `local_id` and `cluster_id` come from

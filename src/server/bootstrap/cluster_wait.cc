@@ -6,130 +6,176 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_join.h"
 #include "base/log.h"
+#include "base/mutant.h"
 #include "base/strings.h"
+#include "server/bootstrap/cluster_search.h"
+#include "server/bootstrap/founding_record.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {
 
 constexpr Duration kAsk = std::chrono::seconds(1);
-constexpr Duration kAskToJoin = std::chrono::seconds(15);
 constexpr Duration kPause = std::chrono::milliseconds(500);
-
-bool ShareUrl(const std::vector<std::string>& some, const std::vector<std::string>& others) {
-  return std::any_of(some.begin(), some.end(), [&](const std::string& url) {
-    return std::find(others.begin(), others.end(), url) != others.end();
-  });
-}
-
-const Member* FindByUrls(const RemoteCluster& cluster, const std::vector<std::string>& peer_urls) {
-  for (const Member& member : cluster.members) {
-    if (ShareUrl(member.peer_urls, peer_urls)) return &member;
-  }
-  return nullptr;
-}
+// For so many pauses all founders must be without data, and no other member may connect. A running member
+// connects twice a second (node/founder_notices.h).
+constexpr int kQuietRounds = 4;
 
 class ClusterWait {
  public:
-  ClusterWait(const Config& config, const UrlsMap& founders, uint64_t new_cluster_id,
+  ClusterWait(const Config& config, const Founding& founding, DataDir& dir,
               const BootstrapEnvironment& environment)
       : config_(config),
-        founders_(founders),
-        new_cluster_id_(new_cluster_id),
+        founding_(founding),
+        dir_(dir),
         environment_(environment),
-        own_urls_(ToStrings(config.advertise_peer_urls)),
-        is_founder_(founders.contains(config.name)) {}
+        cluster_(ToString(founding.founders)),
+        record_(config, *environment.fs),
+        search_(config, founding.founders, environment) {}
 
   absl::StatusOr<std::optional<Admission>> Run() {
-    std::vector<std::string> others;
-    for (const auto& [name, urls] : founders_) {
-      if (name == config_.name) continue;
-      for (const Url& url : urls) others.push_back(url.ToString());
-    }
-    std::shared_ptr<void> announcement;
-    if (is_founder_ && !others.empty()) {
-      absl::StatusOr<std::shared_ptr<void>> made = environment_.announce(ToString(founders_));
-      if (!made.ok()) return made.status();
-      announcement = *std::move(made);
-    }
+    if (absl::Status begun = Begin(); !begun.ok()) return begun;
     std::string reported;
     for (;;) {
-      absl::Status obstacle;
-      absl::StatusOr<RemoteCluster> running = environment_.fetch_cluster(others, kAsk);
-      if (running.ok()) {
-        absl::StatusOr<std::optional<Admission>> admission = Enter(*std::move(running));
-        if (admission.ok()) return admission;
-        obstacle = admission.status();
-      } else if (is_founder_ && !absl::IsCancelled(running.status())) {
-        obstacle = AwaitedFounder();
-        if (obstacle.ok()) return std::nullopt;
-      } else {
-        obstacle = running.status();
-      }
-      if (absl::IsCancelled(obstacle)) return obstacle;
-      if (std::string text(obstacle.message()); text != reported) {
-        KVD_LOG(kInfo, "waiting for the cluster of --initial-cluster", {"reason", text});
-        reported = std::move(text);
+      absl::StatusOr<Outcome> outcome = Round();
+      if (!outcome.ok()) return outcome.status();
+      if (outcome->obstacle.empty()) return std::move(outcome->admission);
+      if (outcome->obstacle != reported) {
+        reported = outcome->obstacle;
+        KVD_LOG(kInfo, "waiting for the cluster of --initial-cluster", {"reason", reported});
       }
       if (absl::Status paused = environment_.pause(kPause); !paused.ok()) return paused;
     }
   }
 
  private:
-  // Nothing: the cluster is being formed, and this member has a part in that.
-  absl::StatusOr<std::optional<Admission>> Enter(RemoteCluster running) const {
-    const Member* own = FindByUrls(running, own_urls_);
-    // A member that has started has client URLs.
-    if (own == nullptr || !own->client_urls.empty()) {
-      std::vector<std::string> others;
-      for (const Member& member : running.members) {
-        if (&member != own) others.insert(others.end(), member.peer_urls.begin(), member.peer_urls.end());
-      }
-      absl::StatusOr<RemoteCluster> joined = environment_.ask_to_join(others, kAskToJoin);
-      if (!joined.ok()) return joined.status();
-      running = *std::move(joined);
-      own = FindByUrls(running, own_urls_);
-      if (own == nullptr) return absl::UnavailableError("the cluster has not added this member");
-    } else if (running.cluster_id == new_cluster_id_ &&
-               own->id == BootstrapMemberId(own_urls_, config_.initial_cluster_token)) {
-      return std::nullopt;
-    }
-    const uint64_t local_id = own->id;
-    return Admission{std::move(running), local_id};
-  }
+  // With neither field, this member founds the cluster.
+  struct Outcome {
+    std::string obstacle = {};
+    std::optional<Admission> admission = std::nullopt;
+  };
 
-  // OK if all other founders wait to form this cluster. Otherwise names one that does not.
-  absl::Status AwaitedFounder() const {
-    const std::string cluster = ToString(founders_);
-    for (const auto& [name, urls] : founders_) {
-      if (name == config_.name) continue;
-      const absl::StatusOr<std::string> theirs = environment_.fetch_announcement(ToStrings(urls), kAsk);
-      if (absl::IsCancelled(theirs.status())) return theirs.status();
-      if (!theirs.ok()) {
-        return absl::UnavailableError(base::StrCat("member \"", name, "\" does not answer"));
-      }
-      if (*theirs != cluster) {
-        return absl::UnavailableError(
-            base::StrCat("member \"", name, "\" has another --initial-cluster: ", *theirs));
-      }
-    }
+  absl::Status Begin() {
+    const absl::StatusOr<std::optional<std::vector<std::string>>> last_peers = record_.LastPeers();
+    if (!last_peers.ok()) return last_peers.status();
+    has_left_ = last_peers->has_value();
+    if (has_left_) search_.Learn(**last_peers);
+    if (founding_.local_id == 0) return absl::OkStatus();
+    const absl::StatusOr<bool> ready = record_.IsReady(founding_.cluster_id, founding_.local_id);
+    if (!ready.ok()) return ready.status();
+    ready_ = *ready && !has_left_;
+    absl::StatusOr<std::shared_ptr<Announcer>> announcer =
+        environment_.announce(cluster_, founding_.cluster_id);
+    if (!announcer.ok()) return announcer.status();
+    announcer_ = *std::move(announcer);
     return absl::OkStatus();
   }
 
+  // Whether nothing shows a cluster with other members than the founders.
+  bool MayFound() const { return founding_.local_id != 0 && !has_left_ && search_.unlisted().empty(); }
+
+  void Announce() {
+    if (announcer_ == nullptr) return;
+    search_.Learn(announcer_->Callers());
+    const FounderState state = ready_ ? FounderState::kReady : FounderState::kWaiting;
+    announcer_->SetState(MayFound() ? state : FounderState::kNone);
+  }
+
+  absl::StatusOr<Outcome> Round() {
+    Announce();
+    const absl::StatusOr<std::vector<ClusterSearch::View>> views = search_.Survey();
+    if (!views.ok()) return views.status();
+    Announce();
+    if (!views->empty()) {
+      quiet_rounds_ = 0;
+      return Enter(*views);
+    }
+    if (MayFound()) return Found();
+    if (has_left_) {
+      return Outcome{base::StrCat("this member has left a cluster, and no member of it responds; to found a ",
+                                  "new cluster instead, delete ", config_.MemberDir(), kSetAside,
+                                  " and restart")};
+    }
+    if (founding_.local_id == 0) return Outcome{"no member of --initial-cluster runs"};
+    return Outcome{base::StrCat("the cluster exists, but its members at ",
+                                absl::StrJoin(search_.unlisted(), ","),
+                                " do not respond; if their data are deleted too, restart this member")};
+  }
+
+  // Whether the running member has founded the cluster, and does not know of a start of this one.
+  bool Expects(const RemoteCluster& running) const {
+    return running.cluster_id == founding_.cluster_id &&
+           std::any_of(running.members.begin(), running.members.end(), [this](const Member& member) {
+             return member.id == founding_.local_id && member.client_urls.empty();
+           });
+  }
+
+  absl::StatusOr<Outcome> Enter(const std::vector<ClusterSearch::View>& views) {
+    const bool expected = std::all_of(views.begin(), views.end(), [this](const ClusterSearch::View& view) {
+      return Expects(view.cluster);
+    });
+    // The views can be out of date. Only ready_ proves that nobody remembers a vote of this member.
+    if (expected && (ready_ || KVD_MUTANT("auto_takes_old_id"))) return Outcome{};
+    if (std::exchange(ready_, false)) {
+      Announce();
+      if (absl::Status cleared = record_.Clear(); !cleared.ok()) return cleared;
+    }
+    absl::StatusOr<Admission> admission = search_.Join(views);
+    if (admission.ok()) return Outcome{.admission = *std::move(admission)};
+    if (!absl::IsUnavailable(admission.status())) return admission.status();
+    return Outcome{base::StrCat("the cluster has not admitted this member: ", admission.status().message())};
+  }
+
+  absl::StatusOr<Outcome> Found() {
+    std::string not_ready;
+    for (const auto& [name, urls] : founding_.founders) {
+      if (name == config_.name) continue;
+      const absl::StatusOr<Announced> theirs = environment_.fetch_announcement(ToStrings(urls), kAsk);
+      if (absl::IsCancelled(theirs.status())) return theirs.status();
+      if (!theirs.ok() || theirs->cluster != cluster_) {
+        quiet_rounds_ = 0;
+        return Outcome{theirs.ok() ? base::StrCat("member \"", name,
+                                                  "\" has another --initial-cluster: ", theirs->cluster)
+                                   : base::StrCat("member \"", name, "\" does not answer")};
+      }
+      if (!theirs->ready) not_ready = name;
+    }
+    if (quiet_rounds_ < kQuietRounds) {
+      ++quiet_rounds_;
+      return Outcome{"no member of --initial-cluster has data; listening for other members that have"};
+    }
+    // The others found only after this record is on disk, so a crash cannot take the founding ID away.
+    if (!ready_ && founding_.founders.size() > 1) {
+      absl::Status saved = dir_.Prepare();
+      if (saved.ok()) saved = record_.SetReady(founding_.cluster_id, founding_.local_id);
+      if (!saved.ok()) return saved;
+      ready_ = true;
+      Announce();
+    }
+    if (not_ready.empty()) return Outcome{};
+    return Outcome{base::StrCat("member \"", not_ready, "\" is not ready to found the cluster yet")};
+  }
+
   const Config& config_;
-  const UrlsMap& founders_;
-  const uint64_t new_cluster_id_;
+  const Founding& founding_;
+  DataDir& dir_;
   const BootstrapEnvironment& environment_;
-  const std::vector<std::string> own_urls_;
-  const bool is_founder_;
+  const std::string cluster_;  // as announced
+  FoundingRecord record_;
+  ClusterSearch search_;
+  std::shared_ptr<Announcer> announcer_;  // null unless this member is a founder
+  bool has_left_ = false;
+  // Since this member last had a log, it has seen every other founder without one.
+  bool ready_ = false;
+  int quiet_rounds_ = 0;
 };
 
 }  // namespace
 
-absl::StatusOr<std::optional<Admission>> AwaitCluster(const Config& config, const UrlsMap& founders,
-                                                      uint64_t new_cluster_id,
-                                                      const BootstrapEnvironment& environment) {
-  return ClusterWait(config, founders, new_cluster_id, environment).Run();
+absl::StatusOr<std::optional<Admission>> AwaitCluster(const Config& config, const Founding& founding,
+                                                      DataDir& dir, const BootstrapEnvironment& environment) {
+  return ClusterWait(config, founding, dir, environment).Run();
 }
 
 }  // namespace kvd::server::bootstrap_internal

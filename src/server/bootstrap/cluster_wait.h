@@ -1,10 +1,8 @@
-// How a member without data starts with --initial-cluster-state=auto: it joins the cluster of --initial-cluster if that
-// runs, and otherwise waits until all members of --initial-cluster are there to form it. Only this folder
-// includes it.
+// How a member without data starts with --initial-cluster-state=auto: it joins the running cluster under a new ID,
+// or founds the cluster together with all members of --initial-cluster. Decision 27 has the protocol and its
+// reasons. Only this folder includes it.
 //
-// A member that has lost its data must not form the cluster again with others that have theirs: together they could
-// be a majority that lacks committed writes. So a cluster is formed only when every member says that it has no
-// data (BootstrapEnvironment::announce).
+// Thread-safety: a function of its arguments. It blocks.
 #pragma once
 
 #include <cstdint>
@@ -16,17 +14,23 @@
 
 namespace kvd::server::bootstrap_internal {
 
-// A running cluster that has this member as one that has not started.
+// The cluster that the members of --initial-cluster found.
+struct Founding {
+  UrlsMap founders;
+  uint64_t cluster_id = 0;
+  uint64_t local_id = 0;  // 0: this member is no founder
+};
+
+// A running cluster that has just added this member.
 struct Admission {
   RemoteCluster cluster;
   uint64_t local_id = 0;
 };
 
-// Waits without a limit, and logs what it waits for. Returns nothing if this member is to form the cluster, together with
-// the others. `founders`: the members of --initial-cluster; `new_cluster_id`: the ID of the cluster that they form.
-// Errors: kCancelled; those of BootstrapEnvironment::announce.
-absl::StatusOr<std::optional<Admission>> AwaitCluster(const Config& config, const UrlsMap& founders,
-                                                      uint64_t new_cluster_id,
-                                                      const BootstrapEnvironment& environment);
+// Waits without a limit, and logs what it waits for. Returns no value if this member is to found the cluster.
+// Errors: kCancelled; kFailedPrecondition if the cluster does not admit this member with its present settings;
+// those of BootstrapEnvironment::announce, of `dir` and of the file system.
+absl::StatusOr<std::optional<Admission>> AwaitCluster(const Config& config, const Founding& founding,
+                                                      DataDir& dir, const BootstrapEnvironment& environment);
 
 }  // namespace kvd::server::bootstrap_internal

@@ -4,11 +4,13 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
+#include "server/bootstrap/founding_record.h"
 
 namespace kvd::server {
 namespace {
 
-constexpr std::string_view kSetAside = ".removed";
+using bootstrap_internal::FoundingRecord;
+using bootstrap_internal::kSetAside;
 
 absl::Status Annotated(std::string_view what, const absl::Status& status) {
   return absl::Status(status.code(), base::ToAbsl(base::StrCat(what, ": ", status.message())));
@@ -61,6 +63,7 @@ absl::Status DataDir::Create(const std::string& dir) {
 }
 
 absl::Status DataDir::Prepare() {
+  if (prepared_) return absl::OkStatus();
   if (absl::Status status = Create(config_.data_dir); !status.ok()) {
     return Annotated("cannot access data directory", status);
   }
@@ -74,10 +77,19 @@ absl::Status DataDir::Prepare() {
   if (absl::Status status = CheckWritable(fs_, config_.MemberDir()); !status.ok()) {
     return Annotated("cannot write to member directory", status);
   }
+  prepared_ = true;
   return absl::OkStatus();
 }
 
-absl::Status DataDir::SetAside() {
+absl::Status DataDir::EndFounding() {
+  return FoundingRecord(config_, fs_).Clear();
+}
+
+absl::Status DataDir::SetAside(const std::vector<std::string>& peer_urls) {
+  // Without the file, the next start still queries the members of --initial-cluster.
+  if (absl::Status saved = FoundingRecord(config_, fs_).SaveLastPeers(peer_urls); !saved.ok()) {
+    KVD_LOG(kWarn, "cannot save the peer URLs of the remaining members", {"error", saved});
+  }
   std::vector<std::string> dirs = {config_.MemberDir()};
   if (!config_.wal_dir.empty()) dirs.push_back(config_.wal_dir);
   for (const std::string& dir : dirs) {
@@ -96,6 +108,7 @@ void DataDir::Undo() {
     if (absl::Status removed = fs_.Remove(*dir); !removed.ok()) break;
   }
   created_.clear();
+  prepared_ = false;
 }
 
 }  // namespace kvd::server

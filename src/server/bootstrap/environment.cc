@@ -61,21 +61,26 @@ absl::StatusOr<RemoteCluster> FetchCluster(const PeerClient& client,
   return last;
 }
 
-absl::StatusOr<std::string> FetchAnnouncement(const PeerClient& client,
-                                              const std::vector<std::string>& peer_urls, Duration timeout) {
+absl::StatusOr<Announced> FetchAnnouncement(const PeerClient& client,
+                                            const std::vector<std::string>& peer_urls, Duration timeout) {
   absl::Status last = absl::UnavailableError("there is no URL to ask");
   for (const std::string& url : peer_urls) {
-    auto response = Get(client, url, bootstrap_internal::kAnnouncementPath, timeout);
-    if (response.ok()) return std::move(response->body);
-    last = response.status();
-    if (absl::IsCancelled(last)) break;
+    for (const bool ready : {true, false}) {
+      auto response = Get(client, url,
+                          ready ? bootstrap_internal::kReadyPath : bootstrap_internal::kWaitingPath, timeout);
+      if (response.ok()) return Announced{std::move(response->body), ready};
+      last = response.status();
+      if (absl::IsCancelled(last)) return last;
+    }
   }
   return last;
 }
 
 absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, const std::vector<std::string>& own_urls,
-                                        const std::vector<std::string>& peer_urls, Duration timeout) {
+                                        const std::vector<std::string>& peer_urls, uint64_t former_id,
+                                        Duration timeout) {
   Member own;
+  own.id = former_id;
   own.peer_urls = own_urls;
   net::PeerRequest request;
   request.method = "POST";
@@ -86,9 +91,10 @@ absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, const std::vec
     auto response = client.loop.Http(url, request, Within(timeout), client.tls);
     if (absl::IsCancelled(response.status())) return response.status();
     if (response.ok() && response->status == 200) return ReadCluster(*response);
-    last = absl::UnavailableError(response.ok()
-                                      ? base::StrCat(url, " refuses to add this member: ", response->body)
-                                      : base::StrCat(url, ": ", response.status().message()));
+    const std::string why = response.ok() ? base::StrCat(url, " refuses to add this member: ", response->body)
+                                          : base::StrCat(url, ": ", response.status().message());
+    last = response.ok() && response->status == 412 ? absl::FailedPreconditionError(why)
+                                                    : absl::UnavailableError(why);
   }
   return last;
 }
@@ -165,17 +171,18 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
                                                         Duration timeout) {
     return FetchServerVersion({*loop, tls}, urls, timeout);
   };
-  environment.announce = [&config,
-                          tls = *tls](const std::string& cluster) -> absl::StatusOr<std::shared_ptr<void>> {
-    return bootstrap_internal::Announcement::Create(config, tls, cluster);
+  environment.announce = [&config, tls = *tls](
+                             const std::string& cluster,
+                             uint64_t cluster_id) -> absl::StatusOr<std::shared_ptr<Announcer>> {
+    return bootstrap_internal::Announcement::Create(config, tls, cluster, cluster_id);
   };
   environment.fetch_announcement = [loop, tls = *tls](const std::vector<std::string>& urls,
                                                       Duration timeout) {
     return FetchAnnouncement({*loop, tls}, urls, timeout);
   };
   environment.ask_to_join = [loop, tls = *tls, own = ToStrings(config.advertise_peer_urls)](
-                                const std::vector<std::string>& urls, Duration timeout) {
-    return AskToJoin({*loop, tls}, own, urls, timeout);
+                                const std::vector<std::string>& urls, uint64_t former_id, Duration timeout) {
+    return AskToJoin({*loop, tls}, own, urls, former_id, timeout);
   };
   environment.resolve = ResolveHost;
   if (!config.discovery_dns_servers.empty()) {

@@ -133,6 +133,7 @@ absl::Status MemberStart::Finish() {
   if (KVD_MUTANT("start_writes_before_refusal")) {
     if (absl::Status usable = CheckPathsAndPorts(); !usable.ok()) return usable;
   }
+  if (absl::Status ended = DataDir(config_, *environment_.fs).EndFounding(); !ended.ok()) return ended;
   return disk_.MoveEtcdFilesAway();
 }
 

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <string>
+#include <vector>
 
 #include "base/random.h"
+#include "server/bootstrap/bootstrap.h"
 #include "server/membership/version.h"
 
 namespace kvd::server {
@@ -65,7 +67,7 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.corrupt_check_interval = config.corrupt_check_time;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;
-  node.accept_join_requests = members_join;
+  if (members_join) node.founders.members = InitialMembers(config).value_or(std::vector<Member>());
   node.auto_promote_learners = config.auto_promote_learners || members_join;
   node.slow_apply = config.warning_apply_duration;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);

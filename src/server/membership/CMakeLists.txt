@@ -3,6 +3,7 @@ kvd_part(server membership
     cluster.cc
     history.cc
     json.cc
+    founders.cc
     member.cc
     v2_store.cc
     version.cc

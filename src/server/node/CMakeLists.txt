@@ -2,6 +2,7 @@ kvd_part(server node
   SOURCES
     cluster_version.cc
     corruption_check.cc
+    founder_notices.cc
     hash_queue.cc
     history_keeper.cc
     join_requests.cc

@@ -1,14 +1,18 @@
 // Adds members that ask for it themselves: those that start with --initial-cluster-state=auto and have no data.
-// They send POST /members/join to the peer port, with their peer URLs as {"id":0,"peerURLs":[…]}.
+// They send POST /members/join to the peer port, as {"id":…,"peerURLs":[…]}. The ID is the one that the cluster has
+// had for the sender, or 0.
 //
 // Thread-safety: Serve may be called from any thread. Ownership: borrows the parts, which must outlive the
 // requests under way.
 #pragma once
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/membership/cluster.h"
+#include "server/membership/founders.h"
+#include "server/node/cluster_access.h"
 #include "server/node/membership_changes.h"
 #include "server/node/peer_network.h"
 
@@ -16,21 +20,28 @@ namespace kvd::server {
 
 class JoinRequests {
  public:
-  // `allowed`: otherwise every request is refused.
-  JoinRequests(bool allowed, const Cluster& cluster, const PeerNetwork& network, MembershipChanges& members)
-      : allowed_(allowed), cluster_(cluster), network_(network), members_(members) {}
+  // If `founders` is empty, every request is refused.
+  JoinRequests(Founders founders, const Cluster& cluster, const PeerNetwork& network, ClusterAccess& access,
+               MembershipChanges& members)
+      : founders_(std::move(founders)),
+        cluster_(cluster),
+        network_(network),
+        access_(access),
+        members_(members) {}
 
-  // Adds the sender as a learner and answers with all members. If the cluster has a member with the same peer URLs, that
-  // member has lost its data; it is removed first. But a member that is connected is another process, and the
-  // request is refused.
+  // Adds the sender as a learner with a new ID, and responds with all members. A member with the same peer URLs is
+  // removed first, because the sender may have voted under its ID. HTTP status 409: that member is connected, so it
+  // is another process. 412: with a further member the founders would be no majority. 503: try again.
   void Serve(const PeerRequest& request, PeerReceiver::Respond respond);
 
  private:
+  void Admit(const Member& sender, PeerReceiver::Respond respond);
   void Add(const std::vector<std::string>& peer_urls, PeerReceiver::Respond respond);
 
-  const bool allowed_;
+  const Founders founders_;
   const Cluster& cluster_;
   const PeerNetwork& network_;
+  ClusterAccess& access_;
   MembershipChanges& members_;
 };
 

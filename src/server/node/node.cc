@@ -135,7 +135,9 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                  .auto_promote_learners = options_.auto_promote_learners,
                                  .election_timeout = options_.ElectionTimeout()},
       cluster_, *replica_, network, *access_, executors.consensus, executors.background);
-  joins_ = std::make_unique<JoinRequests>(options_.accept_join_requests, cluster_, network, *members_);
+  joins_ = std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_);
+  founder_notices_ =
+      std::make_unique<FounderNotices>(options_.founders, cluster_, network, executors.background);
   leases_ = std::make_unique<LeaseKeeper>(
       LeaseKeeper::Options{.request_timeout = options_.RequestTimeout(),
                            .election_timeout = options_.ElectionTimeout(),
@@ -299,6 +301,7 @@ void Node::Housekeep() {
   version_->CheckMembers();
   version_->CheckLeader();
   members_->PromoteLearners();
+  founder_notices_->Send();
   // While a member starts, it applies old entries, and the fence may be one that has ended since.
   if (own_membership_->ready()) corruption_->EndIfFenced();
   corruption_->Check();

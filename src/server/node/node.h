@@ -38,6 +38,7 @@
 #include "server/membership/cluster.h"
 #include "server/node/cluster_version.h"
 #include "server/node/corruption_check.h"
+#include "server/node/founder_notices.h"
 #include "server/node/hash_queue.h"
 #include "server/node/history_keeper.h"
 #include "server/node/lease_keeper.h"
@@ -186,6 +187,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<ClusterAccess> access_;
   std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<JoinRequests> joins_;
+  std::unique_ptr<FounderNotices> founder_notices_;
   std::unique_ptr<LeaseKeeper> leases_;
   std::unique_ptr<LogTrimmer> log_trimmer_;
   std::unique_ptr<SpaceGuard> space_;

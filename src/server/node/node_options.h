@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/executor.h"
+#include "server/membership/founders.h"
 #include "server/replica/apply_level.h"
 
 namespace kvd::base {
@@ -74,7 +75,7 @@ struct NodeOptions {
   base::Nanos corrupt_check_interval{0};
   base::Nanos compact_hash_check_interval{0};
   bool auto_promote_learners = false;   // as soon as they have caught up with the leader
-  bool accept_join_requests = false;    // members may add themselves (join_requests.h)
+  Founders founders = {};               // if not empty, members may add themselves (join_requests.h)
   uint64_t seed = 0;                    // of the election timeouts
   raft::TraceSink* trace = nullptr;     // receives the events of the consensus core; borrowed
   int apply_level = kNewestApplyLevel;  // lower for a member of an older version in a test (apply_level.h)

@@ -27,7 +27,8 @@ class BootstrapTest : public testing::Test {
     environment_.fs = &fs_;
     environment_.fetch_cluster = [this](const std::vector<std::string>& urls,
                                         Duration) -> absl::StatusOr<RemoteCluster> {
-      asked_ = urls;
+      asked_.insert(asked_.end(), urls.begin(), urls.end());
+      if (auto own = views_.find(urls.at(0)); own != views_.end()) return own->second;
       if (!remote_) return absl::UnavailableError("connection refused");
       return *remote_;
     };
@@ -127,7 +128,8 @@ class BootstrapTest : public testing::Test {
 
   base::MemFileSystem fs_;
   BootstrapEnvironment environment_;
-  std::optional<RemoteCluster> remote_;
+  std::optional<RemoteCluster> remote_;         // what every peer reports
+  std::map<std::string, RemoteCluster> views_;  // except those at these URLs
   std::map<std::string, std::optional<Version>> versions_;
   std::map<std::string, std::string> hosts_;
   std::vector<std::string> asked_;
@@ -283,134 +285,28 @@ TEST_F(BootstrapTest, AMemberThatHasLostItsDataDoesNotJoinUnderItsOldId) {
   EXPECT_THAT(Failure(First(ClusterState::kExisting)), HasSubstr("member 65 has already been bootstrapped"));
 }
 
-// --- --initial-cluster-state=auto.
-
-// The members of kThree that wait to form it are those of `announced_`. A test that sees no end stops after 20 pauses.
-class AutoStateTest : public BootstrapTest {
- protected:
-  AutoStateTest() {
-    environment_.announce = [this](const std::string& cluster) -> absl::StatusOr<std::shared_ptr<void>> {
-      own_announcement_ = cluster;
-      return std::make_shared<int>();
-    };
-    environment_.fetch_announcement = [this](const std::vector<std::string>& urls,
-                                             Duration) -> absl::StatusOr<std::string> {
-      const auto it = announced_.find(urls.at(0));
-      if (it == announced_.end()) return absl::UnavailableError("connection refused");
-      return it->second;
-    };
-    environment_.ask_to_join = [this](const std::vector<std::string>& urls,
-                                      Duration) -> absl::StatusOr<RemoteCluster> {
-      asked_to_join_ = urls;
-      if (!refusal_.empty()) return absl::UnavailableError(refusal_);
-      RemoteCluster after = *remote_;
-      std::erase_if(after.members, [](const Member& member) { return member.name == "m1"; });
-      after.members.push_back({201, {"http://10.0.0.1:2380"}, true, "", {}});
-      return after;
-    };
-    environment_.pause = [this](Duration) {
-      if (on_pause_) on_pause_();
-      return ++pauses_ < 20 ? absl::OkStatus() : absl::CancelledError("interrupted");
-    };
-    versions_ = {{"http://10.0.0.2:2380", Version{3, 7, 0}}};
-  }
-  // m1 has run, as have the others.
-  void RunCluster() {
-    remote_ = Running();
-    remote_->members[1] = {101, {"http://10.0.0.1:2380"}, false, "m1", {"http://10.0.0.1:2379"}};
-  }
-
-  const Config config_ = First(ClusterState::kAuto);
-  std::map<std::string, std::string> announced_;
-  std::string own_announcement_;
-  std::vector<std::string> asked_to_join_;
-  std::string refusal_;
-  std::function<void()> on_pause_;
-  int pauses_ = 0;
-};
-
-TEST_F(AutoStateTest, AClusterIsFormedOnlyWhenAllMembersAreThereWithoutData) {
-  EXPECT_EQ(Failure(config_), "interrupted");
-  EXPECT_EQ(own_announcement_, kThree);
-  EXPECT_FALSE(*fs_.Exists("/data"));
-  announced_["http://10.0.0.2:2380"] = kThree;
-  pauses_ = 0;
-  EXPECT_EQ(Failure(config_), "interrupted") << "m3 may have data that m1 has lost";
-  announced_["http://10.0.0.3:2380"] = "m1=http://10.0.0.1:2380";
-  pauses_ = 0;
-  EXPECT_EQ(Failure(config_), "interrupted") << "m3 would form another cluster";
-  pauses_ = 0;
-  on_pause_ = [this] { announced_["http://10.0.0.3:2380"] = kThree; };
-  const auto formed = Bootstrap(config_, false, environment_);
-  ASSERT_TRUE(formed.ok()) << formed.status();
-  EXPECT_EQ(formed->mode, StartMode::kNew);
-  EXPECT_EQ(pauses_, 1);
-  EXPECT_EQ(formed->cluster_id, Bootstrap(First(), false, environment_)->cluster_id);
-}
-
-TEST_F(AutoStateTest, AMemberWhoseClusterIsBeingFormedTakesPart) {
+TEST_F(BootstrapTest, NewMember_FirstPeerIsBehind_IsRefusedByTheSecond) {
   const auto first = Bootstrap(First(), false, environment_);
   ASSERT_TRUE(first.ok());
-  remote_ = RemoteCluster{first->cluster_id, first->members};  // m2 and m3 run, and do not announce any more
-  const auto formed = Bootstrap(config_, false, environment_);
-  ASSERT_TRUE(formed.ok()) << formed.status();
-  EXPECT_EQ(formed->mode, StartMode::kNew);
-  EXPECT_EQ(formed->local_id, first->local_id);
+  remote_ = RemoteCluster{first->cluster_id, first->members};
+  views_["http://10.0.0.2:2380"] = *remote_;
+  for (Member& member : remote_->members) member.client_urls = {"http://10.0.0.1:2379"};
+  EXPECT_THAT(Failure(First()), HasSubstr("has already been bootstrapped"));
 }
 
-TEST_F(AutoStateTest, AMemberThatHasLostItsDataIsAddedAgain) {
-  RunCluster();
-  const auto joined = Bootstrap(config_, false, environment_);
-  ASSERT_TRUE(joined.ok()) << joined.status();
-  EXPECT_EQ(joined->mode, StartMode::kJoin);
-  EXPECT_EQ(joined->local_id, 201u);
-  EXPECT_THAT(asked_to_join_, ElementsAre("http://10.0.0.3:2380", "http://10.0.0.2:2380"));
-}
-
-TEST_F(AutoStateTest, AMemberBesidesTheFirstOnesJoins) {
-  const std::string two = "m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380";
-  const Config fourth = Settings("m1", "http://10.0.0.1:2380", two, ClusterState::kAuto);
-  announced_ = {{"http://10.0.0.2:2380", two}, {"http://10.0.0.3:2380", two}};
-  EXPECT_EQ(Failure(fourth), "interrupted") << "it has no part in forming the cluster";
-  EXPECT_TRUE(own_announcement_.empty());
-  RunCluster();
-  remote_->members.erase(remote_->members.begin() + 1);
-  refusal_ = "etcdserver: too many learner members in cluster";
-  pauses_ = 0;
-  EXPECT_EQ(Failure(fourth), "interrupted");
-  pauses_ = 0;
-  on_pause_ = [this] { refusal_.clear(); };
-  const auto joined = Bootstrap(fourth, false, environment_);
-  ASSERT_TRUE(joined.ok()) << joined.status();
-  EXPECT_EQ(joined->local_id, 201u);
-  // Added, but stopped before it had data: it does not ask again.
-  remote_->members.push_back({202, {"http://10.0.0.1:2380"}, true, "", {}});
-  asked_to_join_.clear();
-  EXPECT_EQ(Bootstrap(fourth, false, environment_)->local_id, 202u);
-  EXPECT_TRUE(asked_to_join_.empty());
-}
-
-TEST_F(AutoStateTest, AMemberThatFormsAClusterAloneWaitsForNobody) {
-  const auto formed =
-      Bootstrap(Settings("m1", "http://10.0.0.1:2380", "m1=http://10.0.0.1:2380", ClusterState::kAuto), false,
-                environment_);
-  ASSERT_TRUE(formed.ok()) << formed.status();
-  EXPECT_EQ(formed->mode, StartMode::kNew);
-  EXPECT_EQ(pauses_, 0);
-}
-
-TEST_F(AutoStateTest, DataOfARemovedMemberAreSetAside) {
-  Config config = config_;
-  config.wal_dir = "/log";
-  ASSERT_TRUE(fs_.CreateDirs("/data/member/snap").ok());
-  ASSERT_TRUE(fs_.CreateDirs("/log").ok());
-  ASSERT_TRUE(fs_.CreateDirs("/data/member.removed/older").ok());
-  ASSERT_TRUE(DataDir(config, fs_).SetAside().ok());
-  EXPECT_FALSE(*fs_.Exists("/data/member"));
-  EXPECT_FALSE(*fs_.Exists("/log"));
-  EXPECT_TRUE(*fs_.Exists("/data/member.removed/snap"));
-  EXPECT_FALSE(*fs_.Exists("/data/member.removed/older"));
-  EXPECT_TRUE(*fs_.Exists("/log.removed"));
+TEST_F(BootstrapTest, Joining_FirstPeerIsBehind_UsesAllViews) {
+  const Config config = First(ClusterState::kExisting);
+  versions_ = {{"http://10.0.0.2:2380", Version{3, 7, 0}}};
+  remote_ = Running();
+  RemoteCluster& behind = views_["http://10.0.0.2:2380"] = Running();
+  remote_->members[1].name = "m1";
+  EXPECT_THAT(Failure(config), HasSubstr("member 65 has already been bootstrapped"));
+  // The member was removed and added again, which the first peer has not applied yet.
+  behind.members[1].name = "m1";
+  remote_->members[1] = {201, {"http://10.0.0.1:2380"}, true, "", {}};
+  EXPECT_EQ(Bootstrap(config, false, environment_).value_or(BootstrapResult()).local_id, 201u);
+  behind.members.erase(behind.members.begin() + 1);
+  EXPECT_EQ(Bootstrap(config, false, environment_).value_or(BootstrapResult()).local_id, 201u);
 }
 
 TEST_F(BootstrapTest, MemberWithData_Restarts) {

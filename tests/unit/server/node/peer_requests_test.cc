@@ -138,10 +138,14 @@ std::string JoinBody(const std::string& peer_url) {
 class JoinRequestsTest : public PeerRequests {
  protected:
   JoinRequestsTest() : PeerRequests(Options()) {}
+  explicit JoinRequestsTest(const SimCluster::Options& options) : PeerRequests(options) {}
 
   static SimCluster::Options Options() {
     SimCluster::Options options{.members = 3, .seed = 61};
-    options.node.accept_join_requests = true;
+    for (uint64_t i = 0; i < 3; ++i) {
+      options.node.founders.members.push_back(
+          {i + 1, {"http://127.0.0.1:" + std::to_string(10000 + i)}, false, "", {}});
+    }
     return options;
   }
   PeerAnswer Join(const std::string& url) {
@@ -154,7 +158,7 @@ class JoinRequestsTest : public PeerRequests {
   }
 };
 
-TEST_F(JoinRequestsTest, ANewMemberBecomesALearner_Once) {
+TEST_F(JoinRequestsTest, ANewMemberBecomesALearner_WithANewIdEachTime) {
   cluster_.RunFor(seconds(6));  // the members count as connected only after this time
   const PeerAnswer answer = Join("http://127.0.0.1:10009");
   EXPECT_EQ(answer.status, 200);
@@ -164,7 +168,10 @@ TEST_F(JoinRequestsTest, ANewMemberBecomesALearner_Once) {
       std::find_if(members.begin(), members.end(), [](const Member& m) { return m.is_learner; });
   ASSERT_NE(added, members.end());
   EXPECT_EQ(added->peer_urls, std::vector<std::string>{"http://127.0.0.1:10009"});
-  EXPECT_EQ(MembersIn(Join("http://127.0.0.1:10009")), members);
+  // It may have acknowledged entries under the first ID, although it has not published its name.
+  const std::vector<Member> again = MembersIn(Join("http://127.0.0.1:10009"));
+  EXPECT_EQ(again.size(), 4u);
+  for (const Member& member : again) EXPECT_NE(member.id, added->id);
   // --max-learners. It can try again once the first one votes.
   const PeerAnswer second = Join("http://127.0.0.1:10010");
   EXPECT_EQ(second.status, 503);
@@ -185,6 +192,38 @@ TEST_F(JoinRequestsTest, AMemberThatHasLostItsDataIsReplaced) {
     EXPECT_NE(member.id, old_id);
     EXPECT_EQ(member.is_learner, member.peer_urls == std::vector<std::string>{url});
   }
+}
+
+TEST_F(JoinRequestsTest, MemberWithoutAMajority_AdmitsNobody) {
+  const size_t left = *cluster_.Leader();
+  cluster_.Crash((left + 1) % 3);
+  cluster_.Crash((left + 2) % 3);
+  const PeerAnswer answer = Ask(left, "POST", "/members/join", JoinBody("http://127.0.0.1:10009"));
+  EXPECT_EQ(answer.status, 503);
+  EXPECT_THAT(answer.body, HasSubstr("no majority"));
+}
+
+// A cluster of three that has grown from one founder, as kvd 0.2 allowed.
+class SoleFounderTest : public JoinRequestsTest {
+ protected:
+  SoleFounderTest() : JoinRequestsTest(WithOneFounder()) {}
+
+  static SimCluster::Options WithOneFounder() {
+    SimCluster::Options options = Options();
+    options.node.founders.members.resize(1);
+    return options;
+  }
+};
+
+TEST_F(SoleFounderTest, FurtherMember_IsRefused_ButALostOneIsReplaced) {
+  cluster_.RunFor(seconds(6));
+  const PeerAnswer further = Join("http://127.0.0.1:10009");
+  EXPECT_EQ(further.status, 412);
+  EXPECT_THAT(further.body, HasSubstr("--initial-cluster lists 1 of what would be 4 members"));
+  const size_t lost = *cluster_.Leader() == 1 ? 2 : 1;
+  cluster_.Crash(lost);
+  cluster_.RunFor(seconds(6));
+  EXPECT_EQ(MembersIn(Join("http://127.0.0.1:" + std::to_string(10000 + lost))).size(), 3u);
 }
 
 TEST_F(JoinRequestsTest, WrongRequestsChangeNothing) {

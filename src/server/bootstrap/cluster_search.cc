@@ -1,0 +1,93 @@
+#include "server/bootstrap/cluster_search.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "base/log.h"
+#include "base/mutant.h"
+#include "base/strings.h"
+
+namespace kvd::server::bootstrap_internal {
+namespace {
+
+constexpr Duration kSurveyTimeout = std::chrono::seconds(1);
+constexpr Duration kJoinTimeout = std::chrono::seconds(15);
+
+}  // namespace
+
+ClusterSearch::ClusterSearch(const Config& config, const UrlsMap& founders,
+                             const BootstrapEnvironment& environment)
+    : environment_(environment),
+      own_urls_(ToStrings(config.advertise_peer_urls)),
+      skipped_(own_urls_.begin(), own_urls_.end()) {
+  for (const auto& [name, urls] : founders) {
+    for (const Url& url : urls) (name == config.name ? skipped_ : listed_).insert(url.ToString());
+  }
+}
+
+void ClusterSearch::Learn(const std::vector<std::string>& peer_urls) {
+  for (const std::string& url : peer_urls) {
+    if (!listed_.contains(url) && !skipped_.contains(url)) unlisted_.insert(url);
+  }
+}
+
+const Member* ClusterSearch::FindOwn(const RemoteCluster& cluster) const {
+  for (const Member& member : cluster.members) {
+    const auto shared = std::find_first_of(member.peer_urls.begin(), member.peer_urls.end(),
+                                           own_urls_.begin(), own_urls_.end());
+    if (shared != member.peer_urls.end()) return &member;
+  }
+  return nullptr;
+}
+
+absl::StatusOr<std::vector<ClusterSearch::View>> ClusterSearch::Survey() {
+  std::vector<std::string> urls(listed_.begin(), listed_.end());
+  urls.insert(urls.end(), unlisted_.begin(), unlisted_.end());
+  std::vector<View> views;
+  for (const std::string& url : urls) {
+    absl::StatusOr<RemoteCluster> cluster = environment_.fetch_cluster({url}, kSurveyTimeout);
+    if (absl::IsCancelled(cluster.status())) return cluster.status();
+    if (!cluster.ok()) continue;
+    const Member* own = FindOwn(*cluster);
+    if (own != nullptr && used_ids_.insert(own->id).second) former_id_ = own->id;
+    for (const Member& member : cluster->members) {
+      if (&member != own) Learn(member.peer_urls);
+    }
+    views.push_back({url, *std::move(cluster)});
+  }
+  return views;
+}
+
+absl::StatusOr<Admission> ClusterSearch::Join(const std::vector<View>& views) {
+  for (const View& view : views) {
+    if (view.cluster.cluster_id == views.front().cluster.cluster_id) continue;
+    return absl::UnavailableError(base::StrCat("the members at ", views.front().url, " and ", view.url,
+                                               " belong to different clusters"));
+  }
+  absl::Status failure;
+  for (const View& view : views) {
+    absl::StatusOr<Admission> admission = JoinAt(view);
+    if (admission.ok() || absl::IsCancelled(admission.status())) return admission;
+    if (failure.ok() || absl::IsFailedPrecondition(failure)) failure = admission.status();
+  }
+  return failure;
+}
+
+absl::StatusOr<Admission> ClusterSearch::JoinAt(const View& view) {
+  absl::StatusOr<RemoteCluster> joined = environment_.ask_to_join({view.url}, former_id_, kJoinTimeout);
+  if (!joined.ok()) return joined.status();
+  const Member* own = FindOwn(*joined);
+  if (own == nullptr) return absl::UnavailableError("the cluster has not added this member");
+  // kvd 0.2 returns the existing ID if its own view does not show that the member has started.
+  if (used_ids_.contains(own->id) && !KVD_MUTANT("auto_takes_old_id")) {
+    return absl::UnavailableError(
+        base::StrCat(view.url, " offers the existing ID ", base::HexId(own->id),
+                     ", under which this member may have run before; remove it with `kvctl member remove ",
+                     base::HexId(own->id), "`"));
+  }
+  const uint64_t local_id = own->id;
+  return Admission{*std::move(joined), local_id};
+}
+
+}  // namespace kvd::server::bootstrap_internal

@@ -1,0 +1,39 @@
+// The members that --initial-cluster lists, for a member that runs with --initial-cluster-state=auto. If all of
+// them lose their data, they found the cluster again. So they must be a majority of it (decision 27).
+//
+// Thread-safety: values and pure functions.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/membership/member.h"
+
+namespace kvd::server {
+
+struct ClusterView;  // server/membership/cluster.h
+
+// On the peer port of a founder without data: see server/node/founder_notices.h.
+inline constexpr std::string_view kFounderNoticePath = "/members/running";
+
+struct Founders {
+  std::vector<Member> members =
+      {};  // with the IDs that they have in a new cluster; empty without the setting
+
+  // Of the cluster that they found.
+  uint64_t cluster_id() const;
+  // Whether a founder has one of these peer URLs.
+  bool Lists(const std::vector<std::string>& peer_urls) const;
+  // The members of `view` that are not founders.
+  size_t CountUnlisted(const ClusterView& view) const;
+  // Whether the founders are a majority beside so many other members.
+  bool Outnumber(size_t unlisted) const { return members.size() > unlisted; }
+};
+
+// A member of `view` with one of these peer URLs; null if there is none.
+const Member* FindByPeerUrls(const ClusterView& view, const std::vector<std::string>& peer_urls);
+
+}  // namespace kvd::server
