@@ -1,4 +1,8 @@
 // member leave.
+#include <algorithm>
+#include <string>
+#include <string_view>
+
 #include "base/log.h"
 #include "base/strings.h"
 #include "command.h"
@@ -9,6 +13,52 @@
 namespace kvd::ctl {
 namespace {
 
+// The member that all endpoints belong to.
+Exit FindMemberOfEndpoints(Client& client, etcdserverpb::ResponseHeader* member) {
+  etcdserverpb::StatusResponse response;
+  const grpc::Status status = client.Call(&etcdserverpb::Maintenance::Stub::Status,
+                                          etcdserverpb::StatusRequest(), &response, Retry::kRead);
+  if (!status.ok()) return FailedCall(status);
+  *member = response.header();
+  if (client.endpoints().size() == 1) return Success();
+  for (const std::string& endpoint : client.endpoints()) {
+    const bool responds = client.Probe(endpoint, &response).ok();
+    if (responds && response.header().member_id() == member->member_id()) continue;
+    return Fail(kExitError, base::StrCat("no member has left: ",
+                                         responds ? "the endpoints belong to several members"
+                                                  : base::StrCat(endpoint, " does not respond"),
+                                         "; pass only the endpoint of the member that is to leave"));
+  }
+  return Success();
+}
+
+bool IsLoopbackEndpoint(std::string_view endpoint) {
+  if (endpoint.starts_with("unix")) return true;
+  if (const size_t scheme = endpoint.find("://"); scheme != std::string_view::npos)
+    endpoint.remove_prefix(scheme + 3);
+  return endpoint.starts_with("127.") || endpoint.starts_with("localhost:") || endpoint.starts_with("[::1]:");
+}
+
+Exit FindMemberOfPod(Client& client, const StatefulSetPod& pod, etcdserverpb::ResponseHeader* member) {
+  // A member on a loopback address runs in this pod, whatever its name is.
+  if (std::all_of(client.endpoints().begin(), client.endpoints().end(), IsLoopbackEndpoint)) {
+    return FindMemberOfEndpoints(client, member);
+  }
+  etcdserverpb::MemberListResponse list;
+  if (const grpc::Status status = MemberChanges(client).List(&list); !status.ok()) return FailedCall(status);
+  *member = list.header();
+  int matches = 0;
+  for (const etcdserverpb::Member& listed : list.members()) {
+    if (!pod.Runs(listed.name(), {listed.peerurls().begin(), listed.peerurls().end()})) continue;
+    member->set_member_id(listed.id());
+    ++matches;
+  }
+  if (matches == 1) return Success();
+  return Fail(kExitError, base::StrCat("no member has left: ", matches,
+                                       " members have the name or the host name of the pod ", pod.name,
+                                       "; pass the member's loopback address as the endpoint"));
+}
+
 class LeaveCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
@@ -17,6 +67,7 @@ class LeaveCommand final : public Command {
   }
 
   Exit Run(Session& session, const std::vector<std::string>&) override {
+    etcdserverpb::ResponseHeader leaving;
     if (if_scaled_down_) {
       const absl::StatusOr<StatefulSetPod> pod = ReadStatefulSetPod(session.options(), session.env());
       if (!pod.ok()) return Fail(kExitError, std::string(pod.status().message()));
@@ -25,17 +76,15 @@ class LeaveCommand final : public Command {
                       << " replicas, and this is pod " << pod->number << "\n";
         return Success();
       }
+      if (Exit found = FindMemberOfPod(session.client(), *pod, &leaving); !found.ok()) return found;
+    } else if (Exit found = FindMemberOfEndpoints(session.client(), &leaving); !found.ok()) {
+      return found;
     }
-    // The member that answers is the one that leaves.
-    etcdserverpb::StatusResponse member;
-    grpc::Status status = session.client().Call(&etcdserverpb::Maintenance::Stub::Status,
-                                                etcdserverpb::StatusRequest(), &member, Retry::kRead);
-    if (!status.ok()) return FailedCall(status);
-    const uint64_t id = member.header().member_id();
+    const uint64_t id = leaving.member_id();
     MemberChanges changes(session.client());
-    if (status = changes.Remove(id); !status.ok()) return FailedCall(status);
+    if (const grpc::Status status = changes.Remove(id); !status.ok()) return FailedCall(status);
     session.out() << "Member " << base::HexId(id) << " has left the cluster "
-                  << base::HexId(member.header().cluster_id()) << "\n";
+                  << base::HexId(leaving.cluster_id()) << "\n";
     return Success();
   }
 
@@ -46,7 +95,7 @@ class LeaveCommand final : public Command {
 }  // namespace
 
 std::vector<CommandEntry> LeaveCommands() {
-  return {{"member leave", "", "remove the member that answers",
+  return {{"member leave", "", "remove the member at the endpoint",
            [] { return std::make_unique<LeaveCommand>(); }}};
 }
 

@@ -1,5 +1,6 @@
 #include "stateful_set.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -33,6 +34,7 @@ absl::StatusOr<StatefulSetPod> ParsePodName(const std::string& name) {
   if (dash == std::string::npos || dash == 0 || !absl::SimpleAtoi(name.substr(dash + 1), &pod.number)) {
     return NoPod(base::StrCat("its name is \"", name, "\""));
   }
+  pod.name = name;
   pod.set = name.substr(0, dash);
   return pod;
 }
@@ -44,6 +46,14 @@ absl::Status FromHttp(int status, const std::string& body) {
 }
 
 }  // namespace
+
+bool StatefulSetPod::Runs(std::string_view member_name, const std::vector<std::string>& peer_urls) const {
+  return member_name == name ||
+         std::any_of(peer_urls.begin(), peer_urls.end(), [this](const std::string& url) {
+           return url.find(base::StrCat("://", name, ".")) != std::string::npos ||
+                  url.find(base::StrCat("://", name, ":")) != std::string::npos;
+         });
+}
 
 absl::StatusOr<StatefulSetPod> ReadStatefulSetPod(const GlobalOptions& options, const Environment& env) {
   const std::string host = env("KUBERNETES_SERVICE_HOST").value_or("");

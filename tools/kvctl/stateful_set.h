@@ -5,6 +5,8 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "options.h"
@@ -12,6 +14,7 @@
 namespace kvd::ctl {
 
 struct StatefulSetPod {
+  std::string name;      // of the pod
   std::string set;       // the name of the StatefulSet
   int64_t number = 0;    // of this pod, from its name
   int64_t first = 0;     // the number of the set's first pod
@@ -20,6 +23,9 @@ struct StatefulSetPod {
   // Whether the set is to go on without this pod. With 0 replicas it is switched off, and goes on with all of them
   // later.
   bool IsSurplus() const { return replicas > 0 && number >= first + replicas; }
+  // Whether a member with this name and these peer URLs is the one of this pod: it has the pod's name, or a URL with
+  // the pod's host name.
+  bool Runs(std::string_view member_name, const std::vector<std::string>& peer_urls) const;
 };
 
 // Needs a service account that may get the StatefulSet. Errors: kFailedPrecondition outside of such a pod;

@@ -13,5 +13,6 @@ if(NOT KVD_SANITIZE MATCHES "thread")
       migrate_settings_test.cc
       printer_test.cc
       space_report_test.cc
+      stateful_set_test.cc
     DEPS kvctl_lib kvd_proto)
 endif()
