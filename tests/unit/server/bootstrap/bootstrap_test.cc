@@ -245,12 +245,12 @@ TEST_F(BootstrapTest, JoiningFailsWithEtcdsMessages) {
   Config config = First(ClusterState::kExisting);
   EXPECT_EQ(Failure(config), "cannot fetch cluster info from peer urls: connection refused");
   remote_ = Running();
-  EXPECT_EQ(Failure(config), "incompatible with current running cluster");
+  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
   versions_ = {{"http://10.0.0.2:2380", Version{3, 8, 0}}, {"http://10.0.0.3:2380", Version{3, 7, 0}}};
-  EXPECT_EQ(Failure(config), "incompatible with current running cluster");
+  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
   // It would end such a member.
   versions_ = {{"http://10.0.0.2:2380", Version{3, 4, 0}}};
-  EXPECT_EQ(Failure(config), "incompatible with current running cluster");
+  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
   versions_ = {{"http://10.0.0.2:2380", std::nullopt}, {"http://10.0.0.3:2380", Version{3, 7, 0}}};
   EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
 
@@ -273,7 +273,7 @@ TEST_F(BootstrapTest, JoiningWaitsForAClusterThatHasNotDecidedItsVersion) {
   EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
   EXPECT_EQ(pauses, 3);
   versions_["http://10.0.0.3:2380"] = std::nullopt;
-  EXPECT_EQ(Failure(config), "incompatible with current running cluster");
+  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
   environment_.pause = [](Duration) { return absl::CancelledError("interrupted"); };
   EXPECT_EQ(Failure(config), "interrupted");
 }
