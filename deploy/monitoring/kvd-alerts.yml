@@ -144,6 +144,24 @@ groups:
           summary: "{{ $labels.job }} has raised the alarm {{ $labels.alarm_type }}."
           description: NOSPACE refuses writes, CORRUPT also other requests.
 
+      - alert: KvdMemberRepairedItself
+        expr: time() - kvd_self_repair_last_timestamp_seconds{job=~".*(kvd|etcd).*"} < 6 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has replaced its database by a snapshot of the leader."
+          description: The database was damaged or differed from that of the majority. Check the disk and the memory.
+
+      - alert: KvdMemberRepairsItselfOften
+        expr: |
+          max_over_time(kvd_self_repairs_total{job=~".*(kvd|etcd).*"}[1d])
+            - min_over_time(kvd_self_repairs_total{job=~".*(kvd|etcd).*"}[1d]) >= 3
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has replaced its database {{ $value }} times within a day."
+          description: Its disk or its memory is probably failing. Replace the member.
+
       - alert: KvdMemoryShort
         expr: rate(kvd_memory_refusals_total{job=~".*(kvd|etcd).*"}[5m]) > 0
         for: 5m

@@ -99,8 +99,7 @@ class MemberImpl final : public Member {
       if (!Settle(why.ok() ? Status(Code::kFailedPrecondition, "the member was removed") : status) && on_end_)
         on_end_(status);
     };
-    absl::StatusOr<std::unique_ptr<MemberServer>> started =
-        MemberServer::Start(std::move(config), std::move(options));
+    absl::StatusOr<std::unique_ptr<MemberServer>> started = MemberServer::Start(config, options);
     if (!started.ok()) return FromAbsl(started.status());
     server_ = *std::move(started);
     settled_.WaitForNotification();

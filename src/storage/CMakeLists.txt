@@ -3,6 +3,7 @@ kvd_room(storage
     apply.cc
     bulk_loader.cc
     compaction_hash.cc
+    fail_stop.cc
     hash.cc
     history.cc
     history_census.cc

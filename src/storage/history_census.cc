@@ -1,11 +1,11 @@
 #include "storage/history_census.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <iterator>
 
 #include "base/check.h"
 #include "base/log.h"
+#include "storage/fail_stop.h"
 
 namespace kvd::storage {
 namespace {
@@ -23,7 +23,7 @@ void FailIncompleteRead(std::string_view what, Tally read, Tally expected) {
           {"records", read.records}, {"expected-records", expected.records},
           {"revision-sum", read.revision_sum}, {"expected-revision-sum", expected.revision_sum},
           {"advice", kDamageAdvice});
-  std::abort();
+  StopForDamage();
 }
 
 void HistoryCensus::Reset(int64_t compact_revision) {

@@ -28,6 +28,7 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "storage/bulk_loader.h"
+#include "storage/fail_stop.h"
 #include "storage/history_census.h"
 #include "storage/records.h"
 #include "storage/rocks_files.h"
@@ -48,8 +49,7 @@ std::string_view ToView(const rocksdb::Slice& s) {
 [[noreturn]] void FailStop(std::string_view operation, const rocksdb::Status& status) {
   KVD_LOG(kFatal, "storage engine failed; stopping", {"operation", operation}, {"error", status.ToString()},
           {"advice", kDamageAdvice});
-  base::FlushLogging();
-  std::abort();
+  StopForDamage();
 }
 
 void MustSucceed(std::string_view operation, const rocksdb::Status& status) {

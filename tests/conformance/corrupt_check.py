@@ -13,7 +13,7 @@ from lib.load import Load
 from lib.members import recover
 
 INTERVAL = 1
-FLAGS = ("--corrupt-check-time", f"{INTERVAL}s", "--feature-gates", "CompactHashCheck=true",
+FLAGS = ("--self-repair=false", "--corrupt-check-time", f"{INTERVAL}s", "--feature-gates", "CompactHashCheck=true",
          "--compact-hash-check-time", f"{INTERVAL}s")
 QUIET_SECONDS = int(os.environ.get("CORRUPT_CHECK_SECONDS", "8"))
 # The interval, a second comparison that confirms the first one, and the time that a follower needs to catch up.

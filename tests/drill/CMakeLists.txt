@@ -27,6 +27,13 @@ add_test(NAME drill COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/dri
   --short --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)
 
+add_test(NAME drill_self_repair_short COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_self_repair_short PROPERTIES LABELS drill TIMEOUT 300)
+add_test(NAME drill_self_repair_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
+  --rounds 100 --megabytes 1000 --within 30 --slow-cases --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_self_repair_long PROPERTIES LABELS "drill;long" TIMEOUT 7200 RUN_SERIAL TRUE)
+
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.
 if(NOT KVD_SANITIZE)

@@ -128,6 +128,8 @@ std::vector<Flag> MemberFlags() {
        "Whether the NOSPACE alarm goes by itself once there is room; etcd's waits for \"alarm disarm\".", ""},
       {"no-space-compaction", kMember, FIELD(BoolField, no_space_compaction), kActive,
        "Whether the leader compacts what is older than ten minutes while there is no space.", ""},
+      {"self-repair", kMember, FIELD(BoolField, self_repair), kActive,
+       "Whether a member whose database is damaged or differs replaces it by a snapshot of the leader.", ""},
       {"memory-limit", kMember, CustomField{SetMemoryLimit, GetMemoryLimit}, kActive,
        "Memory of the process, such as 4GiB; requests beyond it are refused. Empty: 70% of the machine's or "
        "container's; 0: no limit.",

@@ -4,6 +4,7 @@ kvd_part(server disk
     conf_state_codec.cc
     data_version.cc
     database_import.cc
+    database_repair.cc
     databases.cc
     etcd_directory.cc
     force_new_cluster.cc
@@ -11,6 +12,7 @@ kvd_part(server disk
     log_records.cc
     member_disk.cc
     received_snapshots.cc
+    repair_record.cc
     restored_member.cc
     snapshot_file.cc
     snapshot_files.cc

@@ -177,7 +177,7 @@ absl::StatusOr<bool> ReceivedSnapshots::Recover(const raft::SnapshotMeta& meta) 
   return true;
 }
 
-absl::Status ReceivedSnapshots::RemoveLeftOver(bool keep_received) {
+absl::Status ReceivedSnapshots::RemoveLeftOver(bool keep_received, std::set<std::string> kept) {
   if (!keep_received) {
     absl::StatusOr<std::vector<std::string>> files = fs_.List(options_.snap_dir);
     if (!files.ok()) return files.status();
@@ -190,7 +190,6 @@ absl::Status ReceivedSnapshots::RemoveLeftOver(bool keep_received) {
   }
   absl::StatusOr<std::vector<std::string>> names = fs_.List(options_.backend_dir);
   if (!names.ok()) return names.status();
-  std::set<std::string> kept;
   for (const std::string& name : *names) {
     if (!name.starts_with(kRecordPrefix)) continue;
     if (keep_received && !name.ends_with(kUnfinishedSuffix)) {

@@ -19,6 +19,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -68,8 +69,8 @@ class ReceivedSnapshots {
   // there is none.
   absl::StatusOr<bool> Recover(const raft::SnapshotMeta& meta);
   // Removes what an earlier process has left. With `keep_received`, the databases of received snapshots stay:
-  // the log, which may refer to one, has not been read yet.
-  absl::Status RemoveLeftOver(bool keep_received);
+  // the log, which may refer to one, has not been read yet. The databases with the numbers in `kept` stay too.
+  absl::Status RemoveLeftOver(bool keep_received, std::set<std::string> kept = {});
 
  private:
   struct Received {

@@ -15,7 +15,10 @@ kvd_part(server member
     path_checks.cc
     peer_metrics.cc
     reserved_ports.cc
+    process_restart.cc
+    repair_port.cc
     run_member.cc
+    self_repair.cc
     thread_delays.cc
     v2_guard.cc
   DEPS kvd_base kvd_server_config

@@ -25,6 +25,7 @@
 #include "server/member/node_metrics.h"
 #include "server/member/part_options.h"
 #include "server/member/peer_metrics.h"
+#include "server/member/self_repair.h"
 #include "server/member/v2_guard.h"
 #include "server/membership/version.h"
 #include "server/metrics/metrics.h"
@@ -43,7 +44,8 @@ constexpr base::Nanos kArchiveLimit = std::chrono::seconds(3);
 }  // namespace
 
 struct MemberServer::Impl {
-  Impl(Config settings, Options given) : config(std::move(settings)), options(std::move(given)) {}
+  Impl(Config settings, Options given, std::shared_ptr<SelfRepair> self_repair)
+      : config(std::move(settings)), options(std::move(given)), repair(std::move(self_repair)) {}
   ~Impl();
 
   absl::Status Start();
@@ -56,6 +58,7 @@ struct MemberServer::Impl {
 
   const Config config;
   const Options options;
+  const std::shared_ptr<SelfRepair> repair;
   base::FileSystem& fs = base::PosixFileSystem();
   base::MetricRegistry metrics;
   base::MemoryBudget memory{options.memory.limit};
@@ -150,8 +153,10 @@ absl::Status MemberServer::Impl::Start() {
         absl::StrCat(why, "; to join them: `", RecoverCommand(config, {}, 0), "`")));
   };
   events.on_fenced = [this] {
-    End(WithOthersData(absl::StrCat("the data of this member, ", base::HexId(node->member_id()),
-                                    ", differ from those of the majority")));
+    const std::string why = absl::StrCat("the data of this member, ", base::HexId(node->member_id()),
+                                         ", differ from those of the majority");
+    End(repair->OnFenced() ? absl::AbortedError(absl::StrCat(why, "; its next start replaces its database"))
+                           : WithOthersData(why));
   };
   node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), *disk,
                                 std::move(*state), how->members, *peers, std::move(events));
@@ -163,6 +168,7 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectPeerMetrics(*node, *peers, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectFeatureMetrics(config, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectMemoryMetrics(memory, sink); });
+  metrics.AddCollector([this](base::MetricSink& sink) { repair->Collect(sink); });
   threads.MeasureDelaysIn(metrics);
   gate = std::make_unique<Gate>(*node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
                                                    .jwt = credentials.jwt.get()});
@@ -190,6 +196,7 @@ absl::Status MemberServer::Impl::Start() {
   start.ports().ReleaseForClients();
   if (absl::Status listening = clients->Listen(credentials.client_tls); !listening.ok()) return listening;
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
+  repair->OnStarted(node->cluster(), threads.background);
   node->Start();
   if (backup != nullptr) backup->Start();
   compactors = StartAutomaticCompaction(*gate, threads.background,
@@ -225,10 +232,18 @@ MemberServer::MemberServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) 
 
 MemberServer::~MemberServer() = default;
 
-absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(Config config, Options options) {
-  auto impl = std::make_unique<Impl>(std::move(config), std::move(options));
-  if (absl::Status started = impl->Start(); !started.ok()) return started;
-  return std::unique_ptr<MemberServer>(new MemberServer(std::move(impl)));
+absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& config,
+                                                                  const Options& options) {
+  const auto repair = std::make_shared<SelfRepair>(config, options);
+  // The second attempt follows the repair of a database with which the first could not start.
+  for (bool first = true;; first = false) {
+    if (absl::Status repaired = repair->RunIfRequested(); !repaired.ok()) return repaired;
+    auto impl = std::make_unique<Impl>(config, options, repair);
+    const absl::Status started = impl->Start();
+    if (started.ok()) return std::unique_ptr<MemberServer>(new MemberServer(std::move(impl)));
+    impl.reset();
+    if (!first || !repair->RequestIfUnusable(started)) return started;
+  }
 }
 
 const net::MethodTable& MemberServer::methods() const {

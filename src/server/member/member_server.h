@@ -2,7 +2,7 @@
 //
 //   MemberServer::Options options;
 //   options.on_end = [&](const absl::Status& why) { ... };
-//   absl::StatusOr<std::unique_ptr<MemberServer>> member = MemberServer::Start(config, std::move(options));
+//   absl::StatusOr<std::unique_ptr<MemberServer>> member = MemberServer::Start(config, options);
 //   ...
 //   (*member)->Stop();
 //
@@ -55,14 +55,18 @@ class MemberServer {
     // Clients are served from now on.
     std::function<void()> on_ready = nullptr;
     // The member has ended by itself, and is to be stopped. OK: it was removed from the cluster. Otherwise,
-    // why it cannot go on.
+    // why it cannot go on. kAborted: its data differ from those of the others, and its next start repairs it.
     std::function<void(const absl::Status& why)> on_end = nullptr;
+    // The database has turned out to be damaged, and the next start repairs it. The member cannot be stopped, so
+    // this function has to replace the process. If it is null or returns, the process aborts.
+    std::function<void()> restart = nullptr;
   };
 
   // Starts the member that `config` describes (REQUIRES: Validate(config) is OK) and returns when it takes
   // part in its cluster. It serves clients once there is a leader: see on_ready. Errors: the message says
   // what is wrong with the settings, the data directory or the cluster, and what to do; kCancelled.
-  static absl::StatusOr<std::unique_ptr<MemberServer>> Start(Config config, Options options);
+  // A member with a damaged database first repairs itself (self_repair.h), which waits for the others.
+  static absl::StatusOr<std::unique_ptr<MemberServer>> Start(const Config& config, const Options& options);
   ~MemberServer();  // Stop()s, and waits as long as that takes
   MemberServer(const MemberServer&) = delete;
   MemberServer& operator=(const MemberServer&) = delete;

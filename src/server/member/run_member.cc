@@ -23,6 +23,7 @@
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
+#include "server/member/process_restart.h"
 
 namespace kvd::server {
 namespace {
@@ -80,10 +81,12 @@ class StopEvents {
   int signal_fd() const { return signal_fd_; }
   // The member has ended by itself. Any thread.
   void SetEnded() const { eventfd_write(end_fd_, 1); }
-  // Blocks until one of the two has come. Returns the signal, or 0.
-  int Wait() const {
+  // Blocks until one of the two has come. Returns the signal, or 0. A pending signal would survive a restart,
+  // but one that has been read would not.
+  int Wait(ProcessRestart& restart) const {
     pollfd fds[] = {{signal_fd_, POLLIN, 0}, {end_fd_, POLLIN, 0}};
     while (poll(fds, 2, -1) < 0) KVD_CHECK(errno == EINTR, "both descriptors are open");
+    if (fds[0].revents != 0) restart.Forbid();
     signalfd_siginfo info{};
     if (fds[0].revents == 0 || read(signal_fd_, &info, sizeof(info)) != sizeof(info)) return 0;
     return static_cast<int>(info.ssi_signo);
@@ -102,26 +105,32 @@ void NotifyReady() {
 
 // Returns the exit code.
 int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, const StopEvents& stop,
-                    int* signal_out) {
+                    ProcessRestart& restart, int* signal_out) {
   std::atomic<bool> failed{false};
+  std::atomic<bool> repairs{false};
   MemberServer::Options options;
   options.descriptors = descriptors;
   options.memory = PrepareMemory(config.memory_limit);
   options.cancel_fd = stop.signal_fd();
   options.on_ready = NotifyReady;
+  options.restart = [&restart] { restart.Restart(); };
   options.on_end = [&](const absl::Status& why) {
-    if (!why.ok()) {
-      KVD_LOG(kFatal, base::FromAbsl(why.message()));
-      failed = true;
+    if (absl::IsAborted(why)) {
+      KVD_LOG(kError, base::FromAbsl(why.message()));
+      repairs = true;
+    } else {
+      restart.Forbid();
+      if (!why.ok()) KVD_LOG(kFatal, base::FromAbsl(why.message()));
     }
+    failed = !why.ok();
     stop.SetEnded();
   };
-  absl::StatusOr<std::unique_ptr<MemberServer>> member = MemberServer::Start(config, std::move(options));
+  absl::StatusOr<std::unique_ptr<MemberServer>> member = MemberServer::Start(config, options);
   if (!member.ok() && !absl::IsCancelled(member.status())) {
     KVD_LOG(kFatal, base::FromAbsl(member.status().message()));
     return 1;
   }
-  *signal_out = stop.Wait();
+  *signal_out = stop.Wait(restart);
   if (*signal_out != 0) {
     KVD_LOG(kInfo, "received signal; shutting down", {"signal", strsignal(*signal_out)});
   }
@@ -131,14 +140,16 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
     // exit() would destroy static objects that the blocked thread and the open database use.
     on_exit([](int code, void*) { _exit(code); }, nullptr);
   }
+  if (repairs) restart.Restart();
   return failed ? 1 : 0;
 }
 
 }  // namespace
 
-int RunMember(const ParseResult& parsed, int* signal_out) {
+int RunMember(const ParseResult& parsed, std::vector<std::string> argv, int* signal_out) {
   *signal_out = 0;
   const StopEvents stop;  // before there is another thread, which would not have the signals blocked
+  ProcessRestart restart(std::move(argv));
   signal(SIGPIPE, SIG_IGN);
   // Programs that rotate logs send it. The audit log notices by itself that its file was renamed.
   if (!parsed.config.audit_log.empty()) signal(SIGHUP, SIG_IGN);
@@ -160,7 +171,7 @@ int RunMember(const ParseResult& parsed, int* signal_out) {
 
   int code = 1;
   if (const auto descriptors = PrepareDescriptors(); descriptors.ok()) {
-    code = RunUntilStopped(parsed.config, *descriptors, stop, signal_out);
+    code = RunUntilStopped(parsed.config, *descriptors, stop, restart, signal_out);
     // After a failure, the last line of the log is its cause.
     if (code == 0) KVD_LOG(kInfo, "closed kvd server");
   } else {

@@ -4,12 +4,16 @@
 // Thread-safety: RunMember once, from the process's first thread, before any other is started.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "server/config/config.h"
 
 namespace kvd::server {
 
 // Returns the exit code: 0 after an orderly stop or the member's removal from its cluster, 1 if it could not
-// start or go on (the log says why). `signal_out` gets the signal that stopped it, or 0.
-int RunMember(const ParseResult& parsed, int* signal_out);
+// start or go on (the log says why). `signal_out` gets the signal that stopped it, or 0. For a self-repair the
+// process runs the program again, with `argv`.
+int RunMember(const ParseResult& parsed, std::vector<std::string> argv, int* signal_out);
 
 }  // namespace kvd::server

@@ -12,9 +12,14 @@ kvd_part(server node
     membership_changes.cc
     node.cc
     own_membership.cc
+    peer_io.cc
     peer_link.cc
     peer_requests.cc
     raft_messages.cc
+    repair_client.cc
+    repair_permits.cc
+    repair_request.cc
+    snapshot_checks.cc
     snapshot_transfer.cc
     space_guard.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_limits kvd_server_membership kvd_server_replica

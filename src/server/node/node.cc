@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "server/node/repair_permits.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 
@@ -191,12 +192,15 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                             .on_removed = std::move(events.on_removed),
                             .on_failed = std::move(events.on_failed)},
       cluster_, network, *access_, executors.apply, executors.background);
+  repairs_ = std::make_unique<RepairPermits>(
+      RepairPermits::Parts{cluster_, alarms_, lessor_, *replica_, network, executors.consensus, *history_});
   peer_requests_ =
       std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
                                                          .cluster = cluster_,
                                                          .hashes = hashes_,
                                                          .members = *members_,
                                                          .joins = *joins_,
+                                                         .repairs = *repairs_,
                                                          .leases = *leases_,
                                                          .version = *version_,
                                                          .can_fence = corruption_->compares_data()});

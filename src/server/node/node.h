@@ -188,6 +188,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<JoinRequests> joins_;
   std::unique_ptr<FounderNotices> founder_notices_;
+  std::unique_ptr<RepairPermits> repairs_;
   std::unique_ptr<LeaseKeeper> leases_;
   std::unique_ptr<LogTrimmer> log_trimmer_;
   std::unique_ptr<SpaceGuard> space_;

@@ -11,6 +11,7 @@
 #include "net/io_thread.h"
 #include "net/peer/peer_transport.h"
 #include "raftpb/raft.pb.h"
+#include "server/node/peer_io.h"
 #include "server/node/peer_paths.h"
 #include "server/node/raft_messages.h"
 #include "server/node/snapshot_transfer.h"
@@ -36,79 +37,6 @@ class ImageSource final : public net::SnapshotSource {
   std::unique_ptr<SnapshotImage::Reader> reader_;
 };
 
-// Writes an incoming snapshot to a file, and gives the complete file to SnapshotTransfer. The file is not
-// synced: after a crash the leader sends another snapshot.
-class FileSink final : public net::SnapshotSink {
- public:
-  FileSink(base::FileSystem& fs, base::Executor& files, SnapshotTransfer& snapshots, raft::Message message)
-      : state_(std::make_shared<State>(fs, files, snapshots, std::move(message))) {}
-  ~FileSink() override {
-    // The file is removed with the last reference to it, which SnapshotTransfer may hold.
-    base::Executor& files = state_->files;
-    files.Post([state = std::move(state_)]() mutable { state.reset(); });
-  }
-
-  void Write(std::string bytes, WriteDone done) override {
-    state_->files.Post([state = state_, bytes = std::move(bytes), done = std::move(done)]() mutable {
-      done(state->Write(bytes));
-    });
-  }
-  void Finish(WriteDone done) override {
-    state_->files.Post([state = state_, done = std::move(done)]() mutable {
-      if (absl::Status opened = state->Open(); !opened.ok()) {
-        done(opened);
-        return;
-      }
-      state->file.reset();
-      state->snapshots.Receive(std::move(state->message), std::move(state->target), std::move(done));
-    });
-  }
-
- private:
-  // Queued tasks keep it alive after the sink. Used on the executor for files only, except for its
-  // constructor.
-  struct State {
-    State(base::FileSystem& fs_in, base::Executor& files_in, SnapshotTransfer& snapshots_in,
-          raft::Message message_in)
-        : fs(fs_in),
-          files(files_in),
-          snapshots(snapshots_in),
-          message(std::move(message_in)),
-          target(snapshots.files().NewFile()) {}
-
-    absl::Status Open() {
-      if (file != nullptr) return absl::OkStatus();
-      absl::StatusOr<std::unique_ptr<base::File>> opened =
-          fs.Open(target->path(), base::FileSystem::Mode::kCreateNew);
-      if (!opened.ok()) return opened.status();
-      file = std::move(*opened);
-      return absl::OkStatus();
-    }
-    absl::Status Write(std::string_view bytes) {
-      if (absl::Status opened = Open(); !opened.ok()) return opened;
-      if (offset >= next_check) {
-        // The state machine that is built from the file needs about as much space as the file.
-        if (absl::Status room = snapshots.files().CheckRoom(offset); !room.ok()) return room;
-        next_check = offset + kCheckEvery;
-      }
-      absl::Status written = file->WriteAt(offset, bytes);
-      if (written.ok()) offset += bytes.size();
-      return written;
-    }
-
-    base::FileSystem& fs;
-    base::Executor& files;
-    SnapshotTransfer& snapshots;
-    raft::Message message;
-    std::shared_ptr<const SnapshotFiles::Temporary> target;
-    std::unique_ptr<base::File> file;  // closed before `target` removes it
-    uint64_t offset = 0;
-    uint64_t next_check = 0;
-  };
-  static constexpr uint64_t kCheckEvery = 16 << 20;
-  std::shared_ptr<State> state_;
-};
-
 }  // namespace
 
 class PeerLink::Impl final : public net::PeerHandler {
@@ -119,7 +47,7 @@ class PeerLink::Impl final : public net::PeerHandler {
         files_(files),
         receiver_(std::move(receiver)),
         tls_(options.tls),
-        transport_(io, base::SystemClock(), TransportOptions(options), *this) {
+        transport_(io, base::SystemClock(), TransportOptionsOf(options), *this) {
     for (std::string_view path : peer_path::kAll) {
       transport_.Handle(std::string(path),
                         [this](net::PeerRequest request, net::PeerTransport::Respond respond) {
@@ -153,7 +81,7 @@ class PeerLink::Impl final : public net::PeerHandler {
   }
 
   void Ask(std::vector<std::string> urls, PeerRequest request, Done done) {
-    AskFrom(std::move(urls), 0, std::move(request), std::move(done));
+    AskInTurn(transport_.http_client(), std::move(urls), std::move(request), std::move(done));
   }
 
   // net::PeerHandler
@@ -164,7 +92,12 @@ class PeerLink::Impl final : public net::PeerHandler {
     receiver_().OnMessages(std::move(converted));
   }
   absl::StatusOr<std::unique_ptr<net::SnapshotSink>> OnSnapshot(raftpb::Message&& message) override {
-    return std::make_unique<FileSink>(fs_, files_, receiver_().snapshots(), FromWire(std::move(message)));
+    SnapshotTransfer& snapshots = receiver_().snapshots();
+    return NewSnapshotSink(
+        fs_, files_, snapshots.files(),
+        [&snapshots, snapshot = FromWire(std::move(message))](auto file, auto done) mutable {
+          snapshots.Receive(std::move(snapshot), std::move(file), std::move(done));
+        });
   }
   void OnUnreachable(uint64_t peer) override { receiver_().OnUnreachable(peer); }
   void OnPeerStopped(uint64_t peer) override { receiver_().OnPeerStopped(peer); }
@@ -178,22 +111,6 @@ class PeerLink::Impl final : public net::PeerHandler {
   bool IsIdRemoved(uint64_t id) override { return receiver_().IsIdRemoved(id); }
 
  private:
-  static net::PeerTransportOptions TransportOptions(const Options& options) {
-    net::PeerTransportOptions out;
-    out.member_id = options.member_id;
-    out.cluster_id = options.cluster_id;
-    out.server_version = options.server_version;
-    out.peer_urls = options.peer_urls;
-    out.read_timeout = options.read_timeout;
-    out.write_timeout = options.write_timeout;
-    out.tls = options.tls;
-    out.check_client_address = options.check_client_address;
-    out.max_connections = options.max_connections;
-    out.max_unidentified_bytes = options.max_unidentified_bytes;
-    out.max_identified_bytes = options.max_identified_bytes;
-    return out;
-  }
-
   void Serve(net::PeerRequest request, net::PeerTransport::Respond respond) {
     PeerRequest asked;
     asked.method = std::move(request.method);
@@ -225,32 +142,6 @@ class PeerLink::Impl final : public net::PeerHandler {
       const uint64_t size = made->image->size_bytes();
       transport_.SendSnapshot(to, wire, std::make_unique<ImageSource>(files_, std::move(made->image)), size);
     });
-  }
-
-  void AskFrom(std::vector<std::string> urls, size_t at, PeerRequest request, Done done) {
-    if (at >= urls.size()) {
-      done(absl::UnavailableError("the member has no URL that answers"));
-      return;
-    }
-    net::PeerRequest call;
-    call.method = request.method;
-    call.path = request.path;
-    call.body = request.body;
-    net::HttpCallOptions options;
-    options.timeout = request.timeout;
-    std::string url = urls[at];
-    transport_.http_client().Call(
-        url, call, options,
-        [this, urls = std::move(urls), at, request = std::move(request),
-         done = std::move(done)](absl::StatusOr<net::PeerResponse> response) mutable {
-          if (response.ok()) {
-            done(PeerAnswer{response->status, std::move(response->body)});
-          } else if (at + 1 < urls.size()) {
-            AskFrom(std::move(urls), at + 1, std::move(request), std::move(done));
-          } else {
-            done(response.status());
-          }
-        });
   }
 
   base::FileSystem& fs_;

@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "base/strings.h"
 #include "server/node/peer_paths.h"
+#include "server/node/repair_permits.h"
 
 namespace kvd::server {
 namespace {
@@ -31,6 +32,7 @@ std::optional<int64_t> HashRevision(std::string_view body) {
 void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respond) {
   const std::string_view path = request.path;
   if (path.starts_with(peer_path::kPromote)) return parts_.members.ServePromote(request, std::move(respond));
+  if (path == peer_path::kRepair) return parts_.repairs.Serve(request, std::move(respond));
   if (path == peer_path::kJoin) return parts_.joins.Serve(request, std::move(respond));
   if (path == peer_path::kHashKv) return ServeHashKv(request, std::move(respond));
   const bool of_leases = path == peer_path::kLeases || path == peer_path::kLeasesInternal;

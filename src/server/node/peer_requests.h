@@ -14,6 +14,8 @@
 
 namespace kvd::server {
 
+class RepairPermits;
+
 class PeerRequests {
  public:
   struct Parts {
@@ -22,6 +24,7 @@ class PeerRequests {
     HashQueue& hashes;
     MembershipChanges& members;
     JoinRequests& joins;
+    RepairPermits& repairs;
     LeaseKeeper& leases;
     ClusterVersion& version;
     bool can_fence;  // see MemberHash

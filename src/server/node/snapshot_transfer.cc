@@ -1,22 +1,16 @@
 #include "server/node/snapshot_transfer.h"
 
 #include <algorithm>
-#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
-#include "base/mutant.h"
 #include "base/sites.h"
-#include "base/strings.h"
-#include "server/auth/auth_store.h"
-#include "server/disk/conf_state_codec.h"
 #include "server/disk/member_disk.h"
 #include "server/lease/lessor.h"
-#include "server/membership/cluster.h"
-#include "server/replica/alarms.h"
+#include "server/node/snapshot_checks.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -25,13 +19,6 @@ namespace {
 // Between two attempts to send a snapshot to one member; doubled after each failure.
 constexpr base::Nanos kFirstRetry = std::chrono::milliseconds(100);
 constexpr base::Nanos kLongestRetry = std::chrono::seconds(8);
-
-// The context of a MsgSnap holds the CRC-32C of the database. Members of etcd do not read it.
-constexpr std::string_view kChecksumPrefix = "crc32c=";
-
-std::string ChecksumContext(uint32_t crc) {
-  return absl::StrCat(base::ToAbsl(kChecksumPrefix), absl::Hex(crc, absl::kZeroPad8));
-}
 
 }  // namespace
 
@@ -135,28 +122,14 @@ void SnapshotTransfer::Receive(raft::Message message, std::shared_ptr<const Snap
 // Builds the new state machine from the file and checks it before the core gets the message: once the log has
 // the snapshot, the member cannot return to its old state.
 absl::Status SnapshotTransfer::Build(const raft::Message& message, const std::string& path) {
-  if (message.context.starts_with(kChecksumPrefix) && !KVD_MUTANT("damaged_snapshot_adopted")) {
-    const absl::StatusOr<uint32_t> crc = ChecksumOfFile(disk_.file_system(), path);
-    if (!crc.ok()) return crc.status();
-    if (ChecksumContext(*crc) != message.context) {
-      return absl::DataLossError("the database was damaged on its way: its checksum does not match");
-    }
-  }
+  if (absl::Status whole = CheckSnapshotFile(disk_.file_system(), message, path); !whole.ok()) return whole;
   return disk_.received().Receive(path, message.snapshot->meta, [&](const storage::Store& received) {
     return Check(*message.snapshot, received);
   });
 }
 
 absl::Status SnapshotTransfer::Check(const raft::Snapshot& snapshot, const storage::Store& received) const {
-  Cluster cluster(Cluster::Options{max_learners_});
-  Alarms alarms;
-  AuthStore auth;
-  absl::Status loaded = LoadTables(received, cluster, alarms, auth, [](const LeaseRecord&) {});
-  if (!loaded.ok()) return loaded;
-  raft::ConfState members;
-  if (!ConfStateFromJson(received.conf_state(), &members) || members.voters.empty()) {
-    return absl::DataLossError("the database of the snapshot names no members");
-  }
+  if (absl::Status loaded = CheckTables(received, max_learners_); !loaded.ok()) return loaded;
   // Read before the applied index, since this member goes on applying entries.
   const int64_t revision = machine_.store.current_revision();
   if (machine_.store.applied().index < snapshot.meta.index && received.current_revision() < revision) {
