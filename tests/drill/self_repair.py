@@ -3,9 +3,11 @@ get a wrong response, and the member has to serve again by itself, under its own
 import argparse
 import concurrent.futures
 import contextlib
+import json
 import os
 import random
 import re
+import shutil
 import subprocess
 import sys
 import threading
@@ -17,6 +19,7 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 
 import file_parts  # noqa: E402
 from checked_client import CheckedClient, Refused, b64  # noqa: E402
+from lib import releases, testing  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from scene import step  # noqa: E402
 from store_model import Model  # noqa: E402
@@ -50,6 +53,26 @@ def flip(member, kind, part, rng):
 
 def table_files(member):
     return {path: os.stat(path).st_ino for path in file_parts.files_by_kind(database(member))["sst"]}
+
+
+def check_alerts(directory):
+    """One repair raises a warning for six hours. Three within a day are critical. A sample is one minute."""
+    def case(repaired_at, counts, minute, expected):
+        series = {"kvd_self_repair_last_timestamp_seconds": repaired_at, "kvd_self_repairs_total": counts}
+        return {"interval": "1m", "input_series": [{"series": name + '{job="kvd"}', "values": v} for name, v in series.items()],
+                "promql_expr_test": [{
+                    "expr": 'group by (alertname) (ALERTS{alertname=~"KvdMemberRepair.*"})', "eval_time": f"{minute}m",
+                    "exp_samples": [{"labels": f'{{alertname="KvdMember{name}"}}', "value": 1} for name in expected]}]}
+
+    if not shutil.which("promtool"):
+        return testing.skip_part("there is no promtool")
+    cases = [case("0+0x400", "0+0x400", 400, []), case("0+0x389 23400+0x10", "0+0x389 1+0x10", 400, ["RepairedItself"]),
+             case("60+0x400", "7+0x400", 400, []), case("0 60 120 180+0x400", "0 1 2 3+0x400", 400, ["RepairsItselfOften"])]
+    path = os.path.join(directory, "alert-test.yml")
+    with open(path, "w", encoding="utf-8") as file:
+        json.dump({"rule_files": [os.path.join(releases.ROOT, "deploy", "monitoring", "kvd-alerts.yml")], "tests": cases}, file)
+    subprocess.run(["promtool", "test", "rules", path], check=True, timeout=PATIENCE)
+    return step("the alerts fire and end")
 
 
 class Drill:
@@ -197,6 +220,7 @@ def main():
     step(f"self-repair: seed {args.seed}")
     with Cluster(Implementation("kvd", args.bin_dir), 3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         drill = Drill(cluster, args)
+        check_alerts(cluster.directory)
         drill.fill()
         identities = cluster.member_ids()
         clients = [pool.submit(drill.load, name) for name in "ab"]

@@ -80,6 +80,7 @@ class SimCluster {
   uint64_t id(size_t i) const { return members_[i].id; }
   base::Executor& wire() { return *wire_; }
   base::FileSystem& fs(size_t i) { return *members_[i].fs; }
+  server::DiskOptions DiskOf(size_t i);
 
   // Called before the process of a member ends.
   void SetOnTearDown(std::function<void(size_t)> hook) { on_tear_down_ = std::move(hook); }
@@ -148,6 +149,11 @@ class SimCluster {
   void DamageSnapshots(int n) { damage_snapshots_ += n; }
   // How long a snapshot is on its way, besides the delay of the network.
   void SetSnapshotTime(base::Nanos time) { snapshot_time_ = time; }
+  // Gets the snapshots for member `i` while its node does not run, as during a self-repair. Null: they fail. A
+  // `done` that is destroyed without a call is a lost connection.
+  using SnapshotTaker = std::function<void(raft::Message, const std::string& bytes,
+                                           absl::AnyInvocable<void(absl::Status)> done)>;
+  void SetSnapshotTaker(size_t i, SnapshotTaker taker) { members_[i].snapshot_taker = std::move(taker); }
   // How many snapshots have arrived at the member that has this slot now.
   int snapshots_received(size_t i) const { return members_[i].snapshots_received; }
   // Makes a log file of a member that is down unreadable. False if there is none.
@@ -203,6 +209,7 @@ class SimCluster {
     std::unique_ptr<MemberServices> services;  // null until they are used
     uint64_t life = 0;
     int snapshots_received = 0;
+    SnapshotTaker snapshot_taker;
     int apply_level = server::kNewestApplyLevel;
     bool created = false;
     bool removed = false;
@@ -233,7 +240,6 @@ class SimCluster {
   absl::Status Boot(size_t i, Start start, std::vector<server::Member> members);
   void TearDown(size_t i);
   absl::Status OnDiskOp(size_t i, base::MemFileSystem::Op op, const std::string& path);
-  server::DiskOptions DiskOf(size_t i);
   absl::Status OpenDisk(size_t i, bool force_new_cluster,
                         absl::FunctionRef<absl::Status(server::MemberDisk::State&)> use);
 

@@ -40,3 +40,7 @@ kvd_test(server_node_history_keeper_test
   SOURCES history_keeper_test.cc
   DEPS kvd_sim kvd_proto
   LABELS unit sim)
+kvd_test(server_node_self_repair_test
+  SOURCES self_repair_test.cc
+  DEPS kvd_sim
+  LABELS unit sim)
