@@ -17,7 +17,6 @@ namespace {
 // Only a few members are ever missing in the configuration of this one. More indicate an error or an attack.
 constexpr size_t kMaxRemotes = 32;
 constexpr size_t kMaxRemoteUrls = 16;
-constexpr std::string_view kGreetingField = "X-Kvd-History";
 // A member has about five connections besides its streams.
 constexpr size_t kLeastConnectionsPerSender = 4;
 

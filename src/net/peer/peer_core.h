@@ -28,6 +28,8 @@ namespace kvd::net {
 
 class Peer;
 
+inline constexpr std::string_view kGreetingField = "X-Kvd-History";
+
 // A connection that PeerCore checks periodically. For the I/O thread only.
 class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
  public:

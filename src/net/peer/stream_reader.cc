@@ -109,11 +109,14 @@ void StreamReader::OnRead(std::string_view bytes) {
   head_ = *std::move(head);
   have_head_ = true;
   body_ = BodyOfResponse(head_, "GET");
-  // A refusal has a greeting too, from which this member learns that it is the one that does not belong.
-  const absl::Status welcome = core_->CheckGreeting(peer_->id(), head_.fields);
   if (head_.status == 200) {
-    if (!welcome.ok()) return Fail("dial", welcome);
+    if (const absl::Status welcome = core_->CheckGreeting(peer_->id(), head_.fields); !welcome.ok()) {
+      return Fail("dial", welcome);
+    }
     OnHead();
+  } else if (!head_.fields.Get(kGreetingField).empty()) {
+    // From the greeting of a refusal this member learns whether it is the one that does not belong.
+    core_->CheckGreeting(peer_->id(), head_.fields).IgnoreError();
   }
   std::string rest = head_bytes_.substr(*size);
   head_bytes_.clear();

@@ -20,6 +20,7 @@ kvd_part(server node
     repair_permits.cc
     repair_request.cc
     snapshot_checks.cc
+    silent_peers.cc
     snapshot_transfer.cc
     space_guard.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_limits kvd_server_membership kvd_server_replica

@@ -24,11 +24,6 @@ namespace {
 constexpr base::Nanos kRefusalLifetime = std::chrono::seconds(5);
 constexpr base::Nanos kComplaintInterval = std::chrono::minutes(1);
 
-// A restore gives the members their names, but only a member that runs publishes client URLs.
-bool HasRun(const Member* member) {
-  return member != nullptr && !member->client_urls.empty();
-}
-
 std::string_view ReasonOf(Kinship kinship) {
   switch (kinship) {
     case Kinship::kOtherOrigin:
@@ -73,6 +68,7 @@ HistoryKeeper::HistoryKeeper(Options options, Events events, const Parts& parts)
     : options_(std::move(options)),
       events_(std::move(events)),
       parts_(parts),
+      silent_peers_(parts.members, parts.cluster, parts.background.clock()),
       state_(options_.state),
       saved_(options_.state),
       replaying_(options_.state == HistoryState()),
@@ -111,7 +107,8 @@ std::string HistoryKeeper::GreetingFor(uint64_t peer) const {
 }
 
 absl::Status HistoryKeeper::OnGreeting(uint64_t peer, std::string_view greeting) {
-  if (greeting.empty() || KVD_MUTANT("history_not_compared")) return absl::OkStatus();
+  if (KVD_MUTANT("history_not_compared")) return absl::OkStatus();
+  if (greeting.empty()) return OnSilence(peer);
   const std::optional<Greeting> theirs = DecodeGreeting(greeting);
   if (!theirs) return absl::FailedPreconditionError("the history of the member cannot be read");
   base::MutexLock lock(mutex_);
@@ -132,6 +129,25 @@ absl::Status HistoryKeeper::OnGreeting(uint64_t peer, std::string_view greeting)
   if (is_founder && theirs->id != saved_.id && theirs->id != 0) {
     return absl::UnavailableError("a member still stores its history");
   }
+  return absl::OkStatus();
+}
+
+// Only a member that has been there since the founding or the restore knows for certain who has not run.
+absl::Status HistoryKeeper::OnSilence(uint64_t peer) {
+  const HistoryState now = state();
+  const std::shared_ptr<const ClusterView> view = parts_.members.View();
+  const Member* const member = view->Find(peer);
+  const bool unproven =
+      now.origin != 0 && member != nullptr && !HasRun(member) && !options_.published.contains(peer);
+  const Kinship kinship = unproven ? silent_peers_.Judge(*member, now.blank) : Kinship::kSame;
+  // This member may have published itself since it asked.
+  const bool outdated = kinship == Kinship::kOwnLogLost && !now.blank;
+  if (kinship == Kinship::kUndecided || outdated) {
+    return absl::UnavailableError("the history of the member is not known yet");
+  }
+  base::MutexLock lock(mutex_);
+  if (kinship != Kinship::kSame) return Refuse(peer, kinship, {});
+  refused_.erase(peer);
   return absl::OkStatus();
 }
 

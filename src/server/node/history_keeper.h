@@ -23,6 +23,7 @@
 #include "server/membership/cluster.h"
 #include "server/membership/history.h"
 #include "server/node/cluster_access.h"
+#include "server/node/silent_peers.h"
 
 namespace kvd::raft {
 class MemoryLog;
@@ -72,8 +73,8 @@ class HistoryKeeper {
   size_t refused_members() const;
   std::string GreetingFor(uint64_t peer) const;
   // Whether Raft messages may be exchanged with the member that sent `greeting`. Members of etcd and of earlier
-  // versions send an empty one, and are accepted. Errors: kFailedPrecondition, with the reason; kUnavailable if it
-  // is not known yet.
+  // versions send an empty one (silent_peers.h). Errors: kFailedPrecondition, with the reason; kUnavailable if
+  // it is not known yet.
   absl::Status OnGreeting(uint64_t peer, std::string_view greeting);
 
   // --- Background executor. ---
@@ -88,6 +89,7 @@ class HistoryKeeper {
   };
 
   HistoryState state() const;
+  absl::Status OnSilence(uint64_t peer);
   Greeting OwnGreeting(uint64_t peer) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Refuse(uint64_t peer, Kinship kinship, const Greeting& theirs)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -114,6 +116,7 @@ class HistoryKeeper {
   const Options options_;
   const Events events_;
   const Parts parts_;
+  SilentPeers silent_peers_;
 
   mutable base::Mutex mutex_;
   HistoryState state_ ABSL_GUARDED_BY(mutex_);
