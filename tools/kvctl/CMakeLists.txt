@@ -29,11 +29,13 @@ add_library(kvctl_lib STATIC
   lock_commands.cc
   member_changes.cc
   member_commands.cc
+  member_history.cc
   member_page.cc
   member_walks.cc
   migrate_command.cc
   migrate_observer.cc
   migrate_plan.cc
+  migrate_record.cc
   migrate_settings.cc
   migrate_v2.cc
   mirror_command.cc

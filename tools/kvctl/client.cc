@@ -14,6 +14,7 @@
 #include "base/strings.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
+#include "member_history.h"
 #include "net/status_code.h"
 #include "net/tls/system_cas.h"
 #include "srv_lookup.h"
@@ -270,10 +271,10 @@ grpc::Status Client::WithLogin(absl::FunctionRef<grpc::Status(grpc::ClientContex
 }
 
 grpc::Status Client::Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response) {
+  const etcdserverpb::StatusRequest request = StatusRequestWithHistory();
   return WithLogin([&](grpc::ClientContext& context) {
     context.set_deadline(absl::ToChronoTime(absl::Now() + options_.dial_timeout));
-    return etcdserverpb::Maintenance::Stub(Channel(endpoint))
-        .Status(&context, etcdserverpb::StatusRequest(), response);
+    return etcdserverpb::Maintenance::Stub(Channel(endpoint)).Status(&context, request, response);
   });
 }
 

@@ -62,7 +62,8 @@ class Client {
       return (Stub(Channel(endpoint)).*method)(&context, request, response);
     });
   }
-  // Asks one endpoint for its status within --dial-timeout. Fails at once if nothing listens there.
+  // Asks one endpoint for its status and its history (member_history.h) within --dial-timeout. Fails at once if
+  // nothing listens there.
   grpc::Status Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response);
 
   // Makes a call with the credentials, for calls that are not made with one of the functions above. If the

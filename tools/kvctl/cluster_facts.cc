@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "etcdserverpb/rpc.grpc.pb.h"
+#include "member_history.h"
 
 namespace kvd::ctl {
 namespace {
@@ -40,6 +41,7 @@ void AskMember(Client& client, MemberFacts* member) {
   etcdserverpb::StatusResponse response;
   const grpc::Status status = client.Probe(member->endpoint, &response);
   if (status.ok()) {
+    member->history = HistoryIn(response);
     member->status = std::move(response);
   } else {
     member->error = ConnectionError(status);

@@ -1,6 +1,7 @@
 #include "cluster_report.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "absl/strings/ascii.h"
@@ -28,6 +29,7 @@ class Judgement {
   }
 
   ClusterReport Make() {
+    CheckHistories();
     CheckService();
     CheckAlarms();
     CheckMembers();
@@ -43,6 +45,26 @@ class Judgement {
   void Add(State state, std::string what, std::string next) {
     report_.state = std::max(report_.state, state);
     report_.problems.push_back({std::move(what), std::move(next)});
+  }
+
+  // Such members refuse one another. Clients that reach both get different data.
+  void CheckHistories() {
+    std::map<uint64_t, std::vector<std::string>> names;
+    for (const MemberFacts& member : facts_.members) {
+      if (member.history != 0) names[member.history].push_back(NameOf(member));
+    }
+    if (names.size() <= 1) return;
+    std::vector<std::string> groups;
+    groups.reserve(names.size());
+    for (const auto& [history, members] : names) {
+      groups.push_back(absl::StrCat(base::HexId(history), " (", absl::StrJoin(members, ", "), ")"));
+    }
+    Add(State::kDown,
+        absl::StrCat("The members are of different histories, and have different data: ",
+                     absl::StrJoin(groups, ", "), "."),
+        "Only some of them were restored, or started with --force-new-cluster. Stop those with the wrong "
+        "data, "
+        "then `kvctl member recover NAME` for each.");
   }
 
   void CheckService() {
@@ -205,17 +227,20 @@ void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream&
     endpoint_width = std::max(endpoint_width, static_cast<int>(member.endpoint.size()));
   }
   const auto line = [&](const std::string& name, const std::string& endpoint, const std::string& role,
-                        const std::string& version, const std::string& data, const std::string& revision) {
-    const std::string columns = absl::StrFormat("  %-*s  %-*s  %-9s  %-8s  %8s  %10s", name_width, name,
-                                                endpoint_width, endpoint, role, version, data, revision);
+                        const std::string& version, const std::string& data, const std::string& revision,
+                        const std::string& history) {
+    const std::string columns =
+        absl::StrFormat("  %-*s  %-*s  %-9s  %-8s  %8s  %10s  %s", name_width, name, endpoint_width, endpoint,
+                        role, version, data, revision, history);
     out << absl::StripTrailingAsciiWhitespace(columns) << "\n";
   };
-  line("name", "endpoint", "role", "version", "data", "revision");
+  line("name", "endpoint", "role", "version", "data", "revision", "history");
   for (const MemberFacts& member : facts.members) {
     const bool answers = member.status.has_value();
     line(NameOf(member), member.endpoint, RoleOf(member), answers ? member.status->version() : "",
          answers ? HumanBytes(static_cast<uint64_t>(member.status->dbsize())) : "",
-         answers ? std::to_string(member.status->header().revision()) : "");
+         answers ? std::to_string(member.status->header().revision()) : "",
+         member.history == 0 ? "" : base::HexId(member.history));
   }
   for (const ClusterReport::Problem& problem : report.problems) {
     out << "\n" << problem.what << "\n  " << problem.next << "\n";

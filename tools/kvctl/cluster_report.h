@@ -21,6 +21,7 @@ struct MemberFacts {
   bool is_learner = false;
   std::optional<etcdserverpb::StatusResponse> status;  // nothing: it did not answer
   std::string error;                                   // why it did not
+  uint64_t history = 0;                                // 0: it tells none
 };
 
 // The name, or the ID if the member has never started.

@@ -66,6 +66,7 @@ class Migration {
     absl::StatusOr<MigrateState> state = observer_.Observe();
     if (!state.ok()) return Fail(kExitError, std::string(state.status().message()));
     Describe(*state);
+    if (!state->refusal.empty()) return Fail(kExitError, state->refusal);
     if (Exit exit = CheckV2Data(*state); !exit.ok()) {
       return state->replacement.has_value() && !options_.dry_run ? Stopped(exit, *state) : exit;
     }
@@ -76,6 +77,7 @@ class Migration {
     MigrateState last = *std::move(state);
     while (true) {
       state = observer_.Observe();
+      if (state.ok() && !state->refusal.empty()) return Fail(kExitError, state->refusal);
       if (state.ok()) last = *state;
       const MigrateStep step = state.ok()
                                    ? NextMigrateStep(last, options_.to)
@@ -228,7 +230,7 @@ class Migration {
       case Kind::kBegin:
         // Clients may have written such data since the command began.
         if (Exit exit = CheckV2Data(state); !exit.ok()) return exit;
-        return Begin(*state.Find(step.member));
+        return Begin(state, *state.Find(step.member));
       case Kind::kForget:
         return Forget();
       case Kind::kMoveLeader:
@@ -258,14 +260,15 @@ class Migration {
     return Success();
   }
 
-  Exit Begin(const MigrateMember& member) {
+  Exit Begin(const MigrateState& state, const MigrateMember& member) {
     Say(base::StrCat("\n", member.listed.name(), ": ", ProgramName(member.program), " is replaced by ",
                      ProgramName(options_.to)));
-    return Remember({options_.to, member.listed}, true);
+    return Remember(ReplacementOf(state, member.listed, options_.to), true);
   }
 
   // `first`: unless another run has begun to replace a member in the meantime. Then the next look finds it.
   Exit Remember(const Replacement& replacement, bool first) {
+    observer_.Trust(replacement);
     etcdserverpb::TxnRequest request;
     if (first) {
       etcdserverpb::Compare& compare = *request.add_compare();
@@ -392,7 +395,9 @@ class Migration {
       return StopOld(state);
     }
     if (state.replacement->to != options_.to) {
-      if (Exit exit = Remember({options_.to, old}, false); !exit.ok()) return exit;
+      Replacement turned = *state.replacement;
+      turned.to = options_.to;
+      if (Exit exit = Remember(turned, false); !exit.ok()) return exit;
     }
     uint64_t id = 0;
     const grpc::Status status = changes().AddLearner({old.peerurls().begin(), old.peerurls().end()}, &id);
@@ -461,7 +466,7 @@ class Migration {
 
   Exit Finished(const MigrateState& state) {
     if (options_.to == ServerProgram::kEtcd) {
-      if (Exit exit = DropApplyLevels(); !exit.ok()) return exit;
+      if (Exit exit = DropReservedLeases(); !exit.ok()) return exit;
     }
     Say(base::StrCat("\nAll ", state.members.size(), " members run ", ProgramName(options_.to), "."));
     if (options_.to == ServerProgram::kKvd && !state.downgrade_target.empty()) {
@@ -472,8 +477,8 @@ class Migration {
     return Success();
   }
 
-  // Members of kvd agree on rules through leases, which a cluster of etcd alone would keep for ever.
-  Exit DropApplyLevels() {
+  // Members of kvd agree on rules and on their history through leases, which a cluster of etcd alone would keep for ever.
+  Exit DropReservedLeases() {
     if (options_.dry_run) return Success();
     etcdserverpb::LeaseLeasesResponse leases;
     if (Exit exit = Change(&Lease::Stub::LeaseLeases, etcdserverpb::LeaseLeasesRequest(), &leases);
@@ -536,6 +541,10 @@ class MigrateCommand final : public Command {
     flags.String(
         "v2-deprecation", &v2_deprecation_,
         "write-only: stop if etcd has data of its v2 API; write-only-drop-data: go on, and lose them");
+    flags.Int64(
+        "trust-record", &trusted_revision_,
+        "continue with the record of an earlier run that has this revision; the command names it when "
+        "it cannot verify the record");
     flags.Duration("wait", &options_.wait, "how long to wait until a new member has caught up");
     flags.String(
         "settings", &settings_,
@@ -557,6 +566,7 @@ class MigrateCommand final : public Command {
     if (Exit exit = session.LogIn(); !exit.ok()) return exit;  // also asks for the password
     const auto observer = MigrateObserver::Create(session.options());
     if (!observer.ok()) return Fail(kExitBadArgs, std::string(observer.status().message()));
+    (*observer)->TrustRevision(trusted_revision_);
     return Migration(session, **observer, options_).Run();
   }
 
@@ -570,6 +580,7 @@ class MigrateCommand final : public Command {
   }
 
   std::string to_ = "kvd", settings_, v2_deprecation_ = "write-only";
+  int64_t trusted_revision_ = 0;
   MigrateOptions options_;
 };
 

@@ -5,11 +5,14 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "access.h"
 #include "base/strings.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
 #include "grpc/health/v1/health.grpc.pb.h"
 #include "member_changes.h"
+#include "member_history.h"
+#include "migrate_record.h"
 #include "server/api/health_service.h"
 
 namespace kvd::ctl {
@@ -88,14 +91,20 @@ absl::StatusOr<MigrateState> MigrateObserver::Observe() {
   if (absl::Status status = ReadReplacement(&state); !status.ok()) return status;
   if (absl::Status status = ReadAlarms(&state); !status.ok()) return status;
   newest_term_ = 0;
+  state.cluster_id = list.header().cluster_id();
+  for (MigrateMember& member : state.members) {
+    Ask({member.listed.clienturls().begin(), member.listed.clienturls().end()}, &member, &state);
+  }
+  if (absl::Status status = CheckReplacement(&state); !status.ok()) return status;
+  // A member that has not started has not said yet where it serves clients. The call has the operator's
+  // credentials, so it goes to the URLs of a record only after the check.
   const MigrateMember* successor = state.Successor();
   for (MigrateMember& member : state.members) {
-    // A member that has not started has not said yet where it serves clients.
-    const auto& urls = &member == successor && member.listed.clienturls().empty()
-                           ? state.replacement->old.clienturls()
-                           : member.listed.clienturls();
+    if (&member != successor || !member.listed.clienturls().empty()) continue;
+    const auto& urls = state.replacement->old.clienturls();
     Ask({urls.begin(), urls.end()}, &member, &state);
   }
+  if (!state.refusal.empty()) state.replacement.reset();
   if (absl::Status status = LeaveReplacedMember(state); !status.ok()) return status;
   return state;
 }
@@ -124,7 +133,63 @@ absl::Status MigrateObserver::ReadReplacement(MigrateState* state) {
         base::StrCat("the value of the key ", kReplacementKey, " is ", replacement.status().message()));
   }
   state->replacement = *std::move(replacement);
+  record_revision_ = response.kvs(0).mod_revision();
   return absl::OkStatus();
+}
+
+absl::Status MigrateObserver::CheckReplacement(MigrateState* state) {
+  if (!state->replacement.has_value()) return absl::OkStatus();
+  const Replacement record = *state->replacement;
+  const auto refuse = [&](const std::string& verdict) {
+    state->refusal =
+        base::StrCat("the key ", kReplacementKey, " records the replacement of ", DescribeRecord(record),
+                     ", but ", verdict, " delete the key with `kvctl del ", kReplacementKey, "`");
+    state->replacement.reset();
+    return absl::OkStatus();
+  };
+  if (const std::string foreign = WhyRecordIsForeign(*state); !foreign.empty()) {
+    return refuse(base::StrCat(foreign, ". A backup may have brought it here;"));
+  }
+  if (state->Find(record.old.id()) != nullptr || record_revision_ == trusted_revision_) Trust(record);
+  if (!RestsOnRecord(*state) || trusted_.contains(ReplacementToJson(record))) return absl::OkStatus();
+  std::string doubt = WhyRecordIsUnproven(*state);
+  if (doubt.empty()) {
+    const absl::StatusOr<std::string> role = FindOtherWriter();
+    if (!role.ok()) return role.status();
+    if (!role->empty()) doubt = base::StrCat("users with the role ", *role, " may write this key too");
+  }
+  if (!doubt.empty()) {
+    return refuse(base::StrCat(doubt, ". If this member belongs to this cluster, add --trust-record=",
+                               record_revision_, ". Otherwise"));
+  }
+  Trust(record);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> MigrateObserver::FindOtherWriter() {
+  using etcdserverpb::Auth;
+  etcdserverpb::AuthStatusResponse auth;
+  grpc::Status status =
+      client().Call(&Auth::Stub::AuthStatus, etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
+  if (!status.ok()) return NoAnswer(status);
+  if (!auth.enabled()) return "";
+  etcdserverpb::AuthRoleListResponse roles;
+  status = client().Call(&Auth::Stub::RoleList, etcdserverpb::AuthRoleListRequest(), &roles, Retry::kRead);
+  if (!status.ok()) return NoAnswer(status);
+  std::vector<AccessAnswer::Grant> grants;
+  for (const std::string& role : roles.roles()) {
+    if (role == "root") continue;
+    etcdserverpb::AuthRoleGetRequest request;
+    request.set_role(role);
+    etcdserverpb::AuthRoleGetResponse response;
+    status = client().Call(&Auth::Stub::RoleGet, request, &response, Retry::kRead);
+    if (!status.ok()) return NoAnswer(status);
+    for (const authpb::Permission& permission : response.perm()) grants.push_back({role, permission});
+  }
+  AccessAnswer answer;
+  answer.needed = authpb::Permission::WRITE;
+  FindGrants(grants, std::string(kReplacementKey), "", &answer);
+  return answer.allowed() ? answer.grants.front().role : "";
 }
 
 absl::Status MigrateObserver::ReadAlarms(MigrateState* state) {
@@ -182,6 +247,12 @@ void MigrateObserver::Ask(const std::vector<std::string>& urls, MigrateMember* m
     return;
   }
   member->problem.clear();
+  if (const uint64_t history = HistoryIn(status); history != 0) {
+    if (state->history == 0) state->history = history;
+    if (state->history != history) {
+      state->refusal = "the members are of different histories; `kvctl status` says what to do";
+    }
+  }
   member->version = status.version();
   member->data_bytes = status.dbsize();
   if (status.raftterm() >= newest_term_ && status.leader() != 0) {

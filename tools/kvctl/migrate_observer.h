@@ -3,7 +3,9 @@
 // Thread-compatible. All calls block.
 #pragma once
 
+#include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -19,8 +21,13 @@ class MigrateObserver {
   // `options` name one member or more; the others are found through them. Errors: those of Client::Create.
   static absl::StatusOr<std::unique_ptr<MigrateObserver>> Create(const GlobalOptions& options);
 
-  // Errors: the text of the call that failed.
+  // A record that migrate must not act on gives a state with a refusal. Errors: the text of the call that failed.
   absl::StatusOr<MigrateState> Observe();
+
+  // This run writes the record, so Observe does not doubt it.
+  void Trust(const Replacement& record) { trusted_.insert(ReplacementToJson(record)); }
+  // The same for the record with this mod revision, which the operator has checked.
+  void TrustRevision(int64_t revision) { trusted_revision_ = revision; }
 
   // A client of the members that stay where they are while one is replaced. Valid until the next Observe.
   Client& client() { return *link_->client; }
@@ -51,12 +58,19 @@ class MigrateObserver {
   // Asks the member itself, and completes *member with the answers.
   void Ask(const std::vector<std::string>& urls, MigrateMember* member, MigrateState* state);
   absl::Status ReadReplacement(MigrateState* state);
+  // Takes a record that must not be acted on out of *state.
+  absl::Status CheckReplacement(MigrateState* state);
+  // A role other than root that may write the record while authentication is on; empty if there is none.
+  absl::StatusOr<std::string> FindOtherWriter();
   absl::Status ReadAlarms(MigrateState* state);
   absl::Status LeaveReplacedMember(const MigrateState& state);
   absl::StatusOr<Hashes> CompareOnce(const MigrateState& state, absl::Time deadline, Comparison* result);
 
   std::unique_ptr<Link> link_;
-  uint64_t newest_term_ = 0;  // of the answers to the current Observe
+  uint64_t newest_term_ = 0;     // of the answers to the current Observe
+  int64_t record_revision_ = 0;  // the mod revision of the record that it has read
+  int64_t trusted_revision_ = 0;
+  std::set<std::string> trusted_;  // records, as JSON
 };
 
 }  // namespace kvd::ctl

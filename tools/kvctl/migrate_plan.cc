@@ -75,7 +75,9 @@ bool IsLastOfItsVersion(const MigrateState& state, const MigrateMember& leaving)
 MigrateStep RemoveOld(const MigrateState& state, const MigrateMember& old, ServerProgram to) {
   const uint64_t id = old.listed.id();
   const bool runs = old.program != ServerProgram::kUnknown;
-  if (runs && state.replacement->to != to) return {Kind::kForget};
+  if (runs && (state.replacement->to != to || old.program == to || state.members.size() < kFewestMembers)) {
+    return {Kind::kForget};
+  }
   if (std::string problem = ProblemWithout(state, id); !problem.empty()) {
     return {Kind::kWait, 0, 0, std::move(problem)};
   }
@@ -159,8 +161,13 @@ std::string_view ProgramName(ServerProgram program) {
 
 std::string ReplacementToJson(const Replacement& replacement) {
   const Member& old = replacement.old;
+  std::vector<std::string> members(replacement.members.size());
+  std::transform(replacement.members.begin(), replacement.members.end(), members.begin(), Hex);
   return base::Json{
       {"to", ProgramName(replacement.to)},
+      {"cluster", Hex(replacement.cluster_id)},
+      {"history", Hex(replacement.history)},
+      {"members", members},
       {"id", Hex(old.id())},
       {"name", old.name()},
       {"peerURLs", std::vector<std::string>(old.peerurls().begin(), old.peerurls().end())},
@@ -193,6 +200,19 @@ absl::StatusOr<Replacement> ReplacementFromJson(std::string_view json) {
     }
   }
   if (result.old.peerurls().empty()) return bad;
+  if (!value->contains("cluster")) return result;
+  const absl::StatusOr<uint64_t> cluster = ParseGoUint(text("cluster"), 16);
+  const absl::StatusOr<uint64_t> history = ParseGoUint(text("history"), 16);
+  if (!cluster.ok() || !history.ok() || !value->contains("members") || !(*value)["members"].is_array())
+    return bad;
+  result.cluster_id = *cluster;
+  result.history = *history;
+  for (const base::Json& member : (*value)["members"]) {
+    const absl::StatusOr<uint64_t> other =
+        ParseGoUint(member.is_string() ? member.get<std::string>() : "", 16);
+    if (!other.ok()) return bad;
+    result.members.push_back(*other);
+  }
   return result;
 }
 
@@ -215,7 +235,14 @@ const MigrateMember* MigrateState::Successor() const {
   return nullptr;
 }
 
+Replacement ReplacementOf(const MigrateState& state, const Member& old, ServerProgram to) {
+  Replacement replacement{to, old, state.cluster_id, state.history};
+  for (const MigrateMember& member : state.members) replacement.members.push_back(member.listed.id());
+  return replacement;
+}
+
 MigrateStep NextMigrateStep(const MigrateState& state, ServerProgram to) {
+  if (!state.refusal.empty()) return {Kind::kStop, 0, 0, state.refusal};
   if (state.replacement.has_value()) return ContinueReplacement(state, to);
   if (MigrateStep step = CheckCluster(state, to); step.kind != Kind::kDone) return step;
   const std::vector<const MigrateMember*> left = MembersToReplace(state, to);

@@ -40,6 +40,10 @@ struct MigrateMember {
 struct Replacement {
   ServerProgram to = ServerProgram::kKvd;
   etcdserverpb::Member old;
+  // Where the record was written: a backup takes the key to other clusters. kvd 0.2.0 records none of these.
+  uint64_t cluster_id = 0;
+  uint64_t history = 0;             // also 0 while no member tells one, as in a cluster of etcd
+  std::vector<uint64_t> members{};  // their IDs
 };
 inline constexpr std::string_view kReplacementKey = "/_kvctl/migrate";
 std::string ReplacementToJson(const Replacement& replacement);
@@ -53,6 +57,9 @@ struct MigrateState {
   std::string version;              // of the cluster: "3.6.0"; empty if no member tells it
   std::string downgrade_target;     // "3.6.0" while a downgrade is enabled
   std::optional<Replacement> replacement;
+  uint64_t cluster_id = 0;
+  uint64_t history = 0;  // 0 if no member tells one
+  std::string refusal;   // why nothing may be done; `replacement` is empty then
 
   const MigrateMember* Find(uint64_t id) const;
   // The new member in the place of the one in `replacement`; null if it is not added yet.
@@ -61,11 +68,11 @@ struct MigrateState {
 
 struct MigrateStep {
   enum class Kind {
-    kDone,         // every member runs the wanted program
-    kStop,         // the operator has to do something first: `reason`
-    kWait,         // `reason` may go away by itself
-    kBegin,        // remember `member` as the one to be replaced
-    kForget,       // forget the replacement, for which nothing is done yet: it has the other direction
+    kDone,   // every member runs the wanted program
+    kStop,   // the operator has to do something first: `reason`
+    kWait,   // `reason` may go away by itself
+    kBegin,  // remember `member` as the one to be replaced
+    kForget,  // forget the replacement, for which nothing is done yet: it has the other direction, or is not needed
     kMoveLeader,   // from `member` to `target`
     kKeepVersion,  // keep the cluster's version, so that members of the old program can return
     kStopOld,      // `member` has to be stopped on its machine
@@ -83,6 +90,9 @@ struct MigrateStep {
   uint64_t target = 0;
   std::string reason{};
 };
+
+// The record for replacing `old` in this cluster.
+Replacement ReplacementOf(const MigrateState& state, const etcdserverpb::Member& old, ServerProgram to);
 
 // The next step towards a cluster whose members all run `to`.
 MigrateStep NextMigrateStep(const MigrateState& state, ServerProgram to);

@@ -11,7 +11,9 @@
 #include "server/api/call_helpers.h"
 #include "server/api/downgrade.h"
 #include "server/api/snapshot_stream.h"
+#include "server/api/status_history.h"
 #include "server/membership/version.h"
+#include "server/requests/wire_codec.h"
 
 namespace kvd::server {
 
@@ -77,7 +79,14 @@ void MaintenanceService::Status(const net::UnaryCall& call) {
   status.set_dbsizequota(static_cast<int64_t>(member->max_size_bytes));
   status.mutable_downgradeinfo()->set_enabled(view->downgrade.enabled);
   status.mutable_downgradeinfo()->set_targetversion(view->downgrade.target_version);
-  call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), status.SerializeAsString()));
+  std::string body = status.SerializeAsString();
+  FieldReader asked(call.request());
+  while (asked.Next()) {
+    if (asked.field() != kStatusHistoryField) continue;
+    AppendUint64Field(body, kStatusHistoryField, member->history);
+    break;
+  }
+  call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), std::move(body)));
 }
 
 void MaintenanceService::HashKv(const net::UnaryCall& call) {

@@ -10,6 +10,7 @@ if(NOT KVD_SANITIZE MATCHES "thread")
       line_parser_test.cc
       load_report_test.cc
       migrate_plan_test.cc
+      migrate_record_test.cc
       migrate_settings_test.cc
       printer_test.cc
       space_report_test.cc

@@ -43,6 +43,16 @@ TEST(ClusterReport, AllIsWell) {
   EXPECT_THAT(report.problems, IsEmpty());
 }
 
+TEST(ClusterReport, MembersOfDifferentHistories_AreNamed) {
+  ClusterFacts facts = Three();
+  facts.members[0].history = facts.members[1].history = 0xa;
+  EXPECT_EQ(Judge(facts).state, State::kWell) << "a member of etcd tells no history";
+  facts.members[2].history = 0xb;
+  const ClusterReport report = Judge(facts);
+  EXPECT_EQ(report.state, State::kDown);
+  EXPECT_THAT(report.problems.at(0).what, HasSubstr("a (m1, m2), b (m3)"));
+}
+
 TEST(ClusterReport, OneMemberDown_TheClusterWorks) {
   ClusterFacts facts = Three();
   Silence(facts.members[1]);
