@@ -65,6 +65,7 @@ class NodeLog final : public LogSource {
 
   archive::WriterState State() const override {
     archive::WriterState state;
+    state.history = node_.history().id();
     state.restored_to = compacted_at_start_;
     // A restored member has its name before it starts.
     const std::shared_ptr<const ClusterView> view = node_.cluster().View();

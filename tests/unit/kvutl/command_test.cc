@@ -16,6 +16,7 @@
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_file.h"
 #include "server/lease/lease_record.h"
+#include "server/membership/history.h"
 #include "server/replica/alarms.h"
 #include "server/replica/apply_level.h"
 #include "server/replica/fence.h"
@@ -188,7 +189,7 @@ TEST_F(KvutlTest, Restore_DropsFencesAndCorruptAlarms_AndKeepsTheRest) {
   using storage::Table;
   const std::string fence = server::EncodeLeaseKey(server::FenceOf(0xa));
   const std::string level = server::EncodeLeaseKey(server::LeaseOfApplyLevel(1));
-  const std::string history = std::string("kvd-h\0\0\1", 8);
+  const std::string history = server::EncodeLeaseKey(server::LeaseOfGeneration(1));
   const std::string of_client = server::EncodeLeaseKey(0x80000001);
   const std::string corrupt = server::Alarms::Encode({0xa, server::AlarmType::kCorrupt});
   const std::string full = server::Alarms::Encode({0xa, server::AlarmType::kNoSpace});
