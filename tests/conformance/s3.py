@@ -149,7 +149,19 @@ def large_base(programs):
         expected = member.hash_kv()["hash"]
         member.stop()
         assert programs.restored_hash(store.url, *key) == expected
-    testing.step("a base in three equal parts passes Object Lock, 503, an error with status 200 and a lost response")
+        testing.step("a base in three equal parts passes Object Lock, 503, an error with status 200 and a lost response")
+
+        def without_confirmation(request, response):
+            if request.query:
+                response.headers.pop("x-amz-server-side-encryption", None)
+            return response
+
+        store.objects.clear()
+        store.intercept, store.amend = None, without_confirmation
+        member.start()
+        wait_until("a warning", lambda: "does not confirm the server-side encryption" in member.log(), WAIT)
+        assert not store.keys("/base-") and metric(member, "kvd_backup_restorable") == 0
+    testing.step("a base in parts is not stored unless the store confirms its encryption")
 
 
 def housekeeping(programs):

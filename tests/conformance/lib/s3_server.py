@@ -180,7 +180,7 @@ class S3Server(LoopbackServer):
             if not response and path != root and not path.startswith(root + "/"):
                 response = error(404, "NoSuchBucket", "The specified bucket does not exist")
             response = response or (self._on_object(request) if request.key else self._on_bucket(request))
-            if request.method == "PUT" and (sse := request.headers["x-amz-server-side-encryption"]):
+            if request.method in ("PUT", "POST") and (sse := request.headers["x-amz-server-side-encryption"]):
                 response.headers["x-amz-server-side-encryption"] = sse
         return amend(request, response) if amend else response
 

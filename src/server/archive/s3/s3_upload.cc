@@ -73,20 +73,25 @@ S3Request NewFileRequest(const S3Location& location, const std::string& method, 
   return request;
 }
 
+absl::Status CheckEncrypted(const S3Client& client, const std::string& path,
+                            const net::PeerResponse& response) {
+  if (client.location().sse.empty() || !response.headers.Get(kSseHeader).empty()) return absl::OkStatus();
+  return client.Error(path, "the store does not confirm the server-side encryption that the URL asks for");
+}
+
 absl::Status UploadWhole(S3Client& client, const std::string& path, std::string data) {
   const absl::StatusOr<net::PeerResponse> response =
       SendData(client, NewFileRequest(client.location(), "PUT", path), std::move(data));
-  if (!response.ok()) return response.status();
-  if (!client.location().sse.empty() && response->headers.Get(kSseHeader).empty()) {
-    return client.Error(path, "the store does not confirm the server-side encryption that the URL asks for");
-  }
-  return absl::OkStatus();
+  return response.ok() ? CheckEncrypted(client, path, *response) : response.status();
 }
 
 // Sends a request whose response is a document with the element `name`, and returns that element's text.
-absl::StatusOr<std::string> AskFor(S3Client& client, S3Request request, const char* name) {
+// `encrypted`, if not null, gets whether the response confirms server-side encryption.
+absl::StatusOr<std::string> AskFor(S3Client& client, S3Request request, const char* name,
+                                   bool* encrypted = nullptr) {
   std::string text;
   request.check = [&](const net::PeerResponse& response) {
+    if (encrypted != nullptr) *encrypted = !response.headers.Get(kSseHeader).empty();
     pugi::xml_document document;
     if (absl::Status parsed = ParseXml(response.body, "", document); !parsed.ok()) return parsed;
     text = document.document_element().child_value(name);
@@ -99,8 +104,9 @@ absl::StatusOr<std::string> AskFor(S3Client& client, S3Request request, const ch
 
 class MultipartUpload {
  public:
-  MultipartUpload(S3Client& client, const std::string& path, std::string id)
-      : client_(client), path_(path), id_(std::move(id)) {}
+  // `encrypted`: the store has confirmed server-side encryption for the upload. Otherwise each part must.
+  MultipartUpload(S3Client& client, const std::string& path, std::string id, bool encrypted)
+      : client_(client), path_(path), id_(std::move(id)), encrypted_(encrypted) {}
 
   absl::Status Send(std::string first, PartReader& reader) {
     absl::Status sent = SendPart(std::move(first));
@@ -120,8 +126,9 @@ class MultipartUpload {
     S3Request request = Request("PUT");
     request.parameters.emplace_back("partNumber", base::StrCat(etags_.size() + 1));
     const absl::StatusOr<net::PeerResponse> response = SendData(client_, std::move(request), std::move(part));
-    if (response.ok()) etags_.emplace_back(response->headers.Get("ETag"));
-    return response.status();
+    if (!response.ok()) return response.status();
+    etags_.emplace_back(response->headers.Get("ETag"));
+    return encrypted_ ? absl::OkStatus() : CheckEncrypted(client_, path_, *response);
   }
 
   absl::Status Complete() {
@@ -155,6 +162,7 @@ class MultipartUpload {
   S3Client& client_;
   const std::string& path_;
   const std::string id_;
+  const bool encrypted_;
   std::vector<std::string> etags_;
   uint64_t size_ = 0;
   std::string tail_;  // the last bytes that were sent
@@ -180,9 +188,10 @@ absl::Status Upload(S3Client& client, const std::string& path, uint64_t expected
 
   S3Request begin = NewFileRequest(client.location(), "POST", path);
   begin.parameters.emplace_back("uploads", "");
-  const absl::StatusOr<std::string> id = AskFor(client, std::move(begin), "UploadId");
+  bool encrypted = false;
+  const absl::StatusOr<std::string> id = AskFor(client, std::move(begin), "UploadId", &encrypted);
   if (!id.ok()) return id.status();
-  absl::Status sent = MultipartUpload(client, path, *id).Send(*std::move(first), reader);
+  absl::Status sent = MultipartUpload(client, path, *id, encrypted).Send(*std::move(first), reader);
   // The store has just failed, so more attempts would only delay the caller. Tidy aborts what is left.
   if (!sent.ok()) AbortUpload(client, path, *id, S3Request::Effort::kOnce).IgnoreError();
   return sent;
