@@ -112,6 +112,8 @@ class CrashDrill:
         self.client.check_list(self.acknowledged)
         self.client.check_list(self.acknowledged, revision=max(compacted, 1))
         self.client.check_watch(compacted + 1 if compacted > 0 else 1)
+        # Under load a backup may be refused, so only this one shows that backups work.
+        self.client.check_backup(self.acknowledged)
 
     def check_learner(self):
         wait_until("the learner catches up",
