@@ -16,6 +16,7 @@
 namespace kvd::server::archive {
 namespace {
 
+constexpr WallTime kLongestMarkReadMs = 1000;
 constexpr base::Nanos kRetry = std::chrono::seconds(5);
 constexpr base::Nanos kWarnEvery = std::chrono::minutes(1);
 constexpr base::Nanos kCleanEvery = std::chrono::hours(1);
@@ -176,8 +177,13 @@ void Archiver::WarnIfBehind() {
 
 void Archiver::TakeMarks() {
   if (stopping_) return;
-  source_.AskApplied(
-      [this](LogSource::Position applied) { marks_.Record(applied, WallNow(), source_.has_leader()); });
+  // A member that is behind would give its old state the time of now. So would a read that has taken long.
+  if (source_.has_leader()) {
+    source_.AskCurrent([this, asked = WallNow()](LogSource::Position applied) {
+      if (const WallTime now = WallNow(); now - asked <= kLongestMarkReadMs)
+        marks_.Record(applied, now, asked);
+    });
+  }
   timer_.PostAfter(options_.mark_interval, [this] { TakeMarks(); });
 }
 

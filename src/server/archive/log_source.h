@@ -41,8 +41,9 @@ class LogSource {
   virtual WriterState State() const = 0;
   // What this member has applied.
   virtual absl::StatusOr<Position> Applied() = 0;
-  // The same without waiting: `done` gets the answer, perhaps on another executor. Any thread.
-  virtual void AskApplied(std::function<void(Position)> done) = 0;
+  // The same after a linearizable read, without waiting. `done` runs perhaps on another executor, and not at all if
+  // the read fails. Any thread.
+  virtual void AskCurrent(std::function<void(Position)> done) = 0;
   // What the store had applied when the member started.
   virtual Position AtStart() const = 0;
   // The term of an entry that is in the log, or just before its beginning.

@@ -1,5 +1,6 @@
 #include "server/archive/mark_queue.h"
 
+#include <algorithm>
 #include <cstddef>
 
 namespace kvd::server::archive {
@@ -10,14 +11,12 @@ constexpr size_t kMostMarks = 4096;
 
 }  // namespace
 
-Mark MarkQueue::Record(LogSource::Position applied, WallTime time, bool has_leader) {
+Mark MarkQueue::Record(LogSource::Position applied, WallTime time, WallTime current_at) {
   base::MutexLock lock(mutex_);
   if (applied.index < newest_.index) return newest_;
   if (applied.index > newest_.index) marks_.push_back({applied.index, applied.revision, time, current_at_});
   newest_ = {applied.index, applied.revision, time};
-  // A member that has only just found a leader may still be catching up.
-  if (has_leader && had_leader_) current_at_ = time;
-  had_leader_ = has_leader;
+  current_at_ = std::max(current_at_, current_at);
   if (marks_.size() >= kMostMarks) {
     for (size_t i = 0; i < kMostMarks / 2; ++i) {
       const WallTime since = marks_[2 * i].since;

@@ -17,9 +17,9 @@ namespace kvd::server::archive {
 class MarkQueue {
  public:
   // Records what the member had applied at `time`. It becomes a mark if entries were applied since the last
-  // call. `has_leader`: see LogSource. Returns the newest state that was recorded, which is not older than
-  // this.
-  Mark Record(LogSource::Position applied, WallTime time, bool has_leader);
+  // call. `current_at`: all writes that were acknowledged before this time are among them; 0: not known.
+  // Returns the newest state that was recorded, which is not older than this.
+  Mark Record(LogSource::Position applied, WallTime time, WallTime current_at);
   // The oldest mark.
   std::optional<Mark> First() const;
   // Removes the marks up to this entry.
@@ -32,7 +32,6 @@ class MarkQueue {
   std::deque<Mark> marks_ ABSL_GUARDED_BY(mutex_);
   raft::Index removed_ ABSL_GUARDED_BY(mutex_) = 0;
   Mark newest_ ABSL_GUARDED_BY(mutex_);
-  bool had_leader_ ABSL_GUARDED_BY(mutex_) = false;
   WallTime current_at_ ABSL_GUARDED_BY(mutex_) = 0;  // when this member was last known to be up to date
 };
 

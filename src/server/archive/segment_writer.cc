@@ -187,7 +187,7 @@ absl::Status SegmentWriter::Advance(bool flush) {
   }
   const absl::StatusOr<LogSource::Position> applied = parts_.source.Applied();
   if (!applied.ok()) return applied.status();
-  const Mark now = parts_.marks.Record(*applied, ToWallTime(parts_.clock.Wall()), /*has_leader=*/true);
+  const Mark now = parts_.marks.Record(*applied, ToWallTime(parts_.clock.Wall()), /*current_at=*/0);
   for (std::optional<Mark> mark; (mark = parts_.marks.First()) && mark->index <= now.index;) {
     if (absl::Status taken = TakeEntriesTo(*mark); !taken.ok()) return taken;
     parts_.marks.RemoveThrough(mark->index);

@@ -81,8 +81,10 @@ class NodeLog final : public LogSource {
     AskApplied([answer](Position position) { answer->Set(position); });
     return answer->Wait(before_wait_);
   }
-  void AskApplied(std::function<void(Position)> done) override {
-    node_.apply().Post([this, done = std::move(done)] { done(Now()); });
+  void AskCurrent(std::function<void(Position)> done) override {
+    node_.replica().LinearizableRead([this, done = std::move(done)](Error error) {
+      if (error == Error::kOk) AskApplied(done);
+    });
   }
   Position AtStart() const override { return at_start_; }
 
@@ -159,6 +161,9 @@ class NodeLog final : public LogSource {
   }
 
  private:
+  void AskApplied(std::function<void(Position)> done) {
+    node_.apply().Post([this, done = std::move(done)] { done(Now()); });
+  }
   Position Now() const {
     return {raft::Index(node_.store().applied().index), node_.store().current_revision()};
   }

@@ -286,6 +286,27 @@ TEST_F(ArchiveFaultsTest, ToTime_AfterTheLeaderWasLost_HasItsLastWrites) {
   for (size_t i = 0; i < times.size(); ++i) EXPECT_EQ(Restore(At(times[i])).value_or(0), 13 + i) << i;
 }
 
+TEST_F(ArchiveFaultsTest, ToTime_WhenTheNextLeaderWasBehind_Fails) {
+  Member first(*this, 1), second(*this, 2);
+  second.log.leads = false;
+  first.archiver.Start();
+  second.archiver.Start();
+  Work({&first, &second}, 11);
+  second.log.lags = true;
+  Work({&first}, 1);
+  scheduler_.RunFor(seconds(5));
+  const WallTime after_the_write = WallNow();
+  scheduler_.RunFor(seconds(1));
+  first.log.leads = false;
+  ASSERT_LT(Timelines().at(0).segments.back().revision, 12);
+  second.log.Write(1);
+  second.log.lags = false;
+  second.log.leads = true;
+  second.log.term = 2;
+  Work({&second}, 15);
+  EXPECT_THAT(Refusal(At(after_the_write)), HasSubstr("does not record whether the revisions 12 to"));
+}
+
 TEST_F(ArchiveFaultsTest, ToTime_WhenNoMemberKnowsTheTimesOfTheWrites_Fails) {
   Member before(*this, 1);
   before.archiver.Start();

@@ -35,7 +35,9 @@ class FakeLog final : public LogSource {
   absl::StatusOr<Position> Applied() override {
     return Position{raft::Index(entries.size()), state.restored_to + static_cast<int64_t>(entries.size())};
   }
-  void AskApplied(std::function<void(Position)> done) override { done(Applied().value()); }
+  void AskCurrent(std::function<void(Position)> done) override {
+    if (!lags) done(Applied().value());
+  }
   Position AtStart() const override { return at_start; }
   absl::StatusOr<std::optional<raft::Term>> TermAt(raft::Index index) override {
     if (index + 1 < first || index > entries.size()) return std::nullopt;
@@ -72,6 +74,7 @@ class FakeLog final : public LogSource {
 
   WriterState state{.history = 1};
   bool leads = true;
+  bool lags = false;  // it knows a leader, but its reads do not finish
   raft::Term term = 1;
   raft::Index first = 1;
   std::vector<raft::Entry> entries;
