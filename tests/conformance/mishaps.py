@@ -124,10 +124,11 @@ def of_the_database(args, cluster, load):
     first = member.wal()[0]
     os.rename(first, first.replace("wal/0000000000000000-0000000000000000", "wal/0000000000000003-0000000000000100"))
     shutil.rmtree(inside(member, "rocksdb"))
-    message = refuses(member, "of the backend is missing", "does not reach back to the first entry",
-                      "member recover " + member.name)
-    follow(args, cluster, member, message)
-    testing.step("rocksdb lost, the log cut: stopped, recovered")
+    member.extra_args = ["--self-repair=false"]
+    refuses(member, "of the backend is missing", "does not reach back to the first entry", "member recover " + member.name)
+    member.extra_args = []
+    back(cluster, member, "self-repair has replaced the database")
+    testing.step("rocksdb lost, the log cut: stopped without self-repair, repaired with it")
 
 
 def of_the_directory(args, cluster):

@@ -283,6 +283,7 @@ void PeerSession::OnMessageBody() {
     return ReplyText(403, "cannot process message from removed member");
   // etcd answers with 403. A member of etcd takes any 403 as its own removal, and ends.
   if (m.to() != core_->options.member_id) return ReplyText(412, "cannot process message to mismatch member");
+  if (!core_->handler.TakesMessages()) return ReplyText(503, "the member takes no messages now");
   if (m.type() == raftpb::MsgSnap) return ReplyText(400, "a snapshot must come with its database");
   // A forwarded proposal names the member that first made it, which need not be the sender.
   uint64_t sender = 0;

@@ -99,6 +99,8 @@ class PeerHandler {
   // All messages that were decoded from one read of a stream, in their order. Never empty, and never a
   // MsgSnap.
   virtual void OnMessages(std::vector<raftpb::Message>&& messages) = 0;
+  // If false, POST /raft gets status 503, so that the sender does not count this member as active.
+  virtual bool TakesMessages() { return true; }
   // A peer begins to send a snapshot. An error refuses it with status 500.
   virtual absl::StatusOr<std::unique_ptr<SnapshotSink>> OnSnapshot(raftpb::Message&& message) = 0;
   // Messages to the peer were dropped, or may have been lost with a connection.

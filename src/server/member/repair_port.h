@@ -1,4 +1,4 @@
-// The peer port of a member that repairs itself and runs no node. It takes the snapshot, drops Raft messages, and
+// The peer port of a member that repairs itself and runs no node. It takes the snapshot, refuses Raft messages, and
 // sends the member's requests to the others.
 //
 // Thread-safety: Listen and Stop on the owner's thread; Ask on any. Ownership: borrows its arguments. Stop must be
@@ -11,7 +11,6 @@
 
 #include "absl/status/status.h"
 #include "base/executor.h"
-#include "net/io_thread.h"
 #include "net/peer/peer_transport.h"
 #include "server/config/url.h"
 #include "server/disk/database_repair.h"
@@ -33,6 +32,7 @@ class RepairPort final : private net::PeerHandler {
   void Stop() { transport_.Stop(); }
 
  private:
+  bool TakesMessages() override { return false; }
   void OnMessages(std::vector<raftpb::Message>&& /*messages*/) override {}
   absl::StatusOr<std::unique_ptr<net::SnapshotSink>> OnSnapshot(raftpb::Message&& message) override;
   void OnUnreachable(uint64_t /*peer*/) override {}
