@@ -37,7 +37,7 @@ TEST(Crc32c, Combined_EqualsWhole) {
 
 TEST(Crc32c, Instruction_EqualsTables) {
   Random random(7);
-  for (size_t n = 0; n < 200; ++n) {
+  for (size_t n = 0; n < 2400; n += n < 200 ? 1 : 71) {
     std::string data(n, '\0');
     for (char& c : data) c = static_cast<char>(random.Next());
     const uint32_t start = static_cast<uint32_t>(random.Next());
