@@ -162,6 +162,48 @@ groups:
           summary: "{{ $labels.instance }} has replaced its database {{ $value }} times within a day."
           description: Its disk or its memory is probably failing. Replace the member.
 
+      # A member in the minority stops within seconds. A difference that lasts has no majority to decide it.
+      - alert: KvdMembersDiffer
+        expr: |
+          max by (job) (kvd_digest_differing_peers{job=~".*(kvd|etcd).*"}) > 0
+            or max by (job) (kvd_digest_disputed{job=~".*(kvd|etcd).*"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The members of {{ $labels.job }} have different data.
+          description: No member has been singled out, so clients get different results from different members.
+
+      - alert: KvdMembersNotCompared
+        expr: max by (job) (kvd_digest_missed_peers{job=~".*(kvd|etcd).*"}) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The members of {{ $labels.job }} cannot compare their data.
+          description: A member has been unreachable or far behind for 30 minutes.
+
+      - alert: KvdLogDamaged
+        expr: |
+          kvd_scrub_log_damaged{job=~".*(kvd|etcd).*"} > 0
+            or increase(kvd_scrub_damaged_log_segments_total{job=~".*(kvd|etcd).*"}[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The scrub has found damage in the log of {{ $labels.instance }}.
+          description: Check the disk. Do not restart the member until it has removed the damaged segment.
+
+      - alert: KvdScrubOverdue
+        expr: |
+          time() - kvd_scrub_last_complete_timestamp_seconds{job=~".*(kvd|etcd).*"}
+            > 2 * kvd_scrub_interval_seconds{job=~".*(kvd|etcd).*"}
+        for: 2h
+        labels:
+          severity: warning
+        annotations:
+          summary: The files of {{ $labels.instance }} have not been checked for more than two scrub intervals.
+          description: The scrub cannot open a file, or its rate is too low for the size of the database.
+
       - alert: KvdMemoryShort
         expr: rate(kvd_memory_refusals_total{job=~".*(kvd|etcd).*"}[5m]) > 0
         for: 5m

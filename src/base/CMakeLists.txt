@@ -17,6 +17,7 @@ kvd_room(base
     mutant.cc
     random.cc
     sim_executor.cc
+    uncached_file.cc
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::flat_hash_set absl::span
     nlohmann_json::nlohmann_json Threads::Threads
   PRIVATE_DEPS absl::synchronization absl::flat_hash_map absl::time kvd_spdlog)

@@ -3,6 +3,7 @@ kvd_room(storage
     apply.cc
     bulk_loader.cc
     compaction_hash.cc
+    digest.cc
     fail_stop.cc
     hash.cc
     history.cc
@@ -24,6 +25,7 @@ kvd_room(storage
     rocks_files.cc
     rocks_guards.cc
     rocks_peek.cc
+    rocks_verify.cc
     store.cc
     store_impl.cc
     stored_record.cc

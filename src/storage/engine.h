@@ -18,6 +18,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -130,6 +131,16 @@ class Engine {
   // Opens the files for writing, with the writes so far. After an error the engine is still on trial. REQUIRES:
   // on_trial(); no other thread uses the engine; no iterator or engine snapshot exists. Errors: those of opening.
   virtual absl::Status EndTrial() { return absl::OkStatus(); }
+
+  // The paths of the files that hold the present state.
+  virtual std::vector<std::string> Files() { return {}; }
+  // Reads one of them past all caches, and verifies its checksums. Damage is treated as by any other read. `pace` is
+  // called before each read, and may block. OK also if the engine no longer uses the file.
+  // Errors: kCancelled if `pace` returns false; others if the file cannot be opened, which is not damage.
+  virtual absl::Status VerifyFile(const std::string& /*path*/,
+                                  absl::FunctionRef<bool(size_t bytes)> /*pace*/) {
+    return absl::OkStatus();
+  }
 };
 
 // What an engine in memory has stored. It outlives the engine, as files outlive a process.

@@ -15,6 +15,7 @@
 // rules above then apply with the compact revision before it as C.
 #include "base/check.h"
 #include "base/crc32c.h"
+#include "base/mix_bits.h"
 #include "storage/store_impl.h"
 
 namespace kvd::storage {
@@ -96,7 +97,43 @@ uint32_t HashRecords(const StoreImpl& store, const HashView& view, int64_t last,
   return crc;
 }
 
+// HashKV at the revision of the view.
+uint32_t HashHistory(const StoreImpl& store, const HashView& view) {
+  const bool keeps_any = view.compact >= 0 && AnyLive(store, view);
+  return HashRecords(store, view, view.read_revision, view.compact,
+                     keeps_any ? view.read_revision : view.compact, base::Crc32c(0, kBucket));
+}
+
+uint32_t HashLatestRecords(const StoreImpl& store, const View& view) {
+  uint32_t crc = 0;
+  store.ForEachLatestRecord(view, "hash of the latest records",
+                            [&](std::string_view key, std::string_view stored, const StoredRecord&) {
+                              crc = base::Crc32c(crc, key);
+                              UseRecord(*store.engine_, stored, view.snapshot.get(),
+                                        [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
+                            });
+  return crc;
+}
+
 }  // namespace
+
+absl::AnyInvocable<uint64_t()> Store::OpenFullHash() const {
+  // The views are destroyed before the store that they pin.
+  struct Views {
+    std::shared_ptr<StoreImpl> store;
+    View latest;
+    HashView history;
+  };
+  std::shared_ptr<StoreImpl> impl = Impl();
+  StoreError error = StoreError::kNone;
+  std::optional<View> latest = impl->OpenView(0, /*reads_intervals=*/true, &error);
+  std::optional<HashView> history = OpenHashView(*impl, 0, &error);
+  if (!latest || !latest->latest_complete || !history) return nullptr;
+  return [views = Views{std::move(impl), *std::move(latest), *std::move(history)}] {
+    return base::MixNext(HashHistory(*views.store, views.history),
+                         HashLatestRecords(*views.store, views.latest));
+  };
+}
 
 HashResult Store::HashKv(int64_t revision) const {
   std::shared_ptr<StoreImpl> impl = Impl();
@@ -128,9 +165,7 @@ HashResult Store::HashKv(int64_t revision) const {
     impl->compaction_hashes_.SetHash(revision, result.hash);
     return result;
   }
-  const bool keeps_any = view->compact >= 0 && AnyLive(*impl, *view);
-  result.hash = HashRecords(*impl, *view, view->read_revision, view->compact,
-                            keeps_any ? view->read_revision : view->compact, result.hash);
+  result.hash = HashHistory(*impl, *view);
   return result;
 }
 

@@ -34,8 +34,9 @@ bool AppendToChunk(std::string_view engine_key, std::string_view value, HistoryL
                      .leased = stored.kv.lease != 0,
                      .large = stored.large};
   version.set_record_bytes(tombstone ? 0 : stored.record_size);
-  chunk.records.push_back(
-      {version, static_cast<uint32_t>(stored.kv.key.size()), IsRaisedRevision(value, tombstone)});
+  chunk.records.push_back({version, static_cast<uint32_t>(stored.kv.key.size()),
+                           stored.large ? kNotHashed : HashOfRecord(value),
+                           IsRaisedRevision(value, tombstone)});
   chunk.keys.append(stored.kv.key);
   return true;
 }

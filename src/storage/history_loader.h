@@ -24,7 +24,8 @@ class HistoryLoader {
   struct Record {
     KeyVersion version;
     uint32_t key_size = 0;
-    bool raised = false;  // IsRaisedRevision (records.h): it belongs to no key
+    uint32_t hash = kNotHashed;  // record_hash.h
+    bool raised = false;         // IsRaisedRevision (records.h): it belongs to no key
   };
   // Consecutive records, revisions ascending.
   struct Chunk {

@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "base/check.h"
+#include "base/mix_bits.h"
 #include "base/mutant.h"
 #include "storage/key_index_nodes.h"
 
@@ -26,6 +27,8 @@ struct KeyIndex::Tree {
   Node* root = new Leaf;
   int64_t keys = 0;
   LiveSum live;
+  uint64_t hash_sum = 0;
+  int64_t unhashed = 0;
   size_t entry_bytes = 0;
   size_t node_bytes = sizeof(Leaf);
 
@@ -117,6 +120,13 @@ struct KeyIndex::Tree {
   void AddLive(const Path& path, const LiveSum& change) {
     for (int d = 0; d < path.depth; ++d) path.inner[d]->below[path.child[d]] += change;
     live += change;
+  }
+
+  // Adds the entry to hash_sum and unhashed (`sign` 1), or subtracts it (-1).
+  void CountHash(const Entry& entry, int64_t sign) {
+    if (!entry.live()) return;
+    hash_sum += static_cast<uint64_t>(sign) * base::MixBits(entry.hash);
+    if (entry.hash == kNotHashed) unhashed += sign;
   }
 
   void Insert(Path& path, Entry* entry) {
@@ -260,6 +270,7 @@ struct KeyIndex::Tree {
       for (size_t k = i; k < std::min(i + kLoadFanout, entries.size()); ++k) {
         leaf->Insert(leaf->n, entries[k]);
         entry_bytes += entries[k]->bytes();
+        CountHash(*entries[k], 1);
       }
       level.emplace_back(leaf, leaf->entries[0]->key());
     }
@@ -350,11 +361,13 @@ void KeyIndex::Clear() {
   tree_ = std::make_unique<Tree>();
 }
 
-LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version) {
+LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version, uint32_t hash) {
   Tree::Path path = tree_->Descend(key);
   if (!path.found) {
     Entry* entry = Entry::Make(key);
     entry->Push(version);
+    entry->hash = hash;
+    tree_->CountHash(*entry, 1);
     tree_->Insert(path, entry);
     return entry->sum();
   }
@@ -362,7 +375,10 @@ LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version) {
   KVD_CHECK(entry->data()[entry->count - 1].revision() < version.revision(), "a key's revisions must ascend");
   const LiveSum before = entry->sum();
   tree_->entry_bytes -= entry->bytes();
+  tree_->CountHash(*entry, -1);
   entry->Push(version);
+  entry->hash = hash;
+  tree_->CountHash(*entry, 1);
   tree_->entry_bytes += entry->bytes();
   LiveSum change = entry->sum();
   change -= before;
@@ -476,6 +492,39 @@ bool KeyIndex::WalkVersions(
       resume_at);
 }
 
+uint64_t KeyIndex::hash_sum() const {
+  return tree_->hash_sum;
+}
+int64_t KeyIndex::unhashed_keys() const {
+  return tree_->unhashed;
+}
+
+void KeyIndex::WalkUnhashed(std::string_view resume, size_t max_keys, size_t max_bytes,
+                            absl::FunctionRef<void(std::string_view key, const KeyVersion& version)> visit,
+                            std::string* resume_at) const {
+  size_t bytes = 0;
+  tree_->VisitSome(
+      base::KeyInterval::All(), resume, max_keys,
+      [&](const Entry* entry) -> size_t {
+        if (!entry->live() || entry->hash != kNotHashed) return 1;
+        visit(entry->key(), entry->versions().back());
+        bytes += entry->versions().back().record_bytes;
+        return bytes < max_bytes ? 1 : max_keys;
+      },
+      resume_at);
+}
+
+bool KeyIndex::SetHash(std::string_view key, Revision revision, uint32_t hash) {
+  const Tree::Path path = tree_->Descend(key);
+  if (!path.found) return false;
+  Entry& entry = *path.leaf->entries[path.at];
+  if (entry.versions().back().revision() != revision) return false;
+  tree_->CountHash(entry, -1);
+  entry.hash = hash;
+  tree_->CountHash(entry, 1);
+  return true;
+}
+
 namespace {
 
 // Does what KeyIndex::Sweep describes, for one key.
@@ -535,17 +584,20 @@ bool KeyIndex::Sweep(int64_t compact_revision, absl::Span<const int64_t> pins, s
   return !more;
 }
 
-void KeyIndex::LoadLatest(std::string_view key, const KeyVersion& version) {
+void KeyIndex::LoadLatest(std::string_view key, const KeyVersion& version, uint32_t hash) {
   KVD_CHECK(tree_->latest.empty() || tree_->latest.back()->key() < key, "keys must be loaded in order");
   Entry* entry = Entry::Make(key);
   entry->Push(version);
+  entry->hash = hash;
   tree_->latest.push_back(entry);
 }
 
-void KeyIndex::LoadVersion(std::string_view key, const KeyVersion& version) {
+void KeyIndex::LoadVersion(std::string_view key, const KeyVersion& version, uint32_t hash) {
   if (tree_->by_revision.empty() && !tree_->latest.empty()) tree_->SortByRevision();
   if (Entry* entry = tree_->MatchLatest(key, version)) {
     entry->one = version;
+    // Reads use both copies of the record. So the digest must differ from that of other members if either does.
+    if (entry->hash != hash) entry->hash = static_cast<uint32_t>(base::MixNext(entry->hash, hash)) | 1;
     ++tree_->matched;
     return;
   }
@@ -576,6 +628,7 @@ bool KeyIndex::FinishLoad() {
     while (next < older.size() && less(older[next], entry)) all.push_back(older[next++]);
     if (next < older.size() && older[next]->key() == entry->key()) {
       older[next]->Push(entry->one);
+      older[next]->hash = entry->hash;
       Entry::Free(std::exchange(entry, older[next++]));
     }
     all.push_back(entry);

@@ -21,6 +21,7 @@
 #include "absl/types/span.h"
 #include "base/key_interval.h"
 #include "base/protobuf_wire.h"
+#include "storage/record_hash.h"
 #include "storage/records.h"
 
 namespace kvd::storage {
@@ -85,8 +86,8 @@ class KeyIndex {
   KeyIndex& operator=(const KeyIndex&) = delete;
 
   // Adds a version, which must be newer than all others of the key (CHECKed). Returns the change of the sums
-  // over live keys.
-  LiveSum Append(std::string_view key, const KeyVersion& version);
+  // over live keys. `hash` is that of the version's record (record_hash.h), unless it is a tombstone.
+  LiveSum Append(std::string_view key, const KeyVersion& version, uint32_t hash = kNotHashed);
 
   // The newest version with mod_main <= revision, which may be a tombstone; null if there is none. Valid
   // until the index changes.
@@ -121,6 +122,17 @@ class KeyIndex {
       absl::FunctionRef<void(std::string_view key, absl::Span<const KeyVersion> versions)> visit,
       std::string* resume_at) const;
 
+  // A sum over the hashes of the live keys' records, and the number of live keys whose hash is kNotHashed.
+  uint64_t hash_sum() const;
+  int64_t unhashed_keys() const;
+  // Visits these keys from `resume` on. Stops after `max_keys` keys of any kind, or after visits to records of
+  // `max_bytes`; *resume_at is then the next key.
+  void WalkUnhashed(std::string_view resume, size_t max_keys, size_t max_bytes,
+                    absl::FunctionRef<void(std::string_view key, const KeyVersion& version)> visit,
+                    std::string* resume_at) const;
+  // Sets the hash of the key. False, without a change, if its newest version is not at `revision`.
+  bool SetHash(std::string_view key, Revision revision, uint32_t hash);
+
   // One slice of a sweep after a compaction at `compact_revision`. Removes from each key:
   //  - all versions older than the newest one at or below `compact_revision`;
   //  - this newest one too, if it is a tombstone below `compact_revision`.
@@ -135,9 +147,9 @@ class KeyIndex {
   // Fills an empty index. Call LoadLatest for the newest version of every live key, keys ascending; then
   // LoadVersion for every version of every key, revisions ascending. The newest ones come twice, because only
   // the second call knows their mod_sub. FinishLoad then makes the index usable. It returns false if the two
-  // sequences contradict each other.
-  void LoadLatest(std::string_view key, const KeyVersion& version);
-  void LoadVersion(std::string_view key, const KeyVersion& version);
+  // sequences contradict each other. If the two hashes of a newest version differ, the key gets a third one.
+  void LoadLatest(std::string_view key, const KeyVersion& version, uint32_t hash = kNotHashed);
+  void LoadVersion(std::string_view key, const KeyVersion& version, uint32_t hash = kNotHashed);
   bool FinishLoad();
   // Makes the index empty, for another load.
   void Clear();

@@ -34,6 +34,7 @@ struct Entry {
   uint32_t count = 0;
   uint32_t capacity = 1;
   uint32_t key_size = 0;
+  uint32_t hash = kNotHashed;  // of the newest version's record, if the key is live
 
   Entry() : one() {}
 
@@ -96,6 +97,8 @@ struct Entry {
     return it - 1;
   }
 };
+
+static_assert(sizeof(Entry) == 48);
 
 struct Node {
   const bool leaf;

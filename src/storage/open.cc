@@ -139,7 +139,8 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
                        .leased = record.kv.lease != 0,
                        .large = record.large};
     version.set_record_bytes(record.record_size);
-    index_.LoadLatest(latest->key().substr(1), version);
+    index_.LoadLatest(latest->key().substr(1), version,
+                      record.large ? kNotHashed : HashOfRecord(latest->value()));
     ++live;
   }
   latest.reset();
@@ -150,7 +151,7 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
     chunk = history.Next();
     if (chunk.damaged) return Damaged("a record of the history does not decode");
     std::string_view keys = chunk.keys;
-    for (const auto& [version, key_size, raised] : chunk.records) {
+    for (const auto& [version, key_size, hash, raised] : chunk.records) {
       if (version.mod_main > state.revision) return Damaged("the history goes beyond the current revision");
       if (!gaps.Next(version.revision())) return Damaged(kScanIncomplete);
       if (version.mod_main != revision && records > 0)
@@ -160,7 +161,7 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
       if (raised) {
         raised_revisions_.push_back(version.mod_main);
       } else {
-        index_.LoadVersion(keys.substr(0, key_size), version);
+        index_.LoadVersion(keys.substr(0, key_size), version, hash);
       }
       leased |= version.leased;
       keys.remove_prefix(key_size);

@@ -90,17 +90,6 @@ int64_t Store::LiveBytes(const base::KeyInterval& interval) const {
   return impl->index_.SumLive(interval).bytes;
 }
 
-void Store::VisitKeys(const base::KeyInterval& interval, size_t most,
-                      absl::FunctionRef<bool(std::string_view key, int64_t record_bytes)> visit) const {
-  std::shared_ptr<StoreImpl> impl = Impl();
-  std::string rest;
-  base::ReaderLock lock(impl->index_mu_);
-  impl->index_.Walk(
-      interval, {}, impl->revision_.load(std::memory_order_acquire), most,
-      [&visit](std::string_view key, const KeyVersion& version) { return visit(key, version.record_bytes); },
-      &rest);
-}
-
 bool Store::VisitSpace(const base::KeyInterval& interval, std::string* resume,
                        absl::FunctionRef<void(std::string_view key, const KeySpace& space)> visit) const {
   std::shared_ptr<StoreImpl> impl = Impl();

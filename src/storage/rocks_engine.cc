@@ -33,6 +33,7 @@
 #include "storage/records.h"
 #include "storage/rocks_files.h"
 #include "storage/rocks_guards.h"
+#include "storage/rocks_verify.h"
 #include "storage/trial_files.h"
 
 namespace kvd::storage {
@@ -394,9 +395,35 @@ class RocksEngine : public Engine {
     sizes.live_bytes += sizes.separate_bytes - std::min(sizes.garbage_bytes, sizes.separate_bytes);
     return sizes;
   }
+  std::vector<std::string> Files() override { return LiveFiles().first; }
+  absl::Status VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) override {
+    // RocksDB may delete a file, or replace CURRENT, at any time. So only a file that is in use after the second
+    // failure is damaged.
+    absl::Status verified;
+    for (int failures = 0;; ++failures) {
+      const auto [files, manifest] = LiveFiles();
+      if (std::find(files.begin(), files.end(), path) == files.end()) return absl::OkStatus();
+      if (failures == 2) break;
+      verified = VerifyRocksFile(path, manifest, pace);
+      if (!absl::IsDataLoss(verified) && !absl::IsNotFound(verified)) return verified;
+    }
+    FailStop("scrub", rocksdb::Status::Corruption(std::string(verified.message())));
+    return verified;
+  }
 
  private:
   using KeySpan = std::pair<std::string, std::string>;  // both inclusive
+
+  std::pair<std::vector<std::string>, RocksManifest> LiveFiles() {
+    std::vector<std::string> files;
+    RocksManifest manifest;
+    MustSucceed("list files", db_->GetLiveFiles(files, &manifest.bytes, /*flush_memtable=*/false));
+    for (std::string& file : files) {
+      if (file.starts_with("/MANIFEST-")) manifest.name = file.substr(1);
+      file.insert(0, db_->GetName());
+    }
+    return {std::move(files), std::move(manifest)};
+  }
 
   rocksdb::CompactRangeOptions CompactOptions() {
     rocksdb::CompactRangeOptions options;

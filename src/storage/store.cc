@@ -90,23 +90,10 @@ void Store::ForEachLeasedKey(absl::FunctionRef<void(std::string_view key, int64_
     impl->CompleteLatest();
     view = impl->OpenView(0, /*reads_intervals=*/true, &error);
   } while (!view->latest_complete);
-  auto it = impl->engine_->NewIterator({.lower = TableKey(Table::kLatest, {}),
-                                        .upper = TableEnd(Table::kLatest),
-                                        .snapshot = view->snapshot.get(),
-                                        .keep_cached = false});
-  Tally read, expected;
-  for (; it->Valid(); it->Next()) {
-    StoredRecord stored;
-    KVD_CHECK(DecodeStored(it->value(), &stored), "a stored record does not decode");
-    read.Add(stored.kv.mod_revision);
-    if (stored.kv.lease != 0) visit(it->key().substr(1), stored.kv.lease);
-  }
-  impl->ForEachLive(*view, base::KeyInterval::All(),
-                    [&expected](std::string_view, const KeyVersion& version) {
-                      expected.Add(version.mod_main);
-                      return true;
-                    });
-  CheckComplete("keys with leases", read, expected);
+  impl->ForEachLatestRecord(*view, "keys with leases",
+                            [&visit](std::string_view key, std::string_view, const StoredRecord& record) {
+                              if (record.kv.lease != 0) visit(key, record.kv.lease);
+                            });
 }
 
 bool Store::GetTable(Table table, std::string_view key, std::string* value) const {
@@ -134,6 +121,14 @@ void Store::ForEachInTable(
     visit(key, it->value());
   }
   CheckComplete("table", read, expected);
+}
+
+std::vector<std::string> Store::Files() const {
+  return Impl()->engine_->Files();
+}
+
+absl::Status Store::VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) const {
+  return Impl()->engine_->VerifyFile(path, pace);
 }
 
 void Store::Flush() {

@@ -239,6 +239,16 @@ struct EventHistory {
   int64_t compact_revision = 0;
 };
 
+// A summary of the logical state of a store. It does not depend on how the store got that state.
+struct StoreDigest {
+  int64_t revision = 0;
+  int64_t compact_revision = 0;  // 0: never compacted
+  uint64_t keys = 0;             // a hash of the live keys, with their values, revisions and leases
+  uint64_t leases = 0;           // a hash of the IDs of the leases
+  bool complete = true;          // false: `keys` lacks large records, until HashLargeRecords has read them
+  friend bool operator==(const StoreDigest&, const StoreDigest&) = default;
+};
+
 class Store {
  public:
   // Opens the store that `engine` holds, and builds the index: one pass over the latest records, one over the
@@ -290,10 +300,6 @@ class Store {
   size_t RecordBytesAt(std::string_view key, int64_t revision) const;
   // The size of the latest records of the interval's keys. O(log n).
   int64_t LiveBytes(const base::KeyInterval& interval) const;
-  // Visits the keys of the interval that exist, with the sizes of their records, until `visit` returns false. Looks at
-  // `most` keys at most, deleted ones included. Writes wait meanwhile, and `visit` must not call the store.
-  void VisitKeys(const base::KeyInterval& interval, size_t most,
-                 absl::FunctionRef<bool(std::string_view key, int64_t record_bytes)> visit) const;
   // Visits the keys of the interval in ascending order from *resume on (inclusive; empty: from the start),
   // deleted ones too. Stops after some hundred keys, so that writes need not wait, and returns false; *resume is
   // then the next key. `visit` must not call the store.
@@ -322,6 +328,20 @@ class Store {
   HashResult HashKv(int64_t revision) const;
   // Visits the live keys that have a lease. The lessor restores its attachments from them.
   void ForEachLeasedKey(absl::FunctionRef<void(std::string_view key, int64_t lease)> visit) const;
+
+  // --- Checks of the data. ---
+  // (apply) The state after all operations so far, published or not. O(1).
+  StoreDigest Digest() const;
+  // Opening a store does not read large values. This reads a few megabytes of those that the digest lacks, from the
+  // key *resume on, and sets *resume for the next call. True if the digest is complete.
+  bool HashLargeRecords(std::string* resume);
+  // (apply) Returns a function that hashes the present history and latest records as they are in the engine. It
+  // reads the whole store, on any thread, and must be destroyed before the store. Null if the disk is full.
+  // REQUIRES: no batch is open.
+  absl::AnyInvocable<uint64_t()> OpenFullHash() const;
+  // As Engine::Files and Engine::VerifyFile.
+  std::vector<std::string> Files() const;
+  absl::Status VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) const;
 
   // --- Tables of other parts (ApplyBatch::PutTable). ---
   bool GetTable(Table table, std::string_view key, std::string* value) const;

@@ -234,6 +234,28 @@ void StoreImpl::ForEachLive(const View& view, const base::KeyInterval& interval,
   }
 }
 
+void StoreImpl::ForEachLatestRecord(
+    const View& view, std::string_view what,
+    absl::FunctionRef<void(std::string_view key, std::string_view stored, const StoredRecord& record)> visit)
+    const {
+  auto it = engine_->NewIterator({.lower = TableKey(Table::kLatest, {}),
+                                  .upper = TableEnd(Table::kLatest),
+                                  .snapshot = view.snapshot.get(),
+                                  .keep_cached = false});
+  Tally read, expected;
+  for (; it->Valid(); it->Next()) {
+    StoredRecord record;
+    KVD_CHECK(DecodeStored(it->value(), &record), "a stored record does not decode");
+    read.Add(record.kv.mod_revision);
+    visit(it->key().substr(1), it->value(), record);
+  }
+  ForEachLive(view, base::KeyInterval::All(), [&expected](std::string_view, const KeyVersion& version) {
+    expected.Add(version.mod_main);
+    return true;
+  });
+  CheckComplete(what, read, expected);
+}
+
 // The keys that existed at a past revision. The index has no sums for it, so this walks over the first keys of
 // the interval. If there are more, it returns a sum that all callers take for a long list.
 LiveSum StoreImpl::SumPast(const base::KeyInterval& interval, int64_t revision) const {

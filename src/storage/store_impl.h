@@ -89,6 +89,12 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   void ForEachLive(const View& view, const base::KeyInterval& interval,
                    absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,
                    std::string resume = {}) const;
+  // Visits all entries of the table kLatest, as stored and decoded, and checks that none is missing. `what` names the
+  // read in the log. REQUIRES: view.latest_complete, and the view has an engine snapshot.
+  void ForEachLatestRecord(
+      const View& view, std::string_view what,
+      absl::FunctionRef<void(std::string_view key, std::string_view stored, const StoredRecord& record)>
+          visit) const;
   // Estimates the work of a range request. Without `with_bytes`, `bytes` counts only records that have to be
   // sorted.
   RangeCost CostOf(const RangeArgs& args, bool with_bytes) const;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/bytes.h"
+#include "base/mix_bits.h"
 #include "storage/meta.h"
 
 namespace kvd::storage {
@@ -25,7 +26,8 @@ void TableCensus::Put(Table table, std::string_view key) {
   if (!Counts(table, key)) return;
   Keys& keys = keys_[PlaceOfTable(table)];
   if (key.size() == sizeof(uint64_t)) {
-    keys.numbers.insert(base::LoadBigEndian64(key.data()));
+    const uint64_t number = base::LoadBigEndian64(key.data());
+    if (keys.numbers.insert(number).second && table == Table::kLease) lease_sum_ += base::MixNext(0, number);
   } else {
     keys.others.insert(std::string(key));
   }
@@ -36,7 +38,8 @@ void TableCensus::Delete(Table table, std::string_view key) {
   if (!Counts(table, key)) return;
   Keys& keys = keys_[PlaceOfTable(table)];
   if (key.size() == sizeof(uint64_t)) {
-    keys.numbers.erase(base::LoadBigEndian64(key.data()));
+    const uint64_t number = base::LoadBigEndian64(key.data());
+    if (keys.numbers.erase(number) > 0 && table == Table::kLease) lease_sum_ -= base::MixNext(0, number);
   } else {
     keys.others.erase(std::string(key));
   }

@@ -30,6 +30,9 @@ class TableCensus {
   // The changes so far are in the engine now.
   void Publish();
 
+  // A hash of the IDs in the table kLease, with all changes so far. Apply thread.
+  uint64_t lease_sum() const { return lease_sum_; }
+
   // The published number of rows. The type has all tables at one point in time.
   class Rows {
    public:
@@ -49,6 +52,7 @@ class TableCensus {
 
   std::array<Keys, kTables.size()> keys_;
   Rows published_;
+  uint64_t lease_sum_ = 0;
   bool changed_ = false;
 };
 

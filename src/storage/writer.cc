@@ -51,9 +51,10 @@ void Writer::Append(Event event, const KeyVersion& version, std::string_view rec
   } else {
     batch_->Put(key_buffer_, record);
   }
+  const uint32_t hash = version.tombstone ? kNotHashed : HashOfRecord(record);
   {
     base::WriterLock lock(store_.index_mu_);
-    const LiveSum change = store_.index_.Append(event.key, version);
+    const LiveSum change = store_.index_.Append(event.key, version, hash);
     if (change != LiveSum{}) store_.unpublished_.push_back({event.kv, event.key, change});
   }
   events_.push_back(std::move(event));

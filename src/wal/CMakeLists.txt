@@ -5,6 +5,7 @@ kvd_room(wal
     segment.cc
     segment_source.cc
     synced_mark.cc
+    verify.cc
     wal.cc
   DEPS kvd_base absl::status absl::statusor absl::span
   PRIVATE_DEPS absl::strings absl::str_format)

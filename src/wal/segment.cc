@@ -128,9 +128,14 @@ absl::StatusOr<std::unique_ptr<SegmentReader>> SegmentReader::Open(base::FileSys
                                                                    const std::string& path, uint32_t crc) {
   auto file = fs.Open(path, base::FileSystem::Mode::kRead);
   if (!file.ok()) return file.status();
-  auto size = (*file)->Size();
+  return Open(*std::move(file), crc);
+}
+
+absl::StatusOr<std::unique_ptr<SegmentReader>> SegmentReader::Open(std::unique_ptr<base::File> file,
+                                                                   uint32_t crc) {
+  auto size = file->Size();
   if (!size.ok()) return size.status();
-  return std::unique_ptr<SegmentReader>(new SegmentReader(*std::move(file), *size, crc));
+  return std::unique_ptr<SegmentReader>(new SegmentReader(std::move(file), *size, crc));
 }
 
 absl::StatusOr<std::string_view> SegmentReader::Bytes(uint64_t offset, uint64_t n) {

@@ -58,6 +58,7 @@ class SegmentReader {
   // `crc` is the checksum of all records in earlier segments; 0 if this is the first segment that is read.
   static absl::StatusOr<std::unique_ptr<SegmentReader>> Open(base::FileSystem& fs, const std::string& path,
                                                              uint32_t crc);
+  static absl::StatusOr<std::unique_ptr<SegmentReader>> Open(std::unique_ptr<base::File> file, uint32_t crc);
 
   // Reads the next record. Its data is valid until the next call. Errors: those of reading the file.
   absl::StatusOr<Step> Next(Record* record);

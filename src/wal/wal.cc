@@ -1,5 +1,6 @@
 #include "wal/wal.h"
 
+#include <algorithm>
 #include <deque>
 #include <utility>
 
@@ -66,6 +67,7 @@ class Wal::Impl {
   absl::Status Sync();
   absl::Status SaveSnapshot(const SnapshotMarker& marker);
   void ReleaseTo(Index index);
+  void Abandon(uint64_t sequence) { first_intact_ = std::max(first_intact_, sequence + 1); }
 
   Index last_index() const { return last_index_; }
   uint64_t buffered_bytes() const { return encoder_.buffer().size(); }
@@ -119,6 +121,7 @@ class Wal::Impl {
 
   std::unique_ptr<base::FileLock> directory_lock_;
   std::deque<Segment> segments_;  // all in the directory; the last one is being written
+  uint64_t first_intact_ = 0;     // segments with a lower sequence number are abandoned
   SegmentSource source_;
   base::LateRemover remover_;
   std::unique_ptr<SyncedMarkWriter> mark_;
@@ -342,7 +345,9 @@ absl::Status Wal::Impl::Cut() {
 
 absl::Status Wal::Impl::Append(const HardState* state, absl::Span<const Entry> entries) {
   if (!failed_.ok()) return failed_;
-  if (encoder_.buffer().empty() && (offset_ >= options_.segment_bytes || KVD_BUGGIFY("wal/cut early"))) {
+  const bool abandoned = segments_.back().name.sequence < first_intact_;
+  if (encoder_.buffer().empty() &&
+      (offset_ >= options_.segment_bytes || abandoned || KVD_BUGGIFY("wal/cut early"))) {
     absl::Status status = Cut();
     if (absl::IsResourceExhausted(status)) {
       KVD_PROBE("wal/no room for a segment");
@@ -407,8 +412,9 @@ void Wal::Impl::ReleaseTo(Index index) {
     KVD_PROBE("wal/segment no longer needed");
   // Segment i holds nothing that is needed if segment i+1 starts at or before `index`.
   std::vector<std::string> released;
-  while (options_.max_segments > 0 && segments_.size() > options_.max_segments && segments_.size() > 1 &&
-         segments_[1].name.first_index <= index) {
+  while (segments_.size() > 1 && segments_[1].name.first_index <= index) {
+    const bool too_many = options_.max_segments > 0 && segments_.size() > options_.max_segments;
+    if (!too_many && segments_.front().name.sequence >= first_intact_) break;
     released.push_back(PathOf(segments_.front().name));
     segments_.pop_front();
   }
@@ -476,6 +482,9 @@ absl::Status Wal::SaveSnapshot(const SnapshotMarker& marker) {
 }
 void Wal::ReleaseTo(Index index) {
   impl_->ReleaseTo(index);
+}
+void Wal::Abandon(uint64_t sequence) {
+  impl_->Abandon(sequence);
 }
 Index Wal::last_index() const {
   return impl_->last_index();

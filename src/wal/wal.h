@@ -186,6 +186,10 @@ class Wal {
   // the next call.
   void ReleaseTo(Index index);
 
+  // Reports that the segment with this sequence number is damaged. If it is being written, the next Append starts a
+  // new one. ReleaseTo removes it and all before it as soon as they are not needed, whatever Options::max_segments is.
+  void Abandon(uint64_t sequence);
+
   // The index of the last entry or marker; that of `from` if there is none after it.
   Index last_index() const;
   // Bytes that were appended and not synced yet.

@@ -1,4 +1,4 @@
-// Changes what a stopped member has stored, as a faulty disk or program might, for corrupt_check.py:
+// Changes what a stopped member has stored, as a faulty disk or program might:
 //
 //   conformance_change_record DATA-DIR OLD NEW
 //

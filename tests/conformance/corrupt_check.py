@@ -14,7 +14,7 @@ from lib.members import recover
 
 INTERVAL = 1
 FLAGS = ("--self-repair=false", "--corrupt-check-time", f"{INTERVAL}s", "--feature-gates", "CompactHashCheck=true",
-         "--compact-hash-check-time", f"{INTERVAL}s")
+         "--compact-hash-check-time", f"{INTERVAL}s", "--digest-check-interval", "0")
 QUIET_SECONDS = int(os.environ.get("CORRUPT_CHECK_SECONDS", "8"))
 # The interval, a second comparison that confirms the first one, and the time that a follower needs to catch up.
 FOUND_WITHIN = INTERVAL + 12

@@ -11,6 +11,8 @@
 #include "authpb/auth.pb.h"
 #include "authpb/log.pb.h"
 #include "base/bytes.h"
+#include "base/crc32c.h"
+#include "base/mix_bits.h"
 #include "base/protobuf_wire.h"
 #include "etcdserverpb/raft_internal.pb.h"
 
@@ -355,6 +357,29 @@ void AuthStore::Replace(std::unique_ptr<State> state) {
     return !now.enabled || old_user == before->users.end() || new_user == now.users.end() ||
            old_user->second.password() != new_user->second.password();
   });
+}
+
+// Sums, because the order of roles and of permissions with equal keys depends on who has written the record.
+uint64_t AuthStore::Digest() const {
+  const auto next = [](uint64_t hash, std::string_view text) {
+    return base::MixNext(hash, base::Crc32c(0, text));
+  };
+  base::MutexLock lock(mutex_);
+  uint64_t sum = base::MixNext(state_->enabled ? 1 : 0, state_->revision);
+  for (const auto& [name, user] : state_->users) {
+    const uint64_t hash = next(HasPassword(user) ? 2 : 3, name);
+    sum += hash;
+    for (const std::string& role : user.roles()) sum += next(hash, role);
+  }
+  for (const auto& [name, role] : state_->roles) {
+    const uint64_t hash = next(4, name);
+    sum += hash;
+    for (const authpb::Permission& perm : role.keypermission()) {
+      sum += base::MixNext(next(next(hash, perm.key()), perm.range_end()),
+                           static_cast<uint64_t>(perm.permtype()));
+    }
+  }
+  return sum;
 }
 
 bool AuthStore::Takes(uint32_t field) {

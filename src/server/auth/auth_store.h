@@ -90,6 +90,9 @@ class AuthStore {
   bool enabled() const { return current_.load(std::memory_order_acquire) != nullptr; }
   // Incremented by each change. 1 if there has been none.
   uint64_t revision() const { return revision_.load(std::memory_order_acquire); }
+  // A hash of users, roles, enabled() and revision(), which members compare. It leaves out the hashes of passwords:
+  // older members of etcd each drew their own salt.
+  uint64_t Digest() const;
   // --- Permissions (ETCD: server/auth/store.go, isOpPermitted and IsAdminPermitted). While authentication is
   // off, everything is permitted.
   // Whether the request has a valid token or a certificate. As with etcd, its user may be gone.

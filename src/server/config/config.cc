@@ -132,6 +132,18 @@ absl::Status CheckLimits(const Config& config) {
     return Invalid(base::StrCat("--compact-hash-check-time must be >0 (set to ",
                                 config_internal::FormatDuration(config.compact_hash_check_time), ")"));
   }
+  // Also refuses a number of seconds without a unit in the configuration file, which counts as nanoseconds.
+  for (const auto& [flag, interval] : {std::pair("--digest-check-interval", config.digest_check_interval),
+                                       std::pair("--scrub-interval", config.scrub_interval)}) {
+    if (interval != Duration::zero() && interval < std::chrono::milliseconds(100)) {
+      return Invalid(base::StrCat(flag, " must be 0 or at least 100ms (set to ",
+                                  config_internal::FormatDuration(interval), ")"));
+    }
+  }
+  if (config.scrub_rate != 0 && config.scrub_rate < (uint64_t{64} << 10)) {
+    return Invalid(base::StrCat("--scrub-rate must be 0 or at least 64KiB (set to ", config.scrub_rate,
+                                " bytes per second)"));
+  }
   if (config.watch_progress_notify_interval < Duration::zero()) {
     return Invalid("--watch-progress-notify-interval must not be negative");
   }

@@ -96,6 +96,15 @@ std::string GetMemoryLimit(const Draft& draft) {
   return draft.config.memory_limit ? std::to_string(*draft.config.memory_limit) : "";
 }
 
+absl::Status SetScrubRate(Draft& draft, std::string_view value) {
+  const absl::StatusOr<uint64_t> bytes = base::ParseByteSize(value);
+  if (bytes.ok()) draft.config.scrub_rate = *bytes;
+  return bytes.status();
+}
+std::string GetScrubRate(const Draft& draft) {
+  return std::to_string(draft.config.scrub_rate);
+}
+
 std::vector<Flag> MemberFlags() {
   return {
       {"name", kMember, FIELD(StringField, name), kActive, "Human-readable name for this member.", ""},
@@ -350,6 +359,12 @@ std::vector<Flag> OperationFlags() {
        "Time between two comparisons of the members' data; 0: none.", ""},
       {"compact-hash-check-time", kFeatures, FIELD(DurationField, compact_hash_check_time), kActive,
        "Time between two comparisons of compaction hashes, with the feature gate CompactHashCheck.", ""},
+      {"digest-check-interval", kFeatures, FIELD(DurationField, digest_check_interval), kActive,
+       "Time between two comparisons of this member's digest with those of the others; 0: none.", ""},
+      {"scrub-interval", kFeatures, FIELD(DurationField, scrub_interval), kActive,
+       "Time between two checks of all files of the database and the log; 0: none.", ""},
+      {"scrub-rate", kFeatures, CustomField{SetScrubRate, GetScrubRate}, kActive,
+       "Bytes per second that this check reads, such as 8MiB; 0: no limit.", ""},
       {"compaction-batch-limit", kFeatures, FIELD(IntField, compaction_batch_limit), kActive,
        "Revisions removed in one step of a compaction.", ""},
       {"compaction-sleep-interval", kFeatures, FIELD(DurationField, compaction_sleep_interval), kActive,

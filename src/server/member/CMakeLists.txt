@@ -5,6 +5,8 @@ kvd_part(server member
     client_ports.cc
     credentials.cc
     descriptors.cc
+    digest_metrics.cc
+    file_scrub.cc
     initial_check.cc
     member_server.cc
     member_start.cc
@@ -18,6 +20,7 @@ kvd_part(server member
     process_restart.cc
     repair_port.cc
     run_member.cc
+    scrub_progress.cc
     self_repair.cc
     thread_delays.cc
     v2_guard.cc

@@ -19,6 +19,8 @@
 #include "server/member/backup_writer.h"
 #include "server/member/client_ports.h"
 #include "server/member/credentials.h"
+#include "server/member/digest_metrics.h"
+#include "server/member/file_scrub.h"
 #include "server/member/member_start.h"
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
@@ -54,6 +56,7 @@ struct MemberServer::Impl {
 
   absl::Status WithOthersData(absl::string_view why) const;
   absl::Status ListenForPeers();
+  void MakeScrub();
   void End(const absl::Status& why);
 
   const Config config;
@@ -73,6 +76,7 @@ struct MemberServer::Impl {
   std::unique_ptr<MemoryWatch> memory_watch;
   std::vector<std::shared_ptr<AutoCompactor>> compactors;
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
+  std::unique_ptr<FileScrub> scrub;      // null if --scrub-interval is 0
   std::once_flag ended;
   std::atomic<bool> removed{false};  // from the cluster
   bool stopped = false;
@@ -96,6 +100,18 @@ absl::Status MemberServer::Impl::ListenForPeers() {
     KVD_LOG(kInfo, "serving peer traffic", {"address", url.host + url.path});
   }
   return absl::OkStatus();
+}
+
+void MemberServer::Impl::MakeScrub() {
+  if (config.scrub_interval <= base::Nanos(0)) return;
+  scrub = std::make_unique<FileScrub>(
+      FileScrub::Options{.member_dir = config.MemberDir(),
+                         .wal_dir = config.WalDir(),
+                         .interval = config.scrub_interval,
+                         .bytes_per_second = config.scrub_rate,
+                         .abandon_segment = [this](uint64_t sequence) { node->AbandonLogSegment(sequence); }},
+      node->store(), threads.scrub.emplace("scrub", MemberThreads::kBulkyNice));
+  metrics.AddCollector([this](base::MetricSink& sink) { scrub->Collect(sink); });
 }
 
 void MemberServer::Impl::End(const absl::Status& why) {
@@ -169,6 +185,8 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectFeatureMetrics(config, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectMemoryMetrics(memory, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { repair->Collect(sink); });
+  metrics.AddCollector([this](base::MetricSink& sink) { CollectDigestMetrics(*node, sink); });
+  MakeScrub();
   threads.MeasureDelaysIn(metrics);
   gate = std::make_unique<Gate>(*node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
                                                    .jwt = credentials.jwt.get()});
@@ -199,6 +217,7 @@ absl::Status MemberServer::Impl::Start() {
   repair->OnStarted(node->cluster(), threads.background);
   node->Start();
   if (backup != nullptr) backup->Start();
+  if (scrub != nullptr) scrub->Start();
   compactors = StartAutomaticCompaction(*gate, threads.background,
                                         {.keep_time = config.auto_compaction_period,
                                          .keep_revisions = config.auto_compaction_revisions,
@@ -212,6 +231,7 @@ bool MemberServer::Impl::Stop() {
   if (node != nullptr) node->HandOver(kHandOverLimit);
   for (const std::shared_ptr<AutoCompactor>& compactor : compactors) compactor->Stop();
   if (clients != nullptr) clients->PrepareStop();
+  if (scrub != nullptr) scrub->Stop();
   if (backup != nullptr) backup->Stop();
   if (node != nullptr) node->Stop();
   if (clients != nullptr) clients->Close();

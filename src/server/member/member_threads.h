@@ -34,6 +34,7 @@ class MemberThreads {
   std::optional<base::ThreadExecutor> audit;    // writes the audit log, if there is one
   std::optional<base::ThreadExecutor> tracing;  // sends traces to their collector, if there is one
   std::optional<base::ThreadExecutor> archive;  // writes the archive, if there is one
+  std::optional<base::ThreadExecutor> scrub;    // reads all files, unless --scrub-interval is 0
   bool archive_stopped = false;
   net::IoThreads peer_io{1, "peer"};
   net::IoThreads client_io{ClientThreads(), "client"};
@@ -69,6 +70,7 @@ class MemberThreads {
          {&consensus, &log, &apply, &watch, &background, &bulk, &scans, &files, &lists, &passwords}) {
       executor->Stop();
     }
+    if (scrub) scrub->Stop();
     if (audit) audit->Stop();
     if (tracing) tracing->Stop();
   }

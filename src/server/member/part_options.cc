@@ -64,6 +64,7 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.lease_checkpoints = config.features.lease_checkpoint;
   node.strict_reconfig_check = config.strict_reconfig_check;
   node.max_learners = config.max_learners;
+  node.digest_check_interval = config.digest_check_interval;
   node.corrupt_check_interval = config.corrupt_check_time;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;

@@ -2,7 +2,11 @@ kvd_part(server node
   SOURCES
     cluster_version.cc
     corruption_check.cc
+    digest_check.cc
+    digest_recorder.cc
+    fence_guard.cc
     founder_notices.cc
+    full_comparison.cc
     hash_queue.cc
     history_keeper.cc
     join_requests.cc
@@ -23,6 +27,7 @@ kvd_part(server node
     silent_peers.cc
     snapshot_transfer.cc
     space_guard.cc
+    state_digest.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_limits kvd_server_membership kvd_server_replica
     kvd_server_requests kvd_server_watch absl::synchronization absl::function_ref
   PRIVATE_DEPS kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)

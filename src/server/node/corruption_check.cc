@@ -24,8 +24,6 @@ constexpr int kBehindTries = 20;
 constexpr base::Nanos kConfirmAfter = std::chrono::seconds(1);
 // How long missing members may take to return before an alarm stops the whole cluster.
 constexpr base::Nanos kPatience = std::chrono::minutes(1);
-// A fence must not expire.
-constexpr int64_t kFenceTtlSeconds = 1'000'000'000;
 
 std::string Names(const std::vector<uint64_t>& members) {
   std::string names;
@@ -36,7 +34,7 @@ std::string Names(const std::vector<uint64_t>& members) {
 }  // namespace
 
 CorruptionCheck::CorruptionCheck(Options options, const Parts& parts)
-    : options_(std::move(options)),
+    : options_(options),
       parts_(parts),
       background_role_(parts.background),
       // An earlier process has made this compaction, and its hash is lost.
@@ -47,10 +45,9 @@ CorruptionCheck::CorruptionCheck(Options options, const Parts& parts)
   }
 }
 
-bool CorruptionCheck::EndIfFenced() {
-  if (!compares_data() || !IsFenced(parts_.lessor, parts_.members.local_id())) return false;
-  if (!ended_.exchange(true) && options_.on_fenced) options_.on_fenced();
-  return true;
+void CorruptionCheck::Verify(std::function<void(Standing)> done) {
+  background_role_.AssertHeld();
+  Start(Kind::kAllData, parts_.store.current_revision(), false, std::move(done));
 }
 
 void CorruptionCheck::Check() {
@@ -69,7 +66,6 @@ void CorruptionCheck::Check() {
   }
   if (running_) return;
   if ((all_data || suspicion_) && Now() >= *next_) {
-    ForgetRemovedMembers();
     return Start(Kind::kAllData, parts_.store.current_revision(), false);
   }
   if (!compactions || Now() < next_compaction_) return;
@@ -78,9 +74,11 @@ void CorruptionCheck::Check() {
   if (compacted > checked_compaction_) Start(Kind::kCompaction, compacted, false);
 }
 
-void CorruptionCheck::Start(Kind kind, int64_t revision, bool lowered) {
-  running_ = true;
+void CorruptionCheck::Start(Kind kind, int64_t revision, bool lowered,
+                            std::function<void(Standing)> on_verified) {
+  if (!on_verified) running_ = true;
   auto round = std::make_shared<Round>();
+  round->on_verified = std::move(on_verified);
   round->kind = kind;
   round->revision = revision;
   round->lowered = lowered;
@@ -145,6 +143,7 @@ void CorruptionCheck::Take(const RoundPtr& round, size_t at, const std::optional
   parts_.cluster.LinearizableRead([this, round](Error error) {
     parts_.background.Post([this, round, error] {
       background_role_.AssertHeld();
+      if (round->on_verified) return FinishVerify(*round, error);
       running_ = false;
       if (round->kind == Kind::kAllData) next_ = Now() + std::max(options_.interval, kConfirmAfter);
       if (error == Error::kOk && parts_.cluster.is_leader()) Finish(*round);
@@ -169,6 +168,30 @@ void CorruptionCheck::Finish(const Round& round) {
   }
   const HashVerdict verdict = CompareHashes(round.members, leader, limits);
   verdict.AnyDifferent() ? OnDifferent(round, verdict) : OnEqual(round, verdict);
+}
+
+void CorruptionCheck::FinishVerify(const Round& round, Error read) {
+  const uint64_t self = parts_.members.local_id();
+  const auto own = std::find_if(round.members.begin(), round.members.end(),
+                                [self](const HashedMember& member) { return member.id == self; });
+  if (read != Error::kOk || own == round.members.end() || !own->hash)
+    return round.on_verified(Standing::kUnknown);
+  if (round.slowest > 0 && !round.lowered)
+    return Start(Kind::kAllData, round.slowest, true, round.on_verified);
+  const HashVerdict verdict =
+      CompareHashes(round.members, self, {parts_.store.current_revision(), parts_.store.compact_revision()});
+  if (std::count(verdict.different.begin(), verdict.different.end(), self) > 0) {
+    return round.on_verified(Standing::kMinority);
+  }
+  if (verdict.unclear) return round.on_verified(Standing::kDisputed);
+  size_t voters = 0;
+  size_t agreeing = 0;
+  for (const HashedMember& member : round.members) {
+    if (!member.votes) continue;
+    ++voters;
+    if (member.hash && member.hash->hash == own->hash->hash) ++agreeing;
+  }
+  round.on_verified(agreeing > voters / 2 ? Standing::kAgrees : Standing::kUnknown);
 }
 
 void CorruptionCheck::OnEqual(const Round& round, const HashVerdict& verdict) {
@@ -228,10 +251,7 @@ void CorruptionCheck::Report(const Round& round, const HashVerdict& verdict) {
     if (!member.hash->can_fence || parts_.alarms.IsRaised(AlarmType::kCorrupt)) {
       RaiseAlarm(member.id);
     } else {
-      std::string request;
-      AppendInt64Field(request, 1, kFenceTtlSeconds);
-      AppendInt64Field(request, 2, FenceOf(member.id));
-      parts_.cluster.Propose(RequestField::kLeaseGrant, request);
+      parts_.cluster.Propose(RequestField::kLeaseGrant, FenceGrantRequest(member.id));
     }
   }
   if (verdict.unclear) RaiseAlarm(0);
@@ -243,15 +263,6 @@ void CorruptionCheck::RaiseAlarm(uint64_t member) {
   AppendUint64Field(request, 2, member);
   AppendUint64Field(request, 3, static_cast<uint64_t>(AlarmType::kCorrupt));
   parts_.cluster.Propose(RequestField::kAlarm, request);
-}
-
-void CorruptionCheck::ForgetRemovedMembers() {
-  for (uint64_t id : parts_.members.View()->removed) {
-    if (!IsFenced(parts_.lessor, id)) continue;
-    std::string request;
-    AppendInt64Field(request, 1, FenceOf(id));
-    parts_.cluster.Propose(RequestField::kLeaseRevoke, request);
-  }
 }
 
 }  // namespace kvd::server

@@ -9,11 +9,10 @@
 // A false alarm would do more harm than a late one. So a difference must be found twice, the second time in all
 // data at a later revision. If members are missing without which no majority agrees, they get a minute to return.
 //
-// Thread-safety: Check runs on the background executor, EndIfFenced on any thread. Ownership: borrows everything;
+// Thread-safety: Check and Verify run on the background executor. Ownership: borrows everything;
 // the executors must have stopped before it is destroyed.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -28,6 +27,7 @@
 #include "server/node/cluster_access.h"
 #include "server/node/hash_queue.h"
 #include "server/node/member_hash.h"
+#include "server/node/state_digest.h"
 
 namespace kvd::storage {
 class Store;
@@ -36,21 +36,17 @@ class Store;
 namespace kvd::server {
 
 class Alarms;
-class Lessor;
 
 class CorruptionCheck {
  public:
   struct Options {
     base::Nanos interval{0};             // between two comparisons of all data; 0: none
     base::Nanos compaction_interval{0};  // between two comparisons of compactions; 0: none
-    // This member is fenced, and must end without serving clients. Called once, on any thread. May be empty.
-    std::function<void()> on_fenced = nullptr;
   };
   struct Parts {
     const storage::Store& store;
     const Cluster& members;
     const Alarms& alarms;
-    const Lessor& lessor;
     HashQueue& hashes;
     ClusterAccess& cluster;
     base::Executor& background;
@@ -62,8 +58,8 @@ class CorruptionCheck {
   }
   // To be called several times a second. Starts a comparison if one is due and this member leads.
   void Check();
-  // True if this member is fenced. A member that does not compare data ignores fences (replica/fence.h).
-  bool EndIfFenced();
+  // Compares all data once, whoever leads, and tells `done` the standing of this member. Raises no alarm.
+  void Verify(std::function<void(Standing)> done);
 
  private:
   enum class Kind { kAllData, kCompaction };
@@ -75,6 +71,7 @@ class CorruptionCheck {
     std::vector<HashedMember> members;
     size_t waiting = 0;   // members that have not answered
     int64_t slowest = 0;  // the revision of a member that does not reach that of the round; 0: none
+    std::function<void(Standing)> on_verified;  // only in a round of Verify
   };
   using RoundPtr = std::shared_ptr<Round>;
   // What the last comparison found, until another one has confirmed it.
@@ -84,24 +81,24 @@ class CorruptionCheck {
     int64_t compaction = 0;  // whose hashes differed; 0: none
   };
 
-  void Start(Kind kind, int64_t revision, bool lowered) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void Start(Kind kind, int64_t revision, bool lowered, std::function<void(Standing)> on_verified = nullptr)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void AskMember(const RoundPtr& round, size_t at, int64_t revision, int tries_left);
   void OnAnswer(const RoundPtr& round, size_t at, const absl::StatusOr<PeerAnswer>& answer, int64_t revision,
                 int tries_left);
   void Take(const RoundPtr& round, size_t at, const std::optional<MemberHash>& hash);
   void Finish(const Round& round) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void FinishVerify(const Round& round, Error read) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void OnDifferent(const Round& round, const HashVerdict& verdict)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void OnEqual(const Round& round, const HashVerdict& verdict)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Report(const Round& round, const HashVerdict& verdict);
   void RaiseAlarm(uint64_t member);
-  void ForgetRemovedMembers();
   base::Nanos Now() const { return parts_.background.clock().Monotonic(); }
 
   const Options options_;
   const Parts parts_;
-  std::atomic<bool> ended_{false};
 
   base::ThreadRole background_role_;
   bool running_ ABSL_GUARDED_BY(background_role_) = false;

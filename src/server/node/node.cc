@@ -6,6 +6,10 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "server/node/digest_check.h"
+#include "server/node/digest_recorder.h"
+#include "server/node/fence_guard.h"
+#include "server/node/full_comparison.h"
 #include "server/node/repair_permits.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -128,6 +132,9 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       .committed = state.hard.commit,
       .published = PublishedInLog(*state.log, raft::Index(store_->applied().index)),
       .seed = options_.seed};
+  digests_ = std::make_unique<DigestRecorder>(
+      options_.digest_check_interval > base::Nanos(0) && !KVD_MUTANT("no_digest_comparison"), machine(),
+      executors.apply, executors.scans);
   replica_ = MakeReplica(state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
 
@@ -155,17 +162,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                         executors.bulk, [this] { log_trimmer_->CheckpointSoon(); });
   version_ = std::make_unique<ClusterVersion>(options_.apply_level, cluster_, lessor_, *access_,
                                               executors.background);
-  corruption_ = std::make_unique<CorruptionCheck>(
-      CorruptionCheck::Options{.interval = options_.corrupt_check_interval,
-                               .compaction_interval = options_.compact_hash_check_interval,
-                               .on_fenced = std::move(events.on_fenced)},
-      CorruptionCheck::Parts{.store = *store_,
-                             .members = cluster_,
-                             .alarms = alarms_,
-                             .lessor = lessor_,
-                             .hashes = hashes_,
-                             .cluster = *access_,
-                             .background = executors_.background});
+  MakeDataChecks(std::move(events.on_fenced));
   snapshots_ =
       std::make_unique<SnapshotTransfer>(disk, machine(), options_.max_learners, snapshot_images_,
                                          replica_->driver(), *access_, executors.bulk, executors.background);
@@ -185,28 +182,56 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                              .client_urls = options_.client_urls,
                              .election_timeout = options_.ElectionTimeout(),
                              .may_publish = [this] { return history_->may_publish(); }},
-      OwnMembership::Events{.on_ready =
-                                [this, serve = std::move(events.on_ready)] {
-                                  if (!corruption_->EndIfFenced()) serve();
-                                },
+      OwnMembership::Events{.on_ready = [this, serve = std::move(events.on_ready)] { fence_->Admit(serve); },
                             .on_removed = std::move(events.on_removed),
                             .on_failed = std::move(events.on_failed)},
       cluster_, network, *access_, executors.apply, executors.background);
   repairs_ = std::make_unique<RepairPermits>(
       RepairPermits::Parts{cluster_, alarms_, lessor_, *replica_, network, executors.consensus, *history_});
-  peer_requests_ =
-      std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
-                                                         .cluster = cluster_,
-                                                         .hashes = hashes_,
-                                                         .members = *members_,
-                                                         .joins = *joins_,
-                                                         .repairs = *repairs_,
-                                                         .leases = *leases_,
-                                                         .version = *version_,
-                                                         .can_fence = corruption_->compares_data()});
+  peer_requests_ = std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
+                                                                      .cluster = cluster_,
+                                                                      .hashes = hashes_,
+                                                                      .digests = *digests_,
+                                                                      .members = *members_,
+                                                                      .joins = *joins_,
+                                                                      .repairs = *repairs_,
+                                                                      .leases = *leases_,
+                                                                      .version = *version_,
+                                                                      .can_fence = fence_->enabled()});
 }
 
 Node::~Node() = default;
+
+void Node::MakeDataChecks(std::function<void()> on_fenced) {
+  corruption_ = std::make_unique<CorruptionCheck>(
+      CorruptionCheck::Options{.interval = options_.corrupt_check_interval,
+                               .compaction_interval = options_.compact_hash_check_interval},
+      CorruptionCheck::Parts{.store = *store_,
+                             .members = cluster_,
+                             .alarms = alarms_,
+                             .hashes = hashes_,
+                             .cluster = *access_,
+                             .background = executors_.background});
+  full_comparison_ = std::make_unique<FullComparison>(cluster_, *digests_, *access_, executors_.background,
+                                                      options_.seed ^ member_id_);
+  FenceGuard::Options fence{.on_fenced = std::move(on_fenced)};
+  if (digests_->enabled()) {
+    fence.by_digests = [this](FullComparison::Done done) { full_comparison_->Run(std::move(done)); };
+  }
+  if (digests_->enabled() || corruption_->compares_data()) {
+    fence.by_hashes = [this](FullComparison::Done done) { corruption_->Verify(std::move(done)); };
+  }
+  fence_ = std::make_unique<FenceGuard>(std::move(fence), cluster_, lessor_, *access_, executors_.apply,
+                                        executors_.background);
+  digest_check_ = std::make_unique<DigestCheck>(options_.digest_check_interval,
+                                                DigestCheck::Parts{.members = cluster_,
+                                                                   .recorder = *digests_,
+                                                                   .full = *full_comparison_,
+                                                                   .fence = *fence_,
+                                                                   .cluster = *access_,
+                                                                   .apply = executors_.apply,
+                                                                   .background = executors_.background});
+}
 
 std::unique_ptr<WatchHub> Node::MakeHub() {
   WatchHub::Options watch;
@@ -240,7 +265,12 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
     OnStateChange(raft, new_leader);
   };
   hooks.on_applied_term = [this](raft::Term term) { leases_->OnAppliedTerm(term); };
-  hooks.on_applied = [this](raft::Index index, size_t bytes) { log_trimmer_->OnApplied(index, bytes); };
+  hooks.on_applied = [this](raft::Index index, size_t bytes) {
+    digests_->Record(index);
+    log_trimmer_->OnApplied(index, bytes);
+  };
+  hooks.on_stride = [this](raft::Index index) { digests_->Record(index); };
+  hooks.on_mark = [this](uint64_t mark) { digests_->OnMark(mark); };
   hooks.on_user_write = [this](std::string_view user, int64_t revision) {
     limits_->OnUserWrite(user, revision);
   };
@@ -296,6 +326,17 @@ void Node::Stop() {
   finished.wait_for(kStopLimit);
 }
 
+void Node::AbandonLogSegment(uint64_t sequence) {
+  replica_->log_writer().Abandon(sequence);
+  // A log must begin before its newest marker. So the new segment needs an entry; this one has no effect.
+  replica_->ProposeOwn(RequestField::kAlarm, {}, std::nullopt, [this](ApplyOutcome&& outcome) {
+    if (outcome.error != Error::kOk) return;
+    executors_.bulk.Post([this] {
+      if (store_->TryFlush()) log_trimmer_->CheckpointSoon();
+    });
+  });
+}
+
 void Node::Housekeep() {
   if (replica_->stopped()) return;
   replica_->ExpireRequests();
@@ -306,8 +347,8 @@ void Node::Housekeep() {
   version_->CheckLeader();
   members_->PromoteLearners();
   founder_notices_->Send();
-  // While a member starts, it applies old entries, and the fence may be one that has ended since.
-  if (own_membership_->ready()) corruption_->EndIfFenced();
+  fence_->Check();
+  digest_check_->Check();
   corruption_->Check();
   space_->RemoveUnusedFiles();
   executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });
@@ -334,6 +375,7 @@ bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
     OnDiskFailure(installed);
     return false;
   }
+  digests_->OnSnapshot();
   own_membership_->OnSnapshot();
   return true;
 }

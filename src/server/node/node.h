@@ -8,8 +8,10 @@
 //   space()           quota and disk
 //   limits()          limits for the keys with a prefix, and for the writes of a user
 //   version()         version and apply level of the cluster
-//   CorruptionCheck   compares the data of the members
 //   history()         the identity of the cluster's history
+//   digest_check()    compares the digests of the members
+//   CorruptionCheck   compares their hashes, as etcd does
+//   FenceGuard        stops this member if it has other data than the majority
 //   own_membership()  this member's name and URLs, and its removal
 //   snapshots()       databases from and to other members
 //   LogTrimmer        how much of the log is kept
@@ -57,6 +59,11 @@
 
 namespace kvd::server {
 
+class DigestCheck;
+class DigestRecorder;
+class FenceGuard;
+class FullComparison;
+
 class Node final : public PeerReceiver, public HeaderSource {
  public:
   // Each is called once, on one of the node's executors.
@@ -70,7 +77,7 @@ class Node final : public PeerReceiver, public HeaderSource {
     std::function<void()> on_removed;
     // This member cannot go on: the process stops with this text. May be empty.
     std::function<void(std::string why)> on_failed = nullptr;
-    // The data of this member differ from those of the majority (corruption_check.h): the process stops without
+    // The data of this member differ from those of the majority (fence_guard.h): the process stops without
     // serving clients. May be empty.
     std::function<void()> on_fenced = nullptr;
     // These two are called any number of times, on the apply executor, and may be empty: with an entry that changes
@@ -92,6 +99,10 @@ class Node final : public PeerReceiver, public HeaderSource {
   // Fails every waiting request, and writes the last state to the disk. Blocks for at most 5 seconds. The
   // caller then stops the executors, and destroys the node after that.
   void Stop();
+
+  // The log segment with this sequence number is damaged. Tries to make it unnecessary, so that it is removed: starts
+  // a new segment, and flushes the store. That needs a quorum; the caller repeats the call while the segment exists.
+  void AbandonLogSegment(uint64_t sequence);
 
   // --- Parts. ---
   Replica& replica() { return *replica_; }
@@ -115,6 +126,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   const Cluster& cluster() const { return cluster_; }
   const Alarms& alarms() const { return alarms_; }
   const AuthStore& auth() const { return auth_; }
+  const DigestCheck& digest_check() const { return *digest_check_; }
   HashQueue& hashes() { return hashes_; }
   const HashQueue& hashes() const { return hashes_; }
   // What is being sent to clients and members.
@@ -159,6 +171,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   StateMachine machine() { return {*store_, lessor_, cluster_, alarms_, auth_}; }
   std::unique_ptr<WatchHub> MakeHub();
   std::unique_ptr<Replica> MakeReplica(MemberDisk::State& state);
+  void MakeDataChecks(std::function<void()> on_fenced);
   void OnStateChange(const RaftDriver::State& state, bool new_leader);
   bool InstallSnapshot(const raft::Snapshot& snapshot);
   void OnDiskFailure(const absl::Status& status);
@@ -183,6 +196,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   Lessor lessor_;
   std::unique_ptr<WatchHub> hub_;
   std::unique_ptr<WriteLimits> limits_;
+  std::unique_ptr<DigestRecorder> digests_;
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<ClusterAccess> access_;
   std::unique_ptr<MembershipChanges> members_;
@@ -194,6 +208,9 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<SpaceGuard> space_;
   std::unique_ptr<ClusterVersion> version_;
   std::unique_ptr<CorruptionCheck> corruption_;
+  std::unique_ptr<FullComparison> full_comparison_;
+  std::unique_ptr<FenceGuard> fence_;
+  std::unique_ptr<DigestCheck> digest_check_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
   std::unique_ptr<HistoryKeeper> history_;
   std::unique_ptr<OwnMembership> own_membership_;

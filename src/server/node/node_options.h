@@ -74,6 +74,7 @@ struct NodeOptions {
   // Between two comparisons of the members' data, and of their hashes of compactions; 0: none.
   base::Nanos corrupt_check_interval{0};
   base::Nanos compact_hash_check_interval{0};
+  base::Nanos digest_check_interval = std::chrono::seconds(2);  // between two comparisons of digests; 0: none
   bool auto_promote_learners = false;   // as soon as they have caught up with the leader
   Founders founders = {};               // if not empty, members may add themselves (join_requests.h)
   uint64_t seed = 0;                    // of the election timeouts

@@ -11,12 +11,13 @@ inline constexpr std::string_view kPromote = "/members/promote/";  // and the de
 inline constexpr std::string_view kJoin = "/members/join";         // join_requests.h
 inline constexpr std::string_view kRepair = "/members/repair";     // repair_request.h
 inline constexpr std::string_view kHashKv = "/members/hashkv";
+inline constexpr std::string_view kDigest = "/members/digest";           // state_digest.h
 inline constexpr std::string_view kLeases = "/leases";                   // renews a lease
 inline constexpr std::string_view kLeasesInternal = "/leases/internal";  // tells its remaining time
 inline constexpr std::string_view kVersion = "/version";
 inline constexpr std::string_view kDowngradeEnabled = "/downgrade/enabled";
 
-inline constexpr std::string_view kAll[] = {
-    kMembers, kPromote, kJoin, kHashKv, kLeases, kLeasesInternal, kVersion, kDowngradeEnabled, kRepair};
+inline constexpr std::string_view kAll[] = {kMembers, kPromote,        kJoin,    kHashKv,           kDigest,
+                                            kLeases,  kLeasesInternal, kVersion, kDowngradeEnabled, kRepair};
 
 }  // namespace kvd::server::peer_path

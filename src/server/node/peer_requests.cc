@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "server/node/digest_recorder.h"
 #include "server/node/peer_paths.h"
 #include "server/node/repair_permits.h"
 
@@ -41,6 +42,7 @@ void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   if (!allowed) return respond({405, "Method Not Allowed\n"});
   if (path == peer_path::kLeases) return parts_.leases.ServeRenew(request, std::move(respond));
   if (path == peer_path::kLeasesInternal) return parts_.leases.ServeTimeToLive(request, std::move(respond));
+  if (path == peer_path::kDigest) return respond(parts_.digests.Serve(request));
   if (path == peer_path::kVersion) return parts_.version.ServeVersion(std::move(respond));
   if (path == peer_path::kDowngradeEnabled) return parts_.version.ServeDowngradeEnabled(std::move(respond));
   if (path != peer_path::kMembers) return respond({404, "404 page not found\n"});

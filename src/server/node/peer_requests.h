@@ -14,6 +14,7 @@
 
 namespace kvd::server {
 
+class DigestRecorder;
 class RepairPermits;
 
 class PeerRequests {
@@ -22,6 +23,7 @@ class PeerRequests {
     const HeaderSource& header;
     const Cluster& cluster;
     HashQueue& hashes;
+    DigestRecorder& digests;
     MembershipChanges& members;
     JoinRequests& joins;
     RepairPermits& repairs;

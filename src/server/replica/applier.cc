@@ -21,6 +21,7 @@
 #include "server/lease/lessor.h"
 #include "server/membership/cluster.h"
 #include "server/replica/batch_tables.h"
+#include "server/replica/comparison_mark.h"
 #include "server/replica/fence.h"
 #include "server/replica/permission.h"
 #include "server/requests/canonical_request.h"
@@ -142,6 +143,7 @@ class Applier::Batch {
 
   std::vector<ProposalTable::Result> results;
   base::SharedBytes largest;  // entry
+  uint64_t mark = 0;          // of the last entry (comparison_mark.h), which ends the batch
 
  private:
   ApplyBatch apply_;
@@ -232,7 +234,7 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
   size_t count = 0;
   std::optional<raft::Entry> conf_change;
   const size_t most = KVD_BUGGIFY("apply/one entry") ? 1 : kMaxBatchEntries;
-  while (!entries.empty() && count < most && bytes < kMaxBatchBytes) {
+  while (!entries.empty() && count < most && bytes < kMaxBatchBytes && batch.mark == 0) {
     // Reads are checked with new permissions at once. What was written before must be there by then.
     if (count > 0 && parts_.auth.enabled() && ChangesPermissions(entries.front().data.view())) break;
     if (count % kPrefetchedEntries == 0 && entries.front().index > index)
@@ -258,6 +260,7 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     term = entry.term;
     bytes += entry.data.size();
     ++count;
+    if (index % kDigestStride == 0 && hooks_.on_stride) hooks_.on_stride(index);
   }
   if (index != before) {
     const base::Nanos decided = Now();
@@ -267,6 +270,7 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     for (const auto& [kind, number] : batch.entries()) {
       stats_.entries.Observe(kind.first, kind.second, written - started, number);
     }
+    if (batch.mark != 0 && hooks_.on_mark) hooks_.on_mark(batch.mark);
     Publish(index, term, bytes);
     parts_.proposals.CompleteAll(batch.results, written);
     if (written - started > parts_.slow_apply && !batch.entries().empty())
@@ -311,6 +315,8 @@ void Applier::ApplyEntry(const raft::Entry& entry, Batch& batch) {
             {"term", entry.term});
     return;
   }
+  // Without a check of the permission: members that differ may have different users.
+  if (request.field == RequestField::kAlarm) batch.mark = MarkOfRequest(request.request);
   if (request.field == RequestField::kAuthenticate) {
     ApplyAuthenticate(request.request, entry.index, request.id, batch);
   } else {

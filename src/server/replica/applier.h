@@ -60,6 +60,10 @@ class Applier final : public CommitSink {
     std::function<void(std::string_view user, int64_t revision)> on_user_write = nullptr;
     // An entry has taken effect that changes the store of the v2 API on members of etcd 3.5. May be null.
     std::function<void(const raft::Entry&)> on_v2_entry = nullptr;
+    // The entries up to this multiple of kDigestStride are applied, though maybe not committed. May be null.
+    std::function<void(raft::Index index)> on_stride = nullptr;
+    // The last committed entry is this comparison mark. Called before its proposal is answered. May be null.
+    std::function<void(uint64_t mark)> on_mark = nullptr;
     // A member joined, left or changed its URLs.
     std::function<void()> on_membership;
     // This member was removed.

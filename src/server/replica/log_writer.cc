@@ -191,6 +191,10 @@ void LogWriter::Checkpoint(raft::SnapshotMeta marker) {
   });
 }
 
+void LogWriter::Abandon(uint64_t sequence) {
+  executor_.Post([this, sequence] { wal_.Abandon(sequence); });
+}
+
 void LogWriter::Finish(absl::AnyInvocable<void()> done) {
   executor_.Post([this, done = std::move(done)]() mutable {
     log_role_.AssertHeld();

@@ -60,6 +60,8 @@ class LogWriter {
   void Submit(Job job);
   // Records in the log that the state machine is durable up to `marker`, and releases the log up to there.
   void Checkpoint(raft::SnapshotMeta marker);
+  // As wal::Wal::Abandon.
+  void Abandon(uint64_t sequence);
   // For an orderly stop: writes the last hard state and syncs. `done` runs on the log executor.
   void Finish(absl::AnyInvocable<void()> done);
 

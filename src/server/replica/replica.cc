@@ -64,6 +64,8 @@ Replica::Replica(Options options, Executors executors, const StateMachine& machi
                 .on_applied = [this](const Applier::Applied& applied) { OnApplied(applied); },
                 .on_user_write = hooks_.on_user_write,
                 .on_v2_entry = hooks_.on_v2_entry,
+                .on_stride = hooks_.on_stride,
+                .on_mark = hooks_.on_mark,
                 .on_membership = hooks_.on_membership,
                 .on_removed = hooks_.on_removed,
                 .install_snapshot = hooks_.install_snapshot}),

@@ -71,6 +71,9 @@ class Replica {
     std::function<void(std::string_view user, int64_t revision)> on_user_write;
     // An entry has taken effect that changes the store of the v2 API on members of etcd 3.5. May be null.
     std::function<void(const raft::Entry&)> on_v2_entry;
+    // As in Applier::Hooks. Both may be null.
+    std::function<void(raft::Index index)> on_stride;
+    std::function<void(uint64_t mark)> on_mark;
     // A member joined, left or changed its URLs.
     std::function<void()> on_membership;
     // This member was removed.

@@ -21,6 +21,10 @@ kvd_test(storage_test
   DEPS kvd_storage kvd_proto kvd_base
   LABELS unit threads)
 
+kvd_test(storage_checks_test
+  SOURCES digest_test.cc rocks_verify_test.cc storage_test_util.cc
+  DEPS kvd_storage kvd_base)
+
 add_subdirectory(image)
 
 # Its own process, since it leaves the mount namespace that it was started in.

@@ -33,6 +33,10 @@ kvd_test(server_node_corruption_check_test
   SOURCES corruption_check_test.cc
   DEPS kvd_sim
   LABELS unit sim)
+kvd_test(server_node_digest_check_test
+  SOURCES digest_check_test.cc
+  DEPS kvd_sim
+  LABELS unit sim)
 kvd_test(server_node_member_hash_test
   SOURCES member_hash_test.cc
   DEPS kvd_server_node)

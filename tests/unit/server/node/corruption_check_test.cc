@@ -5,7 +5,6 @@
 
 #include <string>
 
-#include "fake_cluster_access.h"
 #include "server/replica/alarms.h"
 #include "server/replica/fence.h"
 #include "sim_cluster.h"
@@ -20,7 +19,13 @@ using ::testing::IsEmpty;
 
 class CorruptionCheckTest : public ::testing::Test {
  protected:
-  CorruptionCheckTest() : cluster_({.members = 3, .seed = 17}) {}
+  CorruptionCheckTest() : cluster_(WithoutDigests()) {}
+
+  static SimCluster::Options WithoutDigests() {
+    SimCluster::Options options{.members = 3, .seed = 17};
+    options.node.digest_check_interval = base::Nanos(0);
+    return options;
+  }
 
   void SetUp() override {
     ASSERT_TRUE(cluster_.WaitForLeader());
@@ -102,24 +107,6 @@ TEST_F(CorruptionCheckTest, MissingMember_IsWaitedFor) {
   cluster_.Restart(away);
   ASSERT_TRUE(cluster_.RunUntil([&] { return !Fences().empty(); }));
   EXPECT_THAT(Fences(), ElementsAre(Alarm{cluster_.id(bad), AlarmType::kCorrupt}));
-}
-
-// A client of an etcd member can grant the lease that fences a member.
-TEST_F(CorruptionCheckTest, MemberThatComparesNoData_IgnoresAFence) {
-  std::string grant;
-  AppendInt64Field(grant, 1, 1'000'000);
-  AppendInt64Field(grant, 2, FenceOf(cluster_.id(0)));
-  cluster_.Propose(0, RequestField::kLeaseGrant, grant);
-  ASSERT_TRUE(cluster_.RunUntil([&] { return IsFenced(cluster_.node(0).lessor(), cluster_.id(0)); }));
-
-  Node& node = cluster_.node(0);
-  FakeClusterAccess access;
-  HashQueue hashes(node.store(), cluster_.wire());
-  const CorruptionCheck::Parts parts{node.store(), node.cluster(), node.alarms(),  node.lessor(),
-                                     hashes,       access,         cluster_.wire()};
-  EXPECT_FALSE(CorruptionCheck({}, parts).EndIfFenced());
-  EXPECT_TRUE(CorruptionCheck({.interval = std::chrono::minutes(1)}, parts).EndIfFenced());
-  EXPECT_TRUE(CorruptionCheck({.compaction_interval = std::chrono::minutes(1)}, parts).EndIfFenced());
 }
 
 }  // namespace

@@ -1,0 +1,164 @@
+#include "server/node/digest_check.h"
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <utility>
+
+#include "base/log.h"
+#include "base/strings.h"
+#include "server/node/peer_paths.h"
+
+namespace kvd::server {
+namespace {
+
+constexpr base::Nanos kDigestTimeout = std::chrono::seconds(2);
+constexpr base::Nanos kFirstConfirmPause = std::chrono::seconds(2);
+constexpr base::Nanos kLongestConfirmPause = std::chrono::minutes(10);
+
+// The two digests at the newest index that both lists have. The lists are newest first.
+std::optional<std::pair<StateDigest, StateDigest>> NewestCommonDigests(
+    const std::vector<StateDigest>& ours, const std::vector<StateDigest>& theirs) {
+  for (const StateDigest& own : ours) {
+    const auto other = std::find_if(theirs.begin(), theirs.end(),
+                                    [&own](const StateDigest& digest) { return digest.index == own.index; });
+    if (other != theirs.end()) return std::pair(own, *other);
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+DigestCheck::DigestCheck(base::Nanos interval, const Parts& parts)
+    : interval_(interval), parts_(parts), background_role_(parts.background), last_round_(Now()) {}
+
+DigestCheck::Stats DigestCheck::stats() const {
+  base::MutexLock lock(mutex_);
+  Stats result = stats_;
+  result.full_comparisons = parts_.full.started();
+  return result;
+}
+
+void DigestCheck::Check() {
+  background_role_.AssertHeld();
+  if (!parts_.recorder.enabled()) return;
+  parts_.recorder.ExpireMarks();
+  if (asking_ || Now() - last_round_ < interval_ || parts_.fence.stopped()) return;
+  asking_ = true;
+  last_round_ = Now();
+  // A member that has applied nothing since its start has no digest yet.
+  parts_.apply.Post([this] {
+    parts_.recorder.Refresh();
+    parts_.background.Post([this] { Ask(); });
+  });
+}
+
+void DigestCheck::Ask() {
+  background_role_.AssertHeld();
+  auto round = std::make_shared<Round>();
+  round->view = parts_.members.View();
+  round->asked = round->view->members.size() - round->view->members.count(round->view->local_id);
+  round->waiting = round->asked;
+  if (round->waiting == 0) return Finish(*round);
+  for (const auto& [id, member] : round->view->members) {
+    if (id == round->view->local_id) continue;
+    parts_.cluster.Ask(
+        member.peer_urls, {"GET", std::string(peer_path::kDigest), EncodeDigestRequest({}), kDigestTimeout},
+        [this, round, peer = id](const absl::StatusOr<PeerAnswer>& response) {
+          parts_.background.Post([this, round, peer, response] { OnResponse(*round, peer, response); });
+        });
+  }
+}
+
+void DigestCheck::OnResponse(Round& round, uint64_t member, const absl::StatusOr<PeerAnswer>& response) {
+  background_role_.AssertHeld();
+  std::optional<std::vector<StateDigest>> theirs;
+  if (response.ok() && response->status == kDigestUnsupported) ++round.skipped;
+  if (response.ok() && response->status == kDigestReady) {
+    theirs = DecodeDigestResponse(response->body, round.view->cluster_id, member);
+  }
+  if (const auto common = theirs ? NewestCommonDigests(parts_.recorder.Recent(), *theirs) : std::nullopt) {
+    const bool equal = common->first == common->second;
+    round.equal[member] = equal;
+    if (!equal && reported_.insert(member).second) {
+      KVD_LOG(kWarn, "the digest of a member differs from that of this member",
+              {"member", base::HexId(member)}, {"index", common->first.index},
+              {"parts", DifferentParts(common->first, common->second)});
+    } else if (equal && reported_.erase(member) > 0) {
+      KVD_LOG(kInfo, "the digest of a member is equal again", {"member", base::HexId(member)});
+    }
+  }
+  if (--round.waiting == 0) Finish(round);
+}
+
+void DigestCheck::Finish(const Round& round) {
+  asking_ = false;
+  size_t voters = 0;
+  size_t agreeing_voters = 0;
+  size_t differing = 0;
+  for (const auto& [id, member] : round.view->members) {
+    const auto compared = round.equal.find(id);
+    const bool known = compared != round.equal.end();
+    differing += known && !compared->second ? 1 : 0;
+    if (member.is_learner) continue;
+    ++voters;
+    agreeing_voters += id == round.view->local_id || (known && compared->second) ? 1 : 0;
+  }
+  const bool in_majority = agreeing_voters > voters / 2;
+  const size_t missed = round.asked - round.equal.size() - round.skipped;
+  const bool complete = missed == 0;
+  {
+    base::MutexLock lock(mutex_);
+    stats_.comparisons += round.equal.size();
+    stats_.differences += differing;
+    stats_.compared_peers = round.equal.size();
+    stats_.differing_peers = differing;
+    stats_.missed_peers = missed;
+    if (in_majority || (complete && differing == 0)) stats_.disputed = false;
+    if (complete && differing == 0 && !round.equal.empty()) {
+      stats_.last_success = parts_.background.clock().Wall();
+    }
+  }
+  if (differing > 0 && !in_majority) return Confirm(round);
+  if (complete) confirmed_for_.clear();
+}
+
+void DigestCheck::Confirm(const Round& round) {
+  if (confirming_ || !parts_.cluster.has_leader() || parts_.fence.stopped()) return;
+  if (round.equal != confirmed_for_) {
+    confirmed_for_ = round.equal;
+    confirm_pause_ = kFirstConfirmPause;
+  } else if (Now() < next_confirm_) {
+    return;
+  }
+  confirming_ = true;
+  parts_.full.Run([this](Standing standing) { OnConfirmed(standing); });
+}
+
+void DigestCheck::OnConfirmed(Standing standing) {
+  background_role_.AssertHeld();
+  confirming_ = false;
+  next_confirm_ = Now() + confirm_pause_;
+  confirm_pause_ = std::min(2 * confirm_pause_, kLongestConfirmPause);
+  if (standing != Standing::kUnknown) {
+    base::MutexLock lock(mutex_);
+    stats_.disputed = standing == Standing::kDisputed;
+  }
+  switch (standing) {
+    case Standing::kMinority:
+      return parts_.fence.FenceSelf();
+    case Standing::kDisputed:
+      KVD_LOG(kError, "members have different data, and no majority agrees; all of them continue to serve");
+      return;
+    case Standing::kAgrees:
+      KVD_LOG(kWarn,
+              "digests differed, but a full comparison shows that this member has the data of the majority");
+      return;
+    case Standing::kUnknown:
+      KVD_LOG(kWarn,
+              "digests differed, and too few members took part in the full comparison; it will be repeated");
+      return;
+  }
+}
+
+}  // namespace kvd::server

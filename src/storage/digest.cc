@@ -1,0 +1,70 @@
+// The running digest of a store. The key index has the hash of each live key's record, and their sum. So a put
+// replaces a hash without a read, and opening the store calculates the sum from the records on disk.
+#include <algorithm>
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "storage/record_hash.h"
+#include "storage/store_impl.h"
+#include "storage/writer.h"
+
+namespace kvd::storage {
+namespace {
+
+// The limits of one call of HashLargeRecords.
+constexpr size_t kKeysPerHashSlice = 1024;
+constexpr size_t kBytesPerHashSlice = size_t{4} << 20;
+
+}  // namespace
+
+StoreDigest Store::Digest() const {
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  const MetaState& state = impl->writer_->state_;
+  base::ReaderLock lock(impl->index_mu_);
+  return {.revision = state.revision,
+          // Neither value has compacted anything.
+          .compact_revision = std::max<int64_t>(state.compact_revision, 0),
+          .keys = impl->index_.hash_sum(),
+          .leases = impl->table_census_.lease_sum(),
+          .complete = impl->index_.unhashed_keys() == 0};
+}
+
+bool Store::HashLargeRecords(std::string* resume) {
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  std::vector<std::pair<std::string, Revision>> wanted;
+  {
+    base::ReaderLock lock(impl->index_mu_);
+    if (impl->index_.unhashed_keys() == 0) return true;
+    const std::string from = std::exchange(*resume, {});
+    impl->index_.WalkUnhashed(
+        from, kKeysPerHashSlice, kBytesPerHashSlice,
+        [&wanted](std::string_view key, const KeyVersion& version) {
+          wanted.emplace_back(key, version.revision());
+        },
+        resume);
+  }
+  // Unlike Get, an iterator can leave the block cache as it is.
+  const auto records = impl->engine_->NewIterator({.lower = TableKey(Table::kLarge, {}),
+                                                   .upper = TableEnd(Table::kLarge),
+                                                   .keep_cached = false,
+                                                   .short_scan = true,
+                                                   .seek_to_first = false});
+  for (const auto& [key, revision] : wanted) {
+    const std::string place = LargeTableKey(revision);
+    records->Seek(place);
+    const bool found = records->Valid() && records->key() == place;
+    const uint32_t hash = found ? HashOfRecord(records->value()) : kNotHashed;
+    base::WriterLock lock(impl->index_mu_);
+    // A sweep may have removed a record that is no longer the latest one.
+    if (impl->index_.SetHash(key, revision, hash) && !found) {
+      FailIncompleteRead("large record", {}, {1, static_cast<uint64_t>(revision.main)});
+    }
+  }
+  return false;
+}
+
+}  // namespace kvd::storage
