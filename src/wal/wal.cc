@@ -60,7 +60,7 @@ class Wal::Impl {
         source_(fs, dir_, options.segment_bytes, options.background),
         remover_(fs, options.background, CopiesOf(dir_, options)) {}
 
-  absl::Status Create(std::string_view metadata);
+  absl::Status Create(std::string_view metadata, const HardState& state, absl::Span<const Entry> entries);
   absl::Status Open(const SnapshotMarker& from, Contents* contents);
 
   absl::Status Append(const HardState* state, absl::Span<const Entry> entries);
@@ -173,7 +173,8 @@ absl::Status Wal::Impl::Install(PreparedSegment& segment, const SegmentName& nam
   return named;
 }
 
-absl::Status Wal::Impl::Create(std::string_view metadata) {
+absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state,
+                               absl::Span<const Entry> entries) {
   if (absl::Status s = LockDirectory(); !s.ok()) return s;
   auto exists = Exists(fs_, dir_);
   if (!exists.ok()) return exists.status();
@@ -185,6 +186,12 @@ absl::Status Wal::Impl::Create(std::string_view metadata) {
   head.AppendCrc();
   head.AppendMetadata(metadata_);
   head.AppendSnapshotMarker(SnapshotMarker());
+  for (const Entry& entry : entries) {
+    head.AppendEntry(entry);
+    last_index_ = entry.index;
+  }
+  state_ = state;
+  if (!(state_ == HardState())) head.AppendHardState(state_);
   const SegmentName name;
   auto mark = SyncedMarkWriter::Open(fs_, dir_);
   if (!mark.ok()) return mark.status();
@@ -425,10 +432,11 @@ Wal::Wal(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Wal::~Wal() = default;
 
 absl::StatusOr<std::unique_ptr<Wal>> Wal::Create(base::FileSystem& fs, const std::string& dir,
-                                                 std::string_view metadata, const Options& options) {
+                                                 std::string_view metadata, const Options& options,
+                                                 const HardState& state, absl::Span<const Entry> entries) {
   if (absl::Status s = fs.CreateDirs(dir); !s.ok()) return s;
   auto impl = std::make_unique<Impl>(fs, dir, options);
-  if (absl::Status s = impl->Create(metadata); !s.ok()) return s;
+  if (absl::Status s = impl->Create(metadata, state, entries); !s.ok()) return s;
   return std::unique_ptr<Wal>(new Wal(std::move(impl)));
 }
 

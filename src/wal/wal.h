@@ -130,10 +130,12 @@ class Wal {
  public:
   struct Opened;
 
-  // Creates a log with `metadata` and an empty marker, and syncs it. A crash leaves either the whole log or
-  // none. Errors: kAlreadyExists if `dir` contains a log.
+  // Creates a log with `metadata`, an empty marker, and optionally its first state and entries, and syncs it. A
+  // crash leaves either the whole log or none. Errors: kAlreadyExists if `dir` contains a log.
   static absl::StatusOr<std::unique_ptr<Wal>> Create(base::FileSystem& fs, const std::string& dir,
-                                                     std::string_view metadata, const Options& options);
+                                                     std::string_view metadata, const Options& options,
+                                                     const HardState& state = {},
+                                                     absl::Span<const Entry> entries = {});
 
   // Reads the log after the marker `from`, cuts off a torn write at the end, and prepares the log for
   // appending. Errors:

@@ -130,20 +130,16 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
   state.store = std::move(*store);
 
   // The log comes last: a directory with a log belongs to a member.
+  // With a log that lacks the first entries, a founder would know no members after a crash.
+  const std::vector<raft::Entry> entries = FoundingEntries(std::move(first_members));
+  if (!entries.empty()) state.hard = {kBootstrapTerm, raft::kNoNode, entries.back().index};
   absl::StatusOr<std::unique_ptr<wal::Wal>> wal =
-      wal::Wal::Create(fs_, options_.wal_dir, EncodeLogMetadata(member_id, cluster_id), LogOptions());
+      wal::Wal::Create(fs_, options_.wal_dir, EncodeLogMetadata(member_id, cluster_id), LogOptions(),
+                       ToWal(state.hard), ToWal(entries));
   if (!wal.ok()) return wal.status();
   state.wal = std::move(*wal);
   state.log = std::make_unique<raft::MemoryLog>();
-  std::vector<raft::Entry> entries = FoundingEntries(std::move(first_members));
-  if (!entries.empty()) {
-    state.hard = {kBootstrapTerm, raft::kNoNode, entries.back().index};
-    const wal::HardState hard = ToWal(state.hard);
-    absl::Status written = state.wal->Append(&hard, ToWal(entries));
-    if (written.ok()) written = state.wal->Sync();
-    if (!written.ok()) return written;
-    state.log->Append(entries);
-  }
+  if (!entries.empty()) state.log->Append(entries);
   state.history = FirstHistoryState(state);
   if (absl::Status saved = SaveVersion(state, std::nullopt); !saved.ok()) return saved;
   return state;

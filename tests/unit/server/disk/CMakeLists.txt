@@ -2,7 +2,7 @@ kvd_test(server_disk_test
   SOURCES member_disk_test.cc
   DEPS kvd_server_disk kvd_wal)
 kvd_test(server_disk_snapshot_crash_test
-  SOURCES snapshot_crash_test.cc
+  SOURCES creation_crash_test.cc snapshot_crash_test.cc
   DEPS kvd_server_disk kvd_wal)
 kvd_test(server_disk_etcd_directory_test
   SOURCES etcd_directory_test.cc
