@@ -128,18 +128,30 @@ class ClusterWait {
   }
 
   absl::StatusOr<Outcome> Found() {
+    std::string silent;
     std::string not_ready;
+    size_t others_ready = 0;
     for (const auto& [name, urls] : founding_.founders) {
       if (name == config_.name) continue;
       const absl::StatusOr<Announced> theirs = environment_.fetch_announcement(ToStrings(urls), kAsk);
       if (absl::IsCancelled(theirs.status())) return theirs.status();
-      if (!theirs.ok() || theirs->cluster != cluster_) {
+      if (!theirs.ok()) {
+        if (silent.empty()) silent = name;
+      } else if (theirs->cluster != cluster_) {
         quiet_rounds_ = 0;
-        return Outcome{theirs.ok() ? base::StrCat("member \"", name,
-                                                  "\" has another --initial-cluster: ", theirs->cluster)
-                                   : base::StrCat("member \"", name, "\" does not answer")};
+        return Outcome{
+            base::StrCat("member \"", name, "\" has another --initial-cluster: ", theirs->cluster)};
+      } else if (theirs->ready) {
+        ++others_ready;
+      } else {
+        not_ready = name;
       }
-      if (!theirs->ready) not_ready = name;
+    }
+    // A ready majority can give a new ID to a founder that has crashed before it was ready.
+    const bool in_ready_majority = ready_ && 2 * (others_ready + 1) > founding_.founders.size();
+    if (!silent.empty() && !in_ready_majority) {
+      quiet_rounds_ = 0;
+      return Outcome{base::StrCat("member \"", silent, "\" does not answer")};
     }
     if (quiet_rounds_ < kQuietRounds) {
       ++quiet_rounds_;

@@ -130,6 +130,15 @@ TEST_F(ClusterWaitTest, Founder_FoundsOnlyWhenAllOthersAreReady) {
   EXPECT_EQ(Start(), "founds");
 }
 
+TEST_F(ClusterWaitTest, ReadyFounder_OneOtherHasCrashed_FoundsWithAReadyMajority) {
+  BecomeReadyAndCrash();
+  EXPECT_EQ(Start(), "interrupted");
+  announced_[kM2] = Announced{kFounders, false};
+  EXPECT_EQ(Start(), "interrupted") << "m2 could not take its ID, and nobody could give it a new one";
+  announced_[kM2] = Announced{kFounders, true};
+  EXPECT_EQ(Start(), "founds");
+}
+
 TEST_F(ClusterWaitTest, ReadyFounder_OthersHaveFounded_TakesItsFoundingId) {
   BecomeReadyAndCrash();
   running_[kM2] = founded_;
