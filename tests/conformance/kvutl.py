@@ -14,7 +14,7 @@ from lib.releases import program, released_etcd
 
 AS_IT_IS = ["--bump-revision=0"]
 RAISED = ["--bump-revision=1000", "--mark-compacted"]
-KVDS_LEASES = 0x6b76642d6c76
+KVDS_LEASES = 0x6b76642d
 
 
 class Tool:
@@ -67,8 +67,8 @@ def state(cluster):
     revision = json.loads(cluster.etcdctl("get", "k", "-w", "json").stdout)["header"]["revision"]
     return {"hash": (hashed["hash"], hashed.get("compact_revision"), hashed.get("hash_revision", revision)),
             "revision": revision, "keys": answer("get", "", "--prefix"),
-            # etcd also lists the lease that marks kvd's apply level.
-            "leases": [found for found in answer("lease", "list").get("leases", []) if found["id"] >> 16 != KVDS_LEASES],
+            # etcd also lists the leases that mark kvd's apply level and history.
+            "leases": [found for found in answer("lease", "list").get("leases", []) if found["id"] >> 32 != KVDS_LEASES],
             "users": answer("user", "list"), "role": answer("role", "get", "reader"),
             "members": cluster.etcdctl("member", "list").stdout}
 

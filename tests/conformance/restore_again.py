@@ -1,6 +1,6 @@
 """No revision comes twice, and no restore takes the data of the wrong cluster. `archive`: a member is restored while the others
-run, and then all are restored to an earlier point. `file`: a backup file is restored three times, with the flags that kvutl names.
-`trial`: a trial restore runs with the flags of the real member."""
+run, and then all are restored to an earlier point. `file`: a backup file is restored three times, with the flags that kvutl
+names. `trial`: a trial restore runs with the flags of the real member."""
 import json
 import os
 import re
