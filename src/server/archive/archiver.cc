@@ -142,11 +142,14 @@ void Archiver::Run() {
     writing_.reset();
     next_attempt_ = next_check_ = base::Nanos(0);
   }
-  if (writing_ != nullptr && writing_->segments->history() != 0) {
-    // The log of a forced cluster continues that of the history before.
-    const uint64_t history = source_.State().history;
-    if (history != 0 && history != writing_->segments->history()) writing_.reset();
+  const uint64_t history = source_.State().history;
+  if (history != checked_history_) {
+    next_check_ = base::Nanos(0);
+    was_whole_ = false;
   }
+  // The log of a forced cluster continues that of the history before.
+  const uint64_t written = writing_ == nullptr ? 0 : writing_->segments->history();
+  if (history != 0 && written != 0 && history != written) writing_.reset();
   if (term_) {
     Write();
   } else {
@@ -197,7 +200,8 @@ void Archiver::Check() {
     written = ChainWatch::Written{writing_->segments->timeline(), writing_->segments->archived(),
                                   writing_->scrubber.damaged()};
   }
-  absl::StatusOr<ChainWatch::Found> found = watch_.Check(written, source_.State().history);
+  checked_history_ = source_.State().history;
+  absl::StatusOr<ChainWatch::Found> found = watch_.Check(written, checked_history_);
   next_check_ = Now() + options_.sync_interval;
   if (!found.ok()) {
     found_.reset();

@@ -133,6 +133,7 @@ class Archiver {
   ChainWatch watch_ ABSL_GUARDED_BY(role_);
   std::optional<ChainWatch::Found> found_ ABSL_GUARDED_BY(role_);  // by the last check, unless it has failed
   bool was_whole_ ABSL_GUARDED_BY(role_) = false;                  // the chain, at the last successful check
+  uint64_t checked_history_ ABSL_GUARDED_BY(role_) = 0;            // this member's, at the last check
   base::Nanos next_check_ ABSL_GUARDED_BY(role_){0};
   base::Nanos next_attempt_ ABSL_GUARDED_BY(role_){0};       // after a failure
   base::Nanos next_timeline_ ABSL_GUARDED_BY(role_){0};      // after a gap

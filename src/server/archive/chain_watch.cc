@@ -54,10 +54,11 @@ absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>
 
   // Null for a timeline of another history.
   const auto own_chain_of = [&](const TimelineName& name) -> absl::StatusOr<std::shared_ptr<const Chain>> {
+    if (written && written->timeline == name) return chain_of(name);
     const auto seen = histories_.find(name.ToString());
-    if (seen != histories_.end() && history != 0 && seen->second != history) return nullptr;
+    if (seen != histories_.end() && seen->second != history) return nullptr;
     absl::StatusOr<std::shared_ptr<const Chain>> chain = chain_of(name);
-    if (!chain.ok() || !(*chain)->timeline.IsOfOtherHistoryThan(history)) return chain;
+    if (!chain.ok() || (*chain)->timeline.history == 0 || (*chain)->timeline.history == history) return chain;
     histories_[name.ToString()] = (*chain)->timeline.history;
     return nullptr;
   };
@@ -84,7 +85,7 @@ absl::StatusOr<ChainWatch::Found> ChainWatch::Check(const std::optional<Written>
     if (!last.ok()) return last.status();
     found.newest = *last;
     if (found.newest != nullptr) continue;
-    if (written) found.later_others.push_back(names->back());
+    if (written && history != 0) found.later_others.push_back(names->back());
     names->pop_back();
   }
   while (found.newest != nullptr && found.newest->timeline.next) {

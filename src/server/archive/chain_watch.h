@@ -49,7 +49,8 @@ class ChainWatch {
 
   ChainWatch(Target& target, uint64_t cluster_id) : target_(target), cluster_id_(cluster_id) {}
 
-  // Passes over the timelines of histories other than `history`. 0: it is not known, and all of them count.
+  // Passes over the timelines that record a history other than `history`, except for that of `written`.
+  // `history` is 0 while it is not known, as in a restored member before the first election.
   absl::StatusOr<Found> Check(const std::optional<Written>& written, uint64_t history);
   // The next check lists all names. Only such a check finds a new base or hash in a chain that is whole.
   void Forget() { known_.clear(); }

@@ -71,11 +71,13 @@ absl::Status Retention::RemoveBefore(WallTime oldest, WallTime now, Meanwhile me
     expired.push_back(timeline.name);
     highest = std::max(highest, timeline.highest_revision());
   }
+  absl::Status recorded;
   if (highest > own->highest_revision()) {
-    absl::Status put =
+    recorded =
         PutMarker(target_, own->directory(), NameWithNumber(kRevisionPrefix, static_cast<uint64_t>(highest)));
-    if (!put.ok()) return put;
   }
+  // The target may be full. The own timeline's old files then free the space for the next attempt.
+  if (!recorded.ok()) expired.clear();
   expired.push_back(own_);
 
   bool is_read = std::exchange(read_for_refused_, std::nullopt) == kept;
@@ -95,7 +97,7 @@ absl::Status Retention::RemoveBefore(WallTime oldest, WallTime now, Meanwhile me
     refused.Update(removed);
   }
   if (!refused.ok()) read_for_refused_ = kept;
-  return refused;
+  return refused.ok() ? recorded : refused;
 }
 
 absl::StatusOr<std::vector<std::string>> Retention::ExpiredOwn(WallTime oldest, const BaseName& kept) {

@@ -125,9 +125,11 @@ OpenedWriter BeginTimeline(const SegmentWriter::Parts& parts, const LastTimeline
   const bool same_history = last.own && timeline.history != 0 && last.own->history == timeline.history;
   timeline.writer = StateToRecord(parts, same_history ? last.own->writer : WriterState());
   // At once, so that a further restore learns the revision of this one. The mark claims no entry.
-  absl::Status begun = PutNewest(parts, timeline.directory(), {0, mark.revision, mark.time}, timeline.writer,
-                                 /*recorded_history=*/0);
-  if (!begun.ok()) return begun;
+  const absl::Status begun =
+      PutNewest(parts, timeline.directory(), {0, mark.revision, mark.time}, timeline.writer,
+                /*recorded_history=*/0);
+  // The writer tries again, and reports the error. A failure here would leave a directory for each attempt.
+  if (!begun.ok()) timeline.history = 0;
   for (const Timeline* previous : before) {
     absl::Status put =
         PutMarker(parts.target, previous->directory(), base::StrCat(kNextPrefix, timeline.directory()));
@@ -139,7 +141,8 @@ OpenedWriter BeginTimeline(const SegmentWriter::Parts& parts, const LastTimeline
     if (!put.ok()) KVD_LOG(kWarn, "cannot record the new timeline in the one before", {"error", put});
   }
   KVD_LOG(kInfo, "beginning a new timeline in the archive", {"archive", parts.target.url()},
-          {"timeline", timeline.directory()}, {"history", base::HexId(timeline.history)}, {"index", first});
+          {"timeline", timeline.directory()}, {"history", base::HexId(timeline.writer.history)},
+          {"index", first});
   return std::make_unique<SegmentWriter>(parts, timeline, mark, first);
 }
 

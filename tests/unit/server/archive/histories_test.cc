@@ -166,6 +166,32 @@ TEST_F(ArchiveHistoriesTest, Follower_BesideATwin_ReportsTheAgeOfItsOwnHistory) 
   EXPECT_LE(twin.archiver.age(), seconds(11));
 }
 
+TEST_F(ArchiveHistoriesTest, RestoredMember_BeforeItsFirstElection_VouchesForNothing) {
+  Member& other = Begin(1);
+  Member& restored = Begin(0, kRaiseStep);
+  restored.log.leads = false;
+  Run({&other}, 30);
+  EXPECT_FALSE(restored.archiver.restorable());
+  EXPECT_GE(restored.archiver.age(), seconds(30));
+  End(other);
+  restored.log.state.history = 2;
+  restored.log.leads = true;
+  Run({&restored}, 30);
+  EXPECT_TRUE(restored.archiver.restorable());
+  EXPECT_EQ(restored.archiver.breaks(), 0);
+}
+
+TEST_F(ArchiveHistoriesTest, FullTarget_GetsOneTimeline_AndLaterItsHistory) {
+  fs_.SetFaultHook([](base::MemFileSystem::Op op, const std::string&) {
+    return op == base::MemFileSystem::Op::kWrite ? absl::ResourceExhaustedError("full") : absl::OkStatus();
+  });
+  Member& leader = Begin(1);
+  Run({&leader}, 60);
+  fs_.SetFaultHook(nullptr);
+  Run({&leader}, 20);
+  EXPECT_THAT(Histories(), ElementsAre(1));
+}
+
 TEST_F(ArchiveHistoriesTest, IdThatComesLate_NamesTheSameTimeline) {
   Member& upgraded = Begin(0);
   Run({&upgraded}, 30);
