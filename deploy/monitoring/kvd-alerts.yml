@@ -144,6 +144,15 @@ groups:
           summary: "{{ $labels.job }} has raised the alarm {{ $labels.alarm_type }}."
           description: NOSPACE refuses writes, CORRUPT also other requests.
 
+      - alert: KvdMemberOfOtherHistory
+        expr: kvd_server_members_of_other_history{job=~".*(kvd|etcd).*"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} refuses a member that has another history."
+          description: A restore, a founding or --force-new-cluster has not reached all members.
+
       - alert: KvdMemberRepairedItself
         expr: time() - kvd_self_repair_last_timestamp_seconds{job=~".*(kvd|etcd).*"} < 6 * 3600
         labels:

@@ -229,6 +229,7 @@ def scrub_finds_damage(cluster):
 
 
 def other_alerts(place):
+    expect_alerts_of({"kvd_server_members_of_other_history": "1+0x180"}, place, "KvdMemberOfOtherHistory")
     expect_alerts_of({"kvd_scrub_log_damaged": "1+0x180"}, place, "KvdLogDamaged")
     expect_alerts_of({"kvd_scrub_damaged_log_segments_total": "0+0x170 1+0x10", "kvd_digest_missed_peers": "1+0x180",
                       "kvd_scrub_interval_seconds": "600+0x180", "kvd_scrub_last_complete_timestamp_seconds": "0+0x180"},

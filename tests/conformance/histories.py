@@ -73,7 +73,7 @@ def start(members):
 
 
 def expect_exit(member):
-    """The member exits without having served a read, and its fatal log line names the recovery."""
+    """The member exits without having served a read, and its last log line names the recovery."""
     def exited():
         for serializable in (True, False):
             found = keys_of(member, serializable)
@@ -81,8 +81,7 @@ def expect_exit(member):
         return not member.alive()
 
     wait_until(f"{member.name} exits", exited, PATIENCE)
-    fatal = [line for line in member.log().splitlines() if '"level":"fatal"' in line]
-    assert member.process.returncode == 1 and fatal and " member recover " in fatal[-1], member.log_tail()
+    assert member.process.returncode == 1 and " member recover " in member.log_tail(1), member.log_tail()
 
 
 def expect_rejected(stranger, majority, keys):
@@ -163,7 +162,7 @@ def forced_beside_the_others(args):
         put(a, "forced")
         # The operator has asked for a cluster of its own, so the forced member serves. It has removed the two others.
         for member in (b, c):
-            wait_log(member, "history mismatch|says that this one was removed", PATIENCE)
+            wait_log(member, "refusing a member of another history", PATIENCE)
         put(b, "after-contact")
         expect_keys([b, c], {"saved", "later", "majority", "after-contact"})
         expect_keys([a], {"saved", "later", "forced"})

@@ -256,12 +256,15 @@ bool PeerSession::RequireCompatible() {
 bool PeerSession::RequireGreeting(uint64_t from) {
   const absl::Status welcome = core_->CheckGreeting(from, head_.fields);
   if (welcome.ok()) return true;
-  PeerResponse response =
-      TextResponse(absl::IsUnavailable(welcome) ? 503 : 412, std::string(welcome.message()));
-  response.headers.Add("X-Etcd-Cluster-ID", core_->cluster_hex);
-  core_->AddGreeting(from, response.headers);
-  Reply(response);
+  ReplyWithGreeting(absl::IsUnavailable(welcome) ? 503 : 412, base::FromAbsl(welcome.message()), from);
   return false;
+}
+
+void PeerSession::ReplyWithGreeting(int status, std::string_view text, uint64_t to) {
+  PeerResponse response = TextResponse(status, text);
+  response.headers.Add("X-Etcd-Cluster-ID", core_->cluster_hex);
+  core_->AddGreeting(to, response.headers);
+  Reply(response);
 }
 
 void PeerSession::RaftMessage() {
@@ -332,7 +335,8 @@ void PeerSession::RaftStream(std::string_view path) {
       KVD_LOG(kWarn, "rejected stream from remote peer because it was removed",
               {"local-member-id", core_->member_hex}, {"remote-peer-id-from", base::HexId(from)});
     }
-    return ReplyText(410, "removed member");
+    // With the greeting, the members that --force-new-cluster has removed learn the cause.
+    return ReplyWithGreeting(410, "removed member", from);
   }
   if (!RequireGreeting(from)) return;
   std::shared_ptr<Peer> peer = core_->Find(from);

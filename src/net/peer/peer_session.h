@@ -64,6 +64,7 @@ class PeerSession final : public PeerConnection {
   bool RequireMethod(std::string_view method);
   bool RequireCompatible();
   bool RequireGreeting(uint64_t from);
+  void ReplyWithGreeting(int status, std::string_view text, uint64_t to);
   // `from` is the sender that the request names.
   void SetSender(uint64_t from);
   // Removes the connection from PeerCore.

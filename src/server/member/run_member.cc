@@ -108,6 +108,7 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
                     ProcessRestart& restart, int* signal_out) {
   std::atomic<bool> failed{false};
   std::atomic<bool> repairs{false};
+  std::string fatal;  // written before `failed` is set
   MemberServer::Options options;
   options.descriptors = descriptors;
   options.memory = PrepareMemory(config.memory_limit);
@@ -120,7 +121,7 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
       repairs = true;
     } else {
       restart.Forbid();
-      if (!why.ok()) KVD_LOG(kFatal, base::FromAbsl(why.message()));
+      fatal = std::string(why.message());
     }
     failed = !why.ok();
     stop.SetEnded();
@@ -141,6 +142,8 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
     on_exit([](int code, void*) { _exit(code); }, nullptr);
   }
   if (repairs) restart.Restart();
+  // Only now, so that it is the last line of the log.
+  if (failed && !fatal.empty()) KVD_LOG(kFatal, fatal);
   return failed ? 1 : 0;
 }
 
