@@ -56,21 +56,22 @@ def table_files(member):
 
 
 def check_alerts(directory):
-    """One repair raises a warning for six hours. Three within a day are critical. A sample is one minute."""
+    """One repair raises a warning for six hours. Three within a day are critical. A sample is five minutes."""
     def case(repaired_at, counts, minute, expected):
         series = {"kvd_self_repair_last_timestamp_seconds": repaired_at, "kvd_self_repairs_total": counts}
-        return {"interval": "1m", "input_series": [{"series": name + '{job="kvd"}', "values": v} for name, v in series.items()],
+        return {"interval": "5m", "input_series": [{"series": name + '{job="kvd"}', "values": v} for name, v in series.items()],
                 "promql_expr_test": [{
                     "expr": 'group by (alertname) (ALERTS{alertname=~"KvdMemberRepair.*"})', "eval_time": f"{minute}m",
                     "exp_samples": [{"labels": f'{{alertname="KvdMember{name}"}}', "value": 1} for name in expected]}]}
 
     if not shutil.which("promtool"):
         return testing.skip_part("there is no promtool")
-    cases = [case("0+0x400", "0+0x400", 400, []), case("0+0x389 23400+0x10", "0+0x389 1+0x10", 400, ["RepairedItself"]),
-             case("60+0x400", "7+0x400", 400, []), case("0 60 120 180+0x400", "0 1 2 3+0x400", 400, ["RepairsItselfOften"])]
+    cases = [case("0+0x80", "0+0x80", 400, []), case("0+0x77 23400+0x2", "0+0x77 1+0x2", 400, ["RepairedItself"]),
+             case("60+0x80", "7+0x80", 400, []), case("0 300 600 900+0x80", "0 1 2 3+0x80", 400, ["RepairsItselfOften"])]
+    rules = os.path.join(releases.ROOT, "deploy", "monitoring", "kvd-alerts.yml")
     path = os.path.join(directory, "alert-test.yml")
     with open(path, "w", encoding="utf-8") as file:
-        json.dump({"rule_files": [os.path.join(releases.ROOT, "deploy", "monitoring", "kvd-alerts.yml")], "tests": cases}, file)
+        json.dump({"rule_files": [rules], "evaluation_interval": "20m", "tests": cases}, file)
     subprocess.run(["promtool", "test", "rules", path], check=True, timeout=PATIENCE)
     return step("the alerts fire and end")
 
@@ -113,16 +114,19 @@ class Drill:
         return checks
 
     def tables_while_running(self, member):
-        flip(member, "sst", None, self.rng)
+        """A compaction may rewrite a damaged file from cached blocks, so the damage is repeated until it is found."""
         seen = len(member.log())
 
         def found():
-            with contextlib.suppress(Refused, TimeoutError):
-                self.client(member).call("maintenance/defragment")
+            if "storage engine failed" in member.log()[seen:]:
+                return True
+            with contextlib.suppress(Refused, TimeoutError, FileNotFoundError):
+                flip(member, "sst", None, self.rng)
                 self.client(member).call("maintenance/hash")
-            return "restarting this process" in member.log()[seen:]
+                self.client(member).call("maintenance/defragment")
+            return False
 
-        wait_until("the member finds the damage", found, PATIENCE)
+        wait_until("the member finds the damage", found, PATIENCE, pause=0.2)
 
     def tables_at_rest(self, member):
         member.kill()
@@ -212,7 +216,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
     parser.add_argument("--seed", type=int, default=random.randrange(2**32))
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--megabytes", type=int, default=1)
     parser.add_argument("--within", type=float, help="fail if a repair takes more seconds")
     parser.add_argument("--slow-cases", action="store_true", help="also the case that waits for 15 s")
