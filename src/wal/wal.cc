@@ -67,7 +67,7 @@ class Wal::Impl {
   absl::Status Sync();
   absl::Status SaveSnapshot(const SnapshotMarker& marker);
   void ReleaseTo(Index index);
-  void Abandon(uint64_t sequence) { first_intact_ = std::max(first_intact_, sequence + 1); }
+  void Abandon(uint64_t sequence);
 
   Index last_index() const { return last_index_; }
   uint64_t buffered_bytes() const { return encoder_.buffer().size(); }
@@ -419,6 +419,7 @@ void Wal::Impl::ReleaseTo(Index index) {
     KVD_PROBE("wal/segment no longer needed");
   // Segment i holds nothing that is needed if segment i+1 starts at or before `index`.
   std::vector<std::string> released;
+  const bool has_abandoned = segments_.front().name.sequence < first_intact_;
   while (segments_.size() > 1 && segments_[1].name.first_index <= index) {
     const bool too_many = options_.max_segments > 0 && segments_.size() > options_.max_segments;
     if (!too_many && segments_.front().name.sequence >= first_intact_) break;
@@ -426,6 +427,13 @@ void Wal::Impl::ReleaseTo(Index index) {
     segments_.pop_front();
   }
   remover_.Remove(std::move(released));
+  // A copy of the log with a damaged segment would not open, so the segment does not stay for one.
+  if (has_abandoned && segments_.front().name.sequence >= first_intact_) remover_.RemoveSoon();
+}
+
+void Wal::Impl::Abandon(uint64_t sequence) {
+  first_intact_ = std::max(first_intact_, sequence + 1);
+  if (sequence < segments_.front().name.sequence) remover_.RemoveSoon();  // it has been released before
 }
 
 Wal::Wal(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}

@@ -1,7 +1,8 @@
 """The comparison of digests and the scrub.
 
-short  no false alarm for some seconds; a member with a changed value stops, and returns once its data agree; two members
-       that differ both serve and report it; the scrub finds damage in the log and in the database; the alerts for all these
+short  no false alarm for some seconds; a member with a changed value stops, and returns once its data agree or it has
+       repaired itself; two members that differ both serve and report it; the scrub finds damage in the log and in the
+       database; the alerts for all these
 long   no false alarm under load with compactions, leases, users, restarts and snapshots, for --seconds (3600)
 etcd   the same with a fourth member of etcd 3.7, which leads in every second round"""
 import argparse
@@ -41,11 +42,11 @@ def expect_alerts(member, *names):
 
 
 def expect_alerts_of(series, place, *names):
-    test = {"rule_files": [ALERTS], "tests": [{
+    test = {"rule_files": [ALERTS], "evaluation_interval": "10m", "tests": [{
         "interval": "1m",
         "input_series": [{"series": name + '{job="kvd",instance="a"}', "values": values} for name, values in series.items()],
         "promql_expr_test": [{
-            "expr": 'group by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "179m",
+            "expr": 'group by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "180m",
             "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in names]}]}]}
     path = os.path.join(place, "alert-test.json")
     with open(path, "w") as file:
@@ -96,7 +97,10 @@ class Soak:
             cluster.etcdctl("role", "delete", f"role{number - 1}")
         member = self.kvds[number % 3]
         self.count(member)
-        member.kill() if number % 4 < 2 else member.stop()
+        if number % 4 < 2:
+            member.kill()
+        else:
+            member.stop()
         seen = len(member.log())
         revision = cluster.leader().status()["header"]["revision"]
         if self.with_snapshots and number % 5 < 2:
