@@ -42,7 +42,7 @@ absl::StatusOr<int64_t> RaiseByClock(int64_t revision, int64_t highest, WallTime
 
 absl::StatusOr<std::optional<AwaitingCluster>> FindAwaitingCluster(
     RecoveryPlanner& planner, uint64_t cluster_id, uint64_t member_id,
-    absl::FunctionRef<absl::Status(base::Nanos)> sleep) {
+    absl::FunctionRef<absl::Status(base::Nanos)> pause) {
   const absl::StatusOr<std::vector<const Timeline*>> all = planner.AllListed();
   if (!all.ok()) return all.status();
   const auto last = std::find_if(all->rbegin(), all->rend(), [&](const Timeline* timeline) {
@@ -58,7 +58,7 @@ absl::StatusOr<std::optional<AwaitingCluster>> FindAwaitingCluster(
   current.name = listed.name;
   current.history = listed.history;
   for (WallTime waited = 0; waited < limit && !cluster.runs; waited += kLookEveryMs) {
-    if (absl::Status slept = sleep(std::chrono::milliseconds(kLookEveryMs)); !slept.ok()) return slept;
+    if (absl::Status paused = pause(std::chrono::milliseconds(kLookEveryMs)); !paused.ok()) return paused;
     if (absl::Status read = ReadNewest(planner.target(), current); !read.ok()) return read;
     cluster.runs = current.newest && current.newest != listed.newest;
   }

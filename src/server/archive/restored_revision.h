@@ -40,11 +40,11 @@ struct AwaitingCluster {
   bool runs = false;  // it was seen to write the archive
 };
 // The last history with this cluster ID, if it awaits this member. To see whether it runs, the function calls
-// `sleep` for up to its --backup-sync-interval and a few seconds, and at most two minutes. Errors: also those
-// of `sleep`.
+// `pause` for up to its --backup-sync-interval and a few seconds, and at most two minutes. Errors: also those
+// of `pause`.
 absl::StatusOr<std::optional<AwaitingCluster>> FindAwaitingCluster(
     RecoveryPlanner& planner, uint64_t cluster_id, uint64_t member_id,
-    absl::FunctionRef<absl::Status(base::Nanos)> sleep);
+    absl::FunctionRef<absl::Status(base::Nanos)> pause);
 
 struct RaiseChoice {
   int64_t raise = 0;
