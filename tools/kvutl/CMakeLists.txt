@@ -5,6 +5,7 @@ add_library(kvutl_lib STATIC
   backup_hash.cc
   command.cc
   directory_commands.cc
+  etcd_defrag.cc
   etcd_export.cc
   former_directories.cc
   hashkv_command.cc

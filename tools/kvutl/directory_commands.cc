@@ -9,6 +9,7 @@
 #include "base/notification.h"
 #include "base/strings.h"
 #include "command.h"
+#include "etcd_defrag.h"
 #include "etcd_export.h"
 #include "go_format.h"
 #include "offline_member.h"
@@ -16,6 +17,7 @@
 #include "server/bootstrap/recovery.h"
 #include "server/config/config.h"
 #include "server/disk/data_version.h"
+#include "server/disk/file_owner.h"
 #include "server/disk/staged_directory.h"
 #include "server/membership/version.h"
 
@@ -45,8 +47,9 @@ class ExportCommand final : public Command {
     server::StagedDirectory target(to_, "", base::PosixFileSystem());
     if (absl::Status free = target.CheckFree(); !free.ok()) return free;
     absl::StatusOr<std::unique_ptr<OfflineMember>> member =
-        OfflineMember::Open(from, wal_dir_, options.timeout);
+        OfflineMember::Open(from, wal_dir_, options.timeout, {.log = true});
     if (!member.ok()) return member.status();
+    target.SetDefaultOwner(server::OtherOwnerOf(from));
     if (absl::Status begun = target.Begin(); !begun.ok()) return begun;
     {
       ctl::Progress progress(streams.terminal, "exporting", (*member)->store().size_bytes());
@@ -81,7 +84,7 @@ class CheckCommand final : public Command {
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) return WrongNumberOfArguments(args.size());
     const absl::StatusOr<std::unique_ptr<OfflineMember>> member =
-        OfflineMember::Open(args[0], wal_dir_, options.timeout);
+        OfflineMember::Open(args[0], wal_dir_, options.timeout, {.log = true, .startable = true});
     absl::Status checked = member.ok() ? Check(**member, streams) : member.status();
     if (checked.ok()) return Success();
     if (!absl::IsDataLoss(checked)) return FailedWith(checked);
@@ -90,7 +93,17 @@ class CheckCommand final : public Command {
 
  private:
   absl::Status Check(OfflineMember& member, Streams streams) {
-    if (absl::Status log = CheckLog(member, streams); !log.ok()) return log;
+    PrintLog(member, streams);
+    using Source = server::MemberDisk::Source;
+    const Source source = member.contents().source;
+    if (source == Source::kLog) {
+      streams.out << "database: missing. The next start builds it from the log, which has all entries\n";
+      return absl::OkStatus();
+    }
+    if (source == Source::kEtcd)
+      streams.out << "database: that of etcd. The next start of kvd takes it over\n";
+    if (source == Source::kReceived)
+      streams.out << "database: a received snapshot. The next start activates it\n";
     // Opening the store has read all records, compared the latest ones with the history, and checked the
     // checksums of the files. HashKv reads the large values too.
     storage::Store& store = member.store();
@@ -101,16 +114,12 @@ class CheckCommand final : public Command {
     return CheckImage(store, hash, streams);
   }
 
-  absl::Status CheckLog(OfflineMember& member, Streams streams) {
+  // Opening the member has checked the log.
+  static void PrintLog(OfflineMember& member, Streams streams) {
     const wal::Contents& log = *member.contents().log;
     const uint64_t applied = member.store().applied().index;
     uint64_t last = log.entries.empty() ? 0 : uint64_t{log.entries.back().index};
     for (const wal::SnapshotMarker& marker : log.snapshots) last = std::max(last, uint64_t{marker.index});
-    if (last < std::max(applied, uint64_t{log.hard_state.commit})) {
-      return absl::DataLossError(
-          base::StrCat("the log in ", member.options().wal_dir, " ends at index ", last, ", but index ",
-                       std::max(applied, uint64_t{log.hard_state.commit}), " was committed"));
-    }
     streams.out << "log: member " << base::HexId(member.contents().member_id) << " of cluster "
                 << base::HexId(member.contents().cluster_id) << ", term " << uint64_t{log.hard_state.term}
                 << ", last index " << last << ", " << last - applied
@@ -119,7 +128,6 @@ class CheckCommand final : public Command {
       streams.out << "log: the last write was torn (" << log.repair->reason
                   << "). It was never acknowledged, and the next start cuts it off\n";
     }
-    return absl::OkStatus();
   }
 
   absl::Status CheckImage(const storage::Store& store, const storage::HashResult& expected, Streams streams) {
@@ -170,17 +178,42 @@ class DefragCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags.String("data-dir", &data_dir_, "the data directory of a member that does not run");
+    flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in the data directory");
   }
   std::vector<std::string_view> required_flags() const override { return {"data-dir"}; }
 
   Exit Run(const GlobalOptions& options, Streams, const std::vector<std::string>&) override {
-    const absl::StatusOr<std::unique_ptr<OfflineMember>> member =
-        OfflineMember::Open(data_dir_, "", options.timeout);
-    if (!member.ok()) {
-      return Fail(ctl::kExitError, base::StrCat("Failed to defragment etcd data[", data_dir_, "] (",
-                                                member.status().message(), ")"));
+    absl::Status done;
+    if (OwnerOf(data_dir_).value_or(Owner::kNobody) == Owner::kEtcd) {
+      done = DefragmentEtcdDatabase(EtcdDatabaseIn(data_dir_));
+      if (done.ok()) KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_});
+    } else {
+      done = Defragment(options.timeout);
     }
-    storage::Store& store = (*member)->store();
+    if (done.ok()) return Success();
+    return Fail(ctl::kExitError,
+                base::StrCat("Failed to defragment etcd data[", data_dir_, "] (", done.message(), ")"));
+  }
+
+ private:
+  absl::Status Defragment(absl::Duration timeout) const {
+    absl::StatusOr<std::unique_ptr<OfflineMember>> member =
+        OfflineMember::Open(data_dir_, wal_dir_, timeout, {.startable = true});
+    if (!member.ok()) return member.status();
+    const server::MemberDisk::Source source = (*member)->contents().source;
+    if (source == server::MemberDisk::Source::kEtcd || source == server::MemberDisk::Source::kLog) {
+      KVD_LOG(kInfo, "nothing to defragment: the next start builds a new database", {"path", data_dir_});
+      return absl::OkStatus();
+    }
+    const std::string databases = (*member)->options().backend_dir;
+    absl::Status done = (*member)->store().EndTrial();
+    if (done.ok()) Compact((*member)->store());
+    (*member)->contents().store.reset();  // closing writes too
+    if (const auto owner = server::OtherOwnerOf(databases)) done.Update(server::GiveTo(*owner, databases));
+    return done;
+  }
+
+  void Compact(storage::Store& store) const {
     store.Flush();
     const uint64_t before = store.size_bytes();
     base::ThreadExecutor compacting("compacting");
@@ -192,11 +225,9 @@ class DefragCommand final : public Command {
     KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_},
             {"size-before", ctl::HumanBytes(before)}, {"current-db-size-bytes", after},
             {"current-db-size", ctl::HumanBytes(after)});
-    return Success();
   }
 
- private:
-  std::string data_dir_;
+  std::string data_dir_, wal_dir_;
 };
 
 class MigrateCommand final : public Command {

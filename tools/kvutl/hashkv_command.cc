@@ -3,6 +3,7 @@
 
 #include "backup_hash.h"
 #include "base/file_system.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "command.h"
 #include "offline_member.h"
@@ -23,12 +24,18 @@ absl::StatusOr<HashKv> HashOfFile(const std::string& path, int64_t revision) {
   return HashOfBackup(**reader, revision, GoOnUnlessInterrupted);
 }
 
-absl::StatusOr<HashKv> HashOfDirectory(const std::string& data_dir, int64_t revision,
-                                       absl::Duration timeout) {
+absl::StatusOr<HashKv> HashOfDirectory(const std::string& data_dir, const std::string& wal_dir,
+                                       int64_t revision, absl::Duration timeout) {
   const absl::StatusOr<Owner> owner = OwnerOf(data_dir);
   if (owner.ok() && *owner == Owner::kEtcd) return HashOfFile(EtcdDatabaseIn(data_dir), revision);
-  const absl::StatusOr<std::unique_ptr<OfflineMember>> member = OfflineMember::Open(data_dir, "", timeout);
+  const absl::StatusOr<std::unique_ptr<OfflineMember>> member =
+      OfflineMember::Open(data_dir, wal_dir, timeout, {});
   if (!member.ok()) return member.status();
+  if ((*member)->contents().source == server::MemberDisk::Source::kLog) {
+    KVD_LOG(kWarn,
+            "the database is missing, so the hash is that of an empty one; the next start builds it from the "
+            "log");
+  }
   const storage::HashResult result = (*member)->store().HashKv(revision);
   if (result.error == storage::StoreError::kCompacted) {
     return absl::OutOfRangeError("mvcc: required revision has been compacted");
@@ -43,6 +50,7 @@ class HashKvCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags.Int64("rev", &revision_, "maximum revision to hash; 0: the latest one");
+    flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in DIR");
   }
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) {
@@ -51,7 +59,7 @@ class HashKvCommand final : public Command {
     if (Exit format = CheckFormat(options.write_out); !format.ok()) return format;
     std::error_code ignored;
     const absl::StatusOr<HashKv> hash = std::filesystem::is_directory(args[0], ignored)
-                                            ? HashOfDirectory(args[0], revision_, options.timeout)
+                                            ? HashOfDirectory(args[0], wal_dir_, revision_, options.timeout)
                                             : HashOfFile(args[0], revision_);
     if (!hash.ok()) return FailedWith(hash.status());
     const std::string value = base::StrCat(hash->hash);
@@ -67,6 +75,7 @@ class HashKvCommand final : public Command {
 
  private:
   int64_t revision_ = 0;
+  std::string wal_dir_;
 };
 
 }  // namespace

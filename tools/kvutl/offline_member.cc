@@ -64,22 +64,19 @@ OfflineMember::OfflineMember(server::DiskOptions options)
 
 absl::StatusOr<std::unique_ptr<OfflineMember>> OfflineMember::Open(const std::string& data_dir,
                                                                    const std::string& wal_dir,
-                                                                   absl::Duration timeout) {
-  const absl::StatusOr<Owner> owner = OwnerOf(data_dir);
-  if (!owner.ok()) return owner.status();
-  if (*owner == Owner::kEtcd) {
-    return absl::FailedPreconditionError(
-        base::StrCat("the data in ", data_dir, " are etcd's: use etcdutl for them"));
-  }
-  if (*owner == Owner::kNobody) {
-    return absl::NotFoundError(base::StrCat("there is no database of a member in ", data_dir));
-  }
-  std::unique_ptr<OfflineMember> member(new OfflineMember(DiskOptionsFor(data_dir, wal_dir)));
+                                                                   absl::Duration timeout, Needs needs) {
+  server::DiskOptions options = DiskOptionsFor(data_dir, wal_dir);
+  options.may_drop_v2_data = !needs.log;
+  std::unique_ptr<OfflineMember> member(new OfflineMember(std::move(options)));
   const QuietLog quiet;
   const absl::Time end = timeout == absl::ZeroDuration() ? absl::InfiniteFuture() : absl::Now() + timeout;
   while (true) {
-    absl::StatusOr<server::MemberDisk::Contents> contents = member->disk_.Read();
+    absl::StatusOr<server::MemberDisk::Contents> contents = member->disk_.Read(/*salvage=*/!needs.startable);
     if (contents.ok()) {
+      if (needs.log && contents->log == nullptr) {
+        return absl::NotFoundError(base::StrCat("there is no log of a member in ", member->options_.wal_dir,
+                                                "; if the member has --wal-dir, pass it here too"));
+      }
       member->contents_ = *std::move(contents);
       return member;
     }

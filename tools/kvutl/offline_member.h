@@ -1,5 +1,5 @@
-// The data directory of a member that does not run. Reading it changes no data, though RocksDB may rewrite
-// files of its own.
+// The data directory of a member that does not run. Reading it changes no file. For the data of etcd it
+// builds a temporary database in the directory, as a start would.
 //
 // Thread-compatible.
 #pragma once
@@ -29,12 +29,16 @@ server::DiskOptions DiskOptionsFor(const std::string& data_dir, const std::strin
 
 class OfflineMember {
  public:
+  struct Needs {
+    bool log = false;        // otherwise the log may be missing, and keys of etcd's v2 API are ignored
+    bool startable = false;  // otherwise the log may lack entries or a received snapshot
+  };
   // Waits up to `timeout` (0: for ever) until no member runs on the directory. `wal_dir`: empty if the log is
-  // in `data_dir`. Errors: kUnavailable if a member runs; kNotFound if there is no member;
-  // kFailedPrecondition if the data are etcd's; kDataLoss.
+  // in `data_dir`. Errors: kUnavailable if a member runs; kNotFound if there is no member; those of
+  // server::MemberDisk::Inspect.
   static absl::StatusOr<std::unique_ptr<OfflineMember>> Open(const std::string& data_dir,
                                                              const std::string& wal_dir,
-                                                             absl::Duration timeout);
+                                                             absl::Duration timeout, Needs needs);
 
   const server::DiskOptions& options() const { return options_; }
   server::MemberDisk::Contents& contents() { return contents_; }

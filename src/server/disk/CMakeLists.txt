@@ -7,10 +7,15 @@ kvd_part(server disk
     database_repair.cc
     databases.cc
     etcd_directory.cc
+    file_owner.cc
     force_new_cluster.cc
     history_state.cc
+    inspection.cc
+    log_membership.cc
     log_records.cc
+    log_start.cc
     member_disk.cc
+    new_files.cc
     received_snapshots.cc
     repair_record.cc
     restored_member.cc

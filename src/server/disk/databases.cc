@@ -75,16 +75,29 @@ std::string Databases::PathOf(std::string_view number) const {
 
 absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std::string& number,
                                                                        bool create) {
+  return OpenEngine(number, create, /*on_trial=*/false);
+}
+
+absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std::string& number, bool create,
+                                                                       bool on_trial) {
   if (options_.open_engine) return options_.open_engine(PathOf(number), create);
   storage::RocksOptions engine = EngineOptions(options_, create);
   engine.background = options_.keep_removed > base::Nanos(0) ? &background_ : nullptr;
   engine.keep_deleted = options_.keep_removed;
   engine.is_copy = is_copy_;
+  engine.on_trial = on_trial;
   return storage::OpenRocksEngine(PathOf(number), engine);
 }
 
 absl::StatusOr<std::unique_ptr<storage::Store>> Databases::Open(const std::string& number) {
   absl::StatusOr<std::unique_ptr<storage::Engine>> engine = OpenEngine(number, /*create=*/false);
+  if (!engine.ok()) return engine.status();
+  return storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_));
+}
+
+absl::StatusOr<std::unique_ptr<storage::Store>> Databases::OpenOnTrial(const std::string& number) {
+  absl::StatusOr<std::unique_ptr<storage::Engine>> engine =
+      OpenEngine(number, /*create=*/false, /*on_trial=*/true);
   if (!engine.ok()) return engine.status();
   return storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_));
 }

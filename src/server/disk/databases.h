@@ -45,6 +45,8 @@ class Databases {
 
   absl::StatusOr<std::unique_ptr<storage::Engine>> OpenEngine(const std::string& number, bool create);
   absl::StatusOr<std::unique_ptr<storage::Store>> Open(const std::string& number);
+  // Changes nothing on disk until Store::EndTrial.
+  absl::StatusOr<std::unique_ptr<storage::Store>> OpenOnTrial(const std::string& number);
   // Makes an empty database and activates it. Removes any earlier database with its number.
   absl::StatusOr<std::unique_ptr<storage::Store>> CreateFirst();
 
@@ -58,6 +60,9 @@ class Databases {
   absl::Status RemoveOthers(const std::set<std::string>& kept);
 
  private:
+  absl::StatusOr<std::unique_ptr<storage::Engine>> OpenEngine(const std::string& number, bool create,
+                                                              bool on_trial);
+
   const DiskOptions& options_;
   base::FileSystem& fs_;
   base::Executor& background_;

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "base/clock.h"
@@ -30,8 +31,10 @@ struct DiskOptions {
   // --force-new-cluster: Open removes all other members from the cluster. All entries of the log count as
   // committed. The log may be missing.
   bool force_new_cluster = false;
-  uint64_t seed = 0;              // of the ID of the history that force_new_cluster begins
-  bool may_drop_v2_data = false;  // otherwise data of etcd's v2 API stop a takeover
+  std::vector<std::string> peer_urls;  // that force_new_cluster registers; empty: the member keeps its own
+  int64_t max_learners = 1;            // decides whether a change of members in the log has an effect
+  uint64_t seed = 0;                   // of the ID of the history that force_new_cluster begins
+  bool may_drop_v2_data = false;       // otherwise data of etcd's v2 API stop a takeover
   uint64_t block_cache_bytes = 256ull << 20;
   uint64_t list_cache_bytes = 64ull << 20;
   uint64_t write_buffer_bytes = 64ull << 20;

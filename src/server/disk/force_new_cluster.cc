@@ -2,102 +2,122 @@
 
 #include <algorithm>
 #include <optional>
+#include <string_view>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "raft/conf_change.h"
 #include "raft/membership.h"
-#include "server/disk/conf_state_codec.h"
 #include "server/disk/log_records.h"
-#include "storage/store.h"
 #include "wal/wal.h"
 
 namespace kvd::server {
+namespace {
 
-absl::Status MakeLogFromDatabase(base::FileSystem& fs, const DiskOptions& options,
-                                 const wal::Options& log_options, const std::vector<Member>& known,
-                                 MemberDisk::State& state) {
-  const raft::Index index(state.store->applied().index);
-  const raft::Term term(state.store->applied().term);
-  raft::ConfState conf;
-  if (index == 0 || !ConfStateFromJson(state.store->conf_state(), &conf)) {
-    return absl::DataLossError(
-        absl::StrCat("neither the log in ", options.wal_dir, " nor the database holds a membership"));
-  }
-  std::vector<uint64_t> ids;
-  for (const Member& member : known) {
-    ids.push_back(member.id);
-    if (state.member_id == 0 && member.name == options.name) state.member_id = member.id;
-  }
-  if (state.member_id == 0) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("the database knows no member \"", options.name, "\": --name is wrong"));
-  }
-  if (state.cluster_id == 0) state.cluster_id = ClusterIdOf(ids);
-  KVD_LOG(kWarn, "making a log that begins where the database ends; what came later is lost",
-          {"index", index});
-  absl::StatusOr<std::unique_ptr<wal::Wal>> wal = wal::Wal::Create(
-      fs, options.wal_dir, EncodeLogMetadata(state.member_id, state.cluster_id), log_options);
-  if (!wal.ok()) return wal.status();
-  state.wal = std::move(*wal);
-  // A new term: the member may have voted in the old one, and its vote is lost.
-  state.hard = {term + 1, raft::kNoNode, index};
-  const wal::HardState hard = ToWal(state.hard);
-  absl::Status written = state.wal->Append(&hard, {});
-  if (written.ok()) written = state.wal->SaveSnapshot({index, term, EncodeConfState(conf)});
-  state.log = std::make_unique<raft::MemoryLog>(raft::SnapshotMeta{index, term, {}});
-  return written;
+using raft::ConfChangeType;
+
+constexpr std::string_view kClusterFromItsData =
+    "To make a cluster of these data anyway: `kvutl export DATA-DIR --to-etcd COPY`, then `kvutl snapshot "
+    "restore "
+    "--skip-hash-check COPY/member/snap/db`";
+
+absl::Status CannotForce(uint64_t member_id, std::string_view why, std::string_view advice) {
+  return absl::FailedPreconditionError(base::StrCat(
+      "--force-new-cluster: member ", base::HexId(member_id), " ", why,
+      ". Use the flag on another member, or restore a backup", advice.empty() ? "" : ". ", advice));
 }
 
-absl::Status RemoveOtherMembers(const std::vector<Member>& known, MemberDisk::State& state) {
-  raft::ConfState conf = state.conf_state;
-  const raft::Index first = std::max(raft::Index(state.store->applied().index + 1), state.log->FirstIndex());
-  std::vector<raft::Entry> tail;
-  if (first <= state.log->LastIndex()) {
-    state.log->Entries(first, state.log->LastIndex() + 1, UINT64_MAX, &tail);
+// Collects changes, and follows their effect.
+class ForcedChanges {
+ public:
+  explicit ForcedChanges(LogMembership& membership) : membership_(membership) {}
+
+  // Changes the member in the tables and in the consensus core.
+  void ChangeMember(ConfChangeType type, const ConfChangeContext& context) {
+    raft::ConfChange change;
+    change.type = type;
+    change.node = context.member.id;
+    if (type != ConfChangeType::kRemoveNode) change.context = ConfChangeContextToJson(context);
+    Add(ChangeEntry(change, raft::Index(0), raft::Term(0)));
   }
-  for (const raft::Entry& entry : tail) {
-    if (entry.type == raft::EntryType::kNormal) continue;
-    // A change that cannot be read or made has no effect here, as when it is applied
-    // (Applier::ApplyConfChange).
-    std::optional<raft::ConfChangeV2> change = raft::ConfChangeOf(entry);
-    if (!change.has_value()) continue;
-    absl::StatusOr<raft::ConfState> next = raft::Change(conf, *change);
-    if (next.ok()) conf = *std::move(next);
+  // Changes only the consensus core. Without changes, leaves a joint configuration.
+  void ChangeCore(std::vector<raft::ConfChangeSingle> changes) {
+    raft::Entry entry;
+    entry.type = raft::EntryType::kConfChangeV2;
+    entry.data = base::SharedBytes(raft::EncodeConfChange(raft::ConfChangeV2{.changes = std::move(changes)}));
+    Add(std::move(entry));
+  }
+  std::vector<raft::Entry> Take() { return std::move(entries_); }
+
+ private:
+  void Add(raft::Entry entry) {
+    membership_.Apply(entry);
+    entries_.push_back(std::move(entry));
   }
 
-  std::vector<raft::Entry> entries;
+  LogMembership& membership_;
+  std::vector<raft::Entry> entries_;
+};
+
+}  // namespace
+
+absl::StatusOr<std::vector<raft::Entry>> PlanNewCluster(LogMembership membership, uint64_t member_id,
+                                                        const std::vector<std::string>& peer_urls) {
+  if (membership.WasRemoved(member_id)) {
+    return CannotForce(member_id, "was removed from its cluster, and its ID cannot be used again",
+                       kClusterFromItsData);
+  }
+  const Member* const found = membership.Find(member_id);
+  if (found == nullptr) {
+    return membership.Members().empty()
+               ? CannotForce(member_id, "has received no data from its cluster yet", "")
+               : CannotForce(member_id,
+                             "has not caught up with its cluster: its data end before it was added",
+                             kClusterFromItsData);
+  }
+  Member own = *found;
+
+  ForcedChanges changes(membership);
+  if (raft::IsJoint(membership.conf())) changes.ChangeCore({});
+  if (own.is_learner) {
+    own.is_learner = false;
+    changes.ChangeMember(ConfChangeType::kAddNode, {.member = own, .is_promote = true});
+  }
+  if (!raft::IsVoter(membership.conf(), member_id))
+    changes.ChangeCore({{ConfChangeType::kAddNode, member_id}});
+  for (const Member& other : membership.Members()) {
+    if (other.id != member_id) changes.ChangeMember(ConfChangeType::kRemoveNode, {.member = other});
+  }
+  for (const raft::NodeId id : raft::Members(membership.conf())) {
+    if (id != member_id) changes.ChangeCore({{ConfChangeType::kRemoveNode, id}});
+  }
+  // After the removals, because another member may have had these URLs.
+  if (!peer_urls.empty() && peer_urls != own.peer_urls) {
+    own.peer_urls = peer_urls;
+    changes.ChangeMember(ConfChangeType::kUpdateNode, {.member = own});
+  }
+
+  const std::vector<raft::NodeId> alone = {member_id};
+  if (membership.conf().voters != alone || raft::Members(membership.conf()) != alone ||
+      membership.Members().size() != 1) {
+    return CannotForce(member_id,
+                       "cannot remove the others: the lists of members in its data contradict each other",
+                       kClusterFromItsData);
+  }
+  return changes.Take();
+}
+
+absl::Status AppendAsCommitted(std::vector<raft::Entry> entries, MemberDisk::State& state) {
   raft::Index index = state.log->LastIndex();
   const raft::Term term = std::max(state.hard.term, state.log->TermAt(index).value_or(0));
-  auto propose = [&](raft::ConfChange change) {
-    ++index;
-    change.id = index;
-    entries.push_back(ChangeEntry(change, index, term));
-  };
-  const bool votes = std::find(conf.voters.begin(), conf.voters.end(), state.member_id) != conf.voters.end();
-  if (!votes) {
-    ConfChangeContext context;
-    context.is_promote = true;
-    context.member.id = state.member_id;
-    for (const Member& member : known) {
-      if (member.id == state.member_id) context.member.peer_urls = member.peer_urls;
-    }
-    raft::ConfChange change;
-    change.type = raft::ConfChangeType::kAddNode;
-    change.node = state.member_id;
-    change.context = ConfChangeContextToJson(context);
-    propose(std::move(change));
-  }
-  for (const std::vector<raft::NodeId>* ids : {&conf.voters, &conf.learners}) {
-    for (raft::NodeId id : *ids) {
-      if (id == state.member_id) continue;
-      raft::ConfChange change;
-      change.type = raft::ConfChangeType::kRemoveNode;
-      change.node = id;
-      KVD_LOG(kWarn, "--force-new-cluster: removing a member", {"member-id", base::HexId(id)});
-      propose(std::move(change));
+  for (raft::Entry& entry : entries) {
+    entry.index = ++index;
+    entry.term = term;
+    if (entry.type != raft::EntryType::kConfChange) continue;
+    const std::optional<raft::ConfChange> change = raft::DecodeConfChange(entry.data.view());
+    if (change.has_value() && change->type == ConfChangeType::kRemoveNode) {
+      KVD_LOG(kWarn, "--force-new-cluster: removing a member", {"member-id", base::HexId(change->node)});
     }
   }
   state.hard.term = term;

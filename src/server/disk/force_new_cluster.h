@@ -4,22 +4,26 @@
 // Thread-safety: functions of their arguments, called before the member runs.
 #pragma once
 
+#include <cstdint>
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "raft/types.h"
+#include "server/disk/log_membership.h"
 #include "server/disk/member_disk.h"
 
 namespace kvd::server {
 
-// Makes a log that begins where the database ends, for a member whose log is lost. Entries that only the log
-// held are lost. `known` are the members in the database. Sets the log, the hard state and any missing ID of
-// `state`.
-absl::Status MakeLogFromDatabase(base::FileSystem& fs, const DiskOptions& options,
-                                 const wal::Options& log_options, const std::vector<Member>& known,
-                                 MemberDisk::State& state);
+// The entries that make `member_id` the only member and a voter, with `peer_urls` (empty: those that it has).
+// They have no index and term yet. `membership` is that after the whole log. Errors: kFailedPrecondition if the
+// member was removed, or if its data end before it was added.
+absl::StatusOr<std::vector<raft::Entry>> PlanNewCluster(LogMembership membership, uint64_t member_id,
+                                                        const std::vector<std::string>& peer_urls);
 
-// Appends entries to the log that remove all other members, and make this one a voter if it is not. All
-// entries of the log count as committed: any of them may have been acknowledged to a client.
-absl::Status RemoveOtherMembers(const std::vector<Member>& known, MemberDisk::State& state);
+// Appends the entries to the log in one write. All entries of the log then count as committed: any of them may
+// have been acknowledged to a client.
+absl::Status AppendAsCommitted(std::vector<raft::Entry> entries, MemberDisk::State& state);
 
 }  // namespace kvd::server

@@ -9,7 +9,7 @@
 // Offline tools use this library without a running member: Read opens a directory, snapshot_file.h reads and
 // writes snapshots.
 //
-// Thread-safety: Create, Open and Read before the member runs; the rest on any thread, unless a part says
+// Thread-safety: Inspect, Create, Open and Read before the member runs; the rest on any thread, unless a part says
 // otherwise.
 #pragma once
 
@@ -47,6 +47,8 @@ struct Options;
 
 namespace kvd::server {
 
+class Inspection;
+
 class MemberDisk {
  public:
   // What a member starts with.
@@ -61,13 +63,23 @@ class MemberDisk {
     std::optional<HistoryState> history;  // nothing: the data are those of etcd or of an earlier version
   };
 
-  // What an offline tool reads. While this object lives, no member can start on the directory.
+  // The database with which a member continues.
+  enum class Source {
+    kActive,
+    kReceived,  // that of a received snapshot, which is not active yet
+    kEtcd,      // a new one, built from that of etcd
+    kLog,       // a new, empty one: the database is missing, and the log has all entries
+  };
+
+  // What an offline tool reads. While this object lives, no member can start on the directory. It must be destroyed
+  // before the MemberDisk.
   struct Contents {
-    std::unique_ptr<base::FileLock> lock;
+    std::shared_ptr<Inspection> inspection;  // holds the locks
     uint64_t member_id = 0;
     uint64_t cluster_id = 0;
-    std::unique_ptr<storage::Store> store;
-    std::unique_ptr<wal::Contents> log;  // behind the newest marker that the store has reached
+    Source source = Source::kActive;
+    std::unique_ptr<storage::Store> store;  // changes nothing on disk before Store::EndTrial
+    std::unique_ptr<wal::Contents> log;  // behind the newest marker that the store has reached; null: missing
   };
 
   MemberDisk(DiskOptions options, base::FileSystem& fs, base::Executor& background);
@@ -80,26 +92,36 @@ class MemberDisk {
   absl::StatusOr<bool> HasState();
   // Errors: kDataLoss if there is such a database, but no log.
   absl::Status CheckLogNotLost();
-  // The members in the database that HasState or Open has read.
+  // The members in the database that HasState has read. After Inspect or Open, with the changes in the
+  // committed entries of the log.
   const std::vector<Member>& known_members() const { return known_members_; }
 
   // Makes the directory of a new member. `first_members` are the members of a new cluster: the log begins
   // with the entries that add them, which are the same on each of them. Empty for a member that joins a
-  // cluster.
+  // cluster. Errors: kUnavailable and kAlreadyExists if another process has made a member here.
   absl::StatusOr<State> Create(uint64_t member_id, uint64_t cluster_id, std::vector<Member> first_members);
+  // Makes all checks of Open, and changes nothing. Keeps the directory locked. Returns the state without its `wal`
+  // and `store`; it is valid until Open. Errors: kDataLoss, with the part that is missing or damaged;
+  // kFailedPrecondition for data of a later program, while etcd runs, and if the member cannot force a new cluster;
+  // kUnavailable while another process uses the directory; those of the log (wal.h) and of the store.
+  absl::StatusOr<const State*> Inspect();
+  // After Inspect: the store, to be read until Open. For the data of etcd this builds a database, which is removed
+  // again if Open does not follow.
+  absl::StatusOr<const storage::Store*> InspectStore();
+  // After Inspect, with force_new_cluster: Open also appends an entry with these data.
+  void AddForcedEntry(std::string data);
   // Opens the directory, and repairs it where that loses nothing: a missing database is built again if the
   // log holds all entries from the first one on. If etcd has written the directory, takes over its data.
-  // Errors: kDataLoss, with the part that is missing or damaged; kFailedPrecondition for data of a later
-  // program, and while etcd runs; those of the log (wal.h) and of the store.
+  // Calls Inspect if the caller has not. Errors: those of Inspect, after which nothing has changed; those of writing.
   absl::StatusOr<State> Open();
-  // After Open: whether files of an etcd are still there, so that etcd could go on with them.
+  // After Inspect or Open: whether files of an etcd are still there, so that etcd could go on with them.
   bool has_etcd_files() const { return etcd_lock_ != nullptr; }
   // After Open, once nothing else can end the start: moves the files of an etcd to member/etcd-before/.
   absl::Status MoveEtcdFilesAway();
-  // Opens the directory of a member that does not run, without repairing, adding or removing any data.
-  // (RocksDB may still rewrite files of its own.) Errors: kUnavailable if a member runs; kNotFound;
-  // kDataLoss.
-  absl::StatusOr<Contents> Read();
+  // Opens the directory of a member that does not run, and changes nothing. Accepts what Inspect accepts, and a
+  // directory without its log. `salvage`: also one that lacks entries or a received snapshot. Errors: those of
+  // Inspect; kNotFound.
+  absl::StatusOr<Contents> Read(bool salvage = false);
 
   // --- While the member runs ---
 
@@ -119,22 +141,16 @@ class MemberDisk {
 
  private:
   wal::Options LogOptions() const;
-  // `cp -r` of a running member copies the log and the database at different moments. Either may then be ahead of the
-  // other.
-  absl::Status FindOutIfCopy();
-  absl::Status OpenLog(State& state, bool from_first);
-  absl::StatusOr<std::unique_ptr<storage::Store>> BuildStoreFromLog();
-  // `etcds` is the path of etcd's database; empty: there is none.
-  absl::StatusOr<std::unique_ptr<storage::Store>> OpenStore(bool has_log, bool has_database,
-                                                            const std::string& etcds);
-  absl::StatusOr<std::unique_ptr<storage::Store>> TakeOverFromEtcd(bool has_log, const std::string& etcds);
-  // Puts a marker into the log: it goes on after `applied`, which is behind its end.
-  absl::Status SkipLogTo(const raft::SnapshotMeta& applied);
+  std::unique_ptr<Inspection> NewInspection();
+  // Fills inspected_, and checks that the parts of the directory fit together.
+  absl::Status Examine(Inspection& inspection);
+  absl::Status FindIdsWithoutLog(Inspection& inspection);
+  // The steps of Open that write.
+  absl::StatusOr<State> CarryOut(Inspection& inspection);
+  absl::Status OpenDatabase(Inspection& inspection, State& state);
+  absl::Status OpenLog(Inspection& inspection, State& state);
+  absl::Status Activate(Inspection& inspection, const storage::Store& store);
   absl::StatusOr<bool> HasEtcdState();
-  // Prepares the database of a received snapshot for Activate, if the log's newest marker is ahead of the
-  // store.
-  absl::Status RecoverSnapshot(const raft::SnapshotMeta& meta, raft::Index applied);
-  void RememberMembers(const storage::Store& store);
   absl::Status SaveVersion(const State& state, const std::optional<DataVersion>& found);
   // Removes the files that an earlier process has left; see ReceivedSnapshots::RemoveLeftOver.
   void RemoveLeftOver(bool keep_received);
@@ -145,10 +161,13 @@ class MemberDisk {
   SnapshotFiles snapshots_;
   Databases databases_;
   ReceivedSnapshots received_;
-  bool is_copy_ = false;
   DataVersion version_;  // as SaveVersion has left it
   std::vector<Member> known_members_;
   std::unique_ptr<base::FileLock> etcd_lock_;  // of etcd's database; keeps etcd from starting
+  // From Inspect until Open.
+  std::unique_ptr<Inspection> inspection_;
+  State inspected_;
+  std::vector<raft::Entry> forced_;  // the entries that force_new_cluster appends
 };
 
 // The log's metadata record: etcdserverpb.Metadata{NodeID = 1, ClusterID = 2}.

@@ -162,7 +162,7 @@ absl::StatusOr<bool> ReceivedSnapshots::Recover(const raft::SnapshotMeta& meta) 
   for (const std::string& name : *names) {
     if (!name.starts_with(prefix) || name.ends_with(kUnfinishedSuffix)) continue;
     Received received{meta, name.substr(prefix.size()), nullptr};
-    absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.Open(received.number);
+    absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.OpenOnTrial(received.number);
     if (!store.ok()) return store.status();
     received.store = std::move(*store);
     Add(std::move(received));
@@ -175,6 +175,19 @@ absl::StatusOr<bool> ReceivedSnapshots::Recover(const raft::SnapshotMeta& meta) 
   absl::Status built = Receive(kept, meta, [](const storage::Store&) { return absl::OkStatus(); });
   if (!built.ok()) return built;
   return true;
+}
+
+std::unique_ptr<storage::Store> ReceivedSnapshots::TakeStore(const raft::SnapshotMeta& meta) {
+  base::MutexLock lock(mutex_);
+  for (Received& received : received_) {
+    if (IsSame(received.meta, meta)) return std::move(received.store);
+  }
+  return nullptr;
+}
+
+void ReceivedSnapshots::Forget(const raft::SnapshotMeta& meta) {
+  base::MutexLock lock(mutex_);
+  std::erase_if(received_, [&meta](const Received& received) { return IsSame(received.meta, meta); });
 }
 
 absl::Status ReceivedSnapshots::RemoveLeftOver(bool keep_received, std::set<std::string> kept) {

@@ -66,8 +66,12 @@ class ReceivedSnapshots {
   void RemoveUnused(raft::Index applied);
 
   // Finds the database of a snapshot that the log has a marker for, as an earlier process left it. False if
-  // there is none.
+  // there is none. Its store is on trial (storage::Store::EndTrial).
   absl::StatusOr<bool> Recover(const raft::SnapshotMeta& meta);
+  // For a start that examines the store before it calls Activate, which then returns no store. REQUIRES: as Activate.
+  std::unique_ptr<storage::Store> TakeStore(const raft::SnapshotMeta& meta);
+  // The start does not call Activate. The files stay.
+  void Forget(const raft::SnapshotMeta& meta);
   // Removes what an earlier process has left. With `keep_received`, the databases of received snapshots stay:
   // the log, which may refer to one, has not been read yet. The databases with the numbers in `kept` stay too.
   absl::Status RemoveLeftOver(bool keep_received, std::set<std::string> kept = {});

@@ -55,9 +55,11 @@ StagedDirectory::~StagedDirectory() {
 
 absl::Status StagedDirectory::CheckFree() {
   const absl::StatusOr<std::vector<std::string>> names = fs_.List(data_dir_);
-  const bool free = names.ok() ? std::all_of(names->begin(), names->end(),
-                                             [](const std::string& name) { return name == kStagedMember; })
-                               : absl::IsNotFound(names.status());
+  const bool free =
+      names.ok()
+          ? std::all_of(names->begin(), names->end(),
+                        [](const std::string& name) { return name == kStagedMember || name == "lost+found"; })
+          : absl::IsNotFound(names.status());
   if (!free) {
     return absl::AlreadyExistsError(
         base::StrCat("data-dir \"", data_dir_, "\" not empty or could not be read"));
@@ -80,7 +82,24 @@ absl::Status StagedDirectory::CreateWithParents(const std::string& dir) {
   return fs_.CreateDirs(dir);
 }
 
+// One user runs the member, so the database and the log get the same owner.
+void StagedDirectory::FindOwner() {
+  if (&fs_ != &base::PosixFileSystem()) return;
+  std::optional<FileOwner> found = OtherOwnerOf(data_dir_);
+  if (!found.has_value() && !final_wal_.empty()) found = OtherOwnerOf(final_wal_);
+  if (found.has_value()) owner_ = found;
+}
+
+absl::Status StagedDirectory::GiveToOwner() {
+  if (!owner_.has_value()) return absl::OkStatus();
+  absl::Status given = GiveTo(*owner_, building_member_);
+  if (!final_wal_.empty()) given.Update(GiveTo(*owner_, building_wal_));
+  for (const std::string& dir : created_) given.Update(GiveTo(*owner_, dir));
+  return given;
+}
+
 absl::Status StagedDirectory::Begin() {
+  FindOwner();
   if (absl::Status made = CreateWithParents(data_dir_); !made.ok()) return made;
   if (!final_wal_.empty()) {
     if (absl::Status made = CreateWithParents(ParentOf(final_wal_)); !made.ok()) return made;
@@ -107,6 +126,7 @@ absl::Status StagedDirectory::Begin() {
 
 absl::Status StagedDirectory::Publish() {
   absl::Status done = fs_.Remove(base::JoinPath(building_member_, kLockFile));
+  if (done.ok()) done = GiveToOwner();
   if (!done.ok()) return done;
   // With a log in a place of its own, the database comes first: a member refuses a database without a log,
   // but would start empty with a log alone.

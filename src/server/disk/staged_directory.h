@@ -1,15 +1,18 @@
 // A new data directory that appears as a whole or not at all. It is built as "member.unfinished" in its final
 // place, and gets its name when it is complete. An error or a crash leaves what was there before, apart from
-// that directory, which the next attempt removes.
+// that directory, which the next attempt removes. In or below a directory of another user, it gets that user as
+// its owner (file_owner.h).
 //
 // Thread-compatible.
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "server/disk/file_owner.h"
 
 namespace kvd::base {
 class FileLock;
@@ -25,7 +28,7 @@ class StagedDirectory {
   // Removes what was built, unless it was published.
   ~StagedDirectory();
 
-  // Errors: kAlreadyExists, with etcdutl's text, if `data_dir` holds anything or `wal_dir` exists.
+  // Errors: kAlreadyExists, with etcdutl's text, if `data_dir` holds anything but lost+found, or `wal_dir` exists.
   absl::Status CheckFree();
   // Creates the directory to build in, with an empty directory "snap". REQUIRES: CheckFree was OK. Errors:
   // kUnavailable if another process builds in the same place.
@@ -34,10 +37,14 @@ class StagedDirectory {
   const std::string& data_dir() const { return data_dir_; }  // the final one, for messages
   const std::string& member_dir() const { return building_member_; }
   const std::string& wal_dir() const { return building_wal_; }
+  // The owner of the result if its place gives it none. To be called before Begin.
+  void SetDefaultOwner(const std::optional<FileOwner>& owner) { owner_ = owner; }
   absl::Status Publish();
 
  private:
   absl::Status CreateWithParents(const std::string& dir);
+  void FindOwner();
+  absl::Status GiveToOwner();
 
   const std::string data_dir_;
   const std::string final_wal_;  // empty: within data_dir_
@@ -46,6 +53,7 @@ class StagedDirectory {
   base::FileSystem& fs_;
   std::unique_ptr<base::FileLock> lock_;  // tells other processes that this one still builds
   std::vector<std::string> created_;      // parents that did not exist, outermost first
+  std::optional<FileOwner> owner_;        // nothing: the user of this process
   bool published_ = false;
 };
 

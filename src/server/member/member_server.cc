@@ -68,6 +68,7 @@ struct MemberServer::Impl {
   MemberThreads threads;
   Credentials credentials;
   std::unique_ptr<MemberDisk> disk;
+  std::unique_ptr<MemberStart> starting;  // destroyed after the node, which has the files open
   std::unique_ptr<PeerLink> peers;
   std::unique_ptr<V2Guard> v2_guard;
   std::unique_ptr<Node> node;
@@ -125,7 +126,8 @@ absl::Status MemberServer::Impl::Start() {
   if (!backup_target.ok()) return backup_target.status();
   disk = std::make_unique<MemberDisk>(DiskOptionsOf(config, options.descriptors, options.memory), fs,
                                       threads.background);
-  MemberStart start(config, *disk, threads.background.clock(), options.cancel_fd);
+  starting = std::make_unique<MemberStart>(config, *disk, threads.background.clock(), options.cancel_fd);
+  MemberStart& start = *starting;
   if (absl::Status checked = start.Check(); !checked.ok()) return checked;
   // Whatever can refuse a start belongs into MemberStart::Check. From here on the start writes.
   absl::StatusOr<MemberStart::Opened> opened_member = start.Open();

@@ -1,17 +1,23 @@
 #include "server/member/member_start.h"
 
 #include <chrono>
-#include <filesystem>
+#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "server/auth/auth_store.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
+#include "server/lease/lease_record.h"
+#include "server/member/forced_alarms.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
+#include "server/membership/cluster.h"
+#include "server/replica/alarms.h"
+#include "server/replica/state_machine.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 
@@ -23,12 +29,38 @@ base::Nanos PeerTimeout(const Config& config) {
   return std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config.election_timeout_ms);
 }
 
+// Whether the node will be able to load the members, users and leases.
+absl::Status CheckTables(const Config& config, const storage::Store& store) {
+  Cluster cluster(Cluster::Options{config.max_learners});
+  Alarms alarms;
+  AuthStore auth;
+  return LoadTables(store, cluster, alarms, auth, [](const LeaseRecord&) {});
+}
+
+// Without data, --force-new-cluster can only keep its promise for a member that founds a cluster alone.
+absl::Status CheckForcedWithoutData(const Config& config) {
+  const bool alone = config.initial_cluster_state != ClusterState::kExisting && !config.ShouldDiscover() &&
+                     config.discovery_srv.empty() &&
+                     ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size() == 1;
+  if (!alone) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("--force-new-cluster: there are no data of a member in ", config.data_dir,
+                     ". Correct --data-dir, or start without the flag to found or join a cluster"));
+  }
+  KVD_LOG(kWarn, "--force-new-cluster: there are no data of a member; founding an empty cluster",
+          {"data-dir", config.data_dir});
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 MemberStart::MemberStart(const Config& config, MemberDisk& disk, base::Clock& clock, int cancel_fd)
     : config_(config), disk_(disk), clock_(clock), cancel_fd_(cancel_fd), ports_(config) {}
 
-MemberStart::~MemberStart() = default;
+MemberStart::~MemberStart() {
+  for (const NewFiles& files : new_files_) files.Remove();
+  for (const NewFiles& directory : new_directories_) directory.RemoveEmptyDirectories();
+}
 
 // Adds the commands that get the member back to an error about lost or damaged data.
 absl::Status MemberStart::WithAdvice(const absl::Status& status) const {
@@ -51,25 +83,40 @@ absl::StatusOr<bool> MemberStart::HasData() {
 
 // On a restart: whether the data are intact, this member's, and those of its cluster.
 absl::Status MemberStart::CheckData() {
-  absl::StatusOr<MemberDisk::State> state = disk_.Open();
-  if (!state.ok()) return WithAdvice(state.status());
-  state_ = *std::move(state);
+  const absl::StatusOr<const MemberDisk::State*> inspected = disk_.Inspect();
+  if (!inspected.ok()) return WithAdvice(inspected.status());
+  const MemberDisk::State& state = **inspected;
   const std::vector<Member>& members = disk_.known_members();
-  absl::Status status = CheckIdentity(config_, state_.member_id, state_.cluster_id, members);
-  if (!status.ok() || config_.force_new_cluster) return status;
-  if (disk_.has_etcd_files()) {
+  absl::Status status = CheckIdentity(config_, state.member_id, state.cluster_id, members);
+  if (status.ok() && disk_.has_etcd_files() && !config_.force_new_cluster) {
     status = UnlessSkipped(config_, StartCheck::kVersions,
-                           CheckVersionsOfOthers(state_.member_id, members, environment_));
+                           CheckVersionsOfOthers(state.member_id, members, environment_));
   }
-  if (!status.ok() || !config_.features.initial_corrupt_check) return status;
-  status = CheckAgainstPeers(
-      {state_.member_id, state_.cluster_id, members, credentials_.peer_tls, PeerTimeout(config_), cancel_fd_},
-      *state_.store);
+  if (!status.ok()) return status;
+
+  const absl::StatusOr<const storage::Store*> store = disk_.InspectStore();
+  status = store.ok() ? CheckTables(config_, **store) : store.status();
+  if (!status.ok()) return WithAdvice(status);
+  if (!config_.force_new_cluster) return CompareWithPeers(state, **store);
+  absl::StatusOr<std::vector<std::string>> entries =
+      PlanEndOfAlarms(config_, state.member_id, **store, *state.log);
+  if (!entries.ok()) return entries.status();
+  for (std::string& data : *entries) disk_.AddForcedEntry(std::move(data));
+  return absl::OkStatus();
+}
+
+absl::Status MemberStart::CompareWithPeers(const MemberDisk::State& state,
+                                           const storage::Store& store) const {
+  if (!config_.features.initial_corrupt_check) return absl::OkStatus();
+  const std::vector<Member>& members = disk_.known_members();
+  absl::Status status = CheckAgainstPeers(
+      {state.member_id, state.cluster_id, members, credentials_.peer_tls, PeerTimeout(config_), cancel_fd_},
+      store);
   if (!absl::IsDataLoss(status)) return status;
   return UnlessSkipped(
       config_, StartCheck::kCorruption,
       absl::DataLossError(absl::StrCat(status.message(), "; to get the data of the other members: `",
-                                       RecoverCommand(config_, members, state_.member_id), "`")));
+                                       RecoverCommand(config_, members, state.member_id), "`")));
 }
 
 absl::Status MemberStart::CheckPathsAndPorts() {
@@ -96,7 +143,8 @@ absl::Status MemberStart::Check() {
   const absl::StatusOr<bool> has_data = HasData();
   if (!has_data.ok()) return has_data.status();
   has_data_ = *has_data;
-  return has_data_ ? CheckData() : absl::OkStatus();
+  if (has_data_) return CheckData();
+  return config_.force_new_cluster ? CheckForcedWithoutData(config_) : absl::OkStatus();
 }
 
 absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
@@ -117,19 +165,33 @@ absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& h
     case StartMode::kRestart:
       break;
   }
-  return std::move(state_);
+  absl::StatusOr<MemberDisk::State> state = disk_.Open();
+  if (!state.ok()) return WithAdvice(state.status());
+  return state;
 }
 
 absl::StatusOr<MemberStart::Opened> MemberStart::Open() {
+  base::FileSystem& fs = disk_.file_system();
+  new_directories_.emplace_back(fs, config_.SnapDir());
   absl::StatusOr<BootstrapResult> how = DecideHowToStart();
   if (!how.ok()) return how.status();
+  if (!has_data_) {
+    // The log first: without it, the rest is no member.
+    for (const std::string& dir : {config_.WalDir(), config_.MemberDir()}) new_files_.emplace_back(fs, dir);
+  }
+  new_files_.emplace_back(fs, base::JoinPath(config_.data_dir, "fixtures"));
   if (absl::Status added = AddOwnCertificates(config_, credentials_); !added.ok()) return added;
   absl::StatusOr<MemberDisk::State> state = OpenDisk(*how);
+  if (absl::IsUnavailable(state.status()) || absl::IsAlreadyExists(state.status())) {
+    new_files_.clear();  // they may be those of another process
+  }
   if (!state.ok()) return state.status();
   return Opened{*std::move(how), *std::move(state), std::move(credentials_)};
 }
 
 absl::Status MemberStart::Finish() {
+  new_files_.clear();
+  new_directories_.clear();
   if (KVD_MUTANT("start_writes_before_refusal")) {
     if (absl::Status usable = CheckPathsAndPorts(); !usable.ok()) return usable;
   }

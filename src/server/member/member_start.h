@@ -8,7 +8,7 @@
 //   start.Finish();
 //
 // If the object is destroyed before Finish, it removes the directories and certificates that it has created. They
-// would override the corrected settings of the next start.
+// would override the corrected settings of the next start. The log and the store must be closed by then.
 //
 // Thread-compatible; Check and Open block on the disk and on other members. Ownership: borrows its arguments.
 // Errors: the message says what is wrong with the settings, the data directory or the cluster, and what to do;
@@ -16,7 +16,6 @@
 #pragma once
 
 #include <optional>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -26,6 +25,7 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/config/config.h"
 #include "server/disk/member_disk.h"
+#include "server/disk/new_files.h"
 #include "server/member/credentials.h"
 #include "server/member/reserved_ports.h"
 
@@ -65,6 +65,7 @@ class MemberStart {
   absl::Status CheckPathsAndPorts();
   absl::StatusOr<bool> HasData();
   absl::Status CheckData();
+  absl::Status CompareWithPeers(const MemberDisk::State& state, const storage::Store& store) const;
   absl::Status WithAdvice(const absl::Status& status) const;
   absl::StatusOr<BootstrapResult> DecideHowToStart();
   absl::StatusOr<MemberDisk::State> OpenDisk(const BootstrapResult& how);
@@ -78,9 +79,10 @@ class MemberStart {
   Credentials credentials_;
   BootstrapEnvironment environment_;
   bool has_data_ = false;
-  MemberDisk::State state_;
-  std::vector<std::string> new_trees_;    // removed with their contents after a failure
-  std::vector<std::string> new_parents_;  // removed if they are empty then; innermost first
+  // To be removed after a failure.
+  std::vector<NewFiles> new_files_;
+  std::vector<NewFiles>
+      new_directories_;  // only if they are empty: another process may have used them meanwhile
 };
 
 }  // namespace kvd::server

@@ -241,16 +241,39 @@ TEST_F(BootstrapTest, JoiningTakesTheIdsOfTheRunningCluster) {
   EXPECT_THAT(asked_, ElementsAre("http://10.0.0.2:2380", "http://10.0.0.3:2380"));
 }
 
+constexpr char kIncompatible[] =
+    "incompatible with current running cluster; to start anyway: --skip-start-checks=versions";
+
+TEST_F(BootstrapTest, SkippedChecks_OverrideOnlyGuesses) {
+  Config config = First(ClusterState::kExisting);
+  config.skip_start_checks = {"versions"};
+  remote_ = Running();
+  versions_ = {{"http://10.0.0.2:2380", Version{3, 8, 0}}};
+  EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
+
+  remote_.reset();
+  config = First();
+  const auto first = Bootstrap(config, false, environment_);
+  ASSERT_TRUE(first.ok());
+  remote_ = RemoteCluster{first->cluster_id + 1, first->members};
+  for (Member& member : remote_->members) member.client_urls = {"http://10.0.0.1:2379"};
+  EXPECT_THAT(Failure(config), HasSubstr("--skip-start-checks=bootstrapped"));
+  config.skip_start_checks = {"bootstrapped"};
+  EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
+  remote_->cluster_id = first->cluster_id;
+  EXPECT_THAT(Failure(config), HasSubstr("has already been bootstrapped"));
+}
+
 TEST_F(BootstrapTest, JoiningFailsWithEtcdsMessages) {
   Config config = First(ClusterState::kExisting);
   EXPECT_EQ(Failure(config), "cannot fetch cluster info from peer urls: connection refused");
   remote_ = Running();
-  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
+  EXPECT_THAT(Failure(config), StartsWith(kIncompatible));
   versions_ = {{"http://10.0.0.2:2380", Version{3, 8, 0}}, {"http://10.0.0.3:2380", Version{3, 7, 0}}};
-  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
+  EXPECT_THAT(Failure(config), StartsWith(kIncompatible));
   // It would end such a member.
   versions_ = {{"http://10.0.0.2:2380", Version{3, 4, 0}}};
-  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
+  EXPECT_THAT(Failure(config), StartsWith(kIncompatible));
   versions_ = {{"http://10.0.0.2:2380", std::nullopt}, {"http://10.0.0.3:2380", Version{3, 7, 0}}};
   EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
 
@@ -273,7 +296,7 @@ TEST_F(BootstrapTest, JoiningWaitsForAClusterThatHasNotDecidedItsVersion) {
   EXPECT_TRUE(Bootstrap(config, false, environment_).ok());
   EXPECT_EQ(pauses, 3);
   versions_["http://10.0.0.3:2380"] = std::nullopt;
-  EXPECT_THAT(Failure(config), StartsWith("incompatible with current running cluster"));
+  EXPECT_THAT(Failure(config), StartsWith(kIncompatible));
   environment_.pause = [](Duration) { return absl::CancelledError("interrupted"); };
   EXPECT_EQ(Failure(config), "interrupted");
 }

@@ -1,5 +1,5 @@
 kvd_test(server_disk_test
-  SOURCES member_disk_test.cc
+  SOURCES inspection_test.cc member_disk_test.cc
   DEPS kvd_server_disk kvd_wal)
 kvd_test(server_disk_snapshot_crash_test
   SOURCES creation_crash_test.cc snapshot_crash_test.cc

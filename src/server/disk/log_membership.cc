@@ -1,0 +1,113 @@
+#include "server/disk/log_membership.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "base/strings.h"
+#include "membershippb/membership.pb.h"
+#include "raft/conf_change.h"
+#include "raft/membership.h"
+#include "server/membership/cluster.h"
+#include "server/requests/log_entry.h"
+#include "storage/store.h"
+
+namespace kvd::server {
+
+ImportedMembers MembersIn(const storage::Store& store) {
+  ImportedMembers out;
+  store.ForEachInTable(storage::Table::kMembers, [&out](std::string_view, std::string_view value) {
+    absl::StatusOr<Member> member = MemberFromJson(value);
+    if (member.ok()) out.members.push_back(*std::move(member));
+  });
+  store.ForEachInTable(storage::Table::kMembersRemoved, [&out](std::string_view key, std::string_view) {
+    if (const absl::StatusOr<uint64_t> id = ParseHexId(key); id.ok()) out.removed.push_back(*id);
+  });
+  return out;
+}
+
+std::vector<raft::Entry> EntriesBetween(const raft::MemoryLog& log, raft::Index after, raft::Index last) {
+  const raft::Index first = std::max<raft::Index>(after + 1, log.FirstIndex());
+  std::vector<raft::Entry> entries;
+  if (first <= last) log.Entries(first, last + 1, UINT64_MAX, &entries);
+  return entries;
+}
+
+LogMembership::LogMembership(raft::ConfState conf, const ImportedMembers& stored, int64_t max_learners)
+    : conf_(std::move(conf)),
+      removed_(stored.removed.begin(), stored.removed.end()),
+      max_learners_(max_learners) {
+  raft::Normalize(&conf_);
+  for (const Member& member : stored.members) members_[member.id] = member;
+}
+
+void LogMembership::Apply(const raft::Entry& entry) {
+  if (entry.type == raft::EntryType::kNormal) {
+    LogRequest request;
+    if (DecodeLogEntry(entry.data.view(), &request) && request.field == RequestField::kClusterMemberAttrSet) {
+      SetAttributes(request.request);
+    }
+    return;
+  }
+  const std::optional<raft::ConfChangeV2> change = raft::ConfChangeOf(entry);
+  if (!change.has_value()) return;
+  // Only a change in the older form has a member for the tables.
+  std::optional<raft::ConfChange> single;
+  if (entry.type == raft::EntryType::kConfChange) single = raft::DecodeConfChange(entry.data.view());
+  if (single.has_value() && !IsAllowed(*single)) return;
+  absl::StatusOr<raft::ConfState> next = raft::Change(conf_, *change);
+  if (!next.ok()) return;
+  conf_ = *std::move(next);
+  if (single.has_value() && single->node != raft::kNoNode) ChangeMember(*single);
+}
+
+bool LogMembership::IsAllowed(const raft::ConfChange& change) const {
+  TableRows rows;
+  for (const auto& [id, member] : members_) rows.emplace_back(base::HexId(id), MemberToJson(member));
+  Cluster cluster(Cluster::Options{max_learners_});
+  return !WasRemoved(change.node) && cluster.Load(rows, {}, {}).ok() &&
+         cluster.CheckChange(static_cast<ChangeType>(change.type), change.node, change.context) == Error::kOk;
+}
+
+// Cluster::Apply would log each change as if it happened now.
+void LogMembership::ChangeMember(const raft::ConfChange& change) {
+  if (change.type == raft::ConfChangeType::kRemoveNode) {
+    members_.erase(change.node);
+    removed_.insert(change.node);
+    return;
+  }
+  const absl::StatusOr<ConfChangeContext> context = ConfChangeContextFromJson(change.context);
+  if (!context.ok()) return;
+  Member& member = members_.try_emplace(change.node, context->member).first->second;
+  member.id = change.node;
+  if (context->is_promote) {
+    member.is_learner = false;
+  } else {
+    member.peer_urls = context->member.peer_urls;
+  }
+}
+
+void LogMembership::SetAttributes(std::string_view request) {
+  membershippb::ClusterMemberAttrSetRequest set;
+  if (!set.ParseFromArray(request.data(), static_cast<int>(request.size()))) return;
+  const auto found = members_.find(set.member_id());
+  if (found == members_.end()) return;
+  const auto& urls = set.member_attributes().client_urls();
+  found->second.name = set.member_attributes().name();
+  found->second.client_urls.assign(urls.begin(), urls.end());
+}
+
+std::vector<Member> LogMembership::Members() const {
+  std::vector<Member> list;
+  list.reserve(members_.size());
+  for (const auto& [id, member] : members_) list.push_back(member);
+  return list;
+}
+
+const Member* LogMembership::Find(uint64_t id) const {
+  const auto found = members_.find(id);
+  return found == members_.end() ? nullptr : &found->second;
+}
+
+}  // namespace kvd::server
