@@ -216,7 +216,8 @@ def force(args):
         refuses(first, [FORCE], "was removed from its cluster", "kvutl export")
         copy, restored = first.data_dir + ".export", first.data_dir + ".restored"
         kvutl(args, "export", first.data_dir, "--to-etcd", copy)
-        kvutl(args, "snapshot", "restore", "--skip-hash-check", f"{copy}/member/snap/db", "--data-dir", restored)
+        kvutl(args, "snapshot", "restore", "--skip-hash-check", f"{copy}/member/snap/db", "--data-dir", restored,
+              "--name=m0", "--initial-cluster=m0=http://localhost:2380")
         first.data_dir = restored
         second.data_dir += ".learner"
         start(second, FORCE)

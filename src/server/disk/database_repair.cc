@@ -125,7 +125,7 @@ bool DatabaseRepair::IsDatabaseUnusable(ReceivedSnapshots::Check check) {
   const absl::StatusOr<bool> found = databases_.FindActive();
   if (!found.ok()) return IsDamageError(found.status());
   if (!*found) return true;
-  const absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.Open(databases_.active());
+  const absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.OpenOnTrial(databases_.active());
   if (!store.ok()) return IsDamageError(store.status());
   const raft::Index applied((*store)->applied().index);
   return applied < log_.start || (applied > 0 && !check(**store).ok());

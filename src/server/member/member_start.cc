@@ -8,16 +8,12 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/mutant.h"
-#include "server/auth/auth_store.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
-#include "server/lease/lease_record.h"
 #include "server/member/forced_alarms.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
-#include "server/membership/cluster.h"
-#include "server/replica/alarms.h"
-#include "server/replica/state_machine.h"
+#include "server/node/snapshot_checks.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 
@@ -27,14 +23,6 @@ namespace {
 // For a response of another member: as long as etcd waits for one.
 base::Nanos PeerTimeout(const Config& config) {
   return std::chrono::seconds(5) + 2 * std::chrono::milliseconds(config.election_timeout_ms);
-}
-
-// Whether the node will be able to load the members, users and leases.
-absl::Status CheckTables(const Config& config, const storage::Store& store) {
-  Cluster cluster(Cluster::Options{config.max_learners});
-  Alarms alarms;
-  AuthStore auth;
-  return LoadTables(store, cluster, alarms, auth, [](const LeaseRecord&) {});
 }
 
 // Without data, --force-new-cluster can only keep its promise for a member that founds a cluster alone.
@@ -95,7 +83,8 @@ absl::Status MemberStart::CheckData() {
   if (!status.ok()) return status;
 
   const absl::StatusOr<const storage::Store*> store = disk_.InspectStore();
-  status = store.ok() ? CheckTables(config_, **store) : store.status();
+  status = store.status();
+  if (status.ok() && (*store)->applied().index > 0) status = CheckTables(**store, config_.max_learners);
   if (!status.ok()) return WithAdvice(status);
   if (!config_.force_new_cluster) return CompareWithPeers(state, **store);
   absl::StatusOr<std::vector<std::string>> entries =
