@@ -229,6 +229,13 @@ struct MemFileSystem::State {
     NodePtr dir = Find(parts);
     return dir && dir->is_dir ? dir : nullptr;
   }
+  void SyncEntries(const NodePtr& dir) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
+    std::erase_if(unsynced, [&](const DirOp& op) {
+      if (!op.Touches(dir)) return false;
+      for (const DirOp::Edit& edit : op.edits) ApplyEdit(edit.dir->durable_entries, edit);
+      return true;
+    });
+  }
   void Do(DirOp op) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
     for (const DirOp::Edit& edit : op.edits) ApplyEdit(edit.dir->live_entries, edit);
     unsynced.push_back(std::move(op));
@@ -451,6 +458,8 @@ absl::Status MemFileSystem::CreateDirs(const std::string& path) {
     if (!child) {
       child = std::make_shared<Node>();
       child->is_dir = true;
+      // An earlier removal of this name must not take effect after a crash.
+      if (!state_->lying_sync) state_->SyncEntries(dir);
       dir->durable_entries[part] = child;
     }
     if (!child->is_dir) {
@@ -467,11 +476,7 @@ absl::Status MemFileSystem::SyncDir(const std::string& path) {
   NodePtr dir = state_->Find(Parts(path));
   if (!dir || !dir->is_dir) return NotFound("open", path);
   if (state_->lying_sync) return absl::OkStatus();
-  std::erase_if(state_->unsynced, [&](const DirOp& op) {
-    if (!op.Touches(dir)) return false;
-    for (const DirOp::Edit& edit : op.edits) ApplyEdit(edit.dir->durable_entries, edit);
-    return true;
-  });
+  state_->SyncEntries(dir);
   return absl::OkStatus();
 }
 

@@ -65,6 +65,12 @@ TEST_F(MemFileSystemTest, Crash_UndoesNamesWithoutSyncDir) {
   EXPECT_FALSE(*Crash(kEverything)->Exists("/d/g"));
 }
 
+TEST_F(MemFileSystemTest, Crash_DirectoryCreatedAgain_IsKept) {
+  EXPECT_TRUE(fs_.RemoveAll("/d").ok());
+  EXPECT_TRUE(fs_.CreateDirs("/d").ok());
+  EXPECT_TRUE(*Crash(kEverything)->Exists("/d"));
+}
+
 TEST_F(MemFileSystemTest, Crash_KeepsAPrefixOfADirectorysOperations) {
   std::set<size_t> counts;
   for (int i = 0; i < 6; ++i) MustOpen(fs_, "/d/" + std::to_string(i));
