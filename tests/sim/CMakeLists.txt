@@ -25,12 +25,17 @@ target_include_directories(kvd_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvd_sim PUBLIC kvd_server_api kvd_server_node kvd_storage kvd_wal kvd_proto kvd_test_calls
   PRIVATE kvd_warnings)
 
+add_subdirectory(operator)
+
 add_executable(kvd-sim main.cc)
-target_link_libraries(kvd-sim PRIVATE kvd_warnings kvd_sim kvd_allocator)
+target_link_libraries(kvd-sim PRIVATE kvd_warnings kvd_sim kvd_sim_operator kvd_allocator)
 
 # 50 fixed seeds, and new ones for 20 seconds.
 add_test(NAME sim_smoke COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/smoke.sh $<TARGET_FILE:kvd-sim>)
 set_tests_properties(sim_smoke PROPERTIES LABELS sim TIMEOUT 300)
+
+add_test(NAME sim_operator COMMAND kvd-sim --operator --seed=1 --seeds=90 --jobs=2)
+set_tests_properties(sim_operator PROPERTIES LABELS sim TIMEOUT 600)
 
 add_test(NAME sim_minute COMMAND kvd-sim --minute)
 set_tests_properties(sim_minute PROPERTIES LABELS sim TIMEOUT 120)

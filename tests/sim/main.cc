@@ -17,6 +17,8 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "operator/operator_run.h"
+#include "operator/tally.h"
 #include "run.h"
 #include "sim_sites.h"
 
@@ -35,7 +37,8 @@ struct Flags {
   // Prints how often each site was reached. kRequired: fails if one was never reached.
   enum class Probes { kNo, kPrinted, kRequired };
   Probes probes = Probes::kNo;
-  bool minute = false;  // one minute of three members under load, and what it costs
+  bool with_operator = false;  // runs of operator/operator_run.h; the probes are then its steps and outcomes
+  bool minute = false;         // one minute of three members under load, and what it costs
   std::string self;
 };
 
@@ -74,6 +77,8 @@ bool Parse(int argc, char** argv, Flags* flags) {
       flags->probes = Flags::Probes::kPrinted;
     } else if (argument == "--probes=required") {
       flags->probes = Flags::Probes::kRequired;
+    } else if (argument == "--operator") {
+      flags->with_operator = true;
     } else if (argument == "--minute") {
       flags->minute = true;
     } else {
@@ -81,6 +86,7 @@ bool Parse(int argc, char** argv, Flags* flags) {
           << "kvd-sim: " << argument << "\n"
           << "usage: kvd-sim [--seed=N] [--seeds=K] [--jobs=J] [--log=none|events|full] [--until=SECONDS]\n"
              "               [--budget=SECONDS] [--keep-going] [--probes[=required]] [--mutant=NAME]\n"
+             "               [--operator]\n"
              "       kvd-sim --minute\n";
       return false;
     }
@@ -90,6 +96,7 @@ bool Parse(int argc, char** argv, Flags* flags) {
 
 std::string Replay(const Flags& flags, uint64_t seed) {
   std::string command = flags.self + " --seed=" + std::to_string(seed) + " --log=full";
+  if (flags.with_operator) command += " --operator";
   if (!flags.mutant.empty()) command += " --mutant=" + flags.mutant;
   return command;
 }
@@ -101,10 +108,12 @@ std::string Replay(const Flags& flags, uint64_t seed) {
   RunOptions options;
   options.log_events = flags.log != "none";
   options.until = base::Nanos(static_cast<int64_t>(flags.until_s * 1e9));
-  Swarm swarm = DrawSwarm(seed);
-  RunResult result = Run(swarm, options);
+  const auto run = [&](const RunOptions& how) {
+    return flags.with_operator ? RunWithOperator(seed, how) : Run(DrawSwarm(seed), how);
+  };
+  RunResult result = run(options);
   if (!result.failed && seed % 20 == 0) {
-    RunResult again = Run(swarm, {.log_events = false, .until = options.until});
+    RunResult again = run({.log_events = false, .until = options.until});
     if (again.trace != result.trace) {
       result.failed = true;
       result.checker = "determinism";
@@ -116,7 +125,10 @@ std::string Replay(const Flags& flags, uint64_t seed) {
               << "\n  replay: " << Replay(flags, seed) << std::endl;
     std::_Exit(kFailed);
   }
-  if (flags.seeds == 1) {
+  if (flags.seeds == 1 && flags.with_operator) {
+    std::cout << "seed " << seed << " ok: " << static_cast<double>(result.simulated.count()) / 1e9
+              << " s simulated, trace " << std::hex << result.trace << std::dec << std::endl;
+  } else if (flags.seeds == 1) {
     std::cout << "seed " << seed << " ok: " << result.requests << " requests, " << result.answered
               << " answered, " << result.revisions << " revisions, " << result.events << " events watched, "
               << result.terms << " leaders, " << result.faults << " faults, " << result.calls << " calls, "
@@ -194,6 +206,7 @@ class Runner {
  private:
   // False if all sites are required and one was never reached.
   bool PrintProbes() const {
+    if (flags_.with_operator) return Tally::Shared().Print() || flags_.probes != Flags::Probes::kRequired;
     size_t never = 0;
     for (size_t i = 0; i < SiteNames().size(); ++i) {
       if (IsOnlyReachedAfterADefect(SiteNames()[i])) continue;
@@ -249,6 +262,7 @@ int main(int argc, char** argv) {
   }
   google::protobuf::SetLogHandler(nullptr);  // as in kvd: some requests have strings that are not UTF-8
   kvd::sim::SiteCounters::Shared();          // before the processes that share them
+  kvd::sim::Tally::Shared();
   if (flags.minute) return kvd::sim::RunMinute();
   return kvd::sim::Runner(flags).Run();
 }

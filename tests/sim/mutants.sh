@@ -24,7 +24,9 @@ printf '%-30s %-10s %-24s %s\n' 'planted bug' 'room' 'found by' 'seeds'
 while read -r name room what; do
   [[ -z $name || $name == \#* || ! $name =~ ${ONLY:-.} ]] && continue
   ((quick)) && [[ $what != *\* ]] && continue
-  if out=$(nice -n 10 "$sim" --seed=1 --seeds="$seeds" --jobs=2 --mutant="$name" 2> /dev/null); then
+  kind=()
+  [[ $room == operator ]] && kind=(--operator)
+  if out=$(nice -n 10 "$sim" "${kind[@]}" --seed=1 --seeds="$seeds" --jobs=2 --mutant="$name" 2> /dev/null); then
     printf '%-30s %-10s %-24s %s\n' "$name" "$room" 'NOT FOUND' "$seeds"
     missed=$((missed + 1))
     continue
@@ -36,7 +38,8 @@ while read -r name room what; do
   printf '%-30s %-10s %-24s %s\n' "$name" "$room" "$checker" "$seed"
 done < tests/sim/mutants.txt
 
-if ! nice -n 10 "$sim" --seed=1 --seeds="$((most > 50 ? most : 50))" --jobs=2; then
+clean=(nice -n 10 "$sim" --seed=1 --seeds="$((most > 50 ? most : 50))" --jobs=2)
+if ! "${clean[@]}" || ! "${clean[@]}" --operator; then
   echo 'the build without a planted bug fails as well'
   exit 1
 fi

@@ -6,23 +6,13 @@
 
 #include "base/check.h"
 #include "raft_checker.h"
+#include "snapshot_bytes.h"
 
 namespace kvd::sim {
 
 using server::SnapshotTransfer;
 
 namespace {
-
-absl::StatusOr<std::string> ReadImage(std::shared_ptr<server::SnapshotImage> image) {
-  server::SnapshotImage::Reader reader(std::move(image));
-  std::string bytes;
-  for (;;) {
-    absl::StatusOr<std::string> next = reader.Read(4096);
-    if (!next.ok()) return next.status();
-    if (next->empty()) return bytes;
-    bytes += *next;
-  }
-}
 
 // The asker learns that the connection is lost if the member that it has asked ends before it answers.
 struct Connection {

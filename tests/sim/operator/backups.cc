@@ -1,0 +1,186 @@
+#include "operator/backups.h"
+
+#include <deque>
+#include <memory>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "base/check.h"
+#include "server/archive/restored_revision.h"
+#include "server/bootstrap/bootstrap.h"
+#include "server/disk/member_disk.h"
+#include "server/disk/restored_member.h"
+#include "server/recovery/member_state.h"
+#include "storage/store.h"
+#include "wal/wal.h"
+
+namespace kvd::sim {
+namespace {
+
+namespace archive = server::archive;
+
+// The apply thread of a restore, which has run each task before the restore waits for it. Timers never fire.
+// The other threads of a tool only read ahead and clean up, so their tasks need not run at all.
+class ImmediateExecutor final : public base::Executor {
+ public:
+  explicit ImmediateExecutor(base::Clock& clock) : clock_(clock) {}
+
+  void Post(base::Task task) override {
+    queue_.push_back(std::move(task));
+    if (std::exchange(running_, true)) return;
+    for (; !queue_.empty(); queue_.pop_front()) queue_.front()();
+    running_ = false;
+  }
+  TimerId PostAfter(base::Nanos, base::Task) override { return 1; }
+  bool Cancel(TimerId) override { return true; }
+  base::Clock& clock() override { return clock_; }
+  bool IsCurrent() const override { return running_; }
+
+ private:
+  base::Clock& clock_;
+  std::deque<base::Task> queue_;
+  bool running_ = false;
+};
+
+absl::StatusOr<server::RestoredRevisions> BuildFromFile(base::FileSystem& from, const std::string& path,
+                                                        const server::RestoredIdentity& identity,
+                                                        int64_t raise, server::StagedDirectory& target,
+                                                        MachineDisk& disk, base::SimScheduler& scheduler) {
+  const absl::StatusOr<std::unique_ptr<base::File>> file = from.Open(path, base::FileSystem::Mode::kRead);
+  if (!file.ok()) return file.status();
+  const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("tool");
+  return server::BuildRestoredMember(**file, identity, raise, target, disk.fs(), *executor, *executor,
+                                     server::AlwaysGoOn, disk.EngineOpener());
+}
+
+absl::StatusOr<StoreState> StateOnDisk(const server::Config& config, MachineDisk& disk,
+                                       base::SimScheduler& scheduler) {
+  const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("tool");
+  server::MemberDisk member(SimulatedDiskOptions(config, disk), disk.fs(), *executor);
+  const absl::StatusOr<server::MemberDisk::Contents> contents = member.Read();
+  if (!contents.ok()) return contents.status();
+  const std::optional<StoreState> state = ReadState(*contents->store);
+  if (!state) return absl::DataLossError("the restored store cannot be read");
+  return *state;
+}
+
+}  // namespace
+
+Backups::Backups(Fleet& fleet)
+    : fleet_(fleet),
+      world_(fleet.world()),
+      random_(world_.RandomFor("backups")),
+      archive_(archive::MakeFileTarget(fleet.archive(), kArchiveDirectory, 0, 0)) {}
+
+void Backups::Save(Machine& machine) {
+  const std::unique_ptr<storage::StoreImage> image = machine.node()->store().OpenImage();
+  const File& file = files_.emplace_back(File{absl::StrCat("/backup", files_.size()), image->revision()});
+  world_.Note(absl::StrCat(machine.name(), " saves ", file.path, " at revision ", file.revision));
+  KVD_CHECK(server::WriteSnapshotFile(*image, storage_, file.path, server::Checksum::kNone).ok(),
+            "a backup can be written");
+}
+
+int64_t Backups::RaiseFor(const File& file) {
+  const bool restored_since = fleet_.ledger().highest_revision() > file.revision + archive::kRaiseStep / 2;
+  if (!restored_since) return archive::kRaiseStep;
+  // kvutl also reads the former data directory of the machine.
+  return *archive::RaiseByClock(file.revision, fleet_.ledger().highest_revision(),
+                                archive::ToWallTime(world_.scheduler().clock().Wall()));
+}
+
+std::optional<Backups::Command> Backups::DrawFromArchive(bool at_rest) {
+  Command command;
+  // While a cluster writes, its newest state differs from one machine to the next.
+  if (!at_rest || random_.Chance(0.5)) command.wanted.revision = fleet_.ledger().AnyRevision(random_);
+  if (last_ && last_->file < 0 && last_->wanted.revision && random_.Chance(0.5))
+    command.wanted = last_->wanted;
+  archive::RecoveryPlanner planner(*archive_);
+  absl::StatusOr<archive::RecoveryPlan> plan = planner.Plan(command.wanted);
+  if (absl::IsInvalidArgument(plan.status())) {
+    // Several histories have the point, and the operator has to name one.
+    command.wanted.timeline = planner.AllTimelines()->back().ToString();
+    plan = planner.Plan(command.wanted);
+  }
+  if (plan.ok()) return command;
+  world_.Count(Occurrence::kArchiveRefused, plan.status().ToString());
+  return std::nullopt;
+}
+
+Backups::Command Backups::Draw(bool for_minority, bool at_rest) {
+  std::optional<Command> command;
+  if (fleet_.has_archive() && random_.Chance(0.8)) command = DrawFromArchive(at_rest);
+  if (!command) {
+    const bool again = last_ && last_->file >= 0 && random_.Chance(0.6);
+    const int file = again ? last_->file : static_cast<int>(random_.Below(files_.size()));
+    const bool same_raise = again && for_minority && random_.Chance(0.7);
+    command = Command{.file = file, .raise = same_raise ? last_->raise : RaiseFor(files_[file])};
+  }
+  if (last_ && last_->file == command->file && last_->wanted.revision == command->wanted.revision) {
+    world_.Count(Occurrence::kRestoreAgain);
+  }
+  last_ = command;
+  return *command;
+}
+
+void Backups::Restore(Command& command, Machine& machine) {
+  auto disk = std::make_unique<MachineDisk>();
+  const server::Config config = machine.Settings();
+  const absl::StatusOr<server::RestoredRevisions> revisions = Build(command, config, *disk);
+  const absl::StatusOr<StoreState> state =
+      revisions.ok() ? StateOnDisk(config, *disk, world_.scheduler()) : revisions.status();
+  if (!state.ok()) return world_.verdict().Fail("restore", state.status().ToString());
+  world_.Count(
+      command.file < 0                       ? Occurrence::kFromArchive
+      : command.raise == archive::kRaiseStep ? Occurrence::kFromFile
+                                             : Occurrence::kFromFileWithBump,
+      absl::StrCat(machine.name(), " from revision ", revisions->in_backup, " to ", revisions->restored));
+  fleet_.ledger().OnRestored(revisions->in_backup, *state);
+  if (command.choice < 0) command.choice = fleet_.ledger().Choose({.inherited = state->writes});
+  disk->choice = command.choice;
+  machine.ReplaceDisk(std::move(disk));
+}
+
+absl::StatusOr<server::RestoredRevisions> Backups::Build(const Command& command, const server::Config& config,
+                                                         MachineDisk& disk) {
+  absl::StatusOr<server::BootstrapResult> cluster = server::StaticCluster(config, {});
+  if (!cluster.ok()) return cluster.status();
+  const server::RestoredIdentity identity{cluster->local_id, cluster->cluster_id,
+                                          std::move(cluster->members)};
+  server::StagedDirectory target(config.data_dir, "", disk.fs());
+  if (absl::Status free = target.CheckFree(); !free.ok()) return free;
+  if (absl::Status begun = target.Begin(); !begun.ok()) return begun;
+  absl::StatusOr<server::RestoredRevisions> revisions =
+      command.file < 0 ? BuildFromArchive(command.wanted, identity, target, disk)
+                       : BuildFromFile(storage_, files_[command.file].path, identity, command.raise, target,
+                                       disk, world_.scheduler());
+  if (!revisions.ok()) return revisions;
+  if (absl::Status published = target.Publish(); !published.ok()) return published;
+  return revisions;
+}
+
+absl::StatusOr<server::RestoredRevisions> Backups::BuildFromArchive(const archive::Wanted& wanted,
+                                                                    const server::RestoredIdentity& identity,
+                                                                    server::StagedDirectory& target,
+                                                                    MachineDisk& disk) {
+  archive::RecoveryPlanner planner(*archive_);
+  const auto sleep = [this](base::Nanos time) {
+    world_.RunFor(time);
+    return absl::OkStatus();
+  };
+  const absl::StatusOr<std::optional<archive::AwaitingCluster>> awaiting =
+      archive::FindAwaitingCluster(planner, identity.cluster_id, identity.member_id, sleep);
+  if (!awaiting.ok()) return awaiting.status();
+  MachineDisk scratch;
+  ImmediateExecutor apply(world_.scheduler().clock());
+  const std::unique_ptr<base::Executor> background = world_.scheduler().NewExecutor("tool");
+  const absl::StatusOr<server::MemberState> state =
+      server::RecoverForMember(planner, *awaiting, std::nullopt, [&] {
+        return server::Recover(planner, wanted, {}, {scratch.fs(), "/", scratch.EngineOpener()},
+                               {apply, *background}, server::AlwaysGoOn);
+      });
+  if (!state.ok()) return state.status();
+  return BuildFromFile(scratch.fs(), state->recovered.path, identity, state->raise.raise, target, disk,
+                       world_.scheduler());
+}
+
+}  // namespace kvd::sim

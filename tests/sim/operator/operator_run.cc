@@ -1,0 +1,50 @@
+#include "operator/operator_run.h"
+
+#include "operator/caretaker.h"
+#include "operator/clients.h"
+#include "operator/faults.h"
+#include "operator/fleet.h"
+#include "operator/steps.h"
+#include "operator/world.h"
+
+namespace kvd::sim {
+
+RunResult RunWithOperator(uint64_t seed, const RunOptions& options) {
+  World world(seed, options.log_events);
+  base::Random random = world.RandomFor("run");
+  Fleet fleet(world);
+  Clients clients(fleet);
+  Faults faults(fleet);
+  Caretaker caretaker(fleet, clients, faults);
+  Steps steps(fleet, caretaker);
+  world.SetPass([&] {
+    fleet.RecordHistories();
+    faults.Pass();
+    caretaker.Pass();
+    clients.Pass();
+  });
+
+  fleet.ChooseFounding();
+  for (Machine& machine : fleet.machines()) machine.care.down_until = UpTo(std::chrono::seconds(1), random);
+  if (random.Chance(0.5)) faults.Begin();
+  caretaker.Settle();
+  for (uint64_t left = random.Between(2, 3); left > 0 && !world.verdict().failed(); --left) {
+    steps.Prepare();
+    faults.Begin();
+    world.RunFor(UpTo(std::chrono::seconds(1), random));
+    steps.TakeOne();
+    caretaker.Settle();
+  }
+  // Requests that are still open must not outlive the clients.
+  for (Machine& machine : fleet.machines()) machine.Kill();
+
+  RunResult result;
+  result.failed = world.verdict().failed();
+  result.checker = world.verdict().checker();
+  result.what = world.verdict().what();
+  result.trace = world.scheduler().TraceHash();
+  result.simulated = world.Now();
+  return result;
+}
+
+}  // namespace kvd::sim

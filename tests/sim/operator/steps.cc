@@ -1,0 +1,257 @@
+#include "operator/steps.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "operator/faults.h"
+#include "storage/store.h"
+
+namespace kvd::sim {
+namespace {
+
+using std::chrono::seconds;
+
+constexpr base::Nanos kNoticeDifferenceWithin = seconds(10);
+
+void Hold(Machine& machine) {
+  machine.care.held = true;
+  machine.Kill();
+}
+
+}  // namespace
+
+Steps::Steps(Fleet& fleet, Caretaker& caretaker)
+    : fleet_(fleet),
+      world_(fleet.world()),
+      caretaker_(caretaker),
+      backups_(fleet),
+      random_(world_.RandomFor("steps")) {}
+
+Steps::Machines Steps::Pick(size_t count) {
+  Machines picked;
+  for (Machine& machine : fleet_.machines()) {
+    picked.insert(picked.begin() + static_cast<ptrdiff_t>(random_.Below(picked.size() + 1)), &machine);
+  }
+  picked.resize(count);
+  return picked;
+}
+
+size_t Steps::SizeOfMinority() {
+  return random_.Between(1, fleet_.majority() - 1);
+}
+
+void Steps::Pause(base::Nanos longest) {
+  if (random_.Chance(0.7)) world_.RunFor(UpTo(longest, random_));
+}
+
+bool Steps::TryStart(Machine& machine, const StartObstacle& obstacle) {
+  machine.Start(obstacle);
+  world_.RunUntil([&] { return machine.node() != nullptr || !machine.has_process(); }, seconds(20));
+  return machine.node() != nullptr;
+}
+
+void Steps::Prepare() {
+  Machine& machine = *Pick(1).front();
+  if (backups_.empty() || random_.Chance(0.3)) backups_.Save(machine);
+  if (copies_.empty() || random_.Chance(0.4)) {
+    machine.Kill();
+    copies_.push_back({&machine, fleet_.wanted(), machine.disk().Copy()});
+  }
+}
+
+void Steps::TakeOne() {
+  // A single member has no minority, and cannot leave.
+  const uint64_t dice = random_.Below(fleet_.machines().size() == 1 ? 10 : 20);
+  if (dice < 6) return Restore();
+  if (dice < 8) return Force(*Pick(1).front(), /*may_give_up=*/true);
+  if (dice < 9) return MoveOne();
+  if (dice < 10) return FailStart();
+  if (dice < 13) return Wipe();
+  if (dice < 16) return RollBack();
+  if (dice < 17) return Leave();
+  if (dice < 18) return WipeMajority();
+  Differ();
+}
+
+void Steps::EmptyDisk(Machine& machine) {
+  machine.Kill();
+  machine.ReplaceDisk(std::make_unique<MachineDisk>());
+  machine.care = {
+      .suspect = true, .joining = fleet_.is_auto(), .down_until = world_.Now() + UpTo(seconds(1), random_)};
+}
+
+void Steps::Wipe() {
+  for (Machine* machine : Pick(SizeOfMinority())) {
+    world_.Count(Occurrence::kWipe, machine->name());
+    EmptyDisk(*machine);
+    if (random_.Chance(0.5)) fleet_.SetFounderFlags(*machine, machine->flags.token);
+    Pause(seconds(2));
+  }
+}
+
+void Steps::WipeMajority() {
+  world_.Count(Occurrence::kWipeMajority);
+  Machines all = Pick(fleet_.machines().size());
+  if (!fleet_.is_auto()) {
+    fleet_.ChooseFounding();
+    for (Machine* machine : all) machine->care.suspect = true;
+  }
+  for (size_t i = 0; i < fleet_.majority(); ++i) {
+    EmptyDisk(*all[i]);
+    fleet_.SetFounderFlags(*all[i], all[i]->flags.token);
+  }
+  world_.RunFor(UpTo(seconds(6), random_));
+  Force(*all.back(), /*may_give_up=*/false);
+}
+
+void Steps::RollBack() {
+  const DiskCopy& copy = copies_[random_.Below(copies_.size())];
+  Machine& machine = *copy.machine;
+  Hold(machine);
+  // Afterwards no write and no term depends on what this disk has promised.
+  caretaker_.AwaitWriteOnOthers();
+  world_.Count(copy.choice == fleet_.wanted() ? Occurrence::kRollBack : Occurrence::kRollBackFar,
+               machine.name());
+  machine.ReplaceDisk(copy.disk->Copy());
+  machine.care = {.suspect = true};
+}
+
+void Steps::Restore() {
+  const size_t size = fleet_.machines().size();
+  const uint64_t dice = random_.Below(3);
+  if (size > 1 && dice == 0) return RestoreMinority();
+  RestoreMajority(size > 1 && dice == 1 ? random_.Between(fleet_.majority(), size - 1) : size);
+}
+
+void Steps::RestoreMinority() {
+  Backups::Command command = backups_.Draw(/*for_minority=*/true, /*at_rest=*/false);
+  for (Machine* machine : Pick(SizeOfMinority())) {
+    Hold(*machine);
+    world_.Count(Occurrence::kRestoreMinority, machine->name());
+    fleet_.SetFounderFlags(*machine, machine->flags.token);
+    backups_.Restore(command, *machine);
+    machine->care = {.suspect = true};
+    Pause(seconds(1));
+  }
+}
+
+void Steps::MoveAll() {
+  world_.Count(Occurrence::kMoveAll);
+  for (Machine& machine : fleet_.machines()) {
+    Hold(machine);
+    machine.flags.url = fleet_.NewUrl();
+  }
+  for (Machine& machine : fleet_.machines()) fleet_.SetFounderFlags(machine, machine.flags.token);
+}
+
+void Steps::RestoreMajority(size_t count) {
+  const bool all = count == fleet_.machines().size();
+  world_.Count(all ? Occurrence::kRestoreAll : Occurrence::kRestoreMajority);
+  const Machines chosen = Pick(count);
+  if (all && random_.Chance(0.2)) MoveAll();
+  // With state auto, a restored member that the old cluster has once removed would join the old cluster.
+  const bool stops_first = fleet_.is_auto() || random_.Chance(0.6);
+  if (stops_first) {
+    for (Machine* machine : chosen) Hold(*machine);
+  }
+  const std::string token =
+      random_.Chance(0.2) ? absl::StrCat("token", ++tokens_) : chosen.front()->flags.token;
+  for (Machine& machine : fleet_.machines()) {
+    fleet_.SetFounderFlags(machine, token);
+    machine.care.suspect = true;
+  }
+  Backups::Command command = backups_.Draw(/*for_minority=*/false, /*at_rest=*/stops_first);
+  for (size_t i = 0; i < count; ++i) {
+    Hold(*chosen[i]);
+    backups_.Restore(command, *chosen[i]);
+    // The archive shows a running cluster only while that cluster can write to it.
+    chosen[i]->care = {.suspect = i < fleet_.majority() || command.file < 0};
+    if (i + 1 == fleet_.majority()) {
+      fleet_.Want(command.choice);
+      for (size_t k = 0; k <= i; ++k) chosen[k]->care = {};
+    }
+    Pause(seconds(2));
+  }
+}
+
+void Steps::Force(Machine& survivor, bool may_give_up) {
+  survivor.care.held = true;
+  survivor.care.to_recover = false;
+  const std::optional<StoreState> had =
+      survivor.node() == nullptr ? std::nullopt : ReadState(survivor.node()->store());
+  survivor.Kill();
+  const bool moves = may_give_up && random_.Chance(0.2);
+  if (moves) MoveAll();
+  const int choice = fleet_.ledger().Choose(
+      {.inherited = had ? had->writes : Writes(), .repeats_from = had ? had->revision : 0});
+  const int before = std::exchange(survivor.disk().choice, choice);
+  survivor.flags.force_new_cluster = true;
+  const StartObstacle obstacle = random_.Chance(0.5) ? RandomObstacle(random_) : StartObstacle();
+  bool runs = TryStart(survivor, obstacle);
+  if (!runs && obstacle.port_in_use && may_give_up && !moves) {
+    world_.Count(Occurrence::kForceGivenUp, survivor.name());
+    survivor.disk().choice = before;
+    survivor.flags.force_new_cluster = survivor.care.held = false;
+    return;
+  }
+  if (!runs && !world_.verdict().failed()) runs = TryStart(survivor, {});
+  if (!runs)
+    return world_.verdict().Fail("liveness", "a forced cluster does not start: " + fleet_.Describe());
+  world_.Count(Occurrence::kForce, survivor.name());
+  fleet_.Want(choice);
+  survivor.flags.force_new_cluster = false;
+  // The others run on in their history until the operator gets to them.
+  for (Machine& machine : fleet_.machines()) machine.care = {.suspect = true, .to_recover = true};
+  survivor.Trust();
+  Pause(seconds(2));
+}
+
+void Steps::Leave() {
+  Machine& machine = *Pick(1).front();
+  world_.Count(Occurrence::kLeave, machine.name());
+  machine.care.suspect = true;
+  if (random_.Chance(0.3)) Hold(machine);
+  caretaker_.Remove(machine);
+  machine.care.held = false;
+  // The member still serves for a short time.
+  world_.RunFor(seconds(1) + UpTo(seconds(1), random_));
+}
+
+void Steps::MoveOne() {
+  Machine& moved = *Pick(1).front();
+  world_.Count(Occurrence::kMoveOne, moved.name());
+  moved.Kill();
+  moved.flags.url = fleet_.NewUrl();
+  for (Machine& machine : fleet_.machines()) fleet_.SetFounderFlags(machine, machine.flags.token);
+}
+
+void Steps::FailStart() {
+  Machine& machine = *Pick(1).front();
+  world_.Count(Occurrence::kFailStart, machine.name());
+  Hold(machine);
+  if (random_.Chance(0.5)) machine.LosePower();
+  TryStart(machine, RandomObstacle(random_));
+  machine.care.held = false;
+}
+
+void Steps::Differ() {
+  caretaker_.Settle();
+  if (world_.verdict().failed()) return;
+  const Machines two = Pick(2);
+  Machine& machine = *two[fleet_.has_archive() && two[0]->node()->replica().is_leader() ? 1 : 0];
+  world_.Count(Occurrence::kDiffer, machine.name());
+  storage::Store& store = machine.node()->store();
+  storage::ApplyBatch batch = store.BeginApply();
+  batch.Put({.key = "stray", .value = "x"});
+  batch.Commit(store.applied());
+  store.Flush();
+  machine.care = {.suspect = true, .differs = true};
+  if (random_.Chance(0.3)) machine.Kill();
+  if (!world_.RunUntil([&] { return machine.care.to_recover; }, kNoticeDifferenceWithin)) {
+    world_.verdict().Fail("difference", absl::StrCat(machine.name(), " goes on with other data"));
+  }
+}
+
+}  // namespace kvd::sim

@@ -1,0 +1,64 @@
+// What the operator does to a whole cluster, on purpose or by mistake. Each step marks the members that may
+// exit because of it, and tells the fleet which history shall serve. operator_run.h lists the limits.
+//
+// Thread-compatible. The functions run the simulation. Borrows its arguments.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <vector>
+
+#include "operator/backups.h"
+#include "operator/caretaker.h"
+#include "operator/fleet.h"
+
+namespace kvd::sim {
+
+class Steps {
+ public:
+  Steps(Fleet& fleet, Caretaker& caretaker);
+
+  // Sometimes saves a backup or the copy of a disk for later steps. REQUIRES: the cluster is whole.
+  void Prepare();
+  // REQUIRES: Prepare was called, and the cluster was whole since.
+  void TakeOne();
+
+ private:
+  using Machines = std::vector<Machine*>;
+  struct DiskCopy {
+    Machine* machine = nullptr;
+    int choice = 0;  // of the history that it had
+    std::unique_ptr<MachineDisk> disk;
+  };
+
+  // So many machines, in random order.
+  Machines Pick(size_t count);
+  size_t SizeOfMinority();
+  void Pause(base::Nanos longest);
+  void MoveAll();
+  // Starts a process on a held machine. True if it runs.
+  bool TryStart(Machine& machine, const StartObstacle& obstacle);
+  void EmptyDisk(Machine& machine);
+
+  void Wipe();
+  void WipeMajority();
+  void RollBack();
+  void Restore();
+  void RestoreMinority();
+  void RestoreMajority(size_t count);
+  void Force(Machine& survivor, bool may_give_up);
+  void Leave();
+  void MoveOne();
+  void FailStart();
+  void Differ();
+
+  Fleet& fleet_;
+  World& world_;
+  Caretaker& caretaker_;
+  Backups backups_;
+  base::Random random_;
+  std::vector<DiskCopy> copies_;
+  int tokens_ = 0;
+};
+
+}  // namespace kvd::sim
