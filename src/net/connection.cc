@@ -117,6 +117,7 @@ void Connection::Detect(std::string_view data) {
     return;
   }
   state_ = State::kServing;
+  if (draining_) session_->Drain();
   std::string bytes;
   bytes.swap(first_bytes_);
   OnData(bytes);
@@ -218,12 +219,17 @@ void Connection::Linger() {
 }
 
 void Connection::Drain() {
+  if (std::exchange(draining_, true)) return;
   if (state_ == State::kDetecting) {
-    Close();
+    thread_.Arm(*this, thread_.Now() + Session::kLastRequestTime);
   } else if (state_ == State::kServing) {
     session_->Drain();
     OutputReady();
   }
+}
+
+bool Connection::busy() const {
+  return state_ == State::kDetecting || (state_ == State::kServing && session_->busy());
 }
 
 void Connection::Close() {

@@ -26,6 +26,7 @@ struct ServerConfig {
   FrontDoorOptions options;
   MethodTable methods;
   Router router;
+  GrpcFilter grpc_filter;  // may be null
 };
 
 class Connection;
@@ -61,14 +62,19 @@ class Session {
   virtual void BeginTurn() = 0;
   // Ends large requests that are incomplete, because their memory is needed.
   virtual void EndLargeRequests() = 0;
-  // Accepts no new requests, and becomes finished() when the running ones are answered.
+  // Asks the client to send no more requests, and becomes finished() when those that it has sent are answered.
   virtual void Drain() = 0;
+  // After Drain: true while a request may still arrive, or waits for its response. A bidirectional stream that
+  // its handler has ended does not count, because its client may never read the rest.
+  virtual bool busy() const = 0;
   // Ends all calls because the connection is closed. No other function is called after this one.
   virtual void Lost() = 0;
 
   static constexpr size_t kOutputBytes = size_t{256} * 1024;
   // How long the requests of a connection may occupy the thread while other connections wait for their turn.
   static constexpr base::Nanos kTurnTime = std::chrono::milliseconds(4);
+  // How long a client that cannot be told of a Drain has for a request that it is about to send.
+  static constexpr base::Nanos kLastRequestTime = std::chrono::milliseconds(500);
 };
 
 class Connection final : public Flushable,
@@ -82,7 +88,8 @@ class Connection final : public Flushable,
 
   void Start();
   void Drain();
-  void Close();  // immediately
+  bool busy() const;  // see Session
+  void Close();       // immediately
 
   // The functions below are for the session.
   const ServerConfig& config() const { return *config_; }
@@ -144,6 +151,7 @@ class Connection final : public Flushable,
   bool waiting_readable_ = false;
   bool waiting_writable_ = false;
   bool read_ended_ = false;
+  bool draining_ = false;
 };
 
 }  // namespace kvd::net

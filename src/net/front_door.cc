@@ -34,6 +34,8 @@ constexpr int kBacklog = 4096;
 constexpr base::Nanos kAcceptRetry = std::chrono::milliseconds(100);
 // The pause between two warnings that the limit of connections is reached.
 constexpr base::Nanos kFullWarningInterval = std::chrono::minutes(10);
+// The pause between two checks for running calls.
+constexpr base::Nanos kCallsPoll = std::chrono::milliseconds(20);
 
 absl::Status BindError(const boost::system::error_code& error, const std::string& where) {
   std::string text = base::StrCat("cannot listen on ", where, ": ", error.message());
@@ -49,7 +51,8 @@ struct FrontDoor::Impl : std::enable_shared_from_this<FrontDoor::Impl> {
     virtual ~Listener() = default;
     virtual void AcceptNext() = 0;
     virtual void Close() = 0;
-    bool waits = false;  // the limit of connections is reached; AcceptNext is due when one has ended
+    bool accepts = false;  // AcceptNext has been called
+    bool waits = false;    // the limit of connections is reached; AcceptNext is due when one has ended
   };
   template <typename Protocol>
   struct ListenerOf;
@@ -67,13 +70,14 @@ struct FrontDoor::Impl : std::enable_shared_from_this<FrontDoor::Impl> {
   // Runs `task` on every I/O thread and waits until it has returned on all of them.
   template <typename F>
   void OnEveryThread(F task);
+  // Calls `act` for each connection, on its thread, and waits for that.
+  void ForEachConnection(absl::FunctionRef<void(Connection&)> act);
 
   IoThreads& threads;
   const std::shared_ptr<ServerConfig> config;
   std::vector<std::shared_ptr<Listener>>
       listeners;  // after Start only for the accepting thread, I/O thread 0
   bool started = false;
-  bool stopped = false;
   // For the accepting thread only.
   size_t next_thread = 0;
   LogLimit failure_log;
@@ -82,6 +86,9 @@ struct FrontDoor::Impl : std::enable_shared_from_this<FrontDoor::Impl> {
   // The connections of each I/O thread. Only that thread may use its set.
   std::vector<absl::flat_hash_set<std::shared_ptr<Connection>>> open;
   std::atomic<bool> draining{false};
+  std::atomic<bool> stopped{false};  // Shutdown has begun
+  std::atomic<bool> cut_off{false};  // and its grace has passed
+  std::atomic<base::Nanos> delay{base::Nanos(0)};
   std::atomic<size_t> count{0};   // open connections; decremented with gone_mutex held
   std::atomic<bool> full{false};  // a listener may be waiting for `count` to fall
   base::Mutex gone_mutex;
@@ -93,14 +100,20 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
   ListenerOf(Impl& i, ListenOptions o) : impl(i), options(o), acceptor(i.threads.thread(0).context()) {}
 
   void AcceptNext() override {
+    this->accepts = true;
     this->waits = impl.Full();
     if (this->waits) return;
     size_t index = impl.next_thread++ % static_cast<size_t>(impl.threads.count());
     IoThread& thread = impl.threads.thread(static_cast<int>(index));
     acceptor.async_accept(
-        thread.context(), [self = this->shared_from_this(), &thread, index](
+        thread.context(), [self = this->shared_from_this(), door = impl.shared_from_this(), &thread, index](
                               const boost::system::error_code& error, typename Protocol::socket socket) {
-          if (!self->acceptor.is_open()) return;
+          if (!self->acceptor.is_open()) {
+            if (!error && !door->stopped.load()) {
+              door->Accepted(StreamSocket(std::move(socket)), thread, index, self->options);
+            }
+            return;
+          }
           if (error) {
             if (self->impl.failure_log.Allow(thread.Now())) {
               KVD_LOG(kWarn, "failed to accept a connection", {"error", error.message()});
@@ -115,7 +128,19 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
         });
   }
 
+  // Closing the socket would reset the connections in its backlog, whose clients may have sent a request.
+  void AcceptBacklog() {
+    boost::system::error_code error;
+    acceptor.non_blocking(true, error);
+    for (int i = 0; i < kBacklog && !error && !impl.Full(); ++i) {
+      IoThread& thread = impl.threads.thread(0);
+      typename Protocol::socket socket = acceptor.accept(thread.context(), error);
+      if (!error) impl.Accepted(StreamSocket(std::move(socket)), thread, 0, options);
+    }
+  }
+
   void Close() override {
+    if (this->accepts) AcceptBacklog();
     boost::system::error_code ignored;
     acceptor.close(ignored);
     if (!path.empty()) unlink(path.c_str());
@@ -130,6 +155,7 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
 void FrontDoor::Impl::Accepted(StreamSocket socket, IoThread& thread, size_t index, ListenOptions listen) {
   count.fetch_add(1);
   auto accept = [self = shared_from_this(), socket = std::move(socket), &thread, index, listen]() mutable {
+    if (self->cut_off.load()) return self->OnConnectionGone();
     auto on_closed = [impl = self.get(), index](Connection& closed) {
       // The set may hold the last reference, and a function of the connection is still running.
       std::shared_ptr<Connection> hold = closed.shared_from_this();
@@ -151,7 +177,9 @@ void FrontDoor::Impl::Accepted(StreamSocket socket, IoThread& thread, size_t ind
     connection->Start();
     if (self->draining.load()) connection->Drain();
   };
-  thread.Post(std::move(accept));
+  const base::Nanos wait = delay.load();
+  if (wait == base::Nanos(0)) return thread.Post(std::move(accept));
+  thread.PostAfter(wait, std::move(accept));
 }
 
 void FrontDoor::Impl::OnConnectionGone() {
@@ -202,6 +230,13 @@ void FrontDoor::Impl::OnEveryThread(F task) {
   while (left > 0) done.Wait(mutex);  // NOLINT(bugprone-infinite-loop): the tasks change it
 }
 
+void FrontDoor::Impl::ForEachConnection(absl::FunctionRef<void(Connection&)> act) {
+  OnEveryThread([&](size_t i) {
+    const std::vector<std::shared_ptr<Connection>> all(open[i].begin(), open[i].end());
+    for (const auto& connection : all) act(*connection);
+  });
+}
+
 FrontDoor::FrontDoor(IoThreads& threads, FrontDoorOptions options)
     : impl_(std::make_shared<Impl>(threads, options)) {}
 
@@ -222,6 +257,15 @@ void FrontDoor::RegisterHttp(std::string_view method, std::string_view path, Htt
 void FrontDoor::SetHttpFilter(HttpFilter filter) {
   KVD_CHECK(!impl_->started, "the filter is set before Start");
   impl_->config->router.SetHttpFilter(std::move(filter));
+}
+
+void FrontDoor::SetGrpcFilter(GrpcFilter filter) {
+  KVD_CHECK(!impl_->started, "the filter is set before Start");
+  impl_->config->grpc_filter = std::move(filter);
+}
+
+void FrontDoor::DelayConnections(base::Nanos delay) {
+  impl_->delay.store(delay);
 }
 
 absl::StatusOr<uint16_t> FrontDoor::Listen(const std::string& host, uint16_t port, ListenOptions options) {
@@ -271,22 +315,38 @@ void FrontDoor::Start() {
   });
 }
 
-void FrontDoor::Shutdown(base::Nanos grace) {
+void FrontDoor::Drain() {
   Impl& impl = *impl_;
-  if (std::exchange(impl.stopped, true)) return;
-  impl.draining = true;
+  if (impl.draining.exchange(true)) return;
   impl.OnEveryThread([&](size_t i) {
     if (i != 0) return;
     for (const auto& listener : impl.listeners) listener->Close();
     impl.listeners.clear();
   });
-  auto for_each = [&](void (Connection::*act)()) {
-    impl.OnEveryThread([&](size_t i) {
-      std::vector<std::shared_ptr<Connection>> all(impl.open[i].begin(), impl.open[i].end());
-      for (const auto& connection : all) ((*connection).*act)();
+  impl.ForEachConnection([](Connection& connection) { connection.Drain(); });
+}
+
+bool FrontDoor::AwaitCalls(base::Nanos limit, absl::FunctionRef<bool()> can_finish) {
+  Impl& impl = *impl_;
+  const base::Nanos end = base::SystemClock().Monotonic() + limit;
+  while (true) {
+    std::atomic<bool> busy{false};
+    impl.ForEachConnection([&busy](Connection& connection) {
+      if (connection.busy()) busy.store(true);
     });
-  };
-  for_each(&Connection::Drain);
+    if (!busy.load()) return true;
+    if (base::SystemClock().Monotonic() >= end || !can_finish()) return false;
+    base::MutexLock lock(impl.gone_mutex);
+    if (impl.count.load() > 0) impl.gone.WaitFor(impl.gone_mutex, kCallsPoll);
+  }
+}
+
+void FrontDoor::Shutdown(base::Nanos grace) {
+  Impl& impl = *impl_;
+  if (impl.stopped.exchange(true)) return;
+  Drain();
+  // A connection that is being accepted now is counted after this.
+  impl.OnEveryThread([](size_t) {});
   {
     const base::Nanos end = base::SystemClock().Monotonic() + grace;
     base::MutexLock lock(impl.gone_mutex);
@@ -297,7 +357,8 @@ void FrontDoor::Shutdown(base::Nanos grace) {
     }
   }
   if (impl.count.load() == 0) return;
-  for_each(&Connection::Close);
+  impl.cut_off = true;
+  impl.ForEachConnection([](Connection& connection) { connection.Close(); });
   base::MutexLock lock(impl.gone_mutex);
   while (impl.count.load() > 0) impl.gone.Wait(impl.gone_mutex);
 }

@@ -4,8 +4,8 @@
 // belongs to one I/O thread, where its handlers run. HTTP/2's flow control limits each stream separately, so
 // a client that reads one response slowly delays only that response.
 //
-// Thread-safety: one thread registers the handlers, then calls Listen, then Start. Shutdown may be called
-// from any thread except an I/O thread.
+// Thread-safety: one thread registers the handlers, then calls Listen, then Start. Drain, AwaitCalls and
+// Shutdown may be called from any one thread except an I/O thread.
 // Ownership: the IoThreads must outlive the FrontDoor, and must run until Shutdown has returned. Call objects
 // may outlive the FrontDoor but not the IoThreads; their answers are then dropped.
 #pragma once
@@ -17,6 +17,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "net/grpc_call.h"
@@ -88,6 +89,11 @@ struct ListenOptions {
   bool also_plaintext = false;  // with `tls`: clients without TLS are served on the same port
 };
 
+// Sees each gRPC call from the network before its handler, on the connection's I/O thread. `request` is empty for
+// a bidirectional stream. False turns the call away: the client gets GOAWAY and REFUSED_STREAM, which tell it that
+// the call had no effect and belongs on another connection.
+using GrpcFilter = std::function<bool(const CallContext& call, std::string_view request)>;
+
 class FrontDoor {
  public:
   explicit FrontDoor(IoThreads& threads, FrontDoorOptions options = {});
@@ -104,6 +110,10 @@ class FrontDoor {
   void RegisterHttp(std::string_view method, std::string_view path, HttpHandler handler);
   // Sets the filter that sees every plain HTTP request before its handler. There can be one filter.
   void SetHttpFilter(HttpFilter filter);
+  // There can be one filter. Set it before Start.
+  void SetGrpcFilter(GrpcFilter filter);
+  // New connections are served only after `delay`. Any thread, at any time.
+  void DelayConnections(base::Nanos delay);
 
   // Binds a TCP port and returns its number. `host` is a name or an IP address; "" and "0.0.0.0" mean all
   // IPv4 addresses. Port 0 selects a free port. Clients can connect, but are not served before Start.
@@ -114,9 +124,15 @@ class FrontDoor {
   absl::Status ListenUnix(const std::string& path, ListenOptions options = {});
   void Start();
 
-  // Stops accepting, asks the clients to leave (GOAWAY), and waits until their calls are finished or `grace`
-  // has passed. Then it closes the remaining connections: streams get OnClosed, unary calls are cancelled.
-  // When it returns, no handler is running. Further calls do nothing.
+  // Stops accepting, and asks the clients to leave: GOAWAY, or "Connection: close". Requests that are on their way
+  // are still served. Further calls do nothing.
+  void Drain();
+  // After Drain: waits until no call runs and none can arrive, for at most `limit`, and only while `can_finish`
+  // returns true. False if calls are left.
+  bool AwaitCalls(base::Nanos limit, absl::FunctionRef<bool()> can_finish);
+  // Drains, and waits until the clients have left or `grace` has passed. Then it closes the remaining connections:
+  // streams get OnClosed, unary calls are cancelled. When it returns, no handler is running. Further calls do
+  // nothing.
   void Shutdown(base::Nanos grace);
 
   // The number of open connections.

@@ -91,8 +91,17 @@ class Http1Session final : public Session, public WheelTimer {
   }
   void Drain() override {
     draining_ = true;
-    if (call_ == nullptr && in_.empty()) closing_ = true;
+    if (call_ != nullptr || parsing_ || !in_.empty()) return;
+    // A client cannot tell whether a request had an effect if the connection ends under it. So a client that is
+    // active gets one more response, which says "Connection: close".
+    const bool active = begun_ == base::Nanos(0) || connection_.thread().Now() - begun_ < kActiveTime;
+    if (active && pending_.empty()) {
+      ArmTimer(kLastRequestTime);
+    } else {
+      closing_ = true;
+    }
   }
+  bool busy() const override { return !finished(); }
   void Lost() override {
     Disarm();
     *alive_ = nullptr;
@@ -103,7 +112,14 @@ class Http1Session final : public Session, public WheelTimer {
   class Sink;
   using Parser = http::request_parser<http::empty_body>;  // for the head only
 
-  void OnTimer() override { connection_.Close(); }
+  // A client whose last request began no longer ago is likely to send another one.
+  static constexpr base::Nanos kActiveTime = std::chrono::seconds(2);
+
+  void OnTimer() override {
+    if (!draining_ || parsing_ || closing_) return connection_.Close();
+    closing_ = true;
+    connection_.OutputReady();
+  }
   void NewParser();
   void ParseRequests();
   // Both consume bytes from the front of `bytes`. They return 0, or the HTTP status to refuse the request

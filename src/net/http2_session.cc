@@ -350,6 +350,14 @@ void Http2Session::Drain() {
   connection_.thread().Arm(*this, connection_.thread().Now() + kDrainNoticeTime);
 }
 
+bool Http2Session::busy() const {
+  if (draining_ != Draining::kFinal) return true;
+  for (const Http2Stream* stream = streams_; stream != nullptr; stream = stream->next_) {
+    if (!stream->call_.bidi || !stream->call_.finishing) return true;
+  }
+  return false;
+}
+
 void Http2Session::Lost() {
   Disarm();
   withheld_bytes_ = 0;

@@ -39,6 +39,7 @@ class Http2Session final : public Session, public WheelTimer {
   void BeginTurn() override;
   void EndLargeRequests() override;
   void Drain() override;
+  bool busy() const override;
   void Lost() override;
 
   // What a stream takes without long headers and data.

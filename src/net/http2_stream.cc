@@ -239,12 +239,24 @@ void Http2Stream::StartGrpc() {
       SetUnfinished(true);
       break;
     case GrpcMethod::Kind::kBidi:
+      if (!PassesFilter()) return;
       call_.mode = Mode::kBidi;
       call_.bidi = true;
       BeginStats();
       call_.handler = call_.grpc->bidi(std::make_shared<GrpcStreamCall>(this));
       break;
   }
+}
+
+bool Http2Stream::PassesFilter() {
+  const GrpcFilter& filter = session_->connection().config().grpc_filter;
+  if (filter == nullptr || filter(*this, assembler_.message())) return true;
+  // GOAWAY goes first, so that the client does not repeat the call on this connection.
+  session_->Drain();
+  Disarm();
+  call_.mode = Mode::kRefused;
+  CutShort(NGHTTP2_REFUSED_STREAM);
+  return false;
 }
 
 void Http2Stream::SetUnfinished(bool unfinished) {
@@ -371,6 +383,7 @@ void Http2Stream::CountSent(size_t messages, size_t bytes) {
 
 void Http2Stream::BeginCall() {
   session_->CountCall();
+  if (call_.mode != Mode::kHttp && !PassesFilter()) return;
   switch (call_.mode) {
     case Mode::kUnary:
       BeginStats();

@@ -162,6 +162,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void DropRequest();
   bool HasMemory(bool bidi);
   void StartGrpc();
+  bool PassesFilter();  // if not, the stream is reset
   void StartHttp();
   void TakeData(std::string_view data);
   void FeedGrpc(std::string_view data);
