@@ -349,6 +349,9 @@ Role RaftCore::role() const {
 NodeId RaftCore::leader() const {
   return impl_->leader_;
 }
+NodeId RaftCore::transferee() const {
+  return impl_->transferee_;
+}
 Term RaftCore::term() const {
   return impl_->term_;
 }

@@ -255,7 +255,8 @@ class RaftCore {
 
   NodeId id() const;
   Role role() const;
-  NodeId leader() const;  // kNoNode if none is known
+  NodeId leader() const;      // kNoNode if none is known
+  NodeId transferee() const;  // the target of this leader's transfer in progress; kNoNode if there is none
   Term term() const;
   Index commit() const;
   Index applied() const;

@@ -9,6 +9,7 @@
 #include "member_services.h"
 #include "raft_checker.h"
 #include "server/disk/log_records.h"
+#include "server/membership/second_voter.h"
 #include "sim_network.h"
 
 namespace kvd::sim {
@@ -318,6 +319,10 @@ Member SimCluster::Joining(size_t i, bool learner) {
   member.is_learner = learner;
   // In nanoseconds, because several members can join within a second.
   m.id = member.id = server::RuntimeMemberId(m.peer_urls, scheduler_.clock().Wall().count());
+  // As MembershipChanges::NewMemberId does. Only the view of a sole voter changes the ID.
+  for (size_t k = 0; k < size(); ++k) {
+    if (alive(k)) m.id = member.id = server::MarkIfSecondVoter(*node(k).cluster().View(), member.id);
+  }
   return member;
 }
 

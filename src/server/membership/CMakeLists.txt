@@ -5,6 +5,7 @@ kvd_part(server membership
     json.cc
     founders.cc
     member.cc
+    second_voter.cc
     v2_store.cc
     version.cc
   DEPS kvd_server_errors absl::status absl::statusor absl::strings absl::span absl::synchronization

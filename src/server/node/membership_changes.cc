@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/strings.h"
+#include "server/membership/second_voter.h"
 #include "server/node/peer_paths.h"
 
 namespace kvd::server {
@@ -154,9 +155,16 @@ uint64_t MembershipChanges::NewMemberId(const std::vector<std::string>& peer_url
   int64_t seconds = std::chrono::duration_cast<std::chrono::seconds>(consensus_.clock().Wall()).count();
   const std::shared_ptr<const ClusterView> view = members_.View();
   for (;; ++seconds) {
-    const uint64_t id = RuntimeMemberId(peer_urls, seconds);
+    const uint64_t id = MarkIfSecondVoter(*view, RuntimeMemberId(peer_urls, seconds));
     if (!view->removed.contains(id) && !view->members.contains(id)) return id;
   }
+}
+
+void MembershipChanges::CheckSecondVoter() {
+  // After a restart, the entry in which the voter has published itself may wait to be applied again.
+  const bool up_to_date =
+      replica_.is_leader() || replica_.applier().applied_index() >= replica_.state().commit;
+  replica_.driver().ExpectSecondVoter(up_to_date ? UnstartedSecondVoter(*members_.View()) : raft::kNoNode);
 }
 
 void MembershipChanges::Add(const Member& member, Callback done) {

@@ -49,6 +49,10 @@ class MembershipChanges {
   // The same request from another member.
   void ServePromote(const PeerRequest& request, PeerReceiver::Respond respond);
 
+  // Lets this member work alone while a second voter has not started (replica/absent_voter.h). To be called when
+  // the membership has changed, and several times a second.
+  void CheckSecondVoter();
+
   // --auto-promote-learners: to be called several times a second, on the background executor.
   void PromoteLearners();
 

@@ -20,6 +20,8 @@ namespace {
 constexpr base::Nanos kHousekeeping = std::chrono::milliseconds(250);
 // For the last writes of an orderly stop. What is missing is applied from the log at the next start.
 constexpr base::Nanos kStopLimit = std::chrono::seconds(5);
+// How long a former leader stays to pass on the proposals of followers that do not know its successor yet.
+constexpr base::Nanos kRelayTime = std::chrono::milliseconds(200);
 // The log on disk is cut at least once in so many entries.
 constexpr uint64_t kCheckpointEvery = 10'000;
 // A watch response may be larger than a request by this much.
@@ -278,6 +280,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
   hooks.on_membership = [this] {
     own_membership_->OnMembership();
     log_trimmer_->OnMembership();
+    members_->CheckSecondVoter();
   };
   hooks.on_removed = [this] { own_membership_->OnRemoved(); };
   hooks.install_snapshot = [this](const raft::Snapshot& snapshot) { return InstallSnapshot(snapshot); };
@@ -308,7 +311,10 @@ void Node::HandOver(base::Nanos limit) {
   if (successor == 0) return;
   auto done = std::make_shared<std::promise<void>>();
   std::future<void> finished = done->get_future();
-  replica_->MoveLeader(successor, [done](Error) { done->set_value(); });
+  replica_->MoveLeader(successor, [this, done](Error error) {
+    if (error != Error::kOk) return done->set_value();
+    executors_.background.PostAfter(kRelayTime, [done] { done->set_value(); });
+  });
   finished.wait_for(limit);
 }
 
@@ -349,6 +355,7 @@ void Node::Housekeep() {
   founder_notices_->Send();
   fence_->Check();
   digest_check_->Check();
+  members_->CheckSecondVoter();
   corruption_->Check();
   space_->RemoveUnusedFiles();
   executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });

@@ -1,5 +1,6 @@
 kvd_part(server replica
   SOURCES
+    absent_voter.cc
     alarms.cc
     applier.cc
     fence.cc

@@ -195,6 +195,20 @@ void LogWriter::Abandon(uint64_t sequence) {
   executor_.Post([this, sequence] { wal_.Abandon(sequence); });
 }
 
+void LogWriter::SaveCommit(raft::Index commit) {
+  executor_.Post([this, commit] {
+    log_role_.AssertHeld();
+    if (failed_ || waiting_for_space_ || !writing_.empty() || commit <= hard_.commit) return;
+    hard_entered_ = true;
+    hard_.commit = commit;
+    const wal::HardState hard = ToWal(hard_);
+    absl::Status status = wal_.Append(&hard, {});
+    if (status.ok()) status = wal_.Sync();
+    // On a full disk the next job writes the index.
+    if (!absl::IsResourceExhausted(status)) Check(status);
+  });
+}
+
 void LogWriter::Finish(absl::AnyInvocable<void()> done) {
   executor_.Post([this, done = std::move(done)]() mutable {
     log_role_.AssertHeld();

@@ -62,6 +62,8 @@ class LogWriter {
   void Checkpoint(raft::SnapshotMeta marker);
   // As wal::Wal::Abandon.
   void Abandon(uint64_t sequence);
+  // Writes and syncs a commit index that no job has brought. REQUIRES: the entries up to it are durable.
+  void SaveCommit(raft::Index commit);
   // For an orderly stop: writes the last hard state and syncs. `done` runs on the log executor.
   void Finish(absl::AnyInvocable<void()> done);
 

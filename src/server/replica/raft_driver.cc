@@ -21,6 +21,8 @@ constexpr size_t kProposeChunk = 128;
 constexpr base::Nanos kRefusalLogInterval = std::chrono::seconds(1);
 // Between two log lines about late heartbeats: on a slow disk every one may be late.
 constexpr base::Nanos kHeartbeatLogInterval = std::chrono::seconds(1);
+// A commit index that no write has taken to disk gets a write of its own after so many ticks.
+constexpr int kIdleTicksBeforeSave = 5;
 
 std::string RoundToken(uint64_t round) {
   std::string token;
@@ -42,6 +44,8 @@ RaftDriver::RaftDriver(const raft::Config& config, std::unique_ptr<raft::MemoryL
       consensus_role_(parts.consensus),
       log_(std::move(log)),
       core_(std::make_unique<raft::RaftCore>(config, log_.get(), base::Random(seed), options.trace)),
+      absent_voter_(*core_, *log_, options.tick * config.election_ticks),
+      held_(2 * options.tick * config.election_ticks, config.max_uncommitted_bytes),
       lost_log_(options.tick * config.election_ticks),
       inbox_(parts.consensus, [this] { ProcessInbox(); }) {
   // Rounds start at a random number: a late answer to a round from before a restart must not match one of
@@ -123,8 +127,11 @@ void RaftDriver::OnPersisted(const raft::Persisted& ack) {
 
 void RaftDriver::ProposeConfChange(raft::ConfChange change,
                                    absl::AnyInvocable<void(raft::ProposeResult)> done) {
-  Run([change = std::move(change), done = std::move(done)](raft::RaftCore& core) mutable {
-    done(core.ProposeConfChange(change));
+  Run([this, change = std::move(change), done = std::move(done)](raft::RaftCore& core) mutable {
+    consensus_role_.AssertHeld();
+    UpdateAbsentVoter();
+    done(absent_voter_.Allows(change) ? core.ProposeConfChange(change)
+                                      : raft::ProposeResult::kConfChangePending);
   });
 }
 
@@ -160,6 +167,10 @@ void RaftDriver::Campaign() {
   Run([](raft::RaftCore& core) { core.Campaign(); });
 }
 
+void RaftDriver::ExpectSecondVoter(raft::NodeId voter) {
+  if (absent_voter_.Expect(voter)) Run([](raft::RaftCore&) {});
+}
+
 void RaftDriver::GetStatus(absl::AnyInvocable<void(raft::Status)> done) {
   Run([done = std::move(done)](raft::RaftCore& core) mutable { done(core.GetStatus()); });
 }
@@ -180,8 +191,10 @@ void RaftDriver::OnApplied(raft::Index index) {
 }
 
 void RaftDriver::SetMembership(raft::Index index, raft::ConfState membership, base::Task done) {
-  Run([index, membership = std::move(membership), done = std::move(done)](raft::RaftCore& core) mutable {
+  Run([this, index, membership = std::move(membership),
+       done = std::move(done)](raft::RaftCore& core) mutable {
     core.SetMembership(index, std::move(membership));
+    absent_voter_.OnMembership(index);
     done();
   });
 }
@@ -215,6 +228,8 @@ void RaftDriver::OnTick() {
   NoteLateHeartbeat(now);
   HandOverIfLogStalls(now);
   DropExpired(now);
+  held_.DropExpired(now);
+  SaveCommitIfIdle();
   // A round without an answer is repeated: a message was lost, or the leader. The new round starts after all
   // waiting reads, so it serves them too.
   if (!reads_in_round_.empty() &&
@@ -243,12 +258,15 @@ void RaftDriver::ProcessInbox() {
     TrimLog();
   }
   for (raft::Message& message : input.messages) StepMessage(std::move(message));
+  if (!held_.empty() && TakesProposals()) {
+    for (raft::Message& message : held_.TakeAll()) StepMessage(std::move(message));
+  }
   for (Task& task : input.tasks) task(*core_);
   std::move(input.proposals.begin(), input.proposals.end(), std::back_inserter(pending_));
   ProposePending();
   std::move(input.reads.begin(), input.reads.end(), std::back_inserter(reads_waiting_));
   StartRead();
-  HandleReadys();
+  UpdateAbsentVoter();
   if (stopped_) {
     for (Read& read : reads_waiting_) read.done(Error::kStopped, 0);
     for (Read& read : reads_in_round_) read.done(Error::kStopped, 0);
@@ -257,7 +275,33 @@ void RaftDriver::ProcessInbox() {
   }
 }
 
+// Also handles all Readys: AbsentVoter reads the log, which has new entries only after their Ready.
+void RaftDriver::UpdateAbsentVoter() {
+  HandleReadys();
+  if (!absent_voter_.Update(consensus_.clock())) return;
+  CampaignIfAlone();
+  HandleReadys();
+}
+
+// A member that restarts without a quorum knows only the commit index on its disk. Its backup would lack the last
+// write before a crash, however long ago that was.
+void RaftDriver::SaveCommitIfIdle() {
+  if (!unwritten_hard_ || !unacked_.empty() || idle_ticks_ > kIdleTicksBeforeSave) return;
+  if (++idle_ticks_ > kIdleTicksBeforeSave) writer_.SaveCommit(unwritten_hard_->commit);
+}
+
+bool RaftDriver::TakesProposals() const {
+  return core_->leader() != raft::kNoNode && core_->transferee() == raft::kNoNode;
+}
+
 void RaftDriver::StepMessage(raft::Message message) {
+  if (message.type == raft::MessageType::kProp && !TakesProposals()) {
+    return held_.Add(std::move(message), consensus_.clock().Monotonic());
+  }
+  if (!absent_voter_.OnMessage(message, consensus_.clock())) return;
+  if (message.type == raft::MessageType::kTimeoutNow) transferred_term_ = message.term + 1;
+  // Only the vote requests of a transfer have a context.
+  if (message.type == raft::MessageType::kVote && !message.context.empty()) transferred_term_ = message.term;
   const raft::NodeId from = message.from;
   const raft::MessageType type = message.type;
   const raft::Term term = message.term;
@@ -386,6 +430,7 @@ void RaftDriver::HandleReady(raft::Ready ready) {
   // A new commit index alone causes no write: the next write includes it, and after a restart the leader
   // sends it again.
   if (ready.hard) unwritten_hard_ = ready.hard;
+  if (ready.hard || !ready.append.empty()) idle_ticks_ = 0;
   bool write = ready.must_sync || ready.snapshot != nullptr || !ready.append.empty();
   if (write) {
     LogWriter::Job job;

@@ -31,7 +31,9 @@
 #include "raft/memory_log.h"
 #include "raft/raft_core.h"
 #include "server/errors/error.h"
+#include "server/replica/absent_voter.h"
 #include "server/replica/commit_sink.h"
+#include "server/replica/held_proposals.h"
 #include "server/replica/inbox.h"
 #include "server/replica/lost_log_watch.h"
 #include "server/replica/raft_transport.h"
@@ -115,6 +117,8 @@ class RaftDriver {
   void SupportRepair(raft::NodeId id, bool send_snapshot);
   void TransferLeadership(raft::NodeId to, absl::AnyInvocable<void(raft::TransferResult)> done);
   void Campaign();
+  // As AbsentVoter::Expect.
+  void ExpectSecondVoter(raft::NodeId voter);
 
   // From the log writer: everything up to this Ready is durable. As for Step, the caller holds no lock.
   void OnPersisted(const raft::Persisted& ack);
@@ -131,6 +135,8 @@ class RaftDriver {
   bool is_leader() const { return role_.load(std::memory_order_acquire) == raft::Role::kLeader; }
   raft::Term term() const { return term_.load(std::memory_order_acquire); }
   raft::Index commit() const { return commit_.load(std::memory_order_acquire); }
+  // The latest term that is known to have begun with a transfer of the leadership.
+  raft::Term transferred_term() const { return transferred_term_.load(std::memory_order_acquire); }
   // Bytes of proposals that the core has not taken yet.
   size_t pending_bytes() const { return pending_bytes_.load(std::memory_order_relaxed); }
   // When the leader was lost; nothing while there is one.
@@ -203,6 +209,9 @@ class RaftDriver {
   void StartRead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void FinishReads(const std::vector<raft::ReadState>& reads) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void StepMessage(raft::Message message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  void SaveCommitIfIdle() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  bool TakesProposals() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  void UpdateAbsentVoter() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void HandleReadys() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void HandleReady(raft::Ready ready) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void Acknowledge(const raft::Persisted& ack) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
@@ -227,6 +236,8 @@ class RaftDriver {
   base::ThreadRole consensus_role_;
   std::unique_ptr<raft::MemoryLog> log_ ABSL_GUARDED_BY(consensus_role_);
   std::unique_ptr<raft::RaftCore> core_ ABSL_GUARDED_BY(consensus_role_);
+  AbsentVoter absent_voter_;
+  HeldProposals held_ ABSL_GUARDED_BY(consensus_role_);
   std::vector<PendingProposal> pending_ ABSL_GUARDED_BY(consensus_role_);
   std::vector<Read> reads_waiting_ ABSL_GUARDED_BY(consensus_role_);   // for the next round to the quorum
   std::vector<Read> reads_in_round_ ABSL_GUARDED_BY(consensus_role_);  // for the answer to round_
@@ -234,6 +245,7 @@ class RaftDriver {
   base::Nanos round_started_ ABSL_GUARDED_BY(consensus_role_){0};
   std::vector<UnackedReady> unacked_ ABSL_GUARDED_BY(consensus_role_);  // in order
   std::optional<raft::HardState> unwritten_hard_ ABSL_GUARDED_BY(consensus_role_);
+  int idle_ticks_ ABSL_GUARDED_BY(consensus_role_) = 0;  // since the commit index or the log has changed
   // Installed by the core, and not durable in the log yet; with the number of the Ready.
   std::deque<std::pair<uint64_t, std::shared_ptr<const raft::Snapshot>>> unwritten_snapshots_
       ABSL_GUARDED_BY(consensus_role_);
@@ -259,6 +271,7 @@ class RaftDriver {
   std::atomic<raft::NodeId> leader_{0};
   std::atomic<raft::Role> role_{raft::Role::kFollower};
   std::atomic<raft::Term> term_{0};
+  std::atomic<raft::Term> transferred_term_{0};
   std::atomic<raft::Index> commit_{0};
   std::atomic<raft::Index> last_index_{0};
   std::atomic<raft::Index> applied_{0};

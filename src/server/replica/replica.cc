@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "base/log.h"
 #include "base/mutant.h"
@@ -253,13 +254,18 @@ void Replica::AwaitTransfer(uint64_t target, base::Nanos deadline, absl::AnyInvo
 
 uint64_t Replica::SuccessorOf(uint64_t leader) const {
   uint64_t best = 0;
-  base::Nanos longest = base::Nanos::max();
+  std::pair<bool, base::Nanos> best_rank{true, base::Nanos::max()};
+  const std::vector<RaftDriver::Lag> lags = driver_.Lags();
   const std::shared_ptr<const ClusterView> view = cluster_.View();
   for (const auto& [id, member] : view->members) {
     if (id == leader || member.is_learner) continue;
     const std::optional<base::Nanos> since = id == member_id() ? base::Nanos(0) : transport_.ActiveSince(id);
-    if (since && *since < longest) {
-      longest = *since;
+    if (!since) continue;
+    const bool behind = std::any_of(lags.begin(), lags.end(), [this, voter = id](const RaftDriver::Lag& lag) {
+      return lag.follower == voter && (lag.time > 2 * options_.driver.tick || lag.entries > kMaxApplyGap);
+    });
+    if (const std::pair<bool, base::Nanos> rank{behind, *since}; rank < best_rank) {
+      best_rank = rank;
       best = id;
     }
   }
@@ -294,16 +300,22 @@ void Replica::OnApplied(const Applier::Applied& applied) {
 // After the first entry of a new term no entry of an earlier term can follow. So requests that were given to
 // earlier leaders, and are not applied yet, are lost. The one exception is a request that an earlier leader
 // passes on to the new one. It gets the time of a heartbeat; if it takes longer it may still take effect,
-// which the error allows for.
+// which the error allows for. After a transfer of the leadership that is the rule (HeldProposals), and such
+// requests get the time of two elections.
 void Replica::FailLostProposals(raft::Term applied) {
   if (proposals_.size() == 0) return;
   executors_.background.PostAfter(options_.driver.tick, [this, applied] {
-    const size_t lost = proposals_.FailBefore(applied, Error::kTimeoutDueToLeaderFail);
-    if (lost == 0) return;
-    KVD_PROBE("node/requests given to an earlier leader are lost");
-    KVD_LOG(kWarn, "requests given to an earlier leader have not taken effect", {"count", lost},
-            {"term", applied});
+    if (driver_.transferred_term() != applied) return FailProposalsBefore(applied);
+    executors_.background.PostAfter(2 * ElectionTimeout(), [this, applied] { FailProposalsBefore(applied); });
   });
+}
+
+void Replica::FailProposalsBefore(raft::Term term) {
+  const size_t lost = proposals_.FailBefore(term, Error::kTimeoutDueToLeaderFail);
+  if (lost == 0) return;
+  KVD_PROBE("node/requests given to an earlier leader are lost");
+  KVD_LOG(kWarn, "requests given to an earlier leader have not taken effect", {"count", lost},
+          {"term", term});
 }
 
 }  // namespace kvd::server

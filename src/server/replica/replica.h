@@ -120,7 +120,8 @@ class Replica {
 
   // Errors: kNotLeader, kBadLeaderTransferee, kTimeoutLeaderTransfer.
   void MoveLeader(uint64_t target, absl::AnyInvocable<void(Error)> done);
-  // The voter, other than `leader`, that has been reachable for the longest time; 0 if there is none.
+  // The voter, other than `leader`, that has been reachable for the longest time; 0 if there is none. A leader
+  // prefers the voters that keep up with its log.
   uint64_t SuccessorOf(uint64_t leader) const;
 
   // --- Status. ---
@@ -129,6 +130,8 @@ class Replica {
   RaftDriver::State state() const { return driver_.state(); }
   bool has_leader() const { return driver_.leader() != raft::kNoNode; }
   bool is_leader() const { return driver_.is_leader(); }
+  // Whether this member has connections to a majority of the voters, itself included.
+  bool QuorumReachable() const;
   // Whether the log has been waiting for a sync for longer than an election takes.
   bool log_stalled() const { return writer_.stalled_for() > ElectionTimeout(); }
   uint64_t leader_changes() const { return leader_changes_.load(std::memory_order_relaxed); }
@@ -147,7 +150,6 @@ class Replica {
   base::Nanos ElectionTimeout() const { return options_.driver.tick * options_.core.election_ticks; }
   // Why a request was not answered in time.
   Error TimeoutError() const;
-  bool QuorumReachable() const;
 
   void Submit(RequestField field, std::string_view request, const Caller& caller,
               std::optional<raft::Term> only_in, ApplyCallback done);
@@ -156,6 +158,7 @@ class Replica {
   void OnStateChange(const RaftDriver::State& state);
   void OnApplied(const Applier::Applied& applied);
   void FailLostProposals(raft::Term applied);
+  void FailProposalsBefore(raft::Term term);
 
   const Options options_;
   const Executors executors_;
