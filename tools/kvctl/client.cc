@@ -201,11 +201,21 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Client::Connect(absl::Time deadli
   }
 }
 
+bool SaysNoLeader(const grpc::Status& status) {
+  return status.error_message() == "etcdserver: no leader";
+}
+
 grpc::Status Client::Repeat(Retry retry, absl::Time deadline, Attempt attempt) {
+  size_t without_leader = 0;
   while (true) {
     const absl::StatusOr<std::shared_ptr<grpc::Channel>> channel = Connect(deadline);
     if (!channel.ok()) return ToGrpc(channel.status());
     grpc::Status status = attempt(*channel);
+    // A member says this only of a request that has had no effect, so a write can go to the next endpoint.
+    if (retry != Retry::kRead && SaysNoLeader(status) && ++without_leader < endpoints_.size()) {
+      Skip();
+      continue;
+    }
     if (status.error_code() != grpc::StatusCode::UNAVAILABLE || retry != Retry::kRead ||
         absl::Now() + kRetryPause >= deadline) {
       return status;

@@ -111,6 +111,9 @@ class Client {
   std::string login_error_;
 };
 
+// Whether the member has refused the call because it knows no leader.
+bool SaysNoLeader(const grpc::Status& status);
+
 // The error of a call that was not made, because Client::Connect failed with `unconnected`.
 grpc::Status ToGrpc(const absl::Status& unconnected);
 // Why an endpoint could not be reached, from the error of a call to it: "Connection refused", "no answer".

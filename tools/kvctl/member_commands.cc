@@ -142,6 +142,7 @@ class MemberListCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags.String("consistency", &consistency_, "linearizable (l) or serializable (s)");
+    flags_ = &flags;
   }
 
   Exit Run(Session& session, const std::vector<std::string>&) override {
@@ -151,13 +152,18 @@ class MemberListCommand final : public Command {
     etcdserverpb::MemberListRequest request;
     request.set_linearizable(consistency_ == "l");
     etcdserverpb::MemberListResponse response;
-    const grpc::Status status =
-        session.client().Call(&Cluster::Stub::MemberList, request, &response, Retry::kRead);
+    grpc::Status status = session.client().Call(&Cluster::Stub::MemberList, request, &response, Retry::kRead);
+    if (SaysNoLeader(status) && !flags_->Changed("consistency")) {
+      session.err() << "Warning: the member has no quorum; its list of members may be out of date\n";
+      request.set_linearizable(false);
+      status = session.client().Call(&Cluster::Stub::MemberList, request, &response, Retry::kRead);
+    }
     return status.ok() ? session.printer().MemberList(response) : FailedCall(status);
   }
 
  private:
   std::string consistency_ = "l";
+  const FlagSet* flags_ = nullptr;
 };
 
 }  // namespace

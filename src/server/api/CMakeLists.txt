@@ -2,6 +2,7 @@ kvd_part(server api
   SOURCES
     auth_service.cc
     call_helpers.cc
+    call_wait.cc
     cluster_service.cc
     downgrade.cc
     election_service.cc
@@ -16,8 +17,8 @@ kvd_part(server api
     recipe.cc
     services.cc
     snapshot_stream.cc
-    token_wait.cc
     usage_service.cc
     watch_service.cc
+    without_quorum.cc
   DEPS kvd_server_gate kvd_net kvd_proto
   PRIVATE_DEPS kvd_storage kvd_server_audit kvd_server_usage kvd_server_config absl::strings)

@@ -110,6 +110,7 @@ void AuthService::Authenticate(const net::UnaryCall& call) {
   if (!Parse(call.request(), &request)) return FailMalformed(call);
   Caller caller;
   if (!Admit(gate_, call, &caller)) return;
+  if (gate_.phase() != Gate::Phase::kServing) return logins_.LogIn(request.name(), request.password(), call);
   gate_.LinearizableRead([this, call, request = std::move(request)](Error error) mutable {
     if (error != Error::kOk) return Fail(call, error);
     auto log_in = [this, call, request = std::move(request)] {

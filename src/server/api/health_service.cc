@@ -5,12 +5,15 @@
 #include <utility>
 
 #include "net/method_table.h"
+#include "server/api/call_helpers.h"
+#include "server/api/lasting_streams.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr uint64_t kServing = 1;
+constexpr uint64_t kNotServing = 2;
 constexpr uint64_t kServiceUnknown = 3;
 
 std::string HealthResponse(uint64_t status) {
@@ -30,28 +33,31 @@ bool HasStatus(std::string_view request) {
 }
 
 // A watch of the status, which never changes.
-class HealthWatch final : public net::StreamHandler {
+class HealthWatch final : public net::StreamHandler, public LastingStreams::Stream {
  public:
   explicit HealthWatch(std::shared_ptr<net::StreamCall> call) : call_(std::move(call)) {}
   void OnMessage(std::string_view) override {}
   void OnHalfClose() override {}
-  void OnClosed() override { call_.reset(); }
+  void OnClosed() override {}
+  void OnStop() override { Finish(*call_, Error::kStopped); }
 
  private:
-  std::shared_ptr<net::StreamCall> call_;
+  const std::shared_ptr<net::StreamCall> call_;
 };
 
 }  // namespace
 
 void HealthService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/grpc.health.v1.Health/Check", [](const net::UnaryCall& call) {
+  methods.AddUnary("/grpc.health.v1.Health/Check", [this](const net::UnaryCall& call) {
     if (!HasStatus(call.request())) return call.Fail(net::StatusCode::kNotFound, "unknown service");
-    call.Reply(HealthResponse(kServing));
+    call.Reply(HealthResponse(gate_.phase() == Gate::Phase::kServing ? kServing : kNotServing));
   });
   methods.AddServerStream("/grpc.health.v1.Health/Watch",
-                          [](std::string_view request, std::shared_ptr<net::StreamCall> call) {
+                          [this](std::string_view request, std::shared_ptr<net::StreamCall> call) {
                             call->Write(HealthResponse(HasStatus(request) ? kServing : kServiceUnknown));
-                            return std::make_shared<HealthWatch>(call);
+                            auto watch = std::make_shared<HealthWatch>(call);
+                            lasting_.Add(watch);
+                            return watch;
                           });
 }
 

@@ -1,5 +1,6 @@
 #include "server/api/lease_service.h"
 
+#include <chrono>
 #include <deque>
 #include <utility>
 #include <vector>
@@ -7,6 +8,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "net/method_table.h"
 #include "server/api/call_helpers.h"
+#include "server/api/lasting_streams.h"
 #include "server/api/leader_guard.h"
 
 namespace kvd::server {
@@ -14,6 +16,7 @@ namespace {
 
 // One LeaseKeepAlive stream. Renewals are answered in the order in which they were requested.
 class KeepAliveHandler final : public net::StreamHandler,
+                               public LastingStreams::Stream,
                                public std::enable_shared_from_this<KeepAliveHandler> {
  public:
   KeepAliveHandler(Gate& gate, std::shared_ptr<net::StreamCall> call) : gate_(gate), call_(std::move(call)) {}
@@ -30,8 +33,16 @@ class KeepAliveHandler final : public net::StreamHandler,
     if (waiting_.empty()) call_->Finish(net::StatusCode::kOk, "");
   }
   void OnClosed() override { closed_ = true; }
+  // Some clients open a stream for each renewal. Theirs is served before the stream ends.
+  void OnStop() override {
+    call_->executor().PostAfter(kLastRenewalTime, [self = shared_from_this()] {
+      self->stopping_ = true;
+      if (!self->closed_ && self->waiting_.empty()) Finish(*self->call_, Error::kStopped);
+    });
+  }
 
  private:
+  static constexpr base::Nanos kLastRenewalTime = std::chrono::milliseconds(100);
   static constexpr size_t kMaxWaiting = 1024;
 
   void RenewFirst() {
@@ -49,6 +60,7 @@ class KeepAliveHandler final : public net::StreamHandler,
     AppendInt64Field(body, 3, error == Error::kOk ? ttl_s : 0);
     call_->Write(WithHeader(gate_.Header(gate_.keys().current_revision()), std::move(body)));
     waiting_.pop_front();
+    if (stopping_ && !half_closed_) return Finish(*call_, Error::kStopped);
     if (!waiting_.empty()) {
       if (waiting_.size() == kMaxWaiting / 2) call_->ResumeReading();
       RenewFirst();
@@ -61,6 +73,7 @@ class KeepAliveHandler final : public net::StreamHandler,
   std::shared_ptr<net::StreamCall> call_;
   std::deque<int64_t> waiting_;  // the first is being renewed
   bool half_closed_ = false;
+  bool stopping_ = false;
   bool closed_ = false;
 };
 
@@ -145,7 +158,9 @@ std::shared_ptr<net::StreamHandler> LeaseService::KeepAlive(const std::shared_pt
   Caller caller;
   if (!Admit(gate_, *call, &caller)) return nullptr;
   leader_guard_.Add(call);
-  return std::make_shared<KeepAliveHandler>(gate_, call);
+  auto handler = std::make_shared<KeepAliveHandler>(gate_, call);
+  lasting_.Add(handler);
+  return handler;
 }
 
 }  // namespace kvd::server

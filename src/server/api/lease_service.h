@@ -1,6 +1,6 @@
 // etcdserverpb.Lease.
 //
-// Threads: see server/api/services.h. Ownership: borrows the gate and the guard.
+// Threads: see server/api/services.h. Ownership: borrows what the constructor takes.
 #pragma once
 
 #include <memory>
@@ -14,11 +14,13 @@ class MethodTable;
 
 namespace kvd::server {
 
+class LastingStreams;
 class LeaderGuard;
 
 class LeaseService {
  public:
-  LeaseService(Gate& gate, LeaderGuard& leader_guard) : gate_(gate), leader_guard_(leader_guard) {}
+  LeaseService(Gate& gate, LeaderGuard& leader_guard, LastingStreams& lasting)
+      : gate_(gate), leader_guard_(leader_guard), lasting_(lasting) {}
 
   void Register(net::MethodTable& methods);
 
@@ -31,6 +33,7 @@ class LeaseService {
 
   Gate& gate_;
   LeaderGuard& leader_guard_;
+  LastingStreams& lasting_;
 };
 
 }  // namespace kvd::server

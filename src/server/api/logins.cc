@@ -110,6 +110,7 @@ void Logins::Sign(const std::shared_ptr<Login>& login) {
 
 void Logins::Enter(const std::shared_ptr<Login>& login) {
   if (gate_.jwt() != nullptr) return Sign(login);
+  if (gate_.phase() != Gate::Phase::kServing) return EnterLocally(login);
   etcdserverpb::InternalAuthenticateRequest request;
   request.set_name(login->user);
   request.set_simple_token(NewTokenPrefix());
@@ -124,6 +125,15 @@ void Logins::Enter(const std::shared_ptr<Login>& login) {
                   Remember(*login, response.token());
                   End(*login, response.token());
                 });
+}
+
+// Without a quorum there is no entry, so only this member knows the token.
+void Logins::EnterLocally(const std::shared_ptr<Login>& login) {
+  const std::string token = SimpleTokens::Name(NewTokenPrefix(), /*index=*/1);
+  gate_.auth().tokens().Add(token, login->user, queue_.clock().Monotonic());
+  // A change of the password that was applied before this token was added has not removed it.
+  if (gate_.auth().revision() != login->stored.revision) return Check(login);
+  End(*login, token);
 }
 
 void Logins::Remember(const Login& login, const std::string& token) {

@@ -32,8 +32,8 @@ class Logins {
   Logins(Gate& gate, PasswordQueue& queue, uint64_t (*random)());
 
   // Answers the call with an AuthenticateResponse. What the cluster had committed before the call must have
-  // been applied here. Errors: kAuthNotEnabled, kAuthFailed, kUserWithoutPassword, kTooManyRequests, and those
-  // of Gate::Propose.
+  // been applied here, unless the member has no quorum. Errors: kAuthNotEnabled, kAuthFailed,
+  // kUserWithoutPassword, kTooManyRequests, and those of Gate::Propose.
   void LogIn(const std::string& user, const std::string& password, net::UnaryCall call);
 
  private:
@@ -51,6 +51,7 @@ class Logins {
   // Whether no client waits for the login any more. It then ends here.
   bool IsAbandoned(const Login& login);
   void Enter(const std::shared_ptr<Login>& login);
+  void EnterLocally(const std::shared_ptr<Login>& login);
   void Sign(const std::shared_ptr<Login>& login);
   void Remember(const Login& login, const std::string& token);
   void End(Login& login, const ErrorOr<std::string>& token);

@@ -4,15 +4,16 @@
 
 #include "net/method_table.h"
 #include "server/api/auth_service.h"
+#include "server/api/call_wait.h"
 #include "server/api/cluster_service.h"
 #include "server/api/election_service.h"
 #include "server/api/health_service.h"
 #include "server/api/kv_service.h"
+#include "server/api/lasting_streams.h"
 #include "server/api/leader_guard.h"
 #include "server/api/lease_service.h"
 #include "server/api/lock_service.h"
 #include "server/api/maintenance_service.h"
-#include "server/api/token_wait.h"
 #include "server/api/usage_service.h"
 #include "server/api/watch_service.h"
 #include "server/usage/usage_meter.h"
@@ -23,6 +24,7 @@ struct Services::All {
   Gate& gate;
   std::shared_ptr<LeaderGuard> leader_guard;
   std::unique_ptr<UsageMeter> meter;
+  std::unique_ptr<LastingStreams> lasting;
   KvService kv;
   WatchService watch;
   LeaseService lease;
@@ -33,19 +35,22 @@ struct Services::All {
   ElectionService election;
   HealthService health;
   UsageService usage;
-  net::MethodTable methods = {};  // without the wait for tokens
+  net::MethodTable methods = {};  // without the waits of call_wait.h
 };
 
 Services::Services(Gate& gate, const ServiceExecutors& executors, const ServiceOptions& options) {
   auto guard = std::make_shared<LeaderGuard>(gate, executors.background);
   auto meter = std::make_unique<UsageMeter>(gate, executors.background.clock());
   UsageMeter& calls = *meter;
-  all_.reset(new All{gate, guard, std::move(meter),
+  auto lasting = std::make_unique<LastingStreams>();
+  LastingStreams& streams = *lasting;
+  all_.reset(new All{gate, guard, std::move(meter), std::move(lasting),
                      KvService(gate, executors.lists, options.max_txn_ops, options.max_request_bytes),
-                     WatchService(gate, *guard, calls), LeaseService(gate, *guard), ClusterService(gate),
-                     MaintenanceService(gate, executors.lists),
+                     WatchService(gate, *guard, calls), LeaseService(gate, *guard, streams),
+                     ClusterService(gate), MaintenanceService(gate, executors.lists),
                      AuthService(gate, executors.passwords, options.bcrypt_cost, options.random),
-                     LockService(gate), ElectionService(gate), HealthService(), UsageService(gate, calls)});
+                     LockService(gate), ElectionService(gate), HealthService(gate, streams),
+                     UsageService(gate, calls)});
 }
 
 Services::~Services() = default;
@@ -61,7 +66,7 @@ void Services::Register(net::MethodTable& methods) {
   all_->election.Register(all_->methods);
   all_->health.Register(all_->methods);
   all_->usage.Register(all_->methods);
-  AddWithTokenWait(all_->gate, all_->methods, methods);
+  AddWithWait(all_->gate, all_->methods, methods);
   methods.ReportCalls([&meter = *all_->meter](const net::FinishedCall& call) { meter.Add(call); });
   all_->leader_guard->Start();
 }
@@ -72,6 +77,7 @@ void Services::RecordWatchesIn(AuditLog& log) {
 
 void Services::Shutdown() {
   all_->leader_guard->Stop();
+  all_->lasting->Stop();
 }
 
 }  // namespace kvd::server

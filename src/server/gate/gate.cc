@@ -21,6 +21,9 @@ constexpr std::string_view kToken = "token";
 constexpr std::string_view kAuthorization = "authorization";
 constexpr std::string_view kBearer = "Bearer ";
 
+// An election takes this many election timeouts at most, if it needs no second round.
+constexpr int kTimeoutsPerElection = 2;
+
 // What a lease adds to the database, for the quota (ETCD: server/etcdserver/quota.go, leaseOverhead).
 constexpr uint64_t kLeaseBytes = 64;
 // No request adds more to the database than this for each of its own bytes: a key costs 256 bytes and itself.
@@ -57,18 +60,26 @@ Gate::Gate(Node& node, GateOptions options)
       cluster_(*this, node),
       maintenance_(*this, node) {}
 
+bool Gate::HasAppliedWholeLog() const {
+  return node_.replica().applier().applied_index() >= node_.replica().state().last_index;
+}
+
 Error Gate::Admit(Learner learner) const {
+  return phase() == Phase::kServing ? CheckLearner(learner) : Error::kNoLeader;
+}
+
+Error Gate::CheckLearner(Learner learner) const {
   const bool refused = node_.own_membership().is_learner() && learner == Learner::kRefuse;
   return refused ? Error::kNotSupportedForLearner : Error::kOk;
 }
 
 Error Gate::Admit(const net::CallContext& call, Learner learner, Caller* caller,
                   ClientVersions::Kind kind) const {
-  if (Error refused = Admit(learner); refused != Error::kOk) return refused;
+  if (Error refused = CheckLearner(learner); refused != Error::kOk) return refused;
   const std::string_view version = call.metadata(kClientVersion).value_or(std::string_view());
   if (!base::IsUtf8(version)) return Error::kInvalidClientApiVersion;
   client_versions_.Count(kind, version);
-  if (AsksForLeader(call) && !node_.replica().has_leader()) return Error::kNoLeader;
+  if (AsksForLeader(call) && LacksLeader()) return Error::kNoLeader;
   if (caller != nullptr) *caller = CallerOf(call);
   return Error::kOk;
 }
@@ -179,6 +190,18 @@ base::Nanos Gate::election_timeout() const {
 base::Nanos Gate::time_without_leader() const {
   const std::optional<base::Nanos> since = node_.replica().driver().no_leader_since();
   return since ? node_.background().clock().Monotonic() - *since : base::Nanos(0);
+}
+
+bool Gate::AwaitsElection() const {
+  return !node_.replica().has_leader() && !LacksLeader();
+}
+
+bool Gate::HasQuorum() const {
+  return phase() == Phase::kServing && !LacksLeader() && node_.replica().QuorumReachable();
+}
+
+bool Gate::LacksLeader() const {
+  return time_without_leader() >= kTimeoutsPerElection * election_timeout();
 }
 
 }  // namespace kvd::server

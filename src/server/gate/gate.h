@@ -14,6 +14,7 @@
 // before the function returns. It must not block. Ownership: borrows the node, which outlives the gate.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <string_view>
 
@@ -55,14 +56,26 @@ class Gate {
 
   // --- Who makes a request, and whether this member serves it now. ---
 
+  // How far the member has got since its start (decision 30).
+  enum class Phase {
+    kStarting,       // it has yet to catch up with a leader: calls wait
+    kWithoutQuorum,  // it has found no leader: it serves its status and backups, and refuses the rest
+    kServing,        // the initial value, for owners that call the gate only when the member is ready
+  };
+  Phase phase() const { return phase_.load(std::memory_order_acquire); }
+  void set_phase(Phase next) { phase_.store(next, std::memory_order_release); }
+  // Whether every entry of the log is applied. The member then cannot have served newer data before its restart.
+  bool HasAppliedWholeLog() const;
+
   // Whether a member that does not vote yet serves the call.
   enum class Learner { kRefuse, kServe };
-  // Errors: kNotSupportedForLearner, kInvalidClientApiVersion, and kNoLeader for a call that asks for a leader.
+  // Errors: kNotSupportedForLearner, kInvalidClientApiVersion, and kNoLeader for a call that asks for a leader
+  // while LacksLeader.
   // An invalid token is no error here: the caller then has no permission for anything. `caller` is null for
   // reads, whose caller is looked up when they are made.
   Error Admit(const net::CallContext& call, Learner learner, Caller* caller,
               ClientVersions::Kind kind = ClientVersions::Kind::kUnary) const;
-  // For requests that carry no gRPC metadata. Errors: kNotSupportedForLearner.
+  // For requests that carry no gRPC metadata. Errors: kNotSupportedForLearner; kNoLeader before Phase::kServing.
   Error Admit(Learner learner) const;
   // Whether the client wants to be served only while there is a leader.
   static bool AsksForLeader(const net::CallContext& call);
@@ -111,16 +124,24 @@ class Gate {
   base::Nanos election_timeout() const;
   // How long this member has known no leader; 0 while it knows one.
   base::Nanos time_without_leader() const;
+  // Whether the leader was lost so recently that an election may be under way.
+  bool AwaitsElection() const;
+  // Whether there is no leader, and the time for an election has passed.
+  bool LacksLeader() const;
+  // Whether requests can be expected to succeed: the member is ready, reaches a quorum, and does not lack a leader.
+  bool HasQuorum() const;
 
   // For the metrics: the requests that Admit has seen.
   const ClientVersions& client_versions() const { return client_versions_; }
 
  private:
+  Error CheckLearner(Learner learner) const;
   Error CheckBeforeLog(const Caller& caller, RequestField field, std::string_view request) const;
   bool HasRoomFor(RequestField field, std::string_view request) const;
 
   Node& node_;
   const GateOptions options_;
+  std::atomic<Phase> phase_{Phase::kServing};
   mutable ClientVersions client_versions_;
   KeyGate keys_;
   LeaseGate leases_;

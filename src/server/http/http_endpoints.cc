@@ -175,6 +175,10 @@ void HttpEndpoints::CheckSerializable(Verdict done) {
 }
 
 void HttpEndpoints::CheckLinearizable(Verdict done) {
+  if (gate_.phase() != Gate::Phase::kServing) {
+    const bool has_leader = gate_.maintenance().Health().has_leader;
+    return done(std::string(has_leader ? "the member is catching up" : ErrorText(Error::kNoLeader)));
+  }
   gate_.LinearizableRead(
       [done = std::move(done)](Error error) mutable { done(std::string(ErrorText(error))); });
 }

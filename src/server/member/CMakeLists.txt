@@ -17,6 +17,7 @@ kvd_part(server member
     part_options.cc
     path_checks.cc
     peer_metrics.cc
+    quorum_watch.cc
     reserved_ports.cc
     process_restart.cc
     repair_port.cc

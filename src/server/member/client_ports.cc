@@ -18,6 +18,8 @@ namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kClientGrace = std::chrono::milliseconds(500);
+// With the other steps of a stop, this fits into the 10 seconds that `docker stop` allows.
+constexpr base::Nanos kRunningCallsLimit = std::chrono::seconds(5);
 
 ServiceOptions ServiceOptionsOf(const Config& config) {
   return {static_cast<int64_t>(config.max_txn_ops), config.max_request_bytes,
@@ -59,10 +61,15 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
                          MemberThreads& threads)
     : config_(config),
       gate_(gate),
+      other_endpoints_(gate, threads.background.clock()),
       services_(gate, {threads.background, threads.lists, threads.passwords}, ServiceOptionsOf(config)),
       http_(gate, metrics),
       door_(threads.client_io, DoorOptionsOf(config, descriptors.client_connections, memory)),
       metrics_door_(threads.client_io, DoorOptionsOf(config, descriptors.metrics_connections, memory)) {
+  gate.set_phase(Gate::Phase::kStarting);
+  door_.SetGrpcFilter([this](const net::CallContext& call, std::string_view request) {
+    return other_endpoints_.LetsIn(call, request);
+  });
   services_.Register(door_.methods());
   http_.Register(door_);
   http_.RegisterVariables(door_, descriptors.limit);
@@ -119,12 +126,36 @@ void ClientPorts::SendTraces(base::Executor& exporter) {
 }
 
 void ClientPorts::PrepareStop() {
+  door_.Drain();
   services_.Shutdown();
-  if (tracer_ != nullptr) tracer_->Stop();
+}
+
+void ClientPorts::AwaitCalls() {
+  if (door_.AwaitCalls(kClientGrace, [] { return true; })) return;
+  if (door_.AwaitCalls(kRunningCallsLimit - kClientGrace, [this] { return gate_.HasQuorum(); })) return;
+  KVD_LOG(kWarn, "stopping while calls of clients are still running", {"connections", door_.connections()});
+}
+
+void ClientPorts::Open() {
+  if (!std::exchange(opened_, true)) door_.Start();
+}
+
+void ClientPorts::SetWithoutQuorum(bool without_quorum) {
+  base::MutexLock lock(mutex_);
+  if (gate_.phase() == Gate::Phase::kServing) return;
+  gate_.set_phase(without_quorum ? Gate::Phase::kWithoutQuorum : Gate::Phase::kStarting);
+  if (!without_quorum) return;
+  door_.DelayConnections(OtherEndpointsFirst::kConnectionDelay);
+  Open();
 }
 
 void ClientPorts::Serve() {
-  door_.Start();
+  {
+    base::MutexLock lock(mutex_);
+    gate_.set_phase(Gate::Phase::kServing);
+    door_.DelayConnections(base::Nanos(0));
+    Open();
+  }
   for (const Url& url : config_.listen_client_urls) {
     if (url.IsSecure()) {
       KVD_LOG(kInfo, "serving client traffic securely", {"address", url.host});
@@ -137,6 +168,7 @@ void ClientPorts::Serve() {
 }
 
 void ClientPorts::Close() {
+  if (tracer_ != nullptr) tracer_->Stop();
   door_.Shutdown(kClientGrace);
   metrics_door_.Shutdown(base::Nanos(0));
 }

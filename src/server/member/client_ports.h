@@ -1,16 +1,19 @@
 // What a member serves to clients: the gRPC services, the same as JSON, the HTTP endpoints and the metrics page,
 // on the URLs of its settings.
 //
-// Thread-safety: one thread at a time; Serve may come from another thread than the rest. Ownership: borrows
+// Thread-safety: one thread at a time; Serve and SetWithoutQuorum may come from any thread. Ownership: borrows
 // everything that it is given. The node and the executors are stopped between PrepareStop and the destructor.
 #pragma once
 
 #include <memory>
 
+#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
+#include "base/mutex.h"
 #include "net/front_door.h"
 #include "net/tls/tls_context.h"
 #include "server/api/services.h"
+#include "server/api/without_quorum.h"
 #include "server/audit/audit_log.h"
 #include "server/audit/slow_requests.h"
 #include "server/config/config.h"
@@ -45,15 +48,27 @@ class ClientPorts {
   void SendTraces(base::Executor& exporter);
   // Begins to serve clients. After Listen.
   void Serve();
-  // To be called before the node stops, which then ends the watches.
+  // Before Serve: whether to serve what a member without a quorum can (Gate::Phase). The ports stay open when
+  // that ends, and calls wait.
+  void SetWithoutQuorum(bool without_quorum);
+  // Accepts no more connections, asks the clients to leave, and ends all lasting streams except watches. To be
+  // called before the node stops.
   void PrepareStop();
+  // After PrepareStop: waits until the running calls have ended, for five seconds at most; without a quorum, for
+  // half a second.
+  void AwaitCalls();
   const net::MethodTable& methods() const { return methods_; }
   // Closes all ports and connections; calls under way have half a second to end.
   void Close();
 
  private:
+  void Open() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
   const Config& config_;
-  const Gate& gate_;
+  Gate& gate_;
+  base::Mutex mutex_;  // orders the changes of the gate's phase
+  bool opened_ ABSL_GUARDED_BY(mutex_) = false;
+  OtherEndpointsFirst other_endpoints_;
   std::unique_ptr<AuditLog> audit_log_;  // null: --audit-log is not set
   std::unique_ptr<Tracer> tracer_;       // null: --enable-distributed-tracing is not set
   SlowRequests slow_requests_;

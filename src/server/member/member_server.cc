@@ -27,6 +27,7 @@
 #include "server/member/node_metrics.h"
 #include "server/member/part_options.h"
 #include "server/member/peer_metrics.h"
+#include "server/member/quorum_watch.h"
 #include "server/member/self_repair.h"
 #include "server/member/v2_guard.h"
 #include "server/membership/version.h"
@@ -79,6 +80,7 @@ struct MemberServer::Impl {
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
   std::unique_ptr<FileScrub> scrub;      // null if --scrub-interval is 0
   std::once_flag ended;
+  std::atomic<bool> has_ended{false};
   std::atomic<bool> removed{false};  // from the cluster
   bool stopped = false;
 };
@@ -116,6 +118,7 @@ void MemberServer::Impl::MakeScrub() {
 }
 
 void MemberServer::Impl::End(const absl::Status& why) {
+  has_ended = true;
   std::call_once(ended, [&] {
     if (options.on_end) options.on_end(why);
   });
@@ -218,6 +221,7 @@ absl::Status MemberServer::Impl::Start() {
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
   repair->OnStarted(node->cluster(), threads.background);
   node->Start();
+  WatchForQuorum(*node, *gate, *v2_guard, *clients);
   if (backup != nullptr) backup->Start();
   if (scrub != nullptr) scrub->Start();
   compactors = StartAutomaticCompaction(*gate, threads.background,
@@ -234,6 +238,14 @@ bool MemberServer::Impl::Stop() {
   for (const std::shared_ptr<AutoCompactor>& compactor : compactors) compactor->Stop();
   if (clients != nullptr) clients->PrepareStop();
   if (scrub != nullptr) scrub->Stop();
+  // A member that has ended by itself may have wrong data, or cannot commit.
+  if (clients != nullptr && !has_ended) {
+    // After the GOAWAY, so that clients resume their watches at another member.
+    node->watch_hub().Shutdown(absl::StatusCode::kUnavailable, ErrorText(Error::kStopped));
+    clients->AwaitCalls();
+    // The first transfer may have failed, or another member that stops may have chosen this one meanwhile.
+    node->HandOver(kHandOverLimit);
+  }
   if (backup != nullptr) backup->Stop();
   if (node != nullptr) node->Stop();
   if (clients != nullptr) clients->Close();

@@ -63,7 +63,8 @@ class MemberServer {
   };
 
   // Starts the member that `config` describes (REQUIRES: Validate(config) is OK) and returns when it takes
-  // part in its cluster. It serves clients once there is a leader: see on_ready. Errors: the message says
+  // part in its cluster. It serves clients once there is a leader: see on_ready. A member that restarts and finds
+  // no quorum serves its status and backups before that. Errors: the message says
   // what is wrong with the settings, the data directory or the cluster, and what to do; kCancelled.
   // A member with a damaged database first repairs itself (self_repair.h), which waits for the others.
   static absl::StatusOr<std::unique_ptr<MemberServer>> Start(const Config& config, const Options& options);
@@ -74,8 +75,8 @@ class MemberServer {
   // The gRPC methods, for callers in this process, as those of the network have them. Valid until Stop.
   const net::MethodTable& methods() const;
 
-  // Hands leadership over if this member has it, ends all connections and closes the data directory.
-  // Idempotent.
+  // Hands leadership over if this member has it, lets running calls finish for up to five seconds, ends all
+  // connections and closes the data directory. Idempotent.
   //
   // False if the target of --backup-to still blocks a thread of the member after a few seconds, as a
   // directory on a mount that hangs does. All writes are on disk then, but the data directory stays locked.

@@ -95,6 +95,11 @@ void V2Guard::Save(const std::vector<std::string>& paths) {
   }
 }
 
+bool V2Guard::HasAccepted() {
+  base::MutexLock lock(mutex_);
+  return !joining_;
+}
+
 absl::Status V2Guard::CheckCaughtUp(const ClusterView& cluster) {
   base::MutexLock lock(mutex_);
   if (!joining_) return absl::OkStatus();

@@ -47,6 +47,8 @@ class V2Guard {
 
   // The member has caught up. Errors: kFailedPrecondition if it must not serve.
   absl::Status CheckCaughtUp(const ClusterView& cluster);
+  // Whether CheckCaughtUp has accepted the member, in this run or an earlier one.
+  bool HasAccepted();
 
  private:
   void OnData() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -19,6 +19,12 @@ function withoutPermission(error) {
   return {};
 }
 
+// The list of alarms needs a quorum. Without one, the member's health tells of its alarms.
+function withoutQuorum(error) {
+  if (error.message !== "etcdserver: no leader") throw error;
+  return {};
+}
+
 // What is known of one member. Its metrics need no login.
 class Member {
   constructor(id) {
@@ -111,7 +117,7 @@ export class Overview {
     try {
       [list, { alarms = [] }, health] = await Promise.all([
         call("cluster/member/list"),
-        call("maintenance/alarm").catch(withoutPermission),
+        call("maintenance/alarm").catch(withoutPermission).catch(withoutQuorum),
         page("health").then(JSON.parse),
       ]);
     } catch (error) {

@@ -140,8 +140,10 @@ TEST(Gate, CallThatAsksForALeader_IsRefusedWithoutOne) {
   cluster.Kill(1);
   cluster.Kill(2);
   ASSERT_TRUE(cluster.RunUntil([&] { return !cluster.node(0).replica().has_leader(); }));
-  EXPECT_EQ(gate.Admit(*call, Gate::Learner::kRefuse, &caller), Error::kNoLeader);
+  EXPECT_TRUE(gate.AwaitsElection());
   cluster.RunFor(std::chrono::seconds(2));
+  EXPECT_FALSE(gate.AwaitsElection());
+  EXPECT_EQ(gate.Admit(*call, Gate::Learner::kRefuse, &caller), Error::kNoLeader);
   EXPECT_GE(gate.time_without_leader(), std::chrono::seconds(2));
 }
 

@@ -1,12 +1,15 @@
-#include "server/api/token_wait.h"
+#include "server/api/call_wait.h"
 
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "net/method_table.h"
 #include "server/api/call_helpers.h"
+#include "server/api/without_quorum.h"
 #include "server/gate/gate.h"
 
 namespace kvd::server {
@@ -14,14 +17,42 @@ namespace {
 
 using StreamPtr = std::shared_ptr<net::StreamCall>;
 
+constexpr base::Nanos kWaitPoll = std::chrono::milliseconds(20);
+
+enum class NextStep { kBegin, kPoll, kAwaitLogin, kRefuse };
+
+NextStep NextStepOf(const Gate& gate, const net::CallContext& call, std::string_view request) {
+  switch (gate.phase()) {
+    case Gate::Phase::kStarting:
+      return NextStep::kPoll;
+    case Gate::Phase::kWithoutQuorum:
+      return IsServedWithoutQuorum(gate, call.method(), request) ? NextStep::kBegin : NextStep::kRefuse;
+    case Gate::Phase::kServing:
+      break;
+  }
+  if (gate.AwaitsElection() && Gate::AsksForLeader(call)) return NextStep::kPoll;
+  return gate.MustAwaitLogin(call) ? NextStep::kAwaitLogin : NextStep::kBegin;
+}
+
 void StartUnary(Gate& gate, const net::GrpcMethod& method, net::UnaryCall call) {
-  if (!gate.MustAwaitLogin(call.context())) return method.unary(std::move(call));
-  gate.LinearizableRead([&method, call](Error error) {
-    if (error != Error::kOk) return Fail(call, error);
-    call.executor().Post([&method, call] {
-      if (!call.cancelled()) method.unary(call);
-    });
-  });
+  switch (NextStepOf(gate, call.context(), call.request())) {
+    case NextStep::kBegin:
+      return method.unary(std::move(call));
+    case NextStep::kRefuse:
+      return Fail(call, Error::kNoLeader);
+    case NextStep::kPoll:
+      call.executor().PostAfter(kWaitPoll, [&gate, &method, call] {
+        if (!call.cancelled()) StartUnary(gate, method, call);
+      });
+      return;
+    case NextStep::kAwaitLogin:
+      gate.LinearizableRead([&method, call](Error error) {
+        if (error != Error::kOk) return Fail(call, error);
+        call.executor().Post([&method, call] {
+          if (!call.cancelled()) method.unary(call);
+        });
+      });
+  }
 }
 
 // Takes the place of a stream's handler until that can be made.
@@ -32,10 +63,20 @@ class WaitingStream final : public net::StreamHandler, public std::enable_shared
   WaitingStream(StreamPtr call, Begin begin) : call_(std::move(call)), begin_(std::move(begin)) {}
 
   void Await(Gate& gate) {
-    call_->PauseReading();
-    gate.LinearizableRead([self = shared_from_this()](Error error) {
-      self->call_->executor().Post([self, error] { self->Start(error); });
-    });
+    if (closed_) return;
+    switch (NextStepOf(gate, *call_, {})) {
+      case NextStep::kBegin:
+        return Start(Error::kOk);
+      case NextStep::kRefuse:
+        return Start(Error::kNoLeader);
+      case NextStep::kPoll:
+        call_->executor().PostAfter(kWaitPoll, [&gate, self = shared_from_this()] { self->Await(gate); });
+        return;
+      case NextStep::kAwaitLogin:
+        gate.LinearizableRead([self = shared_from_this()](Error error) {
+          self->call_->executor().Post([self, error] { self->Start(error); });
+        });
+    }
   }
   void OnMessage(std::string_view message) override {
     if (handler_ != nullptr) handler_->OnMessage(message);
@@ -72,13 +113,14 @@ class WaitingStream final : public net::StreamHandler, public std::enable_shared
 std::shared_ptr<net::StreamHandler> StartStream(Gate& gate, const StreamPtr& call,
                                                 WaitingStream::Begin begin) {
   auto waiting = std::make_shared<WaitingStream>(call, std::move(begin));
-  waiting->Await(gate);
+  call->PauseReading();
+  call->executor().Post([&gate, waiting] { waiting->Await(gate); });
   return waiting;
 }
 
 }  // namespace
 
-void AddWithTokenWait(Gate& gate, const net::MethodTable& inner, net::MethodTable& methods) {
+void AddWithWait(Gate& gate, const net::MethodTable& inner, net::MethodTable& methods) {
   for (const net::GrpcMethod* method : inner.List()) {
     switch (method->kind) {
       case net::GrpcMethod::Kind::kUnary:
@@ -89,7 +131,8 @@ void AddWithTokenWait(Gate& gate, const net::MethodTable& inner, net::MethodTabl
       case net::GrpcMethod::Kind::kServerStream:
         methods.AddServerStream(
             method->name, [&gate, method](std::string_view request, const StreamPtr& call) {
-              if (!gate.MustAwaitLogin(*call)) return method->server_stream(request, call);
+              if (NextStepOf(gate, *call, {}) == NextStep::kBegin)
+                return method->server_stream(request, call);
               return StartStream(gate, call, [method, request = std::string(request)](const StreamPtr& c) {
                 return method->server_stream(request, c);
               });
@@ -97,7 +140,7 @@ void AddWithTokenWait(Gate& gate, const net::MethodTable& inner, net::MethodTabl
         break;
       case net::GrpcMethod::Kind::kBidi:
         methods.AddBidi(method->name, [&gate, method](const StreamPtr& call) {
-          if (!gate.MustAwaitLogin(*call)) return method->bidi(call);
+          if (NextStepOf(gate, *call, {}) == NextStep::kBegin) return method->bidi(call);
           return StartStream(gate, call, [method](const StreamPtr& c) { return method->bidi(c); });
         });
         break;
