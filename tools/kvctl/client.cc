@@ -207,10 +207,15 @@ bool SaysNoLeader(const grpc::Status& status) {
 
 grpc::Status Client::Repeat(Retry retry, absl::Time deadline, Attempt attempt) {
   size_t without_leader = 0;
+  grpc::Status previous;
   while (true) {
     const absl::StatusOr<std::shared_ptr<grpc::Channel>> channel = Connect(deadline);
     if (!channel.ok()) return ToGrpc(channel.status());
     grpc::Status status = attempt(*channel);
+    // The last attempt of a read may have had too little time to get the same error.
+    const bool late = status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED;
+    if (retry == Retry::kRead && late && SaysNoLeader(previous)) return previous;
+    previous = status;
     // A member says this only of a request that has had no effect, so a write can go to the next endpoint.
     if (retry != Retry::kRead && SaysNoLeader(status) && ++without_leader < endpoints_.size()) {
       Skip();
