@@ -404,6 +404,11 @@ absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions&
   absl::StatusOr<ImportedMembers> members = finder.Members();
   if (!members.ok()) return members.status();
   state.members = *std::move(members);
+  // A restore writes term 1, and nobody has run since. The client URLs that etcdctl 3.4 leaves in the rows are
+  // those of the old cluster, and would say that these members have run.
+  if (log.hard.term <= 1) {
+    for (Member& member : state.members.members) member.client_urls.clear();
+  }
   return state;
 }
 

@@ -78,9 +78,7 @@ absl::StatusOr<std::vector<std::string>> PlanEndOfAlarms(const Config& config, u
   }
   // Last, because no lease is revoked under a CORRUPT alarm.
   if (raised.fenced) {
-    etcdserverpb::LeaseRevokeRequest revoke;
-    revoke.set_id(FenceOf(member_id));
-    entries.push_back(EncodeLogEntry(0, RequestField::kLeaseRevoke, revoke.SerializeAsString()));
+    entries.push_back(EncodeLogEntry(0, RequestField::kLeaseRevoke, FenceRevokeRequest(member_id)));
   }
   return entries;
 }
