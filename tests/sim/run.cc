@@ -15,6 +15,7 @@
 #include "history_checker.h"
 #include "nemesis.h"
 #include "raft_checker.h"
+#include "server/node/digest_check.h"
 #include "server/replica/alarms.h"
 #include "server/replica/fence.h"
 #include "service_phase.h"
@@ -125,7 +126,9 @@ class OneRun {
     for (size_t i = 0; i < cluster_->size(); ++i) {
       if (!cluster_->alive(i)) continue;
       server::Node& node = cluster_->node(i);
-      if (node.alarms().IsRaised(server::AlarmType::kCorrupt) ||
+      const server::DigestCheck::Stats digests = node.digest_check().stats();
+      if (digests.differences > 0 || digests.disputed ||
+          node.alarms().IsRaised(server::AlarmType::kCorrupt) ||
           !server::FenceAlarms(node.lessor(), *node.cluster().View()).empty()) {
         verdict_.Fail("corruption", absl::StrCat("member ", i, " knows of a member whose data differ"));
       }

@@ -49,6 +49,7 @@ constexpr std::string_view kNames[] = {
     "node/compactions compared",
     "node/data compared",
     "node/difference not confirmed",
+    "node/full comparison without cause",
     "node/log replayed",
     "node/loss of committed entries found",
     "node/reads outlive their leader",

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/sites.h"
 #include "base/strings.h"
 #include "server/node/peer_paths.h"
 
@@ -119,7 +120,8 @@ void DigestCheck::Finish(const Round& round) {
       stats_.last_success = parts_.background.clock().Wall();
     }
   }
-  if (differing > 0 && !in_majority) return Confirm(round);
+  if ((differing > 0 && !in_majority) || KVD_BUGGIFY("node/full comparison without cause"))
+    return Confirm(round);
   if (complete) confirmed_for_.clear();
 }
 
