@@ -60,6 +60,9 @@ void Caretaker::Pass() {
   for (Machine& machine : fleet_.machines()) {
     if (const std::optional<Machine::Exit> exit = machine.Reap()) Judge(machine, *exit);
     const Machine::Care& care = machine.care;
+    if (machine.node() != nullptr && machine.node()->member_id() == care.lost_id) {
+      world_.verdict().Fail("old ID", absl::StrCat(machine.name(), " has lost its data and kept its ID"));
+    }
     if (machine.has_process() || care.held || care.to_recover || world_.Now() < care.down_until) continue;
     machine.Start(faults_.DrawObstacle());
   }

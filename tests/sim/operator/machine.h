@@ -32,6 +32,7 @@ class Machine {
     bool to_recover = false;  // it waits for `kvctl member recover`
     bool joining = false;     // it has been added to the cluster, and does not vote yet
     bool differs = false;     // its database is wrong, and the cluster still has time to notice that
+    uint64_t lost_id = 0;     // which it had before its disk was wiped, and must not get again
     base::Nanos down_until{0};
   };
   struct Exit {

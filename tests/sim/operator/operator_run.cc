@@ -27,6 +27,7 @@ RunResult RunWithOperator(uint64_t seed, const RunOptions& options) {
   fleet.ChooseFounding();
   for (Machine& machine : fleet.machines()) machine.care.down_until = UpTo(std::chrono::seconds(1), random);
   if (random.Chance(0.5)) faults.Begin();
+  steps.DisturbFounding();
   caretaker.Settle();
   for (uint64_t left = random.Between(2, 3); left > 0 && !world.verdict().failed(); --left) {
     steps.Prepare();

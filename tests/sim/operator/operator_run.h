@@ -14,6 +14,7 @@
 //   lost write        a linearizable read has each write that its history has acknowledged or begun with
 //   second cluster    a history begins only where the operator has chosen a founding, a restore or a forced cluster
 //   restore           a restore builds the data that clients saw at that revision
+//   old ID            under state `auto`, a wiped member gets a new ID
 //   refused start     a refused start leaves the data directory as it was
 //   false alarm       only a member that the step has damaged, removed or left in a minority exits
 //   no advice         such a member serves again or exits, if its data name a majority of the serving members
@@ -25,7 +26,7 @@
 //   - A disk that is rolled back may hold one of only two copies of a write, or a vote that decides a term. So the
 //     operator first waits until all other members have applied a later write.
 //   - A member cannot refuse the empty disk of a member that it has never seen run. So a step begins only when
-//     each member knows that all have started. A wipe needs no other precaution.
+//     each member knows that all have started. Under state `auto` a founder may be wiped earlier.
 //   - A majority that is wiped under state `new` can found a new cluster, which repeats revisions. Under state
 //     `auto` it must not. The operator never wipes or rolls back all disks.
 //   - A forced cluster lacks the writes that its member had not applied, and repeats their revisions.

@@ -76,10 +76,23 @@ void Steps::TakeOne() {
 }
 
 void Steps::EmptyDisk(Machine& machine) {
+  const uint64_t id = machine.node() == nullptr ? 0 : machine.node()->member_id();
   machine.Kill();
   machine.ReplaceDisk(std::make_unique<MachineDisk>());
-  machine.care = {
-      .suspect = true, .joining = fleet_.is_auto(), .down_until = world_.Now() + UpTo(seconds(1), random_)};
+  machine.care = {.suspect = true,
+                  .joining = fleet_.is_auto(),
+                  .lost_id = fleet_.is_auto() ? id : 0,
+                  .down_until = world_.Now() + UpTo(seconds(1), random_)};
+}
+
+void Steps::DisturbFounding() {
+  if (!fleet_.is_auto() || fleet_.machines().size() == 1 || random_.Chance(0.5)) return;
+  const Machines two = Pick(2);
+  // Until a second founder has a log, nobody can remember a vote of the first.
+  if (!world_.RunUntil([&] { return two[0]->node() != nullptr && two[1]->node() != nullptr; }, seconds(6)))
+    return;
+  world_.Count(Occurrence::kWipeFounder, two[0]->name());
+  EmptyDisk(*two[0]);
 }
 
 void Steps::Wipe() {

@@ -18,6 +18,8 @@ class Steps {
  public:
   Steps(Fleet& fleet, Caretaker& caretaker);
 
+  // Sometimes wipes a founder just after its first start. REQUIRES: no machine has started.
+  void DisturbFounding();
   // Sometimes saves a backup or the copy of a disk for later steps. REQUIRES: the cluster is whole.
   void Prepare();
   // REQUIRES: Prepare was called, and the cluster was whole since.

@@ -15,6 +15,7 @@ namespace kvd::sim {
 enum class Occurrence {
   kWipe,
   kWipeMajority,
+  kWipeFounder,
   kRollBack,
   kRollBackFar,
   kRestoreMinority,
