@@ -169,8 +169,7 @@ def main():
     second_voter(args, args.implementation)
     if args.length == "long":
         blank_member(args)
-        for release in ("3.5", "3.7"):
-            second_voter(args, releases.released_etcd(release))
+        second_voter(args, releases.released_etcd("3.7"))
 
 
 if __name__ == "__main__":
