@@ -56,6 +56,8 @@ class NodeLog final : public LogSource {
         compacted_at_start_(node.store().compact_revision()) {}
 
   std::optional<raft::Term> leads_in() const override {
+    // A stopped node responds to nothing, so the archiver must not begin to write.
+    if (node_.replica().stopped()) return std::nullopt;
     const RaftDriver::State state = node_.replica().driver().state();
     if (state.role != raft::Role::kLeader) return std::nullopt;
     return state.term;

@@ -302,6 +302,7 @@ TEST_F(MemberServerTest, ArchiveThatHangs_DoesNotKeepTheMemberFromStopping) {
   EXPECT_FALSE(running->member->Stop());
   EXPECT_FALSE(Put(config, "key", "other").ok()) << "all other parts have stopped";
   const int writer = open(fifo.c_str(), O_WRONLY | O_CLOEXEC);  // the mount works again
+  std::filesystem::remove(fifo);                                // also for later reads
   close(writer);
   EXPECT_TRUE(running->member->Stop());
   config.backup_to.clear();
