@@ -88,6 +88,12 @@ int64_t Backups::RaiseFor(const File& file) {
                                 archive::ToWallTime(world_.scheduler().clock().Wall()));
 }
 
+bool Backups::ArchiveKnowsLastRestore() {
+  archive::RecoveryPlanner planner(*archive_);
+  const absl::StatusOr<archive::RaiseChoice> choice = archive::ChooseRaise(planner, 0, std::nullopt);
+  return choice.ok() && fleet_.ledger().highest_revision() < choice->highest + archive::kRaiseStep / 2;
+}
+
 std::optional<Backups::Command> Backups::DrawFromArchive(bool at_rest) {
   Command command;
   // While a cluster writes, its newest state differs from one machine to the next.
@@ -101,14 +107,18 @@ std::optional<Backups::Command> Backups::DrawFromArchive(bool at_rest) {
     command.wanted.timeline = planner.AllTimelines()->back().ToString();
     plan = planner.Plan(command.wanted);
   }
-  if (plan.ok()) return command;
+  if (plan.ok()) {
+    command.timeline = plan->directory;
+    return command;
+  }
   world_.Count(Occurrence::kArchiveRefused, plan.status().ToString());
   return std::nullopt;
 }
 
 Backups::Command Backups::Draw(bool for_minority, bool at_rest) {
   std::optional<Command> command;
-  if (fleet_.has_archive() && random_.Chance(0.8)) command = DrawFromArchive(at_rest);
+  if (fleet_.has_archive() && random_.Chance(0.8) && ArchiveKnowsLastRestore())
+    command = DrawFromArchive(at_rest);
   if (!command) {
     const bool again = last_ && last_->file >= 0 && random_.Chance(0.6);
     const int file = again ? last_->file : static_cast<int>(random_.Below(files_.size()));
@@ -125,7 +135,12 @@ Backups::Command Backups::Draw(bool for_minority, bool at_rest) {
 void Backups::Restore(Command& command, Machine& machine) {
   auto disk = std::make_unique<MachineDisk>();
   const server::Config config = machine.Settings();
-  const absl::StatusOr<server::RestoredRevisions> revisions = Build(command, config, *disk);
+  absl::StatusOr<server::RestoredRevisions> revisions = Build(command, config, *disk);
+  // The members that were restored first may have added a second cluster to the archive.
+  if (absl::IsInvalidArgument(revisions.status()) && command.file < 0) {
+    command.wanted.timeline = command.timeline;
+    revisions = Build(command, config, *disk);
+  }
   const absl::StatusOr<StoreState> state =
       revisions.ok() ? StateOnDisk(config, *disk, world_.scheduler()) : revisions.status();
   if (!state.ok()) return world_.verdict().Fail("restore", state.status().ToString());

@@ -23,6 +23,7 @@ class Backups {
     int file = -1;                        // -1: the archive
     int64_t raise = 0;                    // for a file
     server::archive::Wanted wanted = {};  // for the archive
+    std::string timeline = {};            // which the operator names if kvutl asks for one
     int choice = -1;                      // in the ledger; set by the first restore
   };
 
@@ -44,6 +45,7 @@ class Backups {
   };
 
   std::optional<Command> DrawFromArchive(bool at_rest);
+  bool ArchiveKnowsLastRestore();
   int64_t RaiseFor(const File& file);
   absl::StatusOr<server::RestoredRevisions> Build(const Command& command, const server::Config& config,
                                                   MachineDisk& disk);

@@ -6,11 +6,14 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "base/check.h"
 
 namespace kvd::sim {
 namespace {
 
 constexpr uint64_t kFlushEveryBatches = 10;
+// The first log segment of a restored member has 64 MB, of which a run fills less than this.
+constexpr size_t kComparedBytes = 64 << 10;
 constexpr std::string_view kNumberFile = "CURRENT";
 
 // Calls `use` with each record that a crash keeps.
@@ -80,12 +83,14 @@ std::string MachineDisk::Fingerprint(const std::string& dir) {
   std::string lines;
   for (const std::string& name : fs_->List(dir).value_or(std::vector<std::string>())) {
     const std::string path = base::JoinPath(dir, name);
-    const absl::StatusOr<std::string> bytes = base::ReadFile(*fs_, path);
-    if (!bytes.ok()) {
+    if (fs_->List(path).ok()) {
       absl::StrAppend(&lines, path, "/\n", Fingerprint(path));
       continue;
     }
-    size_t sum = hash(*bytes);
+    const std::unique_ptr<base::File> file = *fs_->Open(path, base::FileSystem::Mode::kRead);
+    std::string bytes;
+    KVD_CHECK(file->ReadAt(0, kComparedBytes, &bytes).ok(), "a file in memory can be read");
+    size_t sum = hash(bytes) + *file->Size();
     if (const auto database = DatabaseIn(dir); database.ok()) {
       ForEachRecord(*database, [&](std::string_view key, std::string_view value) {
         sum = (sum * 31 + hash(key)) * 31 + hash(value);

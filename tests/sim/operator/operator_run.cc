@@ -29,7 +29,7 @@ RunResult RunWithOperator(uint64_t seed, const RunOptions& options) {
   if (random.Chance(0.5)) faults.Begin();
   steps.DisturbFounding();
   caretaker.Settle();
-  for (uint64_t left = random.Between(2, 3); left > 0 && !world.verdict().failed(); --left) {
+  for (uint64_t left = random.Chance(0.25) ? 3 : 2; left > 0 && !world.verdict().failed(); --left) {
     steps.Prepare();
     faults.Begin();
     world.RunFor(UpTo(std::chrono::seconds(1), random));

@@ -31,7 +31,8 @@
 //     `auto` it must not. The operator never wipes or rolls back all disks.
 //   - A forced cluster lacks the writes that its member had not applied, and repeats their revisions.
 //   - A backup file does not show the revisions of earlier restores. If there was one since the file was saved,
-//     the operator passes the --bump-revision that kvutl names. The archive gets no such help.
+//     the operator passes the --bump-revision that kvutl names. A restore from the archive gets no such help, but
+//     the operator uses it only if the last restored cluster has written to the archive.
 //   - Until a difference is noticed, the member with the wrong database serves it. As a leader it would also put it
 //     into the archive, or into the snapshot for a member that lags. So this step has no other faults, and spares the
 //     writer of the archive. The fenced member gets `kvctl member recover`, as with --self-repair=false.

@@ -175,7 +175,7 @@ void Steps::RestoreMajority(size_t count) {
     fleet_.SetFounderFlags(machine, token);
     machine.care.suspect = true;
   }
-  Backups::Command command = backups_.Draw(/*for_minority=*/false, /*at_rest=*/stops_first);
+  Backups::Command command = backups_.Draw(/*for_minority=*/false, /*at_rest=*/stops_first && all);
   for (size_t i = 0; i < count; ++i) {
     Hold(*chosen[i]);
     backups_.Restore(command, *chosen[i]);
