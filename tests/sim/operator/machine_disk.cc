@@ -51,6 +51,9 @@ absl::StatusOr<std::unique_ptr<storage::Engine>> MachineDisk::OpenEngine(const s
     if (!made.ok()) return made;
   }
   absl::StatusOr<std::shared_ptr<storage::ModelDisk>> database = DatabaseIn(path);
+  // ACTIVE can name a database that an interrupted first start has removed. Databases::FindActive notices that only
+  // for RocksDB, and then reports no data.
+  if (absl::IsNotFound(database.status())) database = storage::NewModelDisk();
   if (!database.ok()) return database.status();
   return storage::OpenModelEngine(*std::move(database), kFlushEveryBatches);
 }
