@@ -26,7 +26,7 @@
 //   - A disk that is rolled back may hold one of only two copies of a write, or a vote that decides a term. So the
 //     operator first waits until all other members have applied a later write.
 //   - A member cannot refuse the empty disk of a member that it has never seen run. So a step begins only when
-//     each member knows that all have started. Under state `auto` a founder may be wiped earlier.
+//     each member knows that all have started. Under state `auto` a founder may be wiped as soon as all have a log.
 //   - A majority that is wiped under state `new` can found a new cluster, which repeats revisions. Under state
 //     `auto` it must not. The operator never wipes or rolls back all disks.
 //   - A forced cluster lacks the writes that its member had not applied, and repeats their revisions.

@@ -87,12 +87,15 @@ void Steps::EmptyDisk(Machine& machine) {
 
 void Steps::DisturbFounding() {
   if (!fleet_.is_auto() || fleet_.machines().size() == 1 || random_.Chance(0.5)) return;
-  const Machines two = Pick(2);
-  // Until a second founder has a log, nobody can remember a vote of the first.
-  if (!world_.RunUntil([&] { return two[0]->node() != nullptr && two[1]->node() != nullptr; }, seconds(6)))
-    return;
-  world_.Count(Occurrence::kWipeFounder, two[0]->name());
-  EmptyDisk(*two[0]);
+  const Machines all = Pick(fleet_.machines().size());
+  // With a founder that has no log yet, the wipe could leave the cluster without a majority.
+  const auto runs = [](const Machine* machine) { return machine->node() != nullptr; };
+  if (!world_.RunUntil([&] { return std::all_of(all.begin(), all.end(), runs); }, seconds(6))) return;
+  const auto victim = std::find_if(all.begin(), all.end(),
+                                   [](const Machine* machine) { return machine->serving() == nullptr; });
+  if (victim == all.end()) return;
+  world_.Count(Occurrence::kWipeFounder, (*victim)->name());
+  EmptyDisk(**victim);
 }
 
 void Steps::Wipe() {
@@ -215,8 +218,10 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   world_.Count(Occurrence::kForce, survivor.name());
   fleet_.Want(choice);
   survivor.flags.force_new_cluster = false;
-  // The others run on in their history until the operator gets to them.
-  for (Machine& machine : fleet_.machines()) machine.care = {.suspect = true, .to_recover = true};
+  // The others run on in their history until the operator gets to them. A wiped one with state auto needs no help.
+  for (Machine& machine : fleet_.machines()) {
+    if (!machine.care.joining) machine.care = {.suspect = true, .to_recover = true};
+  }
   survivor.Trust();
   Pause(seconds(2));
 }
