@@ -306,6 +306,9 @@ void PeerSession::RaftSnapshot() {
   if (!RequireMethod("POST") || !RequireCompatible()) return;
   uint64_t from = 0;
   if (base::ParseHexId(head_.fields.Get("X-Server-From"), &from)) SetSender(from);
+  if (const std::string_view to = head_.fields.Get("X-Raft-To"); !to.empty() && to != core_->member_hex) {
+    return ReplyText(412, "to field mismatch");
+  }
   if (!RequireGreeting(from)) return;
   if (!ReserveBody(kSnapshotReadBytes)) return ReplyText(503, kNoBodyMemory);
   buffer_ = std::make_unique_for_overwrite<char[]>(kSnapshotReadBytes);
@@ -338,13 +341,15 @@ void PeerSession::RaftStream(std::string_view path) {
     // With the greeting, the members that --force-new-cluster has removed learn the cause.
     return ReplyWithGreeting(410, "removed member", from);
   }
-  if (!RequireGreeting(from)) return;
+  // A greeting for an earlier member at this address says nothing about this one.
+  const bool is_for_this_member = head_.fields.Get("X-Raft-To") == core_->member_hex;
+  if (is_for_this_member && !RequireGreeting(from)) return;
   std::shared_ptr<Peer> peer = core_->Find(from);
   if (!peer) {
     core_->LearnRemote(from, head_.fields);
     return ReplyText(404, "error sender not found");
   }
-  if (head_.fields.Get("X-Raft-To") != core_->member_hex) return ReplyText(412, "to field mismatch");
+  if (!is_for_this_member) return ReplyText(412, "to field mismatch");
   auto writer = std::make_shared<StreamWriter>(core_, peer, kind, std::move(socket_));
   auto keep = shared_from_this();
   closed_ = true;  // the writer owns the socket now

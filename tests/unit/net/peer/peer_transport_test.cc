@@ -376,6 +376,15 @@ TEST(PeerTransport, RefusedGreeting_NoMessageArrivesByStreamOrPost_UntilItIsAcce
   }));
 }
 
+TEST(PeerTransport, GreetingForAnEarlierMemberAtTheAddress_IsNotPassedOn) {
+  TestPeer a(1, [](PeerTransportOptions&o) { o.peer_urls = {"http://127.0.0.1:1"}; }), b(2);
+  a.transport->AddPeer(3, {b.url()});
+  // The refusal of a stream makes its sender a remote.
+  ASSERT_TRUE(Eventually([&] { return b.transport->Counters(1).has_value(); }));
+  std::lock_guard lock(b.handler.mutex);
+  EXPECT_FALSE(b.handler.greeted.contains(1));
+}
+
 TEST(PeerTransport, RemovePeer_StopsItsStreams) {
   TestPeer a(1), b(2);
   Join(a, b);
