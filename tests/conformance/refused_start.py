@@ -284,7 +284,18 @@ def tools(args):
     with stopped_member(args, prepare=save) as member:
         directory = member.cluster.directory
         shutil.rmtree(os.path.join(member.data_dir, "member", "rocksdb"))
-        tools_accept(args, member, "a missing database")
+        give_away(member.data_dir)
+        with unchanged(directory):
+            assert "intact" in kvutl(args, "check", member.data_dir)
+            hashed = subprocess.run([os.path.join(args.bin_dir, "kvutl"), "hashkv", member.data_dir], capture_output=True,
+                                    text=True, timeout=60, check=False)
+            assert hashed.returncode == 1 and "start the member once" in hashed.stderr, hashed
+        kvutl(args, "defrag", "--data-dir", member.data_dir)
+        has_one_owner(member.data_dir)
+        start(member)
+        assert value(member, "key") == "kept"
+        member.stop()
+        testing.step("a missing database")
         member.data_dir = shutil.copytree(member.data_dir, member.data_dir + ".copy")
         tools_accept(args, member, "a copy")
         segment = pathlib.Path(member.wal()[-1])

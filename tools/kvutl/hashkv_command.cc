@@ -3,7 +3,6 @@
 
 #include "backup_hash.h"
 #include "base/file_system.h"
-#include "base/log.h"
 #include "base/strings.h"
 #include "command.h"
 #include "offline_member.h"
@@ -32,9 +31,8 @@ absl::StatusOr<HashKv> HashOfDirectory(const std::string& data_dir, const std::s
       OfflineMember::Open(data_dir, wal_dir, timeout, {});
   if (!member.ok()) return member.status();
   if ((*member)->contents().source == server::MemberDisk::Source::kLog) {
-    KVD_LOG(kWarn,
-            "the database is missing, so the hash is that of an empty one; the next start builds it from the "
-            "log");
+    return absl::FailedPreconditionError(
+        "the database is missing; start the member once to build it from the log");
   }
   const storage::HashResult result = (*member)->store().HashKv(revision);
   if (result.error == storage::StoreError::kCompacted) {
