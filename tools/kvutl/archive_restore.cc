@@ -62,6 +62,12 @@ void LogAwaiting(const archive::AwaitingCluster& cluster, const server::MemberSt
                      "member with ",
                      RaiseFlags(raise)),
         {"history", history});
+  } else if (raise != state.raise.raise) {
+    KVD_LOG(kWarn,
+            "the other members were restored before, have run, and no longer write the archive. This member "
+            "cannot "
+            "join them: restore them again too, or start them and repeat this command",
+            {"history", history}, {"their-first-revision", cluster.first_revision});
   }
 }
 

@@ -19,11 +19,16 @@ absl::Status CheckRepeatedRevisions(const NewMemberFlags& member, const server::
       DirectoriesBeyond(member.data_dir(), identity, revisions.restored);
   int64_t highest = choice ? choice->highest : 0;
   for (const FormerDirectory& directory : beside) highest = std::max(highest, directory.revision);
-  const absl::StatusOr<int64_t> safe = server::archive::RaiseByClock(
-      revisions.in_backup, highest, server::archive::ToWallTime(base::SystemClock().Wall()));
+  const server::archive::WallTime now = server::archive::ToWallTime(base::SystemClock().Wall());
+  const absl::StatusOr<int64_t> safe = server::archive::RaiseByClock(revisions.in_backup, highest, now);
   if (!safe.ok()) return member.given_raise() ? absl::OkStatus() : safe.status();
-  const std::string remedy =
-      base::StrCat("restore all members with ", RaiseFlags(*safe), ", with this same number on each machine");
+  // Soon after a restore by the clock, the clock is not yet beyond the revision, and the number stays the same.
+  const bool by_clock = revisions.in_backup + *safe == now * 1000;
+  const std::string remedy = base::StrCat(
+      "restore all members with ", RaiseFlags(*safe), ", with this same number on each machine",
+      by_clock
+          ? ""
+          : ". If an earlier restore of this state has used as much or more, use its number plus 1000000000");
 
   for (const FormerDirectory& directory : beside) {
     const std::string finding =

@@ -105,9 +105,9 @@ void Archiver::Stop(base::Nanos limit) {
 
 void Archiver::WriteRest() {
   role_.AssertHeld();
-  if (writing_ == nullptr && source_.leads_in()) {
+  if (const std::optional<raft::Term> term = source_.leads_in(); term && writing_ == nullptr) {
     // Even a restored cluster that stops at once leaves its revision in the archive.
-    term_ = source_.leads_in();
+    term_ = term;
     Write();
   }
   if (writing_ == nullptr || source_.leads_in() != term_) return;

@@ -30,7 +30,8 @@ absl::StatusOr<int64_t> RaiseBeyond(int64_t revision, int64_t highest);
 
 // A raise of `revision` for the operator to pass if nothing shows which revisions earlier restores have used.
 // It leads to the microseconds since 1970 or beyond, which no cluster overtakes: so each one is higher than
-// those before. It also leads beyond `highest`, and beyond a restore with one step. Errors: as RaiseBeyond.
+// those before. It also leads beyond `highest`, and beyond a restore with one step; where that takes more
+// than the clock gives, two calls return the same raise. Errors: as RaiseBeyond.
 absl::StatusOr<int64_t> RaiseByClock(int64_t revision, int64_t highest, WallTime now);
 
 // A restored cluster in which one of its members has never started.
