@@ -8,7 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from lib import go_writers, testing
-from lib.calls import b64
+from lib.calls import b64, call
 from lib.cluster import Cluster, wait_until
 
 
@@ -36,6 +36,30 @@ def rolling_restarts(cluster, program, rounds):
 def refuses_connections(member):
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", member.client_port)) != 0
+
+
+def waiters_keep_their_place(cluster):
+    member, other = cluster.follower(), cluster.leader()
+    name = b64("queue")
+
+    def keys():
+        return call(other, "kv/range", {"key": b64("queue/"), "range_end": b64("queue0")})[1].get("kvs", [])
+
+    for lease in (1, 2, 3):
+        assert call(other, "lease/grant", {"ID": lease, "TTL": 600})[0] == 200
+    assert call(other, "lock/lock", {"name": name, "lease": 1})[0] == 200
+    waiters = []
+    for path, lease in (("lock/lock", 2), ("election/campaign", 3)):
+        waiters.append(http.client.HTTPConnection(member.endpoint, timeout=60))
+        waiters[-1].request("POST", f"/v3/{path}", json.dumps({"name": name, "lease": lease}))
+    wait_until("all wait", lambda: len(keys()) == 3, 60)
+    before = keys()
+    restart(member)
+    for waiter in waiters:
+        assert b"server stopped" in waiter.getresponse().read()
+        waiter.close()
+    assert keys() == before, keys()
+    testing.step("a waiting lock and a waiting campaign keep their keys")
 
 
 def gateway_calls(cluster):
@@ -80,6 +104,7 @@ def main():
     program = go_writers.build(args)
     with Cluster(args.implementation, 3) as cluster:
         rolling_restarts(cluster, program, 1 if args.length == "short" else 20)
+        waiters_keep_their_place(cluster)
         gateway_calls(cluster)
         without_quorum(cluster)
 

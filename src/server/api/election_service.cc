@@ -82,7 +82,7 @@ class CampaignCall final : public Recipe {
     if (call_.cancelled()) return GiveUp();
     AwaitDeletes(Prefix(), leader_.rev() - 1, [self = Self()](std::string_view failure) {
       if (!failure.empty()) {
-        self->Resign();
+        if (!self->KeepsKeyAfter(failure)) self->Resign();
         return FailRecipe(self->call_, failure);
       }
       if (self->call_.cancelled()) return self->GiveUp();

@@ -63,7 +63,7 @@ class LockCall final : public Recipe {
   // All older keys are deleted. The lease of this one may have ended meanwhile.
   void CheckOwnKey(std::string_view failure) {
     if (!failure.empty()) {
-      Leave();
+      if (!KeepsKeyAfter(failure)) Leave();
       return FailRecipe(call_, failure);
     }
     etcdserverpb::RangeRequest mine;

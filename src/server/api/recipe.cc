@@ -52,6 +52,7 @@ std::string_view EndOf(const WatchResponse& response) {
 
 void Recipe::FindLease(int64_t lease, absl::AnyInvocable<void(Error, int64_t)> done) {
   if (lease != 0) return done(Error::kOk, lease);
+  granted_lease_ = true;
   const int64_t id = gate_.leases().NewId();
   gate_.leases().Grant(
       client_.caller(), id, kLeaseTtlSeconds,
@@ -73,6 +74,10 @@ void Recipe::StopWatch() {
 void Recipe::Abandon() {
   abandoned_ = true;
   StopWatch();
+}
+
+bool Recipe::KeepsKeyAfter(std::string_view failure) const {
+  return failure == ErrorText(Error::kStopped) && !granted_lease_;
 }
 
 // Waits for the youngest of those keys, and then looks again.

@@ -44,6 +44,10 @@ class Recipe : public std::enable_shared_from_this<Recipe> {
   // text of an error. `failure` is empty if there is none.
   using AwaitCallback = absl::AnyInvocable<void(std::string_view failure)>;
   void AwaitDeletes(const std::string& prefix, int64_t revision, AwaitCallback done);
+  // Whether the key of a waiter stays after this failure of AwaitDeletes. When the member stops, the client
+  // repeats the call at another member with the same lease. A deletion would cost it its place, or remove the
+  // key after it has got the lock. A key with a lease from FindLease cannot be used again.
+  bool KeepsKeyAfter(std::string_view failure) const;
 
  private:
   Gate& gate_;
@@ -51,6 +55,7 @@ class Recipe : public std::enable_shared_from_this<Recipe> {
   LocalClient client_;
   std::unique_ptr<LocalClient::Subscription> watch_;
   bool abandoned_ = false;
+  bool granted_lease_ = false;
 };
 
 // Sets the request to every key that starts with `prefix`, which ends in "/".
