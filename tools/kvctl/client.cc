@@ -211,6 +211,8 @@ grpc::Status Client::Repeat(Retry retry, absl::Time deadline, Attempt attempt) {
   while (true) {
     const absl::StatusOr<std::shared_ptr<grpc::Channel>> channel = Connect(deadline);
     if (!channel.ok()) return ToGrpc(channel.status());
+    // A login within the attempt may move on too, so Skip could pass over the endpoint that works.
+    const size_t next = (current_ + 1) % endpoints_.size();
     grpc::Status status = attempt(*channel);
     // The last attempt of a read may have had too little time to get the same error.
     const bool late = status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED;
@@ -218,14 +220,14 @@ grpc::Status Client::Repeat(Retry retry, absl::Time deadline, Attempt attempt) {
     previous = status;
     // A member says this only of a request that has had no effect, so a write can go to the next endpoint.
     if (retry != Retry::kRead && SaysNoLeader(status) && ++without_leader < endpoints_.size()) {
-      Skip();
+      current_ = next;
       continue;
     }
     if (status.error_code() != grpc::StatusCode::UNAVAILABLE || retry != Retry::kRead ||
         absl::Now() + kRetryPause >= deadline) {
       return status;
     }
-    Skip();
+    current_ = next;
     absl::SleepFor(kRetryPause);
   }
 }

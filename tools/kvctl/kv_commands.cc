@@ -5,6 +5,7 @@
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
 #include "kv_requests.h"
+#include "stream_calls.h"
 
 namespace kvd::ctl {
 namespace {
@@ -54,12 +55,10 @@ class GetCommand final : public Command {
                              const etcdserverpb::RangeRequest& request,
                              etcdserverpb::RangeResponse* response) {
     const absl::Time deadline = absl::Now() + timeout;
-    const auto channel = client.Connect(deadline);
-    if (!channel.ok()) return ToGrpc(channel.status());
-    return client.WithLogin([&](grpc::ClientContext& context) {
+    return CallWhereLeaderIsKnown(client, deadline, [&](const auto& channel, grpc::ClientContext& context) {
       context.set_deadline(absl::ToChronoTime(deadline));
       response->Clear();  // the call may be repeated with a new token
-      const auto reader = KV::NewStub(*channel)->RangeStream(&context, request);
+      const auto reader = KV::NewStub(channel)->RangeStream(&context, request);
       etcdserverpb::RangeStreamResponse chunk;
       while (reader->Read(&chunk)) response->MergeFrom(chunk.range_response());
       return reader->Finish();

@@ -4,6 +4,7 @@
 
 #include "absl/time/clock.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
+#include "stream_calls.h"
 
 namespace kvd::ctl {
 namespace {
@@ -24,17 +25,16 @@ sigset_t StopSet() {
 
 grpc::Status RenewLease(Client& client, absl::Time deadline, int64_t id,
                         etcdserverpb::LeaseKeepAliveResponse* response) {
-  const auto channel = client.Connect(deadline);
-  if (!channel.ok()) return ToGrpc(channel.status());
-  grpc::Status status = client.WithLogin([&](grpc::ClientContext& context) {
+  const auto renew = [&](const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context) {
     context.set_deadline(absl::ToChronoTime(deadline));
-    const auto stream = Lease::NewStub(*channel)->LeaseKeepAlive(&context);
+    const auto stream = Lease::NewStub(channel)->LeaseKeepAlive(&context);
     etcdserverpb::LeaseKeepAliveRequest request;
     request.set_id(id);
     if (!stream->Write(request) || !stream->Read(response)) return stream->Finish();
     context.TryCancel();
     return grpc::Status::OK;
-  });
+  };
+  grpc::Status status = CallWhereLeaderIsKnown(client, deadline, renew);
   if (!status.ok()) client.Skip();
   return status;
 }

@@ -10,6 +10,7 @@
 #include "command.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "lease_session.h"
+#include "stream_calls.h"
 #include "v3electionpb/v3election.grpc.pb.h"
 #include "v3lockpb/v3lock.grpc.pb.h"
 
@@ -25,13 +26,12 @@ constexpr absl::Duration kStep = absl::Milliseconds(100);
 // A call without a deadline that a signal, or the loss of the lease, cancels.
 template <typename F>
 grpc::Status Blocking(Session& session, StopSignals& signals, const LeaseSession* lease, F call) {
-  const auto channel = session.client().Connect(absl::Now() + session.options().command_timeout);
-  if (!channel.ok()) return ToGrpc(channel.status());
-  grpc::Status status = session.client().WithLogin([&](grpc::ClientContext& context) {
+  const absl::Time deadline = absl::Now() + session.options().command_timeout;
+  const auto cancellable = [&](const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context) {
     grpc::Status result;
     std::atomic<bool> done{false};
     std::thread caller([&] {
-      result = call(*channel, context);
+      result = call(channel, context);
       done.store(true, std::memory_order_release);
     });
     while (!done.load(std::memory_order_acquire)) {
@@ -39,7 +39,8 @@ grpc::Status Blocking(Session& session, StopSignals& signals, const LeaseSession
     }
     caller.join();
     return result;
-  });
+  };
+  grpc::Status status = CallWhereLeaderIsKnown(session.client(), deadline, cancellable);
   if (status.error_code() == grpc::StatusCode::CANCELLED)
     return {grpc::StatusCode::CANCELLED, "context canceled"};
   return status;

@@ -1,18 +1,19 @@
 #include "watch_stream.h"
 
 #include <algorithm>
+#include <string>
 #include <string_view>
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "stream_calls.h"
 
 namespace kvd::ctl {
 namespace {
 
-constexpr std::string_view kNoLeader = "etcdserver: no leader";
+constexpr std::string_view kOldToken = "the stream had an old token";
 
 bool CanResume(const grpc::Status& status) {
-  if (status.error_message() == kNoLeader) return false;
   return status.error_code() == grpc::StatusCode::UNAVAILABLE ||
          status.error_code() == grpc::StatusCode::INTERNAL;
 }
@@ -48,15 +49,16 @@ void WatchStream::Stop() {
 }
 
 grpc::Status WatchStream::Open() {
-  const auto channel = client_.Connect(absl::Now() + connect_timeout_);
-  if (!channel.ok()) return ToGrpc(channel.status());
+  std::shared_ptr<grpc::Channel> channel;
+  if (grpc::Status status = ConnectAndLogIn(client_, absl::Now() + connect_timeout_, &channel); !status.ok())
+    return status;
   auto context = std::make_unique<grpc::ClientContext>();
   context->AddMetadata("hasleader", "true");
   if (grpc::Status status = client_.Prepare(*context); !status.ok()) return status;
   base::MutexLock lock(mutex_);
   stream_ = nullptr;
   context_ = std::move(context);
-  stream_ = etcdserverpb::Watch::NewStub(*channel)->Watch(context_.get());
+  stream_ = etcdserverpb::Watch::NewStub(channel)->Watch(context_.get());
   created_order_.clear();
   for (size_t i = 0; i < watchers_.size(); ++i) {
     watchers_[i].id = -1;
@@ -75,7 +77,10 @@ grpc::Status WatchStream::Run() {
     bool done = false;
     grpc::Status status = Serve(&done);
     if (done) return grpc::Status::OK;
-    if (!CanResume(status) && !RenewToken(status.error_message())) return status;
+    // The new token must come from this endpoint: a member without a quorum gives tokens that only it knows.
+    if (status.error_message() == kOldToken || RenewToken(status.error_message())) continue;
+    if (!CanResume(status)) return status;
+    if (SaysNoLeader(status) && ++without_leader_ >= client_.endpoints().size()) return status;
     client_.Skip();
   }
 }
@@ -97,7 +102,10 @@ grpc::Status WatchStream::Serve(bool* done) {
   bool renewed = false;
   while (stream->Read(&response)) {
     renewed = response.created() && response.canceled() && RenewToken(response.cancel_reason());
-    if (response.created() && !response.canceled()) renewed_token_ = false;
+    if (response.created() && !response.canceled()) {
+      renewed_token_ = false;
+      without_leader_ = 0;
+    }
     if (!renewed && Handle(response)) continue;
     *done = !renewed;
     base::MutexLock lock(mutex_);
@@ -105,7 +113,7 @@ grpc::Status WatchStream::Serve(bool* done) {
     break;
   }
   grpc::Status status = stream->Finish();
-  if (renewed) status = {grpc::StatusCode::UNAVAILABLE, "the stream had an old token"};
+  if (renewed) status = {grpc::StatusCode::UNAVAILABLE, std::string(kOldToken)};
   base::MutexLock lock(mutex_);
   stream_ = nullptr;
   *done = *done || stopped_;

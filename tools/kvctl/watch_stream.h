@@ -71,6 +71,8 @@ class WatchStream {
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   // Only for the thread of Run. True from a RenewToken on until a watcher is created.
   bool renewed_token_ = false;
+  // Only for the thread of Run. How often a member has said "no leader" since a watcher was last created.
+  size_t without_leader_ = 0;
 };
 
 }  // namespace kvd::ctl
