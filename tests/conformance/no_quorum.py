@@ -2,14 +2,16 @@
 import json
 import os
 import re
+import subprocess
 import sys
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from lib import go_writers, members, releases, testing
 from lib.calls import b64, call, log_in
-from lib.cluster import Cluster, free_port, wait_until
+from lib.cluster import Cluster, clean_environment, free_port, wait_until
 
 FAST = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"]
 ROOT = "--user=root:secret"
@@ -31,11 +33,15 @@ def restart_alone(member):
     wait_until("the member serves without a quorum", lambda: member.log().count(OPENED) > opened, 60)
 
 
+def add_root(cluster):
+    cluster.kvctl("user", "add", "root:secret")
+    cluster.kvctl("user", "grant-role", "root", "root")
+
+
 def lose_quorum(cluster):
     """Enables authentication, writes "last", and leaves only the first member, restarted after a crash."""
     survivor = cluster.members[0]
-    cluster.kvctl("user", "add", "root:secret")
-    cluster.kvctl("user", "grant-role", "root", "root")
+    add_root(cluster)
     cluster.kvctl("auth", "enable")
     cluster.kvctl(ROOT, "put", "last", "write", endpoint=survivor)
 
@@ -90,15 +96,77 @@ def status_and_backup(cluster, survivor):
     testing.step("after a crash the survivor gives its status and a backup with the last write, to its users only")
 
 
-def balancing_clients(args, cluster, survivor):
+def balancing_clients(args, survivor, healthy):
     """To a client, the survivor is like a member that is cut off from the cluster of its other endpoints."""
-    with Cluster(args.implementation, 1) as others:
-        healthy = others.members[0]
-        with go_writers.GoWriters(go_writers.build(args), [survivor, healthy], 16) as writers:
-            writers.await_writes(4000)
-            writes = writers.finish()
-        cluster.kvctl(f"--endpoints={healthy.endpoint}", "put", "key", "value", endpoint=survivor)
+    with go_writers.GoWriters(go_writers.build(args), [survivor, healthy], 16) as writers:
+        writers.await_writes(4000)
+        writes = writers.finish()
     testing.step(f"clients with a second endpoint lose none of {writes} writes")
+
+
+def first_line(command):
+    """Also of commands that never exit."""
+    with subprocess.Popen(["timeout", "60", *command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True, env=clean_environment()) as process:
+        line = process.stdout.readline()
+        process.terminate()
+    return line
+
+
+def second_endpoint(survivor, others):
+    """`others` has authentication, and the key "key"."""
+    lease = others.kvctl(ROOT, "lease", "grant", "600").stdout.split()[1]
+    expected = {"put other value": "OK", "get key --stream": "key", "watch key --rev=1": "PUT", "lock door": "door/",
+                "elect chair me": "chair/", f"lease keep-alive --once {lease}": f"lease {lease} keepalived"}
+    kvctl = [os.path.join(os.path.dirname(others.implementation.binary), "kvctl"), ROOT, "--dial-timeout=20s",
+             "--command-timeout=30s"]
+    both = [*kvctl, f"--endpoints={survivor.endpoint},{others.endpoints}"]
+    with ThreadPoolExecutor(len(expected)) as pool:
+        lines = pool.map(lambda words: first_line(both + words.split()), expected)
+        for (words, start), line in zip(expected.items(), lines):
+            assert line.startswith(start), (words, line)
+    testing.step("each kind of call of kvctl goes on to the second endpoint")
+
+
+def crash_after(cluster, change):
+    """Leaves only the first member, restarted after a crash that came before it had saved the commit index of `change`."""
+    survivor, second = cluster.members[:2]
+    for _ in range(10):
+        if not second.alive():
+            second.start()
+        for member in (survivor, second):
+            member.wait_healthy()
+        change(survivor)
+        for member in cluster.members:
+            if member.alive():
+                member.kill()
+        restart_alone(survivor)
+        commit, last = re.findall(OPENED + r".*commit-index\D+(\d+)\D+last-index\D+(\d+)", survivor.log())[-1]
+        if int(commit) < int(last):
+            return survivor
+    raise AssertionError("the member has always saved its commit index before the crash")
+
+
+def unapplied_auth_changes(args, others):
+    def enable(member):
+        assert call(member, "auth/enable", {}, log_in(member, "root", "secret"))[0] == 200
+
+    def change_password(member):
+        token = log_in(member, "root", "secret")
+        assert call(member, "auth/user/changepw", {"name": "alice", "password": "new"}, token)[0] == 200
+
+    with Cluster(args.implementation, 3, FAST) as cluster:
+        add_root(cluster)
+        cluster.kvctl("user", "add", "alice:old")
+        survivor = crash_after(cluster, enable)
+        for path in ("snapshot", "hash", "hashkv", "status"):
+            response = call(survivor, f"maintenance/{path}", {})[1]
+            assert response.get("error", response).get("message") == NO_LEADER, (path, str(response)[:200])
+        assert "--force-new-cluster or the offline `kvutl`" in survivor.log()
+        crash_after(cluster, change_password)
+        assert log_in(survivor, "alice", "old") is None
+        testing.step("a crash undoes neither `auth enable` nor a change of a password")
+        second_endpoint(survivor, others)
 
 
 def blank_member(args):
@@ -117,12 +185,16 @@ def blank_member(args):
     testing.step("a founder that has never taken part serves nothing")
 
 
-def survivor_of_three(args):
+def survivor_of_three(args, others):
     with Cluster(args.implementation, 3, FAST) as cluster:
         cluster.etcdctl_program = releases.program("3.7", "etcdctl", build=False)
         survivor = lose_quorum(cluster)
         status_and_backup(cluster, survivor)
-        balancing_clients(args, cluster, survivor)
+        balancing_clients(args, survivor, others.members[0])
+        others.kvctl("put", "key", "value")
+        add_root(others)
+        others.kvctl("auth", "enable")
+        second_endpoint(survivor, others)
         cluster.members[1].start()
         survivor.wait_healthy()
         cluster.etcdctl(ROOT, "put", "key", "value", endpoint=survivor)
@@ -165,7 +237,9 @@ def second_voter(args, implementation):
 def main():
     args = testing.arguments(__doc__, length=("short", "long"))
     testing.need_helper(args, "kvctl")
-    survivor_of_three(args)
+    with Cluster(args.implementation, 1, FAST) as others:
+        survivor_of_three(args, others)
+        unapplied_auth_changes(args, others)
     second_voter(args, args.implementation)
     if args.length == "long":
         blank_member(args)

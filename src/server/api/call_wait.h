@@ -7,6 +7,8 @@
 // Threads: see server/api/services.h.
 #pragma once
 
+#include <atomic>
+
 namespace kvd::net {
 class MethodTable;
 }
@@ -15,8 +17,9 @@ namespace kvd::server {
 
 class Gate;
 
-// Adds the methods of `inner` to `methods`, with handlers that wait where it is necessary. Both the gate and
-// `inner` must outlive `methods`.
-void AddWithWait(Gate& gate, const net::MethodTable& inner, net::MethodTable& methods);
+// Adds the methods of `inner` to `methods`, with handlers that wait where it is necessary. For `auth_in_doubt` see
+// Services::SetAuthInDoubt. The first three arguments must outlive `methods`.
+void AddWithWait(Gate& gate, const std::atomic<bool>& auth_in_doubt, const net::MethodTable& inner,
+                 net::MethodTable& methods);
 
 }  // namespace kvd::server

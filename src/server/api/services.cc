@@ -1,5 +1,6 @@
 #include "server/api/services.h"
 
+#include <atomic>
 #include <utility>
 
 #include "net/method_table.h"
@@ -36,6 +37,7 @@ struct Services::All {
   HealthService health;
   UsageService usage;
   net::MethodTable methods = {};  // without the waits of call_wait.h
+  std::atomic<bool> auth_in_doubt = false;
 };
 
 Services::Services(Gate& gate, const ServiceExecutors& executors, const ServiceOptions& options) {
@@ -66,13 +68,17 @@ void Services::Register(net::MethodTable& methods) {
   all_->election.Register(all_->methods);
   all_->health.Register(all_->methods);
   all_->usage.Register(all_->methods);
-  AddWithWait(all_->gate, all_->methods, methods);
+  AddWithWait(all_->gate, all_->auth_in_doubt, all_->methods, methods);
   methods.ReportCalls([&meter = *all_->meter](const net::FinishedCall& call) { meter.Add(call); });
   all_->leader_guard->Start();
 }
 
 void Services::RecordWatchesIn(AuditLog& log) {
   all_->watch.RecordIn(log);
+}
+
+void Services::SetAuthInDoubt(bool in_doubt) {
+  all_->auth_in_doubt.store(in_doubt);
 }
 
 void Services::Shutdown() {

@@ -49,6 +49,10 @@ bool IsServedWithoutQuorum(const Gate& gate, std::string_view method, std::strin
   return method == "/etcdserverpb.Auth/Authenticate" || IsAboutThisMember(method);
 }
 
+bool NeedsPermission(std::string_view method) {
+  return method != "/grpc.health.v1.Health/Check";
+}
+
 bool OtherEndpointsFirst::LetsIn(const net::CallContext& call, std::string_view request) {
   if (gate_.phase() == Gate::Phase::kServing || IsAboutThisMember(call.method()) ||
       !RepeatsRefusedCalls(call)) {

@@ -21,6 +21,8 @@ class Gate;
 // Whether the call is served in Gate::Phase::kWithoutQuorum. `method` is the full path; `request` matters only for
 // unary methods.
 bool IsServedWithoutQuorum(const Gate& gate, std::string_view method, std::string_view request);
+// Whether a call that is served without a quorum depends on the member's users and roles.
+bool NeedsPermission(std::string_view method);
 
 // The net::GrpcFilter of a member that is not ready.
 //

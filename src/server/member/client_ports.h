@@ -1,7 +1,7 @@
 // What a member serves to clients: the gRPC services, the same as JSON, the HTTP endpoints and the metrics page,
 // on the URLs of its settings.
 //
-// Thread-safety: one thread at a time; Serve and SetWithoutQuorum may come from any thread. Ownership: borrows
+// Thread-safety: one thread at a time; Serve and the Set functions may come from any thread. Ownership: borrows
 // everything that it is given. The node and the executors are stopped between PrepareStop and the destructor.
 #pragma once
 
@@ -51,6 +51,8 @@ class ClientPorts {
   // Before Serve: whether to serve what a member without a quorum can (Gate::Phase). The ports stay open when
   // that ends, and calls wait.
   void SetWithoutQuorum(bool without_quorum);
+  // As Services::SetAuthInDoubt. To be called before SetWithoutQuorum(true).
+  void SetAuthInDoubt(bool in_doubt) { services_.SetAuthInDoubt(in_doubt); }
   // Accepts no more connections, asks the clients to leave, and ends all lasting streams except watches. To be
   // called before the node stops.
   void PrepareStop();
