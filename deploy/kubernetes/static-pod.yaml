@@ -45,12 +45,13 @@ spec:
         requests:
           cpu: 100m
           memory: 100Mi
+      # A member that repairs itself does not respond yet. After an hour the pod is restarted, and the repair begins again.
       startupProbe:
         httpGet: {host: 127.0.0.1, port: 2381, path: /readyz, scheme: HTTP}
         initialDelaySeconds: 10
         periodSeconds: 10
         timeoutSeconds: 15
-        failureThreshold: 24
+        failureThreshold: 360
       readinessProbe:
         httpGet: {host: 127.0.0.1, port: 2381, path: /readyz, scheme: HTTP}
         periodSeconds: 1

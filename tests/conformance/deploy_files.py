@@ -34,6 +34,8 @@ def static_pod(kvd, kvctl, scratch):
     assert len(flags) > 15, flags
     probes = re.findall(r"httpGet: \{host: (\S+), port: (\d+), path: (\S+), scheme: HTTP\}", manifest)
     assert len(probes) == 3, probes
+    period, threshold = re.search(r"startupProbe:.*?periodSeconds: (\d+).*?failureThreshold: (\d+)", manifest, re.DOTALL).groups()
+    assert int(period) * int(threshold) >= 3600, "the startup probe leaves too little time for a self-repair"
     with Process(scratch, "pod", [kvd, *flags]) as member:
         for host, port, path in probes:
             wait_until(f"the probe {path}", lambda url=f"http://{host}:{port}{path}": is_ok(url), 30, 0.2)

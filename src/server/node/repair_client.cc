@@ -23,10 +23,14 @@ constexpr size_t kMaxRefusalBytes = 200;
 // Bounds the members that responses can add.
 constexpr size_t kMaxMembersToAsk = 64;
 
-// Each attempt makes the leader read and send its whole database. The longest pause is 256 s.
+// Each attempt makes the leader read and send its whole database. The pause also precedes the first request of a new
+// process, so it must be well below what a startup probe allows.
 base::Nanos PauseAfterFailures(int64_t failures) {
-  constexpr int64_t kMostDoublings = 8;
-  return std::chrono::seconds(failures == 0 ? 0 : int64_t{1} << std::min(failures - 1, kMostDoublings));
+  constexpr int64_t kMostDoublings = 6;
+  constexpr int64_t kLongestSeconds = 60;
+  if (failures == 0) return base::Nanos(0);
+  return std::chrono::seconds(
+      std::min(int64_t{1} << std::min(failures - 1, kMostDoublings), kLongestSeconds));
 }
 
 std::string ReasonOfRefusal(const absl::StatusOr<PeerAnswer>& answer) {
