@@ -192,6 +192,14 @@ groups:
           summary: The members of {{ $labels.job }} cannot compare their data.
           description: A member has been unreachable or far behind for 30 minutes.
 
+      - alert: KvdDatabaseDamaged
+        expr: kvd_database_damaged{job=~".*(kvd|etcd).*"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: The database of {{ $labels.instance }} is damaged, and the member cannot repair itself now.
+          description: The member serves the intact data. A request that reads the damaged part stops it.
+
       - alert: KvdLogDamaged
         expr: |
           kvd_scrub_log_damaged{job=~".*(kvd|etcd).*"} > 0

@@ -7,6 +7,8 @@
 
 #include "base/check.h"
 #include "base/crc32c.h"
+#include "base/log.h"
+#include "storage/damage_probe.h"
 #include "storage/engine.h"
 #include "storage/records.h"
 #include "storage/stored_record.h"
@@ -17,6 +19,17 @@ namespace {
 constexpr size_t kMaxKnown = 10;  // as in etcd
 // Limits the time of a slice with large records, because closing the store waits for it.
 constexpr uint64_t kMaxSliceBytes = uint64_t{64} << 20;
+
+// Like UseRecord, but returns the error if a large value is damaged.
+std::optional<std::string> UseUndamagedRecord(Engine& engine, std::string_view stored,
+                                              absl::FunctionRef<void(std::string_view record)> use) {
+  {
+    DamageProbe probe;
+    if (TryUseRecord(engine, stored, nullptr, use) || probe.damage()) return probe.damage();
+  }
+  UseRecord(engine, stored, nullptr, use);  // reports the missing record
+  return std::nullopt;
+}
 
 }  // namespace
 
@@ -56,10 +69,19 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
     }
     reading.read.Add(at.main);
     uint32_t crc = base::Crc32c(reading.hash.added_crc, key);
-    UseRecord(engine_, it->value(), nullptr, [&](std::string_view record) {
-      crc = base::Crc32c(crc, record);
-      reading.hash.added_bytes += key.size() + record.size();
-    });
+    const std::optional<std::string> damage =
+        UseUndamagedRecord(engine_, it->value(), [&](std::string_view record) {
+          crc = base::Crc32c(crc, record);
+          reading.hash.added_bytes += key.size() + record.size();
+        });
+    // Only a compaction removes a damaged value, so it must not depend on reading it.
+    if (damage) {
+      KVD_LOG(kError, "a large value in the database is damaged; the compaction continues without its hash",
+              {"compact-revision", reading.hash.revision}, {"error", *damage}, {"advice", "check the disk"});
+      base::MutexLock lock(mu_);
+      expected_.pop_front();
+      return false;
+    }
     reading.hash.added_crc = crc;
   }
   const std::optional<Tally> expected = census_.Between(reading.hash.previous + 1, reading.hash.revision);

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/damage_probe.h"
 #include "storage/record_hash.h"
 #include "storage/store_impl.h"
 #include "storage/writer.h"
@@ -60,7 +61,9 @@ bool Store::HashLargeRecords(std::string* resume) {
     const uint32_t hash = found ? HashOfRecord(records->value()) : kNotHashed;
     base::WriterLock lock(impl->index_mu_);
     // A sweep may have removed a record that is no longer the latest one.
-    if (impl->index_.SetHash(key, revision, hash) && !found) {
+    if (impl->index_.SetHash(key, revision, hash) && !found &&
+        !DamageProbe::Report("the large value of revision " + std::to_string(revision.main) +
+                             " is missing")) {
       FailIncompleteRead("large record", {}, {1, static_cast<uint64_t>(revision.main)});
     }
   }

@@ -28,6 +28,7 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "storage/bulk_loader.h"
+#include "storage/damage_probe.h"
 #include "storage/fail_stop.h"
 #include "storage/history_census.h"
 #include "storage/records.h"
@@ -185,7 +186,9 @@ class RocksIterator final : public EngineIterator {
 
  private:
   void CheckStatus() {
-    if (!it_->Valid()) MustSucceed("iterate", it_->status());
+    if (it_->Valid()) return;
+    const rocksdb::Status status = it_->status();
+    if (!status.ok() && !DamageProbe::Report(status.ToString())) FailStop("iterate", status);
   }
 
   const std::string lower_;
@@ -308,7 +311,7 @@ class RocksEngine : public Engine {
     if (snapshot) read.snapshot = static_cast<const RocksSnapshot*>(snapshot)->snapshot;
     rocksdb::PinnableSlice value;
     rocksdb::Status status = db_->Get(read, db_->DefaultColumnFamily(), ToSlice(key), &value);
-    if (status.IsNotFound()) return false;
+    if (status.IsNotFound() || (!status.ok() && DamageProbe::Report(status.ToString()))) return false;
     MustSucceed("get", status);
     use(ToView(value));
     return true;
@@ -407,7 +410,8 @@ class RocksEngine : public Engine {
       verified = VerifyRocksFile(path, manifest, pace);
       if (!absl::IsDataLoss(verified) && !absl::IsNotFound(verified)) return verified;
     }
-    FailStop("scrub", rocksdb::Status::Corruption(std::string(verified.message())));
+    const std::string error(verified.message());
+    if (!DamageProbe::Report(error)) FailStop("scrub", rocksdb::Status::Corruption(error));
     return verified;
   }
 

@@ -228,13 +228,17 @@ def scrub_finds_damage(cluster):
     seen = len(member.log())
     for table in glob.glob(os.path.join(member.data_dir, "member", "rocksdb", "*", "*.sst")):
         flip_bit(table, 20)
-    assert member.ended(60) != 0 and "checksum mismatch" in member.log()[seen:], member.log_tail()
-    testing.step("a damaged table stops the member")
+    wait_until("the scrub finds the table", lambda: metric(member, "kvd_database_damaged") == 1, 60)
+    assert "checksum mismatch" in member.log()[seen:], member.log_tail()
+    passes = metric(member, "kvd_scrub_passes_total")
+    wait_until("the scrub continues", lambda: metric(member, "kvd_scrub_passes_total") > passes, 60)
+    testing.step("without self-repair, a member reports a damaged table and keeps running")
 
 
 def other_alerts(place):
     expect_alerts_of({"kvd_server_members_of_other_history": "1+0x180"}, place, "KvdMemberOfOtherHistory")
     expect_alerts_of({"kvd_scrub_log_damaged": "1+0x180"}, place, "KvdLogDamaged")
+    expect_alerts_of({"kvd_database_damaged": "1+0x180"}, place, "KvdDatabaseDamaged")
     expect_alerts_of({"kvd_scrub_damaged_log_segments_total": "0+0x170 1+0x10", "kvd_digest_missed_peers": "1+0x180",
                       "kvd_scrub_interval_seconds": "600+0x180", "kvd_scrub_last_complete_timestamp_seconds": "0+0x180"},
                      place, "KvdLogDamaged", "KvdMembersNotCompared", "KvdScrubOverdue")

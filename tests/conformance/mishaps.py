@@ -6,7 +6,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from lib import testing
-from lib.cluster import Cluster
+from lib.cluster import Cluster, wait_until
 from lib.load import Load
 from lib.members import recover
 
@@ -98,7 +98,28 @@ def of_the_log(args, cluster):
     member.stop()
     shutil.rmtree(member.data_dir)
     os.rename(earlier, member.data_dir)
-    message = refuses(member, "rolled back", "member recover " + member.name)
+    refuses(member, "rolled back", "member recover " + member.name)
+    # A new leader does not know what the member has acknowledged.
+    leader = cluster.leader()
+    other = next(m for m in cluster.members if m not in (member, leader))
+    cluster.kvctl("move-leader", cluster.member_ids()[other.name], endpoint=leader)
+    message = refuses(member, "rolled back", "member recover " + member.name, "--skip-start-checks=lost-log")
+    shutil.copytree(member.data_dir, earlier)
+    for running in (leader, other):
+        running.stop()  # so that the two starts below cannot affect them
+    for flag in ("--skip-start-checks=lost-log", "--force-new-cluster"):
+        member.extra_args = [flag]
+        member.start()
+        wait_until(f"{flag} removes the marker", lambda: not os.path.exists(inside(member, "lost-log")), 60)
+        member.kill()
+        member.extra_args = []
+        shutil.rmtree(member.data_dir)
+        shutil.copytree(earlier, member.data_dir)
+    shutil.rmtree(earlier)
+    for running in (leader, other):
+        running.start()
+    for running in (leader, other):
+        running.wait_healthy()
     follow(args, cluster, member, message)
     testing.step("the directory rolled back: stopped, recovered")
 

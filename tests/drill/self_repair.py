@@ -19,7 +19,7 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 
 import file_parts  # noqa: E402
 from checked_client import CheckedClient, Refused, b64  # noqa: E402
-from lib import releases, testing  # noqa: E402
+from lib import metrics, releases, testing  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from scene import step  # noqa: E402
 from store_model import Model  # noqa: E402
@@ -118,7 +118,7 @@ class Drill:
         seen = len(member.log())
 
         def found():
-            if "storage engine failed" in member.log()[seen:]:
+            if "restarting this process" in member.log()[seen:]:
                 return True
             with contextlib.suppress(Refused, TimeoutError, FileNotFoundError):
                 flip(member, "sst", None, self.rng)
@@ -193,23 +193,95 @@ class Drill:
         self.serves_again(member, before + 1)
         step("without a majority the database stays; with one it is replaced")
 
-    def two_at_once(self):
-        """Neither can be repaired. Their databases still open, so they return with them."""
-        pair = self.cluster.members[:2]
-        seen = [len(member.log()) for member in pair]
-        self.cluster.members[2].pause()
+
+def put_large_value(cluster):
+    """Returns a part of the value. Random bytes are stored as they are."""
+    value = random.Random(1).randbytes(400_000)
+    client = CheckedClient(cluster.leader(), Model())
+    client.call("kv/put", key=b64(b"large"), value=b64(value))
+    cluster.kvctl("put", "intact", "right")
+    cluster.wait_equal(PATIENCE)
+    return value[200_000:200_032]
+
+
+def damage_value(member, part):
+    """Stops the member first."""
+    member.stop(PATIENCE)
+    (path,) = file_parts.files_by_kind(database(member))["blob"]
+    with open(path, "r+b") as file:
+        os.pwrite(file.fileno(), bytes(byte ^ 255 for byte in part[:4]), file.read().index(part))
+
+
+def reports_damage(member, expected):
+    member.wait_healthy(PATIENCE)
+    wait_until(f"the gauge of {member.name} is {expected}",
+               lambda: member.healthy() and metrics.scrape(member)["kvd_database_damaged"].value() == expected, PATIENCE)
+
+
+def serves_intact_key(member):
+    assert member.cluster.kvctl("get", "intact", "--print-value-only", endpoint=member).stdout == "right\n"
+
+
+def single_member(implementation):
+    """No repair can follow, so neither the digest nor the scrub may stop the member."""
+    with Cluster(implementation, 1) as cluster:
+        (member,) = cluster.members
+        damage_value(member, put_large_value(cluster))
+        member.extra_args = ["--scrub-interval=0"]
+        member.start()
+        reports_damage(member, 1)
+        serves_intact_key(member)
+        member.stop(PATIENCE)
+        member.extra_args = ["--scrub-interval=200ms", "--digest-check-interval=0"]
+        member.start()
+        reports_damage(member, 1)
+        wait_until("the scrub ends its pass", lambda: metrics.scrape(member)["kvd_scrub_passes_total"].value() > 0, PATIENCE)
+        serves_intact_key(member)
+        cluster.kvctl("del", "large")
+        cluster.kvctl("put", "after", "1")
+        cluster.kvctl("compaction", "--physical", str(member.status()["header"]["revision"]))
+        cluster.kvctl("defrag")
+        reports_damage(member, 0)
+        cluster.kvctl("snapshot", "save", os.path.join(cluster.directory, "backup.db"))
+        assert '"level":"fatal"' not in member.log(), member.log_tail()
+    step("a single member with a damaged value serves the other keys, and is intact again without that one")
+
+
+def found_in_background(implementation, two_at_once):
+    """No client reads the damaged value."""
+    with Cluster(implementation, 3) as cluster:
+        part = put_large_value(cluster)
+        *pair, third = cluster.members
+        damage_value(third, part)
+        third.start()
+        wait_until("the repair", lambda: third.healthy() and repairs(third) == 1, PATIENCE)
+        reports_damage(third, 0)
+        step("a member repairs damage that only a background check has read")
+        if not two_at_once:
+            return
         for member in pair:
-            member.kill()
-            with open(os.path.join(member.data_dir, "member", "repair"), "a", encoding="utf-8") as record:
-                record.write(f"cause damaged\ndatabase {os.path.basename(database(member))}\n")
+            damage_value(member, part)
         for member in pair:
+            member.extra_args = ["--digest-check-interval=100ms"]  # so that both find the damage before either is repaired
             member.start()
-        for member, length in zip(pair, seen, strict=True):
-            self.says(member, "starting with the damaged database", length)
-        self.cluster.members[2].resume()
-        for member in self.cluster.members:
-            member.wait_healthy(PATIENCE)
-        step("two members that have both found damage do not wait for each other without end")
+
+        def settled(member):
+            """A member that returns first can give the other one the majority for its repair."""
+            return member.healthy() and (repairs(member) == 1 or "starting with the damaged database" in member.log())
+
+        def both_keep_serving():
+            restarts = [member.log().count("restarting this process") for member in pair]
+            if not all(map(settled, pair)):
+                return False
+            time.sleep(3)  # a member that stops again for the same damage does so within a second
+            return all(map(settled, pair)) and restarts == [member.log().count("restarting this process") for member in pair]
+
+        wait_until("both members keep serving", both_keep_serving, PATIENCE)
+        for member in pair:
+            reports_damage(member, 1 - repairs(member))
+            serves_intact_key(member)
+        cluster.kvctl("put", "after", "1")
+        step(f"two members that are damaged together keep serving; repairs: {[repairs(member) for member in pair]}")
 
 
 def main():
@@ -222,7 +294,10 @@ def main():
     parser.add_argument("--slow-cases", action="store_true", help="also the case that waits for 15 s")
     args = parser.parse_args()
     step(f"self-repair: seed {args.seed}")
-    with Cluster(Implementation("kvd", args.bin_dir), 3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+    implementation = Implementation("kvd", args.bin_dir)
+    single_member(implementation)
+    found_in_background(implementation, two_at_once=args.slow_cases)
+    with Cluster(implementation, 3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         drill = Drill(cluster, args)
         check_alerts(cluster.directory)
         drill.fill()
@@ -231,8 +306,6 @@ def main():
         try:
             times = [drill.round(number) for number in range(args.rounds)]
             drill.without_majority()
-            if args.slow_cases:
-                drill.two_at_once()
         finally:
             drill.done.set()
         checks = [client.result() for client in clients]

@@ -13,7 +13,8 @@ namespace kvd::server {
 namespace {
 
 // In the order of StartCheck.
-constexpr std::array kStartCheckNames = {"member", "cluster", "bootstrapped", "versions", "corruption"};
+constexpr std::array kStartCheckNames = {"member",   "cluster",    "bootstrapped",
+                                         "versions", "corruption", "lost-log"};
 
 }  // namespace
 

@@ -15,6 +15,7 @@ enum class StartCheck {
   kBootstrapped,  // a cluster with another ID has a started member with this member's ID
   kVersions,      // another member seems too old or too new
   kCorruption,    // the data differ from those of another member
+  kLostLog,       // the member has exited because a leader counted on entries that its log lacks
 };
 
 // Errors: kInvalidArgument if --skip-start-checks has an unknown name.

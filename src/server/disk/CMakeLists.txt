@@ -14,6 +14,7 @@ kvd_part(server disk
     log_membership.cc
     log_records.cc
     log_start.cc
+    lost_log_marker.cc
     member_disk.cc
     new_files.cc
     received_snapshots.cc

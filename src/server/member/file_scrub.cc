@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/uncached_file.h"
+#include "storage/damage_probe.h"
 #include "storage/store.h"
 #include "wal/verify.h"
 
@@ -41,7 +42,10 @@ void FileScrub::Start() {
   executor_.Post([this] {
     role_.AssertHeld();
     progress_ = ReadScrubProgress(fs_, options_.member_dir);
-    executor_.PostAfter(std::min(options_.interval, kScrubStartDelay), [this] { BeginPassIfDue(); });
+    executor_.PostAfter(std::min(options_.interval, kScrubStartDelay), [this] {
+      VerifyKnownDamage();
+      BeginPassIfDue();
+    });
     base::MutexLock lock(mutex_);
     stats_.completed = progress_.completed;
   });
@@ -53,8 +57,57 @@ void FileScrub::Stop() {
   stopping_.NotifyAll();
 }
 
+// Otherwise a restart would hide the damage until the next pass.
+void FileScrub::VerifyKnownDamage() {
+  role_.AssertHeld();
+  const std::set<std::string> known = ReadDamagedFiles(fs_, options_.member_dir);
+  if (known.empty()) return;
+  for (const std::string& path : store_.Files()) {
+    if (known.contains(ScrubFileName(path)) && absl::IsCancelled(VerifyDatabaseFile(path))) return;
+  }
+  PublishDamagedFiles();
+}
+
+absl::Status FileScrub::VerifyDatabaseFile(const std::string& path) {
+  storage::DamageProbe probe;
+  absl::Status verified = store_.VerifyFile(path, [this](size_t bytes) { return Pace(bytes); });
+  const std::optional<std::string>& damage = probe.damage();
+  if (!damage) {
+    if (verified.ok() && damaged_files_.erase(ScrubFileName(path)) > 0) PublishDamagedFiles();
+    return verified;
+  }
+  KVD_LOG(kError, "the scrub has found a damaged file of the database", {"path", path}, {"error", *damage},
+          {"advice", "check the disk"});
+  damaged_files_.insert(ScrubFileName(path));
+  PublishDamagedFiles();
+  return absl::OkStatus();
+}
+
+void FileScrub::ForgetUnusedFiles() {
+  if (damaged_files_.empty()) return;
+  std::set<std::string> used;
+  for (const std::string& path : store_.Files()) used.insert(ScrubFileName(path));
+  if (std::erase_if(damaged_files_, [&used](const std::string& name) { return !used.contains(name); }) > 0) {
+    PublishDamagedFiles();
+  }
+}
+
+void FileScrub::PublishDamagedFiles() {
+  if (absl::Status saved = WriteDamagedFiles(fs_, options_.member_dir, damaged_files_); !saved.ok()) {
+    KVD_LOG(kWarn, "cannot save the list of damaged files", {"error", saved});
+  }
+  base::MutexLock lock(mutex_);
+  stats_.database_damaged = !damaged_files_.empty();
+}
+
+bool FileScrub::found_damage() const {
+  base::MutexLock lock(mutex_);
+  return stats_.database_damaged;
+}
+
 void FileScrub::BeginPassIfDue() {
   role_.AssertHeld();
+  ForgetUnusedFiles();
   if (progress_.position.empty()) {
     const base::Nanos now = executor_.clock().Wall();
     const base::Nanos age = now - progress_.started;
@@ -104,9 +157,7 @@ void FileScrub::VerifyNext() {
   const Item item = std::move(files_.front());
   files_.pop_front();
   const absl::Status verified =
-      item.position.starts_with(kScrubLog)
-          ? VerifyLogSegment(item.path)
-          : store_.VerifyFile(item.path, [this](size_t bytes) { return Pace(bytes); });
+      item.position.starts_with(kScrubLog) ? VerifyLogSegment(item.path) : VerifyDatabaseFile(item.path);
   if (absl::IsCancelled(verified)) return;
   if (!verified.ok()) return RetryLater(verified);
   progress_.position = item.position;

@@ -1,8 +1,9 @@
 // The scrub: reads every file of the database and of the log once in each --scrub-interval, and verifies its
 // checksums. So damage is found before a client or a restart needs the data.
 //
-// Damage of the database has the effect that it has in any other read (storage/engine.h). A running member does not
-// read its log, but it cannot start with a damaged segment. So the scrub reports the segment, and has it removed.
+// The scrub reports a damaged file of the database, and continues with the next one. SelfRepair decides whether the
+// member stops. A running member does not read its log, but it cannot start with a damaged segment. So the scrub
+// reports the segment, and has it removed.
 //
 // Thread-safety: thread-safe. Ownership: borrows the store and the executor. Call Stop, and stop the executor, before
 // the scrub is destroyed.
@@ -13,6 +14,7 @@
 #include <deque>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "absl/base/thread_annotations.h"
@@ -45,6 +47,8 @@ class FileScrub {
   void Start();
   // Makes the executor's running task end soon.
   void Stop();
+  // Whether the database still uses a file in which the scrub has found damage.
+  bool found_damage() const;
   void Collect(base::MetricSink& sink) const;
 
  private:
@@ -56,6 +60,10 @@ class FileScrub {
   void BeginPassIfDue();
   absl::Status ListFiles() ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_);
   void VerifyNext();
+  absl::Status VerifyDatabaseFile(const std::string& path) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_);
+  void VerifyKnownDamage();
+  void ForgetUnusedFiles() ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_);
+  void PublishDamagedFiles() ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_);
   absl::Status VerifyLogSegment(const std::string& path) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_);
   void RemoveDamagedSegment(base::Nanos pause);
   void RetryLater(const absl::Status& error) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_);
@@ -72,6 +80,8 @@ class FileScrub {
   ScrubProgress progress_ ABSL_GUARDED_BY(role_);
   std::deque<Item> files_ ABSL_GUARDED_BY(role_);                   // that the present pass has yet to read
   std::optional<uint64_t> damaged_segment_ ABSL_GUARDED_BY(role_);  // the newest one that still exists
+  std::set<std::string> damaged_files_
+      ABSL_GUARDED_BY(role_);  // of the database; names without the directory
 
   mutable base::Mutex mutex_;
   base::CondVar stopping_;
@@ -84,6 +94,7 @@ class FileScrub {
     uint64_t errors = 0;
     uint64_t damaged_segments = 0;
     bool log_damaged = false;
+    bool database_damaged = false;
   };
   Stats stats_ ABSL_GUARDED_BY(mutex_);
 };

@@ -15,6 +15,7 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/recovery.h"
 #include "server/compaction/automatic_compaction.h"
+#include "server/disk/lost_log_marker.h"
 #include "server/gate/gate.h"
 #include "server/member/backup_writer.h"
 #include "server/member/client_ports.h"
@@ -32,6 +33,7 @@
 #include "server/member/v2_guard.h"
 #include "server/membership/version.h"
 #include "server/metrics/metrics.h"
+#include "server/node/digest_check.h"
 #include "server/node/node.h"
 #include "server/node/peer_link.h"
 #include "storage/store.h"
@@ -58,6 +60,8 @@ struct MemberServer::Impl {
   absl::Status WithOthersData(absl::string_view why) const;
   absl::Status ListenForPeers();
   void MakeScrub();
+  bool ChecksFoundDamage() const;
+  void MarkLostLog(const std::string& why);
   void End(const absl::Status& why);
 
   const Config config;
@@ -80,6 +84,7 @@ struct MemberServer::Impl {
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
   std::unique_ptr<FileScrub> scrub;      // null if --scrub-interval is 0
   std::once_flag ended;
+  std::once_flag lost_log_marked;
   std::atomic<bool> has_ended{false};
   std::atomic<bool> removed{false};  // from the cluster
   bool stopped = false;
@@ -115,6 +120,19 @@ void MemberServer::Impl::MakeScrub() {
                          .abandon_segment = [this](uint64_t sequence) { node->AbandonLogSegment(sequence); }},
       node->store(), threads.scrub.emplace("scrub", MemberThreads::kBulkyNice));
   metrics.AddCollector([this](base::MetricSink& sink) { scrub->Collect(sink); });
+}
+
+bool MemberServer::Impl::ChecksFoundDamage() const {
+  return node->digest_check().found_damage() || (scrub != nullptr && scrub->found_damage());
+}
+
+void MemberServer::Impl::MarkLostLog(const std::string& why) {
+  std::call_once(lost_log_marked, [&] {
+    if (absl::Status written = WriteLostLogMarker(fs, config.MemberDir(), why); !written.ok()) {
+      KVD_LOG(kError, "cannot record that the log has lost entries; do not restart this member",
+              {"error", written});
+    }
+  });
 }
 
 void MemberServer::Impl::End(const absl::Status& why) {
@@ -170,6 +188,7 @@ absl::Status MemberServer::Impl::Start() {
     End(absl::OkStatus());
   };
   events.on_failed = [this](const std::string& why) {
+    if (IsLostLogMessage(why)) MarkLostLog(why);
     End(absl::FailedPreconditionError(
         absl::StrCat(why, "; to join them: `", RecoverCommand(config, {}, 0), "`")));
   };
@@ -192,6 +211,11 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { repair->Collect(sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectDigestMetrics(*node, sink); });
   MakeScrub();
+  metrics.AddCollector([this](base::MetricSink& sink) {
+    sink.Gauge("kvd_database_damaged",
+               "1 while the member serves with a database in which a background check has found damage.",
+               ChecksFoundDamage() ? 1 : 0);
+  });
   threads.MeasureDelaysIn(metrics);
   gate = std::make_unique<Gate>(*node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
                                                    .jwt = credentials.jwt.get()});
@@ -221,6 +245,13 @@ absl::Status MemberServer::Impl::Start() {
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
   repair->OnStarted(node->cluster(), threads.background);
   node->Start();
+  repair->WatchChecks(
+      {.found_damage = [this] { return !has_ended && ChecksFoundDamage(); },
+       .stop =
+           [this] {
+             End(absl::AbortedError("the database of this member is damaged; its next start replaces it"));
+           }},
+      threads.background);
   WatchForQuorum(*node, *gate, *v2_guard, *clients);
   if (backup != nullptr) backup->Start();
   if (scrub != nullptr) scrub->Start();

@@ -10,6 +10,7 @@
 #include "base/mutant.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
+#include "server/disk/lost_log_marker.h"
 #include "server/member/forced_alarms.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
@@ -38,6 +39,18 @@ absl::Status CheckForcedWithoutData(const Config& config) {
   KVD_LOG(kWarn, "--force-new-cluster: there are no data of a member; founding an empty cluster",
           {"data-dir", config.data_dir});
   return absl::OkStatus();
+}
+
+absl::Status CheckNoLostLog(const Config& config, base::FileSystem& fs, const std::vector<Member>& members,
+                            uint64_t member_id) {
+  const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
+  if (!marker.ok()) return marker.status();
+  const std::optional<std::string>& message = *marker;
+  if (!message) return absl::OkStatus();
+  return UnlessSkipped(config, StartCheck::kLostLog,
+                       absl::FailedPreconditionError(
+                           absl::StrCat("an earlier run has found that ", *message, "; to join them: `",
+                                        RecoverCommand(config, members, member_id), "`")));
 }
 
 }  // namespace
@@ -76,6 +89,9 @@ absl::Status MemberStart::CheckData() {
   const MemberDisk::State& state = **inspected;
   const std::vector<Member>& members = disk_.known_members();
   absl::Status status = CheckIdentity(config_, state.member_id, state.cluster_id, members);
+  if (status.ok() && !config_.force_new_cluster) {
+    status = CheckNoLostLog(config_, disk_.file_system(), members, state.member_id);
+  }
   if (status.ok() && disk_.has_etcd_files() && !config_.force_new_cluster) {
     status = UnlessSkipped(config_, StartCheck::kVersions,
                            CheckVersionsOfOthers(state.member_id, members, environment_));
@@ -185,6 +201,8 @@ absl::Status MemberStart::Finish() {
     if (absl::Status usable = CheckPathsAndPorts(); !usable.ok()) return usable;
   }
   if (absl::Status ended = DataDir(config_, *environment_.fs).EndFounding(); !ended.ok()) return ended;
+  if (absl::Status removed = RemoveLostLogMarker(disk_.file_system(), config_.MemberDir()); !removed.ok())
+    return removed;
   return disk_.MoveEtcdFilesAway();
 }
 

@@ -5,6 +5,8 @@
 #include <memory>
 #include <string_view>
 
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "base/bytes.h"
 #include "base/crc32c.h"
 
@@ -19,6 +21,10 @@ constexpr size_t kScrubPositionAt = 24;
 
 std::string ScrubPath(const std::string& member_dir) {
   return base::JoinPath(member_dir, "scrub");
+}
+
+std::string ScrubDamagePath(const std::string& member_dir) {
+  return base::JoinPath(member_dir, "scrub-damage");
 }
 
 }  // namespace
@@ -49,6 +55,17 @@ absl::Status WriteScrubProgress(base::FileSystem& fs, const std::string& member_
   const absl::StatusOr<std::unique_ptr<base::File>> file =
       fs.Open(ScrubPath(member_dir), base::FileSystem::Mode::kCreate);
   return file.ok() ? (*file)->WriteAt(0, bytes) : file.status();
+}
+
+std::set<std::string> ReadDamagedFiles(base::FileSystem& fs, const std::string& member_dir) {
+  const std::string text = base::ReadFile(fs, ScrubDamagePath(member_dir)).value_or("");
+  return absl::StrSplit(text, '\n', absl::SkipEmpty());
+}
+
+absl::Status WriteDamagedFiles(base::FileSystem& fs, const std::string& member_dir,
+                               const std::set<std::string>& names) {
+  if (names.empty()) return fs.RemoveAll(ScrubDamagePath(member_dir));
+  return base::WriteFileAtomically(fs, ScrubDamagePath(member_dir), absl::StrJoin(names, "\n") + "\n");
 }
 
 }  // namespace kvd::server

@@ -7,6 +7,7 @@
 // Thread-safety: functions of their arguments; they block.
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
@@ -28,5 +29,11 @@ struct ScrubProgress {
 ScrubProgress ReadScrubProgress(base::FileSystem& fs, const std::string& member_dir);
 absl::Status WriteScrubProgress(base::FileSystem& fs, const std::string& member_dir,
                                 const ScrubProgress& progress);
+
+// The file member/scrub-damage, also a hint: the names of the database's files that were damaged, one on each line.
+// It exists only while there are any.
+std::set<std::string> ReadDamagedFiles(base::FileSystem& fs, const std::string& member_dir);
+absl::Status WriteDamagedFiles(base::FileSystem& fs, const std::string& member_dir,
+                               const std::set<std::string>& names);
 
 }  // namespace kvd::server

@@ -61,6 +61,8 @@ class DigestCheck {
     base::Nanos last_success{0};
   };
   Stats stats() const;
+  // As DigestRecorder::found_damage. Any thread.
+  bool found_damage() const { return parts_.recorder.found_damage(); }
 
  private:
   struct Round {

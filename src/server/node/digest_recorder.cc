@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <chrono>
 
+#include "base/log.h"
 #include "base/mix_bits.h"
 #include "server/auth/auth_store.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/membership/cluster.h"
 #include "server/replica/alarms.h"
 #include "server/replica/comparison_mark.h"
+#include "storage/damage_probe.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -17,6 +19,8 @@ namespace {
 // A view delays the sweep of a compaction, and a client can write a mark too. So both are limited.
 constexpr base::Nanos kMarkLifetime = std::chrono::seconds(10);
 constexpr size_t kMostMarks = 16;
+// Between two attempts to read damaged large values.
+constexpr base::Nanos kDamagedValuePause = std::chrono::minutes(1);
 
 // Names and URLs are left out: the table of members in a database of etcd 3.5 can be out of date.
 uint64_t DigestOfMembers(const std::string& conf_state) {
@@ -72,6 +76,7 @@ void DigestRecorder::Record(uint64_t index) {
     if (!hashing_large_.exchange(true)) scans_.Post([this] { HashLargeRecords({}); });
     return;
   }
+  found_damage_.store(false, std::memory_order_relaxed);
   base::MutexLock lock(mutex_);
   if (batches_[newest_].index != index) newest_ = (newest_ + 1) % kRecentBatches;
   batches_[newest_] = digest;
@@ -85,7 +90,17 @@ void DigestRecorder::Refresh() {
 }
 
 void DigestRecorder::HashLargeRecords(std::string resume) {
+  storage::DamageProbe probe;
   if (!machine_.store.HashLargeRecords(&resume)) {
+    if (const std::optional<std::string>& damage = probe.damage(); damage && !found_damage_.exchange(true)) {
+      KVD_LOG(kError,
+              "a large value in the database is damaged; this member has no digest while the value is live",
+              {"error", *damage}, {"advice", "check the disk"});
+    }
+    if (resume.empty() && found_damage_) {
+      scans_.PostAfter(kDamagedValuePause, [this] { HashLargeRecords({}); });
+      return;
+    }
     return scans_.Post([this, resume = std::move(resume)]() mutable { HashLargeRecords(std::move(resume)); });
   }
   hashing_large_ = false;
@@ -109,6 +124,7 @@ void DigestRecorder::OnMark(uint64_t mark) {
 void DigestRecorder::OnSnapshot() {
   apply_role_.AssertHeld();
   auth_version_.reset();
+  found_damage_ = false;
   std::deque<Mark> replaced;  // their views close the old database, which needs no lock
   base::MutexLock lock(mutex_);
   batches_ = {};

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
 #include "membershippb/membership.pb.h"
+#include "server/disk/lost_log_marker.h"
 
 namespace kvd::server {
 namespace {
@@ -152,11 +153,7 @@ void OwnMembership::OnToldRemoved(uint64_t by) {
 // With its old ID the member could vote twice in a term, or elect a leader that lacks acknowledged writes.
 void OwnMembership::OnLostLog(uint64_t leader, uint64_t last_index) const {
   if (!events_.on_failed) return;
-  events_.on_failed(absl::StrCat(
-      "the log of this member, ", base::HexId(members_.local_id()), ", ends at index ", last_index,
-      " and lacks entries that it had acknowledged to the leader ", base::HexId(leader),
-      ": its data directory was rolled back, or its disk has lost writes. It must not "
-      "serve with the other members under this ID"));
+  events_.on_failed(LostLogMessage(members_.local_id(), leader, last_index));
 }
 
 // One member with a wrong data directory must not stop the others. So this member stops only if most members

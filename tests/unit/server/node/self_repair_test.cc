@@ -27,13 +27,14 @@ using ::testing::HasSubstr;
 // What runs instead of the node of a member that repairs itself.
 class RepairProcess {
  public:
-  RepairProcess(SimCluster& cluster, size_t self)
+  RepairProcess(SimCluster& cluster, size_t self, int64_t failed_attempts = 0)
       : cluster_(cluster),
         self_(self),
         control_(cluster.scheduler().NewExecutor("repair")),
         bulk_(cluster.scheduler().NewExecutor("repair bulk")),
         disk_(DatabaseRepair::Open(cluster.DiskOf(self), cluster.fs(self), *control_).value()) {
     RepairClient::Options options;
+    options.failed_attempts = failed_attempts;
     for (size_t i = 0; i < cluster.size(); ++i) {
       if (i != self) options.others.emplace_back().peer_urls = {std::to_string(i)};
     }
@@ -288,7 +289,18 @@ TEST_F(SelfRepairTest, RecordWithNonsense_NamesNoPath) {
   ASSERT_TRUE(
       base::WriteFileAtomically(cluster().fs(0), path, "database ../wal\nrepairs -1\n\nattempts 2\ncause")
           .ok());
-  EXPECT_THAT(RecordOf(0), ::testing::FieldsAre(RepairCause::kNone, "", 2, 0, 0, 0, 0));
+  EXPECT_THAT(RecordOf(0), ::testing::FieldsAre(RepairCause::kNone, "", 2, 0, 0, 0, 0, 0));
+}
+
+TEST_F(SelfRepairTest, ManyFailedAttempts_PauseIsAMinute) {
+  Found(3);
+  const size_t member = Follower();
+  Damage(member);
+  const RepairProcess repair(cluster(), member, /*failed_attempts=*/100);
+  cluster().RunFor(seconds(55));
+  EXPECT_FALSE(repair.result().has_value());
+  cluster().RunFor(seconds(10));
+  EXPECT_THAT(repair.result(), ::testing::Optional(absl::OkStatus()));
 }
 
 }  // namespace
