@@ -139,7 +139,9 @@ Status RemoteTransport::Unary(const char* method, const std::string& token, Repe
     }
     if (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded) return status;
     TryNext(used);
-    if (repeat == Repeat::kNo || status.code() == Code::kDeadlineExceeded) return status;
+    // A member says "no leader" only of a request that it has not proposed.
+    const bool may_repeat = repeat == Repeat::kYes || status.message() == "etcdserver: no leader";
+    if (!may_repeat || status.code() == Code::kDeadlineExceeded) return status;
   }
   return status;
 }

@@ -8,9 +8,11 @@
 
 #include <chrono>
 #include <filesystem>
+#include <future>
 #include <memory>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "kvd/kvd.h"
 
@@ -209,6 +211,40 @@ TEST(Member, KeepsItsDataInItsDirectory) {
     EXPECT_FALSE(second.ok()) << "the directory is in use";
   }
   std::filesystem::remove_all(directory);
+}
+
+TEST(Client, FirstEndpointHasNoLeader_WriteGoesToTheNext) {
+  const std::string peers[] = {"http://" + FreeAddress(), "http://" + FreeAddress()};
+  const std::string clients[] = {FreeAddress(), FreeAddress(), FreeAddress()};
+  const auto start_one_of_two = [&](int i) {
+    std::vector<std::string> flags = FlagsFor(clients[i]);
+    flags.insert(flags.end(), {"--name=m" + std::to_string(i), "--listen-peer-urls=" + peers[i],
+                               "--initial-advertise-peer-urls=" + peers[i],
+                               "--initial-cluster=m0=" + peers[0] + ",m1=" + peers[1],
+                               "--heartbeat-interval=50", "--election-timeout=500"});
+    return kvd::Member::Start({.flags = flags});
+  };
+  auto starting = std::async(std::launch::async, start_one_of_two, 1);
+  const auto survivor = start_one_of_two(0);
+  const auto lost = starting.get();
+  const auto healthy = kvd::Member::Start({.flags = FlagsFor(clients[2])});
+  for (const auto* member : {&survivor, &lost, &healthy})
+    ASSERT_TRUE(member->ok()) << member->status().message();
+  (*lost)->Stop();
+
+  const auto alone = kvd::Client::Connect({.endpoints = {clients[0]}});
+  ASSERT_TRUE(alone.ok());
+  const std::string no_leader = "etcdserver: no leader";
+  for (int i = 0; i < 200; ++i) {
+    if ((*alone)->Get("k", 0, {.timeout = milliseconds(300)}).status().message() == no_leader) break;
+  }
+  ASSERT_EQ((*alone)->Put("k", "v").status().message(), no_leader);
+
+  const auto both = kvd::Client::Connect({.endpoints = {clients[0], clients[2]}});
+  ASSERT_TRUE(both.ok());
+  const auto put = (*both)->Put("k", "v");
+  ASSERT_TRUE(put.ok()) << put.status().message();
+  EXPECT_EQ((**(*healthy)->client().Get("k")).version, 1);
 }
 
 TEST(Member, InvalidSettings_AreAnError) {
