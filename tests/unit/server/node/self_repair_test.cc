@@ -197,7 +197,7 @@ TEST_F(SelfRepairTest, SnapshotBeforeTheEndOfTheLog_LaterEntriesStay) {
   const std::string bytes = SnapshotImage::Reader(image).Read(image->size_bytes()).value();
   image.reset();
   Put();
-  cluster().RunFor(seconds(1));
+  cluster().RunFor(std::chrono::milliseconds(200));  // after a longer pause the member saves its commit index
   Damage(victim);
   const auto promises = PromisesOf(victim);
   ASSERT_GT(std::get<2>(promises), meta.index);
