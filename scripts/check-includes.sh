@@ -27,12 +27,11 @@ allowed() {
 
 rooms='base|raft|wal|storage|net|server|tools|tests'
 for room in base raft wal storage net server; do
+  permitted=$(allowed "$room")
   while IFS= read -r hit; do
-    target=$(sed -E 's/.*#include "([^"]*)".*/\1/' <<< "$hit")
-    first=${target%%/*}
-    [[ "$target" == */* ]] || continue
-    grep -qE "^($rooms)$" <<< "$first" || continue
-    grep -qE "^($(allowed "$room"))$" <<< "$first" || complain "$hit" "$room must not include $first"
+    [[ "$hit" =~ include\ \"($rooms)/ ]] || continue
+    first=${BASH_REMATCH[1]}
+    [[ "$first" =~ ^($permitted)$ ]] || complain "$hit" "$room must not include $first"
   done < <(search -rnE '^\s*#\s*include "' --include='*.h' --include='*.cc' "src/$room")
 done
 

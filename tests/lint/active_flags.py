@@ -15,6 +15,7 @@ WITHIN_CONFIG = {
     "auto_compaction_retention": "auto_compaction_revisions",
     "log_rotation_json": "log_rotation",
     "v2_deprecation": "MayDropV2Data",
+    "skip_start_checks": None,  # read by UnlessSkipped
     "logger": None,  # has one value
     "disable_log_sampling": None,  # nothing is sampled
     "lease_checkpoint_persist": None,  # checkpoints always persist
