@@ -2,6 +2,7 @@
 import json
 import os
 import queue
+import re
 import subprocess
 import sys
 import threading
@@ -106,9 +107,14 @@ def profile(args):
         except urllib.error.HTTPError as error:
             assert error.code == 400, error
         binary = os.path.join(args.bin_dir, "kvd")
-        top = subprocess.run([releases.go(), "tool", "pprof", "-top", "-cum", binary, path], capture_output=True, text=True,
+        raw = subprocess.run([releases.go(), "tool", "pprof", "-raw", binary, path], capture_output=True, text=True,
                              timeout=120)
-        assert "ApplyEntries" in top.stdout, (top.stdout[:3000], top.stderr[:1000])
+        # Go's reader of debug information names only some functions of a C++ program, depending on its layout.
+        base = int(re.search(rb"([0-9a-f]+)-[0-9a-f]+ r..p 00000000 .*/kvd\n", file)[1], 16)
+        addresses = [hex(int(found, 16) - base) for found in re.findall(r"^ *\d+: 0x(\w+) M=1\b", raw.stdout, re.M)]
+        assert addresses, (raw.stdout[:3000], raw.stderr[:1000])
+        names = subprocess.check_output(["addr2line", "-f", "-i", "-C", "-e", binary, *addresses], text=True, timeout=120)
+        assert "ApplyEntries" in names, names[:3000]
     testing.step("a profile names the functions that are busy")
 
 
