@@ -164,7 +164,7 @@ class OneFileSystem final : public rocksdb::FileSystemWrapper {
       }
       // RocksDB's read-ahead buffer asserts that it gets at least the block that it wants. See rocks_guards.h.
       if (!owner_.error_.ok() || bytes.empty()) return rocksdb::IOStatus::IOError("cannot read the table");
-      std::memcpy(scratch, bytes.data(), bytes.size());
+      bytes.copy(scratch, bytes.size());
       *result = rocksdb::Slice(scratch, bytes.size());
       return rocksdb::IOStatus::OK();
     }

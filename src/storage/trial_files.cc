@@ -89,8 +89,8 @@ rocksdb::IOStatus TrialFiles::GetChildrenFileAttributes(const std::string& dir, 
                                                         std::vector<rocksdb::FileAttributes>* files,
                                                         Debug* debug) {
   // The wrapper would ask the disk. This implementation uses GetChildren and GetFileSize.
-  return FileSystem::GetChildrenFileAttributes(dir, options, files,
-                                               debug);  // NOLINT(bugprone-parent-virtual-call)
+  // NOLINTNEXTLINE(bugprone-parent-virtual-call)
+  return FileSystem::GetChildrenFileAttributes(dir, options, files, debug);
 }
 
 rocksdb::IOStatus TrialFiles::NewWritableFile(const std::string& path, const FileOptions& options,

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "base/log.h"
 #include "base/strings.h"
 #include "membershippb/membership.pb.h"
 #include "raft/conf_change.h"

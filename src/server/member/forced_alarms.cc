@@ -3,6 +3,7 @@
 #include <set>
 #include <string_view>
 
+#include "base/log.h"
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/config/start_checks.h"

@@ -150,7 +150,7 @@ absl::Status SelfRepair::RunIfRequested() {
   if (!enabled_ || record.cause == RepairCause::kNone) return absl::OkStatus();
   // Damage in the new database says nothing about the old one.
   cause_of_damage_ = RepairCause::kDamaged;
-  const absl::Status status = Run(record);
+  absl::Status status = Run(record);
   cause_of_damage_ = RepairCause::kUnusable;
   if (status.ok() || absl::IsCancelled(status)) return status;
   if (record.cause == RepairCause::kDamaged && !absl::IsFailedPrecondition(status)) {
