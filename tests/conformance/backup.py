@@ -241,7 +241,8 @@ def failing_target(args, directory):
             cluster.etcdctl("put", "a", str(i))
             assert time.monotonic() - start < 5
         wait_until("a warning", lambda: "cannot write the archive" in member.log(), 20)
-        assert age(member) > 1 and metric(member, "kvd_backup_failures_total") > 0
+        wait_until("the age rises", lambda: age(member) > 1, 20)
+        assert metric(member, "kvd_backup_failures_total") > 0
         os.rename(target + ".away", target)
         wait_archived(member)
         # Stopped in order, a member alone goes on with its archive.
