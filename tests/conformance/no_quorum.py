@@ -123,7 +123,7 @@ def second_endpoint(survivor, others):
     both = [*kvctl, f"--endpoints={survivor.endpoint},{others.endpoints}"]
     with ThreadPoolExecutor(len(expected)) as pool:
         lines = pool.map(lambda words: first_line(both + words.split()), expected)
-        for (words, start), line in zip(expected.items(), lines):
+        for (words, start), line in zip(expected.items(), lines, strict=True):
             assert line.startswith(start), (words, line)
     testing.step("each kind of call of kvctl goes on to the second endpoint")
 
