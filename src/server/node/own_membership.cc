@@ -20,6 +20,8 @@ constexpr base::Nanos kRemovedLinger = std::chrono::seconds(1);
 constexpr base::Nanos kToldRemovedByFew = std::chrono::minutes(5);
 // A member that refuses this one is asked again at least this often.
 constexpr base::Nanos kToldPause = std::chrono::seconds(30);
+// A member of another cluster says so ten times a second. After this time it may have got the right data.
+constexpr base::Nanos kMismatchLifetime = std::chrono::seconds(3);
 
 }  // namespace
 
@@ -165,6 +167,10 @@ void OwnMembership::OnClusterMismatch(uint64_t by) {
   // addresses of an older cluster that still runs.
   if (!view->version || cluster_.has_leader()) return;
   if (view->Find(by) == nullptr || !in_other_cluster_.insert(by).second) return;
+  background_.PostAfter(kMismatchLifetime, [this, by] {
+    background_role_.AssertHeld();
+    in_other_cluster_.erase(by);
+  });
   const size_t others = view->members.size() - view->members.count(view->local_id);
   for (const auto& [id, member] : view->members) {
     if (id != view->local_id && network_.ActiveSince(id)) return;

@@ -58,8 +58,11 @@ class ToldRemovedTest : public ::testing::Test {
   FakeNetwork network_;
   Cluster members_{Cluster::Options{}};
   int ended_ = 0;
+  int failed_ = 0;
   OwnMembership own_{{.name = "m", .client_urls = {}, .election_timeout = seconds(1)},
-                     {.on_ready = [] {}, .on_removed = [this] { ++ended_; }, .on_failed = nullptr},
+                     {.on_ready = [] {},
+                      .on_removed = [this] { ++ended_; },
+                      .on_failed = [this](const std::string&) { ++failed_; }},
                      members_,
                      network_,
                      cluster_,
@@ -118,6 +121,28 @@ TEST_F(ToldRemovedTest, ByTheOnlyMemberThatIsLeft_EndsAfterSomeTime) {
   EXPECT_EQ(ended_, 0);
   Tell({2}, minutes(10));
   EXPECT_EQ(ended_, 1);
+}
+
+class IgnoredTables final : public MemberStore {
+  void Put(ClusterTable, std::string_view, std::string_view) override {}
+  void Delete(ClusterTable, std::string_view) override {}
+};
+
+using OtherClusterTest = ToldRemovedTest;
+
+TEST_F(OtherClusterTest, SaidByTwoMembers_StopsThisOneOnlyIfBothSayItAtTheSameTime) {
+  StartClusterOf(3);
+  IgnoredTables tables;
+  members_.SetVersion({3, 7, 0}, tables);
+  const auto say = [this](uint64_t id, base::Nanos then) {
+    background_->Post([this, id] { own_.OnClusterMismatch(id); });
+    world_.RunFor(then);
+  };
+  say(2, minutes(1));
+  say(3, seconds(1));
+  EXPECT_EQ(failed_, 0);
+  say(2, seconds(1));
+  EXPECT_EQ(failed_, 1);
 }
 
 }  // namespace
