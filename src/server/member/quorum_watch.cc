@@ -8,10 +8,12 @@
 
 #include "base/log.h"
 #include "raft/memory_log.h"
+#include "server/disk/log_membership.h"
 #include "server/gate/gate.h"
 #include "server/member/client_ports.h"
 #include "server/member/v2_guard.h"
 #include "server/node/node.h"
+#include "server/node/silent_peers.h"
 #include "server/replica/fence.h"
 #include "server/requests/log_entry.h"
 
@@ -26,9 +28,7 @@ constexpr int kTimeoutsWithoutQuorum = 3;
 bool HasDataToServe(const Node& node, V2Guard& v2_guard) {
   if (node.replica().applier().applied_index() < node.replica().state().commit) return false;
   const std::shared_ptr<const ClusterView> view = node.cluster().View();
-  const Member* own = view->Find(node.member_id());
-  // A member has client URLs once the cluster has committed an entry from it.
-  const bool has_taken_part = own != nullptr && !own->client_urls.empty();
+  const bool has_taken_part = HasRun(view->Find(node.member_id()));
   return has_taken_part && v2_guard.HasAccepted() && !IsFenced(node.lessor(), node.member_id());
 }
 
@@ -55,19 +55,13 @@ bool ChangesPermissions(RequestField field, bool auth_enabled) {
 
 // The member may have enforced such an entry before a crash, without having saved its commit index.
 bool HasUnappliedAuthChange(const Node& node, const raft::MemoryLog& log) {
-  constexpr uint64_t kBytesAtATime = 1 << 20;
-  raft::Index next = std::max<raft::Index>(node.replica().applier().applied_index() + 1, log.FirstIndex());
+  const raft::Index applied(node.replica().applier().applied_index());
   const bool auth_enabled = node.auth().enabled();
-  std::vector<raft::Entry> entries;
-  for (; next <= log.LastIndex(); next = entries.back().index + 1) {
-    entries.clear();
-    log.Entries(next, log.LastIndex() + 1, kBytesAtATime, &entries);
-    for (const raft::Entry& entry : entries) {
-      LogRequest request;
-      if (entry.type == raft::EntryType::kNormal && DecodeLogEntry(entry.data.view(), &request) &&
-          ChangesPermissions(request.field, auth_enabled)) {
-        return true;
-      }
+  for (const raft::Entry& entry : EntriesBetween(log, applied, log.LastIndex())) {
+    LogRequest request;
+    if (entry.type == raft::EntryType::kNormal && DecodeLogEntry(entry.data.view(), &request) &&
+        ChangesPermissions(request.field, auth_enabled)) {
+      return true;
     }
   }
   return false;

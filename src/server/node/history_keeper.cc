@@ -12,6 +12,7 @@
 #include "membershippb/membership.pb.h"
 #include "raft/memory_log.h"
 #include "server/disk/history_state.h"
+#include "server/disk/log_membership.h"
 #include "server/lease/lessor.h"
 #include "server/replica/alarms.h"
 #include "server/requests/log_entry.h"
@@ -43,23 +44,15 @@ std::string_view ReasonOf(Kinship kinship) {
 }  // namespace
 
 std::set<uint64_t> PublishedInLog(const raft::MemoryLog& log, raft::Index applied) {
-  constexpr uint64_t kBytesAtATime = 1 << 20;
   std::set<uint64_t> published;
-  std::vector<raft::Entry> entries;
-  for (raft::Index next = std::max(applied + 1, log.FirstIndex()); next <= log.LastIndex();
-       next = entries.back().index + 1) {
-    entries.clear();
-    log.Entries(next, log.LastIndex() + 1, kBytesAtATime, &entries);
-    for (const raft::Entry& entry : entries) {
-      LogRequest request;
-      if (entry.type != raft::EntryType::kNormal || !DecodeLogEntry(entry.data.view(), &request) ||
-          request.field != RequestField::kClusterMemberAttrSet) {
-        continue;
-      }
-      membershippb::ClusterMemberAttrSetRequest publication;
-      if (publication.ParseFromString(std::string(request.request)))
-        published.insert(publication.member_id());
+  for (const raft::Entry& entry : EntriesBetween(log, applied, log.LastIndex())) {
+    LogRequest request;
+    if (entry.type != raft::EntryType::kNormal || !DecodeLogEntry(entry.data.view(), &request) ||
+        request.field != RequestField::kClusterMemberAttrSet) {
+      continue;
     }
+    membershippb::ClusterMemberAttrSetRequest publication;
+    if (publication.ParseFromString(std::string(request.request))) published.insert(publication.member_id());
   }
   return published;
 }
