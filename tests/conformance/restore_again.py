@@ -57,6 +57,7 @@ def lose(members):
 def archive(args, url):
     with Cluster(args.implementation, 3, ["--backup-to", url, "--backup-sync-interval", "1s"]) as cluster:
         *early, late = cluster.members
+        wait_archived(cluster.leader())  # no revision before the first base can be restored
         good = put(cluster, "good", late)
         put(cluster, "bad", late)
         wait_archived(cluster.leader())
