@@ -159,7 +159,7 @@ void OwnMembership::OnLostLog(uint64_t leader, uint64_t last_index) const {
 }
 
 // One member with a wrong data directory must not stop the others. So this member stops only if most members
-// say that it belongs to another cluster, and none is connected to it.
+// say that it belongs to another cluster. While another member is connected, they must be a majority of the voters.
 void OwnMembership::OnClusterMismatch(uint64_t by) {
   background_role_.AssertHeld();
   const std::shared_ptr<const ClusterView> view = members_.View();
@@ -172,10 +172,17 @@ void OwnMembership::OnClusterMismatch(uint64_t by) {
     in_other_cluster_.erase(by);
   });
   const size_t others = view->members.size() - view->members.count(view->local_id);
+  bool connected = false;
+  size_t voters = 0;
+  size_t voters_against = 0;
   for (const auto& [id, member] : view->members) {
-    if (id != view->local_id && network_.ActiveSince(id)) return;
+    connected |= id != view->local_id && network_.ActiveSince(id).has_value();
+    if (member.is_learner) continue;
+    ++voters;
+    voters_against += in_other_cluster_.count(id);
   }
-  if (in_other_cluster_.size() <= others / 2 || !events_.on_failed) return;
+  const bool outvoted = connected ? voters_against > voters / 2 : in_other_cluster_.size() > others / 2;
+  if (!outvoted || !events_.on_failed) return;
   events_.on_failed(absl::StrCat("the other members belong to another cluster than the data of this member (",
                                  base::HexId(view->cluster_id), "), which are those of member ",
                                  base::HexId(view->local_id),

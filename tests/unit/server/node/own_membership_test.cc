@@ -145,5 +145,19 @@ TEST_F(OtherClusterTest, SaidByTwoMembers_StopsThisOneOnlyIfBothSayItAtTheSameTi
   EXPECT_EQ(failed_, 1);
 }
 
+// Three of five were restored with another token, and member 2 is left over like this one.
+TEST_F(OtherClusterTest, SaidWhileAnotherMemberIsConnected_StopsThisOneAtAMajorityOfTheVoters) {
+  StartClusterOf(5);
+  IgnoredTables tables;
+  members_.SetVersion({3, 7, 0}, tables);
+  network_.active = {2};
+  for (const uint64_t id : {3, 4, 5}) {
+    EXPECT_EQ(failed_, 0);
+    background_->Post([this, id] { own_.OnClusterMismatch(id); });
+    world_.RunFor(std::chrono::milliseconds(100));
+  }
+  EXPECT_EQ(failed_, 1);
+}
+
 }  // namespace
 }  // namespace kvd::server
