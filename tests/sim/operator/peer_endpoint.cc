@@ -66,7 +66,10 @@ void PeerEndpoint::DialAll() {
   if (node_ == nullptr) return;
   for (auto& [id, peer] : peers_) {
     if (!IsConnectedTo(peer.reader)) peer.reader = nullptr;
-    if (peer.is_remote || IsConnectedTo(peer.writer)) continue;
+    // The other end may have closed the stream during a cut that this end has not noticed.
+    const bool is_open =
+        IsConnectedTo(peer.writer) && peer.writer->peers_.at(node_->member_id()).reader.get() == this;
+    if (peer.is_remote || is_open) continue;
     peer.writer = nullptr;
     network_.Later([self = shared_from_this(), to = id] { self->Dial(to); });
   }
@@ -102,15 +105,15 @@ PeerEndpoint::Pointer PeerEndpoint::Reach(uint64_t id, bool dials) {
     return nullptr;
   }
   if (theirs.IsIdRemoved(own_id)) {
+    if (dials) node_->OnGreeting(id, theirs.GreetingFor(own_id)).IgnoreError();
     if (!peer.is_remote) node_->OnRemoved(id);
     return nullptr;
   }
-  const bool is_addressee = theirs.member_id() == id;
-  if (!is_addressee && !dials) return nullptr;
+  if (theirs.member_id() != id) return nullptr;
   const bool welcome = theirs.OnGreeting(own_id, node_->GreetingFor(id)).ok();
   // Only a member that dials reads the greeting in the response.
   const bool content = !dials || node_->OnGreeting(id, theirs.GreetingFor(own_id)).ok();
-  if (!welcome || !content || !is_addressee) return nullptr;
+  if (!welcome || !content) return nullptr;
   if (!other->peers_.contains(own_id))
     other->peers_[own_id] = {url_, /*is_remote=*/true, nullptr, nullptr, {}};
   return other;
