@@ -45,7 +45,7 @@ std::optional<HistoryState> DecodeHistoryState(std::string_view text) {
 std::string EncodeGreeting(const Greeting& greeting) {
   return absl::StrCat("id=", absl::Hex(greeting.id), " origin=", absl::Hex(greeting.origin),
                       greeting.blank ? " blank" : "", greeting.replaying ? " replaying" : "",
-                      greeting.knows_you ? " knows-you" : "");
+                      greeting.knows_you ? " knows-you" : "", greeting.removed_you ? " removed-you" : "");
 }
 
 std::optional<Greeting> DecodeGreeting(std::string_view text) {
@@ -54,6 +54,7 @@ std::optional<Greeting> DecodeGreeting(std::string_view text) {
     greeting.blank |= word == "blank";
     greeting.replaying |= word == "replaying";
     greeting.knows_you |= word == "knows-you";
+    greeting.removed_you |= word == "removed-you";
     uint64_t* const number = absl::ConsumePrefix(&word, "id=")       ? &greeting.id
                              : absl::ConsumePrefix(&word, "origin=") ? &greeting.origin
                                                                      : nullptr;

@@ -67,8 +67,9 @@ struct Greeting {
   uint64_t id = 0;
   uint64_t origin = 0;
   bool blank = false;
-  bool replaying = false;  // it may still find its ID in its log
-  bool knows_you = false;  // its log says that the other member has published itself
+  bool replaying = false;    // it may still find its ID in its log
+  bool knows_you = false;    // its log says that the other member has published itself
+  bool removed_you = false;  // its cluster has removed the other member
   friend bool operator==(const Greeting&, const Greeting&) = default;
 };
 // Words such as "id=1a2b origin=3c blank". Decode skips unknown words, and returns nothing for a bad number.

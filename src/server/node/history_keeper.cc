@@ -87,11 +87,13 @@ size_t HistoryKeeper::refused_members() const {
 }
 
 Greeting HistoryKeeper::OwnGreeting(uint64_t peer) const {
+  const std::shared_ptr<const ClusterView> view = parts_.members.View();
   return {.id = state_.id,
           .origin = state_.origin,
           .blank = state_.blank,
           .replaying = replaying_,
-          .knows_you = options_.published.contains(peer) || HasRun(parts_.members.View()->Find(peer))};
+          .knows_you = options_.published.contains(peer) || HasRun(view->Find(peer)),
+          .removed_you = view->removed.contains(peer)};
 }
 
 std::string HistoryKeeper::GreetingFor(uint64_t peer) const {
@@ -110,6 +112,8 @@ absl::Status HistoryKeeper::OnGreeting(uint64_t peer, std::string_view greeting)
   if (kinship != Kinship::kSame) return Refuse(peer, kinship, *theirs);
   refused_.erase(peer);
   if (state_.id == 0 && theirs->id != 0) {
+    // A restore brings back the IDs of the founders. A leftover member may know one of them as removed.
+    if (theirs->removed_you) return absl::UnavailableError("the other member has removed this one");
     state_.id = theirs->id;
     parts_.background.Post([this] {
       background_role_.AssertHeld();

@@ -35,7 +35,8 @@ TEST(HistoryState, AnyFlippedBit_IsNoticed) {
 }
 
 TEST(Greeting, UnknownWords_AreSkipped_AndBadNumbersRefused) {
-  const Greeting greeting{.id = kFirst, .origin = 7, .blank = true, .replaying = true, .knows_you = true};
+  const Greeting greeting{
+      .id = kFirst, .origin = 7, .blank = true, .replaying = true, .knows_you = true, .removed_you = true};
   EXPECT_EQ(DecodeGreeting(EncodeGreeting(greeting) + " later=1 word"), greeting);
   for (const char* bad : {"id=", "id=xyz", "origin=1ffffffffffffffff", "id=5", "id=ffffffffffffffff"}) {
     EXPECT_EQ(DecodeGreeting(bad), std::nullopt) << bad;

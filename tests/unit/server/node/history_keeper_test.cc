@@ -70,6 +70,14 @@ TEST(HistoryKeeper, TwoFoundingsWithEqualSettings_HaveDifferentHistories_AndRefu
   EXPECT_TRUE(first.node(0).OnGreeting(first.id(1), "").ok()) << "a member of etcd";
 }
 
+TEST(HistoryKeeper, FounderThatAnotherHistoryHasRemoved_DoesNotTakeItsId) {
+  SimCluster cluster({.seed = 1});
+  ASSERT_EQ(cluster.node(0).history().id(), 0U);
+  const Greeting leftover{.id = MakeHistoryId(1, /*named_late=*/false, 77), .removed_you = true};
+  EXPECT_FALSE(cluster.node(0).OnGreeting(cluster.id(1), EncodeGreeting(leftover)).ok());
+  EXPECT_NE(AgreedHistory(cluster).value_or(leftover.id), leftover.id);
+}
+
 TEST(HistoryKeeper, CrashesDuringTheFounding_LeaveOneHistory) {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     SimCluster cluster({.seed = seed});
