@@ -20,7 +20,7 @@ constexpr base::Nanos kRemovedLinger = std::chrono::seconds(1);
 constexpr base::Nanos kToldRemovedByFew = std::chrono::minutes(5);
 // A member that refuses this one is asked again at least this often.
 constexpr base::Nanos kToldPause = std::chrono::seconds(30);
-// A member of another cluster says so ten times a second. After this time it may have got the right data.
+// A member that refuses this one says so ten times a second. After this time it may have got the right data.
 constexpr base::Nanos kMismatchLifetime = std::chrono::seconds(3);
 
 }  // namespace
@@ -141,7 +141,10 @@ void OwnMembership::OnToldRemoved(uint64_t by) {
   }
   if (contradicted) uncontradicted_since_ = now;
   const size_t others = view->members.size() - view->members.count(view->local_id);
-  const bool most = told_removed_.size() > others / 2;
+  const auto recent = std::count_if(told_removed_.begin(), told_removed_.end(), [now](const auto& told) {
+    return now <= told.second + kMismatchLifetime;
+  });
+  const bool most = static_cast<size_t>(recent) > others / 2;
   if (!leads && (most || now >= uncontradicted_since_ + kToldRemovedByFew)) {
     apply_.Post([this] { OnRemoved(); });
   } else if (first_time) {

@@ -114,6 +114,15 @@ TEST_F(ToldRemovedTest, ByTheOnlyOtherMember_EndsAtOnce) {
   EXPECT_EQ(ended_, 1);
 }
 
+// Members 2 and 3 still had the data of an earlier history, and were restored afterwards.
+TEST_F(ToldRemovedTest, ByMembersThatNoLongerSaySo_GoesOn) {
+  StartClusterOf(5);
+  Tell({2, 3}, seconds(2));
+  network_.active = {2, 3, 5};
+  Tell({4}, seconds(10));
+  EXPECT_EQ(ended_, 0);
+}
+
 // Members 3 to 5 were removed as well and do not run any more.
 TEST_F(ToldRemovedTest, ByTheOnlyMemberThatIsLeft_EndsAfterSomeTime) {
   StartClusterOf(5);
