@@ -76,8 +76,14 @@ struct Entry {
     }
     capacity = wanted;
   }
+  // Most of the index is in short arrays. They grow by one size class of the allocator, of which there are four for
+  // each power of two. Long ones grow faster, because the index is locked while they are copied.
+  uint32_t NextCapacity() const {
+    const uint32_t step = std::max<uint32_t>(2, std::bit_floor(capacity) / (capacity < 1024 ? 4 : 2));
+    return (capacity / step + 1) * step;
+  }
   void Push(const KeyVersion& version) {
-    if (count == capacity) Reserve(capacity < 2 ? 3 : capacity + capacity / 2 + 1);
+    if (count == capacity) Reserve(NextCapacity());
     data()[count++] = version;
   }
   // Frees memory after versions were removed.
