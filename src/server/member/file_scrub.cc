@@ -17,6 +17,8 @@ namespace {
 
 // A member that has just started needs its disk to catch up.
 constexpr base::Nanos kScrubStartDelay = std::chrono::seconds(10);
+// A new member has only files that it has just written, and its first clients often load much data.
+constexpr base::Nanos kScrubDelayOfNewMember = std::chrono::minutes(10);
 // The wall clock may jump, so the scrub looks at it at least this often. Also the pause after an error.
 constexpr base::Nanos kScrubLongestWait = std::chrono::minutes(1);
 constexpr base::Nanos kScrubFirstRemovalPause = std::chrono::seconds(1);
@@ -36,13 +38,17 @@ double ScrubSeconds(base::Nanos time) {
 }  // namespace
 
 FileScrub::FileScrub(Options options, const storage::Store& store, base::Executor& executor)
-    : options_(std::move(options)), store_(store), executor_(executor), role_(executor) {}
+    : options_(std::move(options)),
+      store_(store),
+      executor_(executor),
+      start_delay_(store.applied().index == 0 ? kScrubDelayOfNewMember : kScrubStartDelay),
+      role_(executor) {}
 
 void FileScrub::Start() {
   executor_.Post([this] {
     role_.AssertHeld();
     progress_ = ReadScrubProgress(fs_, options_.member_dir);
-    executor_.PostAfter(std::min(options_.interval, kScrubStartDelay), [this] {
+    executor_.PostAfter(std::min(options_.interval, start_delay_), [this] {
       VerifyKnownDamage();
       BeginPassIfDue();
     });

@@ -74,6 +74,7 @@ class FileScrub {
   const Options options_;
   const storage::Store& store_;
   base::Executor& executor_;
+  const base::Nanos start_delay_;
   base::FileSystem& fs_ = base::PosixFileSystem();
 
   base::ThreadRole role_;
