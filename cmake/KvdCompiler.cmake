@@ -22,6 +22,8 @@ endif()
 # Paths of the machine stay out of the binaries.
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}=. -ffile-prefix-map=${CMAKE_BINARY_DIR}=build)
 add_compile_options(-fno-omit-frame-pointer)
+# So that the linker can leave out the functions that a program does not use (kvd_program).
+add_compile_options(-ffunction-sections)
 
 # Warnings for our own code; generated code does not link this target.
 add_library(kvd_warnings INTERFACE)

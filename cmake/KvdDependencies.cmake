@@ -82,6 +82,7 @@ endif()
 # kvd_program(NAME): the program NAME is linked as KVD_STATIC wants it. As a position-independent executable it is loaded
 # at another address each time, as distributions want it.
 function(kvd_program name)
+  target_link_options(${name} PRIVATE -Wl,--gc-sections)
   if(KVD_STATIC)
     target_link_options(${name} PRIVATE -static-pie)
   endif()
