@@ -1,3 +1,12 @@
+set(files index.html page.css main.js api.js bytes.js dom.js keys.js metrics.js overview.js plot.js)
+list(TRANSFORM files PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ui/page/ OUTPUT_VARIABLE paths)
+add_custom_command(
+  OUTPUT ui_files.cc
+  COMMAND ${CMAKE_COMMAND} "-DFILES=${paths}" -DOUTPUT=ui_files.cc -P ${CMAKE_CURRENT_SOURCE_DIR}/ui/embed_files.cmake
+  DEPENDS ${paths} ui/embed_files.cmake
+  VERBATIM)
+add_custom_target(kvd_ui_files DEPENDS ui_files.cc)  # for scripts/lint.sh
+
 kvd_part(server http
   SOURCES
     access_control.cc
@@ -5,5 +14,16 @@ kvd_part(server http
     discovery_service.cc
     health_metrics.cc
     http_endpoints.cc
-  DEPS kvd_server_gate kvd_net
+    gateway/gateway.cc
+    gateway/go_json.cc
+    gateway/json_body.cc
+    gateway/json_calls.cc
+    gateway/json_request.cc
+    gateway/json_response.cc
+    gateway/openapi.cc
+    gateway/routes.cc
+    gateway/status_json.cc
+    ui/ui_pages.cc
+    ${CMAKE_CURRENT_BINARY_DIR}/ui_files.cc
+  DEPS kvd_base kvd_server_gate kvd_net absl::flat_hash_map absl::statusor
   PRIVATE_DEPS kvd_proto kvd_server_membership kvd_storage absl::algorithm_container absl::strings absl::str_format Boost::headers)

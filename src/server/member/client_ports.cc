@@ -8,11 +8,11 @@
 #include "base/log.h"
 #include "base/metrics.h"
 #include "server/http/access_control.h"
+#include "server/http/ui/ui_pages.h"
 #include "server/member/call_metrics.h"
 #include "server/member/part_options.h"
 #include "server/metrics/metrics.h"
 #include "server/profiling/profile_pages.h"
-#include "server/ui/ui_pages.h"
 
 namespace kvd::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/ui/ui_pages.h"
+#include "server/http/ui/ui_pages.h"
 
 #include <memory>
 #include <string>
@@ -6,7 +6,7 @@
 
 #include "net/front_door.h"
 #include "net/http_call.h"
-#include "server/ui/ui_files.h"
+#include "server/http/ui/ui_files.h"
 
 namespace kvd::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/gateway/openapi.h"
+#include "server/http/gateway/openapi.h"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/json.h"
-#include "server/gateway/routes.h"
+#include "server/http/gateway/routes.h"
 
 namespace kvd::server {
 namespace {

@@ -7,9 +7,9 @@
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/usage.pb.h"
-#include "server/gateway/go_json.h"
-#include "server/gateway/json_request.h"
-#include "server/gateway/json_response.h"
+#include "server/http/gateway/go_json.h"
+#include "server/http/gateway/json_request.h"
+#include "server/http/gateway/json_response.h"
 
 namespace kvd::server {
 namespace {

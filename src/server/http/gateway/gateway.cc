@@ -1,4 +1,4 @@
-#include "server/gateway/gateway.h"
+#include "server/http/gateway/gateway.h"
 
 #include <google/protobuf/descriptor.h>
 
@@ -10,13 +10,13 @@
 #include "base/strings.h"
 #include "net/front_door.h"
 #include "net/grpc_wire.h"
-#include "server/gateway/go_json.h"
-#include "server/gateway/json_calls.h"
-#include "server/gateway/json_request.h"
-#include "server/gateway/json_response.h"
-#include "server/gateway/openapi.h"
-#include "server/gateway/routes.h"
-#include "server/gateway/status_json.h"
+#include "server/http/gateway/go_json.h"
+#include "server/http/gateway/json_calls.h"
+#include "server/http/gateway/json_request.h"
+#include "server/http/gateway/json_response.h"
+#include "server/http/gateway/openapi.h"
+#include "server/http/gateway/routes.h"
+#include "server/http/gateway/status_json.h"
 
 namespace kvd::server {
 namespace {

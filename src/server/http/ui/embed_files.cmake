@@ -5,7 +5,7 @@ foreach(path IN LISTS FILES)
   file(READ ${path} content)
   string(APPEND rows "    {\"${name}\", R\"page(${content})page\"},\n")
 endforeach()
-file(WRITE ${OUTPUT} "#include \"server/ui/ui_files.h\"
+file(WRITE ${OUTPUT} "#include \"server/http/ui/ui_files.h\"
 
 namespace kvd::server::ui_internal {
 

@@ -1,4 +1,4 @@
-#include "server/gateway/routes.h"
+#include "server/http/gateway/routes.h"
 
 #include <google/protobuf/descriptor.h>
 

@@ -1,9 +1,9 @@
-#include "server/gateway/status_json.h"
+#include "server/http/gateway/status_json.h"
 
 #include <utility>
 
 #include "base/strings.h"
-#include "server/gateway/go_json.h"
+#include "server/http/gateway/go_json.h"
 
 namespace kvd::server {
 

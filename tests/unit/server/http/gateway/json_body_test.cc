@@ -1,4 +1,4 @@
-#include "server/gateway/json_body.h"
+#include "server/http/gateway/json_body.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-// The files of src/server/ui/page. The build makes ui_files.cc from them.
+// The files of src/server/http/ui/page. The build makes ui_files.cc from them.
 #pragma once
 
 #include <span>

@@ -1,4 +1,4 @@
-#include "server/gateway/json_body.h"
+#include "server/http/gateway/json_body.h"
 
 #include <algorithm>
 #include <utility>
@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "net/front_door.h"
-#include "server/gateway/status_json.h"
+#include "server/http/gateway/status_json.h"
 
 namespace kvd::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/gateway/json_response.h"
+#include "server/http/gateway/json_response.h"
 
 #include <google/protobuf/descriptor.h>
 
@@ -11,7 +11,7 @@
 #include "absl/strings/escaping.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
-#include "server/gateway/go_json.h"
+#include "server/http/gateway/go_json.h"
 
 namespace kvd::server {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/gateway/json_calls.h"
+#include "server/http/gateway/json_calls.h"
 
 #include <algorithm>
 #include <atomic>
@@ -14,7 +14,7 @@
 #include "net/grpc_call.h"
 #include "net/grpc_wire.h"
 #include "net/io_threads.h"
-#include "server/gateway/json_body.h"
+#include "server/http/gateway/json_body.h"
 
 namespace kvd::server {
 namespace {

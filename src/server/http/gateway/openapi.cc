@@ -1,4 +1,4 @@
-#include "server/gateway/openapi.h"
+#include "server/http/gateway/openapi.h"
 
 #include <google/protobuf/descriptor.h>
 
@@ -9,7 +9,7 @@
 
 #include "base/json.h"
 #include "base/strings.h"
-#include "server/gateway/routes.h"
+#include "server/http/gateway/routes.h"
 
 namespace kvd::server {
 namespace {

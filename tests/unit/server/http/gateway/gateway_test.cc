@@ -1,6 +1,6 @@
 // The JSON gateway in front of the services of a real member.
 
-#include "server/gateway/gateway.h"
+#include "server/http/gateway/gateway.h"
 
 #include <google/protobuf/descriptor.h>
 
@@ -12,7 +12,7 @@
 #include "base/sim_executor.h"
 #include "fake_http_call.h"
 #include "net/call_observer.h"
-#include "server/gateway/routes.h"
+#include "server/http/gateway/routes.h"
 #include "service_fixture.h"
 
 namespace kvd::server {

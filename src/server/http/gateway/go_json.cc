@@ -1,4 +1,4 @@
-#include "server/gateway/go_json.h"
+#include "server/http/gateway/go_json.h"
 
 #include <vector>
 

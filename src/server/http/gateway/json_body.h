@@ -24,7 +24,7 @@
 #include "net/grpc_wire.h"
 #include "net/http_call.h"
 #include "net/out_buffer.h"
-#include "server/gateway/json_response.h"
+#include "server/http/gateway/json_response.h"
 
 namespace kvd::server {
 

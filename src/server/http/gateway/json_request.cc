@@ -1,4 +1,4 @@
-#include "server/gateway/json_request.h"
+#include "server/http/gateway/json_request.h"
 
 #include <google/protobuf/descriptor.h>
 
@@ -14,7 +14,7 @@
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
 #include "base/utf8.h"
-#include "server/gateway/go_json.h"
+#include "server/http/gateway/go_json.h"
 
 namespace kvd::server {
 namespace {
