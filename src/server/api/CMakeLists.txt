@@ -21,4 +21,4 @@ kvd_part(server api
     watch_service.cc
     without_quorum.cc
   DEPS kvd_server_gate kvd_net kvd_proto
-  PRIVATE_DEPS kvd_storage kvd_server_audit kvd_server_usage kvd_server_config absl::strings)
+  PRIVATE_DEPS kvd_storage kvd_server_observability kvd_server_config absl::strings)

@@ -17,7 +17,7 @@
 #include "server/api/maintenance_service.h"
 #include "server/api/usage_service.h"
 #include "server/api/watch_service.h"
-#include "server/usage/usage_meter.h"
+#include "server/observability/usage/usage_meter.h"
 
 namespace kvd::server {
 

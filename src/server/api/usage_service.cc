@@ -9,7 +9,7 @@
 #include "kvdpb/usage.pb.h"
 #include "net/method_table.h"
 #include "server/api/call_helpers.h"
-#include "server/usage/space_survey.h"
+#include "server/observability/usage/space_survey.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -7,7 +7,7 @@
 
 #include "net/grpc_call.h"
 #include "server/gate/gate.h"
-#include "server/usage/usage_meter.h"
+#include "server/observability/usage/usage_meter.h"
 
 namespace kvd::net {
 class MethodTable;

@@ -10,8 +10,8 @@
 #include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/leader_guard.h"
-#include "server/audit/audit_log.h"
-#include "server/usage/usage_meter.h"
+#include "server/observability/audit/audit_log.h"
+#include "server/observability/usage/usage_meter.h"
 
 namespace kvd::server {
 namespace {

@@ -1,11 +1,9 @@
 kvd_part(server member
   SOURCES
     backup_writer.cc
-    call_metrics.cc
     client_ports.cc
     credentials.cc
     descriptors.cc
-    digest_metrics.cc
     file_scrub.cc
     forced_alarms.cc
     initial_check.cc
@@ -13,10 +11,8 @@ kvd_part(server member
     member_start.cc
     memory_shares.cc
     memory_watch.cc
-    node_metrics.cc
     part_options.cc
     path_checks.cc
-    peer_metrics.cc
     quorum_watch.cc
     reserved_ports.cc
     process_restart.cc
@@ -27,7 +23,7 @@ kvd_part(server member
     thread_delays.cc
     v2_guard.cc
   DEPS kvd_base kvd_server_config
-  PRIVATE_DEPS kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_audit
+  PRIVATE_DEPS kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_observability
     kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_replica kvd_server_requests
     kvd_server_bootstrap kvd_server_compaction kvd_server_gate kvd_server_http kvd_server_membership
-    kvd_server_metrics kvd_server_node kvd_server_profiling kvd_server_recovery kvd_server_tracing)
+    kvd_server_node kvd_server_recovery)

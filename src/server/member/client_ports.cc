@@ -9,10 +9,10 @@
 #include "base/metrics.h"
 #include "server/http/access_control.h"
 #include "server/http/ui/ui_pages.h"
-#include "server/member/call_metrics.h"
 #include "server/member/part_options.h"
-#include "server/metrics/metrics.h"
-#include "server/profiling/profile_pages.h"
+#include "server/observability/metrics/call_metrics.h"
+#include "server/observability/metrics/metrics.h"
+#include "server/observability/profiling/profile_pages.h"
 
 namespace kvd::server {
 namespace {

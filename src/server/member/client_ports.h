@@ -14,8 +14,6 @@
 #include "net/tls/tls_context.h"
 #include "server/api/services.h"
 #include "server/api/without_quorum.h"
-#include "server/audit/audit_log.h"
-#include "server/audit/slow_requests.h"
 #include "server/config/config.h"
 #include "server/gate/gate.h"
 #include "server/http/discovery_service.h"
@@ -23,7 +21,9 @@
 #include "server/http/http_endpoints.h"
 #include "server/member/descriptors.h"
 #include "server/member/member_threads.h"
-#include "server/tracing/tracer.h"
+#include "server/observability/audit/audit_log.h"
+#include "server/observability/audit/slow_requests.h"
+#include "server/observability/tracing/tracer.h"
 
 namespace kvd::base {
 class MemoryBudget;

@@ -1,7 +1,6 @@
 # One folder per part of the member.
-foreach(part errors membership config bootstrap lease watch auth requests archive disk replica recovery limits node gate audit usage compaction api http profiling tracing member)
+foreach(part errors membership config bootstrap lease watch auth requests archive disk replica recovery limits node gate compaction observability api http member)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})
   endif()
 endforeach()
-add_subdirectory(metrics)

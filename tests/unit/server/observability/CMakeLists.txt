@@ -1,0 +1,3 @@
+foreach(folder audit metrics profiling tracing usage)
+  add_subdirectory(${folder})
+endforeach()

@@ -1,3 +1,0 @@
-kvd_test(server_tracing_test
-  SOURCES span_test.cc
-  DEPS kvd_server_tracing)
