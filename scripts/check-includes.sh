@@ -67,7 +67,7 @@ for i in "${!parts[@]}"; do
 done
 
 # Every request passes the gate: what serves clients knows neither the node nor the replica below it.
-for part in api http compaction; do
+for part in api http member/compaction; do
   while IFS= read -r hit; do
     complain "$hit" "server/$part reaches the node through server/gate"
   done < <(search -rnE '#\s*include "server/(node|replica)/' "src/server/$part")

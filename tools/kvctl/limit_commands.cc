@@ -1,4 +1,4 @@
-// limit set, list and remove: limits for writes (server/limits/write_limit.h).
+// limit set, list and remove: limits for writes (server/replica/limits/write_limit.h).
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -14,7 +14,7 @@
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
 #include "kvdpb/usage.grpc.pb.h"
-#include "server/limits/write_limit.h"
+#include "server/replica/limits/write_limit.h"
 
 namespace kvd::ctl {
 namespace {

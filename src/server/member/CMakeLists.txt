@@ -2,6 +2,8 @@ kvd_part(server member
   SOURCES
     backup_writer.cc
     client_ports.cc
+    compaction/auto_compactor.cc
+    compaction/automatic_compaction.cc
     credentials.cc
     descriptors.cc
     file_scrub.cc
@@ -25,5 +27,5 @@ kvd_part(server member
   DEPS kvd_base kvd_server_config
   PRIVATE_DEPS kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_observability
     kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_replica kvd_server_requests
-    kvd_server_bootstrap kvd_server_compaction kvd_server_gate kvd_server_http kvd_server_membership
+    kvd_server_bootstrap kvd_server_gate kvd_server_http kvd_server_membership
     kvd_server_node kvd_server_recovery)

@@ -4,6 +4,8 @@ kvd_part(server replica
     alarms.cc
     applier.cc
     fence.cc
+    limits/limit_keys.cc
+    limits/write_limits.cc
     log_writer.cc
     permission.cc
     raft_driver.cc

@@ -4,3 +4,4 @@ kvd_test(server_member_test
 kvd_test(server_member_scrub_test
   SOURCES file_scrub_test.cc
   DEPS kvd_server_member kvd_storage kvd_wal)
+add_subdirectory(compaction)

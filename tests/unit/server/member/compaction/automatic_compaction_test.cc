@@ -1,4 +1,4 @@
-#include "server/compaction/automatic_compaction.h"
+#include "server/member/compaction/automatic_compaction.h"
 
 #include <gtest/gtest.h>
 

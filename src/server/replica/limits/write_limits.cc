@@ -1,4 +1,4 @@
-#include "server/limits/write_limits.h"
+#include "server/replica/limits/write_limits.h"
 
 #include <algorithm>
 #include <chrono>

@@ -1,4 +1,4 @@
-#include "server/limits/limit_keys.h"
+#include "server/replica/limits/limit_keys.h"
 
 #include <algorithm>
 #include <array>
@@ -6,7 +6,7 @@
 
 #include "base/key_interval.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "server/limits/write_limit.h"
+#include "server/replica/limits/write_limit.h"
 #include "server/requests/kv_requests.h"
 #include "server/requests/txn_codec.h"
 

@@ -1,4 +1,4 @@
-#include "server/compaction/auto_compactor.h"
+#include "server/member/compaction/auto_compactor.h"
 
 #include <gtest/gtest.h>
 

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
-#include "server/compaction/auto_compactor.h"
+#include "server/member/compaction/auto_compactor.h"
 
 namespace kvd::server {
 
