@@ -13,6 +13,8 @@
 #include "command.h"
 #include "new_member.h"
 #include "progress.h"
+#include "recovery/member_state.h"
+#include "recovery/recovery.h"
 #include "repeated_revisions.h"
 #include "server/archive/histories.h"
 #include "server/archive/recovery_plan.h"
@@ -20,8 +22,6 @@
 #include "server/archive/target.h"
 #include "server/disk/restored_member.h"
 #include "server/disk/staged_directory.h"
-#include "server/recovery/member_state.h"
-#include "server/recovery/recovery.h"
 
 namespace kvd::utl {
 namespace {

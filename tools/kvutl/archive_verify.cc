@@ -16,8 +16,8 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "print_facts.h"
+#include "recovery/recovery.h"
 #include "server/archive/histories.h"
-#include "server/recovery/recovery.h"
 
 namespace kvd::utl {
 namespace {

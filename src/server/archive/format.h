@@ -1,5 +1,5 @@
 // The format of an archive: base images of a cluster's state, and the committed log entries behind them. The
-// leader writes it (archiver.h); a restore goes from a base to any moment behind it (server/recovery).
+// leader writes it (archiver.h); a restore goes from a base to any moment behind it (tools/recovery).
 //
 //   <target>/<timeline>/base-<index>-<revision>-<time>
 //   <target>/<timeline>/log-<first>-<last>-<revision>-<earliest>-<latest>

@@ -11,9 +11,9 @@
 #include "base/notification.h"
 #include "base/random.h"
 #include "server/archive/archiver.h"
+#include "server/archive/recorded_hashes.h"
 #include "server/disk/backup_reader.h"
 #include "server/node/node.h"
-#include "server/recovery/recorded_hashes.h"
 #include "storage/store.h"
 
 namespace kvd::server {

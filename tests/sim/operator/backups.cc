@@ -6,11 +6,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
+#include "recovery/member_state.h"
 #include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/restored_member.h"
-#include "server/recovery/member_state.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

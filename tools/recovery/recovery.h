@@ -9,11 +9,11 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "server/archive/recorded_hashes.h"
 #include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
 #include "server/disk/restored_member.h"
 #include "server/disk/snapshot_file.h"
-#include "server/recovery/recorded_hashes.h"
 
 namespace kvd::base {
 class Executor;

@@ -1,4 +1,4 @@
-#include "server/recovery/recorded_hashes.h"
+#include "server/archive/recorded_hashes.h"
 
 #include <algorithm>
 #include <string>

@@ -1,4 +1,4 @@
-#include "server/recovery/recovery.h"
+#include "recovery/recovery.h"
 
 #include <algorithm>
 #include <limits>

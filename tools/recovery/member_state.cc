@@ -1,4 +1,4 @@
-#include "server/recovery/member_state.h"
+#include "recovery/member_state.h"
 
 #include <utility>
 
