@@ -4,6 +4,7 @@ kvd_room(storage
     bulk_loader.cc
     compaction_hash.cc
     digest.cc
+    empty_engine.cc
     fail_stop.cc
     hash.cc
     history.cc

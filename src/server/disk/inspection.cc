@@ -9,6 +9,7 @@
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
+#include "storage/empty_engine.h"
 #include "storage/engine.h"
 
 namespace kvd::server {
@@ -219,7 +220,7 @@ absl::Status Inspection::BuildStore() {
   if (found_.store != nullptr) return absl::OkStatus();
   if (!found_.etcd.has_value()) {
     absl::StatusOr<std::unique_ptr<storage::Store>> empty =
-        storage::Store::Open(storage::OpenModelEngine(storage::NewModelDisk()), parts_.background);
+        storage::Store::Open(storage::OpenEmptyEngine(), parts_.background);
     return empty.ok() ? UseStore(*std::move(empty)) : empty.status();
   }
   const EtcdState& etcd = *found_.etcd;
