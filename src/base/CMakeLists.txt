@@ -11,12 +11,10 @@ kvd_room(base
     key_interval_set.cc
     late_remover.cc
     log.cc
-    mem_file_system.cc
     memory_budget.cc
     metrics.cc
     mutant.cc
     random.cc
-    sim_executor.cc
     uncached_file.cc
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::flat_hash_set absl::span
     nlohmann_json::nlohmann_json Threads::Threads

@@ -1,7 +1,7 @@
 // Executors run the tasks of the components. A component never starts a thread and never sleeps: it posts
 // tasks and timers to the executors that it was given. In the process an executor is a thread
 // (ThreadExecutor). In the simulation one seeded scheduler runs the tasks of all executors
-// (base/sim_executor.h).
+// (tests/support/sim_executor.h).
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The file system interface of the log and of snapshots. There are two implementations: POSIX, and a model in
-// memory that can simulate power loss, damage, errors and a full disk (base/mem_file_system.h).
+// memory that can simulate power loss, damage, errors and a full disk (tests/support/mem_file_system.h).
 //
 // Errors: an absl::Status with the path and the system's text. Short writes, EINTR and EAGAIN are retried
 // inside.

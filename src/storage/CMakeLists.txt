@@ -17,7 +17,6 @@ kvd_room(storage
     latest_repair.cc
     list_cache.cc
     meta.cc
-    model_engine.cc
     open.cc
     range.cc
     range_reader.cc

@@ -1,6 +1,6 @@
 // The ordered key-value map on disk on which the store is built: atomic batches, reads, iterators, engine
 // snapshots and flushes. There are two implementations: RocksDB (rocks_engine.h), and a map in memory for
-// tests and the simulation (OpenModelEngine).
+// tests and the simulation (tests/support/model_engine.h).
 //
 // Durability: a write is durable once a flush that began after it has returned. A crash leaves the state
 // after some prefix of the batches. The Raft log holds the changes after it, and is cut only up to the
@@ -142,13 +142,5 @@ class Engine {
     return absl::OkStatus();
   }
 };
-
-// What an engine in memory has stored. It outlives the engine, as files outlive a process.
-class ModelDisk;
-std::shared_ptr<ModelDisk> NewModelDisk();
-// Opens an engine in memory. Its state is that of the last flush, as after a crash of the engine before. Only
-// one engine at a time may use a disk. If `flush_every_batches` is not 0, the engine flushes itself after
-// each so many batches.
-std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches = 0);
 
 }  // namespace kvd::storage

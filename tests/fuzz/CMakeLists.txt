@@ -16,7 +16,7 @@ function(kvd_fuzzer name)
     add_test(NAME fuzz_corpus_${name} COMMAND fuzz_${name} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
     set_tests_properties(fuzz_corpus_${name} PROPERTIES LABELS fuzz TIMEOUT 120)
   endif()
-  target_link_libraries(fuzz_${name} PRIVATE kvd_warnings ${F_DEPS})
+  target_link_libraries(fuzz_${name} PRIVATE kvd_warnings ${F_DEPS} kvd_test_doubles)
 endfunction()
 
 kvd_fuzzer(conf_change DEPS kvd_raft)

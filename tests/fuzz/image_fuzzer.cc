@@ -5,8 +5,8 @@
 #include <string>
 
 #include "base/file_system.h"
-#include "base/mem_file_system.h"
 #include "storage/image/image_reader.h"
+#include "support/mem_file_system.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   kvd::base::MemFileSystem fs;

@@ -8,12 +8,13 @@
 #include <string_view>
 #include <vector>
 
-#include "base/sim_executor.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "fuzz_input.h"
 #include "server/requests/kv_requests.h"
 #include "server/requests/txn_codec.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace {
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/file_system.h"
-#include "base/mem_file_system.h"
+#include "support/mem_file_system.h"
 #include "wal/wal.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

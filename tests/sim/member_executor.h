@@ -10,7 +10,7 @@
 
 #include "base/executor.h"
 #include "base/random.h"
-#include "base/sim_executor.h"
+#include "support/sim_executor.h"
 
 namespace kvd::sim {
 

@@ -24,14 +24,15 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
-#include "base/mem_file_system.h"
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "member_executor.h"
 #include "raft/trace.h"
 #include "server/node/node.h"
 #include "storage/engine.h"
 #include "storage/store.h"
+#include "support/mem_file_system.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 #include "wal/wal.h"
 
 namespace kvd::sim {

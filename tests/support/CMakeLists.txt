@@ -10,3 +10,8 @@ target_link_libraries(kvd_test_etcd PUBLIC GTest::gtest PRIVATE kvd_warnings kvd
 add_library(kvd_test_calls STATIC fake_call.cc)
 target_include_directories(kvd_test_calls PUBLIC ${CMAKE_SOURCE_DIR}/tests)
 target_link_libraries(kvd_test_calls PUBLIC kvd_net PRIVATE kvd_warnings)
+
+# What replaces the disk, the threads and RocksDB in tests and in the simulation.
+add_library(kvd_test_doubles STATIC mem_file_system.cc model_engine.cc sim_executor.cc)
+target_include_directories(kvd_test_doubles PUBLIC ${CMAKE_SOURCE_DIR}/tests)
+target_link_libraries(kvd_test_doubles PUBLIC kvd_base PRIVATE kvd_warnings kvd_storage absl::synchronization)

@@ -8,7 +8,7 @@
 // As on a connection, callbacks run on the executor `io`. The client takes everything at once, unless the
 // test limits what it takes.
 //
-// Thread-compatible: for executors that share one thread, as in simulated time (base/sim_executor.h).
+// Thread-compatible: for executors that share one thread, as in simulated time (tests/support/sim_executor.h).
 #pragma once
 
 #include <cstddef>

@@ -10,7 +10,6 @@
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
 #include "storage/empty_engine.h"
-#include "storage/engine.h"
 
 namespace kvd::server {
 namespace {

@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "base/mem_file_system.h"
 #include "operator/fleet.h"
 #include "server/archive/recovery_plan.h"
 #include "server/disk/staged_directory.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::sim {
 

@@ -8,10 +8,10 @@
 #include <string>
 #include <vector>
 
-#include "base/mem_file_system.h"
 #include "operator/address_network.h"
 #include "operator/ledger.h"
 #include "operator/machine.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::sim {
 

@@ -7,6 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
+#include "support/model_engine.h"
 
 namespace kvd::sim {
 namespace {

@@ -9,10 +9,11 @@
 #include <string>
 #include <vector>
 
-#include "base/mem_file_system.h"
 #include "base/random.h"
 #include "server/disk/restored_member.h"
 #include "storage/engine.h"
+#include "support/mem_file_system.h"
+#include "support/model_engine.h"
 
 namespace kvd::sim {
 

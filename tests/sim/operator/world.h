@@ -11,8 +11,8 @@
 
 #include "base/executor.h"
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "operator/tally.h"
+#include "support/sim_executor.h"
 #include "verdict.h"
 
 namespace kvd::sim {

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "base/mem_file_system.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::base {
 namespace {

@@ -9,8 +9,8 @@
 #include <string>
 #include <utility>
 
-#include "base/mem_file_system.h"
-#include "base/sim_executor.h"
+#include "support/mem_file_system.h"
+#include "support/sim_executor.h"
 
 namespace kvd::base {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "base/sim_executor.h"
+#include "support/sim_executor.h"
 
 namespace kvd::base {
 namespace {

@@ -5,8 +5,8 @@
 
 #include "base/crc32c.h"
 #include "base/file_system.h"
-#include "base/mem_file_system.h"
 #include "storage/image/image_writer.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::ctl {
 namespace {

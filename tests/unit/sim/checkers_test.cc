@@ -8,9 +8,10 @@
 #include <vector>
 
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "history_checker.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 #include "truth.h"
 #include "wgl_checker.h"
 

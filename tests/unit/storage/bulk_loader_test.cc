@@ -10,6 +10,7 @@
 #include "storage/records.h"
 #include "storage/rocks_engine.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
 
 namespace kvd::storage {
 namespace {

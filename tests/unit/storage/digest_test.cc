@@ -10,8 +10,9 @@
 #include <vector>
 
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::storage {
 namespace {

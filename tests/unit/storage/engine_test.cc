@@ -13,6 +13,7 @@
 #include "base/random.h"
 #include "storage/rocks_engine.h"
 #include "storage_test_util.h"
+#include "support/model_engine.h"
 
 namespace kvd::storage {
 namespace {

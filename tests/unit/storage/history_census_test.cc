@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "base/random.h"
+#include "support/model_engine.h"
 
 namespace kvd::storage {
 namespace {

@@ -5,9 +5,9 @@
 #include <memory>
 #include <string>
 
-#include "base/sim_executor.h"
 #include "storage/records.h"
 #include "storage_test_util.h"
+#include "support/sim_executor.h"
 
 namespace kvd::storage {
 namespace {

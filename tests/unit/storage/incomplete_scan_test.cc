@@ -6,9 +6,10 @@
 #include <string>
 #include <utility>
 
-#include "base/sim_executor.h"
 #include "faulty_engine.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::storage {
 namespace {

@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "model_store.h"
 #include "storage/store.h"
 #include "storage_test_util.h"
+#include "support/sim_executor.h"
 
 namespace kvd::storage {
 namespace {

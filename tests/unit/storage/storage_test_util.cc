@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "storage/rocks_engine.h"
+#include "support/model_engine.h"
 
 namespace kvd::storage {
 

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "storage/engine.h"
+#include "support/model_engine.h"
 
 namespace kvd::storage {
 

@@ -15,11 +15,11 @@
 
 #include "base/crc32c.h"
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "storage/engine.h"
 #include "storage/stored_record.h"
 #include "storage_test_util.h"
+#include "support/sim_executor.h"
 
 namespace kvd::storage {
 namespace {

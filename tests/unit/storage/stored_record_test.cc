@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "storage/engine.h"
+#include "support/model_engine.h"
 
 namespace kvd::storage {
 namespace {

@@ -7,8 +7,8 @@
 #include <set>
 
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "base/strings.h"
+#include "support/sim_executor.h"
 #include "wal/wal.h"
 #include "wal_fixture.h"
 

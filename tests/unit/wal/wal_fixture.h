@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/log.h"
-#include "base/mem_file_system.h"
+#include "support/mem_file_system.h"
 #include "wal/segment.h"
 #include "wal/wal.h"
 

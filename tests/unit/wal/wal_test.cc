@@ -7,7 +7,7 @@
 #include <thread>
 
 #include "base/executor.h"
-#include "base/sim_executor.h"
+#include "support/sim_executor.h"
 #include "wal_fixture.h"
 
 namespace kvd::wal {

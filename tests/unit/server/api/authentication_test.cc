@@ -4,10 +4,10 @@
 #include <string>
 #include <vector>
 
-#include "base/sim_executor.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "server/api/password_queue.h"
 #include "service_fixture.h"
+#include "support/sim_executor.h"
 #include "v3electionpb/v3election.pb.h"
 #include "v3lockpb/v3lock.pb.h"
 

@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
-#include "base/mem_file_system.h"
-#include "base/sim_executor.h"
 #include "server/archive/archiver.h"
 #include "storage/image/sha256.h"
+#include "support/mem_file_system.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server::archive {
 

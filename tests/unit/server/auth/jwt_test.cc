@@ -9,9 +9,9 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
-#include "base/mem_file_system.h"
 #include "server/auth/jwt_key.h"
 #include "server/auth/jwt_tokens.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::server {
 namespace {

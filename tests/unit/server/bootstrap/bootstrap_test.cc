@@ -5,11 +5,11 @@
 #include <string>
 
 #include "base/log.h"
-#include "base/mem_file_system.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/recovery.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::server {
 namespace {

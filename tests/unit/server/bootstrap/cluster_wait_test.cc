@@ -6,10 +6,10 @@
 #include <string>
 #include <vector>
 
-#include "base/mem_file_system.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "server/bootstrap/bootstrap.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::server {
 namespace {

@@ -9,11 +9,12 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/mem_file_system.h"
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "server/disk/member_disk.h"
 #include "storage/engine.h"
+#include "support/mem_file_system.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 

@@ -9,7 +9,6 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/log.h"
-#include "base/mem_file_system.h"
 #include "raftpb/raft.pb.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/log_records.h"
@@ -19,6 +18,7 @@
 #include "server/requests/wire_codec.h"
 #include "storage/image/image_writer.h"
 #include "storage/records.h"
+#include "support/mem_file_system.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

@@ -12,6 +12,7 @@
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_file.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

@@ -10,8 +10,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
-#include "base/mem_file_system.h"
-#include "base/sim_executor.h"
 #include "crash_machine.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/log_records.h"
@@ -19,6 +17,9 @@
 #include "server/disk/snapshot_file.h"
 #include "storage/engine.h"
 #include "storage/store.h"
+#include "support/mem_file_system.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "base/mem_file_system.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::server {
 namespace {

@@ -10,13 +10,14 @@
 
 #include "base/crc32c.h"
 #include "base/file_system.h"
-#include "base/mem_file_system.h"
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/snapshot_file.h"
 #include "storage/engine.h"
 #include "storage/store.h"
+#include "support/mem_file_system.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

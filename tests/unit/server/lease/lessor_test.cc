@@ -13,9 +13,10 @@
 
 #include "base/executor.h"
 #include "base/random.h"
-#include "base/sim_executor.h"
 #include "storage/engine.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

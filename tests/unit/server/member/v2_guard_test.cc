@@ -6,9 +6,9 @@
 #include <optional>
 #include <string>
 
-#include "base/mem_file_system.h"
 #include "etcdserverpb/etcdserver.pb.h"
 #include "server/requests/log_entry.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::server {
 namespace {

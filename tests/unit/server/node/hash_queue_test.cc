@@ -5,8 +5,9 @@
 #include <memory>
 #include <string>
 
-#include "base/sim_executor.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

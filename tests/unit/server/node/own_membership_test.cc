@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/sim_executor.h"
 #include "fake_cluster_access.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

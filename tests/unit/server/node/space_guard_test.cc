@@ -8,13 +8,14 @@
 #include <optional>
 #include <string>
 
-#include "base/mem_file_system.h"
-#include "base/sim_executor.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "fake_cluster_access.h"
 #include "server/disk/member_disk.h"
 #include "storage/rocks_engine.h"
 #include "storage/store.h"
+#include "support/mem_file_system.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

@@ -5,7 +5,7 @@
 #include <chrono>
 #include <string>
 
-#include "base/sim_executor.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "base/sim_executor.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "membershippb/membership.pb.h"
@@ -23,6 +22,8 @@
 #include "server/requests/request_id.h"
 #include "server/requests/wire_codec.h"
 #include "storage/store.h"
+#include "support/model_engine.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

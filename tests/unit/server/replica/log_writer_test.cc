@@ -5,9 +5,9 @@
 #include <memory>
 #include <vector>
 
-#include "base/mem_file_system.h"
-#include "base/sim_executor.h"
 #include "raft/types.h"
+#include "support/mem_file_system.h"
+#include "support/sim_executor.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

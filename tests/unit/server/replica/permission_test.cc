@@ -6,10 +6,10 @@
 #include <memory>
 #include <string>
 
-#include "base/sim_executor.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/lease/lessor.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

@@ -6,10 +6,10 @@
 #include <memory>
 #include <vector>
 
-#include "base/mem_file_system.h"
-#include "base/sim_executor.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/proposal_table.h"
+#include "support/mem_file_system.h"
+#include "support/sim_executor.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

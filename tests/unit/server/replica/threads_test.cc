@@ -12,13 +12,14 @@
 #include <vector>
 
 #include "base/executor.h"
-#include "base/mem_file_system.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/lease/lessor.h"
 #include "server/membership/cluster.h"
 #include "server/replica/alarms.h"
 #include "server/replica/replica.h"
 #include "storage/store.h"
+#include "support/mem_file_system.h"
+#include "support/model_engine.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

@@ -5,6 +5,7 @@
 
 #include "base/strings.h"
 #include "storage/rocks_engine.h"
+#include "support/model_engine.h"
 
 namespace kvd::server {
 

@@ -12,10 +12,10 @@
 #include <utility>
 #include <vector>
 
-#include "base/sim_executor.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/watch/watch_hub.h"
 #include "storage/store.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 

@@ -7,11 +7,11 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "base/mem_file_system.h"
 #include "base/random.h"
 #include "base/strings.h"
 #include "storage/image/image_reader.h"
 #include "storage/image/image_writer.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::storage::image {
 namespace {

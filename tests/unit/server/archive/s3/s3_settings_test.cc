@@ -5,10 +5,10 @@
 #include <map>
 #include <string>
 
-#include "base/mem_file_system.h"
 #include "server/archive/s3/aws_signature.h"
 #include "server/archive/s3/credential_sources.h"
 #include "server/archive/s3/s3_target.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::server::archive {
 namespace {

@@ -13,10 +13,10 @@
 #include <thread>
 #include <vector>
 
-#include "base/mem_file_system.h"
 #include "base/strings.h"
 #include "net/http/http_wire.h"
 #include "server/archive/s3/s3_upload.h"
+#include "support/mem_file_system.h"
 
 namespace kvd::server::archive {
 namespace {

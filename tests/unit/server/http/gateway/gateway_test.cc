@@ -9,11 +9,11 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
 #include "base/json.h"
-#include "base/sim_executor.h"
 #include "fake_http_call.h"
 #include "net/call_observer.h"
 #include "server/http/gateway/routes.h"
 #include "service_fixture.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "base/sim_executor.h"
+#include "support/sim_executor.h"
 
 namespace kvd::server {
 namespace {

@@ -1,6 +1,8 @@
 // The engine in memory. Batches are numbered, and each key has its values by the number of the batch that
 // wrote them. An engine snapshot is a batch number. So is the last flush, to which a new engine on the same
 // disk rolls back.
+#include "support/model_engine.h"
+
 #include <map>
 #include <optional>
 #include <set>
@@ -9,7 +11,6 @@
 
 #include "base/check.h"
 #include "base/mutex.h"
-#include "storage/engine.h"
 
 namespace kvd::storage {
 

@@ -1,4 +1,4 @@
-#include "base/mem_file_system.h"
+#include "support/mem_file_system.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "base/sim_executor.h"
+#include "support/sim_executor.h"
 
 #include <algorithm>
 #include <deque>

@@ -1,0 +1,19 @@
+// A storage engine in memory, for tests and the simulation. Thread-safe.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+
+#include "storage/engine.h"
+
+namespace kvd::storage {
+
+// What an engine in memory has stored. It outlives the engine, as files outlive a process.
+class ModelDisk;
+std::shared_ptr<ModelDisk> NewModelDisk();
+// Opens an engine in memory. Its state is that of the last flush, as after a crash of the engine before. Only
+// one engine at a time may use a disk. If `flush_every_batches` is not 0, the engine flushes itself after
+// each so many batches.
+std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches = 0);
+
+}  // namespace kvd::storage
