@@ -37,7 +37,7 @@ test-all: build etcd
 proof: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd
 	scripts/install-deps.sh test
-	/usr/bin/python3 tests/conformance/proof.py all --bin-dir $(BUILD)/bin --work-dir $(BUILD)/tests/conformance
+	/usr/bin/python3 tests/conformance/compatibility/proof.py all --bin-dir $(BUILD)/bin --work-dir $(BUILD)/tests/conformance
 
 # For the loop while you work: unit tests, 50 seeds of the simulation, source rules, the format of changed files, and the
 # quick linters on new files.
@@ -59,12 +59,12 @@ endif
 # Runs random programs on kvd and on a real etcd, and compares every answer: make diff OPS=1000000 ETCD=3.6
 diff: build
 	scripts/install-deps.sh test
-	DIFF_ETCD=$(or $(ETCD),3.7) DIFF_OPERATIONS=$(or $(OPS),50000) /usr/bin/python3 tests/conformance/diff.py --bin-dir $(BUILD)/bin
+	DIFF_ETCD=$(or $(ETCD),3.7) DIFF_OPERATIONS=$(or $(OPS),50000) /usr/bin/python3 tests/conformance/compatibility/diff.py --bin-dir $(BUILD)/bin
 
 # Measures 100,000 watchers, a client that stops reading, a list of 1 GB and a million leases: about 15 minutes
 scale: build
 	scripts/install-deps.sh test
-	/usr/bin/python3 tests/conformance/scale.py --full --bin-dir $(BUILD)/bin
+	/usr/bin/python3 tests/conformance/load/scale.py --full --bin-dir $(BUILD)/bin
 
 # Kills, pauses, separates and fills up members, and cuts their power: about 10 minutes. make drill DRILLS="kill network" SEED=7
 drill: build

@@ -1,30 +1,34 @@
 # Tests against real clients and a real etcd: processes on loopback. Each skips, with the reason, where a tool
 # that it needs is not installed. In CI a skip is a failure.
 
-add_executable(conformance_killload killload.cc)
-add_executable(conformance_apiserver apiserver.cc)
-add_executable(conformance_followers followers.cc)
-add_executable(conformance_diff diff/diff.cc diff/program.cc diff/rules.cc diff/runner.cc diff/side.cc)
+add_executable(conformance_killload load/killload.cc)
+add_executable(conformance_apiserver compatibility/apiserver.cc)
+add_executable(conformance_followers compatibility/followers.cc)
+add_executable(conformance_diff
+  compatibility/diff/diff.cc compatibility/diff/program.cc compatibility/diff/rules.cc compatibility/diff/runner.cc
+  compatibility/diff/side.cc)
 add_executable(conformance_scale
-  scale/main.cc scale/support.cc scale/watchers.cc scale/slow_reader.cc scale/list.cc scale/slow_http2.cc
-  scale/leases.cc)
+  load/scale/main.cc load/scale/support.cc load/scale/watchers.cc load/scale/slow_reader.cc load/scale/list.cc
+  load/scale/slow_http2.cc load/scale/leases.cc)
 target_link_libraries(conformance_scale PRIVATE PkgConfig::NGHTTP2)
-add_executable(conformance_change_record change_record.cc)
+add_executable(conformance_change_record recovery/change_record.cc)
 target_link_libraries(conformance_change_record PRIVATE kvd_warnings kvd_storage)
 foreach(helper killload apiserver followers diff scale)
   target_link_libraries(conformance_${helper} PRIVATE
     kvd_warnings kvd_test_support kvd_proto kvd_proto_grpc Threads::Threads)
 endforeach()
 
-# conformance_NAME runs NAME.py; with more arguments, conformance_NAME_ARGUMENTS runs NAME.py ARGUMENTS.
+# conformance_NAME runs FOLDER/NAME.py; with more arguments, conformance_NAME_ARGUMENTS runs it with these.
 function(kvd_conformance_test script timeout)
   list(JOIN ARGN _ suffix)
   set(name ${script})
   if(ARGN)
     set(name ${script}_${suffix})
   endif()
+  file(GLOB path */${script}.py)
+  list(FILTER path EXCLUDE REGEX "/lib/[^/]*$")
   add_test(NAME conformance_${name}
-    COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${script}.py ${ARGN}
+    COMMAND ${KVD_SYSTEM_PYTHON} ${path} ${ARGN}
       --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_BINARY_DIR}/tests/conformance)
   # One at a time: they measure how soon a cluster recovers.
   set_tests_properties(conformance_${name} PROPERTIES

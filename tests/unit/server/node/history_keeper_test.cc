@@ -1,5 +1,5 @@
 // How whole members agree on their history and keep it. The operator's runs of the simulation and
-// tests/conformance/histories.py let members of different histories meet.
+// tests/conformance/cluster/histories.py let members of different histories meet.
 #include "server/node/history_keeper.h"
 
 #include <gtest/gtest.h>

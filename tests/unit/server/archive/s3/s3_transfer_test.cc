@@ -1,4 +1,4 @@
-// The S3 target against a server on loopback whose responses each test writes. tests/conformance/s3.py runs
+// The S3 target against a server on loopback whose responses each test writes. tests/conformance/recovery/s3.py runs
 // the programs against a whole store.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,0 +1,187 @@
+"""make-mirror to another cluster, which is restarted meanwhile; check datascale; the commands of etcd 2's documents;
+top; support-bundle.
+
+`long` also runs check perf, which takes a minute.
+"""
+import os
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import testing
+from lib.cluster import Cluster, Implementation, clean_environment, die_with_parent, wait_until
+
+
+def run(kvctl, cluster, *words, code=0, timeout=120):
+    result = subprocess.run([kvctl, "--endpoints", cluster.endpoints, *words], capture_output=True, text=True,
+                            timeout=timeout, env=clean_environment())
+    assert result.returncode == code, (words, result.returncode, result.stdout, result.stderr)
+    return result.stdout
+
+
+def keys(cluster, prefix):
+    """Key and value of each key, without the prefix."""
+    lines = cluster.etcdctl("get", prefix, "--prefix").stdout.splitlines()
+    return {key.removeprefix(prefix): value for key, value in zip(lines[::2], lines[1::2])}
+
+
+def mirror(kvctl, source):
+    with Cluster(Implementation("etcd"), size=1) as target:
+        for first in range(0, 1200, 100):  # more than a page
+            puts = "\n".join(f"put from/{i:04} {i}" for i in range(first, first + 100))
+            source.etcdctl("txn", stdin=f"\n{puts}\n\n\n")
+        source.etcdctl("put", "other", "not mirrored")
+        process = subprocess.Popen([kvctl, "--endpoints", source.endpoints, "make-mirror", "--prefix=from/", "--dest-prefix=to/",
+                                    target.endpoints], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+                                   preexec_fn=die_with_parent, env=clean_environment())
+        try:
+            wait_until("all keys are copied", lambda: keys(target, "to/") == keys(source, "from/"), 30, 0.2)
+            source.etcdctl("put", "from/new", "1")
+            source.etcdctl("del", "from/0001")
+            target.members[0].kill()
+            source.etcdctl("put", "from/while-it-is-down", "2")
+            time.sleep(1)
+            target.members[0].start()
+            target.members[0].wait_healthy()
+            wait_until("changes follow", lambda: keys(target, "to/") == keys(source, "from/"), 30, 0.2)
+            found = keys(target, "to/")
+            assert found["new"] == "1" and found["while-it-is-down"] == "2" and "0001" not in found, found
+            assert not keys(target, "other")
+            assert process.poll() is None
+        finally:
+            process.kill()
+            process.communicate()
+    testing.step("make-mirror copies, follows, and outlives a restart of the destination")
+
+
+def old_commands(kvctl, cluster):
+    assert run(kvctl, cluster, "set", "/dir/a", "1") == "1\n"
+    assert run(kvctl, cluster, "mk", "/dir/sub/b", "2") == "2\n"
+    run(kvctl, cluster, "mk", "/dir/sub/b", "3", code=4)
+    assert run(kvctl, cluster, "ls", "/dir") == "/dir/a\n/dir/sub/\n"
+    assert run(kvctl, cluster, "ls", "/dir", "--recursive") == "/dir/a\n/dir/sub/b\n"
+    run(kvctl, cluster, "rm", "/dir", "--recursive")
+    run(kvctl, cluster, "rm", "/dir/a", code=4)
+    assert run(kvctl, cluster, "ls", "/dir") == ""
+    assert run(kvctl, cluster, "cluster-health").endswith("cluster is healthy\n")
+    testing.step("set, mk, ls, rm, cluster-health")
+
+
+def support_bundle(kvctl, cluster, directory):
+    """Finds what a bug report needs, also of a member that is down, and no value."""
+    cluster.etcdctl("put", "a-secret-key", "a-secret-value")
+    log = os.path.join(directory, "member.log")
+    with open(log, "w") as file:
+        file.write("x" * (5 << 20) + "last line")
+    bundle = os.path.join(directory, "bundle.txt")
+    cluster.members[2].kill()
+    try:
+        said = run(kvctl, cluster, "support-bundle", "--output", bundle, "--log", log)
+        assert "but no keys, values or passwords" in said, said
+        with open(bundle) as file:
+            text = file.read()
+        for expected in ("does not answer: Connection refused", "raft_term", '"etcdserver"', "last line",
+                         "\netcd_server_has_leader 1\n"):
+            assert expected in text, (expected, text[:3000])
+        assert "a-secret" not in text
+        assert text.count("\nprocess_resident_memory_bytes ") == 2
+        assert len(text) < 5 << 20
+        run(kvctl, cluster, "support-bundle", "--output", bundle, code=6)  # exists
+    finally:
+        cluster.members[2].start()
+        cluster.members[2].wait_healthy()
+    testing.step("support-bundle names a member that is down, and no key or value")
+
+
+def top(kvctl, cluster):
+    """Names the prefix and the client that are heavy, on whichever member the client is."""
+    puts = "\n".join(f"put /heavy/pods/{i} {i}" for i in range(100))
+    for _ in range(3):
+        cluster.etcdctl("txn", stdin=f"\n{puts}\n\n\n")
+        for i in range(20):
+            cluster.etcdctl("put", f"/heavy/pods/{i}", "1")
+    cluster.etcdctl("get", "/light/a")
+    text = run(kvctl, cluster, "top", "--most=5")
+    clients, keys_shown = text.split("\nkeys\n")
+    assert "\n127.0.0.1 " in clients, text
+    assert keys_shown.startswith("/heavy/pods/ "), text
+    testing.step("top names the heaviest prefix and client")
+
+
+def usage(kvctl, cluster):
+    """Names the prefix that takes the most room, and its history."""
+    for size in (50_000, 10):
+        cluster.etcdctl("put", "/heavy/large/a", stdin="x" * size)
+    text = run(kvctl, cluster, "usage", "/heavy")
+    first = text.split("\n\n")[1].splitlines()[0].split()
+    assert first[:2] == ["/heavy/large/", "1"] and first[4] == "1", text
+    assert "\n/heavy/pods/ " in text and "all of /heavy/ " in text, text
+    run(kvctl, cluster, "usage", "/a", "/b", code=128)
+    testing.step("usage names the prefix that takes the most room")
+
+
+def limits(kvctl, cluster):
+    """They hold at every member, also after a restart."""
+    run(kvctl, cluster, "limit", "set", "/tenant/", "--max-bytes", "20KiB", "--writes-per-second=100000")
+    cluster.etcdctl("put", "/tenant/a", stdin="x" * 15_000)
+    restarted = cluster.members[1]
+    restarted.kill()
+    restarted.start()
+    restarted.wait_healthy()
+    for member in cluster.members:
+        refused = cluster.etcdctl("put", "/tenant/b", endpoint=member, check=False, stdin="x" * 15_000)
+        assert refused.returncode != 0 and "take as much room as they may" in refused.stderr, refused
+    text = run(kvctl, cluster, "limit", "list")
+    assert text.splitlines()[1].split() == ["/tenant/", "15", "kB", "20", "kB", "100000"], text
+    run(kvctl, cluster, "limit", "remove", "/tenant/")
+    cluster.etcdctl("put", "/tenant/b", stdin="x" * 15_000)
+    run(kvctl, cluster, "limit", "remove", "/tenant/", code=1)
+    run(kvctl, cluster, "limit", "set", "/tenant/", "--max-bytes=many", code=128)
+    run(kvctl, cluster, "limit", "set", "/tenant/", code=128)
+    testing.step("limits of a prefix")
+
+
+def member_that_starts(kvctl, implementation):
+    """A command that began before the member listens succeeds soon after the member is ready."""
+    with Cluster(implementation, size=1) as cluster:
+        member = cluster.members[0]
+        member.stop()
+        process = subprocess.Popen([kvctl, "--endpoints", member.endpoint, "--command-timeout=30s", "get", "key"],
+                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, preexec_fn=die_with_parent,
+                                   env=clean_environment())
+        time.sleep(0.3)
+        member.start()
+        cluster.leader()
+        began = time.monotonic()
+        said, _ = process.communicate(timeout=40)
+        assert process.returncode == 0, said
+        assert time.monotonic() - began < 3, time.monotonic() - began
+        testing.step("a command waits for a member that starts")
+
+
+def main():
+    args = testing.arguments(__doc__, length=("short", "long"))
+    kvctl = testing.need_helper(args, "kvctl")
+    testing.real_etcd()
+    with Cluster(args.implementation, size=3) as cluster:
+        old_commands(kvctl, cluster)
+        member_that_starts(kvctl, args.implementation)
+        top(kvctl, cluster)
+        usage(kvctl, cluster)
+        limits(kvctl, cluster)
+        with tempfile.TemporaryDirectory() as directory:
+            support_bundle(kvctl, cluster, directory)
+        mirror(kvctl, cluster)
+        said = run(kvctl, cluster, "check", "datascale", "--auto-compact", "--auto-defrag")
+        assert "PASS: Approximate system memory used" in said, said
+        assert not keys(cluster, "/etcdctl-check-datascale/")
+        testing.step(said.strip().splitlines()[-1])
+        if args.length == "long":
+            said = run(kvctl, cluster, "check", "perf")
+            assert said.endswith("\nPASS\n"), said
+            testing.step(" | ".join(said.splitlines()))
+
+
+main()

@@ -1,0 +1,97 @@
+"""Runs other people's test suites on kvd, and writes docs/compatibility.md: `make proof`.
+
+A test that fails runs on a real etcd too. If lib/known_failures.py has no reason for it, it also runs on kvd once more,
+alone. The exit code is 1 if it fails again although it passes on etcd.
+
+SUITES is "all", or names of lib/suites.py with commas. Only "all" writes the page. The output of each test stays in the
+folder "proof" of --work-dir. An interrupted run with the same programs continues from there; remove it to start over.
+"""
+import collections
+import hashlib
+import os
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import testing
+from lib.known_failures import reason_for
+from lib.releases import RELEASES, ROOT, program
+from lib.suites import FAIL, PASS, SKIP, SUITES
+
+DOCUMENT = os.path.join(ROOT, "docs", "compatibility.md")
+ON_ETCD_TOO = f"Fails on etcd {RELEASES['3.7']} too, in the same setting."
+UNKNOWN = "**The reason is not known.**"
+HEAD = """# Compatibility
+
+`make proof` runs the test suites of etcd and of Kubernetes on kvd, and writes this page. It needs Go. The tests are
+unchanged: they get kvd where they start an etcd. The numbers count top-level tests, of which many have dozens of cases.
+Some tests of these suites start no server program.
+
+| suite | version | passed | failed on kvd only | failed on etcd too | skipped by the suite |
+|---|---|---|---|---|---|
+"""
+
+# failed: test -> reason. unsteady: the tests that passed only when they ran alone.
+Outcome = collections.namedtuple("Outcome", "passed skipped failed unsteady")
+
+
+def prove(name, kvd, work):
+    suite = SUITES[name]
+
+    def run(server, tests, suffix="", **limit):
+        with open(server, "rb") as file:
+            build = f"{os.path.basename(server)}-{hashlib.sha256(file.read()).hexdigest()[:12]}"
+        return suite.run(work, server, tests, os.path.join(work, "proof", build, f"{name}-{suite.version}{suffix}"), **limit)
+
+    tests = suite.tests(work)
+    # Some of the known failures wait for a log message without a time limit.
+    run(kvd, [test for test in tests if reason_for(name, test)], minutes=0.5)
+    results = run(kvd, tests)
+    assert PASS in results.values(), f"no test of {name} passes, so its setting is wrong: see {work}/proof"
+    failed, unsteady = {}, []
+    on_etcd = run(program("3.7", "etcd"), [test for test, result in results.items() if result == FAIL])
+    for test, result in on_etcd.items():
+        reason = reason_for(name, test)
+        if reason is None and run(kvd, [test], "-alone")[test] == PASS:
+            unsteady.append(test)
+        else:
+            failed[test] = ON_ETCD_TOO if result == FAIL else reason or UNKNOWN
+    counts = collections.Counter(results.values())
+    outcome = Outcome(counts[PASS] + len(unsteady), counts[SKIP], failed, unsteady)
+    testing.step(f"{suite.title}: {outcome.passed} passed, {len(failed)} failed, {outcome.skipped} skipped")
+    return outcome
+
+
+def listed(tests):
+    return ", ".join(f"`{test}`" for test in sorted(tests))
+
+
+def document(outcomes):
+    yield HEAD
+    for name, outcome in outcomes.items():
+        both = list(outcome.failed.values()).count(ON_ETCD_TOO)
+        yield (f"| {SUITES[name].title} | {SUITES[name].version} | {outcome.passed} | {len(outcome.failed) - both} | {both} "
+               f"| {outcome.skipped} |\n")
+    for name, outcome in outcomes.items():
+        if outcome.failed or outcome.unsteady:
+            yield f"\n## {SUITES[name].title}\n"
+        if outcome.failed:
+            yield "\n| reason | failed tests |\n|---|---|\n"
+        for reason in sorted(set(outcome.failed.values())):
+            yield f"| {reason} | {listed(test for test, its in outcome.failed.items() if its == reason)} |\n"
+        if outcome.unsteady:
+            yield f"\nThese failed beside other tests and passed alone. They count as passed: {listed(outcome.unsteady)}.\n"
+
+
+def main():
+    args = testing.arguments(__doc__, suites=None)
+    names = SUITES if args.suites == "all" else args.suites.split(",")
+    outcomes = {name: prove(name, args.implementation.binary, args.work_dir) for name in names}
+    if args.suites == "all":
+        with open(DOCUMENT, "w", encoding="utf-8") as file:
+            file.writelines(document(outcomes))
+    unknown = [f"{name}:{test}" for name in names for test, reason in outcomes[name].failed.items() if reason == UNKNOWN]
+    if unknown:
+        sys.exit(f"failed without a known reason: {' '.join(unknown)}; see {args.work_dir}/proof")
+
+
+main()

@@ -1,0 +1,98 @@
+"""`cp -r` of a data directory while its member takes writes and removes files, as `kubeadm upgrade` makes it: a member
+starts from each copy, and has all writes that were acknowledged before."""
+import os
+import shutil
+import subprocess
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import testing
+from lib.cluster import Cluster
+from lib.load import Load
+
+COPIES = int(os.environ.get("COPIES", "5"))
+
+
+def copy_directory(member, target, last):
+    """`last`: the part that is copied a second after the rest; None: in the order of cp."""
+    subprocess.run(["cp", "-r", member.data_dir, target], check=True)
+    if last:
+        time.sleep(1)
+        shutil.rmtree(os.path.join(target, "member", last))
+        subprocess.run(["cp", "-r", os.path.join(member.data_dir, "member", last), os.path.join(target, "member")],
+                       check=True)
+
+
+def copy_log_with_gap(member, target):
+    """Copies the log again, like a cp that is interrupted just after it has read beyond the last record."""
+    source, target = (os.path.join(directory, "member", "wal") for directory in (member.data_dir, target))
+    zeros = bytes(64 << 10)
+    for name in sorted(os.listdir(source)):
+        with open(os.path.join(source, name), "rb") as original, open(os.path.join(target, name), "wb") as copy:
+            while chunk := original.read(len(zeros)):
+                copy.write(chunk)
+                if chunk == zeros and name.endswith(".wal"):
+                    time.sleep(0.2)
+                    shutil.copyfileobj(original, copy)
+
+
+class Compactions:
+    """Makes the member rewrite the files of its database all the time, as after hours of writes."""
+
+    def __init__(self, cluster, member):
+        self.ended = threading.Event()
+        self.thread = threading.Thread(target=self.run, args=(cluster, member))
+
+    def run(self, cluster, member):
+        while not self.ended.wait(2):
+            cluster.etcdctl("defrag", endpoint=member, check=False)
+
+    def __enter__(self):
+        self.thread.start()
+
+    def __exit__(self, *_):
+        self.ended.set()
+        self.thread.join()
+
+
+def main():
+    args = testing.arguments(__doc__)
+    killload = testing.need_helper(args, "conformance_killload")
+    with Cluster(args.implementation) as cluster:
+        member = cluster.members[0]
+        # Small values lie in tables, large ones in files of their own. Both together fill a log segment in seconds.
+        with Load(killload, cluster, clients=16, value_bytes=500) as small, \
+                Load(killload, cluster, clients=8, value_bytes=30_000, prefix="large") as large, \
+                Compactions(cluster, member):
+            small.run()
+            large.run()
+            for number in range(COPIES):
+                cluster.etcdctl("put", "before", str(number), endpoint=member)
+                copy = cluster.spare(member.name)
+                copy.data_dir = os.path.join(cluster.directory, f"copy{number}")
+                copy.log_path = copy.data_dir + ".log"
+                last = (None, "rocksdb", "wal")[number % 3]
+                copy_directory(member, copy.data_dir, last)
+                order = f", {last} last" if last else ""
+                if number % 5 == 0:
+                    copy_log_with_gap(member, copy.data_dir)
+                    order = ", wal last and interrupted"
+                size = sum(os.path.getsize(os.path.join(top, name))
+                           for top, _, names in os.walk(copy.data_dir) for name in names)
+                copy.start()
+                cluster.members.append(copy)  # so that it ends with the test
+                copy.wait_healthy()
+                kept = cluster.etcdctl("get", "before", "--print-value-only", endpoint=copy).stdout.strip()
+                assert kept == str(number), f"copy {number} has {kept!r}"
+                copy.kill()
+                cluster.members.remove(copy)
+                shutil.rmtree(copy.data_dir)
+                testing.step(f"copy {number}, {size / 1e6:.0f} MB{order}: a member starts from it, with all earlier writes")
+            small.stop()
+            large.stop()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,75 @@
+"""kvctl snapshot save: with a quorum the backup has all committed writes; without one the command warns or fails."""
+import json
+import os
+import pathlib
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import testing
+from lib.cluster import Cluster, wait_until
+
+
+def save(cluster, member, *flags):
+    """The result of the command, and the revision of the file."""
+    path = os.path.join(cluster.directory, "backup.db")
+    said = cluster.kvctl("snapshot", "save", path, *flags, endpoint=member, check=False)
+    assert not os.path.exists(path + ".part"), said
+    return said, json.loads(cluster.kvctl("snapshot", "status", path, "-w", "json", endpoint=member).stdout)["revision"]
+
+
+def put(cluster, member):
+    return json.loads(cluster.kvctl("put", "key", "x" * 50_000, "-w", "json", endpoint=member).stdout)["header"]["revision"]
+
+
+def with_authentication(args, implementation):
+    cluster = Cluster(args.implementation)
+    member = cluster.members[0]
+    member.implementation = implementation
+    with cluster:
+        committed = put(cluster, member)
+        for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", "auth enable"):
+            cluster.etcdctl(*command.split())
+        said, revision = save(cluster, member, "--require-quorum", "--user=root:secret")
+        assert (said.returncode, said.stderr, revision) == (0, "", committed), said
+        if implementation is args.implementation:
+            said, _ = save(cluster, member, "--require-quorum", "--user=ann:secret")
+            assert said.returncode != 0 and "permission denied" in said.stderr and "quorum" not in said.stderr, said
+    testing.step(f"{implementation.name} with authentication confirms its quorum to root")
+
+
+def main():
+    args = testing.arguments(__doc__)
+    for implementation in (args.implementation, testing.real_etcd()):
+        with_authentication(args, implementation)
+    with Cluster(args.implementation, 3, ["--strict-reconfig-check=false"]) as cluster:
+        leader, follower = cluster.leader(), cluster.follower()
+        learner = cluster.spare("learner")
+        cluster.kvctl("member", "add", "learner", "--learner", f"--peer-urls={learner.peer_url}")
+        cluster.members.append(learner)
+        learner.joins = ",".join(f"{member.name}={member.peer_url}" for member in cluster.members)
+        learner.start()
+        wait_until("the learner serves", learner.status, 60)
+        for member in (follower, learner):
+            member.pause()
+            committed = [put(cluster, leader) for _ in range(5)][-1]
+            member.resume()
+            said, revision = save(cluster, member, "--require-quorum", "--command-timeout=30s")
+            assert (said.returncode, said.stderr, revision) == (0, "", committed), (said, revision, committed)
+        testing.step("backups of a follower and a learner that were behind have all writes")
+
+        newest = put(cluster, follower)
+        for member in cluster.founders:
+            if member is not follower:
+                member.kill()
+        before = pathlib.Path(cluster.directory, "backup.db").read_bytes()
+        for member in (follower, learner):
+            said, _ = save(cluster, member, "--require-quorum", "--command-timeout=1s")
+            assert said.returncode != 0 and "quorum" in said.stderr and "unknown flag" not in said.stderr, said
+            assert pathlib.Path(cluster.directory, "backup.db").read_bytes() == before
+        said, revision = save(cluster, follower)
+        assert said.returncode == 0 and "Warning" in said.stderr and "quorum" in said.stderr and revision == newest, said
+        testing.step("without a quorum the command warns, or fails and leaves the older file")
+
+
+if __name__ == "__main__":
+    main()
