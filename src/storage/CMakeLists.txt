@@ -15,9 +15,11 @@ kvd_room(storage
     key_index.cc
     latest_records.cc
     latest_repair.cc
+    latest_table.cc
     list_cache.cc
     meta.cc
     open.cc
+    published_state.cc
     range.cc
     range_reader.cc
     records.cc
@@ -26,6 +28,7 @@ kvd_room(storage
     rocks_guards.cc
     rocks_peek.cc
     rocks_verify.cc
+    shared_index.cc
     store.cc
     store_impl.cc
     stored_record.cc

@@ -17,12 +17,11 @@ void CheckForeign(Table table) {
 }  // namespace
 
 void ApplyBatch::Prefetch(absl::Span<const std::string_view> keys) const {
-  base::ReaderLock lock(impl_->index_mu_);
-  impl_->index_.Prefetch(keys);
+  impl_->index().Read()->Prefetch(keys);
 }
 
 OpResult ApplyBatch::Put(const PutArgs& args, Answer answer) {
-  Writer& writer = *impl_->writer_;
+  Writer& writer = impl_->writer();
   OpResult result;
   result.error = writer.CheckLease(args.lease);
   if (result.ok()) {
@@ -33,12 +32,12 @@ OpResult ApplyBatch::Put(const PutArgs& args, Answer answer) {
     writer.End();
     if (!prev_kv.empty()) base::AppendBytesField(result.body, 2, prev_kv);
   }
-  result.revision = writer.state_.revision;
+  result.revision = writer.state().revision;
   return result;
 }
 
 OpResult ApplyBatch::DeleteRange(const DeleteRangeArgs& args, Answer answer) {
-  Writer& writer = *impl_->writer_;
+  Writer& writer = impl_->writer();
   OpResult result;
   std::string prev_kvs;
   bool wants_prev = args.prev_kv && answer == Answer::kFull;
@@ -54,7 +53,7 @@ OpResult ApplyBatch::DeleteRange(const DeleteRangeArgs& args, Answer answer) {
 }
 
 OpResult ApplyBatch::DeleteKeys(absl::Span<const std::string> keys) {
-  Writer& writer = *impl_->writer_;
+  Writer& writer = impl_->writer();
   OpResult result;
   writer.Begin();
   for (const std::string& key : keys) result.count += writer.DeleteKey(key) ? 1 : 0;
@@ -63,10 +62,10 @@ OpResult ApplyBatch::DeleteKeys(absl::Span<const std::string> keys) {
 }
 
 OpResult ApplyBatch::Range(const RangeArgs& args) {
-  Writer& writer = *impl_->writer_;
+  Writer& writer = impl_->writer();
   OpResult result;
   std::optional<View> view = impl_->ViewAt(writer.ViewNow(), args.revision, &result.error);
-  result.revision = writer.state_.revision;
+  result.revision = writer.state().revision;
   if (!view) return result;
   RangeReader reader(*impl_, {.view = *std::move(view)}, args);
   reader.AppendAll(&result.body);
@@ -76,35 +75,33 @@ OpResult ApplyBatch::Range(const RangeArgs& args) {
 }
 
 OpResult ApplyBatch::Compact(int64_t revision, absl::AnyInvocable<void()> on_swept) {
-  Writer& writer = *impl_->writer_;
+  Writer& writer = impl_->writer();
   OpResult result;
   result.error = writer.Compact(revision, std::move(on_swept));
-  result.revision = writer.state_.revision;
+  result.revision = writer.state().revision;
   return result;
 }
 
 void ApplyBatch::PutTable(Table table, std::string_view key, std::string_view value) {
   CheckForeign(table);
-  impl_->writer_->batch_->Put(TableKey(table, key), value);
-  impl_->table_census_.Put(table, key);
+  impl_->writer().PutTable(table, key, value);
 }
 
 void ApplyBatch::DeleteTable(Table table, std::string_view key) {
   CheckForeign(table);
-  impl_->writer_->batch_->Delete(TableKey(table, key));
-  impl_->table_census_.Delete(table, key);
+  impl_->writer().DeleteTable(table, key);
 }
 
 void ApplyBatch::SetConfState(std::string_view conf_state) {
-  impl_->writer_->conf_state_ = std::string(conf_state);
+  impl_->writer().SetConfState(conf_state);
 }
 
 int64_t ApplyBatch::revision() const {
-  return impl_->writer_->state_.revision;
+  return impl_->writer().state().revision;
 }
 
 void ApplyBatch::Commit(AppliedState applied) {
-  impl_->writer_->Commit(applied);
+  impl_->writer().Commit(applied);
 }
 
 }  // namespace kvd::storage

@@ -24,24 +24,24 @@ constexpr size_t kBytesPerHashSlice = size_t{4} << 20;
 
 StoreDigest Store::Digest() const {
   const std::shared_ptr<StoreImpl> impl = Impl();
-  const MetaState& state = impl->writer_->state_;
-  base::ReaderLock lock(impl->index_mu_);
+  const MetaState& state = impl->writer().state();
+  const auto index = impl->index().Read();
   return {.revision = state.revision,
           // Neither value has compacted anything.
           .compact_revision = std::max<int64_t>(state.compact_revision, 0),
-          .keys = impl->index_.hash_sum(),
-          .leases = impl->table_census_.lease_sum(),
-          .complete = impl->index_.unhashed_keys() == 0};
+          .keys = index->hash_sum(),
+          .leases = impl->table_census().lease_sum(),
+          .complete = index->unhashed_keys() == 0};
 }
 
 bool Store::HashLargeRecords(std::string* resume) {
   const std::shared_ptr<StoreImpl> impl = Impl();
   std::vector<std::pair<std::string, Revision>> wanted;
   {
-    base::ReaderLock lock(impl->index_mu_);
-    if (impl->index_.unhashed_keys() == 0) return true;
+    const auto index = impl->index().Read();
+    if (index->unhashed_keys() == 0) return true;
     const std::string from = std::exchange(*resume, {});
-    impl->index_.WalkUnhashed(
+    index->WalkUnhashed(
         from, kKeysPerHashSlice, kBytesPerHashSlice,
         [&wanted](std::string_view key, const KeyVersion& version) {
           wanted.emplace_back(key, version.revision());
@@ -49,7 +49,7 @@ bool Store::HashLargeRecords(std::string* resume) {
         resume);
   }
   // Unlike Get, an iterator can leave the block cache as it is.
-  const auto records = impl->engine_->NewIterator({.lower = TableKey(Table::kLarge, {}),
+  const auto records = impl->engine().NewIterator({.lower = TableKey(Table::kLarge, {}),
                                                    .upper = TableEnd(Table::kLarge),
                                                    .keep_cached = false,
                                                    .short_scan = true,
@@ -59,9 +59,8 @@ bool Store::HashLargeRecords(std::string* resume) {
     records->Seek(place);
     const bool found = records->Valid() && records->key() == place;
     const uint32_t hash = found ? HashOfRecord(records->value()) : kNotHashed;
-    base::WriterLock lock(impl->index_mu_);
     // A sweep may have removed a record that is no longer the latest one.
-    if (impl->index_.SetHash(key, revision, hash) && !found &&
+    if (impl->index().Change()->SetHash(key, revision, hash) && !found &&
         !DamageProbe::Report("the large value of revision " + std::to_string(revision.main) +
                              " is missing")) {
       FailIncompleteRead("large record", {}, {1, static_cast<uint64_t>(revision.main)});

@@ -30,30 +30,21 @@ struct HashView : View {
 };
 
 std::optional<HashView> OpenHashView(const StoreImpl& store, int64_t revision, StoreError* error) {
-  base::ReaderLock gate(store.gate_);
-  std::optional<View> opened = store.MakeView(revision, error);
+  const PublishedState::Frozen frozen(store.published());
+  std::optional<View> opened = frozen.MakeView(revision, error);
   if (!opened) return std::nullopt;
   HashView view{*std::move(opened), {}, {}};
-  if (view.compact >= 0) view.compact_pin = store.pins_.Add(view.compact);
-  HistoryCensus::Snapshot history = store.history_census_.UpTo(view.read_revision, *store.engine_);
+  if (view.compact >= 0) view.compact_pin = store.published().pins().Add(view.compact);
+  HistoryCensus::Snapshot history = store.history_census().UpTo(view.read_revision, store.engine());
   view.snapshot = std::move(history.engine);
   view.records = history.records;
   return view;
 }
 
-// The last raised revision up to `revision`; 0 if there is none.
-int64_t LastRaised(const StoreImpl& store, int64_t revision) {
-  int64_t last = 0;
-  for (int64_t raised : store.raised_revisions_) {
-    if (raised <= revision) last = raised;
-  }
-  return last;
-}
-
 bool AnyLive(const StoreImpl& store, const View& view) {
-  if (LastRaised(store, view.read_revision) > 0) return true;
+  if (store.index().LastRaised(view.read_revision) > 0) return true;
   bool any = false;
-  store.ForEachLive(view, base::KeyInterval::All(), [&any](std::string_view, const KeyVersion&) {
+  store.index().ForEachLive(view, base::KeyInterval::All(), [&any](std::string_view, const KeyVersion&) {
     any = true;
     return false;
   });
@@ -64,8 +55,8 @@ bool AnyLive(const StoreImpl& store, const View& view) {
 // that are live at `keep_at`. It reads on to the revision of the view, for which the number of records is known.
 uint32_t HashRecords(const StoreImpl& store, const HashView& view, int64_t last, int64_t compact,
                      int64_t keep_at, uint32_t crc) {
-  const int64_t raised = LastRaised(store, keep_at);
-  auto it = store.engine_->NewIterator({.lower = TableKey(Table::kRevision, {}),
+  const int64_t raised = store.index().LastRaised(keep_at);
+  auto it = store.engine().NewIterator({.lower = TableKey(Table::kRevision, {}),
                                         .upper = RevisionTableKey({view.read_revision + 1, 0}, false),
                                         .snapshot = view.snapshot.get(),
                                         .keep_cached = false});
@@ -84,13 +75,13 @@ uint32_t HashRecords(const StoreImpl& store, const HashView& view, int64_t last,
       } else {
         StoredRecord record;
         KVD_CHECK(DecodeStored(it->value(), &record), "a stored record does not decode");
-        base::ReaderLock lock(store.index_mu_);
-        const KeyVersion* kept = store.index_.Find(record.kv.key, keep_at);
+        const auto index = store.index().Read();
+        const KeyVersion* kept = index->Find(record.kv.key, keep_at);
         if (kept == nullptr || kept->revision() != at) continue;
       }
     }
     crc = base::Crc32c(crc, key);
-    UseRecord(*store.engine_, it->value(), view.snapshot.get(),
+    UseRecord(store.engine(), it->value(), view.snapshot.get(),
               [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
   }
   CheckComplete("hash", read, view.records);
@@ -109,7 +100,7 @@ uint32_t HashLatestRecords(const StoreImpl& store, const View& view) {
   store.ForEachLatestRecord(view, "hash of the latest records",
                             [&](std::string_view key, std::string_view stored, const StoredRecord&) {
                               crc = base::Crc32c(crc, key);
-                              UseRecord(*store.engine_, stored, view.snapshot.get(),
+                              UseRecord(store.engine(), stored, view.snapshot.get(),
                                         [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
                             });
   return crc;
@@ -126,10 +117,10 @@ absl::AnyInvocable<uint64_t()> Store::OpenFullHash() const {
   };
   std::shared_ptr<StoreImpl> impl = Impl();
   StoreError error = StoreError::kNone;
-  std::optional<View> latest = impl->OpenView(0, /*reads_intervals=*/true, &error);
+  View latest = impl->OpenCompleteView();
   std::optional<HashView> history = OpenHashView(*impl, 0, &error);
-  if (!latest || !latest->latest_complete || !history) return nullptr;
-  return [views = Views{std::move(impl), *std::move(latest), *std::move(history)}] {
+  if (!latest.latest_complete || !history) return nullptr;
+  return [views = Views{std::move(impl), std::move(latest), *std::move(history)}] {
     return base::MixNext(HashHistory(*views.store, views.history),
                          HashLatestRecords(*views.store, views.latest));
   };
@@ -138,9 +129,9 @@ absl::AnyInvocable<uint64_t()> Store::OpenFullHash() const {
 HashResult Store::HashKv(int64_t revision) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   HashResult result;
-  result.current_revision = impl->revision_.load(std::memory_order_acquire);
+  result.current_revision = impl->published().revision();
   std::optional<CompactionHash> compaction;
-  if (revision > 0) compaction = impl->compaction_hashes_.Find(revision);
+  if (revision > 0) compaction = impl->compaction_hashes().Find(revision);
   if (compaction && compaction->hash) {
     result.hash = *compaction->hash;
     result.compact_revision = compaction->previous;
@@ -156,13 +147,13 @@ HashResult Store::HashKv(int64_t revision) const {
   result.hash = base::Crc32c(0, kBucket);
   if (revision < 0) return result;
   if (compaction) {
-    // The view is at the compact revision, since OpenView refuses older ones.
+    // The view is at the compact revision, since MakeView refuses older ones.
     result.of_compaction = true;
     result.compact_revision = compaction->previous;
     result.hash =
         HashRecords(*impl, *view, compaction->previous, compaction->previous, revision, result.hash);
     result.hash = base::CombineCrc32c(result.hash, compaction->added_crc, compaction->added_bytes);
-    impl->compaction_hashes_.SetHash(revision, result.hash);
+    impl->compaction_hashes().SetHash(revision, result.hash);
     return result;
   }
   result.hash = HashHistory(*impl, *view);

@@ -65,12 +65,11 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
   Tally swept;  // records of from_revision that are gone
   int64_t to;
   {
-    // The gate gives a consistent state of compaction, index and engine. The engine snapshot keeps records
-    // that a later sweep removes.
-    base::ReaderLock gate(impl->gate_);
-    int64_t current = impl->revision_.load(std::memory_order_acquire);
+    // No compaction is published meanwhile. The engine snapshot keeps records that a later sweep removes.
+    const PublishedState::Frozen frozen(impl->published());
+    int64_t current = impl->published().revision();
     to = query.to_revision > 0 && query.to_revision < current ? query.to_revision : current;
-    history.compact_revision = impl->compact_revision_.load(std::memory_order_acquire);
+    history.compact_revision = impl->published().compact_revision();
     if (query.from_revision < history.compact_revision) {
       history.error = StoreError::kCompacted;
       return history;
@@ -78,19 +77,19 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
     history.next_revision = std::max(query.from_revision, to + 1);
     if (query.from_revision > to || interval.empty()) return history;
     if (query.from_revision == history.compact_revision) {
-      HistoryCensus::Snapshot taken = impl->history_census_.RemovedAt(query.from_revision, *impl->engine_);
+      HistoryCensus::Snapshot taken = impl->history_census().RemovedAt(query.from_revision, impl->engine());
       snapshot = std::move(taken.engine);
       swept = taken.records;
     } else {
-      snapshot = impl->engine_->TakeSnapshot();
+      snapshot = impl->engine().TakeSnapshot();
     }
     if (interval.is_single()) {
-      base::ReaderLock lock(impl->index_mu_);
-      for (const KeyVersion& v : impl->index_.Versions(interval.start())) {
+      const auto index = impl->index().Read();
+      for (const KeyVersion& v : index->Versions(interval.start())) {
         if (v.mod_main >= query.from_revision && v.mod_main <= to) of_key.push_back(v);
       }
     } else {
-      it = impl->engine_->NewIterator(
+      it = impl->engine().NewIterator(
           {.lower = RevisionTableKey({std::max(query.from_revision, int64_t{0}), 0}, false),
            .upper = RevisionTableKey({to + 1, 0}, false),
            .snapshot = snapshot.get(),
@@ -110,7 +109,7 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
   };
   for (const KeyVersion& v : of_key) {
     if (ends_before(v.mod_main)) return history;
-    bool found = impl->engine_->Get(
+    bool found = impl->engine().Get(
         RecordTableKey(v),
         [&](std::string_view record) {
           history.events.push_back(MakeEvent(v.revision(), v.tombstone, record));
@@ -133,19 +132,19 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
     StoredRecord stored;
     KVD_CHECK(DecodeStored(it->value(), &stored), "a stored record does not decode");
     if (IsRaisedRevision(it->value(), tombstone) || !interval.Contains(stored.kv.key)) continue;
-    UseRecord(*impl->engine_, it->value(), snapshot.get(), [&](std::string_view record) {
+    UseRecord(impl->engine(), it->value(), snapshot.get(), [&](std::string_view record) {
       history.events.push_back(MakeEvent(revision, tombstone, record));
     });
     budget.Took(stored.record_size);
   }
   if (history.next_revision == query.from_revision) return history;
   const std::optional<Tally> added =
-      impl->history_census_.Between(query.from_revision, history.next_revision - 1);
+      impl->history_census().Between(query.from_revision, history.next_revision - 1);
   if (!added) {
     // A compaction has passed from_revision during the read.
     return {.error = StoreError::kCompacted,
             .events = {},
-            .compact_revision = impl->compact_revision_.load(std::memory_order_acquire)};
+            .compact_revision = impl->published().compact_revision()};
   }
   CheckComplete("history for a watcher", read, *added - swept);
   return history;

@@ -4,8 +4,8 @@
 // versions as the index, and keeps sums by revision. Consecutive revisions with the same number of records
 // share one entry of 32 bytes. Compacted revisions are only part of the total.
 //
-// Thread-safety: thread-safe. The functions that name the gate need StoreImpl::gate_, unless the store is being
-// opened. The gate keeps commits out, so that sums and engine are in the same state.
+// Thread-safety: thread-safe. Add is part of a publication (published_state.h). UpTo and RemovedAt need a state in
+// which nothing is published, so that no sweep passes their revision.
 #pragma once
 
 #include <cstdint>
@@ -54,7 +54,7 @@ class HistoryCensus {
  public:
   // Makes the census empty. Revisions below `compact_revision` will only be part of the total.
   void Reset(int64_t compact_revision);
-  // Adds all records of one revision, which is higher than all before. Gate: exclusive.
+  // Adds all records of one revision, which is higher than all before.
   void Add(int64_t revision, uint64_t records);
   // Writes `deletions`, which delete `versions`, and subtracts them. False if the engine has no disk space.
   bool Remove(absl::Span<const DeadVersion> versions, Engine& engine, WriteBatch& deletions);
@@ -70,10 +70,10 @@ class HistoryCensus {
     Tally records;  // those that the request covers
   };
   // An engine snapshot, and its records up to the revision `last`. Waits for a running Remove. REQUIRES: `last`
-  // is not below the compact revision. Gate: shared.
+  // is not below the compact revision.
   Snapshot UpTo(int64_t last, Engine& engine) const;
   // An engine snapshot, and the records that sweeps have removed from the compact revision. A transaction that
-  // changes a key twice has such a record. Gate: shared.
+  // changes a key twice has such a record.
   Snapshot RemovedAt(int64_t compact_revision, Engine& engine) const;
 
  private:

@@ -61,13 +61,14 @@ std::string BigEndian(uint64_t v) {
 class StoreImageImpl final : public StoreImage {
  public:
   explicit StoreImageImpl(std::shared_ptr<StoreImpl> store)
-      : store_(std::move(store)), engine_(*store_->engine_) {
+      : store_(std::move(store)), engine_(store_->engine()) {
     {
-      base::ReaderLock gate(store_->gate_);
-      HistoryCensus::Snapshot history = store_->history_census_.UpTo(store_->revision_, engine_);
+      const PublishedState::BetweenCommits quiet(store_->published());
+      HistoryCensus::Snapshot history =
+          store_->history_census().UpTo(store_->published().revision(), engine_);
       snapshot_ = std::move(history.engine);
       history_ = history.records;
-      rows_ = store_->table_census_.rows();
+      rows_ = store_->table_census().rows();
     }
     std::string bytes;
     if (engine_.Get(TableKey(Table::kMeta, kStateKey), &bytes, snapshot_.get())) {

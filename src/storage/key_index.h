@@ -6,7 +6,7 @@
 // Lookup, CountLive and SumLive are O(log n), since each inner node has the sums of its subtrees. A walk is
 // O(1) per key.
 //
-// Thread-safety: thread-compatible. The store guards it with StoreImpl::index_mu_.
+// Thread-safety: thread-compatible. SharedIndex (shared_index.h) has its lock.
 #pragma once
 
 #include <algorithm>

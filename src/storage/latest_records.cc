@@ -52,7 +52,7 @@ struct alignas(64) LatestRecords::Node {
   size_t cost() const { return record.size() + kOverhead; }
 };
 
-// A part of the records, chosen by the hash of the key. Nodes change only under the exclusive gate, except
+// A part of the records, chosen by the hash of the key. Nodes change only under the lock of LatestTable, except
 // for `used`.
 struct alignas(64) LatestRecords::Shard {
   struct Wanted {

@@ -12,8 +12,8 @@
 //     engine.TryWrite(batch) ? latest.MarkWritten() : latest.PutBack();
 //   }
 //
-// Threads: Find, Remember, AllWritten and unwritten may be called on any thread. All other functions require
-// the exclusive lock on StoreImpl::gate_.
+// Threads: Find, Remember, AllWritten and unwritten may be called on any thread. All other functions must
+// not run at the same time; LatestTable (latest_table.h) sees to that.
 #pragma once
 
 #include <atomic>
@@ -65,8 +65,7 @@ class LatestRecords {
   // same shard has changed since, because the record may be outdated then.
   void Remember(const Found& unknown, std::string_view record);
 
-  // True if the engine's table is complete. It stays complete while the caller holds the gate, shared or
-  // exclusively.
+  // True if the engine's table is complete.
   bool AllWritten() const { return unwritten() == 0; }
   size_t unwritten() const { return unwritten_.load(std::memory_order_acquire); }
 

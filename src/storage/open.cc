@@ -11,9 +11,9 @@
 #include "base/sites.h"
 #include "storage/history_gaps.h"
 #include "storage/history_loader.h"
+#include "storage/latest_repair.h"
 #include "storage/store_impl.h"
 #include "storage/sweeper.h"
-#include "storage/writer.h"
 
 namespace kvd::storage {
 namespace {
@@ -49,86 +49,26 @@ std::vector<OrphanedRecord> FindOrphans(const KeyIndex& index) {
   return orphans;
 }
 
-}  // namespace
-
-absl::Status StoreImpl::Load() {
-  base::Nanos start = background_.clock().Monotonic();
-  MetaState state;
-  std::string bytes;
-  if (engine_->Get(TableKey(Table::kMeta, kStateKey), &bytes) && !DecodeState(bytes, &state)) {
-    return Damaged("the record of the applied state is not one of this format");
-  }
-  std::string conf_state;
-  engine_->Get(TableKey(Table::kMeta, kConfStateKey), &conf_state);
-  if (absl::Status restored = RestoreLatest(state); !restored.ok()) return restored;
-
-  std::vector<OrphanedRecord> orphans;
-  absl::Status loaded = LoadIndex(state, &orphans);
-  if (!orphans.empty() && DeleteOrphanedRecords(*engine_, orphans, state.compact_revision)) {
-    KVD_LOG(kWarn, "removed deleted keys that an interrupted compaction had left in the database",
-            {"keys", orphans.size()}, {"compact-revision", state.compact_revision});
-    loaded = LoadIndex(state, &orphans);
-  }
-  if (!loaded.ok()) return loaded;
-  LoadTableCensus();
-
-  revision_ = state.revision;
-  compact_revision_ = state.compact_revision;
-  {
-    base::MutexLock applied(applied_mu_);
-    applied_ = {state.applied_index, state.applied_term};
-    conf_state_ = conf_state;
-  }
-  writer_ = std::make_unique<Writer>(*this);
-  writer_->state_ = state;
-  sweeper_ = std::make_shared<Sweeper>(*this);
-  if (!engine_->on_trial()) ResumeSweep();
-
-  base::ReaderLock lock(index_mu_);
-  auto took = background_.clock().Monotonic() - start;
-  KVD_LOG(kInfo, "opened the store", {"revision", state.revision},
-          {"compact-revision", state.compact_revision}, {"applied-index", state.applied_index},
-          {"keys", index_.live_keys()}, {"took-ms", static_cast<int64_t>(took.count() / 1'000'000)});
-  return absl::OkStatus();
-}
-
-void StoreImpl::ResumeSweep() {
-  const int64_t compacted = compact_revision_;
-  int64_t swept = -1;
-  std::string bytes;
-  if (engine_->Get(TableKey(Table::kMeta, kSweptRevisionKey), &bytes)) DecodeRevisionMark(bytes, &swept);
-  if (swept >= compacted) return;
-  KVD_PROBE("storage/interrupted sweep resumed");
-  sweeper_->Request(compacted, {});
-}
-
-absl::Status StoreImpl::EndTrial() {
-  if (!engine_->on_trial()) return absl::OkStatus();
-  absl::Status ended = engine_->EndTrial();
-  if (ended.ok()) ResumeSweep();
-  return ended;
-}
-
-absl::Status Store::EndTrial() {
-  return Impl()->EndTrial();
-}
-
-absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRecord>* orphans) {
-  engine_->PauseCompactions(true);
-  absl::Cleanup resume_compactions = [this] { engine_->PauseCompactions(false); };
+// Builds the index from the tables kLatest and kRevision. If they disagree, the result is an error, and
+// *orphans has the latest records that the history lacks.
+absl::Status LoadIndex(StoreImpl& store, const MetaState& state, std::vector<OrphanedRecord>* orphans) {
+  Engine& engine = store.engine();
+  HistoryCensus& census = store.history_census();
+  engine.PauseCompactions(true);
+  absl::Cleanup resume_compactions = [&engine] { engine.PauseCompactions(false); };
   // The list cache is still empty, so the loader may use that much memory.
-  HistoryLoader history(*engine_, background_, options_.list_cache_bytes);
-  base::WriterLock lock(index_mu_);
-  index_.Clear();
-  raised_revisions_.clear();
-  history_census_.Reset(state.compact_revision);
+  HistoryLoader history(engine, store.background(), store.options().list_cache_bytes);
+  const auto index = store.index().Change();
+  index->Clear();
+  std::vector<int64_t> raised_revisions;
+  census.Reset(state.compact_revision);
   // First the live keys, in key order. The history then adds their older versions and the deleted keys.
   int64_t live = 0;
   bool leased = false;
-  auto latest = engine_->NewIterator({.lower = TableKey(Table::kLatest, {}),
-                                      .upper = TableEnd(Table::kLatest),
-                                      .snapshot = nullptr,
-                                      .keep_cached = false});
+  auto latest = engine.NewIterator({.lower = TableKey(Table::kLatest, {}),
+                                    .upper = TableEnd(Table::kLatest),
+                                    .snapshot = nullptr,
+                                    .keep_cached = false});
   for (; latest->Valid(); latest->Next()) {
     StoredRecord record;
     if (!DecodeStored(latest->value(), &record)) return Damaged("a latest record does not decode");
@@ -139,12 +79,12 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
                        .leased = record.kv.lease != 0,
                        .large = record.large};
     version.set_record_bytes(record.record_size);
-    index_.LoadLatest(latest->key().substr(1), version,
+    index->LoadLatest(latest->key().substr(1), version,
                       record.large ? kNotHashed : HashOfRecord(latest->value()));
     ++live;
   }
   latest.reset();
-  HistoryGaps gaps(*engine_, state.compact_revision);
+  HistoryGaps gaps(engine, state.compact_revision);
   int64_t revision = 0;
   uint64_t records = 0;  // of `revision`
   for (HistoryLoader::Chunk chunk; !chunk.last;) {
@@ -154,58 +94,57 @@ absl::Status StoreImpl::LoadIndex(const MetaState& state, std::vector<OrphanedRe
     for (const auto& [version, key_size, hash, raised] : chunk.records) {
       if (version.mod_main > state.revision) return Damaged("the history goes beyond the current revision");
       if (!gaps.Next(version.revision())) return Damaged(kScanIncomplete);
-      if (version.mod_main != revision && records > 0)
-        history_census_.Add(revision, std::exchange(records, 0));
+      if (version.mod_main != revision && records > 0) census.Add(revision, std::exchange(records, 0));
       revision = version.mod_main;
       ++records;
       if (raised) {
-        raised_revisions_.push_back(version.mod_main);
+        raised_revisions.push_back(version.mod_main);
       } else {
-        index_.LoadVersion(keys.substr(0, key_size), version, hash);
+        index->LoadVersion(keys.substr(0, key_size), version, hash);
       }
       leased |= version.leased;
       keys.remove_prefix(key_size);
     }
   }
-  if (records > 0) history_census_.Add(revision, records);
+  if (records > 0) census.Add(revision, records);
   if (!gaps.Finish(state.revision)) return Damaged(kScanIncomplete);
-  const bool found_all = index_.FinishLoad();
-  if (!found_all && index_.live_keys() == live) *orphans = FindOrphans(index_);
-  if (!found_all || index_.live_keys() != live) return Damaged("the history and the latest records disagree");
+  const bool found_all = index->FinishLoad();
+  if (!found_all && index->live_keys() == live) *orphans = FindOrphans(*index);
+  if (!found_all || index->live_keys() != live) return Damaged("the history and the latest records disagree");
   if (gaps.first_missing() != 0) {
     KVD_LOG(kWarn,
             "the history lacks revisions that are not compacted; the data may come from an incomplete backup",
             {"first-missing-revision", gaps.first_missing()}, {"compact-revision", state.compact_revision});
   }
-  has_leased_keys_ = leased;
+  store.index().SetLoaded(std::move(raised_revisions), leased);
   return absl::OkStatus();
 }
 
-void StoreImpl::LoadTableCensus() {
+void LoadTableCensus(Engine& engine, TableCensus& census) {
   for (const Table table : TableCensus::kTables) {
-    auto it = engine_->NewIterator(
+    auto it = engine.NewIterator(
         {.lower = TableKey(table, {}), .upper = TableEnd(table), .snapshot = nullptr, .keep_cached = false});
-    for (; it->Valid(); it->Next()) table_census_.Put(table, it->key().substr(1));
+    for (; it->Valid(); it->Next()) census.Put(table, it->key().substr(1));
   }
-  table_census_.Publish();
+  census.Publish();
 }
 
-absl::Status StoreImpl::RestoreLatest(const MetaState& state) {
+// Adds the changes to the table kLatest that a crash has lost, from the history.
+absl::Status RestoreLatest(Engine& engine, const MetaState& state) {
   const int64_t current_revision = state.revision;
-  base::WriterLock gate(gate_);
   std::string bytes;
   int64_t through = current_revision;
-  const bool marked = engine_->Get(TableKey(Table::kMeta, kLatestThroughKey), &bytes);
+  const bool marked = engine.Get(TableKey(Table::kMeta, kLatestThroughKey), &bytes);
   if (marked && !DecodeRevisionMark(bytes, &through))
     return Damaged("the mark of the latest records does not decode");
   if (marked && through >= current_revision) return absl::OkStatus();
 
   std::map<std::string, std::string> latest;  // engine key -> stored record; empty: deleted
-  auto history = engine_->NewIterator({.lower = RevisionTableKey({through + 1, 0}, false),
-                                       .upper = TableEnd(Table::kRevision),
-                                       .snapshot = nullptr,
-                                       .keep_cached = false});
-  HistoryGaps gaps(*engine_, std::max(through, state.compact_revision));
+  auto history = engine.NewIterator({.lower = RevisionTableKey({through + 1, 0}, false),
+                                     .upper = TableEnd(Table::kRevision),
+                                     .snapshot = nullptr,
+                                     .keep_cached = false});
+  HistoryGaps gaps(engine, std::max(through, state.compact_revision));
   for (; history->Valid(); history->Next()) {
     Revision revision;
     bool tombstone;
@@ -220,23 +159,76 @@ absl::Status StoreImpl::RestoreLatest(const MetaState& state) {
   history.reset();
   if (!gaps.Finish(current_revision)) return Damaged(kScanIncomplete);
   if (!latest.empty()) KVD_PROBE("storage/latest records restored from the history");
+  const std::unique_ptr<WriteBatch> batch = engine.NewBatch();
   for (const auto& [key, record] : latest) {
     if (record.empty()) {
-      latest_batch_->Delete(key);
+      batch->Delete(key);
     } else {
-      latest_batch_->Put(key, record);
+      batch->Put(key, record);
     }
   }
-  latest_batch_->Put(TableKey(Table::kMeta, kLatestThroughKey), EncodeRevisionMark(current_revision));
-  engine_->Write(*latest_batch_);
-  latest_batch_->Clear();
+  batch->Put(TableKey(Table::kMeta, kLatestThroughKey), EncodeRevisionMark(current_revision));
+  engine.Write(*batch);
   return absl::OkStatus();
+}
+
+void ResumeSweep(StoreImpl& store) {
+  const int64_t compacted = store.published().compact_revision();
+  int64_t swept = -1;
+  std::string bytes;
+  if (store.engine().Get(TableKey(Table::kMeta, kSweptRevisionKey), &bytes))
+    DecodeRevisionMark(bytes, &swept);
+  if (swept >= compacted) return;
+  KVD_PROBE("storage/interrupted sweep resumed");
+  store.sweeper().Request(compacted, {});
+}
+
+absl::Status LoadStore(StoreImpl& store) {
+  Engine& engine = store.engine();
+  base::Nanos start = store.background().clock().Monotonic();
+  MetaState state;
+  std::string bytes;
+  if (engine.Get(TableKey(Table::kMeta, kStateKey), &bytes) && !DecodeState(bytes, &state)) {
+    return Damaged("the record of the applied state is not one of this format");
+  }
+  std::string conf_state;
+  engine.Get(TableKey(Table::kMeta, kConfStateKey), &conf_state);
+  if (absl::Status restored = RestoreLatest(engine, state); !restored.ok()) return restored;
+
+  std::vector<OrphanedRecord> orphans;
+  absl::Status loaded = LoadIndex(store, state, &orphans);
+  if (!orphans.empty() && DeleteOrphanedRecords(engine, orphans, state.compact_revision)) {
+    KVD_LOG(kWarn, "removed deleted keys that an interrupted compaction had left in the database",
+            {"keys", orphans.size()}, {"compact-revision", state.compact_revision});
+    loaded = LoadIndex(store, state, &orphans);
+  }
+  if (!loaded.ok()) return loaded;
+  LoadTableCensus(engine, store.table_census());
+  store.Begin(state, conf_state);
+  if (!engine.on_trial()) ResumeSweep(store);
+
+  const int64_t keys = store.index().Read()->live_keys();
+  auto took = store.background().clock().Monotonic() - start;
+  KVD_LOG(kInfo, "opened the store", {"revision", state.revision},
+          {"compact-revision", state.compact_revision}, {"applied-index", state.applied_index},
+          {"keys", keys}, {"took-ms", static_cast<int64_t>(took.count() / 1'000'000)});
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status Store::EndTrial() {
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  if (!impl->engine().on_trial()) return absl::OkStatus();
+  absl::Status ended = impl->engine().EndTrial();
+  if (ended.ok()) ResumeSweep(*impl);
+  return ended;
 }
 
 absl::StatusOr<std::unique_ptr<Store>> Store::Open(std::unique_ptr<Engine> engine, base::Executor& background,
                                                    const StoreOptions& options) {
   auto impl = std::make_shared<StoreImpl>(std::move(engine), background, options);
-  absl::Status status = impl->Load();
+  absl::Status status = LoadStore(*impl);
   if (!status.ok()) return status;
   return std::unique_ptr<Store>(new Store(std::move(impl)));
 }

@@ -20,8 +20,8 @@ bool GetLatest(const StoreImpl& store, const RangeArgs& args, OpResult* result) 
   const bool plain = args.range_end.empty() && args.revision <= 0 && !args.keys_only && !args.count_only &&
                      !HasFilters(args);
   if (!plain) return false;
-  int64_t revision = store.revision_.load(std::memory_order_acquire);
-  LatestRecords::Found found = store.latest_.Find(args.key);
+  int64_t revision = store.published().revision();
+  LatestRecords::Found found = store.latest().Find(args.key);
   if (found.answer == LatestRecords::Answer::kDeleted) return false;
   if (found.answer == LatestRecords::Answer::kLive) {
     if (found.mod_revision > revision) return false;  // its batch is being published
@@ -29,15 +29,15 @@ bool GetLatest(const StoreImpl& store, const RangeArgs& args, OpResult* result) 
     base::AppendBytesField(result->body, kKvsField, found.record.view());
   } else {
     bool current = false;
-    store.engine_->Get(TableKey(Table::kLatest, args.key), [&](std::string_view stored) {
+    store.engine().Get(TableKey(Table::kLatest, args.key), [&](std::string_view stored) {
       StoredRecord latest;
       KVD_CHECK(DecodeStored(stored, &latest), "a stored record does not decode");
       if (latest.kv.mod_revision > revision) return;
       // No pin protects a large record: a sweep may have removed it.
-      current = TryUseRecord(*store.engine_, stored, nullptr, [&](std::string_view record) {
+      current = TryUseRecord(store.engine(), stored, nullptr, [&](std::string_view record) {
         result->body.reserve(record.size() + kSpareBytes);
         base::AppendBytesField(result->body, kKvsField, record);
-        store.latest_.Remember(found, record);
+        store.latest().Remember(found, record);
       });
     });
     if (!current) return false;
@@ -52,11 +52,11 @@ bool GetLatest(const StoreImpl& store, const RangeArgs& args, OpResult* result) 
 
 void Store::Range(const RangeArgs& args, OpResult* result) const {
   std::shared_ptr<StoreImpl> impl = Impl();
-  impl->stats_->ranges.Add();
+  impl->stats().ranges.Add();
   if (GetLatest(*impl, args, result)) return;
   std::optional<IntervalView> view = impl->OpenIntervalView(args, /*with_bytes=*/false, &result->error);
   if (!view) {
-    result->revision = impl->revision_.load(std::memory_order_acquire);
+    result->revision = impl->published().revision();
     return;
   }
   RangeReader reader(*impl, *std::move(view), args);
@@ -68,7 +68,7 @@ void Store::Range(const RangeArgs& args, OpResult* result) const {
 
 std::unique_ptr<RangeCursor> Store::OpenRange(const RangeArgs& args, StoreError* error) const {
   std::shared_ptr<StoreImpl> impl = Impl();
-  impl->stats_->ranges.Add();
+  impl->stats().ranges.Add();
   const base::KeyInterval interval = base::KeyInterval::FromRequest(args.key, args.range_end);
   std::optional<IntervalView> view = impl->OpenIntervalView(args, ListsAllRecords(interval, args), error);
   if (!view) return nullptr;
@@ -77,25 +77,22 @@ std::unique_ptr<RangeCursor> Store::OpenRange(const RangeArgs& args, StoreError*
 
 RangeCost Store::EstimateRange(const RangeArgs& args) const {
   if (args.range_end.empty()) return {.keys_before = 1, .keys_given = 1};
-  return Impl()->CostOf(args, /*with_bytes=*/false);
+  return Impl()->index().CostOf(args, /*with_bytes=*/false);
 }
 
 size_t Store::RecordBytes(std::string_view key) const {
-  return static_cast<size_t>(Impl()->CostOf({.key = key}, /*with_bytes=*/true).bytes);
+  return static_cast<size_t>(Impl()->index().CostOf({.key = key}, /*with_bytes=*/true).bytes);
 }
 
 int64_t Store::LiveBytes(const base::KeyInterval& interval) const {
-  std::shared_ptr<StoreImpl> impl = Impl();
-  base::ReaderLock lock(impl->index_mu_);
-  return impl->index_.SumLive(interval).bytes;
+  return Impl()->index().Read()->SumLive(interval).bytes;
 }
 
 bool Store::VisitSpace(const base::KeyInterval& interval, std::string* resume,
                        absl::FunctionRef<void(std::string_view key, const KeySpace& space)> visit) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   const std::string from = std::exchange(*resume, {});
-  base::ReaderLock lock(impl->index_mu_);
-  return impl->index_.WalkVersions(
+  return impl->index().Read()->WalkVersions(
       interval, from, kVersionsPerVisit,
       [&visit](std::string_view key, absl::Span<const KeyVersion> versions) {
         KeySpace space;
@@ -117,18 +114,18 @@ bool Store::VisitSpace(const base::KeyInterval& interval, std::string* resume,
 size_t Store::RecordBytesAt(std::string_view key, int64_t revision) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   StoreError error;
-  std::optional<View> view = impl->OpenView(revision, /*reads_intervals=*/false, &error);
+  std::optional<View> view = impl->OpenView(revision, &error);
   if (!view) return 0;
-  std::optional<KeyVersion> version = impl->FindLive(*view, key);
+  std::optional<KeyVersion> version = impl->index().FindLive(*view, key);
   return version ? version->record_bytes : 0;
 }
 
 bool Store::GetAt(std::string_view key, int64_t revision, std::string* record) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   StoreError error;
-  std::optional<View> view = impl->OpenView(revision, /*reads_intervals=*/false, &error);
+  std::optional<View> view = impl->OpenView(revision, &error);
   if (!view) return false;
-  std::optional<KeyVersion> version = impl->FindLive(*view, key);
+  std::optional<KeyVersion> version = impl->index().FindLive(*view, key);
   if (!version) return false;
   impl->Fetch(*view, *version, [record](std::string_view bytes) { record->append(bytes); });
   return true;

@@ -159,10 +159,10 @@ std::unique_ptr<EngineIterator> LatestSource::NewIterator() const {
   IteratorOptions options = LatestRecordsOf(query_.interval);
   options.snapshot = query_.view.snapshot.get();
   options.keep_cached = query_.keep_cached;
-  if (options.snapshot != nullptr) return store.engine_->NewIterator(options);
-  base::ReaderLock gate(store.gate_);
-  const bool changed = store.revision_.load(std::memory_order_acquire) != query_.view.read_revision;
-  return changed || !store.latest_.AllWritten() ? nullptr : store.engine_->NewIterator(options);
+  if (options.snapshot != nullptr) return store.engine().NewIterator(options);
+  const PublishedState::Frozen frozen(store.published());
+  const bool changed = store.published().revision() != query_.view.read_revision;
+  return changed || !store.latest().complete() ? nullptr : store.engine().NewIterator(options);
 }
 
 bool LatestSource::Open() {
@@ -185,7 +185,7 @@ size_t LatestSource::Next(size_t max_keys, size_t max_size, std::string* out) {
   for (; read.records < max_keys && out->size() < max_size; iterator_->Next()) {
     if (!iterator_->Valid()) FailIncompleteRead("list", read, {.records = max_keys});
     // The view's pin protects large records, so they are read from the present state of the engine.
-    UseRecord(*query_.store.engine_, iterator_->value(), nullptr, append);
+    UseRecord(query_.store.engine(), iterator_->value(), nullptr, append);
   }
   if (read.records == 0) return 0;
   KeyValueView last;
@@ -198,7 +198,7 @@ size_t LatestSource::Next(size_t max_keys, size_t max_size, std::string* out) {
 void LatestSource::CompareWithIndex(Tally read, std::string_view last_key) const {
   Tally expected;
   bool same_end = false;
-  query_.store.ForEachLive(
+  query_.store.index().ForEachLive(
       query_.view, query_.interval,
       [&](std::string_view key, const KeyVersion& version) {
         expected.Add(version.mod_main);
@@ -230,8 +230,7 @@ void IndexSource::LoadKeys(size_t wanted) {
     versions_.reserve(steps);
     key_ends_.reserve(steps);
     std::string next;
-    base::ReaderLock lock(query_.store.index_mu_);
-    query_.store.index_.Walk(
+    query_.store.index().Read()->Walk(
         query_.interval, resume_, query_.view.read_revision, steps,
         [this, &next](std::string_view key, const KeyVersion& version) {
           if (keys_.size() >= kLoadedKeyBytes) {
@@ -276,7 +275,7 @@ size_t IndexSource::AppendSome(size_t max_keys, size_t max_size, std::string* ou
   } else if (!query_.view.use_list_cache) {
     AppendRecord(KeyAt(next_), version, out);
   } else {
-    ListCache& cache = query_.store.list_cache_;
+    ListCache& cache = query_.store.list_cache();
     const size_t found = cache.Append(absl::MakeConstSpan(versions_).subspan(next_, max_keys), max_size, out);
     if (found > 0) return found;
     const size_t begin = out->size();
@@ -296,7 +295,7 @@ void IndexSource::AppendRecord(std::string_view key, const KeyVersion& version, 
 // False if the latest record of the key is not the wanted version.
 bool IndexSource::AppendLatest(std::string_view key, const KeyVersion& version, std::string* out) {
   // The engine's table does not have the most recent changes yet.
-  if (const LatestRecords::Found recent = query_.store.latest_.Find(key);
+  if (const LatestRecords::Found recent = query_.store.latest().Find(key);
       recent.answer != LatestRecords::Answer::kUnknown) {
     if (recent.answer != LatestRecords::Answer::kLive || recent.mod_revision != version.mod_main)
       return false;
@@ -309,7 +308,7 @@ bool IndexSource::AppendLatest(std::string_view key, const KeyVersion& version, 
     IteratorOptions options = LatestRecordsOf(query_.interval);
     options.snapshot = query_.view.snapshot.get();
     options.keep_cached = query_.keep_cached;
-    latest_ = query_.store.engine_->NewIterator(options);
+    latest_ = query_.store.engine().NewIterator(options);
     latest_->Seek(wanted);
   }
   for (int i = 0; i < kSteps && latest_->Valid() && latest_->key() < wanted; ++i) latest_->Next();
@@ -337,19 +336,21 @@ CollectedSource::CollectedSource(const RangeQuery& query) : query_(query) {
   const auto number = [target = args.sort_target](const KeyVersion& v) { return SortNumber(target, v); };
   const auto before = OrderBy(args, [&](const Key& key) { return number(key.version); });
   size_t seen = 0, passed = 0;
-  query.store.ForEachLive(query.view, query.interval, [&](std::string_view key, const KeyVersion& version) {
-    ++seen;
-    if (!Passes(args, version)) return seen < wanted;
-    if (++passed > limit && keeps_limit) {
-      // Keys come in order, so of two with equal numbers the present one is the first.
-      if (!IsBefore(args, number(version), number(keys_.front().version))) return seen < wanted;
-      std::pop_heap(keys_.begin(), keys_.end(), before);
-      keys_.pop_back();
-    }
-    keys_.push_back({std::string(key), version, {}});
-    if (keeps_limit) std::push_heap(keys_.begin(), keys_.end(), before);
-    return seen < wanted;
-  });
+  query.store.index().ForEachLive(query.view, query.interval,
+                                  [&](std::string_view key, const KeyVersion& version) {
+                                    ++seen;
+                                    if (!Passes(args, version)) return seen < wanted;
+                                    if (++passed > limit && keeps_limit) {
+                                      // Keys come in order, so of two with equal numbers the present one is the first.
+                                      if (!IsBefore(args, number(version), number(keys_.front().version)))
+                                        return seen < wanted;
+                                      std::pop_heap(keys_.begin(), keys_.end(), before);
+                                      keys_.pop_back();
+                                    }
+                                    keys_.push_back({std::string(key), version, {}});
+                                    if (keeps_limit) std::push_heap(keys_.begin(), keys_.end(), before);
+                                    return seen < wanted;
+                                  });
   more_ = passed > limit;
   Sort(std::min(limit, keys_.size()));
 }
@@ -432,7 +433,7 @@ RangeReader::RangeReader(const StoreImpl& store, IntervalView view, const RangeA
     : owner_(std::move(owner)),
       query_(store, std::move(view.view), args),
       known_bytes_(view.size.bytes),
-      count_(view.size.keys >= 0 ? view.size.keys : store.Count(query_.view, query_.interval)) {
+      count_(view.size.keys >= 0 ? view.size.keys : store.index().Count(query_.view, query_.interval)) {
   if (!args.count_only && count_ > 0) ChooseSource(std::move(view.latest));
 }
 
@@ -457,8 +458,7 @@ bool RangeReader::LatestShowsView() {
   View& view = query_.view;
   if (view.latest && view.pending != nullptr && view.pending->empty()) {
     // The writer reads before the first change of its batch. No other thread can add changes meanwhile.
-    base::WriterLock gate(query_.store.gate_);
-    view.latest_complete = query_.store.WriteAllLatest();
+    view.latest_complete = query_.store.latest().WriteAll();
   }
   return view.latest && view.latest_complete;
 }
@@ -474,11 +474,11 @@ uint64_t RangeReader::total_bytes() const {
   uint64_t bytes = 0;
   int64_t left = total_;
   if (left == 0) return 0;
-  query_.store.ForEachLive(query_.view, query_.interval,
-                           [&](std::string_view key, const KeyVersion& version) {
-                             bytes += KvsFieldSize(query_, key, version);
-                             return --left > 0;
-                           });
+  query_.store.index().ForEachLive(query_.view, query_.interval,
+                                   [&](std::string_view key, const KeyVersion& version) {
+                                     bytes += KvsFieldSize(query_, key, version);
+                                     return --left > 0;
+                                   });
   KVD_CHECK(left == 0, "the index has fewer keys than it counted");
   return bytes;
 }
@@ -492,8 +492,8 @@ size_t RangeReader::Next(size_t max_keys, size_t max_bytes, std::string* out) {
   const size_t keys = ReadFromSource(max_keys == 0 ? left : std::min(max_keys, left), max_size, out);
   left_ -= static_cast<int64_t>(keys);
   given_bytes_ += out->size() - before;
-  query_.keep_cached = given_bytes_ < query_.store.options_.cached_read_bytes;
-  if (done() || given_bytes_ - released_at_ >= query_.store.options_.iterator_bytes) ReleaseIterator();
+  query_.keep_cached = given_bytes_ < query_.store.options().cached_read_bytes;
+  if (done() || given_bytes_ - released_at_ >= query_.store.options().iterator_bytes) ReleaseIterator();
   return keys;
 }
 

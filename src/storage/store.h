@@ -124,7 +124,7 @@ class ApplyBatch {
 
   // The revision after the operations so far, published or not.
   int64_t revision() const;
-  // Writes all changes and the applied state in one engine write, publishes them, and calls the observer.
+  // Writes all changes and the applied state in one engine write, publishes them, and calls the observers.
   void Commit(AppliedState applied);
 
  private:
@@ -263,13 +263,15 @@ class Store {
   // another store. REQUIRES: no other thread uses the store. Errors: those of opening the engine.
   absl::Status EndTrial();
 
-  // (apply) To be called before the first batch. Either may be null. Both must outlive the store.
-  void SetObserver(StoreObserver* observer);
+  // (apply) Observers are called in the order in which they were added. Each must outlive the store, or be removed.
+  void AddObserver(StoreObserver& observer);
+  void RemoveObserver(StoreObserver& observer);
+  // (apply) To be called before the first batch. The binder may be null, and must outlive the store.
   void SetLeaseBinder(LeaseBinder* binder);
 
   // (apply) Only one batch may exist at a time.
   ApplyBatch BeginApply();
-  // (apply) Replaces all contents with those of `other`, which come from a received snapshot. Observer and
+  // (apply) Replaces all contents with those of `other`, which come from a received snapshot. Observers and
   // lease binder stay, and StoreObserver::OnReplaced is called. A long read that has begun before ends on the
   // old contents. When the last such read has ended, the old engine is closed, and `on_closed` runs, on any
   // thread.

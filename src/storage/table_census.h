@@ -1,8 +1,8 @@
 // The keys of the tables that other parts keep in the store: leases, members, users and so on. The key index does
 // not know these tables, so a scan of one compares the number of its rows with this census.
 //
-// Threads: Put, Delete and Publish run on the apply thread, Publish with the exclusive lock on StoreImpl::gate_.
-// rows() may run on any thread that holds the gate.
+// Threads: Put, Delete and Publish run on the apply thread, Publish as part of a commit. rows() may run on any thread
+// that holds a PublishedState::BetweenCommits.
 #pragma once
 
 #include <array>

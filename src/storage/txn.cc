@@ -97,7 +97,7 @@ class Evaluator {
 
  private:
   bool Holds(const pb::Compare& c) const {
-    store_.stats_->ranges.Add();
+    store_.stats().ranges.Add();
     TxnCompare compare(store_, view_, c);
     while (!compare.Step()) {
     }
@@ -125,7 +125,7 @@ class Evaluator {
     // The API's check for duplicate keys misses a delete with an open end, as etcd's does. If the put then
     // keeps the value of a key that was deleted, members of etcd crash. Here it is an error.
     if ((p.ignore_value() || p.ignore_lease()) &&
-        (deleted_.Contains(p.key()) || !store_.FindLive(view_, p.key()))) {
+        (deleted_.Contains(p.key()) || !store_.index().FindLive(view_, p.key()))) {
       return StoreError::kKeyNotFound;
     }
     return StoreError::kNone;
@@ -196,10 +196,10 @@ class Evaluator {
     const RangeArgs args = ToArgs(request);
     int64_t work = static_cast<int64_t>(answered);
     if (!args.range_end.empty()) {
-      const RangeCost cost = store_.CostOf(args, /*with_bytes=*/true);
+      const RangeCost cost = store_.index().CostOf(args, /*with_bytes=*/true);
       work += cost.bytes + kKeyCost * (cost.keys_before + cost.keys_given);
     }
-    return work > static_cast<int64_t>(store_.options_.late_range_bytes);
+    return work > static_cast<int64_t>(store_.options().late_range_bytes);
   }
 
   // Adds the range to the late response, to be read when the response is sent.
@@ -215,7 +215,7 @@ class Evaluator {
   }
 
   StoreError ExecuteRange(const pb::RangeRequest& request, std::string* out) {
-    store_.stats_->ranges.Add();
+    store_.stats().ranges.Add();
     if (writer_ != nullptr) writer_->CountRange();
     if (!wants_answer_) return StoreError::kNone;
     RangeArgs args = ToArgs(request);
@@ -242,7 +242,7 @@ class Evaluator {
   // takes effect without a response.
   bool HasRoomFor(uint64_t bytes) {
     read_bytes_ += bytes;
-    if (read_bytes_ <= store_.options_.max_apply_response_bytes) return true;
+    if (read_bytes_ <= store_.options().max_apply_response_bytes) return true;
     too_long_ = true;
     wants_answer_ = false;
     return false;
@@ -352,7 +352,7 @@ void Add(const RangeCost& cost, RangeCost* sum) {
 
 RangeCost CostOfCompare(const StoreImpl& store, const pb::Compare& c) {
   const bool reads = c.target() == pb::Compare::VALUE || c.target() == pb::Compare::LEASE;
-  return store.CostOf({.key = c.key(), .range_end = c.range_end(), .keys_only = !reads}, reads);
+  return store.index().CostOf({.key = c.key(), .range_end = c.range_end(), .keys_only = !reads}, reads);
 }
 
 // What is read for prev_kv, and the memory that the deletion takes until it is committed.
@@ -362,7 +362,7 @@ RangeCost CostOfDeleting(const StoreImpl& store, const pb::DeleteRangeRequest& r
   if (!request.prev_kv() && request.range_end().empty()) return {.held_bytes = kDeletedKeyBytes};
   const RangeArgs keys{
       .key = request.key(), .range_end = request.range_end(), .keys_only = !request.prev_kv()};
-  const RangeCost found = store.CostOf(keys, /*with_bytes=*/request.prev_kv());
+  const RangeCost found = store.index().CostOf(keys, /*with_bytes=*/request.prev_kv());
   RangeCost cost = request.prev_kv() ? found : RangeCost();
   cost.held_bytes = kDeletedKeyBytes * found.keys_given;
   return cost;
@@ -388,7 +388,7 @@ RangeCost CostOfApplying(const StoreImpl& store, const pb::TxnRequest& txn, bool
       const pb::RequestOp& op = (*ops)[i];
       if (op.has_request_txn()) Add(CostOfApplying(store, op.request_txn(), false), &branch);
       if (const pb::PutRequest& put = op.request_put(); put.prev_kv()) {
-        Add(store.CostOf({.key = put.key()}, /*with_bytes=*/true), &branch);
+        Add(store.index().CostOf({.key = put.key()}, /*with_bytes=*/true), &branch);
       }
       if (op.has_request_delete_range()) Add(CostOfDeleting(store, op.request_delete_range()), &branch);
       if (!op.has_request_range()) continue;
@@ -396,7 +396,7 @@ RangeCost CostOfApplying(const StoreImpl& store, const pb::TxnRequest& txn, bool
       const pb::RangeRequest& range = op.request_range();
       const bool is_late = outermost && later[static_cast<size_t>(i)];
       if (is_late && range.sort_target() != pb::RangeRequest::VALUE) continue;
-      const RangeCost cost = store.CostOf(ToArgs(range), /*with_bytes=*/true);
+      const RangeCost cost = store.index().CostOf(ToArgs(range), /*with_bytes=*/true);
       if (is_late) {
         branch.held_bytes += cost.held_bytes;
       } else {
@@ -412,7 +412,7 @@ RangeCost CostOfApplying(const StoreImpl& store, const pb::TxnRequest& txn, bool
 }  // namespace
 
 OpResult ApplyBatch::Txn(const etcdserverpb::TxnRequest& request, Answer answer) {
-  Writer& writer = *impl_->writer_;
+  Writer& writer = impl_->writer();
   OpResult result;
   writer.Begin();
   View before = writer.ViewNow();
@@ -424,10 +424,8 @@ OpResult ApplyBatch::Txn(const etcdserverpb::TxnRequest& request, Answer answer)
 
 std::unique_ptr<AnswerCursor> Store::OpenTxn(std::shared_ptr<const pb::TxnRequest> request) const {
   std::shared_ptr<StoreImpl> impl = Impl();
-  StoreError error;
-  std::optional<View> view = impl->OpenView(0, /*reads_intervals=*/true, &error);
-  KVD_CHECK(view.has_value(), "the current revision cannot be refused");
-  return std::make_unique<TxnReader>(std::move(impl), *std::move(view), std::move(request));
+  View view = impl->OpenSnapshotView();
+  return std::make_unique<TxnReader>(std::move(impl), std::move(view), std::move(request));
 }
 
 RangeCost Store::EstimateTxn(const pb::TxnRequest& request) const {
@@ -437,7 +435,7 @@ RangeCost Store::EstimateTxn(const pb::TxnRequest& request) const {
   RangeCost branches[2];
   for (bool success : {true, false}) {
     for (const pb::RequestOp& op : Branch(request, success)) {
-      Add(impl->CostOf(ToArgs(op.request_range()), /*with_bytes=*/true), &branches[success]);
+      Add(impl->index().CostOf(ToArgs(op.request_range()), /*with_bytes=*/true), &branches[success]);
     }
   }
   Add(Max(branches[0], branches[1]), &sum);
@@ -450,13 +448,12 @@ RangeCost Store::EstimateApply(const pb::TxnRequest& request) const {
 
 void Store::ReadTxn(const etcdserverpb::TxnRequest& request, OpResult* result) const {
   std::shared_ptr<StoreImpl> impl = Impl();
-  std::optional<View> view = impl->OpenView(0, /*reads_intervals=*/true, &result->error);
-  KVD_CHECK(view.has_value(), "the current revision cannot be refused");
+  const View view = impl->OpenSnapshotView();
   size_t before = result->body.size();
-  Evaluator evaluator(*impl, nullptr, *view, /*wants_answer=*/true);
+  Evaluator evaluator(*impl, nullptr, view, /*wants_answer=*/true);
   result->error = evaluator.Run(request, result);
   if (!result->ok()) result->body.resize(before);
-  result->revision = view->current;
+  result->revision = view.current;
 }
 
 }  // namespace kvd::storage

@@ -32,7 +32,7 @@ std::unique_ptr<RangeReader> TxnAnswer::Open(const Part& part) const {
   args.key = part.key;
   args.range_end = part.range_end;
   const base::KeyInterval interval = base::KeyInterval::FromRequest(args.key, args.range_end);
-  view.size = store_->Measure(view.view, interval, ListsAllRecords(interval, args));
+  view.size = store_->index().Measure(view.view, interval, ListsAllRecords(interval, args));
   return std::make_unique<RangeReader>(*store_, std::move(view), args);
 }
 

@@ -77,8 +77,7 @@ void TxnCompare::LoadVersions() {
   versions_.clear();
   next_ = 0;
   std::string next;
-  base::ReaderLock lock(store_.index_mu_);
-  exhausted_ = store_.index_.Walk(
+  exhausted_ = store_.index().Read()->Walk(
       interval_, resume_, view_.read_revision, kCompareSlice,
       [this](std::string_view, const KeyVersion& version) {
         versions_.push_back(version);
@@ -91,7 +90,7 @@ void TxnCompare::LoadVersions() {
 
 bool TxnCompare::Step() {
   if (interval_.is_single()) {
-    std::optional<KeyVersion> version = store_.FindLive(view_, interval_.start());
+    std::optional<KeyVersion> version = store_.index().FindLive(view_, interval_.start());
     holds_ = Holds(version ? &*version : nullptr);
     return true;
   }

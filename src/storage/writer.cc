@@ -11,7 +11,18 @@
 
 namespace kvd::storage {
 
-Writer::Writer(StoreImpl& store) : store_(store), batch_(store.engine_->NewBatch()) {}
+Writer::Writer(StoreImpl& store, const MetaState& state)
+    : store_(store), batch_(store.engine().NewBatch()), state_(state) {}
+
+void Writer::TakeOverFrom(const Writer& old) {
+  KVD_CHECK(old.events_.empty(), "a store is replaced between batches");
+  observers_ = old.observers_;
+  binder_ = old.binder_;
+}
+
+void Writer::NotifyReplaced() const {
+  for (StoreObserver* observer : observers_) observer->OnReplaced(state_.revision);
+}
 
 void Writer::Begin() {
   sub_ = 0;
@@ -21,7 +32,7 @@ void Writer::Begin() {
 int64_t Writer::End() {
   if (changed()) ++state_.revision;
   sub_ = 0;
-  if (operations_ > 1) store_.stats_->txns.Add();
+  if (operations_ > 1) store_.stats().txns.Add();
   return state_.revision;
 }
 
@@ -52,25 +63,21 @@ void Writer::Append(Event event, const KeyVersion& version, std::string_view rec
     batch_->Put(key_buffer_, record);
   }
   const uint32_t hash = version.tombstone ? kNotHashed : HashOfRecord(record);
-  {
-    base::WriterLock lock(store_.index_mu_);
-    const LiveSum change = store_.index_.Append(event.key, version, hash);
-    if (change != LiveSum{}) store_.unpublished_.push_back({event.kv, event.key, change});
-  }
+  store_.index().Append(event, version, hash);
   events_.push_back(std::move(event));
   ++sub_;
 }
 
 StoreError Writer::Put(const PutArgs& args, std::string* prev_kv) {
   View view = ViewNow();
-  std::optional<KeyVersion> old = store_.FindLive(view, args.key);
+  std::optional<KeyVersion> old = store_.index().FindLive(view, args.key);
   std::string_view value = args.value;
   int64_t lease = args.lease;
   std::string previous;  // the previous record, if the request needs it
   ++operations_;
   if (args.ignore_value || args.ignore_lease || prev_kv != nullptr) {
     ++operations_;
-    store_.stats_->ranges.Add();
+    store_.stats().ranges.Add();
     if (!old && (args.ignore_value || args.ignore_lease)) return StoreError::kKeyNotFound;
     if (old) {
       store_.Fetch(view, *old, [&previous](std::string_view record) { previous.assign(record); });
@@ -87,7 +94,7 @@ StoreError Writer::Put(const PutArgs& args, std::string* prev_kv) {
   version.create_main = old ? old->create_main : version.mod_main;
   version.version = old ? old->version + 1 : 1;
   version.leased = lease != 0;
-  version.large = value.size() >= store_.options_.large_value_bytes || KVD_BUGGIFY("storage/large record");
+  version.large = value.size() >= store_.options().large_value_bytes || KVD_BUGGIFY("storage/large record");
 
   std::string record;
   record.reserve(args.key.size() + value.size() + 48);
@@ -110,7 +117,6 @@ StoreError Writer::Put(const PutArgs& args, std::string* prev_kv) {
   event.lease = lease;
   event.large = version.large;
   event.has_previous = old && old->mod_main != version.mod_main;
-  if (lease != 0) store_.has_leased_keys_.store(true, std::memory_order_relaxed);
   if (binder_ != nullptr) {
     if (lease != 0) {
       binder_->Attach(lease, event.key);
@@ -118,8 +124,8 @@ StoreError Writer::Put(const PutArgs& args, std::string* prev_kv) {
       binder_->Detach(event.key);
     }
   }
-  store_.stats_->puts.Add();
-  store_.stats_->put_bytes.Add(args.key.size() + value.size());
+  store_.stats().puts.Add();
+  store_.stats().put_bytes.Add(args.key.size() + value.size());
   std::string_view stored = event.kv.view();
   Append(std::move(event), version, stored);
   return StoreError::kNone;
@@ -154,8 +160,8 @@ void Writer::AppendTombstone(std::string_view key, const KeyVersion& old) {
 
 bool Writer::DeleteKey(std::string_view key) {
   ++operations_;
-  store_.stats_->deletes.Add();
-  std::optional<KeyVersion> old = store_.FindLive(ViewNow(), key);
+  store_.stats().deletes.Add();
+  std::optional<KeyVersion> old = store_.index().FindLive(ViewNow(), key);
   if (!old) return false;
   if (KVD_MUTANT("lease_keys_over_revisions") && changed()) {
     End();
@@ -167,10 +173,10 @@ bool Writer::DeleteKey(std::string_view key) {
 
 int64_t Writer::Delete(const base::KeyInterval& interval, std::string* prev_kvs) {
   ++operations_;
-  store_.stats_->deletes.Add();
+  store_.stats().deletes.Add();
   if (prev_kvs != nullptr) {
     ++operations_;
-    store_.stats_->ranges.Add();
+    store_.stats().ranges.Add();
   }
   const View view = ViewNow();
   int64_t deleted = 0;
@@ -183,7 +189,7 @@ int64_t Writer::Delete(const base::KeyInterval& interval, std::string* prev_kvs)
     ++deleted;
   };
   if (interval.is_single()) {
-    if (std::optional<KeyVersion> old = store_.FindLive(view, interval.start()))
+    if (std::optional<KeyVersion> old = store_.index().FindLive(view, interval.start()))
       remove(interval.start(), *old);
     return deleted;
   }
@@ -193,16 +199,13 @@ int64_t Writer::Delete(const base::KeyInterval& interval, std::string* prev_kvs)
   std::string from, next;
   for (bool complete = false; !complete; std::swap(from, next)) {
     doomed.clear();
-    {
-      base::ReaderLock lock(store_.index_mu_);
-      complete = store_.index_.Walk(
-          interval, from, view.read_revision, kSliceKeys,
-          [&doomed](std::string_view key, const KeyVersion& version) {
-            doomed.emplace_back(key, version);
-            return true;
-          },
-          &next);
-    }
+    complete = store_.index().Read()->Walk(
+        interval, from, view.read_revision, kSliceKeys,
+        [&doomed](std::string_view key, const KeyVersion& version) {
+          doomed.emplace_back(key, version);
+          return true;
+        },
+        &next);
     for (const auto& [key, old] : doomed) remove(key, old);
   }
   return deleted;
@@ -216,44 +219,62 @@ StoreError Writer::Compact(int64_t revision, absl::AnyInvocable<void()> on_swept
   return StoreError::kNone;
 }
 
+void Writer::PutTable(Table table, std::string_view key, std::string_view value) {
+  batch_->Put(TableKey(table, key), value);
+  store_.table_census().Put(table, key);
+}
+
+void Writer::DeleteTable(Table table, std::string_view key) {
+  batch_->Delete(TableKey(table, key));
+  store_.table_census().Delete(table, key);
+}
+
 void Writer::Commit(AppliedState applied) {
   state_.applied_index = applied.index;
   state_.applied_term = applied.term;
   if (KVD_MUTANT("applied_index_not_in_batch")) {
-    store_.engine_->Write(*batch_);
+    store_.engine().Write(*batch_);
     batch_->Clear();
   }
   batch_->Put(TableKey(Table::kMeta, kStateKey), EncodeState(state_));
   if (conf_state_) batch_->Put(TableKey(Table::kMeta, kConfStateKey), *conf_state_);
-  while (!WriteAndPublish()) store_.engine_->WaitForRoom();
-  if (KVD_BUGGIFY("storage/flush")) store_.engine_->Flush();
+  while (!WriteAndPublish()) store_.engine().WaitForRoom();
+  if (KVD_BUGGIFY("storage/flush")) store_.engine().Flush();
   batch_->Clear();
   conf_state_.reset();
-  if (observer_ != nullptr && !events_.empty()) {
-    observer_->OnCommit(events_.front().revision.main, events_.back().revision.main, events_);
+  if (!events_.empty()) {
+    for (StoreObserver* observer : observers_) {
+      observer->OnCommit(events_.front().revision.main, events_.back().revision.main, events_);
+    }
   }
   events_.clear();
   if (!compactions_.empty()) {
     for (const auto& [revision, previous] : compactions_) {
-      store_.compaction_hashes_.Expect(revision, previous);
+      store_.compaction_hashes().Expect(revision, previous);
     }
     compactions_.clear();
-    store_.sweeper_->Request(state_.compact_revision, std::exchange(on_swept_, {}));
+    store_.sweeper().Request(state_.compact_revision, std::exchange(on_swept_, {}));
   }
 }
 
-// Returns false if the engine has no room. The caller waits without the gate, so that readers can continue.
+// Returns false if the engine has no room. The caller waits without a lock, so that backups can begin.
 bool Writer::WriteAndPublish() {
-  base::WriterLock gate(store_.gate_);
-  if (!store_.WriteDueLatest(events_.size()) || !store_.engine_->TryWrite(*batch_)) return false;
-  store_.latest_.Add(events_);
-  for (size_t i = 0; i < events_.size(); ++i) {
-    const Revision revision = events_[i].revision;
-    const bool is_last = i + 1 == events_.size() || events_[i + 1].revision.main != revision.main;
-    if (is_last) store_.history_census_.Add(revision.main, static_cast<uint64_t>(revision.sub) + 1);
-  }
-  store_.table_census_.Publish();
-  store_.Publish(state_, conf_state_ ? &*conf_state_ : nullptr);
+  const LatestTable::Committing committing(store_.latest());
+  if (!store_.latest().WriteDue(events_.size())) return false;
+  const PublishedState::BetweenCommits commit(store_.published());
+  if (!store_.engine().TryWrite(*batch_)) return false;
+  const auto publish_parts = [this] {
+    for (size_t i = 0; i < events_.size(); ++i) {
+      const Revision revision = events_[i].revision;
+      const bool is_last = i + 1 == events_.size() || events_[i + 1].revision.main != revision.main;
+      if (is_last) store_.history_census().Add(revision.main, static_cast<uint64_t>(revision.sub) + 1);
+    }
+    store_.table_census().Publish();
+    store_.index().Publish(state_.revision);
+  };
+  store_.latest().Add(events_, state_.revision, [&] {
+    store_.published().Publish(state_, conf_state_ ? &*conf_state_ : nullptr, publish_parts);
+  });
   return true;
 }
 

@@ -16,7 +16,18 @@ namespace kvd::storage {
 
 class Writer {
  public:
-  explicit Writer(StoreImpl& store);
+  // `state`: the published one.
+  Writer(StoreImpl& store, const MetaState& state);
+
+  // As in Store. A store that replaces another one takes over its observers and its lease binder.
+  void AddObserver(StoreObserver& observer) { observers_.push_back(&observer); }
+  void RemoveObserver(StoreObserver& observer) { std::erase(observers_, &observer); }
+  void SetLeaseBinder(LeaseBinder* binder) { binder_ = binder; }
+  void TakeOverFrom(const Writer& old);
+  void NotifyReplaced() const;
+
+  // After all operations so far.
+  const MetaState& state() const { return state_; }
 
   // One write transaction: the changes between Begin and End have the same main revision. End returns the
   // revision of the response's header.
@@ -42,21 +53,24 @@ class Writer {
   // False if the key does not exist.
   bool DeleteKey(std::string_view key);
   StoreError Compact(int64_t revision, absl::AnyInvocable<void()> on_swept);
+  // REQUIRES: the table is not one of the store's own.
+  void PutTable(Table table, std::string_view key, std::string_view value);
+  void DeleteTable(Table table, std::string_view key);
+  void SetConfState(std::string_view conf_state) { conf_state_ = std::string(conf_state); }
   void Commit(AppliedState applied);
-
-  StoreImpl& store_;
-  StoreObserver* observer_ = nullptr;
-  LeaseBinder* binder_ = nullptr;
-  std::unique_ptr<WriteBatch> batch_;
-  MetaState state_;            // after all operations so far
-  std::vector<Event> events_;  // the changes of the present batch
-  std::optional<std::string> conf_state_;
 
  private:
   bool WriteAndPublish();
   void Append(Event event, const KeyVersion& version, std::string_view record);
   void AppendTombstone(std::string_view key, const KeyVersion& old);
 
+  StoreImpl& store_;
+  std::vector<StoreObserver*> observers_;
+  LeaseBinder* binder_ = nullptr;
+  std::unique_ptr<WriteBatch> batch_;
+  MetaState state_;
+  std::vector<Event> events_;  // the changes of the present batch
+  std::optional<std::string> conf_state_;
   int64_t sub_ = 0;                                       // changes of the present transaction
   uint64_t operations_ = 0;                               // reads and writes of the present transaction
   std::vector<std::pair<int64_t, int64_t>> compactions_;  // compacted revision, and the one before it

@@ -125,8 +125,9 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   cluster_.SetBootstrapMembers(members);
   hub_ = MakeHub();
   auth_.SetOnChange([this] { hub_->RecheckPermissions(); });
-  limits_ = std::make_unique<WriteLimits>(*store_, auth_, hub_->observer(), executors.apply.clock());
-  store_->SetObserver(limits_.get());
+  limits_ = std::make_unique<WriteLimits>(*store_, auth_, executors.apply.clock());
+  store_->AddObserver(hub_->observer());
+  store_->AddObserver(*limits_);
   store_->SetLeaseBinder(&lessor_.binder());
   const raft::Index log_start = state.log->FirstIndex();
   HistoryKeeper::Options history{

@@ -1,6 +1,7 @@
 kvd_test(storage_test
   SOURCES
     bulk_loader_test.cc
+    commit_test.cc
     concurrency_test.cc
     damaged_table_test.cc
     engine_test.cc

@@ -241,7 +241,7 @@ class Metamorphic : public ::testing::TestWithParam<std::tuple<EngineKind, uint6
     store_->ForEachLeasedKey(
         [this](std::string_view key, int64_t lease) { attachments_.of[std::string(key)] = lease; });
     store_->SetLeaseBinder(&attachments_);
-    store_->SetObserver(&events_);
+    store_->AddObserver(events_);
   }
   void Commit(ApplyBatch& batch, uint64_t index) { batch.Commit({.index = index, .term = 1 + index / 50}); }
 

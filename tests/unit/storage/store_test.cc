@@ -74,7 +74,7 @@ class StoreTest : public ::testing::TestWithParam<size_t> {
     auto store = Store::Open(std::move(engine), *background_, {.large_value_bytes = GetParam()});
     ASSERT_TRUE(store.ok()) << store.status();
     store_ = *std::move(store);
-    store_->SetObserver(&recorder_);
+    store_->AddObserver(recorder_);
     store_->SetLeaseBinder(&leases_);
   }
   void Settle() { world_.RunFor(std::chrono::seconds(10)); }

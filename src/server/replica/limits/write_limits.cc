@@ -289,9 +289,7 @@ void WriteLimits::OnUserWrite(std::string_view user, int64_t revision) {
   if (has_user_limits_) user_writes_.push_back({revision, std::string(user)});
 }
 
-void WriteLimits::OnCommit(int64_t first_revision, int64_t last_revision,
-                           absl::Span<const storage::Event> events) {
-  next_.OnCommit(first_revision, last_revision, events);
+void WriteLimits::OnCommit(int64_t, int64_t, absl::Span<const storage::Event> events) {
   if (has_limits_.load(std::memory_order_relaxed)) CountPuts(events);
   user_writes_.clear();
   bool changes_limits = false;
@@ -325,8 +323,7 @@ void WriteLimits::CountPuts(absl::Span<const storage::Event> events) {
   }
 }
 
-void WriteLimits::OnReplaced(int64_t current_revision) {
-  next_.OnReplaced(current_revision);
+void WriteLimits::OnReplaced(int64_t) {
   Load();
 }
 

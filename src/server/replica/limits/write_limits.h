@@ -39,10 +39,8 @@ namespace kvd::server {
 
 class WriteLimits final : public storage::StoreObserver {
  public:
-  // Passes everything that it observes on to `next`.
-  WriteLimits(const storage::Store& store, const AuthStore& auth, storage::StoreObserver& next,
-              const base::Clock& clock)
-      : store_(store), auth_(auth), next_(next), clock_(clock) {}
+  WriteLimits(const storage::Store& store, const AuthStore& auth, const base::Clock& clock)
+      : store_(store), auth_(auth), clock_(clock) {}
 
   // Reads the limits from the store. Before the first request.
   void Load();
@@ -73,7 +71,6 @@ class WriteLimits final : public storage::StoreObserver {
 
   const storage::Store& store_;
   const AuthStore& auth_;
-  storage::StoreObserver& next_;
   const base::Clock& clock_;
   std::atomic<bool> has_limits_{false};
   // On the apply thread: whose changes the next OnCommit gets. Empty while no limit is for a user.

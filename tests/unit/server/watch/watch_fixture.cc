@@ -170,7 +170,7 @@ WatchTest::WatchTest(WatchHub::Options options, uint64_t seed, EngineKind engine
 }
 
 WatchTest::~WatchTest() {
-  store_->SetObserver(nullptr);
+  store_->RemoveObserver(hub_->observer());
   watch_.reset();
   hub_.reset();
   store_.reset();
@@ -178,8 +178,9 @@ WatchTest::~WatchTest() {
 }
 
 void WatchTest::MakeHub(WatchHub::Options options) {
+  if (hub_ != nullptr) store_->RemoveObserver(hub_->observer());
   hub_ = std::make_unique<WatchHub>(options, *store_, headers_, *watch_, *background_);
-  store_->SetObserver(&hub_->observer());
+  store_->AddObserver(hub_->observer());
 }
 
 void WatchTest::Compact(int64_t revision) {

@@ -59,7 +59,7 @@ TEST(WatchThreads, EveryStreamGetsEveryRevision) {
   auto store = NewStore(background);
   WatchHub hub({.max_queued_bytes = 4000, .slice_events = 50, .max_backlog_bytes = 50'000}, *store, headers,
                watch, background);
-  store->SetObserver(&hub.observer());
+  store->AddObserver(hub.observer());
   std::vector<std::shared_ptr<LaggingSink>> sinks;
   std::vector<std::unique_ptr<WatchStream>> streams;
   etcdserverpb::WatchRequest request;
@@ -99,7 +99,7 @@ TEST(WatchThreads, EveryStreamGetsEveryRevision) {
   watch.Stop();
   background.Stop();
   peer.Stop();
-  store->SetObserver(nullptr);
+  store->RemoveObserver(hub.observer());
 }
 
 // Records on which thread it gets events.
@@ -145,7 +145,7 @@ TEST(WatchThreads, TheApplyThreadDeliversForAnIdleHub_UnlessThereIsMuchToDo) {
   FixedHeaders headers;
   auto store = NewStore(background);
   WatchHub hub({}, *store, headers, watch, background);
-  store->SetObserver(&hub.observer());
+  store->AddObserver(hub.observer());
   uint64_t index = 0;
   const auto put = [&](const std::string& key) {
     apply.Post([&store, key, i = ++index] { Write(*store, i, {{false, key, "v"}}); });
@@ -181,7 +181,7 @@ TEST(WatchThreads, TheApplyThreadDeliversForAnIdleHub_UnlessThereIsMuchToDo) {
   apply.Stop();
   watch.Stop();
   background.Stop();
-  store->SetObserver(nullptr);
+  store->RemoveObserver(hub.observer());
 }
 
 }  // namespace
