@@ -40,6 +40,6 @@ kvd_room(storage
     txn_compare.cc
     writer.cc
   DEPS kvd_base absl::status absl::statusor absl::any_invocable absl::function_ref absl::span
-  PRIVATE_DEPS kvd_proto kvd_rocksdb absl::flat_hash_map absl::flat_hash_set absl::hash absl::synchronization)
+  PRIVATE_DEPS kvd_rocksdb absl::flat_hash_map absl::flat_hash_set absl::hash absl::synchronization)
 
 add_subdirectory(image)

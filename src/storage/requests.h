@@ -36,6 +36,7 @@ struct RangeArgs {
   int64_t max_mod_revision = 0;
   int64_t min_create_revision = 0;
   int64_t max_create_revision = 0;
+  friend bool operator==(const RangeArgs&, const RangeArgs&) = default;
 };
 
 struct PutArgs {
@@ -45,12 +46,14 @@ struct PutArgs {
   bool prev_kv = false;
   bool ignore_value = false;
   bool ignore_lease = false;
+  friend bool operator==(const PutArgs&, const PutArgs&) = default;
 };
 
 struct DeleteRangeArgs {
   std::string_view key = {};
   std::string_view range_end = {};
   bool prev_kv = false;
+  friend bool operator==(const DeleteRangeArgs&, const DeleteRangeArgs&) = default;
 };
 
 // The response to a read, in slices, for responses that should not be built in memory as a whole. The

@@ -35,10 +35,7 @@
 #include "storage/records.h"
 #include "storage/requests.h"
 #include "storage/stored_record.h"
-
-namespace etcdserverpb {
-class TxnRequest;
-}
+#include "storage/txn_args.h"
 
 namespace kvd::base {
 class Executor;
@@ -107,7 +104,7 @@ class ApplyBatch {
   // REQUIRES: the request has passed the checks of the API (number of operations, duplicate keys, empty
   // keys). The result may have a late_body, which can be read after Commit.
   // Errors: kCompacted, kFutureRevision, kLeaseNotFound, kKeyNotFound.
-  OpResult Txn(const etcdserverpb::TxnRequest& request, Answer answer = Answer::kFull);
+  OpResult Txn(const TxnArgs& request, Answer answer = Answer::kFull);
   // Reads the state that Commit would publish now.
   OpResult Range(const RangeArgs& args);
   // Logical compaction: after Commit, reads below `revision` fail with kCompacted. `on_swept`, if not null,
@@ -308,17 +305,17 @@ class Store {
   bool VisitSpace(const base::KeyInterval& interval, std::string* resume,
                   absl::FunctionRef<void(std::string_view key, const KeySpace& space)> visit) const;
   // Answers a transaction that only reads. REQUIRES: it has no put and no delete, nested ones included.
-  void ReadTxn(const etcdserverpb::TxnRequest& request, OpResult* result) const;
+  void ReadTxn(const TxnArgs& request, OpResult* result) const;
   // Like ReadTxn, in slices. REQUIRES: all operations of the request are ranges.
-  std::unique_ptr<AnswerCursor> OpenTxn(std::shared_ptr<const etcdserverpb::TxnRequest> request) const;
+  std::unique_ptr<AnswerCursor> OpenTxn(std::shared_ptr<const TxnArgs> request) const;
   // The work that OpenTxn takes: the compares, and the more expensive branch. `bytes` counts all records.
   // O(log n) for each operation.
-  RangeCost EstimateTxn(const etcdserverpb::TxnRequest& request) const;
+  RangeCost EstimateTxn(const TxnArgs& request) const;
   // The reads that a transaction which writes would do on the apply thread: compares of intervals, previous
   // records that its response has, and ranges that cannot be read after the commit because the transaction
   // itself changes their state. `held_bytes` also counts deletions, and ranges that are read after the
   // commit. O(log n) for each operation.
-  RangeCost EstimateApply(const etcdserverpb::TxnRequest& request) const;
+  RangeCost EstimateApply(const TxnArgs& request) const;
   // Appends the record that `key` had at `revision` (<= 0: the latest one) to *record. False if the key did
   // not exist then, or the revision is compacted or in the future.
   bool GetAt(std::string_view key, int64_t revision, std::string* record) const;

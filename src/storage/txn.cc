@@ -11,8 +11,6 @@
 #include "base/check.h"
 #include "base/key_interval_set.h"
 #include "base/protobuf_wire.h"
-#include "etcdserverpb/rpc.pb.h"
-#include "storage/request_messages.h"
 #include "storage/store_impl.h"
 #include "storage/txn_answer.h"
 #include "storage/txn_compare.h"
@@ -20,9 +18,6 @@
 
 namespace kvd::storage {
 namespace {
-
-namespace pb = etcdserverpb;
-using Ops = google::protobuf::RepeatedPtrField<pb::RequestOp>;
 
 // Field numbers of PutResponse and DeleteRangeResponse.
 enum { kPutPrevKv = 2, kDeleted = 2 };
@@ -36,31 +31,27 @@ void AppendResponseOp(std::string* out, uint32_t op_field, int64_t header_revisi
   base::AppendBytesField(*out, kResponses, op);
 }
 
-StoreError CheckRange(const View& view, const pb::RangeRequest& r) {
-  if (r.revision() == 0) return StoreError::kNone;
-  if (r.revision() > view.current) return StoreError::kFutureRevision;
-  return r.revision() < view.compact ? StoreError::kCompacted : StoreError::kNone;
-}
-
-const Ops& Branch(const pb::TxnRequest& t, bool success) {
-  return success ? t.success() : t.failure();
+StoreError CheckRange(const View& view, const RangeArgs& r) {
+  if (r.revision == 0) return StoreError::kNone;
+  if (r.revision > view.current) return StoreError::kFutureRevision;
+  return r.revision < view.compact ? StoreError::kCompacted : StoreError::kNone;
 }
 
 // For each operation of a branch: true if it is a range that can be read after the commit with the same
 // result. That holds for a range of an old revision, for one before all writes of the branch, and for one
 // after them. A nested transaction counts as a write.
-std::vector<bool> ReadableLater(const Ops& ops) {
-  int first = ops.size(), last = -1;
-  for (int i = 0; i < ops.size(); ++i) {
-    if (ops[i].has_request_range()) continue;
+std::vector<bool> ReadableLater(const TxnOps& ops) {
+  size_t first = ops.size(), last = 0;
+  for (size_t i = 0; i < ops.size(); ++i) {
+    if (ops[i].range() != nullptr) continue;
     first = std::min(first, i);
     last = i;
   }
   std::vector<bool> later;
-  later.reserve(static_cast<size_t>(ops.size()));
-  for (int i = 0; i < ops.size(); ++i) {
-    later.push_back(ops[i].has_request_range() &&
-                    (i < first || i > last || ops[i].request_range().revision() > 0));
+  later.reserve(ops.size());
+  for (size_t i = 0; i < ops.size(); ++i) {
+    const RangeArgs* range = ops[i].range();
+    later.push_back(range != nullptr && (i < first || i > last || range->revision > 0));
   }
   return later;
 }
@@ -74,13 +65,13 @@ class Evaluator {
   Evaluator(const StoreImpl& store, Writer* writer, const View& view, bool wants_answer)
       : store_(store), writer_(writer), view_(view), wants_answer_(wants_answer) {}
 
-  StoreError Run(const pb::TxnRequest& request, OpResult* result) {
+  StoreError Run(const TxnArgs& request, OpResult* result) {
     ChooseBranches(request);
     size_t next = 0;
     StoreError error = Check(request, &next);
     if (error != StoreError::kNone) return error;
     result->succeeded = path_[0];
-    if (writer_ != nullptr && wants_answer_) later_ = ReadableLater(Branch(request, path_[0]));
+    if (writer_ != nullptr && wants_answer_) later_ = ReadableLater(request.branch(path_[0]));
     next = 0;
     error = Execute(request, &next, &result->body);
     if (too_long_) {
@@ -96,7 +87,7 @@ class Evaluator {
   }
 
  private:
-  bool Holds(const pb::Compare& c) const {
+  bool Holds(const CompareArgs& c) const {
     store_.stats().ranges.Add();
     TxnCompare compare(store_, view_, c);
     while (!compare.Step()) {
@@ -106,51 +97,43 @@ class Evaluator {
 
   // Evaluates the compares, and appends the chosen branches to path_: this transaction, then the nested ones
   // of its branch.
-  void ChooseBranches(const pb::TxnRequest& request) {
+  void ChooseBranches(const TxnArgs& request) {
     bool success = true;
-    for (const pb::Compare& c : request.compare()) {
+    for (const CompareArgs& c : request.compares) {
       if (!Holds(c)) {
         success = false;
         break;
       }
     }
     path_.push_back(success);
-    for (const pb::RequestOp& op : Branch(request, success)) {
-      if (op.has_request_txn()) ChooseBranches(op.request_txn());
+    for (const TxnOp& op : request.branch(success)) {
+      if (op.txn() != nullptr) ChooseBranches(*op.txn());
     }
   }
 
-  StoreError CheckPut(const pb::PutRequest& p) {
-    if (StoreError error = writer_->CheckLease(p.lease()); error != StoreError::kNone) return error;
+  StoreError CheckPut(const PutArgs& p) {
+    if (StoreError error = writer_->CheckLease(p.lease); error != StoreError::kNone) return error;
     // The API's check for duplicate keys misses a delete with an open end, as etcd's does. If the put then
     // keeps the value of a key that was deleted, members of etcd crash. Here it is an error.
-    if ((p.ignore_value() || p.ignore_lease()) &&
-        (deleted_.Contains(p.key()) || !store_.index().FindLive(view_, p.key()))) {
+    if ((p.ignore_value || p.ignore_lease) &&
+        (deleted_.Contains(p.key) || !store_.index().FindLive(view_, p.key))) {
       return StoreError::kKeyNotFound;
     }
     return StoreError::kNone;
   }
 
-  StoreError Check(const pb::TxnRequest& request, size_t* next) {
-    for (const pb::RequestOp& op : Branch(request, path_[(*next)++])) {
+  StoreError Check(const TxnArgs& request, size_t* next) {
+    for (const TxnOp& op : request.branch(path_[(*next)++])) {
       StoreError error = StoreError::kNone;
-      switch (op.request_case()) {
-        case pb::RequestOp::kRequestRange:
-          error = CheckRange(view_, op.request_range());
-          break;
-        case pb::RequestOp::kRequestPut:
-          KVD_CHECK(writer_ != nullptr, "a put in a transaction that only reads");
-          error = CheckPut(op.request_put());
-          break;
-        case pb::RequestOp::kRequestDeleteRange:
-          deleted_.Add(base::KeyInterval::FromRequest(op.request_delete_range().key(),
-                                                      op.request_delete_range().range_end()));
-          break;
-        case pb::RequestOp::kRequestTxn:
-          error = Check(op.request_txn(), next);
-          break;
-        case pb::RequestOp::REQUEST_NOT_SET:
-          break;
+      if (const RangeArgs* range = op.range()) {
+        error = CheckRange(view_, *range);
+      } else if (const PutArgs* put = op.put()) {
+        KVD_CHECK(writer_ != nullptr, "a put in a transaction that only reads");
+        error = CheckPut(*put);
+      } else if (const DeleteRangeArgs* deletion = op.delete_range()) {
+        deleted_.Add(base::KeyInterval::FromRequest(deletion->key, deletion->range_end));
+      } else if (const TxnArgs* nested = op.txn()) {
+        error = Check(*nested, next);
       }
       if (error != StoreError::kNone) return error;
     }
@@ -158,33 +141,26 @@ class Evaluator {
   }
 
   // Runs the operations, and appends the fields of the TxnResponse except for its header.
-  StoreError Execute(const pb::TxnRequest& request, size_t* next, std::string* out) {
+  StoreError Execute(const TxnArgs& request, size_t* next, std::string* out) {
     const bool outermost = *next == 0;
     bool success = path_[(*next)++];
     if (wants_answer_) base::AppendInt64Field(*out, kSucceeded, success ? 1 : 0);
     size_t at = 0;
-    for (const pb::RequestOp& op : Branch(request, success)) {
+    for (const TxnOp& op : request.branch(success)) {
       StoreError error = StoreError::kNone;
       const bool may_be_late = outermost && at < later_.size() && later_[at];
       ++at;
-      switch (op.request_case()) {
-        case pb::RequestOp::kRequestRange:
-          error = may_be_late && IsLong(op.request_range(), out->size())
-                      ? Postpone(op.request_range(), out)
-                      : ExecuteRange(op.request_range(), out);
-          break;
-        case pb::RequestOp::kRequestPut:
-          ExecutePut(op.request_put(), out);
-          break;
-        case pb::RequestOp::kRequestDeleteRange:
-          ExecuteDelete(op.request_delete_range(), out);
-          break;
-        case pb::RequestOp::kRequestTxn:
-          error = ExecuteTxn(op.request_txn(), next, out);
-          break;
-        case pb::RequestOp::REQUEST_NOT_SET:
-          if (wants_answer_) base::AppendBytesField(*out, kResponses, {});
-          break;
+      if (const RangeArgs* range = op.range()) {
+        error =
+            may_be_late && IsLong(*range, out->size()) ? Postpone(*range, out) : ExecuteRange(*range, out);
+      } else if (const PutArgs* put = op.put()) {
+        ExecutePut(*put, out);
+      } else if (const DeleteRangeArgs* deletion = op.delete_range()) {
+        ExecuteDelete(*deletion, out);
+      } else if (const TxnArgs* nested = op.txn()) {
+        error = ExecuteTxn(*nested, next, out);
+      } else if (wants_answer_) {
+        base::AppendBytesField(*out, kResponses, {});
       }
       if (error != StoreError::kNone) return error;
     }
@@ -192,8 +168,7 @@ class Evaluator {
   }
 
   // True if the response would be too long with this range. `answered` is its present size.
-  bool IsLong(const pb::RangeRequest& request, size_t answered) const {
-    const RangeArgs args = ToArgs(request);
+  bool IsLong(const RangeArgs& args, size_t answered) const {
     int64_t work = static_cast<int64_t>(answered);
     if (!args.range_end.empty()) {
       const RangeCost cost = store_.index().CostOf(args, /*with_bytes=*/true);
@@ -203,8 +178,7 @@ class Evaluator {
   }
 
   // Adds the range to the late response, to be read when the response is sent.
-  StoreError Postpone(const pb::RangeRequest& request, std::string* out) {
-    const RangeArgs args = ToArgs(request);
+  StoreError Postpone(const RangeArgs& args, std::string* out) {
     StoreError error;
     std::optional<View> now = store_.ViewAt(writer_->ViewNow(), args.revision, &error);
     KVD_CHECK(now.has_value(), "a checked range was refused");
@@ -214,11 +188,10 @@ class Evaluator {
     return StoreError::kNone;
   }
 
-  StoreError ExecuteRange(const pb::RangeRequest& request, std::string* out) {
+  StoreError ExecuteRange(const RangeArgs& args, std::string* out) {
     store_.stats().ranges.Add();
     if (writer_ != nullptr) writer_->CountRange();
     if (!wants_answer_) return StoreError::kNone;
-    RangeArgs args = ToArgs(request);
     StoreError error;
     std::optional<View> view = writer_ ? store_.ViewAt(writer_->ViewNow(), args.revision, &error)
                                        : store_.ViewAt(view_, args.revision, &error);
@@ -248,21 +221,21 @@ class Evaluator {
     return false;
   }
 
-  void ExecutePut(const pb::PutRequest& request, std::string* out) {
+  void ExecutePut(const PutArgs& request, std::string* out) {
     std::string prev_kv, body;
-    bool wants_prev = wants_answer_ && request.prev_kv();
-    StoreError error = writer_->Put(ToArgs(request), wants_prev ? &prev_kv : nullptr);
+    bool wants_prev = wants_answer_ && request.prev_kv;
+    StoreError error = writer_->Put(request, wants_prev ? &prev_kv : nullptr);
     KVD_CHECK(error == StoreError::kNone, "a checked put was refused");
     if (!wants_answer_ || !HasRoomFor(prev_kv.size())) return;
     if (!prev_kv.empty()) base::AppendBytesField(body, kPutPrevKv, prev_kv);
     AppendResponseOp(out, kOpPut, writer_->header_revision(), body);
   }
 
-  void ExecuteDelete(const pb::DeleteRangeRequest& request, std::string* out) {
+  void ExecuteDelete(const DeleteRangeArgs& request, std::string* out) {
     KVD_CHECK(writer_ != nullptr, "a delete in a transaction that only reads");
     std::string prev_kvs, body;
-    bool wants_prev = wants_answer_ && request.prev_kv();
-    int64_t deleted = writer_->Delete(base::KeyInterval::FromRequest(request.key(), request.range_end()),
+    bool wants_prev = wants_answer_ && request.prev_kv;
+    int64_t deleted = writer_->Delete(base::KeyInterval::FromRequest(request.key, request.range_end),
                                       wants_prev ? &prev_kvs : nullptr);
     if (!wants_answer_ || !HasRoomFor(prev_kvs.size())) return;
     base::AppendInt64Field(body, kDeleted, deleted);
@@ -270,7 +243,7 @@ class Evaluator {
     AppendResponseOp(out, kOpDeleteRange, writer_->header_revision(), body);
   }
 
-  StoreError ExecuteTxn(const pb::TxnRequest& request, size_t* next, std::string* out) {
+  StoreError ExecuteTxn(const TxnArgs& request, size_t* next, std::string* out) {
     std::string body;
     StoreError error = Execute(request, next, &body);
     // As in etcd, the header of a nested transaction has no revision.
@@ -294,7 +267,7 @@ class Evaluator {
 // the other.
 class TxnReader final : public TxnAnswer {
  public:
-  TxnReader(std::shared_ptr<const StoreImpl> store, View view, std::shared_ptr<const pb::TxnRequest> request)
+  TxnReader(std::shared_ptr<const StoreImpl> store, View view, std::shared_ptr<const TxnArgs> request)
       : TxnAnswer(std::move(store)), view_(std::move(view)), request_(std::move(request)) {
     SetRevision(view_.current);
   }
@@ -302,15 +275,15 @@ class TxnReader final : public TxnAnswer {
   bool Prepare(StoreError* error) override {
     if (decided_) return TxnAnswer::Prepare(error);
     *error = StoreError::kNone;
-    if (compare_ == nullptr && compared_ < request_->compare_size()) {
-      compare_ = std::make_unique<TxnCompare>(store(), view_, request_->compare(compared_));
+    if (compare_ == nullptr && compared_ < request_->compares.size()) {
+      compare_ = std::make_unique<TxnCompare>(store(), view_, request_->compares[compared_]);
     }
     if (compare_ != nullptr) {
       if (!compare_->Step()) return false;
       const bool holds = compare_->holds();
       compare_.reset();
       ++compared_;
-      if (holds && compared_ < request_->compare_size()) return false;
+      if (holds && compared_ < request_->compares.size()) return false;
       success_ = holds;
     }
     decided_ = true;
@@ -323,10 +296,10 @@ class TxnReader final : public TxnAnswer {
     std::string succeeded;
     base::AppendBoolField(succeeded, kSucceeded, success_);
     AddBytes(std::move(succeeded));
-    for (const pb::RequestOp& op : Branch(*request_, success_)) {
-      KVD_CHECK(op.has_request_range(), "only ranges are read in slices");
-      const RangeArgs args = ToArgs(op.request_range());
-      StoreError error = CheckRange(view_, op.request_range());
+    for (const TxnOp& op : request_->branch(success_)) {
+      KVD_CHECK(op.range() != nullptr, "only ranges are read in slices");
+      const RangeArgs& args = *op.range();
+      StoreError error = CheckRange(view_, args);
       if (error != StoreError::kNone) return error;
       std::optional<View> view = store().ViewAt(view_, args.revision, &error);
       if (!view) return error;
@@ -336,9 +309,9 @@ class TxnReader final : public TxnAnswer {
   }
 
   const View view_;
-  const std::shared_ptr<const pb::TxnRequest> request_;
+  const std::shared_ptr<const TxnArgs> request_;
   std::unique_ptr<TxnCompare> compare_;  // the compare that is evaluated now
-  int compared_ = 0;                     // compares that are done
+  size_t compared_ = 0;                  // compares that are done
   bool success_ = true;
   bool decided_ = false;
 };
@@ -350,20 +323,19 @@ void Add(const RangeCost& cost, RangeCost* sum) {
   sum->held_bytes += cost.held_bytes;
 }
 
-RangeCost CostOfCompare(const StoreImpl& store, const pb::Compare& c) {
-  const bool reads = c.target() == pb::Compare::VALUE || c.target() == pb::Compare::LEASE;
-  return store.index().CostOf({.key = c.key(), .range_end = c.range_end(), .keys_only = !reads}, reads);
+RangeCost CostOfCompare(const StoreImpl& store, const CompareArgs& c) {
+  const bool reads = c.reads_records();
+  return store.index().CostOf({.key = c.key, .range_end = c.range_end, .keys_only = !reads}, reads);
 }
 
 // What is read for prev_kv, and the memory that the deletion takes until it is committed.
-RangeCost CostOfDeleting(const StoreImpl& store, const pb::DeleteRangeRequest& request) {
+RangeCost CostOfDeleting(const StoreImpl& store, const DeleteRangeArgs& request) {
   // The event for watchers, the index entry, and the engine's batch. Measured with small keys.
   constexpr int64_t kDeletedKeyBytes = 420;
-  if (!request.prev_kv() && request.range_end().empty()) return {.held_bytes = kDeletedKeyBytes};
-  const RangeArgs keys{
-      .key = request.key(), .range_end = request.range_end(), .keys_only = !request.prev_kv()};
-  const RangeCost found = store.index().CostOf(keys, /*with_bytes=*/request.prev_kv());
-  RangeCost cost = request.prev_kv() ? found : RangeCost();
+  if (!request.prev_kv && request.range_end.empty()) return {.held_bytes = kDeletedKeyBytes};
+  const RangeArgs keys{.key = request.key, .range_end = request.range_end, .keys_only = !request.prev_kv};
+  const RangeCost found = store.index().CostOf(keys, /*with_bytes=*/request.prev_kv);
+  RangeCost cost = request.prev_kv ? found : RangeCost();
   cost.held_bytes = kDeletedKeyBytes * found.keys_given;
   return cost;
 }
@@ -375,28 +347,28 @@ RangeCost Max(const RangeCost& a, const RangeCost& b) {
 }
 
 // The reads on the apply thread. Ranges of the outermost transaction do not count if they can be read later.
-RangeCost CostOfApplying(const StoreImpl& store, const pb::TxnRequest& txn, bool outermost) {
+RangeCost CostOfApplying(const StoreImpl& store, const TxnArgs& txn, bool outermost) {
   RangeCost sum;
-  for (const pb::Compare& c : txn.compare()) {
-    if (!c.range_end().empty()) Add(CostOfCompare(store, c), &sum);
+  for (const CompareArgs& c : txn.compares) {
+    if (!c.range_end.empty()) Add(CostOfCompare(store, c), &sum);
   }
   RangeCost most;
-  for (const Ops* ops : {&txn.success(), &txn.failure()}) {
+  for (const TxnOps* ops : {&txn.success, &txn.failure}) {
     RangeCost branch;
     std::vector<bool> later;
-    for (int i = 0; i < ops->size(); ++i) {
-      const pb::RequestOp& op = (*ops)[i];
-      if (op.has_request_txn()) Add(CostOfApplying(store, op.request_txn(), false), &branch);
-      if (const pb::PutRequest& put = op.request_put(); put.prev_kv()) {
-        Add(store.index().CostOf({.key = put.key()}, /*with_bytes=*/true), &branch);
+    for (size_t i = 0; i < ops->size(); ++i) {
+      const TxnOp& op = (*ops)[i];
+      if (op.txn() != nullptr) Add(CostOfApplying(store, *op.txn(), false), &branch);
+      if (const PutArgs* put = op.put(); put != nullptr && put->prev_kv) {
+        Add(store.index().CostOf({.key = put->key}, /*with_bytes=*/true), &branch);
       }
-      if (op.has_request_delete_range()) Add(CostOfDeleting(store, op.request_delete_range()), &branch);
-      if (!op.has_request_range()) continue;
+      if (op.delete_range() != nullptr) Add(CostOfDeleting(store, *op.delete_range()), &branch);
+      const RangeArgs* range = op.range();
+      if (range == nullptr) continue;
       if (outermost && later.empty()) later = ReadableLater(*ops);
-      const pb::RangeRequest& range = op.request_range();
-      const bool is_late = outermost && later[static_cast<size_t>(i)];
-      if (is_late && range.sort_target() != pb::RangeRequest::VALUE) continue;
-      const RangeCost cost = store.index().CostOf(ToArgs(range), /*with_bytes=*/true);
+      const bool is_late = outermost && later[i];
+      if (is_late && range->sort_target != SortTarget::kValue) continue;
+      const RangeCost cost = store.index().CostOf(*range, /*with_bytes=*/true);
       if (is_late) {
         branch.held_bytes += cost.held_bytes;
       } else {
@@ -411,7 +383,7 @@ RangeCost CostOfApplying(const StoreImpl& store, const pb::TxnRequest& txn, bool
 
 }  // namespace
 
-OpResult ApplyBatch::Txn(const etcdserverpb::TxnRequest& request, Answer answer) {
+OpResult ApplyBatch::Txn(const TxnArgs& request, Answer answer) {
   Writer& writer = impl_->writer();
   OpResult result;
   writer.Begin();
@@ -422,31 +394,32 @@ OpResult ApplyBatch::Txn(const etcdserverpb::TxnRequest& request, Answer answer)
   return result;
 }
 
-std::unique_ptr<AnswerCursor> Store::OpenTxn(std::shared_ptr<const pb::TxnRequest> request) const {
+std::unique_ptr<AnswerCursor> Store::OpenTxn(std::shared_ptr<const TxnArgs> request) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   View view = impl->OpenSnapshotView();
   return std::make_unique<TxnReader>(std::move(impl), std::move(view), std::move(request));
 }
 
-RangeCost Store::EstimateTxn(const pb::TxnRequest& request) const {
+RangeCost Store::EstimateTxn(const TxnArgs& request) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   RangeCost sum;
-  for (const pb::Compare& c : request.compare()) Add(CostOfCompare(*impl, c), &sum);
+  for (const CompareArgs& c : request.compares) Add(CostOfCompare(*impl, c), &sum);
   RangeCost branches[2];
   for (bool success : {true, false}) {
-    for (const pb::RequestOp& op : Branch(request, success)) {
-      Add(impl->index().CostOf(ToArgs(op.request_range()), /*with_bytes=*/true), &branches[success]);
+    for (const TxnOp& op : request.branch(success)) {
+      if (op.range() == nullptr) continue;
+      Add(impl->index().CostOf(*op.range(), /*with_bytes=*/true), &branches[success]);
     }
   }
   Add(Max(branches[0], branches[1]), &sum);
   return sum;
 }
 
-RangeCost Store::EstimateApply(const pb::TxnRequest& request) const {
+RangeCost Store::EstimateApply(const TxnArgs& request) const {
   return CostOfApplying(*Impl(), request, /*outermost=*/true);
 }
 
-void Store::ReadTxn(const etcdserverpb::TxnRequest& request, OpResult* result) const {
+void Store::ReadTxn(const TxnArgs& request, OpResult* result) const {
   std::shared_ptr<StoreImpl> impl = Impl();
   const View view = impl->OpenSnapshotView();
   size_t before = result->body.size();

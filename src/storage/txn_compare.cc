@@ -5,20 +5,18 @@
 namespace kvd::storage {
 namespace {
 
-using etcdserverpb::Compare;
-
 constexpr size_t kCompareSlice = 256;
 constexpr size_t kReadSlice = size_t{256} << 10;
 
-bool IsTrue(Compare::CompareResult wanted, int order) {
+bool IsTrue(CompareResult wanted, int order) {
   switch (wanted) {
-    case Compare::EQUAL:
+    case CompareResult::kEqual:
       return order == 0;
-    case Compare::NOT_EQUAL:
+    case CompareResult::kNotEqual:
       return order != 0;
-    case Compare::GREATER:
+    case CompareResult::kGreater:
       return order > 0;
-    case Compare::LESS:
+    case CompareResult::kLess:
       return order < 0;
     default:
       return true;
@@ -31,33 +29,32 @@ int Order(int64_t a, int64_t b) {
 
 }  // namespace
 
-TxnCompare::TxnCompare(const StoreImpl& store, const View& view, const Compare& compare)
+TxnCompare::TxnCompare(const StoreImpl& store, const View& view, const CompareArgs& compare)
     : store_(store),
       view_(view),
       compare_(compare),
-      interval_(base::KeyInterval::FromRequest(compare.key(), compare.range_end())),
-      reads_records_(compare.target() == Compare::VALUE || compare.target() == Compare::LEASE) {}
+      interval_(base::KeyInterval::FromRequest(compare.key, compare.range_end)) {}
 
 bool TxnCompare::Holds(const KeyVersion* version) const {
-  const Compare& c = compare_;
-  switch (c.target()) {
-    case Compare::VERSION:
-      return IsTrue(c.result(), Order(version ? version->version : 0, c.version()));
-    case Compare::CREATE:
-      return IsTrue(c.result(), Order(version ? version->create_main : 0, c.create_revision()));
-    case Compare::MOD:
-      return IsTrue(c.result(), Order(version ? version->mod_main : 0, c.mod_revision()));
-    case Compare::VALUE: {
+  const CompareArgs& c = compare_;
+  switch (c.target) {
+    case CompareTarget::kVersion:
+      return IsTrue(c.result, Order(version ? version->version : 0, c.number));
+    case CompareTarget::kCreate:
+      return IsTrue(c.result, Order(version ? version->create_main : 0, c.number));
+    case CompareTarget::kMod:
+      return IsTrue(c.result, Order(version ? version->mod_main : 0, c.number));
+    case CompareTarget::kValue: {
       if (version == nullptr) return false;
       int order = 0;
       store_.Fetch(view_, *version, [&](std::string_view record) {
         KeyValueView kv;
         DecodeKeyValue(record, &kv);
-        order = kv.value.compare(c.value());
+        order = kv.value.compare(c.value);
       });
-      return IsTrue(c.result(), order);
+      return IsTrue(c.result, order);
     }
-    case Compare::LEASE: {
+    case CompareTarget::kLease: {
       int64_t lease = 0;
       if (version && version->leased) {
         store_.Fetch(view_, *version, [&](std::string_view record) {
@@ -66,10 +63,10 @@ bool TxnCompare::Holds(const KeyVersion* version) const {
           lease = kv.lease;
         });
       }
-      return IsTrue(c.result(), Order(lease, c.lease()));
+      return IsTrue(c.result, Order(lease, c.number));
     }
     default:
-      return IsTrue(c.result(), 0);
+      return IsTrue(c.result, 0);
   }
 }
 
@@ -98,7 +95,7 @@ bool TxnCompare::Step() {
   for (size_t read = 0; next_ < versions_.size() && read < kReadSlice;) {
     const KeyVersion& version = versions_[next_++];
     if (!Holds(&version)) return true;
-    if (reads_records_) read += version.record_bytes;
+    if (compare_.reads_records()) read += version.record_bytes;
   }
   if (next_ < versions_.size() || !exhausted_) return false;
   holds_ = any_ || Holds(nullptr);

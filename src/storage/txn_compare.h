@@ -7,14 +7,13 @@
 #include <string>
 #include <vector>
 
-#include "etcdserverpb/rpc.pb.h"
 #include "storage/store_impl.h"
 
 namespace kvd::storage {
 
 class TxnCompare {
  public:
-  TxnCompare(const StoreImpl& store, const View& view, const etcdserverpb::Compare& compare);
+  TxnCompare(const StoreImpl& store, const View& view, const CompareArgs& compare);
 
   // Examines up to 256 keys, or 256 KB of records. Returns true once holds() is final.
   bool Step();
@@ -28,9 +27,8 @@ class TxnCompare {
 
   const StoreImpl& store_;
   const View& view_;
-  const etcdserverpb::Compare& compare_;
+  const CompareArgs& compare_;
   const base::KeyInterval interval_;
-  const bool reads_records_;
   bool holds_ = false;
   bool any_ = false;  // a key of the interval exists
 

@@ -14,6 +14,7 @@
 #include "server/requests/txn_codec.h"
 #include "storage/store.h"
 #include "support/model_engine.h"
+#include "support/request_messages.h"
 #include "support/sim_executor.h"
 
 namespace {
@@ -100,9 +101,13 @@ class SmallStore {
 };
 
 void FuzzTxn(std::string_view bytes) {
-  if (server::IsNestedDeeper(bytes, kMaxOps)) return;
-  pb::TxnRequest txn;
-  if (!server::ParseTxn(bytes, &txn)) return;
+  // The decoder must agree with protobuf on every log entry.
+  pb::TxnRequest parsed;
+  const server::DecodedTxn decoded = server::DecodeTxn(bytes);
+  Must(server::ParseTxn(bytes, &parsed) == (decoded.result == server::Decoded::kOk));
+  if (decoded.result != server::Decoded::kOk) return;
+  const storage::TxnArgs& txn = decoded.args;
+  Must(HaveEqualFields(txn, storage::ToArgs(parsed)));
   if (server::CheckTxn(txn, kMaxOps) != server::Error::kOk) return;
   (void)server::IsSerializable(txn);
   (void)server::CostOf(txn);
@@ -122,7 +127,7 @@ void FuzzTxn(std::string_view bytes) {
   if (result.ok()) {
     const auto answer = Parsed<pb::TxnResponse>(result.body);
     Must(answer.succeeded() == result.succeeded);
-    Must(answer.responses_size() == (answer.succeeded() ? txn.success_size() : txn.failure_size()));
+    Must(answer.responses_size() == (answer.succeeded() ? parsed.success_size() : parsed.failure_size()));
   }
   const storage::HashResult hash = store->HashKv(0);
   Must(hash.error == storage::StoreError::kNone);

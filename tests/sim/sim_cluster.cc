@@ -462,10 +462,11 @@ bool SimCluster::WaitForLeader() {
 std::shared_ptr<SimCluster::Result> SimCluster::Propose(size_t i, server::RequestField field,
                                                         const std::string& request) {
   auto result = std::make_shared<Result>();
-  node(i).replica().Propose(field, request, server::Caller{}, [result](server::ApplyOutcome&& outcome) {
-    result->outcome = std::move(outcome);
-    result->finished = true;
-  });
+  node(i).replica().Propose(server::RequestView::FromClient(field, request), server::Caller{},
+                            [result](server::ApplyOutcome&& outcome) {
+                              result->outcome = std::move(outcome);
+                              result->finished = true;
+                            });
   return result;
 }
 

@@ -283,32 +283,38 @@ void Workload::Submit(Op& op, std::function<void()> done) {
   uint64_t life = cluster_.life(op.member);
   switch (op.kind) {
     case Kind::kPut:
-      return node.replica().Propose(RequestField::kPut, op.put.SerializeAsString(), server::Caller{},
-                                    Apply(op, std::move(done)));
+      return node.replica().Propose(
+          server::RequestView::FromClient(RequestField::kPut, op.put.SerializeAsString()), server::Caller{},
+          Apply(op, std::move(done)));
     case Kind::kDelete:
-      return node.replica().Propose(RequestField::kDeleteRange, op.del.SerializeAsString(), server::Caller{},
-                                    Apply(op, std::move(done)));
+      return node.replica().Propose(
+          server::RequestView::FromClient(RequestField::kDeleteRange, op.del.SerializeAsString()),
+          server::Caller{}, Apply(op, std::move(done)));
     case Kind::kTxn:
-      return node.replica().Propose(RequestField::kTxn, op.txn.SerializeAsString(), server::Caller{},
-                                    Apply(op, std::move(done)));
+      return node.replica().Propose(
+          server::RequestView::FromClient(RequestField::kTxn, op.txn.SerializeAsString()), server::Caller{},
+          Apply(op, std::move(done)));
     case Kind::kCompact: {
       etcdserverpb::CompactionRequest request;
       request.set_revision(op.compact);
-      return node.replica().Propose(RequestField::kCompaction, request.SerializeAsString(), server::Caller{},
-                                    Apply(op, std::move(done)));
+      return node.replica().Propose(
+          server::RequestView::FromClient(RequestField::kCompaction, request.SerializeAsString()),
+          server::Caller{}, Apply(op, std::move(done)));
     }
     case Kind::kGrant: {
       etcdserverpb::LeaseGrantRequest request;
       request.set_id(op.lease);
       request.set_ttl(op.ttl_s);
-      return node.replica().Propose(RequestField::kLeaseGrant, request.SerializeAsString(), server::Caller{},
-                                    Apply(op, std::move(done)));
+      return node.replica().Propose(
+          server::RequestView::FromClient(RequestField::kLeaseGrant, request.SerializeAsString()),
+          server::Caller{}, Apply(op, std::move(done)));
     }
     case Kind::kRevoke: {
       etcdserverpb::LeaseRevokeRequest request;
       request.set_id(op.lease);
-      return node.replica().Propose(RequestField::kLeaseRevoke, request.SerializeAsString(), server::Caller{},
-                                    Apply(op, std::move(done)));
+      return node.replica().Propose(
+          server::RequestView::FromClient(RequestField::kLeaseRevoke, request.SerializeAsString()),
+          server::Caller{}, Apply(op, std::move(done)));
     }
     case Kind::kKeepAlive:
       return node.leases().Renew(op.lease,

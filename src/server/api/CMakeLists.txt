@@ -6,6 +6,7 @@ kvd_part(server api
     cluster_service.cc
     downgrade.cc
     election_service.cc
+    handlers.cc
     health_service.cc
     kv_service.cc
     leader_guard.cc

@@ -1,5 +1,6 @@
 #include "server/api/auth_service.h"
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -7,8 +8,6 @@
 #include "absl/strings/escaping.h"
 #include "base/bytes.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.pb.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/auth/password.h"
 
@@ -54,48 +53,49 @@ bool CheckAddedName(const net::UnaryCall& call, const Request& request) {
 }  // namespace
 
 template <typename Request>
-void AuthService::AddMethod(net::MethodTable& methods, std::string_view name, RequestField field) {
-  methods.AddUnary(base::StrCat("/etcdserverpb.Auth/", name), [this, field](const net::UnaryCall& call) {
-    Request request;
-    if (!Parse(call.request(), &request)) return FailMalformed(call);
-    Caller caller;
-    if (!Admit(gate_, call, &caller) || !CheckAddedName(call, request)) return;
-    ProposeAndReply(gate_, call, caller, field, call.request());
-  });
+void AuthService::AddMethod(Handlers& handlers, std::string_view name, RequestField field) {
+  handlers.AddUnary(base::StrCat("/etcdserverpb.Auth/", name), As<Request>,
+                    [this, field](const net::UnaryCall& call, const Request& request, const Caller& caller) {
+                      if (!CheckAddedName(call, request)) return;
+                      ProposeAndReply(gate_, call, caller, RequestView::FromClient(field, call.request()));
+                    });
 }
 
 template <typename Request>
-void AuthService::AddPasswordMethod(net::MethodTable& methods, std::string_view name, RequestField field) {
-  methods.AddUnary(base::StrCat("/etcdserverpb.Auth/", name), [this, field](const net::UnaryCall& call) {
-    auto request = std::make_shared<Request>();
-    if (!Parse(call.request(), request.get())) return FailMalformed(call);
-    Caller caller;
-    if (!Admit(gate_, call, &caller) || !CheckAddedName(call, *request)) return;
-    if (NeedsNoHash(*request)) {
-      request->clear_password();
-      return ProposeAndReply(gate_, call, caller, field, request->SerializeAsString());
-    }
-    auto hash_and_propose = [this, field, call, request] {
-      const bool queued = queue_.TryPost(call.context().peer(), [this, field, call, request] {
-        if (call.cancelled()) return;
-        absl::StatusOr<std::string> hash = HashPassword(request->password(), bcrypt_cost_, NewSalt());
-        if (!hash.ok()) {
-          return call.Fail(net::StatusCode::kUnknown, std::string(base::FromAbsl(hash.status().message())));
+void AuthService::AddPasswordMethod(Handlers& handlers, std::string_view name, RequestField field) {
+  handlers.AddUnary(
+      base::StrCat("/etcdserverpb.Auth/", name), As<Request>,
+      [this, field](const net::UnaryCall& call, Request&& given, const Caller& caller) {
+        auto request = std::make_shared<Request>(std::move(given));
+        if (!CheckAddedName(call, *request)) return;
+        if (NeedsNoHash(*request)) {
+          request->clear_password();
+          return ProposeAndReply(gate_, call, caller,
+                                 RequestView::FromClient(field, request->SerializeAsString()));
         }
-        request->set_hashedpassword(absl::Base64Escape(*hash));
-        request->clear_password();
-        ProposeAndReply(gate_, call, gate_.CallerOf(call.context()), field, request->SerializeAsString());
+        auto hash_and_propose = [this, field, call, request] {
+          const bool queued = queue_.TryPost(call.context().peer(), [this, field, call, request] {
+            if (call.cancelled()) return;
+            absl::StatusOr<std::string> hash = HashPassword(request->password(), bcrypt_cost_, NewSalt());
+            if (!hash.ok()) {
+              return call.Fail(net::StatusCode::kUnknown,
+                               std::string(base::FromAbsl(hash.status().message())));
+            }
+            request->set_hashedpassword(absl::Base64Escape(*hash));
+            request->clear_password();
+            ProposeAndReply(gate_, call, gate_.CallerOf(call.context()),
+                            RequestView::FromClient(field, request->SerializeAsString()));
+          });
+          if (!queued) Fail(call, Error::kTooManyRequests);
+        };
+        if (gate_.CheckAdmin(caller) == Error::kOk) return hash_and_propose();
+        // This member may not know yet that the caller is an administrator. For others no password is hashed.
+        gate_.LinearizableRead([this, call, hash_and_propose](Error error) {
+          if (error == Error::kOk) error = gate_.CheckAdmin(gate_.CallerOf(call.context()));
+          if (error != Error::kOk) return Fail(call, error);
+          hash_and_propose();
+        });
       });
-      if (!queued) Fail(call, Error::kTooManyRequests);
-    };
-    if (gate_.CheckAdmin(caller) == Error::kOk) return hash_and_propose();
-    // This member may not know yet that the caller is an administrator. For others no password is hashed.
-    gate_.LinearizableRead([this, call, hash_and_propose](Error error) {
-      if (error == Error::kOk) error = gate_.CheckAdmin(gate_.CallerOf(call.context()));
-      if (error != Error::kOk) return Fail(call, error);
-      hash_and_propose();
-    });
-  });
 }
 
 std::string AuthService::NewSalt() const {
@@ -105,11 +105,7 @@ std::string AuthService::NewSalt() const {
 }
 
 // The caller may have a token that is no longer valid: it logs in to get another one.
-void AuthService::Authenticate(const net::UnaryCall& call) {
-  pb::AuthenticateRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void AuthService::Authenticate(const net::UnaryCall& call, pb::AuthenticateRequest request) {
   if (gate_.phase() != Gate::Phase::kServing) return logins_.LogIn(request.name(), request.password(), call);
   gate_.LinearizableRead([this, call, request = std::move(request)](Error error) mutable {
     if (error != Error::kOk) return Fail(call, error);
@@ -122,27 +118,27 @@ void AuthService::Authenticate(const net::UnaryCall& call) {
   });
 }
 
-void AuthService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/etcdserverpb.Auth/Authenticate",
-                   [this](const net::UnaryCall& call) { Authenticate(call); });
-  AddMethod<pb::AuthEnableRequest>(methods, "AuthEnable", RequestField::kAuthEnable);
-  AddMethod<pb::AuthDisableRequest>(methods, "AuthDisable", RequestField::kAuthDisable);
-  AddMethod<pb::AuthStatusRequest>(methods, "AuthStatus", RequestField::kAuthStatus);
-  AddPasswordMethod<pb::AuthUserAddRequest>(methods, "UserAdd", RequestField::kAuthUserAdd);
-  AddMethod<pb::AuthUserGetRequest>(methods, "UserGet", RequestField::kAuthUserGet);
-  AddMethod<pb::AuthUserListRequest>(methods, "UserList", RequestField::kAuthUserList);
-  AddMethod<pb::AuthUserDeleteRequest>(methods, "UserDelete", RequestField::kAuthUserDelete);
-  AddPasswordMethod<pb::AuthUserChangePasswordRequest>(methods, "UserChangePassword",
+void AuthService::Register(Handlers& handlers) {
+  handlers.AddUnary("/etcdserverpb.Auth/Authenticate", As<pb::AuthenticateRequest>,
+                    std::bind_front(&AuthService::Authenticate, this));
+  AddMethod<pb::AuthEnableRequest>(handlers, "AuthEnable", RequestField::kAuthEnable);
+  AddMethod<pb::AuthDisableRequest>(handlers, "AuthDisable", RequestField::kAuthDisable);
+  AddMethod<pb::AuthStatusRequest>(handlers, "AuthStatus", RequestField::kAuthStatus);
+  AddPasswordMethod<pb::AuthUserAddRequest>(handlers, "UserAdd", RequestField::kAuthUserAdd);
+  AddMethod<pb::AuthUserGetRequest>(handlers, "UserGet", RequestField::kAuthUserGet);
+  AddMethod<pb::AuthUserListRequest>(handlers, "UserList", RequestField::kAuthUserList);
+  AddMethod<pb::AuthUserDeleteRequest>(handlers, "UserDelete", RequestField::kAuthUserDelete);
+  AddPasswordMethod<pb::AuthUserChangePasswordRequest>(handlers, "UserChangePassword",
                                                        RequestField::kAuthUserChangePassword);
-  AddMethod<pb::AuthUserGrantRoleRequest>(methods, "UserGrantRole", RequestField::kAuthUserGrantRole);
-  AddMethod<pb::AuthUserRevokeRoleRequest>(methods, "UserRevokeRole", RequestField::kAuthUserRevokeRole);
-  AddMethod<pb::AuthRoleAddRequest>(methods, "RoleAdd", RequestField::kAuthRoleAdd);
-  AddMethod<pb::AuthRoleGetRequest>(methods, "RoleGet", RequestField::kAuthRoleGet);
-  AddMethod<pb::AuthRoleListRequest>(methods, "RoleList", RequestField::kAuthRoleList);
-  AddMethod<pb::AuthRoleDeleteRequest>(methods, "RoleDelete", RequestField::kAuthRoleDelete);
-  AddMethod<pb::AuthRoleGrantPermissionRequest>(methods, "RoleGrantPermission",
+  AddMethod<pb::AuthUserGrantRoleRequest>(handlers, "UserGrantRole", RequestField::kAuthUserGrantRole);
+  AddMethod<pb::AuthUserRevokeRoleRequest>(handlers, "UserRevokeRole", RequestField::kAuthUserRevokeRole);
+  AddMethod<pb::AuthRoleAddRequest>(handlers, "RoleAdd", RequestField::kAuthRoleAdd);
+  AddMethod<pb::AuthRoleGetRequest>(handlers, "RoleGet", RequestField::kAuthRoleGet);
+  AddMethod<pb::AuthRoleListRequest>(handlers, "RoleList", RequestField::kAuthRoleList);
+  AddMethod<pb::AuthRoleDeleteRequest>(handlers, "RoleDelete", RequestField::kAuthRoleDelete);
+  AddMethod<pb::AuthRoleGrantPermissionRequest>(handlers, "RoleGrantPermission",
                                                 RequestField::kAuthRoleGrantPermission);
-  AddMethod<pb::AuthRoleRevokePermissionRequest>(methods, "RoleRevokePermission",
+  AddMethod<pb::AuthRoleRevokePermissionRequest>(handlers, "RoleRevokePermission",
                                                  RequestField::kAuthRoleRevokePermission);
 }
 

@@ -8,14 +8,12 @@
 #include <string_view>
 
 #include "base/executor.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
+#include "server/api/handlers.h"
 #include "server/api/logins.h"
 #include "server/api/password_queue.h"
 #include "server/gate/gate.h"
-
-namespace kvd::net {
-class MethodTable;
-}
 
 namespace kvd::server {
 
@@ -29,16 +27,16 @@ class AuthService {
         random_(random),
         logins_(gate, queue_, random) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
 
  private:
-  void Authenticate(const net::UnaryCall& call);
+  void Authenticate(const net::UnaryCall& call, etcdserverpb::AuthenticateRequest request);
   // A method whose request goes into the log as it is.
   template <typename Request>
-  void AddMethod(net::MethodTable& methods, std::string_view name, RequestField field);
+  void AddMethod(Handlers& handlers, std::string_view name, RequestField field);
   // A method whose request has a password. The log gets the hash instead.
   template <typename Request>
-  void AddPasswordMethod(net::MethodTable& methods, std::string_view name, RequestField field);
+  void AddPasswordMethod(Handlers& handlers, std::string_view name, RequestField field);
   std::string NewSalt() const;
 
   Gate& gate_;

@@ -13,18 +13,6 @@ bool Parse(std::string_view bytes, google::protobuf::MessageLite* message) {
   return message->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
 }
 
-bool Admit(const Gate& gate, const net::UnaryCall& call, Caller* caller, Gate::Learner learner) {
-  const Error error = gate.Admit(call.context(), learner, caller);
-  if (error != Error::kOk) Fail(call, error);
-  return error == Error::kOk;
-}
-
-bool Admit(const Gate& gate, net::StreamCall& call, Caller* caller, Gate::Learner learner) {
-  const Error error = gate.Admit(call, learner, caller, ClientVersions::Kind::kStream);
-  if (error != Error::kOk) Finish(call, error);
-  return error == Error::kOk;
-}
-
 void Fail(const net::UnaryCall& call, Error error) {
   call.Fail(static_cast<net::StatusCode>(ErrorCode(error)), std::string(ErrorText(error)));
 }
@@ -67,14 +55,13 @@ std::string WithHeader(const ResponseHeaderFields& header, std::string body) {
   return body;
 }
 
-void ProposeAndReply(Gate& gate, net::UnaryCall call, const Caller& caller, RequestField field,
-                     std::string_view request) {
+void ProposeAndReply(Gate& gate, net::UnaryCall call, const Caller& caller, const RequestView& request) {
   auto reply = [&gate, call = std::move(call)](ApplyOutcome&& outcome) {
     if (outcome.error != Error::kOk) return Fail(call, outcome.error);
     call.Reply(WithHeader(gate.Header(outcome.revision), std::move(outcome.body)));
   };
   static_assert(kFitsInline<decltype(reply)>, "each put would allocate");
-  gate.Propose(caller, field, request, std::move(reply));
+  gate.Propose(caller, request, std::move(reply));
 }
 
 }  // namespace kvd::server

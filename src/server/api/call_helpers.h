@@ -1,4 +1,4 @@
-// What the gRPC services have in common: reading requests, admission, errors and response headers.
+// What the gRPC services have in common: reading requests, errors and response headers.
 //
 // Thread-safety: thread-safe functions.
 #pragma once
@@ -18,12 +18,6 @@ namespace kvd::server {
 
 // False if the bytes are not a message of this type.
 bool Parse(std::string_view bytes, google::protobuf::MessageLite* message);
-
-// Asks the gate whether this member serves the call. If not, ends the call with the error and returns false.
-bool Admit(const Gate& gate, const net::UnaryCall& call, Caller* caller,
-           Gate::Learner learner = Gate::Learner::kRefuse);
-bool Admit(const Gate& gate, net::StreamCall& call, Caller* caller,
-           Gate::Learner learner = Gate::Learner::kRefuse);
 
 // End a call with etcd's code and text for the error.
 void Fail(const net::UnaryCall& call, Error error);
@@ -48,7 +42,6 @@ inline constexpr bool kFitsInline =
     sizeof(Callback) <= 2 * sizeof(void*) && std::is_nothrow_move_constructible_v<Callback>;
 
 // Puts the request into the log and answers the call with the outcome. The response must be short.
-void ProposeAndReply(Gate& gate, net::UnaryCall call, const Caller& caller, RequestField field,
-                     std::string_view request);
+void ProposeAndReply(Gate& gate, net::UnaryCall call, const Caller& caller, const RequestView& request);
 
 }  // namespace kvd::server

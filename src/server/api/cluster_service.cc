@@ -1,11 +1,10 @@
 #include "server/api/cluster_service.h"
 
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "etcdserverpb/rpc.pb.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/config/url.h"
 
@@ -42,22 +41,21 @@ void ReplyMembers(const Gate& gate, const net::UnaryCall& call, Error error,
 
 }  // namespace
 
-void ClusterService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/etcdserverpb.Cluster/MemberAdd", [this](const net::UnaryCall& call) { Add(call); });
-  methods.AddUnary("/etcdserverpb.Cluster/MemberRemove",
-                   [this](const net::UnaryCall& call) { Remove(call); });
-  methods.AddUnary("/etcdserverpb.Cluster/MemberUpdate",
-                   [this](const net::UnaryCall& call) { Update(call); });
-  methods.AddUnary("/etcdserverpb.Cluster/MemberList", [this](const net::UnaryCall& call) { List(call); });
-  methods.AddUnary("/etcdserverpb.Cluster/MemberPromote",
-                   [this](const net::UnaryCall& call) { Promote(call); });
+void ClusterService::Register(Handlers& handlers) {
+  handlers.AddUnary("/etcdserverpb.Cluster/MemberAdd", As<etcdserverpb::MemberAddRequest>,
+                    std::bind_front(&ClusterService::Add, this));
+  handlers.AddUnary("/etcdserverpb.Cluster/MemberRemove", As<etcdserverpb::MemberRemoveRequest>,
+                    std::bind_front(&ClusterService::Remove, this));
+  handlers.AddUnary("/etcdserverpb.Cluster/MemberUpdate", As<etcdserverpb::MemberUpdateRequest>,
+                    std::bind_front(&ClusterService::Update, this));
+  handlers.AddUnary("/etcdserverpb.Cluster/MemberList", As<etcdserverpb::MemberListRequest>,
+                    std::bind_front(&ClusterService::List, this));
+  handlers.AddUnary("/etcdserverpb.Cluster/MemberPromote", As<etcdserverpb::MemberPromoteRequest>,
+                    std::bind_front(&ClusterService::Promote, this));
 }
 
-void ClusterService::List(const net::UnaryCall& call) {
-  etcdserverpb::MemberListRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void ClusterService::List(const net::UnaryCall& call, const etcdserverpb::MemberListRequest& request,
+                          const Caller& caller) {
   auto reply = [this, call, caller](Error error) {
     if (error != Error::kOk) return Fail(call, error);
     const ErrorOr<std::vector<Member>> members = gate_.cluster().List(caller);
@@ -68,11 +66,8 @@ void ClusterService::List(const net::UnaryCall& call) {
   gate_.LinearizableRead(std::move(reply));
 }
 
-void ClusterService::Add(const net::UnaryCall& call) {
-  etcdserverpb::MemberAddRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void ClusterService::Add(const net::UnaryCall& call, const etcdserverpb::MemberAddRequest& request,
+                         const Caller& caller) {
   Member member;
   if (!PeerUrlsOf(request.peerurls(), &member.peer_urls)) return Fail(call, Error::kMemberBadUrls);
   member.id = gate_.cluster().NewMemberId(member.peer_urls);
@@ -89,22 +84,16 @@ void ClusterService::Add(const net::UnaryCall& call) {
                             });
 }
 
-void ClusterService::Remove(const net::UnaryCall& call) {
-  etcdserverpb::MemberRemoveRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void ClusterService::Remove(const net::UnaryCall& call, const etcdserverpb::MemberRemoveRequest& request,
+                            const Caller& caller) {
   gate_.cluster().RemoveMember(caller, request.id(),
                                [this, call](Error error, const std::vector<Member>& members) {
                                  ReplyMembers(gate_, call, error, members);
                                });
 }
 
-void ClusterService::Update(const net::UnaryCall& call) {
-  etcdserverpb::MemberUpdateRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void ClusterService::Update(const net::UnaryCall& call, const etcdserverpb::MemberUpdateRequest& request,
+                            const Caller& caller) {
   std::vector<std::string> urls;
   if (!PeerUrlsOf(request.peerurls(), &urls)) return Fail(call, Error::kMemberBadUrls);
   gate_.cluster().UpdateMember(caller, request.id(), std::move(urls),
@@ -113,11 +102,8 @@ void ClusterService::Update(const net::UnaryCall& call) {
                                });
 }
 
-void ClusterService::Promote(const net::UnaryCall& call) {
-  etcdserverpb::MemberPromoteRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void ClusterService::Promote(const net::UnaryCall& call, const etcdserverpb::MemberPromoteRequest& request,
+                             const Caller& caller) {
   gate_.cluster().PromoteMember(caller, request.id(),
                                 [this, call](Error error, const std::vector<Member>& members) {
                                   ReplyMembers(gate_, call, error, members);

@@ -8,7 +8,6 @@
 #include "absl/strings/str_cat.h"
 #include "base/strings.h"
 #include "net/front_door.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/recipe.h"
 #include "v3electionpb/v3election.pb.h"
@@ -24,10 +23,8 @@ class CampaignCall final : public Recipe {
  public:
   CampaignCall(Gate& gate, const net::UnaryCall& call) : Recipe(gate, call), call_(call) {}
 
-  void Run() {
+  void Run(const v3electionpb::CampaignRequest& request) {
     call_.OnCancelled([self = Self()] { self->GiveUp(); });
-    v3electionpb::CampaignRequest request;
-    if (!Parse(call_.request(), &request)) return FailMalformed(call_);
     value_ = request.value();
     leader_.set_name(request.name());
     FindLease(request.lease(), [self = Self()](Error error, int64_t lease) {
@@ -268,48 +265,33 @@ class ObserveStream final : public Recipe, public net::StreamHandler {
 }  // namespace
 
 template <typename Request, typename Run>
-void ElectionService::AddLeaderCall(net::MethodTable& methods, std::string_view name, Run run) {
-  methods.AddUnary(base::StrCat("/v3electionpb.Election/", name), [this, run](const net::UnaryCall& call) {
-    Request request;
-    if (!Parse(call.request(), &request)) return FailMalformed(call);
-    Caller caller;
-    if (!Admit(gate_, call, &caller)) return;
-    if constexpr (requires { request.leader(); }) {
-      if (!request.has_leader()) return FailRecipe(call, kMissingLeader);
-    }
-    run(*std::make_shared<LeaderCall>(gate_, call), request);
-  });
+void ElectionService::AddLeaderCall(Handlers& handlers, std::string_view name, Run run) {
+  handlers.AddUnary(base::StrCat("/v3electionpb.Election/", name), As<Request>,
+                    [this, run](const net::UnaryCall& call, const Request& request) {
+                      if constexpr (requires { request.leader(); }) {
+                        if (!request.has_leader()) return FailRecipe(call, kMissingLeader);
+                      }
+                      run(*std::make_shared<LeaderCall>(gate_, call), request);
+                    });
 }
 
-void ElectionService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/v3electionpb.Election/Campaign", [this](const net::UnaryCall& call) {
-    Caller caller;
-    if (Admit(gate_, call, &caller)) std::make_shared<CampaignCall>(gate_, call)->Run();
-  });
+void ElectionService::Register(Handlers& handlers) {
+  handlers.AddUnary("/v3electionpb.Election/Campaign", As<v3electionpb::CampaignRequest>,
+                    [this](const net::UnaryCall& call, const auto& request) {
+                      std::make_shared<CampaignCall>(gate_, call)->Run(request);
+                    });
   AddLeaderCall<v3electionpb::ProclaimRequest>(
-      methods, "Proclaim", [](LeaderCall& call, const auto& request) { call.Proclaim(request); });
+      handlers, "Proclaim", [](LeaderCall& call, const auto& request) { call.Proclaim(request); });
   AddLeaderCall<v3electionpb::ResignRequest>(
-      methods, "Resign", [](LeaderCall& call, const auto& request) { call.Resign(request); });
+      handlers, "Resign", [](LeaderCall& call, const auto& request) { call.Resign(request); });
   AddLeaderCall<v3electionpb::LeaderRequest>(
-      methods, "Leader", [](LeaderCall& call, const auto& request) { call.Leader(request); });
-  methods.AddServerStream("/v3electionpb.Election/Observe",
-                          [this](std::string_view request, std::shared_ptr<net::StreamCall> call) {
-                            return Observe(request, std::move(call));
-                          });
-}
-
-std::shared_ptr<net::StreamHandler> ElectionService::Observe(std::string_view bytes,
-                                                             std::shared_ptr<net::StreamCall> call) {
-  Caller caller;
-  if (!Admit(gate_, *call, &caller)) return nullptr;
-  v3electionpb::LeaderRequest request;
-  if (!Parse(bytes, &request)) {
-    Finish(*call, Error::kInternal);
-    return nullptr;
-  }
-  auto stream = std::make_shared<ObserveStream>(gate_, call, request.name());
-  stream->FindLeader();
-  return stream;
+      handlers, "Leader", [](LeaderCall& call, const auto& request) { call.Leader(request); });
+  handlers.AddServerStream("/v3electionpb.Election/Observe", As<v3electionpb::LeaderRequest>,
+                           [this](const Handlers::Stream& call, const auto& request, const Caller&) {
+                             auto stream = std::make_shared<ObserveStream>(gate_, call, request.name());
+                             stream->FindLeader();
+                             return stream;
+                           });
 }
 
 }  // namespace kvd::server

@@ -8,11 +8,8 @@
 #include <string_view>
 
 #include "net/grpc_call.h"
+#include "server/api/handlers.h"
 #include "server/gate/gate.h"
-
-namespace kvd::net {
-class MethodTable;
-}
 
 namespace kvd::server {
 
@@ -20,14 +17,12 @@ class ElectionService {
  public:
   explicit ElectionService(Gate& gate) : gate_(gate) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
 
  private:
-  std::shared_ptr<net::StreamHandler> Observe(std::string_view request,
-                                              std::shared_ptr<net::StreamCall> call);
   // Adds the method. `run` gets a LeaderCall and the request, which names a leader.
   template <typename Request, typename Run>
-  void AddLeaderCall(net::MethodTable& methods, std::string_view name, Run run);
+  void AddLeaderCall(Handlers& handlers, std::string_view name, Run run);
 
   Gate& gate_;
 };

@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/lasting_streams.h"
 #include "server/requests/wire_codec.h"
@@ -47,18 +46,19 @@ class HealthWatch final : public net::StreamHandler, public LastingStreams::Stre
 
 }  // namespace
 
-void HealthService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/grpc.health.v1.Health/Check", [this](const net::UnaryCall& call) {
-    if (!HasStatus(call.request())) return call.Fail(net::StatusCode::kNotFound, "unknown service");
-    call.Reply(HealthResponse(gate_.phase() == Gate::Phase::kServing ? kServing : kNotServing));
-  });
-  methods.AddServerStream("/grpc.health.v1.Health/Watch",
-                          [this](std::string_view request, std::shared_ptr<net::StreamCall> call) {
-                            call->Write(HealthResponse(HasStatus(request) ? kServing : kServiceUnknown));
-                            auto watch = std::make_shared<HealthWatch>(call);
-                            lasting_.Add(watch);
-                            return watch;
-                          });
+void HealthService::Register(Handlers& handlers) {
+  handlers.AddUnary(
+      "/grpc.health.v1.Health/Check", AsBytes, [this](const net::UnaryCall& call, std::string_view request) {
+        if (!HasStatus(request)) return call.Fail(net::StatusCode::kNotFound, "unknown service");
+        call.Reply(HealthResponse(gate_.phase() == Gate::Phase::kServing ? kServing : kNotServing));
+      });
+  handlers.AddServerStream("/grpc.health.v1.Health/Watch", AsBytes,
+                           [this](const Handlers::Stream& call, std::string_view request, const Caller&) {
+                             call->Write(HealthResponse(HasStatus(request) ? kServing : kServiceUnknown));
+                             auto watch = std::make_shared<HealthWatch>(call);
+                             lasting_.Add(watch);
+                             return watch;
+                           });
 }
 
 }  // namespace kvd::server

@@ -8,9 +8,7 @@
 
 #include <string_view>
 
-namespace kvd::net {
-class MethodTable;
-}
+#include "server/api/handlers.h"
 
 namespace kvd::server {
 
@@ -23,7 +21,7 @@ class HealthService {
  public:
   HealthService(const Gate& gate, LastingStreams& lasting) : gate_(gate), lasting_(lasting) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
 
  private:
   const Gate& gate_;

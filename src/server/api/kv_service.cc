@@ -1,13 +1,13 @@
 #include "server/api/kv_service.h"
 
 #include <algorithm>
+#include <functional>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "base/memory_budget.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.pb.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/range_response.h"
 #include "server/requests/kv_requests.h"
@@ -21,16 +21,11 @@ namespace {
 // key that is looked at counts as kKeyReadCost bytes.
 constexpr int64_t kMaxApplyReadBytes = int64_t{256} << 20;
 constexpr int64_t kKeyReadCost = 64;
-// A transaction with more operations is parsed on the executor for long reads. This many take about a
-// millisecond.
-constexpr int64_t kMostOpsAtOnce = 10'000;
-// An operation takes no fewer bytes.
-constexpr size_t kLeastOpBytes = 2;
 
 // Ends the call if applying the transaction would read too much, or if there is no memory for what it reads
 // and deletes.
 bool RefuseToApply(Gate& gate, const net::UnaryCall& call, const Caller& caller,
-                   const etcdserverpb::TxnRequest& txn) {
+                   const storage::TxnArgs& txn) {
   const storage::RangeCost reads = gate.keys().EstimateApply(txn);
   const int64_t bytes = reads.bytes + kKeyReadCost * (reads.keys_before + reads.keys_given);
   if (bytes <= kMaxApplyReadBytes) {
@@ -52,26 +47,64 @@ bool RefuseToApply(Gate& gate, const net::UnaryCall& call, const Caller& caller,
   return true;
 }
 
-}  // namespace
-
-void KvService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/etcdserverpb.KV/Range", [this](net::UnaryCall call) { Range(std::move(call)); });
-  methods.AddUnary("/etcdserverpb.KV/Put", [this](net::UnaryCall call) { Put(std::move(call)); });
-  methods.AddUnary("/etcdserverpb.KV/DeleteRange",
-                   [this](net::UnaryCall call) { DeleteRange(std::move(call)); });
-  methods.AddUnary("/etcdserverpb.KV/Txn", [this](net::UnaryCall call) { Txn(std::move(call)); });
-  methods.AddUnary("/etcdserverpb.KV/Compact", [this](net::UnaryCall call) { Compact(std::move(call)); });
-  methods.AddServerStream("/etcdserverpb.KV/RangeStream",
-                          [this](std::string_view request, std::shared_ptr<net::StreamCall> call) {
-                            return RangeStream(request, std::move(call));
-                          });
+std::optional<RangeCall> AsRange(std::string_view bytes) {
+  std::optional<RangeCall> range(std::in_place);
+  if (!ReadRange(bytes, &*range)) range.reset();
+  return range;
 }
 
-void KvService::Range(net::UnaryCall call) {
+auto AsView(RequestField field, const TxnLimits& limits = {}) {
+  return [field, limits](std::string_view bytes) -> std::optional<RequestView> {
+    RequestView view = RequestView::FromClient(field, bytes, limits);
+    if (view.result() == Decoded::kMalformed) return std::nullopt;
+    return view;
+  };
+}
+
+// CheckTxn finds the lists that are only a little too long, in etcd's order of errors.
+TxnLimits LimitsOfTxn(int64_t max_ops, int64_t total) {
+  return {.depth = kMaxTxnDepth, .list = std::max(max_ops, kMostOpsAtOnce), .total = total};
+}
+
+// The call keeps the bytes that the view points into.
+struct ReadingTxn {
+  net::UnaryCall call;
+  RequestView request;
+};
+
+}  // namespace
+
+struct KvService::StreamedRange {
   RangeCall range;
-  if (!ReadRange(call.request(), &range)) return FailMalformed(call);
-  if (!Admit(gate_, call, nullptr, range.serializable ? Gate::Learner::kServe : Gate::Learner::kRefuse))
-    return;
+  std::string_view bytes;
+};
+
+void KvService::Register(Handlers& handlers) {
+  handlers.AddUnary("/etcdserverpb.KV/Range", AsRange, std::bind_front(&KvService::Range, this));
+  handlers.AddUnary("/etcdserverpb.KV/Put", AsView(RequestField::kPut),
+                    std::bind_front(&KvService::Put, this));
+  handlers.AddUnary("/etcdserverpb.KV/DeleteRange", AsView(RequestField::kDeleteRange),
+                    std::bind_front(&KvService::DeleteRange, this));
+  handlers.AddUnary("/etcdserverpb.KV/Txn",
+                    AsView(RequestField::kTxn, LimitsOfTxn(max_txn_ops_, kMostOpsAtOnce)),
+                    std::bind_front(&KvService::Txn, this));
+  handlers.AddUnary("/etcdserverpb.KV/Compact", As<etcdserverpb::CompactionRequest>,
+                    [this](const net::UnaryCall& call, const auto&, const Caller& caller) {
+                      ProposeAndReply(gate_, call, caller,
+                                      RequestView::FromClient(RequestField::kCompaction, call.request()));
+                    });
+  handlers.AddServerStream(
+      "/etcdserverpb.KV/RangeStream",
+      [](std::string_view bytes) {
+        const std::optional<RangeCall> range = AsRange(bytes);
+        return range ? std::optional(StreamedRange{*range, bytes}) : std::nullopt;
+      },
+      [this](const Handlers::Stream& call, const StreamedRange& request, const Caller&) {
+        return RangeStream(call, request);
+      });
+}
+
+void KvService::Range(net::UnaryCall call, const RangeCall& range) {
   if (Error error = CheckRange(range.args); error != Error::kOk) return Fail(call, error);
   if (range.serializable) return ReplyRange(gate_, lists_, call, range.args);
   auto read = [this, call](Error error) {
@@ -86,14 +119,9 @@ void KvService::Range(net::UnaryCall call) {
   gate_.LinearizableRead(std::move(read));
 }
 
-std::shared_ptr<net::StreamHandler> KvService::RangeStream(std::string_view request,
-                                                           std::shared_ptr<net::StreamCall> call) {
-  if (!Admit(gate_, *call, nullptr)) return nullptr;
-  RangeCall range;
-  if (!ReadRange(request, &range)) {
-    FinishMalformed(*call);
-    return nullptr;
-  }
+std::shared_ptr<net::StreamHandler> KvService::RangeStream(const Handlers::Stream& call,
+                                                           const StreamedRange& request) {
+  const RangeCall& range = request.range;
   if (Error error = CheckRange(range.args); error != Error::kOk) {
     Finish(*call, error);
     return nullptr;
@@ -103,7 +131,7 @@ std::shared_ptr<net::StreamHandler> KvService::RangeStream(std::string_view requ
     return nullptr;
   }
   std::shared_ptr<RangeStreamHandler> stream =
-      RangeStreamHandler::New(gate_, lists_, call, std::string(request), max_chunk_bytes_);
+      RangeStreamHandler::New(gate_, lists_, call, std::string(request.bytes), max_chunk_bytes_);
   if (range.serializable) {
     call->executor().Post([stream] { stream->Begin(); });
   } else {
@@ -115,86 +143,54 @@ std::shared_ptr<net::StreamHandler> KvService::RangeStream(std::string_view requ
   return stream;
 }
 
-void KvService::Put(net::UnaryCall call) {
-  storage::PutArgs args;
-  if (!ReadPut(call.request(), &args)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
-  if (Error error = CheckPut(args); error != Error::kOk) return Fail(call, error);
-  const std::string_view request = call.request();
-  ProposeAndReply(gate_, std::move(call), caller, RequestField::kPut, request);
+void KvService::Put(net::UnaryCall call, const RequestView& request, const Caller& caller) {
+  if (Error error = CheckPut(*request.put()); error != Error::kOk) return Fail(call, error);
+  ProposeAndReply(gate_, std::move(call), caller, request);
 }
 
-void KvService::DeleteRange(net::UnaryCall call) {
-  storage::DeleteRangeArgs args;
-  if (!ReadDeleteRange(call.request(), &args)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void KvService::DeleteRange(net::UnaryCall call, const RequestView& request, const Caller& caller) {
+  const storage::DeleteRangeArgs& args = *request.delete_range();
   if (Error error = CheckDeleteRange(args); error != Error::kOk) return Fail(call, error);
   if (!args.range_end.empty()) {
-    etcdserverpb::TxnRequest txn;
-    if (Parse(call.request(), txn.add_success()->mutable_request_delete_range()) &&
-        RefuseToApply(gate_, call, caller, txn)) {
-      return;
-    }
+    storage::TxnArgs txn;
+    txn.success.push_back({.request = args});
+    if (RefuseToApply(gate_, call, caller, txn)) return;
   }
-  const std::string_view request = call.request();
-  ProposeAndReply(gate_, std::move(call), caller, RequestField::kDeleteRange, request);
+  ProposeAndReply(gate_, std::move(call), caller, request);
 }
 
-struct KvService::ParsedTxn {
-  std::shared_ptr<const etcdserverpb::TxnRequest> txn;  // null if it is refused
-  bool malformed = false;
-  Error error = Error::kOk;
-};
-
-KvService::ParsedTxn KvService::ParseAndCheck(std::string_view request) const {
-  auto txn = std::make_shared<etcdserverpb::TxnRequest>();
-  if (!ParseTxn(request, txn.get())) return {.txn = nullptr, .malformed = true};
-  if (Error error = CheckTxn(*txn, max_txn_ops_); error != Error::kOk)
-    return {.txn = nullptr, .error = error};
-  return {.txn = std::move(txn)};
+Error KvService::Check(const RequestView& txn) const {
+  return txn.result() == Decoded::kOk ? CheckTxn(*txn.txn(), max_txn_ops_) : Error::kTooManyOps;
 }
 
-void KvService::Txn(net::UnaryCall call) {
-  // A transaction that is nested deeper than it may have operations has too many of them. It is not parsed:
-  // that could overflow the stack.
-  bool too_many = IsNestedDeeper(call.request(), max_txn_ops_ + 1);
-  bool is_long = false;
-  if (!too_many && call.request().size() > kLeastOpBytes * kMostOpsAtOnce) {
-    const TxnLength length = LengthOf(call.request());
-    is_long = length.total > kMostOpsAtOnce;
-    too_many = length.longest_list > std::max(max_txn_ops_, kMostOpsAtOnce);
+void KvService::Txn(net::UnaryCall call, RequestView request, const Caller& caller) {
+  if (request.result() != Decoded::kLong) {
+    if (Error error = Check(request); error != Error::kOk) return Fail(call, error);
+    return RunTxn(std::move(call), std::move(request), caller);
   }
-  if (too_many) {
-    Caller caller;
-    if (Admit(gate_, call, &caller)) Fail(call, Error::kTooManyOps);
-    return;
-  }
-  if (!is_long) {
-    ParsedTxn parsed = ParseAndCheck(call.request());
-    return RunTxn(std::move(call), std::move(parsed));
-  }
-  lists_.Post([this, call] {
-    call.executor().Post([this, call, parsed = ParseAndCheck(call.request())] { RunTxn(call, parsed); });
+  lists_.Post([this, call = std::move(call)] {
+    RequestView whole =
+        RequestView::FromClient(RequestField::kTxn, call.request(), LimitsOfTxn(max_txn_ops_, INT64_MAX));
+    if (whole.result() == Decoded::kMalformed) return FailMalformed(call);
+    if (Error error = Check(whole); error != Error::kOk) return Fail(call, error);
+    call.executor().Post([this, call, checked = std::move(whole)]() mutable {
+      RunTxn(call, std::move(checked), gate_.CallerOf(call.context()));
+    });
   });
 }
 
-void KvService::RunTxn(net::UnaryCall call, ParsedTxn parsed) {
-  if (parsed.malformed) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
-  if (parsed.error != Error::kOk) return Fail(call, parsed.error);
-  std::shared_ptr<const etcdserverpb::TxnRequest> txn = std::move(parsed.txn);
-  if (!IsReadOnly(*txn)) {
-    if (RefuseToApply(gate_, call, caller, *txn)) return;
-    return gate_.Propose(caller, RequestField::kTxn, call.request(), [this, call](ApplyOutcome&& outcome) {
+void KvService::RunTxn(net::UnaryCall call, RequestView request, const Caller& caller) {
+  if (!IsReadOnly(*request.txn())) {
+    if (RefuseToApply(gate_, call, caller, *request.txn())) return;
+    return gate_.Propose(caller, request, [this, call](ApplyOutcome&& outcome) {
       if (outcome.error != Error::kOk) return Fail(call, outcome.error);
       if (outcome.late_body != nullptr)
         return ReplyLateBody(gate_, lists_, call, std::move(outcome.late_body));
       call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
     });
   }
+  const auto reading = std::make_shared<const ReadingTxn>(ReadingTxn{call, std::move(request)});
+  const std::shared_ptr<const storage::TxnArgs> txn(reading, reading->request.txn());
   const auto count = [this, &clock = call.executor().clock(), begun = call.executor().clock().Monotonic()](
                          bool ok) { gate_.keys().CountReadTxn(ok, clock.Monotonic() - begun); };
   auto read = [this, call, txn, count] {
@@ -212,15 +208,6 @@ void KvService::RunTxn(net::UnaryCall call, ParsedTxn parsed) {
       call.WhenRoom(read);
     });
   });
-}
-
-void KvService::Compact(net::UnaryCall call) {
-  etcdserverpb::CompactionRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
-  const std::string_view bytes = call.request();
-  ProposeAndReply(gate_, std::move(call), caller, RequestField::kCompaction, bytes);
 }
 
 }  // namespace kvd::server

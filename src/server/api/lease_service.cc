@@ -2,11 +2,10 @@
 
 #include <chrono>
 #include <deque>
+#include <functional>
 #include <utility>
 #include <vector>
 
-#include "etcdserverpb/rpc.pb.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/lasting_streams.h"
 #include "server/api/leader_guard.h"
@@ -79,21 +78,19 @@ class KeepAliveHandler final : public net::StreamHandler,
 
 }  // namespace
 
-void LeaseService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/etcdserverpb.Lease/LeaseGrant", [this](const net::UnaryCall& call) { Grant(call); });
-  methods.AddUnary("/etcdserverpb.Lease/LeaseRevoke", [this](const net::UnaryCall& call) { Revoke(call); });
-  methods.AddUnary("/etcdserverpb.Lease/LeaseTimeToLive",
-                   [this](const net::UnaryCall& call) { TimeToLive(call); });
-  methods.AddUnary("/etcdserverpb.Lease/LeaseLeases", [this](const net::UnaryCall& call) { List(call); });
-  methods.AddBidi("/etcdserverpb.Lease/LeaseKeepAlive",
-                  [this](const std::shared_ptr<net::StreamCall>& call) { return KeepAlive(call); });
+void LeaseService::Register(Handlers& handlers) {
+  handlers.AddUnary("/etcdserverpb.Lease/LeaseGrant", As<etcdserverpb::LeaseGrantRequest>,
+                    std::bind_front(&LeaseService::Grant, this));
+  handlers.AddUnary("/etcdserverpb.Lease/LeaseRevoke", As<etcdserverpb::LeaseRevokeRequest>,
+                    std::bind_front(&LeaseService::Revoke, this));
+  handlers.AddUnary("/etcdserverpb.Lease/LeaseTimeToLive", As<etcdserverpb::LeaseTimeToLiveRequest>,
+                    std::bind_front(&LeaseService::TimeToLive, this));
+  handlers.AddUnary("/etcdserverpb.Lease/LeaseLeases", AsBytes, std::bind_front(&LeaseService::List, this));
+  handlers.AddBidi("/etcdserverpb.Lease/LeaseKeepAlive", std::bind_front(&LeaseService::KeepAlive, this));
 }
 
-void LeaseService::Grant(const net::UnaryCall& call) {
-  etcdserverpb::LeaseGrantRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void LeaseService::Grant(const net::UnaryCall& call, const etcdserverpb::LeaseGrantRequest& request,
+                         const Caller& caller) {
   const int64_t id = request.id() == 0 ? gate_.leases().NewId() : request.id();
   gate_.leases().Grant(caller, id, request.ttl(), [this, call](ApplyOutcome&& outcome) {
     if (outcome.error != Error::kOk) return Fail(call, outcome.error);
@@ -101,22 +98,16 @@ void LeaseService::Grant(const net::UnaryCall& call) {
   });
 }
 
-void LeaseService::Revoke(const net::UnaryCall& call) {
-  etcdserverpb::LeaseRevokeRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void LeaseService::Revoke(const net::UnaryCall& call, const etcdserverpb::LeaseRevokeRequest& request,
+                          const Caller& caller) {
   gate_.leases().Revoke(caller, request.id(), [this, call](ApplyOutcome&& outcome) {
     if (outcome.error != Error::kOk) return Fail(call, outcome.error);
     call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
   });
 }
 
-void LeaseService::TimeToLive(const net::UnaryCall& call) {
-  etcdserverpb::LeaseTimeToLiveRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void LeaseService::TimeToLive(const net::UnaryCall& call, const etcdserverpb::LeaseTimeToLiveRequest& request,
+                              const Caller& caller) {
   const int64_t id = request.id();
   gate_.leases().TimeToLive(
       caller, id, request.keys(),
@@ -136,11 +127,9 @@ void LeaseService::TimeToLive(const net::UnaryCall& call) {
       [call](size_t bytes) { return !call.cancelled() && !RefuseForMemory(call, bytes); });
 }
 
-void LeaseService::List(const net::UnaryCall& call) {
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void LeaseService::List(const net::UnaryCall& call, std::string_view, const Caller& caller) {
   // There may be millions of leases, and the keys of each may have to be checked.
-  gate_.lists().Post([this, call, caller = std::move(caller)] {
+  gate_.lists().Post([this, call, caller] {
     if (call.cancelled()) return;
     const ErrorOr<std::vector<int64_t>> ids = gate_.leases().List(caller);
     if (!ids.ok()) return Fail(call, ids.error());
@@ -155,8 +144,6 @@ void LeaseService::List(const net::UnaryCall& call) {
 }
 
 std::shared_ptr<net::StreamHandler> LeaseService::KeepAlive(const std::shared_ptr<net::StreamCall>& call) {
-  Caller caller;
-  if (!Admit(gate_, *call, &caller)) return nullptr;
   leader_guard_.Add(call);
   auto handler = std::make_shared<KeepAliveHandler>(gate_, call);
   lasting_.Add(handler);

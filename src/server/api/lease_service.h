@@ -5,12 +5,10 @@
 
 #include <memory>
 
+#include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
+#include "server/api/handlers.h"
 #include "server/gate/gate.h"
-
-namespace kvd::net {
-class MethodTable;
-}
 
 namespace kvd::server {
 
@@ -22,13 +20,16 @@ class LeaseService {
   LeaseService(Gate& gate, LeaderGuard& leader_guard, LastingStreams& lasting)
       : gate_(gate), leader_guard_(leader_guard), lasting_(lasting) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
 
  private:
-  void Grant(const net::UnaryCall& call);
-  void Revoke(const net::UnaryCall& call);
-  void TimeToLive(const net::UnaryCall& call);
-  void List(const net::UnaryCall& call);
+  void Grant(const net::UnaryCall& call, const etcdserverpb::LeaseGrantRequest& request,
+             const Caller& caller);
+  void Revoke(const net::UnaryCall& call, const etcdserverpb::LeaseRevokeRequest& request,
+              const Caller& caller);
+  void TimeToLive(const net::UnaryCall& call, const etcdserverpb::LeaseTimeToLiveRequest& request,
+                  const Caller& caller);
+  void List(const net::UnaryCall& call, std::string_view, const Caller& caller);
   std::shared_ptr<net::StreamHandler> KeepAlive(const std::shared_ptr<net::StreamCall>& call);
 
   Gate& gate_;

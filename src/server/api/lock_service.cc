@@ -1,15 +1,14 @@
 #include "server/api/lock_service.h"
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/recipe.h"
-#include "v3lockpb/v3lock.pb.h"
 
 namespace kvd::server {
 namespace {
@@ -20,10 +19,8 @@ class LockCall final : public Recipe {
  public:
   LockCall(Gate& gate, const net::UnaryCall& call) : Recipe(gate, call), call_(call) {}
 
-  void Run() {
+  void Run(const v3lockpb::LockRequest& request) {
     call_.OnCancelled([self = Self()] { self->GiveUp(); });
-    v3lockpb::LockRequest request;
-    if (!Parse(call_.request(), &request)) return FailMalformed(call_);
     prefix_ = absl::StrCat(request.name(), "/");
     FindLease(request.lease(), [self = Self()](Error error, int64_t lease) {
       if (error != Error::kOk) return self->End(error);
@@ -107,19 +104,17 @@ class LockCall final : public Recipe {
 
 }  // namespace
 
-void LockService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/v3lockpb.Lock/Lock", [this](const net::UnaryCall& call) {
-    Caller caller;
-    if (Admit(gate_, call, &caller)) std::make_shared<LockCall>(gate_, call)->Run();
-  });
-  methods.AddUnary("/v3lockpb.Lock/Unlock", [this](const net::UnaryCall& call) { Unlock(call); });
+void LockService::Register(Handlers& handlers) {
+  handlers.AddUnary("/v3lockpb.Lock/Unlock", As<v3lockpb::UnlockRequest>,
+                    std::bind_front(&LockService::Unlock, this));
+  handlers.AddUnary("/v3lockpb.Lock/Lock", As<v3lockpb::LockRequest>,
+                    [this](const net::UnaryCall& call, const auto& request) {
+                      std::make_shared<LockCall>(gate_, call)->Run(request);
+                    });
 }
 
-void LockService::Unlock(const net::UnaryCall& call) {
-  v3lockpb::UnlockRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void LockService::Unlock(const net::UnaryCall& call, const v3lockpb::UnlockRequest& request,
+                         const Caller& caller) {
   if (request.key().empty()) return FailRecipe(call, Error::kEmptyKey);
   etcdserverpb::DeleteRangeRequest remove;
   remove.set_key(request.key());

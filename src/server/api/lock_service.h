@@ -5,11 +5,9 @@
 #pragma once
 
 #include "net/grpc_call.h"
+#include "server/api/handlers.h"
 #include "server/gate/gate.h"
-
-namespace kvd::net {
-class MethodTable;
-}
+#include "v3lockpb/v3lock.pb.h"
 
 namespace kvd::server {
 
@@ -17,10 +15,10 @@ class LockService {
  public:
   explicit LockService(Gate& gate) : gate_(gate) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
 
  private:
-  void Unlock(const net::UnaryCall& call);
+  void Unlock(const net::UnaryCall& call, const v3lockpb::UnlockRequest& request, const Caller& caller);
 
   Gate& gate_;
 };

@@ -1,13 +1,12 @@
 #include "server/api/maintenance_service.h"
 
+#include <functional>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.pb.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/downgrade.h"
 #include "server/api/snapshot_stream.h"
@@ -17,29 +16,31 @@
 
 namespace kvd::server {
 
-void MaintenanceService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/etcdserverpb.Maintenance/Alarm", [this](const net::UnaryCall& call) { Alarm(call); });
-  methods.AddUnary("/etcdserverpb.Maintenance/Status", [this](const net::UnaryCall& call) { Status(call); });
-  methods.AddUnary("/etcdserverpb.Maintenance/HashKV", [this](const net::UnaryCall& call) { HashKv(call); });
-  methods.AddUnary("/etcdserverpb.Maintenance/Hash", [this](const net::UnaryCall& call) { Hash(call); });
-  methods.AddUnary("/etcdserverpb.Maintenance/Defragment",
-                   [this](const net::UnaryCall& call) { Defragment(call); });
-  methods.AddUnary("/etcdserverpb.Maintenance/MoveLeader",
-                   [this](const net::UnaryCall& call) { MoveLeader(call); });
-  methods.AddUnary("/etcdserverpb.Maintenance/Downgrade", [this](const net::UnaryCall& call) {
-    Caller caller;
-    etcdserverpb::DowngradeRequest request;
-    if (!Parse(call.request(), &request)) return FailMalformed(call);
-    if (Admit(gate_, call, &caller)) ReplyDowngrade(gate_, call, caller, request);
-  });
-  methods.AddServerStream(
-      "/etcdserverpb.Maintenance/Snapshot",
-      [this](std::string_view, const std::shared_ptr<net::StreamCall>& call) { return Snapshot(call); });
+void MaintenanceService::Register(Handlers& handlers) {
+  handlers.AddUnary("/etcdserverpb.Maintenance/Alarm", As<etcdserverpb::AlarmRequest>,
+                    std::bind_front(&MaintenanceService::Alarm, this));
+  handlers.AddUnary("/etcdserverpb.Maintenance/Status", AsBytes,
+                    std::bind_front(&MaintenanceService::Status, this));
+  handlers.AddUnary("/etcdserverpb.Maintenance/HashKV", As<etcdserverpb::HashKVRequest>,
+                    std::bind_front(&MaintenanceService::HashKv, this));
+  handlers.AddUnary("/etcdserverpb.Maintenance/Hash", AsBytes,
+                    std::bind_front(&MaintenanceService::Hash, this));
+  handlers.AddUnary("/etcdserverpb.Maintenance/Defragment", AsBytes,
+                    std::bind_front(&MaintenanceService::Defragment, this));
+  handlers.AddUnary("/etcdserverpb.Maintenance/MoveLeader", As<etcdserverpb::MoveLeaderRequest>,
+                    std::bind_front(&MaintenanceService::MoveLeader, this));
+  handlers.AddUnary("/etcdserverpb.Maintenance/Downgrade", As<etcdserverpb::DowngradeRequest>,
+                    [this](const net::UnaryCall& call, const auto& request, const Caller& caller) {
+                      ReplyDowngrade(gate_, call, caller, request);
+                    });
+  handlers.AddServerStream("/etcdserverpb.Maintenance/Snapshot", AsBytes,
+                           [this](const Handlers::Stream& call, std::string_view, const Caller& caller) {
+                             return Snapshot(call, caller);
+                           });
 }
 
-void MaintenanceService::Alarm(const net::UnaryCall& call) {
-  etcdserverpb::AlarmRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
+void MaintenanceService::Alarm(const net::UnaryCall& call, const etcdserverpb::AlarmRequest& request,
+                               const Caller& caller) {
   // Members of etcd stop at an entry that raises an alarm of a type that they do not know. To list and to
   // clear such an alarm is harmless.
   if (request.action() == etcdserverpb::AlarmRequest::ACTIVATE &&
@@ -47,17 +48,13 @@ void MaintenanceService::Alarm(const net::UnaryCall& call) {
     return call.Fail(net::StatusCode::kInvalidArgument,
                      absl::StrCat("etcdserver: unknown alarm type ", static_cast<int>(request.alarm())));
   }
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
   gate_.maintenance().Alarms(caller, call.request(), [this, call](ApplyOutcome&& outcome) {
     if (outcome.error != Error::kOk) return Fail(call, outcome.error);
     call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), std::move(outcome.body)));
   });
 }
 
-void MaintenanceService::Status(const net::UnaryCall& call) {
-  Caller caller;
-  if (!Admit(gate_, call, &caller, Gate::Learner::kServe)) return;
+void MaintenanceService::Status(const net::UnaryCall& call, std::string_view, const Caller& caller) {
   const ErrorOr<MemberStatus> member = gate_.maintenance().Status(caller);
   if (!member.ok()) return Fail(call, member.error());
   etcdserverpb::StatusResponse status;
@@ -89,11 +86,8 @@ void MaintenanceService::Status(const net::UnaryCall& call) {
   call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), std::move(body)));
 }
 
-void MaintenanceService::HashKv(const net::UnaryCall& call) {
-  etcdserverpb::HashKVRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void MaintenanceService::HashKv(const net::UnaryCall& call, const etcdserverpb::HashKVRequest& request,
+                                const Caller& caller) {
   const Error refused = gate_.maintenance().HashKv(
       caller, request.revision(), [call] { return !call.cancelled(); },
       [this, call](const storage::HashResult& hash) {
@@ -107,9 +101,7 @@ void MaintenanceService::HashKv(const net::UnaryCall& call) {
   if (refused != Error::kOk) Fail(call, refused);
 }
 
-void MaintenanceService::Hash(const net::UnaryCall& call) {
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void MaintenanceService::Hash(const net::UnaryCall& call, std::string_view, const Caller& caller) {
   const Error refused = gate_.maintenance().HashAll(
       caller, [call] { return !call.cancelled(); },
       [this, call](const storage::HashResult& hash) {
@@ -121,29 +113,23 @@ void MaintenanceService::Hash(const net::UnaryCall& call) {
 }
 
 // The storage engine frees space by itself. This only makes it start soon.
-void MaintenanceService::Defragment(const net::UnaryCall& call) {
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void MaintenanceService::Defragment(const net::UnaryCall& call, std::string_view, const Caller& caller) {
   const Error error = gate_.maintenance().Defragment(caller, [call] { call.Reply(std::string()); });
   if (error != Error::kOk) return Fail(call, error);
   KVD_LOG(kInfo, "starting to defragment", {"note", "the backend compacts in the background"});
 }
 
-void MaintenanceService::MoveLeader(const net::UnaryCall& call) {
-  etcdserverpb::MoveLeaderRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  Caller caller;
-  if (!Admit(gate_, call, &caller)) return;
+void MaintenanceService::MoveLeader(const net::UnaryCall& call,
+                                    const etcdserverpb::MoveLeaderRequest& request, const Caller& caller) {
   gate_.maintenance().MoveLeader(caller, request.targetid(), [call](Error error) {
     if (error != Error::kOk) return Fail(call, error);
     call.Reply(std::string());
   });
 }
 
-std::shared_ptr<net::StreamHandler> MaintenanceService::Snapshot(
-    const std::shared_ptr<net::StreamCall>& call) {
-  Caller caller;
-  if (!Admit(gate_, *call, &caller, Gate::Learner::kServe) || RefuseForMemory(*call)) return nullptr;
+std::shared_ptr<net::StreamHandler> MaintenanceService::Snapshot(const std::shared_ptr<net::StreamCall>& call,
+                                                                 const Caller& caller) {
+  if (RefuseForMemory(*call)) return nullptr;
   auto stream = std::make_shared<SnapshotStream>(gate_, lists_, call);
   if (Error error = stream->Begin(caller); error != Error::kOk) {
     Finish(*call, error);

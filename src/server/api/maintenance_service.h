@@ -6,12 +6,10 @@
 #include <memory>
 
 #include "base/executor.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
+#include "server/api/handlers.h"
 #include "server/gate/gate.h"
-
-namespace kvd::net {
-class MethodTable;
-}
 
 namespace kvd::server {
 
@@ -20,16 +18,18 @@ class MaintenanceService {
   // `lists` reads the store for backups.
   MaintenanceService(Gate& gate, base::Executor& lists) : gate_(gate), lists_(lists) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
 
  private:
-  void Alarm(const net::UnaryCall& call);
-  void Status(const net::UnaryCall& call);
-  void HashKv(const net::UnaryCall& call);
-  void Hash(const net::UnaryCall& call);
-  void Defragment(const net::UnaryCall& call);
-  void MoveLeader(const net::UnaryCall& call);
-  std::shared_ptr<net::StreamHandler> Snapshot(const std::shared_ptr<net::StreamCall>& call);
+  void Alarm(const net::UnaryCall& call, const etcdserverpb::AlarmRequest& request, const Caller& caller);
+  void Status(const net::UnaryCall& call, std::string_view, const Caller& caller);
+  void HashKv(const net::UnaryCall& call, const etcdserverpb::HashKVRequest& request, const Caller& caller);
+  void Hash(const net::UnaryCall& call, std::string_view, const Caller& caller);
+  void Defragment(const net::UnaryCall& call, std::string_view, const Caller& caller);
+  void MoveLeader(const net::UnaryCall& call, const etcdserverpb::MoveLeaderRequest& request,
+                  const Caller& caller);
+  std::shared_ptr<net::StreamHandler> Snapshot(const std::shared_ptr<net::StreamCall>& call,
+                                               const Caller& caller);
 
   Gate& gate_;
   base::Executor& lists_;

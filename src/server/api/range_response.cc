@@ -175,7 +175,7 @@ class UnaryResponse final : public SlicedResponse, public net::WriteEvents {
   // `txn` is the request if that is a transaction; null for a RangeRequest. `held_bytes`: what the cursor
   // holds in memory.
   UnaryResponse(Gate& gate, base::Executor& executor, net::UnaryCall call,
-                std::shared_ptr<const etcdserverpb::TxnRequest> txn = nullptr, size_t held_bytes = 0)
+                std::shared_ptr<const storage::TxnArgs> txn = nullptr, size_t held_bytes = 0)
       : SlicedResponse(gate, executor), call_(std::move(call)), txn_(std::move(txn)) {
     call_.Expect(kAheadBytes + held_bytes);
   }
@@ -227,7 +227,7 @@ class UnaryResponse final : public SlicedResponse, public net::WriteEvents {
   }
 
   const net::UnaryCall call_;
-  const std::shared_ptr<const etcdserverpb::TxnRequest> txn_;
+  const std::shared_ptr<const storage::TxnArgs> txn_;
   std::string tail_;
   uint64_t left_ = 0;  // bytes of the response that are not written yet
   std::string slice_;
@@ -344,7 +344,7 @@ void ReplyRange(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
 }
 
 void ReplyTxn(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
-              const std::shared_ptr<const etcdserverpb::TxnRequest>& txn) {
+              const std::shared_ptr<const storage::TxnArgs>& txn) {
   if (call.cancelled()) return;
   const storage::RangeCost cost = gate.keys().EstimateTxn(*txn);
   if (KeyGate::IsLong(cost)) {

@@ -16,10 +16,6 @@
 #include "net/grpc_call.h"
 #include "server/gate/gate.h"
 
-namespace etcdserverpb {
-class TxnRequest;
-}
-
 namespace kvd::server {
 
 // Answers a Range. `args` are those of call.request().
@@ -29,7 +25,7 @@ void ReplyRange(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
 
 // Answers a transaction that holds ranges only.
 void ReplyTxn(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
-              const std::shared_ptr<const etcdserverpb::TxnRequest>& txn);
+              const std::shared_ptr<const storage::TxnArgs>& txn);
 
 // Answers a transaction that has been applied and whose response is still to be read. Any thread.
 void ReplyLateBody(Gate& gate, base::Executor& lists, const net::UnaryCall& call,

@@ -58,16 +58,17 @@ Services::Services(Gate& gate, const ServiceExecutors& executors, const ServiceO
 Services::~Services() = default;
 
 void Services::Register(net::MethodTable& methods) {
-  all_->kv.Register(all_->methods);
-  all_->watch.Register(all_->methods);
-  all_->lease.Register(all_->methods);
-  all_->cluster.Register(all_->methods);
-  all_->maintenance.Register(all_->methods);
-  all_->auth.Register(all_->methods);
-  all_->lock.Register(all_->methods);
-  all_->election.Register(all_->methods);
-  all_->health.Register(all_->methods);
-  all_->usage.Register(all_->methods);
+  Handlers handlers(all_->gate, all_->methods);
+  all_->kv.Register(handlers);
+  all_->watch.Register(handlers);
+  all_->lease.Register(handlers);
+  all_->cluster.Register(handlers);
+  all_->maintenance.Register(handlers);
+  all_->auth.Register(handlers);
+  all_->lock.Register(handlers);
+  all_->election.Register(handlers);
+  all_->health.Register(handlers);
+  all_->usage.Register(handlers);
   AddWithWait(all_->gate, all_->auth_in_doubt, all_->methods, methods);
   methods.ReportCalls([&meter = *all_->meter](const net::FinishedCall& call) { meter.Add(call); });
   all_->leader_guard->Start();

@@ -2,12 +2,11 @@
 
 #include <algorithm>
 #include <chrono>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
 
-#include "kvdpb/usage.pb.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/observability/usage/space_survey.h"
 #include "storage/store.h"
@@ -85,17 +84,15 @@ class UsageService::Survey : public std::enable_shared_from_this<Survey> {
   std::string resume_;
 };
 
-void UsageService::Register(net::MethodTable& methods) {
-  methods.AddUnary("/kvdpb.Usage/Top", [this](const net::UnaryCall& call) { Top(call); });
-  methods.AddUnary("/kvdpb.Usage/Space", [this](const net::UnaryCall& call) { Space(call); });
+void UsageService::Register(Handlers& handlers) {
+  handlers.AddUnary("/kvdpb.Usage/Top", AsBytes, std::bind_front(&UsageService::Top, this));
+  handlers.AddUnary("/kvdpb.Usage/Space", As<kvdpb::SpaceRequest>,
+                    std::bind_front(&UsageService::Space, this));
 }
 
-void UsageService::Space(const net::UnaryCall& call) {
+void UsageService::Space(const net::UnaryCall& call, const kvdpb::SpaceRequest& request) {
   // Each one looks at every key, which takes about a second for some million keys.
   constexpr int kMostAtOnce = 4;
-  kvdpb::SpaceRequest request;
-  if (!Parse(call.request(), &request)) return FailMalformed(call);
-  if (!Admit(gate_, call, nullptr, Gate::Learner::kServe)) return;
   if (surveys_.fetch_add(1) >= kMostAtOnce) {
     surveys_.fetch_sub(1);
     return Fail(call, Error::kTooManyRequests);
@@ -103,9 +100,7 @@ void UsageService::Space(const net::UnaryCall& call) {
   std::make_shared<Survey>(gate_, call, request, surveys_)->PostSlice();
 }
 
-void UsageService::Top(const net::UnaryCall& call) {
-  Caller caller;
-  if (!Admit(gate_, call, &caller, Gate::Learner::kServe)) return;
+void UsageService::Top(const net::UnaryCall& call, std::string_view, const Caller& caller) {
   if (const Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return Fail(call, refused);
   const UsageMeter::Report report = meter_.Read();
   kvdpb::TopResponse response;

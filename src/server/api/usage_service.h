@@ -5,13 +5,11 @@
 
 #include <atomic>
 
+#include "kvdpb/usage.pb.h"
 #include "net/grpc_call.h"
+#include "server/api/handlers.h"
 #include "server/gate/gate.h"
 #include "server/observability/usage/usage_meter.h"
-
-namespace kvd::net {
-class MethodTable;
-}
 
 namespace kvd::server {
 
@@ -19,13 +17,13 @@ class UsageService {
  public:
   UsageService(Gate& gate, UsageMeter& meter) : gate_(gate), meter_(meter) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
 
  private:
   class Survey;
 
-  void Top(const net::UnaryCall& call);
-  void Space(const net::UnaryCall& call);
+  void Top(const net::UnaryCall& call, std::string_view, const Caller& caller);
+  void Space(const net::UnaryCall& call, const kvdpb::SpaceRequest& request);
 
   Gate& gate_;
   UsageMeter& meter_;

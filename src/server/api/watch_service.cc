@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <atomic>
+#include <functional>
 #include <string>
 #include <utility>
 
 #include "net/front_door.h"
 #include "net/grpc_wire.h"
-#include "net/method_table.h"
 #include "server/api/call_helpers.h"
 #include "server/api/leader_guard.h"
 #include "server/observability/audit/audit_log.h"
@@ -141,14 +141,11 @@ class WatchHandler final : public net::StreamHandler {
 
 }  // namespace
 
-void WatchService::Register(net::MethodTable& methods) {
-  methods.AddBidi("/etcdserverpb.Watch/Watch",
-                  [this](const std::shared_ptr<net::StreamCall>& call) { return Watch(call); });
+void WatchService::Register(Handlers& handlers) {
+  handlers.AddBidi("/etcdserverpb.Watch/Watch", std::bind_front(&WatchService::Watch, this));
 }
 
 std::shared_ptr<net::StreamHandler> WatchService::Watch(const std::shared_ptr<net::StreamCall>& call) {
-  Caller caller;
-  if (!Admit(gate_, *call, &caller)) return nullptr;
   leader_guard_.Add(call);
   auto sink = std::make_shared<GrpcSink>(call, meter_);
   KeyGate::OnWatch on_watch;

@@ -9,11 +9,8 @@
 #include <memory>
 
 #include "net/grpc_call.h"
+#include "server/api/handlers.h"
 #include "server/gate/gate.h"
-
-namespace kvd::net {
-class MethodTable;
-}
 
 namespace kvd::server {
 
@@ -27,7 +24,7 @@ class WatchService {
   WatchService(Gate& gate, LeaderGuard& leader_guard, UsageMeter& meter)
       : gate_(gate), leader_guard_(leader_guard), meter_(meter) {}
 
-  void Register(net::MethodTable& methods);
+  void Register(Handlers& handlers);
   // Records each watch that a client creates. Before the front door starts; `log` outlives it.
   void RecordIn(AuditLog& log) { audit_log_ = &log; }
 

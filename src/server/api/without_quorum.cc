@@ -1,13 +1,12 @@
 #include "server/api/without_quorum.h"
 
-#include <algorithm>
-#include <array>
 #include <tuple>
 
 #include "absl/hash/hash.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/api/call_helpers.h"
 #include "server/gate/gate.h"
+#include "server/requests/methods.h"
 
 namespace kvd::server {
 namespace {
@@ -19,14 +18,8 @@ constexpr size_t kMostTurnedAway = 4096;
 
 // Clients send these to a member that they have chosen.
 bool IsAboutThisMember(std::string_view method) {
-  constexpr std::array<std::string_view, 7> kMethods = {"/etcdserverpb.Maintenance/Status",
-                                                        "/etcdserverpb.Maintenance/Snapshot",
-                                                        "/etcdserverpb.Maintenance/HashKV",
-                                                        "/etcdserverpb.Maintenance/Hash",
-                                                        "/grpc.health.v1.Health/Check",
-                                                        "/kvdpb.Usage/Top",
-                                                        "/kvdpb.Usage/Space"};
-  return std::find(kMethods.begin(), kMethods.end(), method) != kMethods.end();
+  const ApiMethod* row = FindApiMethod(method);
+  return row != nullptr && row->access.without_quorum;
 }
 
 bool RepeatsRefusedCalls(const net::CallContext& call) {
@@ -50,7 +43,8 @@ bool IsServedWithoutQuorum(const Gate& gate, std::string_view method, std::strin
 }
 
 bool NeedsPermission(std::string_view method) {
-  return method != "/grpc.health.v1.Health/Check";
+  const ApiMethod* row = FindApiMethod(method);
+  return row == nullptr || row->access.admitted;
 }
 
 bool OtherEndpointsFirst::LetsIn(const net::CallContext& call, std::string_view request) {

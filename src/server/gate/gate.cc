@@ -9,7 +9,6 @@
 #include "net/grpc_call.h"
 #include "server/node/node.h"
 #include "server/requests/kv_requests.h"
-#include "server/requests/txn_codec.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -26,21 +25,12 @@ constexpr int kTimeoutsPerElection = 2;
 
 // What a lease adds to the database, for the quota (ETCD: server/etcdserver/quota.go, leaseOverhead).
 constexpr uint64_t kLeaseBytes = 64;
-// No request adds more to the database than this for each of its own bytes: a key costs 256 bytes and itself.
-constexpr uint64_t kMostGrowthPerByte = 257;
 
 // What the request adds to the database, in bytes; 0 for one that cannot be read, which is refused later.
-uint64_t GrowthOf(RequestField field, std::string_view request) {
-  if (field == RequestField::kLeaseGrant) return kLeaseBytes;
-  if (field == RequestField::kPut) {
-    storage::PutArgs put;
-    return ReadPut(request, &put) ? CostOf(put) : 0;
-  }
-  if (field == RequestField::kTxn) {
-    etcdserverpb::TxnRequest txn;
-    return ParseTxn(request, &txn) ? CostOf(txn) : 0;
-  }
-  return 0;
+uint64_t GrowthOf(const RequestView& request) {
+  if (request.put() != nullptr) return CostOf(*request.put());
+  if (request.txn() != nullptr) return CostOf(*request.txn());
+  return request.field() == RequestField::kLeaseGrant ? kLeaseBytes : 0;
 }
 
 std::optional<std::string_view> TokenOf(const net::CallContext& call) {
@@ -127,9 +117,9 @@ const AuthStore& Gate::auth() const {
   return node_.auth();
 }
 
-Error Gate::CheckBeforeLog(const Caller& caller, RequestField field, std::string_view request) const {
+Error Gate::CheckBeforeLog(const Caller& caller, const RequestView& request) const {
   if (!node_.auth().enabled()) return Error::kOk;
-  switch (field) {
+  switch (request.field()) {
     case RequestField::kLeaseGrant:
     case RequestField::kLeaseRevoke:
       return CheckUser(caller);
@@ -137,8 +127,9 @@ Error Gate::CheckBeforeLog(const Caller& caller, RequestField field, std::string
       return CheckAdmin(caller);
     case RequestField::kAlarm: {
       etcdserverpb::AlarmRequest alarm;
-      const bool reads = alarm.ParseFromArray(request.data(), static_cast<int>(request.size())) &&
-                         alarm.action() == etcdserverpb::AlarmRequest::GET;
+      const bool reads =
+          alarm.ParseFromArray(request.bytes().data(), static_cast<int>(request.bytes().size())) &&
+          alarm.action() == etcdserverpb::AlarmRequest::GET;
       return reads ? CheckUser(caller) : CheckAdmin(caller);
     }
     default:
@@ -146,21 +137,19 @@ Error Gate::CheckBeforeLog(const Caller& caller, RequestField field, std::string
   }
 }
 
-// Nearly every request passes without being decoded.
-bool Gate::HasRoomFor(RequestField field, std::string_view request) const {
-  if (!node_.space().WouldExceed(kMostGrowthPerByte * (request.size() + 1))) return true;
-  const uint64_t growth = GrowthOf(field, request);
+bool Gate::HasRoomFor(const RequestView& request) const {
+  const uint64_t growth = GrowthOf(request);
   return growth == 0 || !node_.space().WouldExceed(growth);
 }
 
-void Gate::Propose(const Caller& caller, RequestField field, std::string_view request, ApplyCallback done) {
+void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done) {
   Error refused = Error::kOk;
-  if (!HasRoomFor(field, request)) {
+  if (!HasRoomFor(request)) {
     node_.space().RaiseAlarm();
     refused = Error::kNoSpace;
   } else {
-    refused = CheckBeforeLog(caller, field, request);
-    if (refused == Error::kOk) refused = node_.limits().Admit(caller, field, request, &done);
+    refused = CheckBeforeLog(caller, request);
+    if (refused == Error::kOk) refused = node_.limits().Admit(caller, request, &done);
   }
   if (refused != Error::kOk) {
     ApplyOutcome outcome;
@@ -168,7 +157,7 @@ void Gate::Propose(const Caller& caller, RequestField field, std::string_view re
     outcome.revision = node_.store().current_revision();
     return done(std::move(outcome));
   }
-  node_.replica().Propose(field, request, caller, std::move(done));
+  node_.replica().Propose(request, caller, std::move(done));
 }
 
 void Gate::LinearizableRead(absl::AnyInvocable<void(Error)> done) {

@@ -17,6 +17,7 @@
 #include <atomic>
 #include <cstdint>
 #include <string_view>
+#include <utility>
 
 #include "absl/functional/any_invocable.h"
 #include "base/clock.h"
@@ -29,7 +30,7 @@
 #include "server/gate/lease_gate.h"
 #include "server/gate/maintenance_gate.h"
 #include "server/requests/apply_outcome.h"
-#include "server/requests/wire_codec.h"
+#include "server/requests/request_view.h"
 
 namespace kvd::base {
 class Executor;
@@ -102,7 +103,10 @@ class Gate {
   // then: this member may be behind, and not know yet that the caller has the permission. Errors:
   // kNoSpace, kRequestTooLarge, kTooManyRequests, kStopped, the kTimeout family, the errors of
   // WriteLimits::Admit, and every error of a permission check or of applying the entry.
-  void Propose(const Caller& caller, RequestField field, std::string_view request, ApplyCallback done);
+  void Propose(const Caller& caller, const RequestView& request, ApplyCallback done);
+  void Propose(const Caller& caller, RequestField field, std::string_view request, ApplyCallback done) {
+    Propose(caller, RequestView::FromClient(field, request), std::move(done));
+  }
   // Calls `done` when this member has applied everything that the cluster had committed at the time of the
   // call. A read of the store after that is linearizable. Errors: the kTimeout family, kStopped.
   void LinearizableRead(absl::AnyInvocable<void(Error)> done);
@@ -136,8 +140,8 @@ class Gate {
 
  private:
   Error CheckLearner(Learner learner) const;
-  Error CheckBeforeLog(const Caller& caller, RequestField field, std::string_view request) const;
-  bool HasRoomFor(RequestField field, std::string_view request) const;
+  Error CheckBeforeLog(const Caller& caller, const RequestView& request) const;
+  bool HasRoomFor(const RequestView& request) const;
 
   Node& node_;
   const GateOptions options_;

@@ -6,7 +6,6 @@
 
 #include "base/key_interval.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.pb.h"
 #include "server/node/node.h"
 #include "server/replica/permission.h"
 #include "storage/store.h"
@@ -67,15 +66,14 @@ ErrorOr<std::unique_ptr<storage::RangeCursor>> KeyGate::OpenRange(const Caller& 
   return cursor;
 }
 
-Error KeyGate::ReadTxn(const Caller& caller, const etcdserverpb::TxnRequest& txn,
-                       storage::OpResult* result) const {
+Error KeyGate::ReadTxn(const Caller& caller, const storage::TxnArgs& txn, storage::OpResult* result) const {
   if (Error refused = CheckTxn(caller, txn); refused != Error::kOk) return refused;
   node_.store().ReadTxn(txn, result);
   return result->ok() ? CheckUnchanged(node_.auth(), caller) : ToError(result->error);
 }
 
 ErrorOr<std::unique_ptr<storage::AnswerCursor>> KeyGate::OpenTxn(
-    const Caller& caller, std::shared_ptr<const etcdserverpb::TxnRequest> txn) const {
+    const Caller& caller, std::shared_ptr<const storage::TxnArgs> txn) const {
   Error error = CheckTxn(caller, *txn);
   if (error != Error::kOk) return error;
   std::unique_ptr<storage::AnswerCursor> cursor = node_.store().OpenTxn(std::move(txn));
@@ -94,7 +92,7 @@ ErrorOr<bool> KeyGate::VisitSpace(
   return node_.store().VisitSpace(base::KeyInterval::FromRequest(key, range_end), resume, visit);
 }
 
-Error KeyGate::CheckTxn(const Caller& caller, const etcdserverpb::TxnRequest& txn) const {
+Error KeyGate::CheckTxn(const Caller& caller, const storage::TxnArgs& txn) const {
   return CheckTxnPermission(node_.auth(), node_.lessor(), caller, txn);
 }
 
@@ -106,11 +104,11 @@ storage::RangeCost KeyGate::EstimateRange(const storage::RangeArgs& args) const 
   return node_.store().EstimateRange(args);
 }
 
-storage::RangeCost KeyGate::EstimateTxn(const etcdserverpb::TxnRequest& txn) const {
+storage::RangeCost KeyGate::EstimateTxn(const storage::TxnArgs& txn) const {
   return node_.store().EstimateTxn(txn);
 }
 
-storage::RangeCost KeyGate::EstimateApply(const etcdserverpb::TxnRequest& txn) const {
+storage::RangeCost KeyGate::EstimateApply(const storage::TxnArgs& txn) const {
   return node_.store().EstimateApply(txn);
 }
 

@@ -16,10 +16,8 @@
 #include "server/errors/error.h"
 #include "server/watch/watch_stream.h"
 #include "storage/requests.h"
+#include "storage/txn_args.h"
 
-namespace etcdserverpb {
-class TxnRequest;
-}
 namespace kvd::storage {
 struct KeySpace;
 class RangeCursor;
@@ -43,9 +41,9 @@ class KeyGate {
   ErrorOr<std::unique_ptr<storage::RangeCursor>> OpenRange(const Caller& caller,
                                                            const storage::RangeArgs& args) const;
   // REQUIRES: the transaction holds ranges only.
-  Error ReadTxn(const Caller& caller, const etcdserverpb::TxnRequest& txn, storage::OpResult* result) const;
-  ErrorOr<std::unique_ptr<storage::AnswerCursor>> OpenTxn(
-      const Caller& caller, std::shared_ptr<const etcdserverpb::TxnRequest> txn) const;
+  Error ReadTxn(const Caller& caller, const storage::TxnArgs& txn, storage::OpResult* result) const;
+  ErrorOr<std::unique_ptr<storage::AnswerCursor>> OpenTxn(const Caller& caller,
+                                                          std::shared_ptr<const storage::TxnArgs> txn) const;
 
   // The room that the keys with a prefix take, some hundred keys at a time: see storage::Store::VisitSpace.
   // REQUIRES: `visit` does not use the gate.
@@ -54,14 +52,14 @@ class KeyGate {
       absl::FunctionRef<void(std::string_view key, const storage::KeySpace& space)> visit) const;
 
   // Whether the caller has the permission for every operation of the transaction.
-  Error CheckTxn(const Caller& caller, const etcdserverpb::TxnRequest& txn) const;
+  Error CheckTxn(const Caller& caller, const storage::TxnArgs& txn) const;
 
   // --- What a request would cost, in O(log n) (storage/store.h). ---
 
   storage::RangeCost EstimateRange(const storage::RangeArgs& args) const;
   size_t RecordBytes(std::string_view key) const;
-  storage::RangeCost EstimateTxn(const etcdserverpb::TxnRequest& txn) const;
-  storage::RangeCost EstimateApply(const etcdserverpb::TxnRequest& txn) const;
+  storage::RangeCost EstimateTxn(const storage::TxnArgs& txn) const;
+  storage::RangeCost EstimateApply(const storage::TxnArgs& txn) const;
 
   // A connection's thread makes reads of no more keys and bytes: to use another thread would cost more.
   // kShortReadBytes fits two records of the largest size that is allowed by default.

@@ -21,6 +21,12 @@ using etcdserverpb::WatchResponse;
 // More than any recipe needs.
 constexpr int64_t kMostOperations = 128;
 
+struct EncodedTxn {
+  explicit EncodedTxn(std::string request) : bytes(std::move(request)) {}
+  const std::string bytes;
+  const RequestView view = RequestView::FromClient(RequestField::kTxn, bytes);
+};
+
 ResponseHeader ToMessage(const ResponseHeaderFields& fields) {
   ResponseHeader header;
   header.set_cluster_id(fields.cluster_id);
@@ -49,17 +55,20 @@ ResponseHeader LocalClient::Header(int64_t revision) const {
 
 // Ends a request that the KV service would refuse, and returns true. For example, an empty key must not get
 // into the store: earlier versions cannot use a snapshot with one.
-bool LocalClient::Refuse(const TxnRequest& request, TxnCallback& done) {
-  const Error error = CheckTxn(request, kMostOperations);
+bool LocalClient::Refuse(const RequestView& request, TxnCallback& done) {
+  const Error error =
+      request.txn() == nullptr ? Error::kTooManyOps : CheckTxn(*request.txn(), kMostOperations);
   if (error == Error::kOk) return false;
   executor_.Post([done = std::move(done), error]() mutable { done(error, {}); });
   return true;
 }
 
 void LocalClient::Txn(const TxnRequest& request, TxnCallback done) {
-  if (Refuse(request, done)) return;
+  const std::string bytes = request.SerializeAsString();
+  const RequestView view = RequestView::FromClient(RequestField::kTxn, bytes);
+  if (Refuse(view, done)) return;
   gate_.Propose(
-      caller_(), RequestField::kTxn, request.SerializeAsString(),
+      caller_(), view,
       [&gate = gate_, &executor = executor_, done = std::move(done)](ApplyOutcome&& outcome) mutable {
         // To read such a body takes long, also if it is short: it may have the first of many keys.
         base::Executor& reader = outcome.late_body == nullptr ? executor : gate.lists();
@@ -73,15 +82,16 @@ void LocalClient::Txn(const TxnRequest& request, TxnCallback done) {
 }
 
 void LocalClient::ReadTxn(const TxnRequest& request, TxnCallback done) {
-  if (Refuse(request, done)) return;
-  gate_.LinearizableRead([&gate = gate_, &executor = executor_, caller = caller_,
-                          request = TxnRequest(request), done = std::move(done)](Error error) mutable {
-    const bool is_long = error == Error::kOk && KeyGate::IsLong(gate.keys().EstimateTxn(request));
+  auto encoded = std::make_unique<const EncodedTxn>(request.SerializeAsString());
+  if (Refuse(encoded->view, done)) return;
+  gate_.LinearizableRead([&gate = gate_, &executor = executor_, caller = caller_, txn = std::move(encoded),
+                          done = std::move(done)](Error error) mutable {
+    const bool is_long = error == Error::kOk && KeyGate::IsLong(gate.keys().EstimateTxn(*txn->view.txn()));
     base::Executor& reader = is_long ? gate.lists() : executor;
-    reader.Post([&gate, &executor, caller = std::move(caller), request = std::move(request),
-                 done = std::move(done), error]() mutable {
+    reader.Post([&gate, &executor, caller = std::move(caller), txn = std::move(txn), done = std::move(done),
+                 error]() mutable {
       storage::OpResult result;
-      if (error == Error::kOk) error = gate.keys().ReadTxn(caller(), request, &result);
+      if (error == Error::kOk) error = gate.keys().ReadTxn(caller(), *txn->view.txn(), &result);
       TxnResponse response;
       if (error == Error::kOk) response.ParseFromString(result.body);
       *response.mutable_header() =

@@ -14,6 +14,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "server/auth/auth_store.h"
 #include "server/errors/error.h"
+#include "server/requests/request_view.h"
 #include "server/watch/watch_stream.h"
 
 namespace kvd::server {
@@ -50,7 +51,7 @@ class LocalClient {
   etcdserverpb::ResponseHeader Header(int64_t revision) const;
 
  private:
-  bool Refuse(const etcdserverpb::TxnRequest& request, TxnCallback& done);
+  bool Refuse(const RequestView& request, TxnCallback& done);
 
   Gate& gate_;
   base::Executor& executor_;

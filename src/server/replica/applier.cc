@@ -28,7 +28,6 @@
 #include "server/requests/kv_requests.h"
 #include "server/requests/log_entry.h"
 #include "server/requests/parse_request.h"
-#include "server/requests/txn_codec.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -50,15 +49,6 @@ constexpr base::Nanos kSlowReportInterval = std::chrono::seconds(1);
 
 std::string DurationText(base::Nanos time) {
   return absl::FormatDuration(absl::Nanoseconds(time.count()));
-}
-
-bool TxnPuts(const etcdserverpb::TxnRequest& txn) {
-  auto puts = [](const auto& ops) {
-    return std::any_of(ops.begin(), ops.end(), [](const etcdserverpb::RequestOp& op) {
-      return op.has_request_put() || (op.has_request_txn() && TxnPuts(op.request_txn()));
-    });
-  };
-  return puts(txn.success()) || puts(txn.failure());
 }
 
 // Whether the entry can change users or roles.
@@ -321,7 +311,7 @@ void Applier::ApplyEntry(const raft::Entry& entry, Batch& batch) {
     ApplyAuthenticate(request.request, entry.index, request.id, batch);
   } else {
     const int64_t before = batch.apply().revision();
-    ApplyRequest(static_cast<uint32_t>(request.field), request.request, request.caller, request.id, batch);
+    ApplyRequest(RequestView::FromLog(request.field, request.request), request.caller, request.id, batch);
     const int64_t revision = batch.apply().revision();
     if (revision != before && !request.caller.user.empty() && hooks_.on_user_write) {
       hooks_.on_user_write(request.caller.user, revision);
@@ -335,18 +325,20 @@ void Applier::ApplyEntry(const raft::Entry& entry, Batch& batch) {
   batch.CountEntry(request.field, entry);
 }
 
-void Applier::ApplyRequest(uint32_t field, std::string_view body, const Caller& caller, uint64_t id,
-                           Batch& batch) {
-  if (Error error = CheckPermission(parts_.auth, parts_.lessor, caller, field, body); error != Error::kOk) {
+void Applier::ApplyRequest(const RequestView& request, const Caller& caller, uint64_t id, Batch& batch) {
+  if (Error error = CheckPermission(parts_.auth, parts_.lessor, caller, request); error != Error::kOk) {
     return batch.Answer(id, error);
   }
-  switch (static_cast<RequestField>(field)) {
+  if (request.result() != Decoded::kOk) return batch.Answer(id, Error::kInternal);
+  const auto field = static_cast<uint32_t>(request.field());
+  const std::string_view body = request.bytes();
+  switch (request.field()) {
     case RequestField::kPut:
-      return ApplyPut(body, id, batch);
+      return ApplyPut(*request.put(), id, batch);
     case RequestField::kDeleteRange:
-      return ApplyDelete(body, id, batch);
+      return ApplyDelete(*request.delete_range(), id, batch);
     case RequestField::kTxn:
-      return ApplyTxn(body, id, batch);
+      return ApplyTxn(*request.txn(), id, batch);
     case RequestField::kCompaction:
       return ApplyCompaction(body, id, batch);
     case RequestField::kLeaseGrant:
@@ -379,32 +371,26 @@ bool Applier::InForce(ApplyLevel level) const {
   return number <= parts_.apply_level && parts_.lessor.Exists(LeaseOfApplyLevel(number));
 }
 
-void Applier::ApplyPut(std::string_view body, uint64_t id, Batch& batch) {
+void Applier::ApplyPut(const storage::PutArgs& put, uint64_t id, Batch& batch) {
   if (batch.corrupt()) return batch.Answer(id, Error::kCorrupt);
   if (batch.no_space()) return batch.Answer(id, Error::kNoSpace);
-  storage::PutArgs put;
-  ReadPut(body, &put, WireTypes::kAny);
   bool ours = IsOurs(id);
   OpResult result = batch.apply().Put(put, ours ? ApplyBatch::Answer::kFull : ApplyBatch::Answer::kNone);
   if (!ours) return batch.NoteError(result.error);
   batch.Answer(id, std::move(result));
 }
 
-void Applier::ApplyDelete(std::string_view body, uint64_t id, Batch& batch) {
+void Applier::ApplyDelete(const storage::DeleteRangeArgs& args, uint64_t id, Batch& batch) {
   if (batch.corrupt()) return batch.Answer(id, Error::kCorrupt);
-  storage::DeleteRangeArgs args;
-  ReadDeleteRange(body, &args, WireTypes::kAny);
   bool ours = IsOurs(id);
   OpResult result =
       batch.apply().DeleteRange(args, ours ? ApplyBatch::Answer::kFull : ApplyBatch::Answer::kNone);
   if (ours) batch.Answer(id, std::move(result));
 }
 
-void Applier::ApplyTxn(std::string_view body, uint64_t id, Batch& batch) {
-  etcdserverpb::TxnRequest txn;
-  if (!ParseTxn(body, &txn)) return batch.Answer(id, Error::kInternal);
+void Applier::ApplyTxn(const storage::TxnArgs& txn, uint64_t id, Batch& batch) {
   if (batch.corrupt()) return batch.Answer(id, Error::kCorrupt);
-  if (batch.no_space() && TxnPuts(txn)) return batch.Answer(id, Error::kNoSpace);
+  if (batch.no_space() && HasPut(txn)) return batch.Answer(id, Error::kNoSpace);
   bool ours = IsOurs(id);
   OpResult result = batch.apply().Txn(txn, ours ? ApplyBatch::Answer::kFull : ApplyBatch::Answer::kNone);
   if (!ours) return batch.NoteError(result.error);
@@ -514,7 +500,8 @@ void Applier::ApplyAuth(uint32_t field, std::string_view body, uint64_t id, Batc
   if (!answer.ok() && answer.error() == Error::kInternal) {
     // It could not be parsed: see parse_request.h.
     std::string buffer;
-    if (auto known = CanonicalRequest(static_cast<RequestField>(field), body, &buffer)) {
+    if (auto known =
+            CanonicalRequest(RequestView::FromLog(static_cast<RequestField>(field), body), &buffer)) {
       answer = parts_.auth.Apply(field, *known, tables, limit_names);
     }
   }

@@ -30,6 +30,7 @@
 #include "server/replica/proposal_table.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_durations.h"
+#include "server/requests/request_view.h"
 
 namespace kvd::storage {
 class Store;
@@ -125,11 +126,11 @@ class Applier final : public CommitSink {
   // False if it stopped at a change of the membership. FinishConfChange continues after it.
   bool ApplyEntries(std::deque<raft::Entry>& entries) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
   void ApplyEntry(const raft::Entry& entry, Batch& batch);
-  void ApplyRequest(uint32_t field, std::string_view body, const Caller& caller, uint64_t id, Batch& batch);
+  void ApplyRequest(const RequestView& request, const Caller& caller, uint64_t id, Batch& batch);
   void ApplyAuthenticate(std::string_view body, raft::Index index, uint64_t id, Batch& batch);
-  void ApplyPut(std::string_view body, uint64_t id, Batch& batch);
-  void ApplyDelete(std::string_view body, uint64_t id, Batch& batch);
-  void ApplyTxn(std::string_view body, uint64_t id, Batch& batch);
+  void ApplyPut(const storage::PutArgs& put, uint64_t id, Batch& batch);
+  void ApplyDelete(const storage::DeleteRangeArgs& args, uint64_t id, Batch& batch);
+  void ApplyTxn(const storage::TxnArgs& txn, uint64_t id, Batch& batch);
   void ApplyCompaction(std::string_view body, uint64_t id, Batch& batch);
   void ApplyLeaseGrant(std::string_view body, uint64_t id, Batch& batch);
   void ApplyLeaseRevoke(std::string_view body, uint64_t id, Batch& batch);

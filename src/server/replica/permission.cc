@@ -9,8 +9,6 @@
 #include "server/lease/lessor.h"
 #include "server/requests/kv_requests.h"
 #include "server/requests/parse_request.h"
-#include "server/requests/txn_codec.h"
-#include "storage/request_messages.h"
 
 namespace kvd::server {
 namespace {
@@ -42,17 +40,17 @@ class Check {
     }
     return error;
   }
-  Error Range(const pb::RangeRequest& range) const {
-    return auth_.CheckKeys(caller_, Access::kRead, range.key(), range.range_end());
+  Error Read(std::string_view key, std::string_view range_end) const {
+    return auth_.CheckKeys(caller_, Access::kRead, key, range_end);
   }
   // Checks both branches, since the permission must not depend on the comparison.
-  Error Txn(const pb::TxnRequest& txn) {
-    for (const pb::Compare& compare : txn.compare()) {
-      Error error = auth_.CheckKeys(caller_, Access::kRead, compare.key(), compare.range_end());
+  Error Txn(const storage::TxnArgs& txn) {
+    for (const storage::CompareArgs& compare : txn.compares) {
+      Error error = Read(compare.key, compare.range_end);
       if (error != Error::kOk) return error;
     }
-    for (const auto* branch : {&txn.success(), &txn.failure()}) {
-      for (const pb::RequestOp& op : *branch) {
+    for (const auto* branch : {&txn.success, &txn.failure}) {
+      for (const storage::TxnOp& op : *branch) {
         if (Error error = Operation(op); error != Error::kOk) return error;
       }
     }
@@ -67,20 +65,11 @@ class Check {
   }
 
  private:
-  Error Operation(const pb::RequestOp& op) {
-    switch (op.request_case()) {
-      case pb::RequestOp::kRequestRange:
-        return Range(op.request_range());
-      case pb::RequestOp::kRequestPut:
-        return Put(storage::ToArgs(op.request_put()));
-      case pb::RequestOp::kRequestDeleteRange:
-        return Delete(storage::ToArgs(op.request_delete_range()));
-      case pb::RequestOp::kRequestTxn:
-        return Txn(op.request_txn());
-      case pb::RequestOp::REQUEST_NOT_SET:
-        break;
-    }
-    return Error::kOk;
+  Error Operation(const storage::TxnOp& op) {
+    if (const storage::RangeArgs* range = op.range()) return Read(range->key, range->range_end);
+    if (op.put() != nullptr) return Put(*op.put());
+    if (op.delete_range() != nullptr) return Delete(*op.delete_range());
+    return op.txn() != nullptr ? Txn(*op.txn()) : Error::kOk;
   }
 
   const AuthStore& auth_;
@@ -112,33 +101,28 @@ Error CheckLeaseKeys(const AuthStore& auth, const Lessor& lessor, const Caller& 
 }
 
 Error CheckTxnPermission(const AuthStore& auth, const Lessor& lessor, const Caller& caller,
-                         const pb::TxnRequest& txn) {
+                         const storage::TxnArgs& txn) {
   if (!auth.enabled()) return Error::kOk;
   if (caller.refused != Error::kOk) return caller.refused;  // a transaction may have no operation to check
   return Check(auth, lessor, caller).Txn(txn);
 }
 
-Error CheckPermission(const AuthStore& auth, const Lessor& lessor, const Caller& caller, uint32_t field,
-                      std::string_view request) {
+Error CheckPermission(const AuthStore& auth, const Lessor& lessor, const Caller& caller,
+                      const RequestView& view) {
   if (!auth.enabled()) return Error::kOk;
+  if (view.result() != Decoded::kOk) return Error::kInternal;
   Check check(auth, lessor, caller);
-  switch (field) {
-    case Field::kPutFieldNumber: {
-      storage::PutArgs put;
-      ReadPut(request, &put, WireTypes::kAny);
-      return check.Put(put);
-    }
-    case Field::kDeleteRangeFieldNumber: {
-      storage::DeleteRangeArgs args;
-      ReadDeleteRange(request, &args, WireTypes::kAny);
-      return check.Delete(args);
-    }
+  const std::string_view request = view.bytes();
+  switch (static_cast<uint32_t>(view.field())) {
+    case Field::kPutFieldNumber:
+      return check.Put(*view.put());
+    case Field::kDeleteRangeFieldNumber:
+      return check.Delete(*view.delete_range());
     case Field::kRangeFieldNumber:
-      return Judged<pb::RangeRequest>(request, [&](const auto& r) { return check.Range(r); });
-    case Field::kTxnFieldNumber: {
-      pb::TxnRequest txn;
-      return ParseTxn(request, &txn) ? check.Txn(txn) : Error::kInternal;
-    }
+      return Judged<pb::RangeRequest>(request,
+                                      [&](const auto& r) { return check.Read(r.key(), r.range_end()); });
+    case Field::kTxnFieldNumber:
+      return check.Txn(*view.txn());
     case Field::kLeaseRevokeFieldNumber:
       return Judged<pb::LeaseRevokeRequest>(request, [&](const auto& r) { return check.LeaseKeys(r.id()); });
     case Field::kAuthUserGetFieldNumber:  // a user may read its own entry

@@ -6,14 +6,10 @@
 #pragma once
 
 #include <cstdint>
-#include <string_view>
 
 #include "server/auth/auth_store.h"
 #include "server/errors/error.h"
-
-namespace etcdserverpb {
-class TxnRequest;
-}
+#include "server/requests/request_view.h"
 
 namespace kvd::server {
 
@@ -21,16 +17,15 @@ class Lessor;
 
 // Whether the caller has the permission for every operation and comparison of a transaction. Errors: as below.
 Error CheckTxnPermission(const AuthStore& auth, const Lessor& lessor, const Caller& caller,
-                         const etcdserverpb::TxnRequest& txn);
+                         const storage::TxnArgs& txn);
 
 // Whether the caller has the permission for every key that is attached to the lease.
 Error CheckLeaseKeys(const AuthStore& auth, const Lessor& lessor, const Caller& caller,
                      AuthStore::Access access, int64_t lease);
 
-// `field` is the request's field in InternalRaftRequest, and `request` the encoded message. kOk while
-// authentication is off, and for requests that need no permission. Errors: kUserEmpty, kUserNotFound,
+// kOk while authentication is off, and for requests that need no permission. Errors: kUserEmpty, kUserNotFound,
 // kPermissionDenied, kAuthOldRevision; kInternal for a request that cannot be read.
-Error CheckPermission(const AuthStore& auth, const Lessor& lessor, const Caller& caller, uint32_t field,
-                      std::string_view request);
+Error CheckPermission(const AuthStore& auth, const Lessor& lessor, const Caller& caller,
+                      const RequestView& view);
 
 }  // namespace kvd::server

@@ -90,17 +90,16 @@ void Replica::Stop() {
 
 // --- Requests. ---
 
-void Replica::Propose(RequestField field, std::string_view request, const Caller& caller,
-                      ApplyCallback done) {
+void Replica::Propose(const RequestView& request, const Caller& caller, ApplyCallback done) {
   if (driver_.commit() > applier_.applied_index() + kMaxApplyGap ||
       driver_.pending_bytes() > options_.max_pending_bytes || KVD_BUGGIFY("node/refuse early")) {
     KVD_PROBE("node/too many requests");
     return done(Refused(Error::kTooManyRequests));
   }
   std::string buffer;
-  const std::optional<std::string_view> canonical = CanonicalRequest(field, request, &buffer);
+  const std::optional<std::string_view> canonical = CanonicalRequest(request, &buffer);
   if (!canonical) return done(Refused(Error::kInternal));
-  Submit(field, *canonical, caller, std::nullopt, std::move(done));
+  Submit(request.field(), *canonical, caller, std::nullopt, std::move(done));
 }
 
 // While authentication is enabled, members of etcd accept changes of keys from a user only, so the member's

@@ -35,6 +35,7 @@
 #include "server/replica/state_machine.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_id.h"
+#include "server/requests/request_view.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {
@@ -96,9 +97,9 @@ class Replica {
   // --- Requests. Errors besides those of applying one: kStopped and the kTimeout family. ---
 
   uint64_t NextId() { return ids_.Next(); }
-  // Proposes an encoded request of a client. Errors: kRequestTooLarge; kTooManyRequests while the state
+  // Proposes a request of a client. Errors: kRequestTooLarge; kTooManyRequests while the state
   // machine or the log is too far behind.
-  void Propose(RequestField field, std::string_view request, const Caller& caller, ApplyCallback done);
+  void Propose(const RequestView& request, const Caller& caller, ApplyCallback done);
   // Proposes a request of this member itself. It is accepted however far the state machine is behind, since
   // such requests may be what helps. For `only_in` see RaftDriver::Propose.
   void ProposeOwn(RequestField field, std::string_view request, std::optional<raft::Term> only_in,

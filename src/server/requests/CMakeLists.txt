@@ -3,8 +3,10 @@ kvd_part(server requests
     canonical_request.cc
     kv_requests.cc
     log_entry.cc
+    methods.cc
     parse_request.cc
     request_durations.cc
+    request_view.cc
     txn_codec.cc
     wire_codec.cc
   DEPS kvd_base kvd_server_auth kvd_server_errors kvd_storage absl::any_invocable absl::function_ref

@@ -10,14 +10,13 @@
 #include <string>
 #include <string_view>
 
-#include "server/requests/wire_codec.h"
+#include "server/requests/request_view.h"
 
 namespace kvd::server {
 
-// Returns `request` itself, or a new encoding that `*buffer` holds, without fields that this version does not
+// Returns request.bytes(), or a new encoding that `*buffer` holds, without fields that this version does not
 // know. Nothing if the bytes are no request of this field. Puts and deletions must have passed
 // ReadPut and ReadDeleteRange (server/requests/kv_requests.h), which leave nothing to correct.
-std::optional<std::string_view> CanonicalRequest(RequestField field, std::string_view request,
-                                                 std::string* buffer);
+std::optional<std::string_view> CanonicalRequest(const RequestView& request, std::string* buffer);
 
 }  // namespace kvd::server

@@ -6,17 +6,15 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "base/key_interval_set.h"
-#include "etcdserverpb/rpc.pb.h"
 #include "server/lease/lease_record.h"
 #include "server/requests/wire_codec.h"
-#include "storage/request_messages.h"
 
 namespace kvd::server {
 namespace {
 
-using etcdserverpb::RequestOp;
-using etcdserverpb::TxnRequest;
-using Ops = google::protobuf::RepeatedPtrField<RequestOp>;
+using storage::TxnArgs;
+using storage::TxnOp;
+using storage::TxnOps;
 
 constexpr uint64_t kKeyOverhead = 256;
 
@@ -77,40 +75,29 @@ bool ReadRangeNumber(const FieldReader& f, RangeCall* out) {
   return f.field() > 13 || IsVarint(f);
 }
 
-Error CheckLimits(const TxnRequest& txn, int64_t max_ops);
+Error CheckLimits(const TxnArgs& txn, int64_t max_ops);
 
-Error CheckOps(const Ops& ops, int64_t max_ops) {
-  for (const RequestOp& op : ops) {
+Error CheckOps(const TxnOps& ops, int64_t max_ops) {
+  for (const TxnOp& op : ops) {
     Error error = Error::kKeyNotFound;  // etcd's answer if no operation is set
-    switch (op.request_case()) {
-      case RequestOp::kRequestRange:
-        error = CheckRange(storage::ToArgs(op.request_range()));
-        break;
-      case RequestOp::kRequestPut:
-        error = CheckPut(storage::ToArgs(op.request_put()));
-        break;
-      case RequestOp::kRequestDeleteRange:
-        error = CheckDeleteRange(storage::ToArgs(op.request_delete_range()));
-        break;
-      case RequestOp::kRequestTxn:
-        error = CheckLimits(op.request_txn(), max_ops);
-        break;
-      case RequestOp::REQUEST_NOT_SET:
-        break;
-    }
+    if (op.range() != nullptr) error = CheckRange(*op.range());
+    if (op.put() != nullptr) error = CheckPut(*op.put());
+    if (op.delete_range() != nullptr) error = CheckDeleteRange(*op.delete_range());
+    if (op.txn() != nullptr) error = CheckLimits(*op.txn(), max_ops);
     if (error != Error::kOk) return error;
   }
   return Error::kOk;
 }
 
-Error CheckLimits(const TxnRequest& txn, int64_t max_ops) {
-  int64_t ops = std::max({txn.compare_size(), txn.success_size(), txn.failure_size()});
+Error CheckLimits(const TxnArgs& txn, int64_t max_ops) {
+  const auto ops =
+      static_cast<int64_t>(std::max({txn.compares.size(), txn.success.size(), txn.failure.size()}));
   if (ops > max_ops) return Error::kTooManyOps;
-  for (const etcdserverpb::Compare& compare : txn.compare()) {
-    if (compare.key().empty()) return Error::kEmptyKey;
+  for (const storage::CompareArgs& compare : txn.compares) {
+    if (compare.key.empty()) return Error::kEmptyKey;
   }
-  Error error = CheckOps(txn.success(), max_ops - ops);
-  return error != Error::kOk ? error : CheckOps(txn.failure(), max_ops - ops);
+  Error error = CheckOps(txn.success, max_ops - ops);
+  return error != Error::kOk ? error : CheckOps(txn.failure, max_ops - ops);
 }
 
 // The keys that a branch writes, nested transactions included.
@@ -120,20 +107,20 @@ struct Writes {
 };
 
 // False if a run of the branch could put a key twice, or put and delete it.
-bool CollectWrites(const Ops& ops, Writes* out) {
-  for (const RequestOp& op : ops) {
-    if (!op.has_request_delete_range()) continue;
-    const auto& del = op.request_delete_range();
+bool CollectWrites(const TxnOps& ops, Writes* out) {
+  for (const TxnOp& op : ops) {
+    if (op.delete_range() == nullptr) continue;
+    const auto& del = *op.delete_range();
     // As with etcd, whose check takes the open end "\0" for a key, such an interval conflicts with nothing.
-    if (del.range_end() == std::string_view("\0", 1)) continue;
-    out->deletes.Add(base::KeyInterval::FromRequest(del.key(), del.range_end()));
+    if (del.range_end == std::string_view("\0", 1)) continue;
+    out->deletes.Add(base::KeyInterval::FromRequest(del.key, del.range_end));
   }
-  for (const RequestOp& op : ops) {
-    if (!op.has_request_txn()) continue;
+  for (const TxnOp& op : ops) {
+    if (op.txn() == nullptr) continue;
     Writes success;
     Writes failure;
-    if (!CollectWrites(op.request_txn().success(), &success)) return false;
-    if (!CollectWrites(op.request_txn().failure(), &failure)) return false;
+    if (!CollectWrites(op.txn()->success, &success)) return false;
+    if (!CollectWrites(op.txn()->failure, &failure)) return false;
     for (std::string_view key : success.puts) {
       if (out->deletes.Contains(key) || !out->puts.insert(key).second) return false;
     }
@@ -144,29 +131,27 @@ bool CollectWrites(const Ops& ops, Writes* out) {
     }
     for (Writes* branch : {&success, &failure}) out->deletes.Add(std::move(branch->deletes));
   }
-  for (const RequestOp& op : ops) {
-    if (!op.has_request_put()) continue;
-    std::string_view key = op.request_put().key();
+  for (const TxnOp& op : ops) {
+    if (op.put() == nullptr) continue;
+    std::string_view key = op.put()->key;
     if (out->deletes.Contains(key) || !out->puts.insert(key).second) return false;
   }
   return true;
 }
 
-bool OnlyRanges(const Ops& ops) {
-  return std::all_of(ops.begin(), ops.end(), [](const RequestOp& op) { return op.has_request_range(); });
+bool OnlyRanges(const TxnOps& ops) {
+  return std::all_of(ops.begin(), ops.end(), [](const TxnOp& op) { return op.range() != nullptr; });
 }
 
-bool OnlySerializable(const Ops& ops) {
-  return std::all_of(ops.begin(), ops.end(), [](const RequestOp& op) {
-    return op.has_request_range() && op.request_range().serializable();
-  });
+bool OnlySerializable(const TxnOps& ops) {
+  return std::all_of(ops.begin(), ops.end(), [](const TxnOp& op) { return op.serializable; });
 }
 
-uint64_t CostOfOps(const Ops& ops) {
+uint64_t CostOfOps(const TxnOps& ops) {
   uint64_t cost = 0;
-  for (const RequestOp& op : ops) {
-    if (op.has_request_put()) cost += server::CostOf(storage::ToArgs(op.request_put()));
-    if (op.has_request_txn()) cost += server::CostOf(op.request_txn());
+  for (const TxnOp& op : ops) {
+    if (op.put() != nullptr) cost += server::CostOf(*op.put());
+    if (op.txn() != nullptr) cost += server::CostOf(*op.txn());
   }
   return cost;
 }
@@ -258,27 +243,35 @@ Error CheckDeleteRange(const storage::DeleteRangeArgs& args) {
   return args.key.empty() ? Error::kEmptyKey : Error::kOk;
 }
 
-Error CheckTxn(const TxnRequest& txn, int64_t max_ops) {
+Error CheckTxn(const TxnArgs& txn, int64_t max_ops) {
   if (Error error = CheckLimits(txn, max_ops); error != Error::kOk) return error;
-  for (const Ops* branch : {&txn.success(), &txn.failure()}) {
+  for (const TxnOps* branch : {&txn.success, &txn.failure}) {
     Writes writes;
     if (!CollectWrites(*branch, &writes)) return Error::kDuplicateKey;
   }
   return Error::kOk;
 }
 
-bool IsReadOnly(const TxnRequest& txn) {
-  return OnlyRanges(txn.success()) && OnlyRanges(txn.failure());
+bool IsReadOnly(const TxnArgs& txn) {
+  return OnlyRanges(txn.success) && OnlyRanges(txn.failure);
 }
-bool IsSerializable(const TxnRequest& txn) {
-  return OnlySerializable(txn.success()) && OnlySerializable(txn.failure());
+bool IsSerializable(const TxnArgs& txn) {
+  return OnlySerializable(txn.success) && OnlySerializable(txn.failure);
+}
+
+bool HasPut(const TxnArgs& txn) {
+  const auto puts = [](const TxnOp& op) {
+    return op.put() != nullptr || (op.txn() != nullptr && HasPut(*op.txn()));
+  };
+  return std::any_of(txn.success.begin(), txn.success.end(), puts) ||
+         std::any_of(txn.failure.begin(), txn.failure.end(), puts);
 }
 
 uint64_t CostOf(const storage::PutArgs& put) {
   return kKeyOverhead + put.key.size() + put.value.size();
 }
-uint64_t CostOf(const TxnRequest& txn) {
-  return std::max(CostOfOps(txn.success()), CostOfOps(txn.failure()));
+uint64_t CostOf(const TxnArgs& txn) {
+  return std::max(CostOfOps(txn.success), CostOfOps(txn.failure));
 }
 
 }  // namespace kvd::server

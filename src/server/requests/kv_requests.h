@@ -9,12 +9,7 @@
 #include <string_view>
 
 #include "server/errors/error.h"
-#include "storage/requests.h"
-
-namespace etcdserverpb {
-class RangeRequest;
-class TxnRequest;
-}  // namespace etcdserverpb
+#include "storage/txn_args.h"
 
 namespace kvd::server {
 
@@ -45,16 +40,19 @@ std::string_view RefusedAsStream(const storage::RangeArgs& args);
 Error CheckPut(const storage::PutArgs& args);
 Error CheckDeleteRange(const storage::DeleteRangeArgs& args);
 // Checks the number of operations, empty keys, unset operations, and keys that a branch would write twice.
-Error CheckTxn(const etcdserverpb::TxnRequest& txn, int64_t max_ops);
+Error CheckTxn(const storage::TxnArgs& txn, int64_t max_ops);
 
 // Whether the transaction holds only ranges, so that it is answered without the log. False if it holds a
 // nested transaction.
-bool IsReadOnly(const etcdserverpb::TxnRequest& txn);
+bool IsReadOnly(const storage::TxnArgs& txn);
 // Whether all its ranges are serializable.
-bool IsSerializable(const etcdserverpb::TxnRequest& txn);
+bool IsSerializable(const storage::TxnArgs& txn);
+
+// Whether it has a put, at any depth.
+bool HasPut(const storage::TxnArgs& txn);
 
 // The bytes that the request adds to the database, for the quota (ETCD: server/etcdserver/quota.go).
 uint64_t CostOf(const storage::PutArgs& put);
-uint64_t CostOf(const etcdserverpb::TxnRequest& txn);
+uint64_t CostOf(const storage::TxnArgs& txn);
 
 }  // namespace kvd::server

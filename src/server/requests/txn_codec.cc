@@ -1,66 +1,252 @@
 #include "server/requests/txn_codec.h"
 
-#include <algorithm>
+#include <optional>
+#include <utility>
+#include <variant>
+#include <vector>
 
+#include "base/check.h"
 #include "etcdserverpb/rpc.pb.h"
+#include "server/requests/kv_requests.h"
 #include "server/requests/parse_request.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {
 namespace {
 
-// Fields of TxnRequest (compare, success, failure) and RequestOp (request_txn).
-constexpr uint32_t kComparisons = 1;
-constexpr uint32_t kSuccess = 2;
-constexpr uint32_t kFailure = 3;
-constexpr uint32_t kNested = 4;
+using etcdserverpb::Compare;
+using etcdserverpb::RequestOp;
+using etcdserverpb::TxnRequest;
+using storage::CompareTarget;
+
 // Each transaction adds two levels of messages, and the innermost operations add two more.
 constexpr int kMaxMessages = static_cast<int>(2 * kMaxTxnDepth + 4);
+// A field takes no fewer bytes.
+constexpr size_t kLeastFieldBytes = 2;
+
+// The declared fields of a message, as bits. Field 64 has bit 0, since there is no field 0.
+struct Shape {
+  uint64_t numbers;
+  uint64_t strings;  // and messages
+};
+constexpr uint64_t Bit(uint32_t field) {
+  return uint64_t{1} << (field % 64);
+}
+constexpr uint64_t Bits(uint32_t first, uint32_t last) {
+  return Bit(last + 1) - Bit(first);
+}
+constexpr Shape kTxnShape{0, Bits(1, 3)};
+constexpr Shape kOperationShape{0, Bits(1, 4)};
+constexpr Shape kCompareShape{Bits(1, 2) | Bits(4, 6) | Bit(8), Bit(3) | Bit(7) | Bit(64)};
+constexpr Shape kRangeShape{Bits(3, 13), Bits(1, 2)};
+constexpr Shape kPutShape{Bits(3, 6), Bits(1, 2)};
+constexpr Shape kDeleteShape{Bit(3), Bits(1, 2)};
+
+// Calls `take` with each field until it returns false. True if it has taken all, and the message is plain.
+template <typename Take>
+bool ReadPlain(std::string_view message, const Shape& shape, Take take) {
+  size_t shortest = 0;
+  FieldReader field(message);
+  while (field.Next()) {
+    const uint64_t declared = field.type() == WireType::kVarint   ? shape.numbers
+                              : field.type() == WireType::kLength ? shape.strings
+                                                                  : 0;
+    if (field.field() > 64 || (declared & Bit(field.field())) == 0 || !take(field)) return false;
+    // Of a field with a length, varint() is the length.
+    shortest += base::VarintSize(uint64_t{field.field()} << 3) + base::VarintSize(field.varint()) +
+                field.bytes().size();
+  }
+  return field.ok() && shortest == message.size();
+}
+
+bool IsPlain(std::string_view message, const Shape& shape) {
+  return ReadPlain(message, shape, [](const FieldReader&) { return true; });
+}
+
+// The field of a Compare that has the operand for this target; 0: none.
+uint32_t OperandOf(CompareTarget target) {
+  switch (target) {
+    case CompareTarget::kVersion:
+      return Compare::kVersionFieldNumber;
+    case CompareTarget::kCreate:
+      return Compare::kCreateRevisionFieldNumber;
+    case CompareTarget::kMod:
+      return Compare::kModRevisionFieldNumber;
+    case CompareTarget::kValue:
+      return Compare::kValueFieldNumber;
+    case CompareTarget::kLease:
+      return Compare::kLeaseFieldNumber;
+  }
+  return 0;
+}
+
+bool ReadCompare(std::string_view message, storage::CompareArgs* out) {
+  std::optional<FieldReader> operand;  // the operands are a oneof, of which the last one counts
+  const bool plain = ReadPlain(message, kCompareShape, [&](const FieldReader& field) {
+    switch (field.field()) {
+      case Compare::kResultFieldNumber:
+        out->result = static_cast<storage::CompareResult>(static_cast<int32_t>(field.varint()));
+        break;
+      case Compare::kTargetFieldNumber:
+        out->target = static_cast<CompareTarget>(static_cast<int32_t>(field.varint()));
+        break;
+      case Compare::kKeyFieldNumber:
+        out->key = field.bytes();
+        break;
+      case Compare::kRangeEndFieldNumber:
+        out->range_end = field.bytes();
+        break;
+      default:
+        operand = field;
+    }
+    return true;
+  });
+  if (!operand || operand->field() != OperandOf(out->target)) return plain;
+  if (out->target == CompareTarget::kValue) {
+    out->value = operand->bytes();
+  } else {
+    out->number = static_cast<int64_t>(operand->varint());
+  }
+  return plain;
+}
+
+class PlainDecoder {
+ public:
+  // Bytes with more than `plain_depth` levels do not count as plain.
+  PlainDecoder(const TxnLimits& limits, int64_t plain_depth) : limits_(limits), plain_depth_(plain_depth) {}
+
+  // kMalformed if the bytes are not plain.
+  Decoded Decode(std::string_view bytes, storage::TxnArgs* out) {
+    return ReadTxn(bytes, 1, out) ? Decoded::kOk : failure_;
+  }
+
+ private:
+  bool Fail(Decoded why) {
+    failure_ = why;
+    return false;
+  }
+
+  // Null if the list must not grow.
+  template <typename Element>
+  Element* AddTo(std::vector<Element>& list) {
+    if (static_cast<int64_t>(list.size()) >= limits_.list) {
+      failure_ = Decoded::kTooManyOps;
+    } else if (++total_ > limits_.total) {
+      failure_ = Decoded::kLong;
+    } else {
+      return &list.emplace_back();
+    }
+    return nullptr;
+  }
+
+  bool ReadTxn(std::string_view message, int64_t depth, storage::TxnArgs* out) {
+    if (depth > limits_.depth) return Fail(Decoded::kTooManyOps);
+    return depth <= plain_depth_ && ReadPlain(message, kTxnShape, [&](const FieldReader& field) {
+             if (field.field() == TxnRequest::kCompareFieldNumber) {
+               storage::CompareArgs* const compare = AddTo(out->compares);
+               return compare != nullptr && ReadCompare(field.bytes(), compare);
+             }
+             storage::TxnOp* const op =
+                 AddTo(field.field() == TxnRequest::kSuccessFieldNumber ? out->success : out->failure);
+             return op != nullptr && ReadOperation(field.bytes(), depth, op);
+           });
+  }
+
+  bool ReadOperation(std::string_view message, int64_t depth, storage::TxnOp* out) {
+    return ReadPlain(message, kOperationShape, [&](const FieldReader& field) {
+      return std::holds_alternative<std::monostate>(out->request) && ReadRequest(field, depth, out);
+    });
+  }
+
+  bool ReadRequest(const FieldReader& field, int64_t depth, storage::TxnOp* out) {
+    const std::string_view bytes = field.bytes();
+    switch (field.field()) {
+      case RequestOp::kRequestRangeFieldNumber: {
+        RangeCall range;
+        if (!IsPlain(bytes, kRangeShape) || !ReadRange(bytes, &range)) return false;
+        out->request = range.args;
+        out->serializable = range.serializable;
+        return true;
+      }
+      case RequestOp::kRequestPutFieldNumber:
+        return IsPlain(bytes, kPutShape) && ReadPut(bytes, &out->request.emplace<storage::PutArgs>());
+      case RequestOp::kRequestDeleteRangeFieldNumber:
+        return IsPlain(bytes, kDeleteShape) &&
+               ReadDeleteRange(bytes, &out->request.emplace<storage::DeleteRangeArgs>());
+      default: {
+        auto nested = std::make_unique<storage::TxnArgs>();
+        storage::TxnArgs* const txn = nested.get();
+        out->request = std::move(nested);
+        return ReadTxn(bytes, depth + 1, txn);
+      }
+    }
+  }
+
+  const TxnLimits limits_;
+  const int64_t plain_depth_;
+  int64_t total_ = 0;
+  Decoded failure_ = Decoded::kMalformed;
+};
+
+// Bounds the work of protobuf's parser, which depends on the number of fields and hardly on the size of values.
+class FieldBudget {
+ public:
+  explicit FieldBudget(int64_t fields) : left_(fields) {}
+  bool Covers(std::string_view txn) { return MostFields(txn) <= left_ || Spend(txn, Kind::kTxn, 1); }
+
+ private:
+  enum class Kind { kTxn, kOperation, kFlat };
+
+  static int64_t MostFields(std::string_view message) {
+    return static_cast<int64_t>(message.size() / kLeastFieldBytes);
+  }
+
+  static std::optional<Kind> KindOf(Kind outer, const FieldReader& field) {
+    if (outer == Kind::kFlat || field.type() != WireType::kLength) return std::nullopt;
+    if (outer == Kind::kTxn) {
+      if (field.field() > TxnRequest::kFailureFieldNumber) return std::nullopt;
+      return field.field() == TxnRequest::kCompareFieldNumber ? Kind::kFlat : Kind::kOperation;
+    }
+    if (field.field() > RequestOp::kRequestTxnFieldNumber) return std::nullopt;
+    return field.field() == RequestOp::kRequestTxnFieldNumber ? Kind::kTxn : Kind::kFlat;
+  }
+
+  bool Spend(std::string_view message, Kind kind, int level) {
+    FieldReader field(message);
+    while (level <= kMaxMessages && field.Next()) {
+      const std::optional<Kind> inner = KindOf(kind, field);
+      if (--left_ < 0 || (inner && !Spend(field.bytes(), *inner, level + 1))) return false;
+    }
+    if (level > kMaxMessages || !field.ok()) left_ -= MostFields(message);
+    return left_ >= 0;
+  }
+
+  int64_t left_;
+};
 
 }  // namespace
 
-bool ParseTxn(std::string_view bytes, etcdserverpb::TxnRequest* out) {
+DecodedTxn DecodeTxn(std::string_view bytes, const TxnLimits& limits) {
+  DecodedTxn txn;
+  txn.result = PlainDecoder(limits, kMaxTxnDepth).Decode(bytes, &txn.args);
+  if (txn.result != Decoded::kMalformed) return txn;
+  // A later field may replace what has been read.
+  txn.args = {};
+  if (!FieldBudget(limits.total).Covers(bytes)) {
+    txn.result = Decoded::kLong;
+    return txn;
+  }
+  TxnRequest parsed;
+  if (!ParseTxn(bytes, &parsed)) return txn;
+  parsed.DiscardUnknownFields();
+  txn.plain = std::make_unique<std::string>(parsed.SerializeAsString());
+  txn.result = PlainDecoder(limits, kMaxMessages).Decode(*txn.plain, &txn.args);
+  KVD_CHECK(txn.result != Decoded::kMalformed, "protobuf writes plain bytes");
+  return txn;
+}
+
+bool ParseTxn(std::string_view bytes, TxnRequest* out) {
   return ParseRequest(bytes, out, kMaxMessages);
-}
-
-bool IsNestedDeeper(std::string_view txn, int64_t limit) {
-  limit = std::min(limit, kMaxTxnDepth);
-  if (limit <= 0) return true;
-  FieldReader fields(txn);
-  while (fields.Next()) {
-    if ((fields.field() != kSuccess && fields.field() != kFailure) || fields.type() != WireType::kLength)
-      continue;
-    FieldReader op(fields.bytes());
-    while (op.Next()) {
-      if (op.field() != kNested || op.type() != WireType::kLength) continue;
-      if (IsNestedDeeper(op.bytes(), limit - 1)) return true;
-    }
-  }
-  return false;
-}
-
-TxnLength LengthOf(std::string_view txn) {
-  TxnLength length;
-  int64_t lists[kFailure + 1] = {};
-  FieldReader fields(txn);
-  while (fields.Next()) {
-    if (fields.field() < kComparisons || fields.field() > kFailure || fields.type() != WireType::kLength)
-      continue;
-    ++lists[fields.field()];
-    if (fields.field() == kComparisons) continue;
-    FieldReader op(fields.bytes());
-    while (op.Next()) {
-      if (op.field() != kNested || op.type() != WireType::kLength) continue;
-      const TxnLength nested = LengthOf(op.bytes());
-      length.total += nested.total;
-      length.longest_list = std::max(length.longest_list, nested.longest_list);
-    }
-  }
-  for (const int64_t list : lists) {
-    length.total += list;
-    length.longest_list = std::max(length.longest_list, list);
-  }
-  return length;
 }
 
 }  // namespace kvd::server

@@ -1,11 +1,18 @@
-// Parsing of transactions. They may be nested deeper than protobuf's default limit allows, up to a limit that
-// keeps recursive functions from exhausting the stack.
+// The decoder of transactions. It does not copy keys and values.
+//
+// It reads *plain* bytes itself: only declared fields with their declared types, one request in each operation, and
+// the shortest form of each number. Every decoder reads these alike. Protobuf parses all other bytes, and
+// encodes them again. So protobuf's rules decide what an unusual log entry does, in every version of kvd.
 //
 // Thread-safety: pure functions.
 #pragma once
 
 #include <cstdint>
+#include <memory>
+#include <string>
 #include <string_view>
+
+#include "storage/txn_args.h"
 
 namespace etcdserverpb {
 class TxnRequest;
@@ -13,20 +20,37 @@ class TxnRequest;
 
 namespace kvd::server {
 
-// The most levels of nested transactions, the outermost included. Members refuse a deeper one.
+// The most levels of nested transactions, the outermost included. Members refuse a deeper one, so that recursive
+// functions do not exhaust the stack.
 inline constexpr int64_t kMaxTxnDepth = 400;
+// So many comparisons and operations are decoded in about a millisecond.
+inline constexpr int64_t kMostOpsAtOnce = 10'000;
 
-// False for bytes that are no transaction, or one that is nested deeper than kMaxTxnDepth.
-bool ParseTxn(std::string_view bytes, etcdserverpb::TxnRequest* out);
-// Whether the transaction is nested deeper than `limit` or kMaxTxnDepth. Does not read the other fields.
-bool IsNestedDeeper(std::string_view txn, int64_t limit);
-
-// How many operations and comparisons an encoded transaction has. Does not read them.
-struct TxnLength {
-  int64_t total = 0;         // with those of nested transactions
-  int64_t longest_list = 0;  // comparisons, or operations in one branch, of one transaction
+struct TxnLimits {
+  int64_t depth = INT64_MAX;
+  int64_t list = INT64_MAX;   // comparisons, or operations in one branch, of one transaction
+  int64_t total = INT64_MAX;  // of both, with those of nested transactions
 };
-// REQUIRES: the transaction is not nested deeper than kMaxTxnDepth.
-TxnLength LengthOf(std::string_view txn);
+// For a client's request on a connection's thread.
+inline constexpr TxnLimits kShortTxn{.depth = kMaxTxnDepth, .total = kMostOpsAtOnce};
+
+enum class Decoded {
+  kOk,
+  kMalformed,
+  kTooManyOps,  // beyond TxnLimits::depth or list
+  kLong,        // it may be beyond TxnLimits::total
+};
+
+struct DecodedTxn {
+  Decoded result = Decoded::kOk;
+  storage::TxnArgs args;  // unless the result is kOk, at most a beginning of the transaction
+  // The plain form that `args` points into. Null if the given bytes are plain.
+  std::unique_ptr<std::string> plain;
+};
+// The bytes must outlive the result.
+DecodedTxn DecodeTxn(std::string_view bytes, const TxnLimits& limits = {});
+
+// Protobuf's parser. False for bytes that are no transaction, or one that is nested well beyond kMaxTxnDepth.
+bool ParseTxn(std::string_view bytes, etcdserverpb::TxnRequest* out);
 
 }  // namespace kvd::server

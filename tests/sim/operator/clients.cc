@@ -66,7 +66,8 @@ Clients::Request Clients::Put(Machine& machine) {
     fleet_.ledger().OnAcknowledged(history, write);
     Show(machine, history, outcome.revision, Writes().set(write));
   };
-  machine.node()->replica().Propose(server::RequestField::kPut, request, server::Caller{}, std::move(done));
+  machine.node()->replica().Propose(server::RequestView::FromClient(server::RequestField::kPut, request),
+                                    server::Caller{}, std::move(done));
   return progress;
 }
 

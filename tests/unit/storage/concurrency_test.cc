@@ -13,6 +13,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "storage/store.h"
 #include "storage_test_util.h"
+#include "support/request_messages.h"
 
 namespace kvd::storage {
 namespace {
@@ -148,7 +149,7 @@ void ReadBesideTransactions(EngineKind kind, size_t list_cache_bytes) {
       pb::TxnRequest txn;
       set(txn, from);
       set(txn, to);
-      EXPECT_TRUE(batch.Txn(txn, ApplyBatch::Answer::kNone).ok());
+      EXPECT_TRUE(batch.Txn(ToArgs(txn), ApplyBatch::Answer::kNone).ok());
     }
     if (random.Chance(0.02))
       batch.Compact(store->current_revision() - static_cast<int64_t>(random.Below(50)));

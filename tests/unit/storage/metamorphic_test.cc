@@ -16,6 +16,7 @@
 #include "model_store.h"
 #include "storage/store.h"
 #include "storage_test_util.h"
+#include "support/request_messages.h"
 #include "support/sim_executor.h"
 
 namespace kvd::storage {
@@ -170,21 +171,6 @@ class Requests {
   std::vector<pb::DeleteRangeRequest> deleted_;
 };
 
-RangeArgs ToArgs(const pb::RangeRequest& r) {
-  return {.key = r.key(),
-          .range_end = r.range_end(),
-          .limit = r.limit(),
-          .revision = r.revision(),
-          .sort_order = static_cast<SortOrder>(r.sort_order()),
-          .sort_target = static_cast<SortTarget>(r.sort_target()),
-          .keys_only = r.keys_only(),
-          .count_only = r.count_only(),
-          .min_mod_revision = r.min_mod_revision(),
-          .max_mod_revision = r.max_mod_revision(),
-          .min_create_revision = r.min_create_revision(),
-          .max_create_revision = r.max_create_revision()};
-}
-
 class Attachments final : public LeaseBinder {
  public:
   bool Exists(int64_t lease) override { return lease <= ModelStore::kLeases; }
@@ -281,7 +267,7 @@ class Metamorphic : public ::testing::TestWithParam<std::tuple<EngineKind, uint6
         pb::TxnResponse want;
         StoreError error = model_.Txn(r, &want);
         return [=, this, revision = model_.revision()](ApplyBatch& batch, bool check) {
-          OpResult got = batch.Txn(r, check ? ApplyBatch::Answer::kFull : ApplyBatch::Answer::kNone);
+          OpResult got = batch.Txn(ToArgs(r), check ? ApplyBatch::Answer::kFull : ApplyBatch::Answer::kNone);
           EXPECT_EQ(got.error, error) << r.ShortDebugString();
           EXPECT_EQ(got.revision, revision);
           if (got.late_body != nullptr) {
@@ -361,14 +347,14 @@ class Metamorphic : public ::testing::TestWithParam<std::tuple<EngineKind, uint6
     pb::TxnResponse txn_want;
     error = model_.Txn(txn, &txn_want);
     OpResult txn_got;
-    store_->ReadTxn(txn, &txn_got);
+    store_->ReadTxn(ToArgs(txn), &txn_got);
     ASSERT_EQ(txn_got.error, error) << txn.ShortDebugString();
     ASSERT_EQ(txn_got.body, txn_want.SerializeAsString()) << txn.ShortDebugString();
     auto nested = [](const auto& ops) {
       return std::any_of(ops.begin(), ops.end(), [](const auto& op) { return op.has_request_txn(); });
     };
     if (nested(txn.success()) || nested(txn.failure())) return;
-    std::unique_ptr<AnswerCursor> answer = store_->OpenTxn(std::make_shared<pb::TxnRequest>(txn));
+    std::unique_ptr<AnswerCursor> answer = store_->OpenTxn(ToSharedArgs(txn));
     ASSERT_EQ(answer->header_revision(), model_.revision());
     StoreError refused = StoreError::kNone;
     while (!answer->Prepare(&refused)) {

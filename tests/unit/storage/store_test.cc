@@ -19,6 +19,7 @@
 #include "storage/engine.h"
 #include "storage/stored_record.h"
 #include "storage_test_util.h"
+#include "support/request_messages.h"
 #include "support/sim_executor.h"
 
 namespace kvd::storage {
@@ -93,7 +94,7 @@ class StoreTest : public ::testing::TestWithParam<size_t> {
   }
   OpResult Txn(const pb::TxnRequest& request, std::string* shown = nullptr) {
     ApplyBatch batch = store_->BeginApply();
-    OpResult result = batch.Txn(request);
+    OpResult result = batch.Txn(ToArgs(request));
     Commit(batch);
     pb::TxnResponse response;
     EXPECT_TRUE(response.ParseFromString(result.body));
@@ -300,8 +301,8 @@ TEST_P(StoreTest, EstimateRange_SortedByValue_CountsWhatIsHeldInMemory) {
   range->set_key("k");
   range->set_range_end("l");
   range->set_sort_target(pb::RangeRequest::VALUE);
-  EXPECT_EQ(store_->EstimateApply(t).bytes, 0);
-  EXPECT_GT(store_->EstimateApply(t).held_bytes, 1'000'000);
+  EXPECT_EQ(store_->EstimateApply(ToArgs(t)).bytes, 0);
+  EXPECT_GT(store_->EstimateApply(ToArgs(t)).held_bytes, 1'000'000);
 }
 
 // The writer deletes them in slices.
@@ -431,7 +432,7 @@ TEST_P(StoreTest, Txn_CompareOfAMissingKey) {
     pb::TxnRequest t;
     AddCompare(t, "missing", target, result);
     OpResult out;
-    store_->ReadTxn(t, &out);
+    store_->ReadTxn(ToArgs(t), &out);
     return out.succeeded;
   };
   EXPECT_TRUE(holds(pb::Compare::VERSION, pb::Compare::EQUAL));
@@ -477,7 +478,7 @@ TEST_P(StoreTest, Txn_LongRangesBesideWrites_AreReadLater) {
   t.add_success()->mutable_request_put()->set_key("d");
   all(t.add_success());
   ApplyBatch batch = store_->BeginApply();
-  OpResult result = batch.Txn(t);
+  OpResult result = batch.Txn(ToArgs(t));
   batch.DeleteRange({.key = "a", .range_end = "z"});
   batch.Compact(6);
   Commit(batch);
@@ -523,32 +524,32 @@ TEST_P(StoreTest, EstimateApply_CountsOnlyReadsOnTheApplyThread) {
   all(t);
   t.add_success()->mutable_request_put()->set_key("x");
   all(t);
-  EXPECT_EQ(store_->EstimateApply(t).bytes, 0);
+  EXPECT_EQ(store_->EstimateApply(ToArgs(t)).bytes, 0);
   t.add_success()->mutable_request_put()->set_key("y");
-  EXPECT_GT(store_->EstimateApply(t).bytes, 3000);
-  EXPECT_LT(store_->EstimateApply(t).bytes, 4000);
+  EXPECT_GT(store_->EstimateApply(ToArgs(t)).bytes, 3000);
+  EXPECT_LT(store_->EstimateApply(ToArgs(t)).bytes, 4000);
   pb::Compare* compare = AddCompare(t, "a", pb::Compare::VALUE, pb::Compare::NOT_EQUAL);
-  EXPECT_LT(store_->EstimateApply(t).bytes, 4000) << "a compare of a single key costs nothing";
+  EXPECT_LT(store_->EstimateApply(ToArgs(t)).bytes, 4000) << "a compare of a single key costs nothing";
   compare->set_range_end("z");
-  EXPECT_GT(store_->EstimateApply(t).bytes, 6000);
+  EXPECT_GT(store_->EstimateApply(ToArgs(t)).bytes, 6000);
   all(*t.add_failure()->mutable_request_txn());
-  EXPECT_LT(store_->EstimateApply(t).bytes, 8000) << "only one branch is taken";
+  EXPECT_LT(store_->EstimateApply(ToArgs(t)).bytes, 8000) << "only one branch is taken";
 }
 
 TEST_P(StoreTest, EstimateApply_CountsSingleKeysThatAreReadOnTheApplyThread) {
   Put("a", std::string(1000, 'v'));
   pb::TxnRequest t;
   t.add_failure()->mutable_request_range()->set_key("a");
-  EXPECT_EQ(store_->EstimateApply(t).bytes, 0);
+  EXPECT_EQ(store_->EstimateApply(ToArgs(t)).bytes, 0);
   pb::TxnRequest* nested = t.add_success()->mutable_request_txn();
   for (int i = 0; i < 3; ++i) nested->add_success()->mutable_request_range()->set_key("a");
-  EXPECT_GT(store_->EstimateApply(t).bytes, 3000);
-  EXPECT_LT(store_->EstimateApply(t).bytes, 4000);
+  EXPECT_GT(store_->EstimateApply(ToArgs(t)).bytes, 3000);
+  EXPECT_LT(store_->EstimateApply(ToArgs(t)).bytes, 4000);
   pb::PutRequest* put = t.add_success()->mutable_request_put();
   put->set_key("a");
-  EXPECT_LT(store_->EstimateApply(t).bytes, 4000);
+  EXPECT_LT(store_->EstimateApply(ToArgs(t)).bytes, 4000);
   put->set_prev_kv(true);
-  EXPECT_GT(store_->EstimateApply(t).bytes, 4000);
+  EXPECT_GT(store_->EstimateApply(ToArgs(t)).bytes, 4000);
 }
 
 TEST_P(StoreTest, EstimateTxn_CountsWhatExistedAtAPastRevision) {
@@ -557,17 +558,17 @@ TEST_P(StoreTest, EstimateTxn_CountsWhatExistedAtAPastRevision) {
   pb::TxnRequest t;
   pb::RangeRequest* range = t.add_success()->mutable_request_range();
   range->set_key("a");
-  EXPECT_EQ(store_->EstimateTxn(t).bytes, 0);
+  EXPECT_EQ(store_->EstimateTxn(ToArgs(t)).bytes, 0);
   range->set_revision(2);
-  EXPECT_GT(store_->EstimateTxn(t).bytes, 1000);
-  EXPECT_LT(store_->EstimateTxn(t).bytes, 1100);
+  EXPECT_GT(store_->EstimateTxn(ToArgs(t)).bytes, 1000);
+  EXPECT_LT(store_->EstimateTxn(ToArgs(t)).bytes, 1100);
   range->set_range_end("z");
-  EXPECT_GT(store_->EstimateTxn(t).bytes, 1000);
+  EXPECT_GT(store_->EstimateTxn(ToArgs(t)).bytes, 1000);
   for (int i = 0; i < 2000; ++i) Put("k" + std::to_string(i), "");
   range->set_revision(store_->current_revision());
-  EXPECT_LT(store_->EstimateTxn(t).bytes, 1 << 20);
+  EXPECT_LT(store_->EstimateTxn(ToArgs(t)).bytes, 1 << 20);
   Put("a", "");
-  EXPECT_GT(store_->EstimateTxn(t).bytes, 1 << 30) << "too many keys to count";
+  EXPECT_GT(store_->EstimateTxn(ToArgs(t)).bytes, 1 << 30) << "too many keys to count";
 }
 
 // The keys may have been deleted since, or after the estimate.

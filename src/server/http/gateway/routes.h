@@ -1,11 +1,11 @@
-// The paths of the JSON gateway and the gRPC methods behind them. They are those of etcd 3.7, which has them in
-// its proto files, and those below /v3/kvd/.
+// The paths of the JSON gateway and the gRPC methods behind them. They come from the table of methods
+// (server/requests/methods.h).
 //
 // Thread-safety: immutable.
 #pragma once
 
-#include <span>
 #include <string_view>
+#include <vector>
 
 namespace google::protobuf {
 class MethodDescriptor;
@@ -18,7 +18,7 @@ struct GatewayRoute {
   std::string_view grpc_method;  // "/package.Service/Method"
 };
 
-std::span<const GatewayRoute> GatewayRoutes();
+std::vector<GatewayRoute> GatewayRoutes();
 
 // The description of a method. REQUIRES: the program contains the messages of its service.
 const google::protobuf::MethodDescriptor& DescriptorOf(const GatewayRoute& route);

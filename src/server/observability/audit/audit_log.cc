@@ -13,8 +13,6 @@
 namespace kvd::server {
 namespace {
 
-using Access = AuditedMethod::Access;
-
 constexpr size_t kQueuedLines = 4096;
 constexpr base::Nanos kWriteInterval = std::chrono::milliseconds(10);
 // How often the log says how many lines were dropped.
@@ -23,7 +21,7 @@ constexpr size_t kFactsBytes = 1000;
 constexpr size_t kNameBytes = 128;
 
 // Recorded without what it is about.
-constexpr AuditedMethod kUnknownMethod = {"", Access::kWrite, {}};
+constexpr ApiMethod kUnknownMethod = {"", "", {}, ApiMethod::Effect::kWrite};
 
 void AppendMember(std::string_view name, std::string_view text, std::string& out) {
   if (text.empty()) return;
@@ -55,7 +53,7 @@ AuditLog::AuditLog(const std::string& path, Requests requests, const Gate& gate,
                    const net::MethodTable& methods, base::Executor& writer)
     : requests_(requests), gate_(gate), writer_(writer), lines_(kQueuedLines), file_(path) {
   for (const net::GrpcMethod* method : methods.List()) {
-    const AuditedMethod* row = FindAuditedMethod(method->name);
+    const ApiMethod* row = FindApiMethod(method->name);
     methods_.emplace(method, row == nullptr ? &kUnknownMethod : row);
   }
 }
@@ -65,12 +63,12 @@ AuditLog::~AuditLog() {
   WriteLines();
 }
 
-const AuditedMethod* AuditLog::Find(const net::GrpcMethod& method) const {
+const ApiMethod* AuditLog::Find(const net::GrpcMethod& method) const {
   const auto it = methods_.find(&method);
-  return it == methods_.end() || it->second->access == Access::kNone ? nullptr : it->second;
+  return it == methods_.end() || it->second->effect == ApiMethod::Effect::kUnrecorded ? nullptr : it->second;
 }
 
-bool AuditLog::IsRecorded(const AuditedMethod& method, std::string_view request) const {
+bool AuditLog::IsRecorded(const ApiMethod& method, std::string_view request) const {
   return requests_ == Requests::kAll || IsWrite(method, request);
 }
 
@@ -94,7 +92,7 @@ void AuditLog::Add(std::string_view event, std::string_view method, std::string_
 // if it disables authentication.
 void AuditLog::OnStart(const net::GrpcMethod& method, const net::CallContext& context,
                        std::string_view request) {
-  const AuditedMethod* audited = Find(method);
+  const ApiMethod* audited = Find(method);
   if (audited == nullptr || !IsRecorded(*audited, request)) return;
   std::string user = gate_.CallerOf(context).user;
   if (method.kind != net::GrpcMethod::Kind::kUnary) {
@@ -108,7 +106,7 @@ void AuditLog::OnStart(const net::GrpcMethod& method, const net::CallContext& co
 }
 
 void AuditLog::OnFinish(const net::FinishedCall& call) {
-  const AuditedMethod* audited = Find(call.method);
+  const ApiMethod* audited = Find(call.method);
   if (audited == nullptr || (!IsRefusal(call.code) && !IsRecorded(*audited, call.request))) return;
   const std::string* note = call.context.note();
   std::string looked_up;

@@ -69,8 +69,8 @@ class AuditLog final : public net::CallObserver {
   AuditLog(const std::string& path, Requests requests, const Gate& gate, const net::MethodTable& methods,
            base::Executor& writer);
 
-  const AuditedMethod* Find(const net::GrpcMethod& method) const;
-  bool IsRecorded(const AuditedMethod& method, std::string_view request) const;
+  const ApiMethod* Find(const net::GrpcMethod& method) const;
+  bool IsRecorded(const ApiMethod& method, std::string_view request) const;
   // Queues a line that `append` completes.
   template <typename F>
   void Add(std::string_view event, std::string_view method, std::string_view user,
@@ -83,7 +83,7 @@ class AuditLog final : public net::CallObserver {
   const Requests requests_;
   const Gate& gate_;
   base::Executor& writer_;
-  absl::flat_hash_map<const net::GrpcMethod*, const AuditedMethod*> methods_;
+  absl::flat_hash_map<const net::GrpcMethod*, const ApiMethod*> methods_;
   base::SlotRing<Line> lines_;
   std::atomic<uint64_t> dropped_{0};
 

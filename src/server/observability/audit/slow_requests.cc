@@ -31,7 +31,7 @@ void SlowRequests::Report(const net::FinishedCall& call) {
     return;
   }
   std::string content = "{";
-  if (const AuditedMethod* method = FindAuditedMethod(call.method.name)) {
+  if (const ApiMethod* method = FindApiMethod(call.method.name)) {
     AppendFacts(*method, call.request, kSlowFactsBytes, content);
   }
   content += "}";

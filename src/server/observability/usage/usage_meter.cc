@@ -11,13 +11,12 @@
 #include "server/gate/gate.h"
 #include "server/observability/audit/request_facts.h"
 #include "server/observability/usage/key_parts.h"
+#include "server/requests/txn_codec.h"
 
 namespace kvd::server {
 namespace {
 
 using base::BytesOf;
-using base::FieldReader;
-using base::WireType;
 
 constexpr base::Nanos kWindow = std::chrono::seconds(5);
 constexpr size_t kClients = 256;
@@ -38,16 +37,14 @@ std::string_view Common(std::string_view a, std::string_view b) {
 }
 
 // The first key in the encoded transaction. Keys in nested transactions do not count.
-std::optional<std::string_view> FirstKey(std::string_view txn) {
-  constexpr uint32_t kCompare = 1, kCompareKey = 3, kNestedTxn = 4;
-  for (FieldReader reader(txn); reader.Next();) {
-    if (reader.type() != WireType::kLength) continue;
-    if (reader.field() == kCompare) return BytesOf(reader.bytes(), kCompareKey);
-    // An operation holds a request, whose first field is the key.
-    for (FieldReader operation(reader.bytes()); operation.Next();) {
-      if (operation.type() == WireType::kLength && operation.field() != kNestedTxn) {
-        return BytesOf(operation.bytes(), 1);
-      }
+std::optional<std::string> FirstKey(std::string_view request) {
+  const DecodedTxn decoded = DecodeTxn(request, kShortTxn);
+  if (!decoded.args.compares.empty()) return std::string(decoded.args.compares.front().key);
+  for (const bool success : {true, false}) {
+    for (const storage::TxnOp& op : decoded.args.branch(success)) {
+      if (op.range() != nullptr) return std::string(op.range()->key);
+      if (op.put() != nullptr) return std::string(op.put()->key);
+      if (op.delete_range() != nullptr) return std::string(op.delete_range()->key);
     }
   }
   return std::nullopt;
@@ -63,7 +60,7 @@ HeavyHitters Merged(const HeavyHitters& a, const HeavyHitters& b) {
 }
 
 Load LoadOf(const net::FinishedCall& call) {
-  const AuditedMethod* method = FindAuditedMethod(call.method.name);
+  const ApiMethod* method = FindApiMethod(call.method.name);
   const bool writes = method != nullptr && IsWrite(*method, call.request);
   return {writes ? 0.0 : 1.0, writes ? 1.0 : 0.0, static_cast<double>(call.request.size()),
           static_cast<double>(call.response_bytes)};
@@ -76,7 +73,11 @@ std::optional<std::string_view> PrefixOf(std::string_view method, std::string_vi
   constexpr std::string_view kService = "/etcdserverpb.KV/";
   if (!method.starts_with(kService)) return std::nullopt;
   method.remove_prefix(kService.size());
-  if (method == "Txn") return FirstKey(request);
+  if (method == "Txn") {
+    std::optional<std::string> first = FirstKey(request);
+    if (!first) return std::nullopt;
+    return *buffer = *std::move(first);
+  }
   if (method == "Compact") return std::nullopt;
   const std::string_view key = BytesOf(request, 1);
   const std::string_view range_end = method == "Put" ? std::string_view() : BytesOf(request, 2);

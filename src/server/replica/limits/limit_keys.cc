@@ -5,10 +5,7 @@
 #include <cstring>
 
 #include "base/key_interval.h"
-#include "etcdserverpb/rpc.pb.h"
 #include "server/replica/limits/write_limit.h"
-#include "server/requests/kv_requests.h"
-#include "server/requests/txn_codec.h"
 
 namespace kvd::server {
 
@@ -17,18 +14,17 @@ struct LimitKeys::Branch {
   void AddPut(std::string_view key, std::string_view value) {
     if (StoresLimit(key) && ParseLimit(key, value)) puts.push_back(key);
   }
-  // Both branches of a nested transaction may run: all their puts count, and none of their deletions. The gate
-  // has refused transactions that are nested too deeply.
-  void Add(const google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>& operations, bool is_nested) {
-    for (const etcdserverpb::RequestOp& operation : operations) {
-      if (operation.has_request_put()) {
-        AddPut(operation.request_put().key(), operation.request_put().value());
-      } else if (operation.has_request_txn()) {
-        Add(operation.request_txn().success(), true);
-        Add(operation.request_txn().failure(), true);
-      } else if (operation.has_request_delete_range() && !is_nested) {
-        const etcdserverpb::DeleteRangeRequest& range = operation.request_delete_range();
-        deletions.push_back(base::KeyInterval::FromRequest(range.key(), range.range_end()));
+  // Both branches of a nested transaction may run: all their puts count, and none of their deletions.
+  void Add(const storage::TxnOps& operations, bool is_nested) {
+    for (const storage::TxnOp& operation : operations) {
+      if (const storage::PutArgs* put = operation.put()) {
+        AddPut(put->key, put->value);
+      } else if (const storage::TxnArgs* nested = operation.txn()) {
+        Add(nested->success, true);
+        Add(nested->failure, true);
+      } else if (const storage::DeleteRangeArgs* range = operation.delete_range();
+                 range != nullptr && !is_nested) {
+        deletions.push_back(base::KeyInterval::FromRequest(range->key, range->range_end));
       }
     }
   }
@@ -41,15 +37,12 @@ struct LimitKeys::Branch {
   std::vector<base::KeyInterval> deletions;
 };
 
-bool MayPutLimit(RequestField field, std::string_view request) {
-  if (field == RequestField::kPut) {
-    storage::PutArgs put;
-    return ReadPut(request, &put) && StoresLimit(put.key);
-  }
+bool MayPutLimit(const RequestView& request) {
+  if (request.put() != nullptr) return StoresLimit(request.put()->key);
+  const std::string_view bytes = request.bytes();
   constexpr std::string_view kCommon = "/_kvd/";
   static_assert(WriteLimit::kPrefixKeys.starts_with(kCommon) && WriteLimit::kUserKeys.starts_with(kCommon));
-  return !request.empty() &&
-         memmem(request.data(), request.size(), kCommon.data(), kCommon.size()) != nullptr;
+  return !bytes.empty() && memmem(bytes.data(), bytes.size(), kCommon.data(), kCommon.size()) != nullptr;
 }
 
 void LimitKeys::SetStored(const std::string& key, bool stored) {
@@ -62,15 +55,13 @@ void LimitKeys::SetStored(const std::string& key, bool stored) {
 }
 
 std::optional<std::vector<std::string>> LimitKeys::Reserve(
-    RequestField field, std::string_view request, absl::FunctionRef<bool(std::string_view key)> may_write) {
+    const RequestView& request, absl::FunctionRef<bool(std::string_view key)> may_write) {
   std::array<Branch, 2> branches;
-  storage::PutArgs put;
-  etcdserverpb::TxnRequest txn;
-  if (field == RequestField::kPut && ReadPut(request, &put)) {
-    branches[0].AddPut(put.key, put.value);
-  } else if (field == RequestField::kTxn && ParseTxn(request, &txn)) {
-    branches[0].Add(txn.success(), false);
-    branches[1].Add(txn.failure(), false);
+  if (const storage::PutArgs* put = request.put()) {
+    branches[0].AddPut(put->key, put->value);
+  } else if (const storage::TxnArgs* txn = request.txn()) {
+    branches[0].Add(txn->success, false);
+    branches[1].Add(txn->failure, false);
   }
   std::vector<std::string> keys;
   for (const Branch& branch : branches) {

@@ -15,12 +15,12 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"
 #include "base/mutex.h"
-#include "server/requests/wire_codec.h"
+#include "server/requests/request_view.h"
 
 namespace kvd::server {
 
 // False if this put or transaction certainly does not write a limit. It is fast, and does not allocate.
-bool MayPutLimit(RequestField field, std::string_view request);
+bool MayPutLimit(const RequestView& request);
 
 class LimitKeys {
  public:
@@ -30,7 +30,7 @@ class LimitKeys {
   // Reserves places for the limits that a put or a transaction writes, and returns their keys for Release.
   // Returns nothing if they are too many. A request that fails `may_write` for one of them reserves none: it is
   // refused when it is applied.
-  std::optional<std::vector<std::string>> Reserve(RequestField field, std::string_view request,
+  std::optional<std::vector<std::string>> Reserve(const RequestView& request,
                                                   absl::FunctionRef<bool(std::string_view key)> may_write);
   // The request has ended.
   void Release(const std::vector<std::string>& keys);

@@ -9,10 +9,7 @@
 
 #include "base/key_interval.h"
 #include "base/log.h"
-#include "base/protobuf_wire.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "server/requests/kv_requests.h"
-#include "server/requests/txn_codec.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -108,38 +105,20 @@ class WriteLimits::Measure {
   Measure(const Limits& limits, const storage::Store& store, const AuthStore& auth, const Caller& caller)
       : limits_(limits), store_(store), auth_(auth), caller_(caller) {}
 
-  std::vector<Effect> OfPut(std::string_view request) {
+  std::vector<Effect> OfPut(const storage::PutArgs& put) {
     std::vector<Effect> effects(limits_.size());
-    AddPut(request, &effects);
+    AddPut(put, &effects);
     return effects;
   }
-  // The larger branch counts, because the branch that will run is not known yet. The recursion is bounded: the gate has
-  // refused transactions that are nested too deeply.
-  std::vector<Effect> OfTxn(std::string_view txn) {
-    constexpr uint32_t kSuccess = 2, kFailure = 3, kPut = 2, kNestedTxn = 4;
-    std::vector<Effect> success(limits_.size()), failure(limits_.size());
-    for (base::FieldReader reader(txn); reader.Next();) {
-      if (reader.field() != kSuccess && reader.field() != kFailure) continue;
-      std::vector<Effect>& branch = reader.field() == kSuccess ? success : failure;
-      int fields = 0;
-      for (base::FieldReader operation(reader.bytes()); operation.Next();) {
-        is_plain_ = is_plain_ && ++fields == 1;
-        if (operation.field() == kPut) AddPut(operation.bytes(), &branch);
-        if (operation.field() != kNestedTxn) continue;
-        const std::vector<Effect> nested = OfTxn(operation.bytes());
-        for (size_t i = 0; i < nested.size(); ++i) {
-          branch[i].puts += nested[i].puts;
-          branch[i].bytes += nested[i].bytes;
-        }
-      }
+  // The larger branch counts, because the branch that will run is not known yet.
+  std::vector<Effect> OfTxn(const storage::TxnArgs& txn) {
+    std::vector<Effect> larger = OfBranch(txn.success);
+    const std::vector<Effect> failure = OfBranch(txn.failure);
+    for (size_t i = 0; i < larger.size(); ++i) {
+      larger[i] = {std::max(larger[i].puts, failure[i].puts), std::max(larger[i].bytes, failure[i].bytes)};
     }
-    for (size_t i = 0; i < success.size(); ++i) {
-      success[i] = {std::max(success[i].puts, failure[i].puts), std::max(success[i].bytes, failure[i].bytes)};
-    }
-    return success;
+    return larger;
   }
-  // False if an operation came in several parts, which protobuf joins. They were not measured rightly.
-  bool is_plain() const { return is_plain_; }
   // Whether the caller may do all that was measured.
   bool is_permitted() const { return is_permitted_; }
 
@@ -147,9 +126,21 @@ class WriteLimits::Measure {
   // The sizes of so many existing records are looked up. Further puts count as new keys.
   static constexpr int kMostLookups = 1000;
 
-  void AddPut(std::string_view request, std::vector<Effect>* effects) {
-    storage::PutArgs put;
-    if (!ReadPut(request, &put) || StoresLimit(put.key)) return;
+  std::vector<Effect> OfBranch(const storage::TxnOps& operations) {
+    std::vector<Effect> effects(limits_.size());
+    for (const storage::TxnOp& operation : operations) {
+      if (operation.put() != nullptr) AddPut(*operation.put(), &effects);
+      if (operation.txn() == nullptr) continue;
+      const std::vector<Effect> nested = OfTxn(*operation.txn());
+      for (size_t i = 0; i < nested.size(); ++i) {
+        effects[i].puts += nested[i].puts;
+        effects[i].bytes += nested[i].bytes;
+      }
+    }
+    return effects;
+  }
+  void AddPut(const storage::PutArgs& put, std::vector<Effect>* effects) {
+    if (StoresLimit(put.key)) return;
     std::optional<int64_t> growth;
     for (size_t i = 0; i < limits_.size(); ++i) {
       if (!limits_[i]->Covers(caller_.user, put.key)) continue;
@@ -174,7 +165,6 @@ class WriteLimits::Measure {
   const AuthStore& auth_;
   const Caller& caller_;
   int lookups_ = 0;
-  bool is_plain_ = true;
   bool is_permitted_ = true;
 };
 
@@ -232,16 +222,15 @@ void WriteLimits::Publish() {
   has_limits_.store(has_limits, std::memory_order_relaxed);
 }
 
-Error WriteLimits::Admit(const Caller& caller, RequestField field, std::string_view request,
-                         ApplyCallback* done) {
-  if (field != RequestField::kPut && field != RequestField::kTxn) return Error::kOk;
-  if (!MayPutLimit(field, request)) return AdmitWrites(caller, field, request, done);
+Error WriteLimits::Admit(const Caller& caller, const RequestView& request, ApplyCallback* done) {
+  if (request.put() == nullptr && request.txn() == nullptr) return Error::kOk;
+  if (!MayPutLimit(request)) return AdmitWrites(caller, request, done);
   const auto may_write = [&](std::string_view key) {
     return auth_.CheckKeys(caller, AuthStore::Access::kWrite, key, {}) == Error::kOk;
   };
-  std::optional<std::vector<std::string>> reserved = keys_->Reserve(field, request, may_write);
+  std::optional<std::vector<std::string>> reserved = keys_->Reserve(request, may_write);
   if (!reserved) return Error::kTooManyLimits;
-  if (const Error refused = AdmitWrites(caller, field, request, done); refused != Error::kOk) {
+  if (const Error refused = AdmitWrites(caller, request, done); refused != Error::kOk) {
     keys_->Release(*reserved);
     return refused;
   }
@@ -253,17 +242,12 @@ Error WriteLimits::Admit(const Caller& caller, RequestField field, std::string_v
   return Error::kOk;
 }
 
-Error WriteLimits::AdmitWrites(const Caller& caller, RequestField field, std::string_view request,
-                               ApplyCallback* done) {
+Error WriteLimits::AdmitWrites(const Caller& caller, const RequestView& request, ApplyCallback* done) {
   if (!has_limits_.load(std::memory_order_relaxed)) return Error::kOk;
   const std::shared_ptr<const Limits> limits = Current();
   Measure measure(*limits, store_, auth_, caller);
-  std::vector<Effect> effects = field == RequestField::kPut ? measure.OfPut(request) : measure.OfTxn(request);
-  if (!measure.is_plain()) {
-    etcdserverpb::TxnRequest txn;
-    if (!ParseTxn(request, &txn)) return Error::kOk;  // it is refused later
-    effects = measure.OfTxn(txn.SerializeAsString());
-  }
+  const std::vector<Effect> effects =
+      request.put() != nullptr ? measure.OfPut(*request.put()) : measure.OfTxn(*request.txn());
   if (!measure.is_permitted()) return Error::kOk;
 
   std::vector<std::pair<std::shared_ptr<Limit>, Effect>> counted;

@@ -28,7 +28,7 @@
 #include "server/replica/limits/limit_keys.h"
 #include "server/replica/limits/write_limit.h"
 #include "server/requests/apply_outcome.h"
-#include "server/requests/wire_codec.h"
+#include "server/requests/request_view.h"
 #include "storage/event.h"
 
 namespace kvd::storage {
@@ -48,7 +48,7 @@ class WriteLimits final : public storage::StoreObserver {
   // Whether a client's request may be proposed. If so, and if a limit counts it, *done is replaced by a callback that
   // also ends the count. A request that the caller has no permission for does not count: it is refused when it is
   // applied. Errors: kPrefixFull, kTooManyWrites, kUserWritesTooMuch, kTooManyLimits.
-  Error Admit(const Caller& caller, RequestField field, std::string_view request, ApplyCallback* done);
+  Error Admit(const Caller& caller, const RequestView& request, ApplyCallback* done);
 
   // (apply) A request of this user made the changes of `revision`. OnCommit follows for them.
   void OnUserWrite(std::string_view user, int64_t revision);
@@ -62,7 +62,7 @@ class WriteLimits final : public storage::StoreObserver {
   class Measure;
   using Limits = std::vector<std::shared_ptr<Limit>>;
 
-  Error AdmitWrites(const Caller& caller, RequestField field, std::string_view request, ApplyCallback* done);
+  Error AdmitWrites(const Caller& caller, const RequestView& request, ApplyCallback* done);
   // Takes the limit of this key from the store. Publish puts the changes in force.
   void Reload(const std::string& key);
   void Publish();

@@ -108,7 +108,8 @@ TEST_F(KvServiceTest, TxnOfManyOperations_IsNotParsedOnTheConnectionsThread) {
   auto lists = elsewhere.NewExecutor("lists");
   KvService service(gate_, *lists, /*max_txn_ops=*/128, /*max_chunk_bytes=*/1'000'000);
   net::MethodTable methods;
-  service.Register(methods);
+  Handlers handlers(gate_, methods);
+  service.Register(handlers);
   const auto start = [&](const pb::TxnRequest& txn) {
     auto call = support::FakeUnaryCall::New(PathOf("KV/Txn"), txn.SerializeAsString(), *io_, {});
     call->Start(methods);

@@ -15,6 +15,7 @@
 #include "sim_cluster.h"
 #include "storage/store.h"
 #include "support/fake_call.h"
+#include "support/request_messages.h"
 
 namespace kvd::server {
 namespace {
@@ -106,8 +107,8 @@ class AuthenticationOn : public GateTest {
     auto txn = std::make_shared<pb::TxnRequest>();
     txn->add_success()->mutable_request_range()->set_key(key);
     storage::OpResult txn_result;
-    EXPECT_EQ(gate_.keys().ReadTxn(caller, *txn, &txn_result), error);
-    EXPECT_EQ(gate_.keys().OpenTxn(caller, txn).error(), error);
+    EXPECT_EQ(gate_.keys().ReadTxn(caller, storage::ToArgs(*txn), &txn_result), error);
+    EXPECT_EQ(gate_.keys().OpenTxn(caller, storage::ToSharedArgs(*txn)).error(), error);
     return error;
   }
 

@@ -145,8 +145,9 @@ TEST(NodeCluster, WatchFromACompactedRevision_IsRefusedAtEveryMember) {
     etcdserverpb::CompactionRequest compaction;
     compaction.set_revision(revision);
     std::optional<Error> compacted;
-    cluster.node(asked).replica().Propose(RequestField::kCompaction, compaction.SerializeAsString(), Caller{},
-                                          [&](ApplyOutcome&& outcome) { compacted = outcome.error; });
+    cluster.node(asked).replica().Propose(
+        RequestView::FromClient(RequestField::kCompaction, compaction.SerializeAsString()), Caller{},
+        [&](ApplyOutcome&& outcome) { compacted = outcome.error; });
     ASSERT_TRUE(cluster.RunUntil([&] { return compacted.has_value(); }));
     ASSERT_EQ(*compacted, Error::kOk);
     for (size_t other = 0; other < 3; ++other) {

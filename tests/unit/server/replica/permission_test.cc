@@ -57,8 +57,8 @@ class PermissionTest : public ::testing::Test {
     EXPECT_TRUE(auth_.Apply(static_cast<uint32_t>(field), request.SerializeAsString(), tables).ok());
   }
   Error CheckForAnn(const pb::TxnRequest& txn) {
-    return CheckPermission(auth_, lessor_, {"ann", auth_.revision()}, Field::kTxnFieldNumber,
-                           txn.SerializeAsString());
+    return CheckPermission(auth_, lessor_, {"ann", auth_.revision()},
+                           RequestView::FromLog(RequestField::kTxn, txn.SerializeAsString()));
   }
   static void AddPut(pb::TxnRequest* txn, const std::string& key, int64_t lease) {
     pb::PutRequest* put = txn->add_success()->mutable_request_put();
@@ -107,8 +107,8 @@ TEST_F(PermissionTest, PutWithALeaseOfManyKeys_DoesNotLookAtEachOfThem) {
   put.set_key("a");
   put.set_lease(7);
   const auto check = [&] {
-    return CheckPermission(auth_, lessor_, {"ann", auth_.revision()}, Field::kPutFieldNumber,
-                           put.SerializeAsString());
+    return CheckPermission(auth_, lessor_, {"ann", auth_.revision()},
+                           RequestView::FromLog(RequestField::kPut, put.SerializeAsString()));
   };
   const std::clock_t before = std::clock();
   for (int i = 0; i < kPuts; ++i) {

@@ -75,7 +75,7 @@ class ThreadedMember final : public RaftTransport {
     for (int i = 0; i < kAttempts; ++i) {
       std::promise<int64_t> promise;
       std::future<int64_t> revision = promise.get_future();
-      replica_->Propose(RequestField::kPut, put.SerializeAsString(), Caller{},
+      replica_->Propose(RequestView::FromClient(RequestField::kPut, put.SerializeAsString()), Caller{},
                         [promise = std::move(promise)](ApplyOutcome&& outcome) mutable {
                           promise.set_value(outcome.error == Error::kOk ? outcome.revision : 0);
                         });

@@ -9,6 +9,13 @@ namespace {
 
 // A request that a protobuf encoder would write goes into the log unchanged. Any other is encoded again, because
 // decoders of the members differ in how they read it.
+std::optional<std::string> ForLog(RequestField field, std::string_view bytes) {
+  std::string buffer;
+  const RequestView request = RequestView::FromClient(field, bytes);
+  const std::optional<std::string_view> canonical = CanonicalRequest(request, &buffer);
+  return canonical ? std::optional<std::string>(*canonical) : std::nullopt;
+}
+
 TEST(CanonicalRequest, Txn_ThatDecodersReadDifferently_IsEncodedAgain) {
   etcdserverpb::TxnRequest txn;
   auto* compare = txn.add_compare();
@@ -23,9 +30,7 @@ TEST(CanonicalRequest, Txn_ThatDecodersReadDifferently_IsEncodedAgain) {
   nested->add_failure()->mutable_request_range()->set_key("k");
   nested->mutable_failure(0)->mutable_request_range()->set_max_create_revision(7);
   const std::string plain = txn.SerializeAsString();
-  std::string buffer;
-  EXPECT_EQ(CanonicalRequest(RequestField::kTxn, plain, &buffer), plain);
-  EXPECT_TRUE(buffer.empty());
+  EXPECT_EQ(ForLog(RequestField::kTxn, plain), plain);
 
   // The operation's put in two pieces: protobuf merges them, etcd 3.5 takes the second.
   std::string operation;
@@ -35,12 +40,12 @@ TEST(CanonicalRequest, Txn_ThatDecodersReadDifferently_IsEncodedAgain) {
   AppendBytesField(split, 2, operation);
   etcdserverpb::TxnRequest one_put;
   *one_put.add_success() = txn.success(0);
-  EXPECT_EQ(CanonicalRequest(RequestField::kTxn, split, &buffer), one_put.SerializeAsString());
+  EXPECT_EQ(ForLog(RequestField::kTxn, split), one_put.SerializeAsString());
 
   // A number where the key should be, and a field that does not exist.
   std::string odd = plain;
   AppendBytesField(odd, 9, "x");
-  EXPECT_EQ(CanonicalRequest(RequestField::kTxn, odd, &buffer), plain);
+  EXPECT_EQ(ForLog(RequestField::kTxn, odd), plain);
   odd.clear();
   operation.clear();
   std::string put;
@@ -49,8 +54,8 @@ TEST(CanonicalRequest, Txn_ThatDecodersReadDifferently_IsEncodedAgain) {
   AppendBytesField(odd, 2, operation);
   etcdserverpb::TxnRequest empty_put;
   empty_put.add_success()->mutable_request_put();
-  EXPECT_EQ(CanonicalRequest(RequestField::kTxn, odd, &buffer), empty_put.SerializeAsString());
-  EXPECT_EQ(CanonicalRequest(RequestField::kTxn, "\x0a\x05x", &buffer), std::nullopt);
+  EXPECT_EQ(ForLog(RequestField::kTxn, odd), empty_put.SerializeAsString());
+  EXPECT_EQ(ForLog(RequestField::kTxn, "\x0a\x05x"), std::nullopt);
 }
 
 TEST(CanonicalRequest, OtherRequests_KeepTheirKnownFields) {
@@ -58,10 +63,9 @@ TEST(CanonicalRequest, OtherRequests_KeepTheirKnownFields) {
   revoke.set_id(-7);
   std::string odd = revoke.SerializeAsString();
   AppendBytesField(odd, 1, "not a number");
-  std::string buffer;
-  EXPECT_EQ(CanonicalRequest(RequestField::kLeaseRevoke, odd, &buffer), revoke.SerializeAsString());
-  EXPECT_EQ(CanonicalRequest(RequestField::kAuthUserList, "", &buffer), "");
-  EXPECT_EQ(CanonicalRequest(RequestField::kAlarm, "\xff", &buffer), std::nullopt);
+  EXPECT_EQ(ForLog(RequestField::kLeaseRevoke, odd), revoke.SerializeAsString());
+  EXPECT_EQ(ForLog(RequestField::kAuthUserList, ""), "");
+  EXPECT_EQ(ForLog(RequestField::kAlarm, "\xff"), std::nullopt);
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 
 #include "etcdserverpb/rpc.pb.h"
 #include "server/requests/txn_codec.h"
+#include "support/request_messages.h"
 
 namespace kvd::server {
 namespace {
@@ -100,27 +101,27 @@ TEST(KvRequests, Txn_KeysWrittenTwice) {
   TxnRequest twice;
   AddPut(&twice, "a");
   AddPut(&twice, "a");
-  EXPECT_EQ(CheckTxn(twice, 128), Error::kDuplicateKey);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(twice), 128), Error::kDuplicateKey);
 
   TxnRequest deleted;
   AddPut(&deleted, "b");
   AddDelete(&deleted, "a", "c");
-  EXPECT_EQ(CheckTxn(deleted, 128), Error::kDuplicateKey);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(deleted), 128), Error::kDuplicateKey);
 
   TxnRequest deletes;
   AddDelete(&deletes, "a", "c");
   AddDelete(&deletes, "b", "d");
   AddPut(&deletes, "x");
-  EXPECT_EQ(CheckTxn(deletes, 128), Error::kOk);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(deletes), 128), Error::kOk);
 
   // Both branches of a nested transaction may put a key that nobody else does.
   TxnRequest nested;
   auto* inner = nested.add_success()->mutable_request_txn();
   inner->add_success()->mutable_request_put()->set_key("n");
   inner->add_failure()->mutable_request_put()->set_key("n");
-  EXPECT_EQ(CheckTxn(nested, 128), Error::kOk);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(nested), 128), Error::kOk);
   AddPut(&nested, "n");
-  EXPECT_EQ(CheckTxn(nested, 128), Error::kDuplicateKey);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(nested), 128), Error::kDuplicateKey);
 }
 
 // When each put was compared with each delete, this took 10 seconds on a client thread.
@@ -130,26 +131,26 @@ TEST(KvRequests, Txn_ManyDeletesAndPuts_AreCheckedQuickly) {
   for (int i = 0; i < kOps; ++i) AddDelete(&txn, "gone" + std::to_string(i));
   for (int i = 0; i < kOps; ++i) AddPut(&txn, "kept" + std::to_string(i));
   const std::clock_t started = std::clock();
-  EXPECT_EQ(CheckTxn(txn, int64_t{2} * kOps), Error::kOk);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(txn), int64_t{2} * kOps), Error::kOk);
   EXPECT_LT(std::clock() - started, 2 * CLOCKS_PER_SEC);
 }
 
 TEST(KvRequests, Txn_OperationLimits) {
   TxnRequest txn;
   for (int i = 0; i < 3; ++i) AddPut(&txn, "k" + std::to_string(i));
-  EXPECT_EQ(CheckTxn(txn, 3), Error::kOk);
-  EXPECT_EQ(CheckTxn(txn, 2), Error::kTooManyOps);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(txn), 3), Error::kOk);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(txn), 2), Error::kTooManyOps);
   // A nested one has what the outer one left.
   TxnRequest outer;
   *outer.add_success()->mutable_request_txn() = txn;
-  EXPECT_EQ(CheckTxn(outer, 4), Error::kOk);
-  EXPECT_EQ(CheckTxn(outer, 3), Error::kTooManyOps);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(outer), 4), Error::kOk);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(outer), 3), Error::kTooManyOps);
   TxnRequest unset;
   unset.add_success();
-  EXPECT_EQ(CheckTxn(unset, 128), Error::kKeyNotFound);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(unset), 128), Error::kKeyNotFound);
   TxnRequest compare;
   compare.add_compare();
-  EXPECT_EQ(CheckTxn(compare, 128), Error::kEmptyKey);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(compare), 128), Error::kEmptyKey);
 }
 
 TEST(KvRequests, Txn_NestedAsDeepAsItsLimitAllows) {
@@ -161,26 +162,11 @@ TEST(KvRequests, Txn_NestedAsDeepAsItsLimitAllows) {
   };
   TxnRequest read;
   EXPECT_TRUE(ParseTxn(nested(200), &read));
-  EXPECT_EQ(CheckTxn(read, 128), Error::kTooManyOps);
+  EXPECT_EQ(CheckTxn(storage::ToArgs(read), 128), Error::kTooManyOps);
   EXPECT_TRUE(ParseTxn(nested(129), &read));
-  EXPECT_EQ(CheckTxn(read, 128), Error::kOk);
-  EXPECT_FALSE(IsNestedDeeper(nested(129), 129));
-  EXPECT_TRUE(IsNestedDeeper(nested(130), 129));
+  EXPECT_EQ(CheckTxn(storage::ToArgs(read), 128), Error::kOk);
   EXPECT_TRUE(ParseTxn(nested(kMaxTxnDepth), &read));
-  EXPECT_TRUE(IsNestedDeeper(nested(kMaxTxnDepth + 1), 1'000'000));
   EXPECT_FALSE(ParseTxn("\x12\x05garb", &read));
-}
-
-TEST(KvRequests, LengthOfTxn_CountsAllLevels) {
-  TxnRequest txn;
-  for (int i = 0; i < 3; ++i) txn.add_compare();
-  TxnRequest& nested = *txn.add_failure()->mutable_request_txn();
-  for (int i = 0; i < 5; ++i) nested.add_success()->mutable_request_put()->set_key("a");
-  nested.add_failure();
-  const TxnLength length = LengthOf(txn.SerializeAsString());
-  EXPECT_EQ(length.total, 3 + 1 + 5 + 1);
-  EXPECT_EQ(length.longest_list, 5);
-  EXPECT_EQ(LengthOf("").total, 0);
 }
 
 // Only what would have to be sorted or filtered is refused (ETCD: txn.IsDefaultOrdering).
@@ -205,14 +191,14 @@ TEST(KvRequests, RangeStream_TakesTheOrderThatNeedsNoSorting) {
 
 TEST(KvRequests, Txn_ReadOnly) {
   TxnRequest txn;
-  EXPECT_TRUE(IsReadOnly(txn) && IsSerializable(txn));
+  EXPECT_TRUE(IsReadOnly(storage::ToArgs(txn)) && IsSerializable(storage::ToArgs(txn)));
   txn.add_success()->mutable_request_range()->set_key("a");
-  EXPECT_TRUE(IsReadOnly(txn));
-  EXPECT_FALSE(IsSerializable(txn));
+  EXPECT_TRUE(IsReadOnly(storage::ToArgs(txn)));
+  EXPECT_FALSE(IsSerializable(storage::ToArgs(txn)));
   txn.mutable_success(0)->mutable_request_range()->set_serializable(true);
-  EXPECT_TRUE(IsSerializable(txn));
+  EXPECT_TRUE(IsSerializable(storage::ToArgs(txn)));
   txn.add_failure()->mutable_request_txn();
-  EXPECT_FALSE(IsReadOnly(txn)) << "a nested transaction counts as a write";
+  EXPECT_FALSE(IsReadOnly(storage::ToArgs(txn))) << "a nested transaction counts as a write";
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include "base/strings.h"
 #include "storage/rocks_engine.h"
 #include "support/model_engine.h"
+#include "support/request_messages.h"
 
 namespace kvd::server {
 
@@ -154,7 +155,7 @@ int64_t Write(storage::Store& store, uint64_t index, const std::vector<Op>& ops)
         request.mutable_request_put()->set_value(op.value_or_end);
       }
     }
-    EXPECT_TRUE(batch.Txn(txn).ok());
+    EXPECT_TRUE(batch.Txn(storage::ToArgs(txn)).ok());
   }
   batch.Commit({.index = index, .term = 1});
   return store.current_revision();

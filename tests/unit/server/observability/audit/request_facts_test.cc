@@ -25,8 +25,8 @@ using ::testing::Not;
 
 constexpr size_t kRoom = 1000;
 
-const AuditedMethod& Method(std::string_view name) {
-  const auto all = AuditedMethods();
+const ApiMethod& Method(std::string_view name) {
+  const auto all = ApiMethods();
   const auto row =
       std::find_if(all.begin(), all.end(), [&](const auto& method) { return method.name == name; });
   EXPECT_NE(row, all.end()) << name;
@@ -66,13 +66,13 @@ void Fill(Message* message, int depth) {
   }
 }
 
-using AuditedMethodsTest = ServiceTest;
+using ApiMethodsTest = ServiceTest;
 
-TEST_F(AuditedMethodsTest, AreThoseThatAreServed) {
-  std::set<std::string> served, audited;
+TEST_F(ApiMethodsTest, AreThoseThatAreServed) {
+  std::set<std::string> served, rows;
   for (const net::GrpcMethod* method : methods_.List()) served.insert(method->name);
-  for (const AuditedMethod& method : AuditedMethods()) audited.insert(std::string(method.name));
-  for (const std::string& name : served) EXPECT_TRUE(audited.contains(name)) << name;
+  for (const ApiMethod& method : ApiMethods()) rows.insert(std::string(method.name));
+  EXPECT_EQ(served, rows);
 }
 
 // For every method, whatever the table says.
@@ -83,7 +83,7 @@ TEST(RequestFacts, HaveNoValuesPasswordsHashesOrTokens) {
   ASSERT_NE(v3electionpb::LeaderKey::descriptor(), nullptr);
   google::protobuf::DynamicMessageFactory factory;
   int checked = 0;
-  for (const AuditedMethod& method : AuditedMethods()) {
+  for (const ApiMethod& method : ApiMethods()) {
     std::string name(method.name.substr(1));
     std::replace(name.begin(), name.end(), '/', '.');
     const auto* descriptor = pool->FindMethodByName(name);
@@ -182,12 +182,27 @@ TEST(RequestFacts, LongTxn_IsCut) {
   EXPECT_THAT(Facts("/etcdserverpb.KV/Txn", deep), HasSubstr("\"more\":true"));
 }
 
+TEST(RequestFacts, LargeTxnThatIsNotPlain_ShowsWhatIsApplied) {
+  etcdserverpb::RequestOp get;
+  get.mutable_request_range()->set_key("x");
+  etcdserverpb::RequestOp put;
+  put.mutable_request_put()->set_key("secret");
+  put.mutable_request_put()->set_value(std::string(30'000, 'v'));
+  const std::string unknown_field = "\x78\x01";
+  for (const std::string& first : {get.SerializeAsString(), unknown_field}) {
+    // `value` has the field number of `success`, and takes any bytes.
+    etcdserverpb::PutRequest txn;
+    txn.set_value(first + put.SerializeAsString());
+    EXPECT_EQ(Facts("/etcdserverpb.KV/Txn", txn), R"({"then":[{"put":"secret"}]})");
+  }
+}
+
 TEST(RequestFacts, DamagedRequest_IsStillALine) {
   for (const std::string request : {"\xff\xff",
                                     "\x0a\x05"
                                     "ab",
                                     "\x12"}) {
-    for (const AuditedMethod& method : AuditedMethods()) Facts(method.name, request);
+    for (const ApiMethod& method : ApiMethods()) Facts(method.name, request);
   }
 }
 
