@@ -10,7 +10,7 @@ import sys
 def page(lines):
     first = next(i for i, line in enumerate(lines) if line.startswith("Every flag"))
     groups = lines.index("", first)
-    yield "# Configuration\n\n<!-- Written by scripts/flag-reference.py from src/server/config/flag_table.cc. -->\n"
+    yield "# Configuration\n\n<!-- Written by scripts/flag-reference.py from src/server/config/settings.inc. -->\n"
     yield from (line.replace("*", "\\*") for line in lines[first:groups])
     for line, following in zip(lines[groups:], lines[groups + 1:] + [""]):
         if line.startswith("  --") and following.startswith("    "):

@@ -27,16 +27,16 @@ def main():
     config = source / "server" / "config"
     elsewhere = "\n".join(path.read_text() for path in sorted(source.rglob("*.cc")) + sorted(source.rglob("*.h"))
                           if config not in path.parents)
-    table = re.sub(r"\s+", " ", (config / "flag_table.cc").read_text())
-    rows = re.findall(r'\{"([a-z0-9-]+)", k\w+, FIELD\(\w+, ([\w.]+)\), kActive', table)
+    table = re.sub(r"\s+", " ", (config / "settings.inc").read_text())
+    rows = re.findall(r'\("([a-z0-9-]+)", k\w+, kActive, (?:FIELD\(|[\w:]+, )([\w.]+)', table)
     gates = re.findall(r'\{"(\w+)", &FeatureGates::(\w+), \w+, true\}', (config / "config.cc").read_text())
     assert len(rows) > 50 and gates, "the table of flags has another form than this test reads"
     failures = 0
     for name, member in rows + gates:
         field = member.split(".")[-1]
         reader = WITHIN_CONFIG.get(field, field)
-        # Config and its sections are always called config, tls or discovery, perhaps with a "_" behind.
-        if reader and not re.search(rf"\b(?:config|tls|discovery)_?\.(?:\w+\.)?{reader}\b", elsewhere):
+        # Config and its sections are called config, settings, tls or discovery, perhaps with a "_" behind.
+        if reader and not re.search(rf"\b(?:config|settings|tls|discovery)_?\.(?:\w+\.)?{reader}\b", elsewhere):
             print(f"{name} is marked as active, and nothing reads Config::{member}")
             failures += 1
     print(f"{len(rows)} flags and {len(gates)} feature gates")

@@ -34,10 +34,10 @@ class SimCluster::TraceFilter final : public raft::TraceSink {
 
 server::NodeOptions SimCluster::DefaultNode() {
   server::NodeOptions node;
-  node.snapshot_count = 200;
-  node.snapshot_catchup_entries = 100;
+  node.settings.snapshot_count = 200;
+  node.settings.snapshot_catchup_entries = 100;
   node.limits.follower_grace = base::Nanos(0);
-  node.corrupt_check_interval = std::chrono::milliseconds(700);
+  node.settings.corrupt_check_time = std::chrono::milliseconds(700);
   node.compact_hash_check_interval = std::chrono::milliseconds(500);
   return node;
 }
@@ -104,7 +104,7 @@ server::DiskOptions SimCluster::DiskOf(size_t i) {
   disk.snap_dir = "/data/member/snap";
   disk.backend_dir = "/data/member/rocksdb";
   disk.wal_segment_bytes = options_.wal_segment_bytes;
-  disk.max_wals = options_.max_wals;
+  disk.settings.max_wals = options_.max_wals;
   disk.list_cache_bytes = 32 << 10;  // small, so that records are evicted
   disk.open_engine = [this, i](const std::string& path,
                                bool create) -> absl::StatusOr<std::unique_ptr<storage::Engine>> {

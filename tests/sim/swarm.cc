@@ -46,11 +46,12 @@ Swarm DrawSwarm(uint64_t seed) {
   c.max_delay = milliseconds(draw.One(std::array<int, 4>{1, 5, 20, 50}));
   if (c.max_delay * 6 > s.election()) c.max_delay = s.election() / 6;
   c.min_delay = draw.Chance(0.5) ? Nanos(0) : c.max_delay / 4;
-  c.node.snapshot_count = draw.One(std::array<uint64_t, 4>{10, 50, 200, 10'000});
-  c.node.snapshot_catchup_entries = draw.One(std::array<uint64_t, 4>{1, 10, 100, 5000});
+  c.node.settings.snapshot_count = draw.One(std::array<uint64_t, 4>{10, 50, 200, 10'000});
+  c.node.settings.snapshot_catchup_entries = draw.One(std::array<uint64_t, 4>{1, 10, 100, 5000});
   c.node.lease_checkpoints = draw.Chance(0.3);
-  c.node.strict_reconfig_check = draw.Chance(0.8);
-  c.node.watch_progress_interval = draw.Chance(0.5) ? Nanos(milliseconds(300)) : Nanos(seconds(600));
+  c.node.settings.strict_reconfig_check = draw.Chance(0.8);
+  c.node.settings.watch_progress_notify_interval =
+      draw.Chance(0.5) ? Nanos(milliseconds(300)) : Nanos(seconds(600));
   server::NodeLimits& limits = c.node.limits;
   limits.snapshot_point_every = draw.One(std::array<uint64_t, 3>{1, 20, 500});
   limits.trim_every = draw.One(std::array<uint64_t, 3>{5, 50, 1000});
@@ -192,7 +193,7 @@ std::string Swarm::Describe() const {
   return absl::StrCat(
       "members ", cluster.members, ", tick ", ms(n.heartbeat), " ms, election ", n.election_ticks,
       " ticks, loss ", cluster.loss, ", delay ", ms(cluster.max_delay), " ms, snapshot count ",
-      n.snapshot_count, ", catch-up ", n.snapshot_catchup_entries, ", flush every ",
+      n.settings.snapshot_count, ", catch-up ", n.settings.snapshot_catchup_entries, ", flush every ",
       cluster.flush_every_batches, ", segment ", cluster.wal_segment_bytes, ", drift ", cluster.max_drift,
       ", clients ", clients, ", keys ", keys, ", ", ms(duration), " ms; every (ms): crash ", ms(crash_every),
       ", in an operation ", ms(crash_at_op_every), ", kill ", ms(kill_every), ", pause ", ms(pause_every),

@@ -46,13 +46,14 @@ Services::Services(Gate& gate, const ServiceExecutors& executors, const ServiceO
   UsageMeter& calls = *meter;
   auto lasting = std::make_unique<LastingStreams>();
   LastingStreams& streams = *lasting;
-  all_.reset(new All{gate, guard, std::move(meter), std::move(lasting),
-                     KvService(gate, executors.lists, options.max_txn_ops, options.max_request_bytes),
-                     WatchService(gate, *guard, calls), LeaseService(gate, *guard, streams),
-                     ClusterService(gate), MaintenanceService(gate, executors.lists),
-                     AuthService(gate, executors.passwords, options.bcrypt_cost, options.random),
-                     LockService(gate), ElectionService(gate), HealthService(gate, streams),
-                     UsageService(gate, calls)});
+  all_.reset(new All{
+      gate, guard, std::move(meter), std::move(lasting),
+      KvService(gate, executors.lists, static_cast<int64_t>(options.settings.max_txn_ops),
+                options.settings.max_request_bytes),
+      WatchService(gate, *guard, calls), LeaseService(gate, *guard, streams), ClusterService(gate),
+      MaintenanceService(gate, executors.lists),
+      AuthService(gate, executors.passwords, static_cast<int>(options.settings.bcrypt_cost), options.random),
+      LockService(gate), ElectionService(gate), HealthService(gate, streams), UsageService(gate, calls)});
 }
 
 Services::~Services() = default;

@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "base/random.h"
+#include "server/config/settings.h"
 
 namespace kvd::base {
 class Executor;
@@ -30,9 +31,7 @@ struct ServiceExecutors {
 };
 
 struct ServiceOptions {
-  int64_t max_txn_ops = 128;
-  uint64_t max_request_bytes = 1'572'864;
-  int bcrypt_cost = 10;
+  Settings settings = {};
   uint64_t (*random)() = base::SystemSeed;  // 64 bits that nobody can guess, for salts and tokens
 };
 

@@ -26,11 +26,10 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/config/settings.h"
 #include "server/config/url.h"
 
 namespace kvd::server {
-
-using Duration = std::chrono::nanoseconds;
 
 // TLS settings of the client URLs, or of the peer URLs.
 struct TlsConfig {
@@ -113,129 +112,18 @@ struct S3Access {
 // `variable` returns the value of an environment variable, or an empty string.
 S3Access S3AccessFrom(const std::function<std::string(const char* variable)>& variable);
 
-struct Config {
-  // --- member
-  std::string name = "default";
-  std::string data_dir;  // never empty after parsing: "<name>.etcd" unless set
-  std::string wal_dir;   // empty: <data_dir>/member/wal
-  uint64_t snapshot_count = 10'000;
-  uint64_t snapshot_catchup_entries = 5'000;
-  uint64_t max_snapshots = 5;
-  uint64_t max_wals = 5;  // 0: unlimited
-  uint64_t heartbeat_interval_ms = 100;
-  uint64_t election_timeout_ms = 1000;
-  bool initial_election_tick_advance = true;
-  Urls listen_peer_urls;         // http://localhost:2380
-  Urls listen_client_urls;       // http://localhost:2379
-  Urls listen_client_http_urls;  // empty: HTTP is served on listen_client_urls too
-  bool no_space_auto_disarm = true;
-  bool no_space_compaction = true;
-  int64_t quota_backend_bytes = 0;  // <= 0: none
-  std::string backend_bbolt_freelist_type = "map";
-  Duration backend_batch_interval{0};
-  int64_t backend_batch_limit = 0;
+// The settings, and what is parsed or derived in another way.
+struct Config : Settings {
   std::optional<uint64_t> memory_limit;  // bytes; 0: no limit; nothing: a part of the machine's memory
-  uint64_t max_txn_ops = 128;
-  uint64_t max_request_bytes = 1'572'864;
-  uint32_t max_concurrent_streams = 16'384;  // etcd: no limit
-  Duration grpc_keepalive_min_time = std::chrono::seconds(5);
-  Duration grpc_keepalive_interval = std::chrono::hours(2);
-  Duration grpc_keepalive_timeout = std::chrono::seconds(20);
-  bool socket_reuse_port = false;
-  bool socket_reuse_address = false;
-  bool enable_grpc_gateway = true;
-  Duration raft_read_timeout = std::chrono::seconds(5);
-  Duration raft_write_timeout = std::chrono::seconds(5);
-  bool memory_mlock = false;
   FeatureGates features;
-
-  // --- clustering
-  Urls advertise_peer_urls;     // --initial-advertise-peer-urls, http://localhost:2380
-  Urls advertise_client_urls;   // http://localhost:2379
-  std::string initial_cluster;  // as given, or "<name>=<advertise_peer_urls>"; ParseInitialCluster reads it
   ClusterState initial_cluster_state = ClusterState::kNew;
-  std::string initial_cluster_token = "etcd-cluster";
-  bool strict_reconfig_check = true;
-  bool pre_vote = true;
-  int64_t max_learners = 1;
-  bool auto_promote_learners = false;
-  DiscoveryConfig discovery;    // discovery through etcd's v3 keys
-  std::string discovery_url;    // discovery with the v2 protocol: "http://host:port/…/token"
-  std::string discovery_proxy;  // HTTP proxy for discovery_url: "host:port" or a URL
-  std::string discovery_srv, discovery_srv_name;   // discovery through DNS
-  std::vector<std::string> discovery_dns_servers;  // "address:port"; empty: those in /etc/resolv.conf
-  bool enable_discovery_service = false;           // this member is a discovery service: GET /new
-  std::string auto_compaction_mode = "periodic";   // or "revision"
-  std::string auto_compaction_retention = "0";
+  DiscoveryConfig discovery;              // discovery through etcd's v3 keys
   Duration auto_compaction_period{0};     // periodic mode; 0: off
   int64_t auto_compaction_revisions = 0;  // revision mode; 0: off
-
-  // --- security
   TlsConfig client_tls, peer_tls;
-  uint64_t self_signed_cert_validity_years = 1;
-  std::vector<std::string> cipher_suites;
-  std::vector<std::string> cors = {"*"};
-  std::vector<std::string> host_whitelist = {"*"};
-  std::string tls_min_version = "TLS1.2", tls_max_version;
-
-  std::string audit_log;                   // path; empty: none
-  std::string audit_log_requests = "all";  // or "writes"
-
-  // --- backup
-  std::string backup_to;  // URL of the archive; empty: none
-  Duration backup_sync_interval = std::chrono::seconds(10);
-  Duration backup_base_interval = std::chrono::hours(24);
-  Duration backup_retention = std::chrono::hours(24 * 7);  // 0: without end
-  std::string backup_encryption_key_file;                  // empty: the archive is not encrypted
-  S3Access s3_access;                                      // for an archive in an object store
-
-  // --- auth
-  std::string auth_token = "simple";  // see ParseAuthToken
-  uint64_t bcrypt_cost = 10;
-  uint64_t auth_token_ttl_seconds = 300;
-
-  // --- profiling and metrics
-  bool enable_pprof = false;
-  std::string metrics = "basic";  // or "extensive"
-  Urls listen_metrics_urls;
-
-  // --- logging
-  std::string logger = "zap";
-  std::vector<std::string> log_outputs = {"default"};
-  std::string log_level = "info";
-  std::string log_format = "json";  // or "console"
-  bool enable_log_rotation = false;
-  std::string log_rotation_json;
+  S3Access s3_access;  // for an archive in an object store
   LogRotation log_rotation;
-  bool disable_log_sampling = false;
-  Duration warning_apply_duration = std::chrono::milliseconds(100);
-  Duration warning_unary_request_duration = std::chrono::milliseconds(300);
-
-  // --- tracing
-  bool enable_distributed_tracing = false;
-  std::string distributed_tracing_address = "localhost:4317";
-  std::string distributed_tracing_service_name = "etcd";
-  std::string distributed_tracing_instance_id;
-  int64_t distributed_tracing_sampling_rate = 0;  // per million
-
-  // --- features
-  Duration corrupt_check_time{0};
-  Duration compact_hash_check_time = std::chrono::minutes(1);
-  Duration digest_check_interval = std::chrono::seconds(2);  // 0: members do not compare their digests
-  Duration scrub_interval = std::chrono::hours(24);          // 0: no scrub
-  uint64_t scrub_rate = uint64_t{8} << 20;                   // bytes per second
-  bool self_repair = true;
-  int64_t compaction_batch_limit = 1000;
-  Duration compaction_sleep_interval = std::chrono::milliseconds(10);
-  Duration watch_progress_notify_interval = std::chrono::minutes(10);
-  Duration downgrade_check_time = std::chrono::seconds(5);
-  uint64_t bootstrap_defrag_threshold_megabytes = 0;
-
-  // --- unsafe
-  bool force_new_cluster = false;
-  std::vector<std::string> skip_start_checks;  // names of the checks that only warn
-  bool unsafe_no_fsync = false;
-  std::string v2_deprecation = "write-only";
+  uint64_t scrub_rate = uint64_t{8} << 20;  // bytes per second
 
   // Whether --v2-deprecation lets the member go on without the data of etcd's v2 API.
   bool MayDropV2Data() const;

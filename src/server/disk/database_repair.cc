@@ -160,8 +160,8 @@ absl::Status DatabaseRepair::WriteMarker(const raft::SnapshotMeta& meta) {
   if (!markers.ok()) return markers.status();
   wal::Options log_options;
   log_options.segment_bytes = options_.wal_segment_bytes;
-  log_options.max_segments = options_.max_wals;
-  log_options.no_fsync = options_.no_fsync;
+  log_options.max_segments = static_cast<uint32_t>(options_.settings.max_wals);
+  log_options.no_fsync = options_.settings.unsafe_no_fsync;
   lock_.reset();
   absl::StatusOr<wal::Wal::Opened> opened =
       wal::Wal::Open(fs_, options_.wal_dir, markers->back(), log_options);

@@ -30,8 +30,12 @@ storage::RocksOptions EngineOptions(const DiskOptions& options, bool create) {
 storage::StoreOptions StoreOptionsOf(const DiskOptions& options, std::shared_ptr<storage::StoreStats> stats) {
   storage::StoreOptions out;
   out.stats = std::move(stats);
-  out.sweep_batch_revisions = options.compaction_batch;
-  out.sweep_pause_ns = options.compaction_pause_ns;
+  // As in etcd, 0 stands for the default.
+  const Settings& batch = options.settings.compaction_batch_limit > 0 ? options.settings : DefaultSettings();
+  out.sweep_batch_revisions = static_cast<int>(std::min<int64_t>(batch.compaction_batch_limit, INT32_MAX));
+  const Settings& pause =
+      options.settings.compaction_sleep_interval.count() > 0 ? options.settings : DefaultSettings();
+  out.sweep_pause_ns = pause.compaction_sleep_interval.count();
   out.list_cache_bytes = options.list_cache_bytes;
   return out;
 }

@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "base/clock.h"
+#include "server/config/settings.h"
 
 namespace kvd::storage {
 class Engine;
@@ -17,13 +18,12 @@ class Engine;
 namespace kvd::server {
 
 struct DiskOptions {
+  Settings settings = {};
   std::string member_dir;  // <data-dir>/member
   std::string wal_dir;
   std::string snap_dir;
   std::string backend_dir;  // <data-dir>/member/rocksdb
-  uint32_t max_wals = 5;
   uint64_t wal_segment_bytes = 64'000'000;
-  bool no_fsync = false;
   // How long files that are no longer needed stay while the directory is copied (base/late_remover.h).
   base::Nanos keep_removed{0};
   std::string program_version;  // of this kvd, for member/version
@@ -32,16 +32,12 @@ struct DiskOptions {
   // committed. The log may be missing.
   bool force_new_cluster = false;
   std::vector<std::string> peer_urls;  // that force_new_cluster registers; empty: the member keeps its own
-  int64_t max_learners = 1;            // decides whether a change of members in the log has an effect
   uint64_t seed = 0;                   // of the ID of the history that force_new_cluster begins
   bool may_drop_v2_data = false;       // otherwise data of etcd's v2 API stop a takeover
   uint64_t block_cache_bytes = 256ull << 20;
   uint64_t list_cache_bytes = 64ull << 20;
   uint64_t write_buffer_bytes = 64ull << 20;
   int max_open_files = -1;  // of the database; -1: no limit
-  // A compaction removes this many revisions at a time, with a pause after each batch.
-  int compaction_batch = 1000;
-  int64_t compaction_pause_ns = 10'000'000;
   // Opens the engine in a directory, or makes a new one if `create`. Null: RocksDB.
   std::function<absl::StatusOr<std::unique_ptr<storage::Engine>>(const std::string& path, bool create)>
       open_engine;

@@ -97,9 +97,9 @@ absl::StatusOr<uint64_t> MemberDisk::DatabaseFreeBytes() const {
 
 wal::Options MemberDisk::LogOptions() const {
   wal::Options out;
-  out.max_segments = options_.max_wals;
+  out.max_segments = static_cast<uint32_t>(options_.settings.max_wals);
   out.segment_bytes = options_.wal_segment_bytes;
-  out.no_fsync = options_.no_fsync;
+  out.no_fsync = options_.settings.unsafe_no_fsync;
   out.background = &background_;
   out.clock = &background_.clock();
   out.keep_released = options_.keep_removed;
@@ -174,7 +174,7 @@ absl::Status MemberDisk::Examine(Inspection& inspection) {
   if (!status.ok()) return status;
   found.log = {};  // Open reads the log again, and it may be large
 
-  LogMembership membership(found.applied.conf_state, found.stored, options_.max_learners);
+  LogMembership membership(found.applied.conf_state, found.stored, options_.settings.max_learners);
   const raft::Index committed = options_.force_new_cluster ? state.log->LastIndex() : state.hard.commit;
   for (const raft::Entry& entry : EntriesBetween(*state.log, found.applied.index, committed))
     membership.Apply(entry);

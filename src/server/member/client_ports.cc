@@ -21,11 +21,6 @@ constexpr base::Nanos kClientGrace = std::chrono::milliseconds(500);
 // With the other steps of a stop, this fits into the 10 seconds that `docker stop` allows.
 constexpr base::Nanos kRunningCallsLimit = std::chrono::seconds(5);
 
-ServiceOptions ServiceOptionsOf(const Config& config) {
-  return {static_cast<int64_t>(config.max_txn_ops), config.max_request_bytes,
-          static_cast<int>(config.bcrypt_cost)};
-}
-
 // A URL of this member's HTTP endpoints that other machines can reach.
 std::string PublicHttpUrl(const Config& config) {
   const bool separate = !config.listen_client_http_urls.empty();
@@ -62,7 +57,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
     : config_(config),
       gate_(gate),
       other_endpoints_(gate, threads.background.clock()),
-      services_(gate, {threads.background, threads.lists, threads.passwords}, ServiceOptionsOf(config)),
+      services_(gate, {threads.background, threads.lists, threads.passwords}, {.settings = config}),
       http_(gate, metrics),
       door_(threads.client_io, DoorOptionsOf(config, descriptors.client_connections, memory)),
       metrics_door_(threads.client_io, DoorOptionsOf(config, descriptors.metrics_connections, memory)) {

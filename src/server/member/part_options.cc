@@ -19,12 +19,11 @@ constexpr base::Nanos kKeepRemoved = std::chrono::minutes(2);
 DiskOptions DiskOptionsOf(const Config& config, const DescriptorShares& descriptors,
                           const MemoryShares& memory) {
   DiskOptions disk;
+  disk.settings = config;
   disk.member_dir = config.MemberDir();
   disk.wal_dir = config.WalDir();
   disk.snap_dir = config.SnapDir();
   disk.backend_dir = config.BackendDir();
-  disk.max_wals = static_cast<uint32_t>(config.max_wals);
-  disk.no_fsync = config.unsafe_no_fsync;
   disk.keep_removed = kKeepRemoved;
   disk.program_version = std::string(KvdVersion());
   disk.name = config.name;
@@ -34,48 +33,26 @@ DiskOptions DiskOptionsOf(const Config& config, const DescriptorShares& descript
   if (config.force_new_cluster && config.advertise_peer_urls != DefaultConfig().advertise_peer_urls) {
     disk.peer_urls = ToStrings(config.advertise_peer_urls);
   }
-  disk.max_learners = config.max_learners;
   disk.may_drop_v2_data = config.MayDropV2Data();
   disk.max_open_files = descriptors.database_files;
   disk.block_cache_bytes = memory.block_cache;
   disk.list_cache_bytes = memory.list_cache;
   disk.write_buffer_bytes = memory.write_buffer;
-  // As in etcd, 0 stands for the default.
-  if (config.compaction_batch_limit > 0) {
-    disk.compaction_batch = static_cast<int>(std::min<int64_t>(config.compaction_batch_limit, INT32_MAX));
-  }
-  if (config.compaction_sleep_interval > base::Nanos(0)) {
-    disk.compaction_pause_ns = config.compaction_sleep_interval.count();
-  }
   return disk;
 }
 
 NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base::MemoryBudget& requests) {
   NodeOptions node;
+  node.settings = config;
   node.name = config.name;
   node.client_urls = ToStrings(config.advertise_client_urls);
   node.heartbeat = std::chrono::milliseconds(config.heartbeat_interval_ms);
   node.election_ticks = config.ElectionTicks();
-  node.advance_election_ticks = config.initial_election_tick_advance;
-  node.snapshot_count = config.snapshot_count;
-  node.snapshot_catchup_entries = config.snapshot_catchup_entries;
-  node.max_request_bytes = config.max_request_bytes;
-  node.quota_bytes = config.quota_backend_bytes;
-  node.no_space_clears_itself = config.no_space_auto_disarm;
-  // Configurations that programs write for etcd have 0 here, which stands for the default.
-  const Duration progress = config.watch_progress_notify_interval;
-  node.watch_progress_interval =
-      progress > Duration::zero() ? progress : Config().watch_progress_notify_interval;
   node.lease_checkpoints = config.features.lease_checkpoint;
-  node.strict_reconfig_check = config.strict_reconfig_check;
-  node.max_learners = config.max_learners;
-  node.digest_check_interval = config.digest_check_interval;
-  node.corrupt_check_interval = config.corrupt_check_time;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;
   if (members_join) node.founders.members = InitialMembers(config).value_or(std::vector<Member>());
   node.auto_promote_learners = config.auto_promote_learners || members_join;
-  node.slow_apply = config.warning_apply_duration;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);
   const bool simple = tokens.ok() && tokens->kind == AuthTokenSettings::Kind::kSimple;
   // As in etcd, 0 stands for the default.

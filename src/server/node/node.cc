@@ -47,14 +47,14 @@ RaftDriver::Options DriverOptions(const NodeOptions& options) {
   RaftDriver::Options driver;
   driver.tick = options.heartbeat;
   driver.request_timeout = options.RequestTimeout();
-  driver.catch_up_entries = options.snapshot_catchup_entries;
+  driver.catch_up_entries = options.settings.snapshot_catchup_entries;
   driver.trim_every = options.limits.trim_every;
   driver.follower_grace = options.limits.follower_grace;
   driver.max_log_bytes = options.limits.max_log_bytes;
   driver.max_catch_up_bytes = options.limits.max_catch_up_bytes;
   driver.stall_limit = options.ElectionTimeout();
   driver.trace = options.trace;
-  if (options.advance_election_ticks) driver.advance_ticks = options.election_ticks - 1;
+  if (options.settings.initial_election_tick_advance) driver.advance_ticks = options.election_ticks - 1;
   return driver;
 }
 
@@ -112,7 +112,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       hashes_(*store_, executors.scans),
       snapshot_images_(*store_, executors.scans),
       auth_(options_.auth_token_ttl),
-      cluster_(Cluster::Options{options_.max_learners}),
+      cluster_(Cluster::Options{options_.settings.max_learners}),
       lessor_(Lessor::Options{
                   .min_ttl_s = MinLeaseTtlSeconds(options_.ElectionTimeout()),
                   .checkpoint_interval =
@@ -136,13 +136,13 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       .published = PublishedInLog(*state.log, raft::Index(store_->applied().index)),
       .seed = options_.seed};
   digests_ = std::make_unique<DigestRecorder>(
-      options_.digest_check_interval > base::Nanos(0) && !KVD_MUTANT("no_digest_comparison"), machine(),
-      executors.apply, executors.scans);
+      options_.settings.digest_check_interval > base::Nanos(0) && !KVD_MUTANT("no_digest_comparison"),
+      machine(), executors.apply, executors.scans);
   replica_ = MakeReplica(state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
 
   members_ = std::make_unique<MembershipChanges>(
-      MembershipChanges::Options{.strict_reconfig_check = options_.strict_reconfig_check,
+      MembershipChanges::Options{.strict_reconfig_check = options_.settings.strict_reconfig_check,
                                  .auto_promote_learners = options_.auto_promote_learners,
                                  .election_timeout = options_.ElectionTimeout()},
       cluster_, *replica_, network, *access_, executors.consensus, executors.background);
@@ -155,19 +155,21 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                            .applied_term = raft::Term(store_->applied().term)},
       lessor_, *access_, executors.consensus, executors.apply, executors.background, executors.lists);
   log_trimmer_ = std::make_unique<LogTrimmer>(
-      LogTrimmer::Options{.snapshot_point_every = options_.limits.snapshot_point_every,
-                          .checkpoint_every = std::min<uint64_t>(options_.snapshot_count, kCheckpointEvery)},
+      LogTrimmer::Options{
+          .snapshot_point_every = options_.limits.snapshot_point_every,
+          .checkpoint_every = std::min<uint64_t>(options_.settings.snapshot_count, kCheckpointEvery)},
       *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), log_start - 1);
-  space_ = std::make_unique<SpaceGuard>(SpaceGuard::Options{.member_id = member_id_,
-                                                            .quota_bytes = options_.quota_bytes,
-                                                            .clears_alarm = options_.no_space_clears_itself},
-                                        *store_, disk, alarms_, *access_, executors.background,
-                                        executors.bulk, [this] { log_trimmer_->CheckpointSoon(); });
+  space_ = std::make_unique<SpaceGuard>(
+      SpaceGuard::Options{.member_id = member_id_,
+                          .quota_bytes = options_.settings.quota_backend_bytes,
+                          .clears_alarm = options_.settings.no_space_auto_disarm},
+      *store_, disk, alarms_, *access_, executors.background, executors.bulk,
+      [this] { log_trimmer_->CheckpointSoon(); });
   version_ = std::make_unique<ClusterVersion>(options_.apply_level, cluster_, lessor_, *access_,
                                               executors.background);
   MakeDataChecks(std::move(events.on_fenced));
   snapshots_ =
-      std::make_unique<SnapshotTransfer>(disk, machine(), options_.max_learners, snapshot_images_,
+      std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners, snapshot_images_,
                                          replica_->driver(), *access_, executors.bulk, executors.background);
   history_ = std::make_unique<HistoryKeeper>(
       std::move(history),
@@ -207,7 +209,7 @@ Node::~Node() = default;
 
 void Node::MakeDataChecks(std::function<void()> on_fenced) {
   corruption_ = std::make_unique<CorruptionCheck>(
-      CorruptionCheck::Options{.interval = options_.corrupt_check_interval,
+      CorruptionCheck::Options{.interval = options_.settings.corrupt_check_time,
                                .compaction_interval = options_.compact_hash_check_interval},
       CorruptionCheck::Parts{.store = *store_,
                              .members = cluster_,
@@ -226,7 +228,7 @@ void Node::MakeDataChecks(std::function<void()> on_fenced) {
   }
   fence_ = std::make_unique<FenceGuard>(std::move(fence), cluster_, lessor_, *access_, executors_.apply,
                                         executors_.background);
-  digest_check_ = std::make_unique<DigestCheck>(options_.digest_check_interval,
+  digest_check_ = std::make_unique<DigestCheck>(options_.settings.digest_check_interval,
                                                 DigestCheck::Parts{.members = cluster_,
                                                                    .recorder = *digests_,
                                                                    .full = *full_comparison_,
@@ -238,8 +240,11 @@ void Node::MakeDataChecks(std::function<void()> on_fenced) {
 
 std::unique_ptr<WatchHub> Node::MakeHub() {
   WatchHub::Options watch;
-  watch.fragment_bytes = options_.max_request_bytes + kResponseSpareBytes;
-  watch.progress_interval = options_.watch_progress_interval;
+  watch.fragment_bytes = options_.settings.max_request_bytes + kResponseSpareBytes;
+  // Configurations that programs write for etcd have 0 here, which stands for the default.
+  const Duration progress = options_.settings.watch_progress_notify_interval;
+  watch.progress_interval =
+      progress > Duration::zero() ? progress : DefaultSettings().watch_progress_notify_interval;
   watch.seed = options_.seed + 1;
   watch.max_queued_bytes = options_.limits.watch_queue_bytes;
   watch.slice_events = options_.limits.watch_slice_events;
@@ -259,10 +264,9 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
     own_membership_->OnLostLog(leader, last_index);
   };
   options.seed = options_.seed;
-  options.max_request_bytes = options_.max_request_bytes;
+  options.settings = options_.settings;
   options.max_pending_bytes = options_.limits.max_pending_bytes;
   options.apply_level = options_.apply_level;
-  options.slow_apply = options_.slow_apply;
   Replica::Hooks hooks;
   hooks.on_state_change = [this](const RaftDriver::State& raft, bool new_leader) {
     OnStateChange(raft, new_leader);

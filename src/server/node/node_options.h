@@ -1,4 +1,4 @@
-// Settings of a node, and the executors that it runs on.
+// Options of a node, and the executors that it runs on.
 #pragma once
 
 #include <cstddef>
@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/executor.h"
+#include "server/config/settings.h"
 #include "server/membership/founders.h"
 #include "server/replica/apply_level.h"
 
@@ -54,27 +55,16 @@ struct NodeLimits {
 };
 
 struct NodeOptions {
+  Settings settings = {};
+  // The rest is derived from several settings, or from the machine.
   std::string name;
   std::vector<std::string> client_urls;  // published to the cluster
   base::Nanos heartbeat = std::chrono::milliseconds(100);
   int election_ticks = 10;  // heartbeats in an election timeout
-  bool advance_election_ticks = true;
-  uint64_t snapshot_count = 10'000;
-  uint64_t snapshot_catchup_entries = 5'000;
-  uint64_t max_request_bytes = 1'572'864;
-  int64_t quota_bytes = 0;  // of the database; <= 0: no quota
-  // Whether this member clears its NOSPACE alarm once there is room. Otherwise an operator disarms it.
-  bool no_space_clears_itself = true;
-  base::Nanos watch_progress_interval = std::chrono::minutes(10);
   bool lease_checkpoints = false;
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore
-  bool strict_reconfig_check = true;
-  int64_t max_learners = 1;
-  base::Nanos slow_apply = std::chrono::milliseconds(100);  // a batch that takes longer to apply is logged
-  // Between two comparisons of the members' data, and of their hashes of compactions; 0: none.
-  base::Nanos corrupt_check_interval{0};
+  // Between two comparisons of the members' hashes of compactions; 0: none.
   base::Nanos compact_hash_check_interval{0};
-  base::Nanos digest_check_interval = std::chrono::seconds(2);  // between two comparisons of digests; 0: none
   bool auto_promote_learners = false;   // as soon as they have caught up with the leader
   Founders founders = {};               // if not empty, members may add themselves (join_requests.h)
   uint64_t seed = 0;                    // of the election timeouts

@@ -263,7 +263,7 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     if (batch.mark != 0 && hooks_.on_mark) hooks_.on_mark(batch.mark);
     Publish(index, term, bytes);
     parts_.proposals.CompleteAll(batch.results, written);
-    if (written - started > parts_.slow_apply && !batch.entries().empty())
+    if (written - started > parts_.settings.warning_apply_duration && !batch.entries().empty())
       ReportSlow(batch, started, decided, written);
   }
   if (conf_change) {
@@ -285,7 +285,7 @@ void Applier::ReportSlow(const Batch& batch, base::Nanos started, base::Nanos de
   LogRequest request;
   const bool known = DecodeLogEntry(batch.largest.view(), &request);
   KVD_LOG(kWarn, "apply request took too long", {"took", DurationText(written - started)},
-          {"expected-duration", DurationText(parts_.slow_apply)}, {"prefix", ""},
+          {"expected-duration", DurationText(parts_.settings.warning_apply_duration)}, {"prefix", ""},
           {"request", known ? DescribeRequest(request.field, request.request) : ""},
           {"requests-together", requests}, {"executing", DurationText(decided - started)},
           {"writing", DurationText(written - decided)}, {"earlier-unreported", unreported});

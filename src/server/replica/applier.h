@@ -24,6 +24,7 @@
 #include "base/mutex.h"
 #include "base/thread_role.h"
 #include "server/auth/auth_store.h"
+#include "server/config/settings.h"
 #include "server/replica/alarms.h"
 #include "server/replica/apply_level.h"
 #include "server/replica/commit_sink.h"
@@ -89,8 +90,7 @@ class Applier final : public CommitSink {
     raft::Index log_at_start = 0;
     // The membership with which the consensus core starts.
     raft::ConfState membership = {};
-    // A batch that takes longer is reported in the log.
-    base::Nanos slow_apply = std::chrono::milliseconds(100);
+    const Settings& settings = DefaultSettings();
   };
   // For the metrics.
   struct Stats {

@@ -57,7 +57,7 @@ Replica::Replica(Options options, Executors executors, const StateMachine& machi
                 .apply_level = options_.apply_level,
                 .log_at_start = log->LastIndex(),
                 .membership = options_.core.conf_state,
-                .slow_apply = options_.slow_apply},
+                .settings = options_.settings},
                {.set_membership =
                     [this](raft::Index index, const raft::ConfState& membership, base::Task done) {
                       driver_.SetMembership(index, membership, std::move(done));
@@ -114,7 +114,7 @@ void Replica::Submit(RequestField field, std::string_view request, const Caller&
   const uint64_t id = ids_.Next();
   std::string data = EncodeLogEntry(id, field, request, caller);
   if (stopped()) return done(Refused(Error::kStopped));
-  if (data.size() > options_.max_request_bytes) return done(Refused(Error::kRequestTooLarge));
+  if (data.size() > options_.settings.max_request_bytes) return done(Refused(Error::kRequestTooLarge));
   proposals_.Add(id, Now(), std::move(done), field);
   driver_.Propose(id, base::SharedBytes(std::move(data)), only_in);
 }

@@ -25,6 +25,7 @@
 #include "raft/memory_log.h"
 #include "raft/raft_core.h"
 #include "server/auth/auth_store.h"
+#include "server/config/settings.h"
 #include "server/errors/error.h"
 #include "server/replica/applied_waiters.h"
 #include "server/replica/applier.h"
@@ -52,12 +53,10 @@ class Replica {
     raft::Config core;
     RaftDriver::Options driver;  // its request_timeout holds for every request
     uint64_t seed = 0;           // of the election timeouts
-    uint64_t max_request_bytes = 1'572'864;
     // Client requests are refused while proposals of more bytes wait for the core.
     uint64_t max_pending_bytes = 128 << 20;
     int apply_level = kNewestApplyLevel;
-    // A batch of log entries that takes longer to apply is reported in the log.
-    base::Nanos slow_apply = std::chrono::milliseconds(100);
+    Settings settings = {};
   };
   // How the rest of the member takes part. Called on the apply executor, except where noted.
   struct Hooks {

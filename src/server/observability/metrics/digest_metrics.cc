@@ -8,7 +8,7 @@
 namespace kvd::server {
 
 void CollectDigestMetrics(const Node& node, base::MetricSink& sink) {
-  if (node.options().digest_check_interval <= base::Nanos(0)) return;
+  if (node.options().settings.digest_check_interval <= base::Nanos(0)) return;
   const DigestCheck::Stats stats = node.digest_check().stats();
   sink.Counter("kvd_digest_comparisons_total",
                "Comparisons of this member's digest with that of another member.",

@@ -113,8 +113,9 @@ class ServiceTest : public ::testing::Test {
   std::unique_ptr<base::Executor> lists_ = cluster_.scheduler().NewExecutor("lists");
   Gate gate_{cluster_.node(0)};
   net::MethodTable methods_;
-  Services services_{
-      gate_, {cluster_.node(0).background(), *lists_, *lists_}, {.max_txn_ops = 8, .bcrypt_cost = 4}};
+  Services services_{gate_,
+                     {cluster_.node(0).background(), *lists_, *lists_},
+                     {.settings = {.max_txn_ops = 8, .bcrypt_cost = 4}}};
   std::vector<std::weak_ptr<support::FakeStreamCall>> streams_;
 };
 

@@ -211,7 +211,7 @@ class SmallQuota : public GateTest {
  protected:
   static SimCluster::Options Options() {
     SimCluster::Options options{.members = 1, .seed = 7};
-    options.node.quota_bytes = 100'000;
+    options.node.settings.quota_backend_bytes = 100'000;
     return options;
   }
   SmallQuota() : GateTest(Options()) {}

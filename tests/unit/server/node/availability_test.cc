@@ -116,7 +116,7 @@ TEST(SecondVoter, HasStarted_IsNeededForEveryWrite) {
 // Two of three voters would be a quorum without the first.
 TEST(SecondVoter, IsAbsent_NoThirdIsAddedEvenWithoutTheStrictCheck) {
   SimCluster::Options options{.members = 1, .spare = 2, .seed = 7};
-  options.node.strict_reconfig_check = false;
+  options.node.settings.strict_reconfig_check = false;
   SimCluster cluster(options);
   AwaitReady(cluster, 0);
   ASSERT_EQ(AddVoter(cluster, 0, 1), Error::kOk);

@@ -23,7 +23,7 @@ class CorruptionCheckTest : public ::testing::Test {
 
   static SimCluster::Options WithoutDigests() {
     SimCluster::Options options{.members = 3, .seed = 17};
-    options.node.digest_check_interval = base::Nanos(0);
+    options.node.settings.digest_check_interval = base::Nanos(0);
     return options;
   }
 

@@ -30,9 +30,9 @@ class DigestCheckTest : public ::testing::Test {
   // With the comparisons that a member makes by default.
   static SimCluster::Options Defaults(size_t members) {
     SimCluster::Options options{.members = members, .spare = 1, .seed = 17};
-    options.node.corrupt_check_interval = base::Nanos(0);
+    options.node.settings.corrupt_check_time = base::Nanos(0);
     options.node.compact_hash_check_interval = base::Nanos(0);
-    options.node.digest_check_interval = NodeOptions().digest_check_interval;
+    options.node.settings.digest_check_interval = NodeOptions().settings.digest_check_interval;
     return options;
   }
   void Start(const SimCluster::Options& options) {
@@ -194,8 +194,8 @@ TEST_F(DigestCheckTest, ForgedFence_IsRevoked_AfterEitherKindOfComparison) {
   for (const bool digests : {true, false}) {
     SimCluster::Options options = Defaults(3);
     if (!digests) {
-      options.node.digest_check_interval = base::Nanos(0);
-      options.node.corrupt_check_interval = std::chrono::hours(1);
+      options.node.settings.digest_check_interval = base::Nanos(0);
+      options.node.settings.corrupt_check_time = std::chrono::hours(1);
     }
     Start(options);
     Forge(follower_);
@@ -209,7 +209,7 @@ TEST_F(DigestCheckTest, ForgedFence_IsRevoked_AfterEitherKindOfComparison) {
 
 TEST_F(DigestCheckTest, FenceOfARemovedMember_IsRevoked_AlsoWithoutComparisons) {
   SimCluster::Options options = Defaults(3);
-  options.node.digest_check_interval = base::Nanos(0);
+  options.node.settings.digest_check_interval = base::Nanos(0);
   Start(options);
   Forge(follower_);
   cluster_->RunFor(seconds(6));

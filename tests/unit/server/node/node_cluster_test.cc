@@ -569,7 +569,7 @@ TEST(NodeCluster, LargeEntries_AreCutFromTheLog) {
   options.seed = 67;
   options.wal_segment_bytes = 1 << 20;
   options.flush_every_batches = 5;
-  options.node.snapshot_count = 10'000;
+  options.node.settings.snapshot_count = 10'000;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.WaitForLeader());
   const std::string value(1 << 20, 'v');

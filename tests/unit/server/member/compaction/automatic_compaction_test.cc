@@ -20,7 +20,7 @@ using std::chrono::seconds;
 // compact by themselves.
 TEST(AutomaticCompaction, NoSpace_TheLeaderCompacts) {
   SimCluster::Options options{.members = 3, .seed = 20};
-  options.node.quota_bytes = 2 << 20;
+  options.node.settings.quota_backend_bytes = 2 << 20;
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.WaitForLeader());
   std::vector<std::shared_ptr<AutoCompactor>> compactors;

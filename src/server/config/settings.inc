@@ -1,0 +1,310 @@
+// All flags of kvd, in the order of --help. The file that includes this one defines both macros.
+//
+//   KVD_SETTING(flag, group, status, type, field, default, help[, choices])
+//       A flag with a field of its own in Settings (settings.h).
+//   KVD_FLAG(flag, group, status, target, help[, choices])
+//       A flag whose value goes to a section of Config, or through functions of its own (flag_table.cc).
+//
+// flag.h has the groups and the statuses. scripts/flag-reference.py writes docs/configuration.md from this table.
+
+KVD_SETTING("name", kMember, kActive, std::string, name, "default",
+    "Human-readable name for this member.")
+// Never empty after parsing: "<name>.etcd" unless set.
+KVD_SETTING("data-dir", kMember, kActive, std::string, data_dir, {},
+    "Path to the data directory; empty: \"<name>.etcd\".")
+KVD_SETTING("wal-dir", kMember, kActive, std::string, wal_dir, {},
+    "Path to the dedicated directory of the log; empty: within the data directory.")
+KVD_SETTING("snapshot-count", kMember, kActive, uint64_t, snapshot_count, 10'000,
+    "Applied entries after which the log may be cut.")
+KVD_SETTING("heartbeat-interval", kMember, kActive, uint64_t, heartbeat_interval_ms, 100,
+    "Milliseconds between two heartbeats.")
+KVD_SETTING("election-timeout", kMember, kActive, uint64_t, election_timeout_ms, 1000,
+    "Milliseconds without a leader before an election.")
+KVD_SETTING("initial-election-tick-advance", kMember, kActive, bool, initial_election_tick_advance, true,
+    "Whether to shorten the first election timeout at the start.")
+KVD_SETTING("listen-peer-urls", kMember, kActive, Urls, listen_peer_urls, {},
+    "URLs to listen on for the traffic of peers.")
+KVD_SETTING("listen-client-urls", kMember, kActive, Urls, listen_client_urls, {},
+    "URLs to listen on for clients: gRPC, and HTTP unless listen-client-http-urls is set.")
+KVD_SETTING("listen-client-http-urls", kMember, kActive, Urls, listen_client_http_urls, {},
+    "URLs to listen on for clients' HTTP only; the other client URLs then serve gRPC only.")
+KVD_SETTING("max-snapshots", kMember, kKept, uint64_t, max_snapshots, 5,
+    "Snapshot files to retain; kvd keeps none beside its database.")
+KVD_SETTING("max-wals", kMember, kActive, uint64_t, max_wals, 5,
+    "Log files to retain at most; 0: all.")
+KVD_SETTING("memory-mlock", kMember, kKept, bool, memory_mlock, false,
+    "Keep the process's pages in RAM.")
+KVD_SETTING("quota-backend-bytes", kMember, kActive, int64_t, quota_backend_bytes, 0,
+    "Space quota of the database in bytes; 0 or less: none, only the disk limits it.")
+KVD_SETTING("no-space-auto-disarm", kMember, kActive, bool, no_space_auto_disarm, true,
+    "Whether the NOSPACE alarm goes by itself once there is room; etcd's waits for \"alarm disarm\".")
+KVD_SETTING("no-space-compaction", kMember, kActive, bool, no_space_compaction, true,
+    "Whether the leader compacts what is older than ten minutes while there is no space.")
+KVD_SETTING("self-repair", kMember, kActive, bool, self_repair, true,
+    "Whether a member whose database is damaged or differs replaces it by a snapshot of the leader.")
+KVD_FLAG("memory-limit", kMember, kActive, CUSTOM(SetMemoryLimit, GetMemoryLimit),
+    "Memory of the process, such as 4GiB; requests beyond it are refused. Empty: 70% of the machine's or "
+    "container's; 0: no limit.")
+KVD_SETTING("backend-bbolt-freelist-type", kMember, kKept, std::string, backend_bbolt_freelist_type, "map",
+    "Of etcd's bbolt; kvd has no free list.", "map|array")
+KVD_SETTING("backend-batch-interval", kMember, kKept, Duration, backend_batch_interval, {},
+    "Of etcd's bbolt; kvd commits each batch of entries at once.")
+KVD_SETTING("backend-batch-limit", kMember, kKept, int64_t, backend_batch_limit, 0,
+    "Of etcd's bbolt; kvd commits each batch of entries at once.")
+KVD_SETTING("max-txn-ops", kMember, kActive, uint64_t, max_txn_ops, 128,
+    "Operations allowed in one transaction.")
+KVD_SETTING("max-request-bytes", kMember, kActive, uint64_t, max_request_bytes, 1'572'864,
+    "Size in bytes of the largest request that is accepted.")
+// etcd: no limit.
+KVD_SETTING("max-concurrent-streams", kMember, kActive, uint32_t, max_concurrent_streams, 16'384,
+    "Streams that one client connection may have open; further ones wait at the client.")
+KVD_SETTING("grpc-keepalive-min-time", kMember, kActive, Duration, grpc_keepalive_min_time,
+    std::chrono::seconds(5),
+    "Shortest time between two pings of a client.")
+KVD_SETTING("grpc-keepalive-interval", kMember, kActive, Duration, grpc_keepalive_interval,
+    std::chrono::hours(2),
+    "Time between two pings of the server; 0: none.")
+KVD_SETTING("grpc-keepalive-timeout", kMember, kActive, Duration, grpc_keepalive_timeout,
+    std::chrono::seconds(20),
+    "How long an answer to a ping is waited for before the connection is closed.")
+KVD_SETTING("socket-reuse-port", kMember, kKept, bool, socket_reuse_port, false,
+    "Set SO_REUSEPORT on the listening sockets.")
+KVD_SETTING("socket-reuse-address", kMember, kKept, bool, socket_reuse_address, false,
+    "Set SO_REUSEADDR on the listening sockets; kvd always does.")
+KVD_SETTING("enable-grpc-gateway", kMember, kActive, bool, enable_grpc_gateway, true,
+    "Serve the API as JSON under /v3/.")
+KVD_SETTING("raft-read-timeout", kMember, kActive, Duration, raft_read_timeout, std::chrono::seconds(5),
+    "Read timeout of a peer's connection; at least 5s.")
+KVD_SETTING("raft-write-timeout", kMember, kActive, Duration, raft_write_timeout, std::chrono::seconds(5),
+    "Write timeout of a peer's connection; at least 5s.")
+KVD_FLAG("feature-gates", kMember, kActive, CUSTOM(SetGates, GetGates),
+    "Name=true|false of features, separated by commas; may be repeated.")
+
+KVD_SETTING("initial-advertise-peer-urls", kClustering, kActive, Urls, advertise_peer_urls, {},
+    "This member's peer URLs, as the other members reach them.")
+// As given, or "<name>=<advertise_peer_urls>"; ParseInitialCluster reads it.
+KVD_SETTING("initial-cluster", kClustering, kActive, std::string, initial_cluster, {},
+    "The members of a new cluster: name=url,name=url.")
+KVD_FLAG("initial-cluster-state", kClustering, kActive, CUSTOM(SetState, GetState),
+    "\"new\" to form a cluster, \"existing\" to join one, \"auto\" to do what is needed; ignored on a "
+    "restart.", "new|existing|auto")
+KVD_SETTING("initial-cluster-token", kClustering, kActive, std::string, initial_cluster_token, "etcd-cluster",
+    "Tells clusters with equal URLs apart; a part of the IDs.")
+KVD_SETTING("advertise-client-urls", kClustering, kActive, Urls, advertise_client_urls, {},
+    "This member's client URLs, as clients reach them.")
+KVD_SETTING("strict-reconfig-check", kClustering, kActive, bool, strict_reconfig_check, true,
+    "Refuse changes of members that would lose the quorum.")
+KVD_SETTING("pre-vote", kClustering, kKept, bool, pre_vote, true,
+    "Ask before an election, so that a member that returns does not disturb; kvd always does.")
+KVD_SETTING("auto-compaction-retention", kClustering, kActive, std::string, auto_compaction_retention, "0",
+    "What automatic compaction keeps: hours or a duration, or revisions; 0: off.")
+KVD_SETTING("auto-compaction-mode", kClustering, kActive, std::string, auto_compaction_mode, "periodic",
+    "How auto-compaction-retention counts: periodic or revision.")
+KVD_FLAG("discovery-endpoints", kClustering, kActive, FIELD(discovery.endpoints),
+    "Members of the etcd or kvd cluster that the first members are found through.")
+KVD_FLAG("discovery-token", kClustering, kActive, FIELD(discovery.token),
+    "The new cluster's token there; its size is a key of that cluster.")
+KVD_FLAG("discovery-dial-timeout", kClustering, kActive, FIELD(discovery.dial_timeout),
+    "Dial timeout towards the discovery service.")
+KVD_FLAG("discovery-request-timeout", kClustering, kActive, FIELD(discovery.request_timeout),
+    "Timeout of a request to the discovery service.")
+KVD_FLAG("discovery-keepalive-time", kClustering, kActive, FIELD(discovery.keepalive_time),
+    "Keepalive time towards the discovery service.")
+KVD_FLAG("discovery-keepalive-timeout", kClustering, kActive, FIELD(discovery.keepalive_timeout),
+    "Keepalive timeout towards the discovery service.")
+KVD_FLAG("discovery-insecure-transport", kClustering, kActive, FIELD(discovery.insecure_transport),
+    "Reach the discovery service without TLS.")
+KVD_FLAG("discovery-insecure-skip-tls-verify", kClustering, kActive, FIELD(discovery.insecure_skip_tls_verify),
+    "Do not verify the discovery service's certificate.")
+KVD_FLAG("discovery-cert", kClustering, kActive, FIELD(discovery.cert),
+    "Client certificate for the discovery service.")
+KVD_FLAG("discovery-key", kClustering, kActive, FIELD(discovery.key),
+    "Key of the client certificate for the discovery service.")
+KVD_FLAG("discovery-cacert", kClustering, kActive, FIELD(discovery.cacert),
+    "Authority that the discovery service's certificate is verified with.")
+KVD_FLAG("discovery-user", kClustering, kActive, FIELD(discovery.user),
+    "User, or user:password, at the discovery service.")
+KVD_FLAG("discovery-password", kClustering, kActive, FIELD(discovery.password),
+    "Password at the discovery service.")
+// Discovery with the v2 protocol: "http://host:port/…/token".
+KVD_SETTING("discovery", kClustering, kActive, std::string, discovery_url, {},
+    "URL of a token at a discovery service (v2 protocol) that the first members are found through.")
+// HTTP proxy for discovery_url: "host:port" or a URL.
+KVD_SETTING("discovery-proxy", kClustering, kActive, std::string, discovery_proxy, {},
+    "HTTP proxy towards the service of --discovery.")
+KVD_FLAG("discovery-fallback", kClustering, kActive, CUSTOM(SetFallback, GetNothing),
+    "What a member does that the discovered cluster has no room for: only \"exit\" is known.")
+KVD_SETTING("discovery-srv", kClustering, kActive, std::string, discovery_srv, {},
+    "DNS domain whose SRV records name the members.")
+KVD_SETTING("discovery-srv-name", kClustering, kActive, std::string, discovery_srv_name, {},
+    "Suffix of the SRV records' service name.")
+KVD_SETTING("discovery-dns-servers", kClustering, kActive, Strings, discovery_dns_servers, {},
+    "DNS servers for --discovery-srv, address or address:port; empty: those of resolv.conf.")
+KVD_SETTING("enable-discovery-service", kClustering, kActive, bool, enable_discovery_service, false,
+    "Answer GET /new?size=N with a URL for --discovery, so that new clusters start through this one.")
+
+KVD_FLAG("cert-file", kSecurity, kActive, FIELD(client_tls.cert_file),
+    "Certificate that clients are served with.")
+KVD_FLAG("key-file", kSecurity, kActive, FIELD(client_tls.key_file),
+    "Key of cert-file.")
+KVD_FLAG("client-cert-file", kSecurity, kActive, FIELD(client_tls.client_cert_file),
+    "Certificate that the member shows as a client.")
+KVD_FLAG("client-key-file", kSecurity, kActive, FIELD(client_tls.client_key_file),
+    "Key of client-cert-file.")
+KVD_FLAG("client-cert-auth", kSecurity, kActive, FIELD(client_tls.client_cert_auth),
+    "Demand a certificate of clients.")
+KVD_FLAG("client-crl-file", kSecurity, kActive, FIELD(client_tls.crl_file),
+    "Revocation list for clients' certificates.")
+KVD_FLAG("client-cert-allowed-hostname", kSecurity, kActive, FIELD(client_tls.allowed_hostnames),
+    "Host names allowed in clients' certificates.")
+KVD_FLAG("client-cert-allowed-cn", kSecurity, kActive, FIELD(client_tls.allowed_cns),
+    "Common names allowed in clients' certificates; etcd has it in its file only.")
+KVD_FLAG("trusted-ca-file", kSecurity, kActive, FIELD(client_tls.trusted_ca_file),
+    "Authority that clients' certificates are verified with.")
+KVD_FLAG("auto-tls", kSecurity, kActive, FIELD(client_tls.auto_tls),
+    "Serve clients with a certificate made at the start.")
+KVD_FLAG("peer-cert-file", kSecurity, kActive, FIELD(peer_tls.cert_file),
+    "Certificate that peers are served with.")
+KVD_FLAG("peer-key-file", kSecurity, kActive, FIELD(peer_tls.key_file),
+    "Key of peer-cert-file.")
+KVD_FLAG("peer-client-cert-file", kSecurity, kActive, FIELD(peer_tls.client_cert_file),
+    "Certificate that the member shows to peers.")
+KVD_FLAG("peer-client-key-file", kSecurity, kActive, FIELD(peer_tls.client_key_file),
+    "Key of peer-client-cert-file.")
+KVD_FLAG("peer-client-cert-auth", kSecurity, kActive, FIELD(peer_tls.client_cert_auth),
+    "Demand a certificate of peers.")
+KVD_FLAG("peer-trusted-ca-file", kSecurity, kActive, FIELD(peer_tls.trusted_ca_file),
+    "Authority that peers' certificates are verified with.")
+KVD_FLAG("peer-crl-file", kSecurity, kActive, FIELD(peer_tls.crl_file),
+    "Revocation list for peers' certificates.")
+KVD_FLAG("peer-cert-allowed-cn", kSecurity, kActive, FIELD(peer_tls.allowed_cns),
+    "Common names allowed in peers' certificates.")
+KVD_FLAG("peer-cert-allowed-hostname", kSecurity, kActive, FIELD(peer_tls.allowed_hostnames),
+    "Host names allowed in peers' certificates.")
+KVD_FLAG("peer-auto-tls", kSecurity, kActive, FIELD(peer_tls.auto_tls),
+    "Serve peers with a certificate made at the start.")
+KVD_FLAG("peer-skip-client-san-verification", kSecurity, kActive, FIELD(peer_tls.skip_client_san_verification),
+    "Do not check the names in peers' certificates.")
+KVD_SETTING("self-signed-cert-validity", kSecurity, kActive, uint64_t, self_signed_cert_validity_years, 1,
+    "Years that a certificate made at the start is valid.")
+KVD_SETTING("cipher-suites", kSecurity, kActive, Strings, cipher_suites, {},
+    "TLS cipher suites, by Go's names.")
+KVD_SETTING("tls-min-version", kSecurity, kActive, std::string, tls_min_version, "TLS1.2",
+    "TLS1.2 or TLS1.3.")
+KVD_SETTING("tls-max-version", kSecurity, kActive, std::string, tls_max_version, {},
+    "TLS1.2 or TLS1.3; empty: the newest.")
+KVD_SETTING("cors", kSecurity, kActive, Strings, cors, {"*"},
+    "Origins allowed for cross-origin requests.")
+KVD_SETTING("host-whitelist", kSecurity, kActive, Strings, host_whitelist, {"*"},
+    "Host names that HTTP requests may use when not secure.")
+KVD_SETTING("audit-log", kSecurity, kActive, std::string, audit_log, {},
+    "File to which each request is written as a line of JSON: who, what, from where, result.")
+KVD_SETTING("audit-log-requests", kSecurity, kActive, std::string, audit_log_requests, "all",
+    "Requests in the audit log: all but health checks, or only writes, logins and refused ones.", "all|writes")
+
+KVD_SETTING("backup-to", kBackup, kActive, std::string, backup_to, {},
+    "Archive from which any moment can be restored: file:///DIRECTORY, which all members share, or "
+    "s3://BUCKET/PREFIX?endpoint=URL&region=REGION.")
+KVD_SETTING("backup-sync-interval", kBackup, kActive, Duration, backup_sync_interval, std::chrono::seconds(10),
+    "Time between two writes to the archive: what is lost at most if all members are lost.")
+KVD_SETTING("backup-base-interval", kBackup, kActive, Duration, backup_base_interval, std::chrono::hours(24),
+    "Time between two copies of the whole database in the archive; a restore starts from one.")
+KVD_SETTING("backup-retention", kBackup, kActive, Duration, backup_retention, std::chrono::hours(24 * 7),
+    "How far back the archive reaches, with a unit: 168h. Older parts are removed. 0: nothing is.")
+// Empty: the archive is not encrypted.
+KVD_SETTING("backup-encryption-key-file", kBackup, kActive, std::string, backup_encryption_key_file, {},
+    "File with the key that the archive is encrypted with, as `openssl rand -hex 32` makes it.")
+
+// See ParseAuthToken.
+KVD_SETTING("auth-token", kAuth, kActive, std::string, auth_token, "simple",
+    "Kind of token: simple, or jwt,sign-method=M,priv-key=F,pub-key=F,ttl=5m.")
+KVD_SETTING("bcrypt-cost", kAuth, kActive, uint64_t, bcrypt_cost, 10,
+    "Cost of hashing passwords, 4 to 31. Above 18 it counts as 18.")
+KVD_SETTING("auth-token-ttl", kAuth, kActive, uint64_t, auth_token_ttl_seconds, 300,
+    "Seconds that a simple token lives without being used.")
+
+KVD_SETTING("enable-pprof", kProfiling, kActive, bool, enable_pprof, false,
+    "Serve profiles under /debug/pprof/.")
+KVD_SETTING("metrics", kProfiling, kActive, std::string, metrics, "basic",
+    "Detail of the metrics: basic or extensive.")
+KVD_SETTING("listen-metrics-urls", kProfiling, kActive, Urls, listen_metrics_urls, {},
+    "More URLs to serve /metrics and /health on.")
+
+KVD_SETTING("logger", kLogging, kActive, std::string, logger, "zap",
+    "Only \"zap\" is known: structured lines.")
+KVD_SETTING("log-outputs", kLogging, kActive, Strings, log_outputs, {"default"},
+    "stdout, stderr, systemd/journal, or paths of files, separated by commas.")
+KVD_SETTING("log-level", kLogging, kActive, std::string, log_level, "info",
+    "debug, info, warn, error, panic or fatal.")
+KVD_SETTING("log-format", kLogging, kActive, std::string, log_format, "json",
+    "json or console.")
+KVD_SETTING("enable-log-rotation", kLogging, kActive, bool, enable_log_rotation, false,
+    "Rotate the one file of log-outputs.")
+KVD_SETTING("log-rotation-config-json", kLogging, kActive, std::string, log_rotation_json, {},
+    "How to rotate: maxsize (MB), maxage (days), maxbackups, localtime, compress.")
+KVD_SETTING("disable-log-sampling", kLogging, kActive, bool, disable_log_sampling, false,
+    "Log every line; kvd drops none of equal lines anyway.")
+KVD_SETTING("warning-unary-request-duration", kLogging, kActive, Duration, warning_unary_request_duration,
+    std::chrono::milliseconds(300),
+    "Time after which a request is logged as slow.")
+
+KVD_SETTING("enable-distributed-tracing", kTracing, kActive, bool, enable_distributed_tracing, false,
+    "Send traces by OpenTelemetry.")
+KVD_SETTING("distributed-tracing-address", kTracing, kActive, std::string, distributed_tracing_address,
+    "localhost:4317",
+    "Address of the collector of traces.")
+KVD_SETTING("distributed-tracing-service-name", kTracing, kActive, std::string,
+    distributed_tracing_service_name, "etcd",
+    "Service name in traces.")
+KVD_SETTING("distributed-tracing-instance-id", kTracing, kActive, std::string, distributed_tracing_instance_id,
+    {},
+    "Instance ID in traces.")
+KVD_SETTING("distributed-tracing-sampling-rate", kTracing, kActive, int64_t, distributed_tracing_sampling_rate,
+    0,
+    "Samples of a million spans.")
+
+KVD_SETTING("corrupt-check-time", kFeatures, kActive, Duration, corrupt_check_time, {},
+    "Time between two comparisons of the members' data; 0: none.")
+KVD_SETTING("compact-hash-check-time", kFeatures, kActive, Duration, compact_hash_check_time,
+    std::chrono::minutes(1),
+    "Time between two comparisons of compaction hashes, with the feature gate CompactHashCheck.")
+KVD_SETTING("digest-check-interval", kFeatures, kActive, Duration, digest_check_interval,
+    std::chrono::seconds(2),
+    "Time between two comparisons of this member's digest with those of the others; 0: none.")
+KVD_SETTING("scrub-interval", kFeatures, kActive, Duration, scrub_interval, std::chrono::hours(24),
+    "Time between two checks of all files of the database and the log; 0: none.")
+KVD_FLAG("scrub-rate", kFeatures, kActive, CUSTOM(SetScrubRate, GetScrubRate),
+    "Bytes per second that this check reads, such as 8MiB; 0: no limit.")
+KVD_SETTING("compaction-batch-limit", kFeatures, kActive, int64_t, compaction_batch_limit, 1000,
+    "Revisions removed in one step of a compaction.")
+KVD_SETTING("compaction-sleep-interval", kFeatures, kActive, Duration, compaction_sleep_interval,
+    std::chrono::milliseconds(10),
+    "Pause between two steps of a compaction.")
+KVD_SETTING("watch-progress-notify-interval", kFeatures, kActive, Duration, watch_progress_notify_interval,
+    std::chrono::minutes(10),
+    "Time between two progress notifications of a quiet watch.")
+KVD_SETTING("warning-apply-duration", kFeatures, kActive, Duration, warning_apply_duration,
+    std::chrono::milliseconds(100),
+    "Time after which applying a request is logged as slow.")
+KVD_SETTING("bootstrap-defrag-threshold-megabytes", kFeatures, kKept, uint64_t,
+    bootstrap_defrag_threshold_megabytes, 0,
+    "Of etcd's bbolt; kvd never needs defragmentation.")
+KVD_SETTING("max-learners", kFeatures, kActive, int64_t, max_learners, 1,
+    "Learners allowed in the cluster.")
+KVD_SETTING("auto-promote-learners", kFeatures, kActive, bool, auto_promote_learners, false,
+    "Whether the leader makes a learner a voter as soon as it has caught up; etcd's waits for \"member "
+    "promote\".")
+KVD_SETTING("downgrade-check-time", kFeatures, kKept, Duration, downgrade_check_time, std::chrono::seconds(5),
+    "Time between two checks of a downgrade.")
+KVD_SETTING("snapshot-catchup-entries", kFeatures, kActive, uint64_t, snapshot_catchup_entries, 5'000,
+    "Entries kept for a slow follower when the log is cut.")
+
+KVD_SETTING("force-new-cluster", kUnsafe, kActive, bool, force_new_cluster, false,
+    "Make a cluster of this member alone, with its data; also where its log is lost.")
+KVD_SETTING("skip-start-checks", kUnsafe, kActive, Strings, skip_start_checks, {},
+    "Checks of a start that only warn: member, cluster, bootstrapped, versions, corruption, lost-log.")
+KVD_SETTING("unsafe-no-fsync", kUnsafe, kActive, bool, unsafe_no_fsync, false,
+    "Never wait for the disk; a crash of the machine loses data.")
+KVD_SETTING("v2-deprecation", kUnsafe, kActive, std::string, v2_deprecation, "write-only",
+    "write-only: do not take over or join where etcd has data of its v2 API. write-only-drop-data: go on "
+    "without these data.")
