@@ -5,9 +5,9 @@ kvd_room(net
     front_door.cc
     grpc_wire.cc
     http1_session.cc
+    http2_response.cc
     http2_session.cc
     http2_stream.cc
-    http2_stream_send.cc
     http_responder.cc
     io_threads.cc
     method_stats.cc

@@ -353,7 +353,7 @@ void Http2Session::Drain() {
 bool Http2Session::busy() const {
   if (draining_ != Draining::kFinal) return true;
   for (const Http2Stream* stream = streams_; stream != nullptr; stream = stream->next_) {
-    if (!stream->call_.bidi || !stream->call_.finishing) return true;
+    if (!stream->call_.bidi || !stream->response_.finishing()) return true;
   }
   return false;
 }

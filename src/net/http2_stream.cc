@@ -6,8 +6,10 @@
 #include <new>
 
 #include "base/check.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "net/call_observer.h"
+#include "net/http2_calls.h"
 #include "net/http2_session.h"
 
 namespace kvd::net {
@@ -37,43 +39,20 @@ struct Pool {
 };
 thread_local Pool pool;
 
-// The StreamCall of a streaming handler. It forwards to the stream and holds a reference to it.
-class GrpcStreamCall final : public StreamCall {
- public:
-  explicit GrpcStreamCall(Http2Stream* stream) : stream_(stream) {}
-  std::string_view method() const override { return stream_->method(); }
-  std::optional<std::string_view> metadata(std::string_view key) const override {
-    return stream_->metadata(key);
-  }
-  base::Nanos deadline() const override { return stream_->deadline(); }
-  std::string_view peer() const override { return stream_->peer(); }
-  std::string_view certificate_name() const override { return stream_->certificate_name(); }
-  bool cancelled() const override { return stream_->cancelled(); }
-  bool IsMemoryShort() const override { return stream_->IsMemoryShort(); }
-  std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
-    return stream_->RefuseLongAnswer(bytes);
-  }
-  base::Executor& executor() const override { return stream_->executor(); }
-  std::string* note() const override { return stream_->note(); }
-  void Write(Message message) override {
-    const size_t size = message.size() + kGrpcPrefixBytes;
-    stream_->Write({std::move(message), nullptr, size});
-  }
-  void WriteFramed(Message messages) override {
-    const size_t size = messages.size();
-    stream_->Write({std::move(messages), nullptr, size});
-  }
-  void WriteFrom(size_t size, std::unique_ptr<MessageSource> source) override {
-    stream_->Write({Message(), std::move(source), size});
-  }
-  void Finish(StatusCode code, std::string message) override { stream_->Finish(code, std::move(message)); }
-  size_t queued_bytes() const override { return stream_->queued_bytes(); }
-  void PauseReading() override { stream_->PauseReading(); }
-  void ResumeReading() override { stream_->ResumeReading(); }
+// How much of a client's text is repeated in an answer that refuses it.
+constexpr size_t kMaxQuotedBytes = 256;
 
- private:
-  Http2Stream::Ref stream_;
-};
+ssize_t ProvideCallback(nghttp2_session*, int32_t, uint8_t*, size_t length, uint32_t* flags,
+                        nghttp2_data_source* source, void*) {
+  return static_cast<Http2Stream*>(source->ptr)->Provide(length, flags);
+}
+
+nghttp2_data_provider ProviderOf(Http2Stream* stream) {
+  nghttp2_data_provider provider{};
+  provider.source.ptr = stream;
+  provider.read_callback = ProvideCallback;
+  return provider;
+}
 
 }  // namespace
 
@@ -87,6 +66,7 @@ Http2Stream* Http2Stream::New(Http2Session& session, int32_t id) {
     stream->refs_.store(1, std::memory_order_relaxed);
   }
   stream->session_ = &session;
+  stream->response_.Open(session, id, ProviderOf(stream));
   stream->high_bytes_ = session.options().stream_high_bytes;
   stream->memory_ = &session.memory().budget();
   stream->id_ = id;
@@ -109,16 +89,13 @@ void Http2Stream::Recycle() {
   pool.free.push_back(this);
 }
 
-// Takes no lock: nothing else refers to the stream any more.
-size_t Http2Stream::Reset() ABSL_NO_THREAD_SAFETY_ANALYSIS {
+size_t Http2Stream::Reset() {
   Disarm();
   call_.~Call();
   ::new (&call_) Call;
-  if (inbox_.finish || inbox_.parts.capacity() > 0) inbox_ = Inbox();  // most calls have not used it
   headers_.Clear(kKeptStreamBytes);
   assembler_.Reset(0);
-  out_.Clear();
-  size_t kept_bytes = headers_.capacity() + assembler_.message().capacity() + out_.capacity();
+  size_t kept_bytes = headers_.capacity() + assembler_.message().capacity() + response_.Reset();
   for (std::string* buffer : Buffers()) {
     Shrink(*buffer);
     kept_bytes += buffer->capacity();
@@ -194,18 +171,18 @@ void Http2Stream::StartGrpc() {
   call_.received = session_->last_received();
   call_.mode = Mode::kRefused;  // unless all checks below pass
   if (headers_.method() != "POST") {
-    SubmitTrailersOnly(StatusCode::kInternal,
-                       base::StrCat("Received a HEADERS frame with :method \"", headers_.method(),
-                                    "\" which should be POST"),
-                       "405");
+    response_.SubmitTrailersOnly(StatusCode::kInternal,
+                                 base::StrCat("Received a HEADERS frame with :method \"", headers_.method(),
+                                              "\" which should be POST"),
+                                 "405");
     return;
   }
   const std::string_view given_timeout = headers_.grpc_timeout();
   if (!given_timeout.empty()) {
     std::optional<base::Nanos> timeout = ParseGrpcTimeout(given_timeout);
     if (!timeout.has_value()) {
-      SubmitTrailersOnly(StatusCode::kInternal,
-                         base::StrCat("malformed grpc-timeout: \"", given_timeout, "\""), "400");
+      response_.SubmitTrailersOnly(StatusCode::kInternal,
+                                   base::StrCat("malformed grpc-timeout: \"", given_timeout, "\""), "400");
       return;
     }
     base::Nanos now = thread_->Now();
@@ -213,17 +190,18 @@ void Http2Stream::StartGrpc() {
   }
   call_.grpc = session_->FindMethod(headers_.path());
   if (call_.grpc == nullptr) {
-    Close(StatusCode::kUnimplemented, session_->connection().config().methods.UnknownMethod(headers_.path()));
+    response_.Close(StatusCode::kUnimplemented,
+                    session_->connection().config().methods.UnknownMethod(headers_.path()));
     return;
   }
   const std::string_view encoding = headers_.grpc_encoding();
   if (!encoding.empty() && encoding != "identity" && encoding != "gzip") {
-    Close(StatusCode::kUnimplemented,
-          base::StrCat("grpc: Decompressor is not installed for grpc-encoding \"", encoding, "\""));
+    response_.Close(StatusCode::kUnimplemented,
+                    base::StrCat("grpc: Decompressor is not installed for grpc-encoding \"", encoding, "\""));
     return;
   }
   if (!HasMemory(call_.grpc->kind == GrpcMethod::Kind::kBidi)) {
-    Close(StatusCode::kResourceExhausted, memory_->Refuse(base::MemoryBudget::Refusal::kCall));
+    response_.Close(StatusCode::kResourceExhausted, memory_->Refuse(base::MemoryBudget::Refusal::kCall));
     return;
   }
   assembler_.Reset(session_->options().max_receive_message_bytes);
@@ -242,6 +220,7 @@ void Http2Stream::StartGrpc() {
       if (!PassesFilter()) return;
       call_.mode = Mode::kBidi;
       call_.bidi = true;
+      response_.SetUnlimited();
       BeginStats();
       call_.handler = call_.grpc->bidi(std::make_shared<GrpcStreamCall>(this));
       break;
@@ -255,7 +234,7 @@ bool Http2Stream::PassesFilter() {
   session_->Drain();
   Disarm();
   call_.mode = Mode::kRefused;
-  CutShort(NGHTTP2_REFUSED_STREAM);
+  response_.CutShort(response_.status(), NGHTTP2_REFUSED_STREAM);
   return false;
 }
 
@@ -269,7 +248,7 @@ void Http2Stream::SetUnfinished(bool unfinished) {
 }
 
 void Http2Stream::EndIfLate(base::Nanos now) {
-  if (!call_.unfinished || call_.finishing || call_.mode == Mode::kRefused) return;
+  if (!call_.unfinished || response_.finishing() || call_.mode == Mode::kRefused) return;
   if (!session_->HasRoom()) {  // The client may be unable to send: its window for the connection may be full.
     call_.unfinished_since = now;
     return;
@@ -306,7 +285,7 @@ void Http2Stream::TakeData(std::string_view data) {
       FeedGrpc(data);
       return;
     case Mode::kHttp:
-      if (call_.finishing) break;  // answered before the request was complete
+      if (response_.finishing()) break;  // answered before the request was complete
       body_.append(data);
       if (body_.size() > session_->options().max_http_body_bytes) {
         call_.http = std::make_shared<HttpCallShared>();
@@ -342,7 +321,7 @@ void Http2Stream::FeedGrpc(std::string_view data) {
         OnMessage();
         break;
       case MessageAssembler::Next::kError:
-        Close(assembler_.error_code(), assembler_.error());
+        response_.Close(assembler_.error_code(), assembler_.error());
         MarkCancelled();
         call_.mode = Mode::kRefused;
         break;
@@ -372,13 +351,8 @@ void Http2Stream::OnMessage() {
 void Http2Stream::BeginStats() {
   call_.stats = &call_.grpc->stats->Of(thread_->number());
   call_.stats->started.Add();
+  response_.CountIn(call_.stats);
   if (!call_.bidi) call_.stats->Receive(assembler_.message().size());
-}
-
-void Http2Stream::CountSent(size_t messages, size_t bytes) {
-  if (call_.stats == nullptr) return;
-  call_.stats->Send(messages, bytes);
-  call_.sent_bytes += bytes;
 }
 
 void Http2Stream::BeginCall() {
@@ -414,7 +388,7 @@ void Http2Stream::OnRoom() {
   call_.waits_for_room = false;
   base::Task task = std::move(call_.when_room);
   call_.when_room = nullptr;
-  if (call_.finishing) return;
+  if (response_.finishing()) return;
   if (task) {
     task();
   } else {
@@ -424,17 +398,6 @@ void Http2Stream::OnRoom() {
 
 bool Http2Stream::HasRoom() const {
   return session_ == nullptr || session_->MayBegin();
-}
-
-void Http2Stream::Expect(size_t bytes) {
-  if (session_ == nullptr) return;
-  call_.expected_bytes += bytes;
-  session_->AddExpected(static_cast<ptrdiff_t>(bytes));
-  AddQueued(static_cast<ptrdiff_t>(bytes));
-}
-
-void Http2Stream::AddQueued(ptrdiff_t bytes) {
-  session_->AddQueued(bytes, !call_.bidi);
 }
 
 void Http2Stream::OnRequestEnd() {
@@ -455,12 +418,12 @@ void Http2Stream::DeliverEnd() {
   if (call_.end_delivered || call_.mode == Mode::kRefused || call_.mode == Mode::kHttp) return;
   call_.end_delivered = true;
   if (assembler_.in_message()) {
-    Close(StatusCode::kInternal, "unexpected EOF");
+    response_.Close(StatusCode::kInternal, "unexpected EOF");
     MarkCancelled();
   } else if (call_.mode == Mode::kBidi) {
     if (call_.handler != nullptr) call_.handler->OnHalfClose();
   } else if (!call_.got_message) {
-    Close(StatusCode::kInternal, "EOF");  // the stream ended without a message
+    response_.Close(StatusCode::kInternal, "EOF");  // the stream ended without a message
   }
 }
 
@@ -483,19 +446,18 @@ void Http2Stream::MarkCancelled() {
 }
 
 void Http2Stream::OnTimer() {
-  if (session_ == nullptr || call_.finishing) return;
+  if (session_ == nullptr || response_.finishing()) return;
   GiveUp(StatusCode::kDeadlineExceeded, "context deadline exceeded");
 }
 
 // Ends the call with an error, for example because its deadline has passed.
 void Http2Stream::GiveUp(StatusCode code, std::string_view text) {
   Ref self(this);
-  if (out_.empty() && call_.to_make.empty()) {
-    Close(code, text);
+  if (!response_.has_unsent_data()) {
+    response_.Close(code, text);
   } else {
     // The client is not reading the queued data, so a status after it would not arrive either.
-    call_.status = code;
-    CutShort(NGHTTP2_CANCEL);
+    response_.CutShort(code, NGHTTP2_CANCEL);
   }
   // This comes last: the handler's reaction must not replace the status.
   MarkCancelled();
@@ -503,12 +465,10 @@ void Http2Stream::GiveUp(StatusCode code, std::string_view text) {
 
 void Http2Stream::OnClosed() {
   Disarm();
-  bool complete = call_.finishing && out_.empty() && call_.to_make.empty();
+  bool complete = response_.finishing() && !response_.has_unsent_data();
   if (!complete) call_.cancelled.store(true, std::memory_order_relaxed);
   if (call_.grpc != nullptr) Report();
-  AddQueued(-static_cast<ptrdiff_t>(out_.size() + call_.to_make_bytes + call_.expected_bytes));
-  session_->AddExpected(-static_cast<ptrdiff_t>(call_.expected_bytes));
-  session_->AddShared(-static_cast<ptrdiff_t>(call_.shared_bytes));
+  response_.Detach();
   session_->AddInput(-static_cast<ptrdiff_t>(call_.input_bytes));
   session_->AddLasting(-static_cast<ptrdiff_t>(call_.lasting_bytes));
   SetUnfinished(false);
@@ -519,13 +479,11 @@ void Http2Stream::OnClosed() {
     session_->Defer(this);
   }
   session_ = nullptr;
-  out_.Clear();
-  call_.to_make.clear();
 }
 
 void Http2Stream::Report() const {
   const MethodTable& methods = session_->connection().config().methods;
-  const StatusCode code = call_.finishing ? call_.status : StatusCode::kCancelled;
+  const StatusCode code = response_.finishing() ? response_.status() : StatusCode::kCancelled;
   const base::Nanos duration = session_->Now() - call_.received;
   if (call_.stats != nullptr) call_.stats->Finish(code, duration);
   const bool is_slow = methods.IsSlow(duration) && call_.mode == Mode::kUnary;
@@ -536,7 +494,7 @@ void Http2Stream::Report() const {
                            .request = has_request ? assembler_.message() : std::string_view(),
                            .code = code,
                            .duration = duration,
-                           .response_bytes = call_.sent_bytes};
+                           .response_bytes = response_.sent_bytes()};
   if (is_slow) methods.ReportSlow(ended);
   methods.ReportEnd(ended);
 }
@@ -548,7 +506,7 @@ WriteEvents* Http2Stream::events() const {
 void Http2Stream::RunCallbacks() {
   if (call_.writable_callback_due) {
     call_.writable_callback_due = false;
-    if (events() != nullptr && session_ != nullptr && !call_.finishing) events()->OnWritable();
+    if (events() != nullptr && session_ != nullptr && !response_.finishing()) events()->OnWritable();
   }
   if (call_.closed_callback_due) {
     call_.closed_callback_due = false;
@@ -591,7 +549,7 @@ void Http2Stream::AnswerInParts(uint64_t size, std::shared_ptr<WriteEvents> even
   call_.answer_code = StatusCode::kOk;
   call_.answer_events = std::move(events);
   call_.answer_size = size;
-  call_.queued.fetch_add(kGrpcPrefixBytes, std::memory_order_relaxed);  // sent together with the first part
+  call_.inbox.CountQueued(kGrpcPrefixBytes);  // sent together with the first part
   PublishAnswer();
 }
 
@@ -634,28 +592,136 @@ void Http2Stream::ApplyAnswer() {
     if (std::shared_ptr<WriteEvents> late = std::move(call_.parts)) late->OnClosed();
     return;
   }
-  if (call_.finishing) return;
+  if (response_.finishing()) return;
   Disarm();
   call_.on_cancelled = nullptr;
   if (call_.answer_code != StatusCode::kOk) {
-    Close(call_.answer_code, call_.answer_error);
+    response_.Close(call_.answer_code, call_.answer_error);
     return;
   }
   uint64_t size = call_.parts != nullptr ? call_.answer_size : call_.answer.size();
   if (size > kMaxSendBytes) {
-    Close(StatusCode::kResourceExhausted,
-          base::StrCat("grpc: trying to send message larger than max (", size, " vs. ", kMaxSendBytes, ")"));
+    response_.Close(
+        StatusCode::kResourceExhausted,
+        base::StrCat("grpc: trying to send message larger than max (", size, " vs. ", kMaxSendBytes, ")"));
     return;
   }
-  CountSent(1, size);
-  if (call_.parts != nullptr) {
-    call_.parts_left = size;
-    EnqueuePrefix(size);
+  if (call_.parts != nullptr) return response_.BeginMessage(size);
+  response_.Reply(std::move(call_.answer));
+}
+
+// ---- Streams, and responses in parts.
+
+void Http2Stream::WritePart(Message part) {
+  const size_t size = part.size();
+  Write({std::move(part), nullptr, size});
+}
+
+void Http2Stream::Write(ResponsePart part) {
+  if (!cancelled() && call_.inbox.Add(std::move(part), high_bytes_)) Schedule();
+}
+
+void Http2Stream::Finish(StatusCode code, std::string message) {
+  if (call_.inbox.Finish(code, std::move(message))) Schedule();
+}
+
+void Http2Stream::BreakOff() {
+  Finish(StatusCode::kInternal, "");
+}
+
+void Http2Stream::PauseReading() {
+  call_.paused.store(true);
+}
+
+void Http2Stream::ResumeReading() {
+  if (call_.paused.exchange(false)) Schedule();
+}
+
+void Http2Stream::TakeInbox() {
+  ResponseInbox::Contents taken = call_.inbox.Take();
+  if (session_ == nullptr || response_.finishing()) return;
+  for (ResponsePart& part : taken.parts) response_.Add(std::move(part));
+  if (!taken.parts.empty()) response_.Flush();
+  if (taken.finish) response_.Close(taken.code, taken.text);
+}
+
+void Http2Stream::TakeParts() {
+  ResponseInbox::Contents taken = call_.inbox.Take();
+  if (session_ == nullptr || response_.finishing()) return;
+  const bool fit = std::all_of(taken.parts.begin(), taken.parts.end(), [this](ResponsePart& part) {
+    return response_.AddToMessage(std::move(part.message));
+  });
+  if (!fit || (taken.finish && response_.missing_bytes() > 0)) {
+    KVD_LOG(kError, "the parts of a response do not have the announced size; the call was reset",
+            {"method", headers_.path()}, {"missing-bytes", response_.missing_bytes()});
+    response_.CutShort(StatusCode::kInternal, NGHTTP2_INTERNAL_ERROR);
+    MarkCancelled();
+  } else if (!taken.parts.empty()) {
+    response_.Flush();
+  }
+}
+
+void Http2Stream::MoveOut(OutBuffer& out, size_t length) {
+  response_.MoveOut(out, length);
+  if (call_.mode == Mode::kHttp) {
+    if (call_.http != nullptr) call_.http->Sent(length, *thread_);
     return;
   }
-  Enqueue(std::move(call_.answer), true);
-  call_.finishing = true;
-  SubmitGrpcHead();
+  if (call_.mode == Mode::kUnary && call_.parts == nullptr) return;
+  if (!call_.inbox.Sent(length, session_->options().stream_low_bytes)) return;
+  call_.writable_callback_due = true;
+  session_->Defer(this);
+}
+
+// ---- Plain HTTP.
+
+void Http2Stream::StartHttp() {
+  call_.received = session_->last_received();
+  call_.mode = Mode::kHttp;
+  const Connection& connection = session_->connection();
+  if (connection.listen().http && connection.config().methods.Find(headers_.path()) == nullptr) {
+    if (!HasMemory(/*bidi=*/false)) {
+      memory_->Refuse(base::MemoryBudget::Refusal::kCall);
+      return RefuseHttp(503);
+    }
+    SetUnfinished(true);
+    return;
+  }
+  HttpResponse response;
+  response.status = 415;
+  response.headers.emplace_back("content-type", "text/plain; charset=utf-8");
+  const std::string_view type = headers_.content_type().substr(0, kMaxQuotedBytes);
+  response.body = Message(base::StrCat("invalid gRPC request content-type \"", type, "\"\n"));
+  HttpHead(std::move(response), true);
+  DropRequest();
+}
+
+void Http2Stream::DispatchHttpRequest() {
+  if (response_.finishing()) return;
+  HttpRequest request;
+  request.method = headers_.method();
+  SetTarget(request, headers_.path());
+  request.host = headers_.authority();
+  headers_.ForEach([&request](std::string_view name, std::string_view value) {
+    request.headers.emplace_back(name, value);
+  });
+  if (request.host.empty()) request.host = std::string(request.Header("host"));
+  request.body = std::move(body_);
+  request.peer = *call_.peer;
+  request.received = call_.received;
+  request.secure = session_->connection().secure();
+  call_.http = std::make_shared<HttpCallShared>();
+  DispatchHttp(session_->connection().config().router, *thread_, std::move(request), call_.http,
+               std::make_unique<Http2Sink>(this));
+  if (session_ != nullptr) session_->LimitTurnTime();
+}
+
+void Http2Stream::RefuseHttp(int status) {
+  call_.mode = Mode::kRefused;
+  HttpResponse response;
+  response.status = status;
+  HttpHead(std::move(response), true);
+  DropRequest();
 }
 
 }  // namespace kvd::net

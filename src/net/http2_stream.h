@@ -1,4 +1,5 @@
-// One HTTP/2 stream: a unary gRPC call, a streaming gRPC call, or a plain HTTP request.
+// One HTTP/2 stream: a unary gRPC call, a streaming gRPC call, or a plain HTTP request. It reads the request,
+// and calls the handler. What the handler writes goes through a ResponseInbox to the Http2Response.
 //
 // Thread-safety: the functions that implement UnaryCall::State, StreamCall and HttpCall may be called from
 // any thread; they pass their work to the I/O thread. Everything else runs on the I/O thread.
@@ -18,9 +19,9 @@
 #include <vector>
 
 #include "base/memory_budget.h"
-#include "base/mutex.h"
 #include "net/grpc_call.h"
 #include "net/grpc_wire.h"
+#include "net/http2_response.h"
 #include "net/http_responder.h"
 #include "net/io_thread.h"
 #include "net/method_table.h"
@@ -71,9 +72,8 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   // Runs the handler's callbacks that Http2Session::Defer has postponed.
   void RunCallbacks();
 
-  // The data source of nghttp2. Provide says how much can be sent now, up to `length`; MoveOut then moves it
-  // to the connection's output.
-  ssize_t Provide(size_t length, uint32_t* flags);
+  // As in Http2Response.
+  ssize_t Provide(size_t length, uint32_t* flags) { return response_.Provide(length, flags); }
   void MoveOut(OutBuffer& out, size_t length);
 
   int32_t id() const { return id_; }
@@ -84,7 +84,8 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void EndIfLate(base::Nanos now);
   // Ends an incomplete request that takes much, if memory is short.
   void EndIfLarge() {
-    if (call_.unfinished && !call_.finishing && IsLarge() && !memory_->HasRoomForLarge()) RefuseForMemory();
+    if (call_.unfinished && !response_.finishing() && IsLarge() && !memory_->HasRoomForLarge())
+      RefuseForMemory();
   }
 
   // UnaryCall::State and CallContext.
@@ -108,30 +109,25 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void AnswerInParts(uint64_t size, std::shared_ptr<WriteEvents> events) override;
   void WritePart(Message part) override;
   void BreakOff() override;
-  size_t queued_bytes() const override { return call_.queued.load(std::memory_order_relaxed); }
+  size_t queued_bytes() const override { return call_.inbox.queued_bytes(); }
   bool HasRoom() const override;
   void WhenRoom(base::Task task) override;
-  void Expect(size_t bytes) override;
+  void Expect(size_t bytes) override { response_.Expect(bytes); }
   void AddHandle() override { call_.handles.fetch_add(1, std::memory_order_relaxed); }
   void DropHandle() override;
 
   // StreamCall.
-  // `size` bytes of the response. If `message` is shorter than `size`, it is one message that still needs its
-  // length prefix.
-  struct Part {
-    Message message;
-    std::unique_ptr<MessageSource> source;  // if set, it produces the bytes, and `message` is empty
-    size_t size;
-  };
-  void Write(Part part);
+  void Write(ResponsePart part);
   void Finish(StatusCode code, std::string message);
   void PauseReading();
   void ResumeReading();
 
   // HttpSink.
-  void HttpHead(HttpResponse response, bool whole);
-  void HttpBody(Message part);
-  void HttpEnd();
+  void HttpHead(HttpResponse response, bool whole) {
+    response_.HttpHead(std::move(response), whole, headers_.method() == "HEAD");
+  }
+  void HttpBody(Message part) { response_.HttpBody(std::move(part)); }
+  void HttpEnd() { response_.HttpEnd(); }
 
  private:
   friend class Http2Session;
@@ -173,31 +169,16 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void DispatchHttpRequest();
   void RefuseHttp(int status);
   void SetUnfinished(bool unfinished);
-  void AddQueued(ptrdiff_t bytes);  // updates the session's counters
   void GiveUp(StatusCode code, std::string_view text);
   void Consume(size_t bytes);
   void CountInput();
   bool IsLarge() const { return call_.input_bytes > base::MemoryBudget::kSmallBytes; }
   void RefuseForMemory();
 
-  void Enqueue(Message message, bool framed);
-  void EnqueuePrefix(uint64_t message_bytes);
-  void EnqueueMessage(Part& part);
-  void Enqueue(Part part);
-  void PullMessages();
-  void SubmitGrpcHead();
-  void Close(StatusCode code, std::string_view text);  // ends a gRPC call from the I/O thread
-  void SubmitTrailersOnly(StatusCode code, std::string_view text, const char* http_status);
-  void SubmitTrailers();
-  void ResetStream(uint32_t error);
-  void CutShort(uint32_t error);  // ends a call whose response is incomplete, without a status
-  WriteEvents* events() const;    // callbacks for the writer of the response, or null
-  void Wake();
+  WriteEvents* events() const;  // callbacks for the writer of the response, or null
   void MarkCancelled();
   void BeginStats();    // the call reaches its handler now
   void Report() const;  // that the call has ended
-  void CountSent(size_t messages, size_t bytes);
-  void CountSentPart(const Message& part, bool single);
 
   std::atomic<uint32_t> refs_{1};
   IoThread* const thread_;
@@ -216,7 +197,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   std::string body_;          // of a plain HTTP request
   std::string held_;          // data that arrived while the handler had paused reading
   mutable std::string note_;  // for the CallObserver
-  OutBuffer out_;             // the part of the response that is ready to be sent
+  Http2Response response_;
 
   // Everything else that belongs to one call. Reset replaces it as a whole, so a new field needs no line
   // there.
@@ -225,7 +206,6 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     Mode mode = Mode::kNone;
     const GrpcMethod* grpc = nullptr;
     MethodStats::Cell* stats = nullptr;  // null: the call has not reached a handler
-    size_t sent_bytes = 0;               // of messages, without prefixes
     std::shared_ptr<const std::string> peer;
     std::shared_ptr<const std::string> certificate_name;  // null: none
 
@@ -251,7 +231,6 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     std::atomic<bool> paused{false};
     bool waits_for_room = false;  // the session will call OnRoom
     base::Task when_room;         // what OnRoom runs; null: BeginCall
-    size_t expected_bytes = 0;    // announced with Expect
     bool feeding = false;         // FeedGrpc is running, further up the stack
     bool closed_callback_due = false;
     bool writable_callback_due = false;
@@ -267,35 +246,11 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     // The I/O thread's copy, once it has taken the answer over.
     bool answer_applied = false;
     std::shared_ptr<WriteEvents> parts;
-    uint64_t parts_left = 0;  // bytes of the parts that have not been written yet
 
     std::atomic<bool> scheduled{false};  // Run is queued on the I/O thread
-    std::atomic<size_t> queued{0};       // what queued_bytes returns
-    std::atomic<bool> above_high_mark{false};
-
-    // The response continues after out_ with to_make[made], to_make[made + 1], ...
-    std::vector<Part> to_make;
-    size_t made = 0;
-    size_t to_make_bytes = 0;
-    size_t shared_bytes = 0;  // the part of to_make_bytes that sources produce
-    bool head_sent = false;
-    bool deferred = false;   // nghttp2 asks for data again only after nghttp2_session_resume_data
-    bool finishing = false;  // nothing will be added to the response
-    StatusCode status = StatusCode::kOk;
-    std::string status_text;
+    ResponseInbox inbox;
   };
   Call call_;
-
-  // What other threads have written to a stream, or to a response in parts, and the I/O thread has not taken
-  // yet.
-  struct Inbox {
-    std::vector<Part> parts;
-    bool finish = false;
-    StatusCode code = StatusCode::kOk;
-    std::string text;
-  };
-  base::Mutex inbox_mutex_;
-  Inbox inbox_ ABSL_GUARDED_BY(inbox_mutex_);
 };
 
 }  // namespace kvd::net

@@ -42,14 +42,14 @@ TEST(GrpcUnary, Pieces_LargeReply_Joined) {
 TEST(GrpcUnary, ReplyInParts_AnySize_ArrivesComplete) {
   TestServer server;
   GrpcClient client(server.port());
-  for (size_t size : {1, 100, 131072, 131073, 5'000'000}) {
+  for (size_t size : {0, 1, 100, 131072, 131073, 5'000'000}) {
     std::string reply, want;
     for (size_t left = size; left > 0; --left) want.push_back(static_cast<char>('a' + left % 26));
     grpc::Status status = client.Unary("/test.Echo/Made", std::to_string(size), &reply);
     ASSERT_TRUE(status.ok()) << status.error_message();
     ASSERT_EQ(reply, want) << size;
   }
-  EXPECT_TRUE(server.events().AwaitCount("made gone", 5));
+  EXPECT_TRUE(server.events().AwaitCount("made gone", 6));
 }
 
 TEST(GrpcUnary, ReplyInParts_TooLong_ResourceExhausted) {

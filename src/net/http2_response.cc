@@ -1,0 +1,295 @@
+#include "net/http2_response.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "base/check.h"
+#include "net/grpc_wire.h"
+#include "net/http2_session.h"
+
+namespace kvd::net {
+namespace {
+
+// How much a MessageSource produces at a time. It should still be in the processor's cache when it is sent.
+constexpr size_t kPullMessageBytes = size_t{32} * 1024;
+
+constexpr uint8_t kNoCopy = NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
+
+nghttp2_nv Nv(std::string_view name, std::string_view value, uint8_t flags) {
+  return {reinterpret_cast<uint8_t*>(const_cast<char*>(name.data())),
+          reinterpret_cast<uint8_t*>(const_cast<char*>(value.data())), name.size(), value.size(), flags};
+}
+
+const char* CodeText(StatusCode code) {
+  static constexpr std::array<const char*, 17> kTexts = {"0", "1",  "2",  "3",  "4",  "5",  "6",  "7", "8",
+                                                         "9", "10", "11", "12", "13", "14", "15", "16"};
+  return kTexts[static_cast<size_t>(code)];
+}
+
+}  // namespace
+
+void Http2Response::Open(Http2Session& session, int32_t stream_id, nghttp2_data_provider provider) {
+  session_ = &session;
+  id_ = stream_id;
+  provider_ = provider;
+}
+
+void Http2Response::Detach() {
+  AddQueued(-static_cast<ptrdiff_t>(out_.size() + state_.to_make_bytes + state_.expected_bytes));
+  session_->AddExpected(-static_cast<ptrdiff_t>(state_.expected_bytes));
+  session_->AddShared(-static_cast<ptrdiff_t>(state_.shared_bytes));
+  session_ = nullptr;
+  out_.Clear();
+  state_.to_make.clear();
+}
+
+size_t Http2Response::Reset() {
+  // An assignment would keep the buffers of the strings, which the result does not count.
+  std::exchange(state_, {});
+  out_.Clear();
+  return out_.capacity();
+}
+
+void Http2Response::Expect(size_t bytes) {
+  if (session_ == nullptr) return;
+  state_.expected_bytes += bytes;
+  session_->AddExpected(static_cast<ptrdiff_t>(bytes));
+  AddQueued(static_cast<ptrdiff_t>(bytes));
+}
+
+void Http2Response::AddQueued(ptrdiff_t bytes) {
+  session_->AddQueued(bytes, state_.limited);
+}
+
+void Http2Response::Reply(Message message) {
+  CountSent(1, message.size());
+  Enqueue(std::move(message), true);
+  state_.finishing = true;
+  SubmitGrpcHead();
+}
+
+void Http2Response::BeginMessage(uint64_t bytes) {
+  CountSent(1, bytes);
+  state_.missing_bytes = bytes;
+  state_.finishing = bytes == 0;
+  EnqueuePrefix(bytes);
+  if (bytes == 0) Flush();
+}
+
+bool Http2Response::AddToMessage(Message part) {
+  if (part.size() > state_.missing_bytes) return false;
+  state_.missing_bytes -= part.size();
+  state_.finishing = state_.missing_bytes == 0;
+  Enqueue(std::move(part), false);
+  return true;
+}
+
+void Http2Response::Flush() {
+  if (state_.head_sent) {
+    Wake();
+  } else {
+    SubmitGrpcHead();
+  }
+}
+
+void Http2Response::CountSent(size_t messages, size_t bytes) {
+  if (state_.stats == nullptr) return;
+  state_.stats->Send(messages, bytes);
+  state_.sent_bytes += bytes;
+}
+
+void Http2Response::Enqueue(Message message, bool framed) {
+  if (framed) EnqueuePrefix(message.size());
+  size_t before = out_.size();
+  out_.Append(std::move(message));
+  AddQueued(static_cast<ptrdiff_t>(out_.size() - before));
+}
+
+void Http2Response::EnqueuePrefix(uint64_t message_bytes) {
+  char prefix[kGrpcPrefixBytes];
+  StoreGrpcPrefix(prefix, static_cast<uint32_t>(message_bytes));
+  out_.AppendCopy(std::string_view(prefix, sizeof prefix));
+  AddQueued(static_cast<ptrdiff_t>(sizeof prefix));
+}
+
+// REQUIRES: part.source == nullptr
+void Http2Response::EnqueueMessage(ResponsePart& part) {
+  const bool wants_prefix = part.size > part.message.size();
+  CountSentPart(part.message, wants_prefix);
+  Enqueue(std::move(part.message), wants_prefix);
+}
+
+void Http2Response::Add(ResponsePart part) {
+  if (part.source == nullptr && state_.to_make.empty()) return EnqueueMessage(part);
+  if (part.source != nullptr) {
+    state_.shared_bytes += part.size;
+    session_->AddShared(static_cast<ptrdiff_t>(part.size));
+  }
+  state_.to_make_bytes += part.size;
+  AddQueued(static_cast<ptrdiff_t>(part.size));
+  state_.to_make.push_back(std::move(part));
+}
+
+// `single`: one message without its prefix. Otherwise any number, each after its prefix.
+void Http2Response::CountSentPart(const Message& part, bool single) {
+  const size_t messages = single ? 1 : CountMessages(part);
+  CountSent(messages, part.size() - (single ? 0 : messages * kGrpcPrefixBytes));
+}
+
+// Moves the next bytes of to_make to out_.
+void Http2Response::PullMessages() {
+  ResponsePart& part = state_.to_make[state_.made];
+  const size_t before = out_.size();
+  if (part.source != nullptr) {
+    Message next = part.source->Next(kPullMessageBytes);
+    CountSentPart(next, false);
+    Enqueue(std::move(next), false);
+  } else {
+    EnqueueMessage(part);
+  }
+  const size_t made = out_.size() - before;
+  KVD_CHECK(made <= part.size && (made > 0 || part.size == 0),
+            "a MessageSource produces exactly the announced size");
+  AddQueued(-static_cast<ptrdiff_t>(made));  // Enqueue has counted the bytes a second time
+  if (part.source != nullptr) {
+    state_.shared_bytes -= made;
+    session_->AddShared(-static_cast<ptrdiff_t>(made));
+  }
+  state_.to_make_bytes -= made;
+  part.size -= made;
+  if (part.size > 0) return;
+  part = {};
+  if (++state_.made == state_.to_make.size()) {
+    state_.to_make = std::vector<ResponsePart>();
+    state_.made = 0;
+  } else if (state_.made > state_.to_make.size() / 2) {
+    state_.to_make.erase(state_.to_make.begin(),
+                         state_.to_make.begin() + static_cast<ptrdiff_t>(state_.made));
+    state_.made = 0;
+  }
+}
+
+// Tells nghttp2 that there is more to send.
+void Http2Response::Wake() {
+  if (state_.deferred) {
+    state_.deferred = false;
+    nghttp2_session_resume_data(session_->frames(), id_);
+  }
+  session_->OutputReady();
+}
+
+void Http2Response::SubmitGrpcHead() {
+  static const nghttp2_nv kHead[] = {Nv(":status", "200", kNoCopy),
+                                     Nv("content-type", "application/grpc", kNoCopy)};
+  state_.head_sent = true;
+  nghttp2_submit_response(session_->frames(), id_, kHead, std::size(kHead), &provider_);
+  session_->OutputReady();
+}
+
+void Http2Response::SubmitTrailersOnly(StatusCode code, std::string_view text, const char* http_status) {
+  state_.finishing = true;
+  state_.status = code;
+  state_.head_sent = true;
+  std::string message = PercentEncode(text);
+  nghttp2_nv head[5] = {Nv(":status", http_status, kNoCopy), Nv("content-type", "application/grpc", kNoCopy),
+                        Nv("grpc-status", CodeText(code), kNoCopy)};
+  size_t n = 3;
+  if (!message.empty()) head[n++] = Nv("grpc-message", message, NGHTTP2_NV_FLAG_NO_COPY_NAME);
+  if (code == StatusCode::kUnimplemented) head[n++] = Nv("grpc-accept-encoding", "gzip", kNoCopy);
+  nghttp2_submit_response(session_->frames(), id_, head, n, nullptr);
+  session_->OutputReady();
+}
+
+void Http2Response::SubmitTrailers() {
+  static const nghttp2_nv kOk[] = {Nv("grpc-status", "0", kNoCopy)};
+  if (state_.status == StatusCode::kOk && state_.status_text.empty()) {
+    nghttp2_submit_trailer(session_->frames(), id_, kOk, std::size(kOk));
+    return;
+  }
+  std::string message = PercentEncode(state_.status_text);
+  nghttp2_nv trailers[2] = {Nv("grpc-status", CodeText(state_.status), kNoCopy),
+                            Nv("grpc-message", message, NGHTTP2_NV_FLAG_NO_COPY_NAME)};
+  nghttp2_submit_trailer(session_->frames(), id_, trailers, message.empty() ? 1 : 2);
+}
+
+void Http2Response::Close(StatusCode code, std::string_view text) {
+  if (state_.finishing || session_ == nullptr) return;
+  if (!state_.head_sent) {
+    SubmitTrailersOnly(code, text, "200");
+    return;
+  }
+  state_.finishing = true;
+  state_.status = code;
+  state_.status_text = text;
+  Wake();
+}
+
+void Http2Response::CutShort(StatusCode code, uint32_t error) {
+  state_.finishing = true;
+  state_.status = code;
+  nghttp2_submit_rst_stream(session_->frames(), NGHTTP2_FLAG_NONE, id_, error);
+  session_->OutputReady();
+}
+
+ssize_t Http2Response::Provide(size_t length, uint32_t* flags) {
+  while (!state_.to_make.empty() && out_.size() < length) PullMessages();
+  size_t n = std::min(length, out_.size());
+  if (n == 0 && !state_.finishing) {
+    state_.deferred = true;
+    return NGHTTP2_ERR_DEFERRED;
+  }
+  if (n > 0) *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
+  if (state_.finishing && n == out_.size() && state_.to_make.empty()) {
+    *flags |= NGHTTP2_DATA_FLAG_EOF;
+    if (!state_.is_http) {
+      *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
+      SubmitTrailers();
+    }
+  }
+  return static_cast<ssize_t>(n);
+}
+
+void Http2Response::MoveOut(OutBuffer& out, size_t length) {
+  out_.MoveTo(out, length);
+  AddQueued(-static_cast<ptrdiff_t>(length));
+}
+
+void Http2Response::HttpHead(HttpResponse response, bool whole, bool without_body) {
+  if (session_ == nullptr || state_.head_sent) return;
+  std::string status = std::to_string(response.status);
+  std::string length = std::to_string(response.body.size());
+  std::vector<nghttp2_nv> head{Nv(":status", status, NGHTTP2_NV_FLAG_NO_COPY_NAME)};
+  for (auto& [name, value] : response.headers) {
+    absl::AsciiStrToLower(&name);
+    head.push_back(Nv(name, value, NGHTTP2_NV_FLAG_NONE));
+  }
+  bool bodyless = response.status == 204 || response.status == 304;
+  if (whole && !bodyless) head.push_back(Nv("content-length", length, NGHTTP2_NV_FLAG_NO_COPY_NAME));
+  state_.is_http = true;
+  state_.head_sent = true;
+  state_.finishing = whole;
+  if (bodyless || without_body || (whole && response.body.size() == 0)) {
+    state_.finishing = true;
+    nghttp2_submit_response(session_->frames(), id_, head.data(), head.size(), nullptr);
+  } else {
+    Enqueue(std::move(response.body), false);
+    nghttp2_submit_response(session_->frames(), id_, head.data(), head.size(), &provider_);
+  }
+  session_->OutputReady();
+}
+
+void Http2Response::HttpBody(Message part) {
+  if (session_ == nullptr || state_.finishing || part.size() == 0) return;
+  Enqueue(std::move(part), false);
+  Wake();
+}
+
+void Http2Response::HttpEnd() {
+  if (session_ == nullptr || state_.finishing) return;
+  state_.finishing = true;
+  Wake();
+}
+
+}  // namespace kvd::net

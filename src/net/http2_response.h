@@ -1,0 +1,114 @@
+// The response on one HTTP/2 stream: its head, the data that wait for the client's window, and its status. It
+// reports their sizes to the session. It knows nothing of the request or of the handler.
+//
+// Threads: the connection's I/O thread. Ownership: borrows the session from Open to Detach. It is used for one call
+// after the other, and keeps its buffer.
+#pragma once
+
+#include <nghttp2/nghttp2.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/http_call.h"
+#include "net/method_stats.h"
+#include "net/out_buffer.h"
+#include "net/response_inbox.h"
+
+namespace kvd::net {
+
+class Http2Session;
+
+class Http2Response {
+ public:
+  // nghttp2 gets `provider` for the data, which must call Provide and MoveOut.
+  void Open(Http2Session& session, int32_t stream_id, nghttp2_data_provider provider);
+  // The stream is closed. Drops the data that are not sent. Of the functions that send, only Close, HttpHead, HttpBody
+  // and HttpEnd may follow, and they do nothing.
+  void Detach();
+  // Prepares it for the next Open. Returns the bytes of the buffer that it keeps.
+  size_t Reset();
+
+  // For a bidirectional stream: its data do not count towards FrontDoorOptions::max_unsent_bytes.
+  void SetUnlimited() { state_.limited = false; }
+  // From now on `stats` counts the messages.
+  void CountIn(MethodStats::Cell* stats) { state_.stats = stats; }
+  // As UnaryCall::Expect.
+  void Expect(size_t bytes);
+
+  // Nothing more will be added.
+  bool finishing() const { return state_.finishing; }
+  bool has_unsent_data() const { return !out_.empty() || !state_.to_make.empty(); }
+  StatusCode status() const { return state_.status; }
+  size_t sent_bytes() const { return state_.sent_bytes; }  // of messages, without prefixes
+
+  // --- gRPC. ---
+  // The whole response to a unary call.
+  void Reply(Message message);
+  // One message of `bytes`, which AddToMessage then brings. Flush sends what was added.
+  void BeginMessage(uint64_t bytes);
+  // False, without a change, if the message would become too long. The response is finishing with its last byte.
+  bool AddToMessage(Message part);
+  uint64_t missing_bytes() const { return state_.missing_bytes; }
+  // Messages of a stream.
+  void Add(ResponsePart part);
+  void Flush();
+  // Ends the call with a status, after the data.
+  void Close(StatusCode code, std::string_view text);
+  void SubmitTrailersOnly(StatusCode code, std::string_view text, const char* http_status);
+  // Resets the stream, so the queued data are not sent. `code` is only for the statistics.
+  void CutShort(StatusCode code, uint32_t error);
+
+  // --- Plain HTTP, as in HttpSink. `without_body`: the request was HEAD. ---
+  void HttpHead(HttpResponse response, bool whole, bool without_body);
+  void HttpBody(Message part);
+  void HttpEnd();
+
+  // The data source of nghttp2. Provide says how much can be sent now, up to `length`; MoveOut then moves it
+  // to the connection's output.
+  ssize_t Provide(size_t length, uint32_t* flags);
+  void MoveOut(OutBuffer& out, size_t length);
+
+ private:
+  void AddQueued(ptrdiff_t bytes);
+  void Enqueue(Message message, bool framed);
+  void EnqueuePrefix(uint64_t message_bytes);
+  void EnqueueMessage(ResponsePart& part);
+  void PullMessages();
+  void SubmitGrpcHead();
+  void SubmitTrailers();
+  void Wake();
+  void CountSent(size_t messages, size_t bytes);
+  void CountSentPart(const Message& part, bool single);
+
+  Http2Session* session_ = nullptr;  // null once the stream is closed
+  int32_t id_ = 0;
+  nghttp2_data_provider provider_{};
+  OutBuffer out_;  // the data that are ready to be sent
+
+  // Reset replaces it as a whole, so a new field needs no line there.
+  struct State {
+    MethodStats::Cell* stats = nullptr;
+    size_t sent_bytes = 0;
+    size_t expected_bytes = 0;
+    uint64_t missing_bytes = 0;  // of the message that BeginMessage has announced
+    // The response continues after out_ with to_make[made], to_make[made + 1], ...
+    std::vector<ResponsePart> to_make;
+    size_t made = 0;
+    size_t to_make_bytes = 0;
+    size_t shared_bytes = 0;  // the part of to_make_bytes that sources produce
+    bool limited = true;
+    bool is_http = false;
+    bool head_sent = false;
+    bool deferred = false;  // nghttp2 asks for data again only after nghttp2_session_resume_data
+    bool finishing = false;
+    StatusCode status = StatusCode::kOk;
+    std::string status_text;
+  };
+  State state_;
+};
+
+}  // namespace kvd::net
