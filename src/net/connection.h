@@ -93,7 +93,6 @@ class Connection final : public Flushable,
 
   // The functions below are for the session.
   const ServerConfig& config() const { return *config_; }
-  const std::shared_ptr<const ServerConfig>& shared_config() const { return config_; }
   const ListenOptions& listen() const { return listen_; }
   bool secure() const { return transport_->secure(); }
   IoThread& thread() const { return thread_; }

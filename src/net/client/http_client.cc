@@ -315,19 +315,4 @@ absl::StatusOr<PeerResponse> HttpCallBlocking(std::string_view base_url, const P
   return result;
 }
 
-absl::StatusOr<PeerResponse> HttpGetFromAny(const std::vector<std::string>& base_urls, std::string_view path,
-                                            HttpCallOptions options) {
-  absl::Status last = absl::InvalidArgumentError("no URL to ask");
-  for (const std::string& url : base_urls) {
-    PeerRequest request;
-    request.path = std::string(path);
-    absl::StatusOr<PeerResponse> response = HttpCallBlocking(url, request, options);
-    if (response.ok() && response->status == 200) return response;
-    last = response.ok() ? absl::UnavailableError(base::StrCat(url, path, ": HTTP status ", response->status))
-                         : absl::Status(response.status().code(),
-                                        base::StrCat(url, path, ": ", response.status().message()));
-  }
-  return last;
-}
-
 }  // namespace kvd::net

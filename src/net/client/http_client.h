@@ -82,9 +82,5 @@ class HttpClient {
 // Does a call and waits for its result. The calling thread runs the event loop.
 absl::StatusOr<PeerResponse> HttpCallBlocking(std::string_view base_url, const PeerRequest& request,
                                               HttpCallOptions options);
-// Tries the URLs in order until one answers with status 200. Otherwise returns the last failure.
-// options.timeout applies to each of them.
-absl::StatusOr<PeerResponse> HttpGetFromAny(const std::vector<std::string>& base_urls, std::string_view path,
-                                            HttpCallOptions options);
 
 }  // namespace kvd::net

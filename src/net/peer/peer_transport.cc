@@ -242,16 +242,6 @@ void PeerTransport::RemovePeer(uint64_t id) {
   core->thread.Post([peer] { peer->Stop(); });
 }
 
-void PeerTransport::RemoveAllPeers() {
-  std::vector<uint64_t> ids;
-  {
-    base::MutexLock lock(impl_->core->mutex);
-    for (const auto& [id, peer] : impl_->core->peers) ids.push_back(id);
-    for (const auto& [id, peer] : impl_->core->remotes) ids.push_back(id);
-  }
-  for (uint64_t id : ids) RemovePeer(id);
-}
-
 void PeerTransport::Send(uint64_t peer, std::vector<OutgoingMessage>&& messages) {
   if (std::shared_ptr<Peer> to = impl_->core->FindAny(peer)) to->Send(std::move(messages));
 }
@@ -274,13 +264,6 @@ void PeerTransport::SendSnapshot(uint64_t peer, const raftpb::Message& message,
 std::optional<base::Nanos> PeerTransport::ActiveSince(uint64_t id) const {
   std::shared_ptr<Peer> peer = impl_->core->Find(id);
   return peer ? peer->ActiveSince() : std::nullopt;
-}
-
-size_t PeerTransport::ActivePeers() const {
-  base::MutexLock lock(impl_->core->mutex);
-  size_t active = 0;
-  for (const auto& [id, peer] : impl_->core->peers) active += peer->ActiveSince().has_value() ? 1 : 0;
-  return active;
 }
 
 std::optional<PeerCounters> PeerTransport::Counters(uint64_t id) const {

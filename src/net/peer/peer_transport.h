@@ -216,7 +216,6 @@ class PeerTransport {
   void AddRemote(uint64_t id, std::vector<std::string> urls);
   void UpdatePeer(uint64_t id, std::vector<std::string> urls);
   void RemovePeer(uint64_t id);
-  void RemoveAllPeers();
 
   // Queues messages, and never blocks. The order is preserved among appends and among other messages. If the
   // queue is full, messages are dropped and OnUnreachable is called. Messages to an unknown peer are dropped.
@@ -228,7 +227,6 @@ class PeerTransport {
 
   // The monotonic time at which the peer became reachable, or nullopt if it is unreachable.
   std::optional<base::Nanos> ActiveSince(uint64_t id) const;
-  size_t ActivePeers() const;
   std::optional<PeerCounters> Counters(uint64_t id) const;
 
   // A client on the same I/O thread, for other requests to members (/members, /leases, ...).

@@ -129,9 +129,9 @@ class Node final : public PeerReceiver, public HeaderSource {
   const DigestCheck& digest_check() const { return *digest_check_; }
   HashQueue& hashes() { return hashes_; }
   const HashQueue& hashes() const { return hashes_; }
-  // What is being sent to clients and members.
   // The database has reached its quota, or the disk is nearly full.
   bool has_no_space() { return alarms().IsRaised(AlarmType::kNoSpace) || space().disk_nearly_full(); }
+  // What is being sent to clients and members.
   SnapshotImages& snapshot_images() { return snapshot_images_; }
   const SnapshotImages& snapshot_images() const { return snapshot_images_; }
   const NodeOptions& options() const { return options_; }

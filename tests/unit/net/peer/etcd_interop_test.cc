@@ -20,6 +20,12 @@ extern char** environ;
 namespace kvd::net {
 namespace {
 
+absl::StatusOr<PeerResponse> Get(const std::string& url, const std::string& path) {
+  PeerRequest request;
+  request.path = path;
+  return HttpCallBlocking(url, request, HttpCallOptions());
+}
+
 using ::testing::AllOf;
 using ::testing::HasSubstr;
 using ::testing::StartsWith;
@@ -82,7 +88,7 @@ class Etcd {
 
   bool WaitUntilHealthy() {
     return spawned_ && Eventually([&] {
-             absl::StatusOr<PeerResponse> r = HttpGetFromAny({client_url()}, "/health", HttpCallOptions());
+             absl::StatusOr<PeerResponse> r = Get(client_url(), "/health");
              return r.ok() && r->body.find("true") != std::string::npos;
            });
   }
@@ -125,7 +131,7 @@ class EtcdInterop : public ::testing::Test {
     if (::access(kEtcd, X_OK) != 0) GTEST_SKIP() << "no etcd-server here";
     etcd_ = std::make_unique<Etcd>();
     ASSERT_TRUE(etcd_->WaitUntilHealthy());
-    absl::StatusOr<PeerResponse> members = HttpGetFromAny({etcd_->peer_url()}, "/members", HttpCallOptions());
+    absl::StatusOr<PeerResponse> members = Get(etcd_->peer_url(), "/members");
     ASSERT_TRUE(members.ok()) << members.status();
     members_ = members->body;
     cluster_id_ = HexToId(members->headers.Get("X-Etcd-Cluster-ID"));
@@ -152,7 +158,7 @@ class EtcdInterop : public ::testing::Test {
 
 TEST_F(EtcdInterop, HttpClientWorks_StreamsRefused) {
   EXPECT_THAT(members_, AllOf(HasSubstr("\"name\":\"e0\""), HasSubstr(etcd_->peer_url())));
-  absl::StatusOr<PeerResponse> version = HttpGetFromAny({etcd_->peer_url()}, "/version", HttpCallOptions());
+  absl::StatusOr<PeerResponse> version = Get(etcd_->peer_url(), "/version");
   ASSERT_TRUE(version.ok()) << version.status();
   EXPECT_THAT(version->body, HasSubstr("\"etcdserver\":\"3."));
   EXPECT_THAT(StreamRequest(cluster_id_ + 1, 5, etcd_id_),

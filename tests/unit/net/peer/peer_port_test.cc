@@ -367,12 +367,6 @@ TEST(PeerPort, Client_ErrorsAndLimits) {
             absl::StatusCode::kUnavailable);
   EXPECT_EQ(HttpCallBlocking("nonsense", request, options).status().code(),
             absl::StatusCode::kInvalidArgument);
-  options.timeout = std::chrono::seconds(5);
-  absl::StatusOr<PeerResponse> any = HttpGetFromAny({"http://127.0.0.1:1", a.url()}, "/members", options);
-  ASSERT_TRUE(any.ok()) << any.status();
-  EXPECT_EQ(any->body, "[]");
-  any = HttpGetFromAny({a.url()}, "/absent", options);
-  EXPECT_THAT(std::string(any.status().message()), HasSubstr("404"));
   a.transport->Stop();
   held.clear();
 }

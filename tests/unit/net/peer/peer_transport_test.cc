@@ -86,7 +86,6 @@ TEST(PeerTransport, ThreePeers_MessagesArriveInBothDirections) {
   }
   for (TestPeer* to : {&a, &b, &c}) {
     ASSERT_TRUE(to->handler.WaitFor([](RecordingHandler& h) { return h.messages.size() == 2; }));
-    EXPECT_EQ(to->transport->ActivePeers(), 2u);
     EXPECT_TRUE(to->transport->ActiveSince(to->id == 1 ? 2 : 1).has_value());
     EXPECT_FALSE(to->transport->ActiveSince(99).has_value());
   }
@@ -144,7 +143,7 @@ TEST(PeerTransport, UnknownSenderWithUrls_IsAnsweredAsRemote) {
   c.transport->AddPeer(1, {a.url()});
   // a refuses c's streams, but learns c's URLs from the request.
   EXPECT_TRUE(Eventually([&] { return a.transport->Counters(3).has_value(); }));
-  EXPECT_EQ(a.transport->ActivePeers(), 0u);
+  EXPECT_FALSE(a.transport->ActiveSince(3).has_value());
   // Added explicitly.
   b.transport->AddRemote(1, {a.url()});
   b.Send(1, {TestMessage(raftpb::MsgAppResp, 2, 1, 9)});
@@ -399,7 +398,7 @@ TEST(PeerTransport, RemovePeer_StopsItsStreams) {
   a.Send(2, {TestMessage(raftpb::MsgVote, 1, 2, 5)});  // dropped
   a.transport->AddPeer(2, {b.url()});
   ASSERT_TRUE(a.WaitForStreams(2));
-  b.transport->RemoveAllPeers();
+  b.transport->RemovePeer(1);
   EXPECT_FALSE(b.transport->Counters(1).has_value());
 }
 
