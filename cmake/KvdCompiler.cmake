@@ -39,6 +39,11 @@ if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   target_compile_options(kvd_warnings INTERFACE -Wthread-safety)
 endif()
 
+# For the commands of the tools, which mostly wait for a member. -O1 compiles them a third faster.
+function(kvd_optimize_less target)
+  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+endfunction()
+
 if(KVD_SANITIZE)
   add_compile_options(-fsanitize=${KVD_SANITIZE} -fno-sanitize-recover=undefined)
   add_link_options(-fsanitize=${KVD_SANITIZE})

@@ -55,3 +55,4 @@ target_link_libraries(kvd_proto PUBLIC protobuf::libprotobuf)
 
 add_library(kvd_proto_grpc STATIC ${service_sources} ${service_headers})
 target_link_libraries(kvd_proto_grpc PUBLIC kvd_proto gRPC::grpc++ absl::synchronization)
+kvd_optimize_less(kvd_proto_grpc)

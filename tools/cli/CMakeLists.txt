@@ -15,3 +15,4 @@ target_link_libraries(kvd_cli
   PUBLIC kvd_server_archive absl::status absl::statusor absl::strings absl::time absl::span
   PRIVATE kvd_warnings kvd_base kvd_storage_image absl::str_format)
 kvd_compile_together(kvd_cli)
+kvd_optimize_less(kvd_cli)

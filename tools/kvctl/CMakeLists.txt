@@ -67,6 +67,7 @@ target_link_libraries(kvctl_lib
   PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_server_membership
           kvd_storage_image absl::str_format Threads::Threads)
 kvd_compile_together(kvctl_lib)
+kvd_optimize_less(kvctl_lib)
 
 add_executable(kvctl main.cc)
 target_link_libraries(kvctl PRIVATE kvd_warnings kvctl_lib)
