@@ -4,7 +4,7 @@ PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)
 
-.PHONY: run build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format
+.PHONY: run build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
 
 run: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl
@@ -74,6 +74,11 @@ drill: build
 lint: deps
 	scripts/lint-new.sh
 	scripts/lint.sh
+
+# What clangd needs (.clangd): the compile commands and the generated headers.
+editor:
+	scripts/install-deps.sh editor
+	scripts/tidy-new.py --configure-only
 
 format:
 	scripts/lint.sh --fix

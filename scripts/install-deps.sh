@@ -30,12 +30,13 @@ case "${1:-build}" in
   test-all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}") ;;
   dist) wanted=("${build_packages[@]}" "${dist_packages[@]}") ;;
   lint) wanted=("${build_packages[@]}" "${lint_packages[@]}") ;;
+  editor) wanted=("${build_packages[@]}" "${lint_packages[@]}" clangd) ;;
   go) wanted=(golang-go ca-certificates) ;;  # scripts/find-go.sh asks for it if the machine has no Go
   profile) wanted=("${build_packages[@]}" "${test_packages[@]}" "${profile_packages[@]}") ;;
   fuzz) wanted=("${build_packages[@]}" "${fuzz_packages[@]}") ;;
   all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
      "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
-  *) echo "usage: $0 [build|test|test-all|dist|lint|go|profile|fuzz|all]" >&2; exit 2 ;;
+  *) echo "usage: $0 [build|test|test-all|dist|lint|editor|go|profile|fuzz|all]" >&2; exit 2 ;;
 esac
 
 if [[ -n ${only_names:-} ]]; then

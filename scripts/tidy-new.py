@@ -80,11 +80,14 @@ def findings(unit: str, files: set[str]) -> list[str]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("files", nargs="*", type=os.path.realpath)
+    parser.add_argument("--configure-only", action="store_true", help="only write the compile commands, for an editor")
     args = parser.parse_args()
     os.chdir(pathlib.Path(__file__).resolve().parent.parent)
-    files = [os.path.relpath(path) for path in args.files] or lines_of("scripts/new-files.py", "c++")
     subprocess.run(["scripts/install-deps.sh", "lint"], check=True)
     configure()
+    if args.configure_only:
+        return
+    files = [os.path.relpath(path) for path in args.files] or lines_of("scripts/new-files.py", "c++")
     units = sorted(units_for(files), key=os.path.getsize, reverse=True)
     checked = {os.path.realpath(path) for path in files}
     with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("JOBS") or os.cpu_count() or 1)) as pool:
