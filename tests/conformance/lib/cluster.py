@@ -183,7 +183,9 @@ class Member:
 
     def status(self, timeout=5):
         """The Status response as etcdctl's JSON has it, or None if the member does not answer."""
-        result = self.cluster.etcdctl("endpoint", "status", "-w", "json", endpoint=self, check=False, timeout=timeout)
+        # etcdctl's own limit ends the wait, so that a member that is silent gives None and no exception.
+        result = self.cluster.etcdctl(f"--command-timeout={timeout}s", "endpoint", "status", "-w", "json", endpoint=self,
+                                      check=False, timeout=timeout + 25)
         if result.returncode != 0 or not result.stdout.strip():
             return None
         return json.loads(result.stdout)[0]["Status"]
