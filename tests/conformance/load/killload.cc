@@ -61,6 +61,7 @@ class Load {
 
   // Writes until Stop, or until `limit` writes are acknowledged.
   void Start(int64_t limit) {
+    Stop();  // a client's lists belong to one thread
     running_ = true;
     left_ = limit;
     for (size_t i = 0; i < acknowledged_.size(); ++i) threads_.emplace_back([this, i] { Client(i); });
