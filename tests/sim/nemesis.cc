@@ -178,6 +178,9 @@ void Nemesis::Pause() {
   KVD_PROBE("fault/pause");
   note_(absl::StrCat("member ", *member, " pauses for ", duration.count() / 1'000'000, " ms"));
   cluster_.Pause(*member, duration);
+  if (!swarm_.pause_cuts_off) return;
+  cluster_.Isolate(*member, true);
+  Later(duration, [this, member = *member] { cluster_.Isolate(member, false); });
 }
 
 void Nemesis::Partition() {

@@ -183,6 +183,27 @@ Swarm DrawSwarm(uint64_t seed) {
     s.clients = 5;
     s.think = milliseconds(5);
     s.keys = 1;
+  } else if (draw.Chance(0.05)) {
+    // A leader resumes without having heard of its successor, and finds reads that began after the successor's writes.
+    c.members = 3;
+    c.spare = 0;
+    s.bad_disk_every = s.member_change_every = Nanos(0);
+    c.node.election_ticks = 3;
+    c.node.heartbeat = milliseconds(20);
+    c.min_delay = Nanos(0);
+    c.max_delay = milliseconds(5);
+    c.log_latency.max = milliseconds(1);
+    c.loss = 0;
+    s.crash_every = s.crash_at_op_every = s.stall_every = s.full_disk_every = s.sync_failure_every = Nanos(0);
+    s.partition_every = s.cut_link_every = s.transfer_every = s.kill_every = s.bad_network_every = Nanos(0);
+    s.pause_every = seconds(1);
+    s.pause_cuts_off = true;
+    s.duration = seconds(20);
+    s.registers_only = true;
+    s.max_ops = 400;
+    s.clients = 5;
+    s.think = milliseconds(200);
+    s.keys = 1;
   }
   return s;
 }

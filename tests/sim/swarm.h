@@ -35,6 +35,7 @@ struct Swarm {
   base::Nanos crash_at_op_every{0};
   base::Nanos kill_every{0};
   base::Nanos pause_every{0};
+  bool pause_cuts_off = false;  // a paused member also loses the messages of the others
   base::Nanos partition_every{0};
   base::Nanos cut_link_every{0};
   base::Nanos stall_every{0};
