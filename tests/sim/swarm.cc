@@ -30,6 +30,24 @@ class Draw {
   base::Random random_;
 };
 
+// Three members with fast elections, and five clients on one key. The caller adds the fault that it is about.
+void ReduceToOneRegister(Swarm& s) {
+  auto& c = s.cluster;
+  c.members = 3;
+  c.spare = 0;
+  c.node.election_ticks = 3;
+  c.min_delay = Nanos(0);
+  c.log_latency.max = milliseconds(1);
+  c.loss = 0;
+  s.bad_disk_every = s.member_change_every = s.kill_every = s.pause_every = Nanos(0);
+  s.crash_every = s.crash_at_op_every = s.stall_every = s.full_disk_every = s.sync_failure_every = Nanos(0);
+  s.partition_every = s.cut_link_every = s.transfer_every = s.bad_network_every = Nanos(0);
+  s.registers_only = true;
+  s.max_ops = 400;
+  s.clients = 5;
+  s.keys = 1;
+}
+
 }  // namespace
 
 Swarm DrawSwarm(uint64_t seed) {
@@ -165,45 +183,21 @@ Swarm DrawSwarm(uint64_t seed) {
     if (s.kill_every.count() > 0) s.partition_every = seconds(1);
   } else if (draw.Chance(0.15)) {
     // Members restart before the answers to their earlier requests arrive.
-    c.members = 3;
-    c.spare = 0;
-    s.bad_disk_every = s.member_change_every = Nanos(0);
-    c.node.election_ticks = 3;
+    ReduceToOneRegister(s);
     c.node.heartbeat = milliseconds(50);
-    c.min_delay = Nanos(0);
     c.max_delay = milliseconds(70);
-    c.log_latency.max = milliseconds(1);
-    c.loss = 0;
-    s.crash_every = s.crash_at_op_every = s.stall_every = s.full_disk_every = s.sync_failure_every = Nanos(0);
-    s.partition_every = s.cut_link_every = s.transfer_every = s.pause_every = s.bad_network_every = Nanos(0);
     s.kill_every = milliseconds(250);
     s.down_for = milliseconds(1);
-    s.registers_only = true;
-    s.max_ops = 400;
-    s.clients = 5;
     s.think = milliseconds(5);
-    s.keys = 1;
   } else if (draw.Chance(0.05)) {
     // A leader resumes without having heard of its successor, and finds reads that began after the successor's writes.
-    c.members = 3;
-    c.spare = 0;
-    s.bad_disk_every = s.member_change_every = Nanos(0);
-    c.node.election_ticks = 3;
+    ReduceToOneRegister(s);
     c.node.heartbeat = milliseconds(20);
-    c.min_delay = Nanos(0);
     c.max_delay = milliseconds(5);
-    c.log_latency.max = milliseconds(1);
-    c.loss = 0;
-    s.crash_every = s.crash_at_op_every = s.stall_every = s.full_disk_every = s.sync_failure_every = Nanos(0);
-    s.partition_every = s.cut_link_every = s.transfer_every = s.kill_every = s.bad_network_every = Nanos(0);
     s.pause_every = seconds(1);
     s.pause_cuts_off = true;
     s.duration = seconds(20);
-    s.registers_only = true;
-    s.max_ops = 400;
-    s.clients = 5;
     s.think = milliseconds(200);
-    s.keys = 1;
   }
   return s;
 }
