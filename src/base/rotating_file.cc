@@ -142,10 +142,17 @@ void RotatedFiles::Tidy(absl::Time now) const {
   }
 }
 
+// A program that embeds a member may change its working directory between two rotations.
+std::string AbsoluteLogPath(std::string path) {
+  std::error_code error;
+  const std::filesystem::path whole = std::filesystem::absolute(path, error);
+  return error ? std::move(path) : whole.string();
+}
+
 }  // namespace
 
 RotatingFile::RotatingFile(std::string path, LogOptions options, Clock& clock, Executor& tidier)
-    : path_(std::move(path)), options_(std::move(options)), clock_(clock), tidier_(tidier) {}
+    : path_(AbsoluteLogPath(std::move(path))), options_(std::move(options)), clock_(clock), tidier_(tidier) {}
 
 RotatingFile::~RotatingFile() {
   if (fd_ >= 0) close(fd_);

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <filesystem>
 #include <regex>
 #include <string>
 #include <thread>
@@ -105,6 +106,19 @@ TEST_F(LogTest, Rotation_KeepsSoManyFiles) {
   // Another thread removes the old files.
   for (int i = 0; i < 3000 && PosixFileSystem().List(dir_)->size() > 3; ++i) usleep(10'000);
   EXPECT_EQ(PosixFileSystem().List(dir_)->size(), 3u);  // the current one and two older
+}
+
+TEST_F(LogTest, RotationOfARelativePath_StaysInItsDirectory) {
+  const std::filesystem::path before = std::filesystem::current_path();
+  const std::string other = JoinPath(dir_, "other");
+  std::filesystem::create_directory(other);
+  std::filesystem::current_path(dir_);
+  EXPECT_TRUE(InitLogging({.outputs = {"log"}, .rotate_bytes = 4096}).ok());
+  std::filesystem::current_path(other);
+  for (int i = 0; i < 100; ++i) KVD_LOG(kInfo, "a line that takes some space in the file", {"i", i});
+  EXPECT_THAT(Written(), HasSubstr("\"i\":99"));
+  EXPECT_TRUE(std::filesystem::is_empty(other));
+  std::filesystem::current_path(before);
 }
 
 TEST_F(LogTest, OutputThatCannotBeOpened_IsInvalid) {
