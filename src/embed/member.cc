@@ -17,6 +17,7 @@
 #include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
 #include "base/fatal_line.h"
+#include "base/log.h"
 #include "embed/client.h"
 #include "embed/local_transport.h"
 #include "embed/member_config.h"
@@ -113,12 +114,16 @@ class MemberImpl final : public Member {
 
   // The server first compacts after minutes, and the program may always exit sooner. After a failure, such as
   // a missing permission, that later compaction still runs.
-  void CompactOnce(const Limit& limit) {
+  void CompactOnce(const Limit& start) {
     const int64_t kept = config_.config.auto_compaction_revisions;
+    const Limit limit{std::min(start.deadline, After(CallOptions().timeout)), start.stop};
     const Admin admin = client_->admin();
-    const Result<MemberStatus> status = admin.GetStatus({.stop = limit.stop}).Get();
-    if (kept > 0 && status.ok() && status->is_leader && status->revision > kept)
-      (void)admin.Compact(status->revision - kept, {.stop = limit.stop}).Get().ok();
+    const Result<MemberStatus> member = admin.GetStatus(limit.Rest()).Get();
+    Status done = member.status();
+    if (kept > 0 && member.ok() && member->is_leader && member->revision > kept)
+      done = admin.Compact(member->revision - kept, limit.Rest()).Get();
+    if (!done.ok() && !done.is_compacted())
+      KVD_LOG(kWarn, "the history was not compacted at the start", {"error", done.message()});
   }
 
   Status StartServer(const Limit& limit) {

@@ -17,11 +17,6 @@ namespace kvd {
 namespace embed {
 namespace {
 
-CallOptions RestOf(const Limit& limit) {
-  if (limit.deadline == Time::max()) return {kForever, limit.stop};
-  return {std::chrono::ceil<std::chrono::milliseconds>(limit.deadline - Now()), limit.stop};
-}
-
 class AttemptImpl final : public Attempt {
  public:
   AttemptImpl(const AsyncClient& client, const Limit& limit) : client_(client), limit_(limit) {}
@@ -69,7 +64,7 @@ class AttemptImpl final : public Attempt {
       txn.conditions.push_back(Compare::ModRevision(KeyRange::Prefix(prefix), Is::kLess, revision_ + 1));
     for (const auto& [key, kv] : writes_)
       txn.then.push_back(kv ? Op::Write(key, kv->value, {.lease = kv->lease}) : Op::Erase(key));
-    const Result<TxnResult> done = client_.Execute(txn, RestOf(limit_)).Get();
+    const Result<TxnResult> done = client_.Execute(txn, limit_.Rest()).Get();
     if (!done.ok()) return done.status();
     return done->conditions_held ? std::optional(done->revision) : std::nullopt;
   }
@@ -79,7 +74,7 @@ class AttemptImpl final : public Attempt {
   using Keys = std::map<std::string, std::optional<KeyValue>, std::less<>>;
 
   Result<Page> Read(const KeyRange& keys) {
-    Result<Page> page = client_.Read(keys, {.revision = revision_}, RestOf(limit_)).Get();
+    Result<Page> page = client_.Read(keys, {.revision = revision_}, limit_.Rest()).Get();
     if (page.ok()) revision_ = page->revision;
     if (failure_.ok()) failure_ = page.status();
     return page;

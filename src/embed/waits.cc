@@ -26,6 +26,11 @@ Status Limit::Check() const {
   return Now() < deadline ? Status() : Expired();
 }
 
+CallOptions Limit::Rest() const {
+  if (deadline == Time::max()) return {kForever, stop};
+  return {std::chrono::ceil<std::chrono::milliseconds>(deadline - Now()), stop};
+}
+
 std::shared_ptr<Wait> Waits::Begin(const Limit& limit, Abort abort) {
   auto wait = std::make_shared<Wait>(*this, std::move(abort));
   const std::lock_guard lock(mutex_);

@@ -267,6 +267,27 @@ TEST(Log, GoesToTheHandler_AndALaterMemberKeepsTheLevel) {
   EXPECT_NE(lines.find(R"("name":"logged")"), std::string::npos) << lines;
 }
 
+TEST(Log, CompactionThatFailsAtTheStart_IsAWarning) {
+  const Directory directory;
+  const Member::Options options{.data_dir = directory / "data", .history = {.revisions = 1}, .sync = false};
+  auto member = Must(Member::Start(options));
+  for (int i = 0; i < 3; ++i) Must(member->client().Put("k", "v"));
+  const kvd::Admin admin = member->client().admin();
+  Must(admin.AddUser("root", "r"));
+  Must(admin.GrantRole("root", "root"));
+  Must(admin.EnableAuth());
+  member->Stop();
+  std::atomic<bool> warned{false};
+  kvd::SetLogLevel(kvd::LogLevel::kWarning);
+  kvd::SetLogHandler([&warned](const kvd::LogRecord& record) {
+    if (record.message == "the history was not compacted at the start") warned = true;
+  });
+  EXPECT_TRUE(Member::Start(options).ok());
+  kvd::SetLogHandler(nullptr);
+  kvd::SetLogLevel(kvd::LogLevel::kError);
+  EXPECT_TRUE(warned);
+}
+
 TEST(Log, GoesToTheOutputsOfAMember) {
   const Directory directory;
   EXPECT_TRUE(Says(Member::Start({.flags = {"--log-outputs=/dev/null/log"}}).status(), "/dev/null/log"));
