@@ -265,6 +265,7 @@ class LeaseTest(OneStore):
         self.assertIn("k", store)
         store.revoke_lease(lease)
         self.assertNotIn("k", store)
+        self.assertNotIn("", store)
         self.assertRaises(kvd.NotFoundError, store.describe_lease, 7)
 
     def test_lease_lives_without_a_reference_and_reports_its_loss(self):

@@ -116,6 +116,10 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
             raise KeyError(key)
         return found.value
 
+    def __contains__(self, key: Data) -> bool:  # type: ignore[override]
+        # A member refuses to read the empty key.
+        return bool(to_bytes(key)) and self.get(key) is not None
+
     def __setitem__(self, key: Data, value: Data) -> None:
         self.put(key, value)
 
