@@ -6,6 +6,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# Tests that run at the same time may need the same release.
+mkdir -p build/etcd
+exec 9> build/etcd/lock
+flock 9
+
 for version in "$@"; do
   target=build/etcd/$version
   if [[ -x $target/etcd && -x $target/etcdctl && -x $target/etcdutl ]]; then continue; fi
