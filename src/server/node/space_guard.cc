@@ -139,8 +139,10 @@ void SpaceGuard::CheckQuota() {
   const bool own = std::any_of(raised.begin(), raised.end(), [this](const Alarms::Alarm& alarm) {
     return alarm.member == options_.member_id;
   });
+  if (own) revision_under_alarm_ = store_.current_revision();
   if (!own && options_.raises_alarm) {
-    if (db_size() > quota) ProposeAlarm(true);
+    // As in etcd, a disarmed alarm returns only with the next write.
+    if (db_size() > quota && store_.current_revision() != revision_under_alarm_) ProposeAlarm(true);
   } else if (db_size() > quota - quota / kSparePart) {
     Reclaim();
   } else if (own && options_.clears_alarm) {

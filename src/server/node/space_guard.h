@@ -86,6 +86,7 @@ class SpaceGuard {
   base::ThreadRole background_role_;
   // Store::sweeps() at the last Reclaim.
   std::optional<uint64_t> reclaimed_sweeps_ ABSL_GUARDED_BY(background_role_);
+  int64_t revision_under_alarm_ ABSL_GUARDED_BY(background_role_) = 0;  // the last one with its own alarm
   base::Nanos next_reclaim_ ABSL_GUARDED_BY(background_role_){0};
   base::Nanos next_garbage_ ABSL_GUARDED_BY(background_role_){0};
   base::Nanos next_rate_sample_ ABSL_GUARDED_BY(background_role_){0};

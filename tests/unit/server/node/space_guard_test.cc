@@ -109,6 +109,20 @@ TEST_F(SpaceGuardTest, DatabaseAboveItsQuota_RaisesTheAlarm_AtMostOnceASecond) {
   EXPECT_EQ(cluster_.proposals.size(), 2u);
 }
 
+TEST_F(SpaceGuardTest, DisarmedAlarm_ReturnsWithTheNextWrite) {
+  Put(2 * kQuota);
+  alarms_.Raise({kMember, AlarmType::kNoSpace});
+  Check();
+  alarms_.Clear({kMember, AlarmType::kNoSpace});
+  Check();
+  EXPECT_TRUE(cluster_.proposals.empty());
+  EXPECT_TRUE(guard_->WouldExceed(0));
+  Put(1);
+  Check();
+  ASSERT_EQ(cluster_.proposals.size(), 1u);
+  EXPECT_EQ(LastAction(), etcdserverpb::AlarmRequest::ACTIVATE);
+}
+
 TEST_F(SpaceGuardTest, ReadReplicaAboveItsQuota_RefusesWithoutAnAlarm) {
   Start({.member_id = kMember, .quota_bytes = kQuota, .raises_alarm = false});
   Put(2 * kQuota);
