@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <optional>
 #include <set>
 #include <string>
@@ -10,6 +11,7 @@
 #include "base/key_interval.h"
 #include "base/log.h"
 #include "etcdserverpb/rpc.pb.h"
+#include "storage/records.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -17,8 +19,9 @@ namespace {
 
 // A record has about this much beside key and value: revisions, version and lengths.
 constexpr int64_t kRecordBytes = 16;
-// No record of a valid limit is longer than this, with the largest revisions, version and lease.
-constexpr size_t kLongestLimitRecord = WriteLimit::kMostBytes + 64;
+// And at most this much, with the largest revisions, version and lease.
+constexpr int64_t kMostRecordBytes = 64;
+constexpr size_t kLongestLimitRecord = WriteLimit::kMostBytes + kMostRecordBytes;
 
 // What a request adds to the keys of one limit, at most.
 struct Effect {
@@ -157,6 +160,12 @@ class WriteLimits::Measure {
     if (put.ignore_value) return 0;
     const auto bytes = static_cast<int64_t>(put.key.size() + put.value.size()) + kRecordBytes;
     const int64_t before = ++lookups_ > kMostLookups ? 0 : static_cast<int64_t>(store_.RecordBytes(put.key));
+    // kRecordBytes is an estimate, so only the values show whether a record of about the same size grows.
+    std::string record;
+    storage::KeyValueView old;
+    const bool is_close = before > 0 && std::abs(bytes - before) <= kMostRecordBytes;
+    if (is_close && store_.GetAt(put.key, 0, &record) && storage::DecodeKeyValue(record, &old))
+      return std::max<int64_t>(std::ssize(put.value) - std::ssize(old.value), 0);
     return std::max<int64_t>(bytes - before, 0);
   }
 

@@ -84,6 +84,21 @@ TEST_F(WriteLimitsTest, MaxBytes_RefusesGrowthOnly) {
   EXPECT_EQ(TryPut("/a/5"), "");
 }
 
+TEST_F(WriteLimitsTest, ChangeOfAFewBytes_CountsExactly) {
+  pb::LeaseGrantRequest grant;
+  grant.set_id(INT64_MAX / 2);
+  grant.set_ttl(1000);
+  Call<pb::LeaseGrantResponse>("Lease/LeaseGrant", grant);
+  pb::PutRequest leased = PutOf("/a/1", 1000);
+  leased.set_lease(grant.id());
+  ASSERT_EQ(ErrorOf("KV/Put", leased), "0 ");
+  ASSERT_EQ(TryPut("/a/2", 1000), "");
+  Set("/a/", R"({"max_bytes":100})");
+  leased.mutable_value()->append("xx");
+  EXPECT_EQ(ErrorOf("KV/Put", leased), kFull);
+  EXPECT_EQ(TryPut("/a/2", 999), "");
+}
+
 TEST_F(WriteLimitsTest, TheLargerBranchOfATransactionCounts) {
   Set("/a/", R"({"max_bytes":10000})");
   EXPECT_EQ(TryPut("/a/1", 6000), "");
