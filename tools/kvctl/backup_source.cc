@@ -80,7 +80,10 @@ absl::StatusOr<BackupSource> ChooseBackupSource(Client& client, const GlobalOpti
     return absl::UnavailableError(ErrorText(login));
   if (client.endpoints().size() == 1) {
     const std::string& endpoint = client.endpoints().front();
-    return BackupSource{endpoint, ConfirmQuorum(client, options, endpoint, limit)};
+    BackupSource only{endpoint, ConfirmQuorum(client, options, endpoint, limit)};
+    etcdserverpb::StatusResponse status;
+    only.is_corrupt = client.Probe(endpoint, &status).ok() && HasCorruptAlarm(status);
+    return only;
   }
   absl::StatusOr<std::vector<BackupCandidate>> usable = UsableEndpoints(client);
   if (!usable.ok()) return usable.status();

@@ -15,6 +15,7 @@ namespace kvd::ctl {
 struct BackupSource {
   std::string endpoint;
   absl::Status quorum;  // OK: it has all that was committed when the choice began; else why that is unknown
+  bool is_corrupt = false;  // it has the alarm CORRUPT, and is the only endpoint
 };
 
 // The first endpoint that confirms a quorum within `limit`, or else the one that has applied most. Of several

@@ -1,5 +1,6 @@
 // snapshot save, status.
 #include <algorithm>
+#include <filesystem>
 #include <memory>
 
 #include "absl/strings/ascii.h"
@@ -36,12 +37,19 @@ class SaveCommand final : public Command {
     std::string version;
     FileSystem& fs = base::PosixFileSystem();
     const std::string part = args[0] + ".part";
+    // A second run would go on writing to the file after this one has renamed it. Some file systems have no locks.
+    const absl::StatusOr<std::unique_ptr<base::FileLock>> lock = fs.Lock(part);
+    if (absl::IsUnavailable(lock.status()))
+      return Fail(kExitInterrupted, base::StrCat("another process is saving a backup to ", args[0]));
     absl::Status saved = Receive(session, *endpoint, fs, part, &version);
     if (saved.ok()) saved = fs.Rename(part, args[0]);
     if (!saved.ok()) {
       fs.Remove(part).IgnoreError();
       return Fail(kExitInterrupted, std::string(saved.message()));
     }
+    const std::string parent = std::filesystem::path(args[0]).parent_path().string();
+    if (const absl::Status synced = fs.SyncDir(parent.empty() ? "." : parent); !synced.ok())
+      session.err() << "Warning: the backup may not survive a power loss: " << synced.message() << "\n";
     session.out() << "Snapshot saved at " << args[0] << "\n";
     if (!version.empty()) session.out() << "Server version " << version << "\n";
     return Success();
@@ -57,7 +65,12 @@ class SaveCommand final : public Command {
     const absl::StatusOr<BackupSource> source =
         ChooseBackupSource(session.client(), session.options(), limit);
     if (!source.ok()) return source.status();
-    const auto& [endpoint, quorum] = *source;
+    const auto& [endpoint, quorum, is_corrupt] = *source;
+    if (is_corrupt) {
+      const std::string alarm = base::StrCat(endpoint, " has the alarm CORRUPT");
+      if (require_quorum_) return absl::FailedPreconditionError(alarm + "; no backup was written");
+      session.err() << "Warning: " << alarm << ". The backup may have wrong data.\n";
+    }
     if (quorum.ok()) {
       if (session.client().endpoints().size() > 1)
         session.err() << "Saving the backup of " << endpoint << "\n";

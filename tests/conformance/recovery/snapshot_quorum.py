@@ -1,10 +1,12 @@
 """kvctl snapshot save: with a quorum the backup has all committed writes; without one the command warns or fails."""
+import fcntl
 import json
 import os
 import pathlib
 import socketserver
 import sys
 import threading
+import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
@@ -59,8 +61,31 @@ def with_authentication(args, implementation):
     testing.step(f"{implementation.name} with authentication confirms its quorum to root")
 
 
+def not_to_be_trusted(args):
+    with Cluster(args.implementation) as cluster:
+        member, = cluster.members
+        _, first = save(cluster, member)
+        second = put(cluster, member)
+        path = os.path.join(cluster.directory, "backup.db")
+        with open(path + ".part", "wb") as part:
+            fcntl.flock(part, fcntl.LOCK_EX)
+            said = cluster.kvctl("snapshot", "save", path, check=False)
+            assert said.returncode != 0 and "another process" in said.stderr and os.path.exists(part.name), said
+        testing.step("a second run does not write to the file of the first")
+
+        alarm = {"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": str(member.status()["header"]["member_id"])}
+        urllib.request.urlopen(member.client_url + "/v3/maintenance/alarm", json.dumps(alarm).encode(), timeout=30).close()
+        os.remove(path + ".part")
+        said, revision = save(cluster, member, "--require-quorum")
+        assert said.returncode != 0 and "CORRUPT" in said.stderr and revision == first, said
+        said, revision = save(cluster, member)
+        assert said.returncode == 0 and "CORRUPT" in said.stderr and revision == second, said
+        testing.step("for an only endpoint with the alarm CORRUPT the command warns, or fails")
+
+
 def main():
     args = testing.arguments(__doc__)
+    not_to_be_trusted(args)
     for implementation in (args.implementation, testing.real_etcd()):
         with_authentication(args, implementation)
     with Cluster(args.implementation, 3, ["--strict-reconfig-check=false"]) as cluster:
