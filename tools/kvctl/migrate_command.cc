@@ -204,7 +204,7 @@ class Migration {
     for (const MigrateMember& member : state.members) bytes = std::max(bytes, member.data_bytes);
     out() << "\n  On the machine of " << old.name() << " (" << HostOf(old) << "):\n"
           << "    stop the member, and take care that nothing starts it again;\n"
-          << "    move its data directory aside. The new one needs about "
+          << "    move its data directory aside, and its --wal-dir if it has one. The new one needs about "
           << HumanBytes(static_cast<uint64_t>(bytes)) << ".\n";
   }
   void ShowStart(const MigrateState& state, const etcdserverpb::Member& old) {
@@ -283,12 +283,17 @@ class Migration {
     return Change(&KV::Stub::Txn, request, &response);
   }
 
+  // Leaves a record that another run has written since the last look.
   Exit Forget() {
     deadline_.reset();
-    etcdserverpb::DeleteRangeRequest request;
-    request.set_key(std::string(kReplacementKey));
-    etcdserverpb::DeleteRangeResponse response;
-    return Change(&KV::Stub::DeleteRange, request, &response);
+    etcdserverpb::TxnRequest request;
+    etcdserverpb::Compare& compare = *request.add_compare();
+    compare.set_target(etcdserverpb::Compare::MOD);
+    compare.set_key(std::string(kReplacementKey));
+    compare.set_mod_revision(observer_.record_revision());
+    request.add_success()->mutable_request_delete_range()->set_key(std::string(kReplacementKey));
+    etcdserverpb::TxnResponse response;
+    return Change(&KV::Stub::Txn, request, &response);
   }
 
   // A call that may be made twice. If it fails, the next look at the cluster tells whether it had an effect.
@@ -363,7 +368,10 @@ class Migration {
     std::string answer;
     std::getline(session_.in(), answer);
     if (answer == "yes") return Success();
-    if (state.Find(old.id()) != nullptr) {
+    // Another run may have gone on while this one waited for the answer.
+    const absl::StatusOr<MigrateState> now = observer_.Observe();
+    if (now.ok() && now->Find(old.id()) != nullptr && now->replacement &&
+        now->replacement->old.id() == old.id()) {
       if (Exit exit = Forget(); !exit.ok()) return exit;
     }
     return Fail(kExitError, "the answer was not \"yes\"");
@@ -495,7 +503,14 @@ class Migration {
   }
 
   // Adds to an error what it means for the cluster, and the ways on and back.
-  Exit Stopped(const Exit& exit, const MigrateState& state) {
+  Exit Stopped(const Exit& exit, const MigrateState& before) {
+    // A step can take hours, in which another run may have removed the member.
+    const auto lists_old = [&before](const MigrateState& in) {
+      return in.Find(before.replacement->old.id()) != nullptr;
+    };
+    const absl::StatusOr<MigrateState> now =
+        before.replacement && lists_old(before) ? observer_.Observe() : before;
+    const MigrateState& state = before.replacement && now.ok() && !lists_old(*now) ? *now : before;
     std::string text = exit.message;
     const MigrateMember* successor = state.Successor();
     if (!state.replacement.has_value() || (successor != nullptr && !successor->listed.islearner())) {

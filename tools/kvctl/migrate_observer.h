@@ -24,6 +24,9 @@ class MigrateObserver {
   // A record that migrate must not act on gives a state with a refusal. Errors: the text of the call that failed.
   absl::StatusOr<MigrateState> Observe();
 
+  // The mod revision of the last record that Observe has read.
+  int64_t record_revision() const { return record_revision_; }
+
   // This run writes the record, so Observe does not doubt it.
   void Trust(const Replacement& record) { trusted_.insert(ReplacementToJson(record)); }
   // The same for the record with this mod revision, which the operator has checked.

@@ -4,13 +4,14 @@ No acknowledged write is lost, and the members' data are equal after each step. 
 on the way and called again. `secure`: etcd 3.5 with certificates, users and roles. A release: with 1 GB of data.
 """
 import os
+import subprocess
 import sys
 import tempfile
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.certificates import Authority, TlsCluster, TlsMember, both_sides
-from lib.cluster import Cluster, Implementation
+from lib.cluster import Cluster, Implementation, clean_environment
 from lib.load import Load
 from lib.migration import Migration, MovingMember
 from lib.releases import program, released_etcd
@@ -82,12 +83,19 @@ def short(args, helper):
         testing.step("a dry run and a question without an answer change nothing")
 
         load.run()
-        first = test.migrate()
-        first.obey(first.next_request())
-        step, name, *_ = first.next_request()
-        assert step == "start", step
-        first.kill()
-        testing.step(f"killed while {name} is missing")
+        with subprocess.Popen([test.kvctl, "--endpoints", cluster.endpoints, "migrate"], stdin=subprocess.PIPE, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=clean_environment()) as asking:
+            assert any("data directory aside" in line for line in asking.stdout)
+            first = test.migrate()
+            first.obey(first.next_request())
+            step, name, *_ = first.next_request()
+            assert step == "start", step
+            first.kill()
+            testing.step(f"killed while {name} is missing")
+            _, said = asking.communicate("", timeout=120)
+        assert f"{name} is being replaced" in said, said
+        assert cluster.etcdctl("get", "/_kvctl/migrate").stdout
+        testing.step("a run that was left at its question keeps the record of the other one")
         test.there_and_back(load)
 
 
