@@ -48,7 +48,7 @@ class ExportCommand final : public Command {
     server::StagedDirectory target(to_, "", base::PosixFileSystem());
     if (absl::Status free = target.CheckFree(); !free.ok()) return free;
     absl::StatusOr<std::unique_ptr<OfflineMember>> member =
-        OfflineMember::Open(from, wal_dir_, options.timeout, {.log = true});
+        OfflineMember::Open(from, wal_dir_, options.timeout, {.log = true, .startable = true});
     if (!member.ok()) return member.status();
     target.SetDefaultOwner(server::OtherOwnerOf(from));
     if (absl::Status begun = target.Begin(); !begun.ok()) return begun;
@@ -65,11 +65,11 @@ class ExportCommand final : public Command {
     const uint64_t applied = (*member)->store().applied().index;
     const auto after = std::count_if(log.entries.begin(), log.entries.end(),
                                      [applied](const wal::Entry& entry) { return entry.index > applied; });
-    streams.out
-        << "Exported " << from << " to " << to_ << ": the database at revision "
-        << (*member)->store().current_revision() << ", and " << after
-        << " later entries of the log.\nStart etcd on it with the flags of this member. Do not start kvd on "
-        << from << " again.\n";
+    streams.out << "Exported " << from << " to " << to_ << ": the database at revision "
+                << (*member)->store().current_revision() << ", and " << after
+                << " later entries of the log.\nStart etcd on it with the flags of this member"
+                << (wal_dir_.empty() ? "" : ", but without --wal-dir") << ". Do not start kvd on " << from
+                << " again.\n";
     return absl::OkStatus();
   }
 

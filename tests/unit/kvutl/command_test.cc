@@ -312,6 +312,18 @@ TEST_F(KvutlTest, Check_FindsWhatIsDamaged) {
   EXPECT_EQ(RunKvutl({"check", In("none")}).code, 1);
 }
 
+TEST_F(KvutlTest, Export_RefusesTheLogOfAnotherMember) {
+  {
+    server::MemberDisk other(DiskOptionsFor(In("other"), ""), fs_, background_);
+    ASSERT_TRUE(other.Create(0xb, 0xd, {{0xb, {"http://b:1"}, false, "m2", {}}}).ok());
+  }
+  const Outcome got =
+      RunKvutl({"export", In("member1"), "--wal-dir", In("other/member/wal"), "--to-etcd", In("etcd")});
+  EXPECT_EQ(got.code, 1);
+  EXPECT_THAT(got.err, HasSubstr("the log in " + In("other/member/wal")));
+  EXPECT_FALSE(*fs_.Exists(In("etcd")));
+}
+
 TEST_F(KvutlTest, Export_KeepsTheLogAndTheIds) {
   ASSERT_EQ(RunKvutl({"export", In("member1"), "--to-etcd", In("etcd")}).code, 0);
   const auto markers = wal::Wal::ReadSnapshotMarkers(fs_, In("etcd/member/wal"));
