@@ -36,7 +36,7 @@ absl::Status SleepUnlessInterrupted(base::Nanos time) {
 
 void LogAwaiting(const archive::AwaitingCluster& cluster, const server::MemberState& state) {
   const std::string history = archive::ShownHistory(cluster.history);
-  const int64_t raise = cluster.first_revision - state.recovered.revision;
+  const int64_t raise = cluster.RaiseFrom(state.recovered.revision);
   if (state.raise.joins) {
     KVD_LOG(kInfo,
             "the other members were restored to the same state and run; this member gets their revision",
@@ -141,6 +141,7 @@ class RestoreMomentCommand final : public Command {
     if (!state.ok()) return state.status();
     const server::Recovered& recovered = state->recovered;
     if (*awaiting) LogAwaiting(**awaiting, *state);
+    if (wanted.timeline.empty()) WarnOfPredecessor(planner, recovered.plan);
     for (const absl::Status& damage : DamageSeen(planner, recovered.plan)) {
       KVD_LOG(kWarn, "restoring without a damaged file of the archive", {"error", damage});
     }

@@ -102,6 +102,7 @@ class VerifyCommand final : public Command {
       return absl::DataLossError(
           base::StrCat(damage.front().message(), "; the newest state can be restored without that file"));
     }
+    if (timeline_.empty()) WarnOfPredecessor(planner, newest->plan);
     verified.Add(*newest);
     verified.newest = *std::move(newest);
 
@@ -209,6 +210,20 @@ std::vector<absl::Status> DamageSeen(archive::RecoveryPlanner& planner, const ar
     if (timeline.ok() && !(*timeline)->newest_error.ok()) damage.push_back((*timeline)->newest_error);
   }
   return damage;
+}
+
+void WarnOfPredecessor(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan) {
+  const absl::StatusOr<std::vector<const archive::Timeline*>> all = planner.AllListed();
+  if (!all.ok()) return;
+  for (const archive::Timeline* own : *all) {
+    if (own->directory() != plan.directory) continue;
+    const archive::Timeline* const earlier = archive::PredecessorWithMore(*own, *all);
+    if (earlier == nullptr) return;
+    KVD_LOG(kWarn,
+            base::StrCat("an earlier history has higher revisions. If the cluster has lost its data and "
+                         "begun empty, restore it with ",
+                         archive::DescribeChoices({earlier}), " before the retention removes that"));
+  }
 }
 
 }  // namespace kvd::utl

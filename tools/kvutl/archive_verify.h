@@ -19,4 +19,7 @@ std::unique_ptr<Command> MakeVerifyCommand();
 std::vector<absl::Status> DamageSeen(server::archive::RecoveryPlanner& planner,
                                      const server::archive::RecoveryPlan& plan);
 
+// Logs a warning if the plan may be that of a cluster that has lost its data and begun empty.
+void WarnOfPredecessor(server::archive::RecoveryPlanner& planner, const server::archive::RecoveryPlan& plan);
+
 }  // namespace kvd::utl

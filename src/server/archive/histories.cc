@@ -57,6 +57,25 @@ std::vector<const Timeline*> ChoicesBeside(const Timeline& timeline,
   return choices;
 }
 
+const Timeline* PredecessorWithMore(const Timeline& timeline, const std::vector<const Timeline*>& all) {
+  const auto last_revision = [](const Timeline& part) {
+    const std::vector<Range> ranges = RestorableRanges(part);
+    return ranges.empty() ? 0 : ranges.back().last.revision;
+  };
+  int64_t highest = 0;
+  for (const Timeline* part : all) {
+    if (HaveOneHistory(*part, timeline)) highest = std::max(highest, last_revision(*part));
+  }
+  const Timeline* found = nullptr;
+  for (const Timeline* earlier : all) {
+    if (earlier == &timeline) break;
+    if (earlier->name.cluster_id != timeline.name.cluster_id || last_revision(*earlier) <= highest) continue;
+    highest = last_revision(*earlier);
+    found = earlier;
+  }
+  return found;
+}
+
 std::string DescribeChoices(const std::vector<const Timeline*>& choices) {
   std::string text;
   for (const Timeline* timeline : choices) {

@@ -22,6 +22,11 @@ bool AreRivals(const Timeline& a, const Timeline& b);
 // order of `all`. Empty if there is no such history. REQUIRES: `all` has `timeline`.
 std::vector<const Timeline*> ChoicesBeside(const Timeline& timeline, const std::vector<const Timeline*>& all);
 
+// The timeline of an earlier history that has the highest revision, if that is beyond all of the history of `timeline`.
+// A restore raises the revision, so the cluster may have lost its data and begun empty. Null if there is none.
+// REQUIRES: `all` is in order, and has `timeline`.
+const Timeline* PredecessorWithMore(const Timeline& timeline, const std::vector<const Timeline*>& all);
+
 // For the operator, in one line: "--timeline A (history …, from … to …, revisions … to …) or …".
 std::string DescribeChoices(const std::vector<const Timeline*>& choices);
 

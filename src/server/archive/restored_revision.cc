@@ -76,7 +76,7 @@ absl::StatusOr<RaiseChoice> ChooseRaise(RecoveryPlanner& planner, int64_t revisi
   for (const Timeline* timeline : *all)
     choice.highest = std::max(choice.highest, timeline->highest_revision());
   if (awaiting && awaiting->runs) {
-    choice.raise = awaiting->first_revision - revision;
+    choice.raise = awaiting->RaiseFrom(revision);
     choice.joins = given ? *given == choice.raise : choice.raise > 0 && choice.raise % kRaiseStep == 0;
     if (choice.joins) return choice;
   }

@@ -36,6 +36,9 @@ absl::StatusOr<int64_t> RaiseByClock(int64_t revision, int64_t highest, WallTime
 
 // A restored cluster in which one of its members has never started.
 struct AwaitingCluster {
+  // The raise that leads from `revision` to the first one. A store without a write has revision 1, and is raised from 0.
+  int64_t RaiseFrom(int64_t revision) const { return first_revision - (revision == 1 ? 0 : revision); }
+
   uint64_t history = 0;
   int64_t first_revision = 0;
   bool runs = false;  // it was seen to write the archive

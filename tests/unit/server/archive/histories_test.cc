@@ -289,6 +289,14 @@ TEST_F(ArchiveHistoriesTest, LateMember_GetsTheRevisionOfTheRunningOnes_ButOnlyT
   EXPECT_EQ(Restored(10, kLateMember), first + kRaiseStep) << "it has started";
 }
 
+TEST_F(ArchiveHistoriesTest, LateMember_JoinsTheRestoreOfAStoreWithoutAWrite) {
+  Member& restored = Begin(2, kRaiseStep);
+  restored.log.state.absent = {kLateMember};
+  Run({&restored}, 20);
+  EXPECT_TRUE(Choose(1, kLateMember).joins);
+  EXPECT_EQ(Choose(1, kLateMember).raise, kRaiseStep);
+}
+
 TEST_F(ArchiveHistoriesTest, GivenRaise_IsKept_AndARepetitionIsFound) {
   Member& cluster = Begin(1);
   Run({&cluster}, 20);
