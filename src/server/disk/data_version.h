@@ -29,6 +29,7 @@ struct DataVersion {
   uint64_t member_id = 0;
   uint64_t cluster_id = 0;
   std::optional<HistoryState> history = std::nullopt;
+  bool is_restored = false;  // a restore has made the directory, and no member has started on it
   friend bool operator==(const DataVersion&, const DataVersion&) = default;
 };
 

@@ -16,6 +16,8 @@ namespace {
 
 using Source = MemberDisk::Source;
 
+constexpr raft::Term kRestoredTerm(1);  // of kvutl and of etcdutl
+
 // Whether the member started with a restored backup. `etcdutl snapshot restore` puts a marker right behind
 // the entries that add the members. A running member puts none there.
 bool BeginsWithABackup(const wal::Contents& log) {
@@ -26,6 +28,14 @@ bool BeginsWithABackup(const wal::Contents& log) {
   return std::any_of(log.snapshots.begin(), log.snapshots.end(), [&](const wal::SnapshotMarker& marker) {
     return marker.index > 0 && marker.index <= members;
   });
+}
+
+// Whether the log has nothing after the marker with which a restore ends.
+bool IsAsRestored(base::FileSystem& fs, const std::string& wal_dir, raft::Index restored) {
+  const absl::StatusOr<std::vector<wal::SnapshotMarker>> markers = wal::Wal::ReadSnapshotMarkers(fs, wal_dir);
+  if (!markers.ok() || markers->empty() || markers->back().index != restored) return false;
+  const absl::StatusOr<wal::Contents> log = wal::Wal::Read(fs, wal_dir, markers->back());
+  return log.ok() && log->entries.empty() && log->hard_state.term == kRestoredTerm;
 }
 
 // The newest marker up to this index; null if there is none.
@@ -87,8 +97,29 @@ absl::Status Inspection::Run(bool salvage) {
   parts_.databases.SetIsCopy(is_copy_);
 
   if (!found_.has_database && etcd_database_.empty()) return ReadWholeLog();
-  const absl::Status database = FindDatabase();
-  return database.ok() && found_.has_log ? ReadLog(salvage) : database;
+  absl::Status usable = FindDatabase();
+  if (usable.ok()) usable = CheckLogOfRestore();
+  return usable.ok() && found_.has_log ? ReadLog(salvage) : usable;
+}
+
+// The log from before a restore has the same IDs. If it is still in --wal-dir, its entries would undo the restore.
+absl::Status Inspection::CheckLogOfRestore() const {
+  const DiskOptions& options = parts_.options;
+  const DataVersion version = found_.version.value_or(DataVersion());
+  if (version.history || found_.applied.term > kRestoredTerm || !HasLogElsewhere(options))
+    return absl::OkStatus();
+  const auto is_as_restored = [this](const std::string& wal_dir) {
+    return IsAsRestored(parts_.fs, wal_dir, found_.applied.index);
+  };
+  // etcdutl leaves no other sign of a restore than its log.
+  const std::optional<std::string> unused = UnusedLog(parts_.fs, options);
+  const bool is_within = unused && is_as_restored(*unused);
+  if (!(is_within || (version.is_restored && found_.has_log)) || is_as_restored(options.wal_dir))
+    return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      base::StrCat("the data in ", options.member_dir, " were restored, but --wal-dir ", options.wal_dir,
+                   " does not have the log of that restore. Move any files there aside, and put in those of ",
+                   is_within ? *unused : "the --wal-dir of the restore"));
 }
 
 absl::Status Inspection::FindDatabase() {

@@ -82,6 +82,7 @@ class Inspection {
   absl::Status FindDatabase();
   absl::Status UseStore(std::unique_ptr<storage::Store> store);
   absl::Status UseEtcdDatabase();
+  absl::Status CheckLogOfRestore() const;
   absl::Status ReadWholeLog();
   absl::Status FindMarker(bool salvage);
   absl::Status ReadLog(bool salvage);

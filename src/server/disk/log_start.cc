@@ -1,7 +1,9 @@
 #include "server/disk/log_start.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <memory>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -17,6 +19,18 @@ absl::StatusOr<std::unique_ptr<base::FileLock>> LockLog(base::FileSystem& fs, co
   if (!absl::IsUnavailable(lock.status())) return lock;
   return absl::UnavailableError(
       base::StrCat("another process uses this data directory: ", lock.status().message()));
+}
+
+bool HasLogElsewhere(const DiskOptions& options) {
+  const std::string within = base::JoinPath(options.member_dir, "wal");
+  std::error_code missing;
+  return within != options.wal_dir && !std::filesystem::equivalent(within, options.wal_dir, missing);
+}
+
+std::optional<std::string> UnusedLog(base::FileSystem& fs, const DiskOptions& options) {
+  std::string within = base::JoinPath(options.member_dir, "wal");
+  if (!HasLogElsewhere(options) || !wal::Wal::Exists(fs, within).value_or(false)) return std::nullopt;
+  return within;
 }
 
 absl::Status LoadLog(const wal::Contents& contents, const wal::SnapshotMarker& from, raft::Index applied,

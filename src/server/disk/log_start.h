@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -17,6 +18,11 @@ namespace kvd::server {
 
 // Takes the lock of the log, whose file is created if it is missing. Errors: kUnavailable if another process holds it.
 absl::StatusOr<std::unique_ptr<base::FileLock>> LockLog(base::FileSystem& fs, const std::string& wal_dir);
+
+// Whether --wal-dir names another place than the usual one.
+bool HasLogElsewhere(const DiskOptions& options);
+// The directory of a log within the member's directory, if --wal-dir names another place.
+std::optional<std::string> UnusedLog(base::FileSystem& fs, const DiskOptions& options);
 
 // Sets the IDs, the log and the hard state of `state`. `contents` were read from the marker `from` in `wal_dir`.
 // The database has applied the entries up to `applied`. Errors: kDataLoss if committed entries are missing.

@@ -366,10 +366,17 @@ absl::Status MemberDisk::CheckLogNotLost() {
   absl::StatusOr<bool> has_state = HasState();
   if (!has_state.ok()) return has_state.status();
   if (!*has_state) return absl::OkStatus();
-  return absl::DataLossError(
-      absl::StrCat("the log in ", options_.wal_dir, " is missing, though the database in ",
-                   databases_.active().empty() ? options_.snap_dir : options_.backend_dir,
-                   " is there: what was written last, and what this member has voted, were only in the log"));
+  if (const std::optional<std::string> other = UnusedLog(fs_, options_)) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("--wal-dir ", options_.wal_dir, " has no log, but ", *other,
+                     " has one. If the flag is new, or a restore has run without it, move those files to ",
+                     options_.wal_dir, ". If they are an old copy, delete them"));
+  }
+  return absl::DataLossError(absl::StrCat(
+      "the log in ", options_.wal_dir, " is missing, though the database in ",
+      databases_.active().empty() ? options_.snap_dir : options_.backend_dir,
+      " is there: what was written last, and what this member has voted, were only in the log. If the log is "
+      "in another directory or on a disk that is not mounted, correct --wal-dir or mount it"));
 }
 
 absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<DataVersion>& found) {

@@ -193,6 +193,7 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
   version.kvd = std::string(KvdVersion());
   version.member_id = identity.member_id;
   version.cluster_id = identity.cluster_id;
+  version.is_restored = true;
   if (absl::Status saved = WriteDataVersion(fs, options.member_dir, version); !saved.ok()) return saved;
   return revisions;
 }

@@ -53,6 +53,15 @@ StagedDirectory::~StagedDirectory() {
   }
 }
 
+absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, base::FileSystem& fs) {
+  const std::string staged = base::JoinPath(data_dir, kStagedMember);
+  if (!fs.Exists(staged).value_or(false) || fs.Exists(base::JoinPath(data_dir, "member")).value_or(false))
+    return absl::OkStatus();
+  return absl::FailedPreconditionError(base::StrCat("a restore into ", data_dir,
+                                                    " still runs or was interrupted. Repeat it, or delete ",
+                                                    staged, " to start without its data"));
+}
+
 absl::Status StagedDirectory::CheckFree() {
   const absl::StatusOr<std::vector<std::string>> names = fs_.List(data_dir_);
   const bool free =

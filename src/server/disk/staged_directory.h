@@ -41,6 +41,9 @@ class StagedDirectory {
   void SetDefaultOwner(const std::optional<FileOwner>& owner) { owner_ = owner; }
   absl::Status Publish();
 
+  // Errors: kFailedPrecondition if `data_dir` has an unfinished directory, and no member.
+  static absl::Status CheckNotUnfinished(const std::string& data_dir, base::FileSystem& fs);
+
  private:
   absl::Status CreateWithParents(const std::string& dir);
   void FindOwner();

@@ -13,6 +13,7 @@
 #include "server/config/start_checks.h"
 #include "server/disk/lost_log_marker.h"
 #include "server/disk/repair_record.h"
+#include "server/disk/staged_directory.h"
 #include "server/member/forced_alarms.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
@@ -108,6 +109,8 @@ absl::Status MemberStart::WithAdvice(const absl::Status& status) const {
 
 // Whether the member restarts from what its data directory holds. kDataLoss if a part of that is lost.
 absl::StatusOr<bool> MemberStart::HasData() {
+  const absl::Status whole = StagedDirectory::CheckNotUnfinished(config_.data_dir, disk_.file_system());
+  if (!whole.ok()) return whole;
   absl::StatusOr<bool> has_log = disk_.HasLog();
   if (!has_log.ok() || *has_log) return has_log;
   if (config_.force_new_cluster) {

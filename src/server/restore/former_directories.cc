@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <optional>
 #include <system_error>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "base/file_system.h"
@@ -18,25 +19,31 @@ namespace {
 // No log has more entries that its database lacks.
 constexpr int64_t kMostUnflushedEntries = 100'000'000;
 
-// 0 if the log is elsewhere, or cannot be read.
-int64_t EntriesAfter(base::FileSystem& fs, const std::string& wal_dir, uint64_t applied) {
+// Nothing if the log is elsewhere, or cannot be read.
+std::optional<int64_t> EntriesAfter(base::FileSystem& fs, const std::string& wal_dir, uint64_t applied) {
   const absl::StatusOr<std::vector<wal::SnapshotMarker>> markers = wal::Wal::ReadSnapshotMarkers(fs, wal_dir);
-  if (!markers.ok() || markers->empty()) return 0;
+  if (!markers.ok() || markers->empty()) return std::nullopt;
   const absl::StatusOr<wal::Contents> log = wal::Wal::Read(fs, wal_dir, markers->back());
-  if (!log.ok()) return 0;
+  if (!log.ok()) return std::nullopt;
   const uint64_t last = markers->back().index + log->entries.size();
   return last > applied ? static_cast<int64_t>(last - applied) : 0;
 }
 
 // The log is read only if it can decide whether the directory is beyond `limit`.
-std::optional<int64_t> RevisionOf(base::FileSystem& fs, const DiskOptions& disk, int64_t limit) {
+std::optional<FormerDirectory> ReadFormer(base::FileSystem& fs, const std::string& path, bool has_run,
+                                          int64_t limit) {
+  const DiskOptions disk = DiskOptionsFor(path, "");
   const absl::StatusOr<std::string> active = base::ReadFile(fs, base::JoinPath(disk.backend_dir, "ACTIVE"));
   if (!active.ok()) return std::nullopt;
   const absl::StatusOr<storage::MetaState> state = storage::PeekRocksState(
       base::JoinPath(disk.backend_dir, std::string(absl::StripAsciiWhitespace(*active))));
   if (!state.ok()) return std::nullopt;
-  if (state->revision > limit || limit - state->revision > kMostUnflushedEntries) return state->revision;
-  return state->revision + EntriesAfter(fs, disk.wal_dir, state->applied_index);
+  FormerDirectory former{path, state->revision};
+  if (!has_run || state->revision > limit || limit - state->revision > kMostUnflushedEntries) return former;
+  const std::optional<int64_t> entries = EntriesAfter(fs, disk.wal_dir, state->applied_index);
+  former.lacks_log = !entries.has_value();
+  former.revision += entries.value_or(kMostUnflushedEntries);
+  return former;
 }
 
 bool HasSuffixAfter(const std::string& name, const std::string& stem) {
@@ -75,9 +82,10 @@ std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir, cons
     const bool is_same = version->member_id == identity.member_id;
     const auto is_that = [&](const Member& member) { return member.id == version->member_id; };
     if (!is_same && std::any_of(identity.members.begin(), identity.members.end(), is_that)) continue;
-    const std::optional<int64_t> reached = RevisionOf(fs, disk, revision);
-    if (!reached || *reached <= revision) continue;
-    found.push_back({path, *reached, is_same && HasSuffixAfter(name, target.filename().string())});
+    std::optional<FormerDirectory> former = ReadFormer(fs, path, !version->is_restored, revision);
+    if (!former || former->revision <= revision) continue;
+    former->was_moved_aside = is_same && HasSuffixAfter(name, target.filename().string());
+    found.push_back(*std::move(former));
   }
   return found;
 }

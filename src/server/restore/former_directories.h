@@ -17,7 +17,8 @@ DiskOptions DiskOptionsFor(const std::string& data_dir, const std::string& wal_d
 
 struct FormerDirectory {
   std::string path;
-  int64_t revision = 0;  // at most; each log entry that the database lacks counts as a write
+  int64_t revision = 0;    // at most; each log entry that the database lacks counts as a write
+  bool lacks_log = false;  // as with --wal-dir; `revision` then assumes the longest possible log
   // It is of the same member, and its name is that of the new directory with a suffix such as ".old".
   bool was_moved_aside = false;
 };

@@ -35,8 +35,9 @@ absl::Status CheckRepeatedRevisions(const std::string& data_dir, std::optional<i
 
   for (const FormerDirectory& directory : beside) {
     const std::string finding =
-        base::StrCat(directory.path, " has revisions up to ", directory.revision,
-                     ", and the restored member begins at revision ", revisions.restored);
+        base::StrCat(directory.path, directory.lacks_log ? ", whose log is not in it, may have" : " has",
+                     " revisions up to ", directory.revision, ", and the restored member begins at revision ",
+                     revisions.restored);
     if (directory.was_moved_aside && !given_raise) {
       return absl::FailedPreconditionError(base::StrCat(
           finding, ": clients would see revisions again with other data. To avoid this, ", remedy));

@@ -1,6 +1,7 @@
 """No revision comes twice, and no restore takes the data of the wrong cluster. `archive`: a member is restored while the others
 run, and then all are restored to an earlier point. `file`: a backup file is restored three times, with the flags that kvutl
-names. `trial`: a trial restore runs with the flags of the real member."""
+names. `trial`: a trial restore runs with the flags of the real member. `wal_dir`: the log has a directory of its own. `empty`: a
+member starts without its data, and after an interrupted restore."""
 import json
 import os
 import re
@@ -11,20 +12,25 @@ import tempfile
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from recovery.backup import wait_archived
+from recovery.mishaps import inside, refuses
 from lib import testing
 from lib.cluster import Cluster, Member, clean_environment, wait_until
+from lib.releases import program
 
 
-def tool(args, program, *words):
-    return subprocess.run([os.path.join(args.bin_dir, program), *words], capture_output=True, text=True, timeout=120,
+def tool(args, name, *words):
+    return subprocess.run([os.path.join(args.bin_dir, name), *words], capture_output=True, text=True, timeout=120,
                           env=clean_environment(), check=False)
 
 
-def restore(args, member, *words):
-    """kvutl with the flags that name the member."""
+def flags_of(member):
     founders = ",".join(f"{m.name}={m.peer_url}" for m in member.cluster.founders)
-    return tool(args, "kvutl", *words, "--data-dir", member.data_dir, "--name", member.name, "--initial-cluster", founders,
-                "--initial-advertise-peer-urls", member.peer_url)
+    return ["--data-dir", member.data_dir, "--name", member.name, "--initial-cluster", founders,
+            "--initial-advertise-peer-urls", member.peer_url]
+
+
+def restore(args, member, *words):
+    return tool(args, "kvutl", *words, *flags_of(member))
 
 
 def restored_revision(done):
@@ -144,10 +150,74 @@ def trial(args, url):
         testing.step("both writers warn, and a restore asks which timeline to take")
 
 
+def wal_dir(args, _):
+    cluster = Cluster(args.implementation, 1)
+    member, = cluster.members
+    log, backup = member.data_dir + "-wal", os.path.join(cluster.directory, "backup.db")
+    member.extra_args = ["--wal-dir", log]
+    command = ["snapshot", "restore", backup]
+    with cluster:
+        put(cluster, "saved", member)
+        cluster.kvctl("snapshot", "save", backup)
+        put(cluster, "bad", member)
+        lose([member])
+        assert restore(args, member, *command, "--wal-dir", log + "-other").returncode == 0
+        refuses(member, "does not have the log of that restore")
+        for utility in (program("3.7", "etcdutl"), testing.need_helper(args, "kvutl")):
+            shutil.rmtree(member.data_dir)
+            subprocess.run([utility, *command, *flags_of(member)], capture_output=True, env=clean_environment(), check=True)
+            refuses(member, "does not have the log of that restore", inside(member, "wal"))
+        shutil.rmtree(log)
+        refuses(member, "has no log, but", inside(member, "wal"))
+        testing.step("the log from before a restore is not replayed")
+
+        shutil.copytree(inside(member, "wal"), log)
+        run([member])
+        put(cluster, "first", member)
+        member.kill()
+        run([member])
+        assert keys(cluster, member) == ["first", "saved"]
+        testing.step("the member runs on a copy of the restored log, also after a crash")
+
+        member.kill()
+        for directory in (member.data_dir, log):
+            os.rename(directory, directory + ".old")
+        shutil.rmtree(os.path.join(member.data_dir + ".old", "member", "wal"))
+        again = restore(args, member, *command, "--wal-dir", log)
+        assert again.returncode == 1 and "revisions up to" in again.stderr, again
+        testing.step("a second restore does not repeat the revisions that only the log has")
+
+
+def empty(args, url):
+    with Cluster(args.implementation, 1, ["--backup-to", url, "--backup-sync-interval", "1s"]) as cluster:
+        member, = cluster.members
+        last = [put(cluster, key, member) for key in "abc"][-1]
+        wait_archived(member)
+        assert "earlier history" not in tool(args, "kvutl", "backup", "verify", "--from", url).stderr
+        lose([member])
+        os.makedirs(os.path.join(member.data_dir, "member.unfinished"))
+        refuses(member, "was interrupted")
+        testing.step("no empty cluster begins in the place of an interrupted restore")
+
+        shutil.rmtree(member.data_dir)
+        run([member])
+        put(cluster, "new", member)
+        wait_archived(member)
+        lose([member])
+        verified = tool(args, "kvutl", "backup", "verify", "--from", url, "--allow-no-hashes")
+        for told in (verified, restore(args, member, "restore", "--from", url)):
+            assert told.returncode == 0 and "an earlier history has higher revisions" in told.stderr, told
+        shutil.rmtree(member.data_dir)
+        named = restore(args, member, "restore", "--from", url, *re.search(r"--timeline \S+", told.stderr).group().split())
+        assert restored_revision(named) == last + 1_000_000_000 and "earlier history" not in named.stderr, named
+        testing.step("verify and restore name the history from before the member began empty")
+
+
 def main():
-    args = testing.arguments(__doc__, case=("archive", "file", "trial"))
+    cases = {case.__name__: case for case in (archive, file, trial, wal_dir, empty)}
+    args = testing.arguments(__doc__, case=tuple(cases))
     with tempfile.TemporaryDirectory(prefix="kvd-archive-") as place:
-        {"archive": archive, "file": file, "trial": trial}[args.case](args, "file://" + place)
+        cases[args.case](args, "file://" + place)
 
 
 if __name__ == "__main__":
