@@ -1,5 +1,7 @@
 #include "data_aside.h"
 
+#include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -8,7 +10,9 @@
 #include <cstring>
 #include <filesystem>
 #include <system_error>
+#include <vector>
 
+#include "base/file_system.h"
 #include "base/strings.h"
 
 namespace kvd::ctl {
@@ -33,7 +37,46 @@ absl::StatusOr<std::string> MoveMemberAside(const std::string& directory) {
   return CannotMoveAside(member);
 }
 
+// RocksDB locks its file with fcntl, and etcd with flock.
+bool IsLocked(const std::string& path) {
+  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) return false;
+  struct flock range = {};
+  range.l_type = F_WRLCK;
+  const bool is_locked = (fcntl(fd, F_GETLK, &range) == 0 && range.l_type != F_UNLCK) ||
+                         (flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK);
+  close(fd);
+  return is_locked;
+}
+
 }  // namespace
+
+bool IsInUse(const std::string& data_dir) {
+  const std::string databases = data_dir + "/member/rocksdb";
+  for (const std::string& name :
+       base::PosixFileSystem().List(databases).value_or(std::vector<std::string>())) {
+    if (IsLocked(base::StrCat(databases, "/", name, "/LOCK"))) return true;
+  }
+  return IsLocked(data_dir + "/member/snap/db");
+}
+
+absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir) {
+  base::FileSystem& fs = base::PosixFileSystem();
+  absl::StatusOr<std::vector<std::string>> names = fs.List(wal_dir);
+  if (absl::IsNotFound(names.status())) return std::string();
+  if (!names.ok()) return names.status();
+  if (IsLocked(base::JoinPath(wal_dir, "lock")))
+    return absl::UnavailableError(base::StrCat("a member uses the log in ", wal_dir));
+  std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal") && name != "synced"; });
+  if (names->empty()) return std::string();
+  const std::string aside = FreeNameAside(base::JoinPath(wal_dir, "log"));
+  absl::Status moved = fs.CreateDirs(aside);
+  for (const std::string& name : *names) {
+    if (moved.ok()) moved = fs.Rename(base::JoinPath(wal_dir, name), base::JoinPath(aside, name));
+  }
+  if (!moved.ok()) return moved;
+  return base::StrCat("the log in ", wal_dir, " is moved to ", aside);
+}
 
 absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir) {
   std::string directory = data_dir;

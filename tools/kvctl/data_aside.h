@@ -1,6 +1,6 @@
 // Moves the data of a stopped member aside, so that it can start without them.
 //
-// Thread-safety: a function of its argument. It blocks on the file system.
+// Thread-safety: functions of their arguments. They block on the file system.
 #pragma once
 
 #include <string>
@@ -9,9 +9,16 @@
 
 namespace kvd::ctl {
 
+// Whether a kvd or an etcd has the database in this data directory open.
+bool IsInUse(const std::string& data_dir);
+
 // The directory becomes DIR.broken. An empty one with the same owner and mode takes its place, because the
 // member's user may not be allowed to create it. A mount point or a symbolic link stays, and its `member`
 // becomes `member.broken`. Returns a sentence for the user; it is empty if there were no data.
 absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir);
+
+// Moves the files in the directory of --wal-dir to its subdirectory `log.broken`. The directory itself is often a
+// mount point. Returns a sentence for the user; it is empty if there were no files.
+absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir);
 
 }  // namespace kvd::ctl

@@ -1,5 +1,7 @@
 // member replace, recover: changes in several steps. An interruption after any step is safe.
+#include <filesystem>
 #include <optional>
+#include <system_error>
 
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -26,6 +28,7 @@ class Walk {
 
   MemberChanges& changes() { return changes_; }
   std::ostream& Say() { return session_.out() << "[" << ++step_ << "] "; }
+  std::ostream& Note() { return session_.out() << "    "; }
   void Flush() { session_.out().flush(); }
 
   // The new member gets the role of the old one.
@@ -40,7 +43,7 @@ class Walk {
   Exit Finish(uint64_t id, const std::vector<std::string>& urls, absl::Time deadline) {
     if (read_replica_) return changes_.AwaitStart(urls, deadline);
     return changes_.Promote(id, deadline, [this](const std::string& reason) {
-      session_.out() << "    waiting: " << reason << "\n";
+      Note() << "waiting: " << reason << "\n";
       Flush();
     });
   }
@@ -129,6 +132,7 @@ class RecoverCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags.String("peer-urls", &peer_urls_, "the member's peer URLs; default: those it has");
     flags.String("data-dir", &data_dir_, "on the member's machine: its data directory, to be moved aside");
+    flags.String("wal-dir", &wal_dir_, "the member's --wal-dir, if it has one; its log is moved aside too");
     flags.Bool("read-replica", &read_replica_,
                "for a member that is not listed any more: add it as a read replica");
     flags.Duration("wait", &wait_, "how long to wait until the member has caught up");
@@ -136,6 +140,7 @@ class RecoverCommand final : public Command {
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (args.size() != 1) return Fail(kExitBadArgs, "member recover needs the name or ID of the member");
+    if (data_dir_.empty() && !wal_dir_.empty()) return Fail(kExitBadArgs, "--wal-dir needs --data-dir");
     Walk walk(session);
     MemberListResponse list;
     if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
@@ -148,6 +153,14 @@ class RecoverCommand final : public Command {
     std::optional<uint64_t> id;
     const std::optional<std::string> runs_at =
         member != nullptr ? RespondingUrl(session, *member) : std::nullopt;
+    // Every machine has the same path, so on the wrong machine it is that of a healthy member.
+    const bool in_use = !data_dir_.empty() && IsInUse(data_dir_);
+    const bool is_starting = member != nullptr && member->name().empty();
+    if (in_use && !runs_at && !is_starting) {
+      return Fail(kExitError,
+                  base::StrCat("a member runs on ", data_dir_, ". If it is ", name,
+                               ", stop it first; otherwise run this command on the machine of ", name));
+    }
     if (member != nullptr) {
       if (!member->name().empty()) name = member->name();
       if (urls.empty()) urls.assign(member->peerurls().begin(), member->peerurls().end());
@@ -158,7 +171,7 @@ class RecoverCommand final : public Command {
                                "; give its --peer-urls to add it, and --read-replica if it was one"));
     }
     // After an interruption, the directory may be that of the new learner.
-    if (!runs_at) {
+    if (!runs_at && !in_use) {
       if (Exit exit = MoveAside(walk); !exit.ok()) return exit;
     }
     if (!id.has_value()) {
@@ -225,19 +238,27 @@ class RecoverCommand final : public Command {
 
   // The old data are moved and not deleted, because the operator may need them.
   Exit MoveAside(Walk& walk) const {
+    std::error_code ignored;
+    const bool has_log = !data_dir_.empty() && std::filesystem::exists(data_dir_ + "/member/wal", ignored);
     if (data_dir_.empty()) {
       walk.Say() << "move its data directory aside, on its own machine: mv DATA-DIR DATA-DIR.broken\n";
-      walk.Flush();
-      return Success();
+    } else if (Exit exit = Report(walk, MoveDataAside(data_dir_)); !exit.ok()) {
+      return exit;
     }
-    const absl::StatusOr<std::string> moved = MoveDataAside(data_dir_);
+    if (!wal_dir_.empty()) return Report(walk, MoveLogAside(wal_dir_));
+    if (!has_log) walk.Note() << "if it has a --wal-dir, move the files in that directory aside too\n";
+    walk.Flush();
+    return Success();
+  }
+
+  static Exit Report(Walk& walk, const absl::StatusOr<std::string>& moved) {
     if (!moved.ok()) return Fail(kExitIo, std::string(moved.status().message()));
     if (!moved->empty()) walk.Say() << *moved << "\n";
     walk.Flush();
     return Success();
   }
 
-  std::string peer_urls_, data_dir_;
+  std::string peer_urls_, data_dir_, wal_dir_;
   bool read_replica_ = false;
   absl::Duration wait_ = absl::Minutes(10);
 };

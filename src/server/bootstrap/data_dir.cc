@@ -91,7 +91,7 @@ absl::Status DataDir::SetAside(const std::vector<std::string>& peer_urls) {
     KVD_LOG(kWarn, "cannot save the peer URLs of the remaining members", {"error", saved});
   }
   std::vector<std::string> dirs = {config_.MemberDir()};
-  if (!config_.wal_dir.empty()) dirs.push_back(config_.wal_dir);
+  if (!config_.wal_dir.empty()) dirs.push_back(config_.WalDir());
   for (const std::string& dir : dirs) {
     const std::string target = base::StrCat(dir, kSetAside);
     if (absl::Status cleared = fs_.RemoveAll(target); !cleared.ok()) return cleared;

@@ -20,7 +20,8 @@ std::string RecoverCommand(const Config& config, const std::vector<Member>& memb
   }
   const std::string list = endpoints.empty() ? "CLIENT-URL-OF-ANOTHER-MEMBER" : absl::StrJoin(endpoints, ",");
   return base::StrCat("kvctl --endpoints=", list, " member recover ", config.name,
-                      " --data-dir=", config.data_dir);
+                      " --data-dir=", config.data_dir,
+                      config.wal_dir.empty() ? "" : " --wal-dir=" + config.WalDir());
 }
 
 std::string HowToRecover(const Config& config, const std::vector<Member>& members, uint64_t local_id,

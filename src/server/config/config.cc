@@ -402,7 +402,9 @@ std::string Config::MemberDir() const {
   return base::JoinPath(data_dir, "member");
 }
 std::string Config::WalDir() const {
-  return wal_dir.empty() ? base::JoinPath(MemberDir(), "wal") : wal_dir;
+  if (wal_dir.empty()) return base::JoinPath(MemberDir(), "wal");
+  // Without a slash at its end, because suffixes are appended to it.
+  return wal_dir.substr(0, std::max<size_t>(wal_dir.find_last_not_of('/') + 1, 1));
 }
 std::string Config::SnapDir() const {
   return base::JoinPath(MemberDir(), "snap");

@@ -90,7 +90,7 @@ def of_the_log(args, cluster):
     member = cluster.follower()
     member.stop()
     shutil.rmtree(inside(member, "wal"))
-    message = refuses(member, "the log in", "is missing", "member recover " + member.name)
+    message = refuses(member, "the log in", "is missing", "correct --wal-dir", "member recover " + member.name)
     follow(args, cluster, member, message)
     testing.step("the log lost, rocksdb whole: stopped, recovered")
 
@@ -304,12 +304,34 @@ def of_a_young_member(args):
         testing.step("the log lost before the first flush: the advice names the other members")
 
 
+def with_a_wal_dir(args):
+    cluster = Cluster(args.implementation, 3)
+    for member in cluster.members:
+        member.extra_args = ["--wal-dir", member.data_dir + "-wal/"]
+    with cluster:
+        cluster.kvctl("put", "key", "value")
+        member, other = cluster.follower(), cluster.leader()
+        member.stop()
+        wrong = cluster.kvctl("member", "recover", member.name, "--wait=1s", f"--data-dir={other.data_dir}", endpoint=other,
+                              check=False)
+        assert wrong.returncode == 1 and "a member runs on" in wrong.stderr, wrong
+        assert os.path.exists(inside(other, "version")) and member.name in cluster.member_ids()
+        testing.step("the data directory of a running member is not moved")
+
+        segment, = pathlib.Path(member.data_dir + "-wal").glob("*.wal")
+        os.truncate(segment, 0)
+        follow(args, cluster, member, refuses(member, "--wal-dir="))
+        assert (segment.parent / "log.broken" / segment.name).exists()
+        testing.step("a damaged log in --wal-dir: stopped, recovered")
+
+
 def main():
     args = testing.arguments(__doc__)
     program = testing.need_helper(args, "conformance_killload")
     testing.need_helper(args, "kvctl")
     alone(args, program)
     of_a_young_member(args)
+    with_a_wal_dir(args)
     with Cluster(args.implementation, 3) as cluster, Load(program, cluster, clients=8) as load:
         load.count(2000)
         of_the_database(args, cluster, load)

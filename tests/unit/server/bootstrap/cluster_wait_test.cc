@@ -259,7 +259,7 @@ TEST_F(ClusterWaitTest, SoleFounder_FoundsUnlessAnotherMemberConnects) {
 }
 
 TEST_F(ClusterWaitTest, SetAside_ReplacesEarlierDataAndMovesTheLog) {
-  config_.wal_dir = "/log";
+  config_.wal_dir = "/log/";
   ASSERT_TRUE(fs_.CreateDirs("/data/member/snap").ok());
   ASSERT_TRUE(fs_.CreateDirs("/log").ok());
   ASSERT_TRUE(fs_.CreateDirs("/data/member.removed/older").ok());
