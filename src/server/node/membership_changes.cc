@@ -91,13 +91,13 @@ Error MembershipChanges::Check(raft::ConfChangeType type, uint64_t id,
   return context.is_promote ? CheckPromote(id) : CheckAdd(context.member);
 }
 
-// The voters that have been reachable for a while, and this member.
-size_t MembershipChanges::ConnectedVoters(const ClusterView& view) const {
+// The voters that have been reachable for this time, and this member.
+size_t MembershipChanges::ConnectedVoters(const ClusterView& view, base::Nanos time) const {
   size_t connected = 0;
   for (const auto& [id, member] : view.members) {
     if (member.is_learner) continue;
     const std::optional<base::Nanos> since = network_.ActiveSince(id);
-    if (id == replica_.member_id() || (since && Now() - *since > kSettled)) ++connected;
+    if (id == replica_.member_id() || (since && Now() - *since >= time)) ++connected;
   }
   return connected;
 }
@@ -110,13 +110,13 @@ Error MembershipChanges::CheckAdd(const Member& member) const {
   }
   const std::shared_ptr<const ClusterView> view = members_.View();
   const size_t voters = Voters(*view);
-  if (voters <= 1 || ConnectedVoters(*view) >= QuorumOf(voters + 1)) return Error::kOk;
+  if (voters <= 1 || ConnectedVoters(*view, kSettled) >= QuorumOf(voters + 1)) return Error::kOk;
   KVD_LOG(kWarn, "rejecting member add; too few members have been connected for long enough",
-          {"connected", ConnectedVoters(*view)}, {"quorum", QuorumOf(voters + 1)});
+          {"connected", ConnectedVoters(*view, kSettled)}, {"quorum", QuorumOf(voters + 1)});
   return Error::kUnhealthy;
 }
 
-// ETCD: mayRemoveMember. A member that is down can always be removed, except the last voter.
+// ETCD: mayRemoveMember. A member that is down can be removed, except the last voter.
 Error MembershipChanges::CheckRemove(uint64_t id) const {
   const std::shared_ptr<const ClusterView> view = members_.View();
   const Member* member = view->Find(id);
@@ -128,10 +128,15 @@ Error MembershipChanges::CheckRemove(uint64_t id) const {
   }
   if (!options_.strict_reconfig_check) return Error::kOk;
   if (Error error = members_.CheckRemove(id); error != Error::kOk) return error;
-  if (id != replica_.member_id() && !network_.ActiveSince(id)) return Error::kOk;
-  if (ConnectedVoters(*view) - 1 >= QuorumOf(Voters(*view) - 1)) return Error::kOk;
+  const size_t quorum = QuorumOf(Voters(*view) - 1);
+  if (id != replica_.member_id() && !network_.ActiveSince(id)) {
+    // A member with a wrong peer URL seems to be down, and can still be part of the leader's quorum.
+    if (!cluster_.has_leader() || ConnectedVoters(*view, base::Nanos::min()) >= quorum) return Error::kOk;
+  } else if (ConnectedVoters(*view, kSettled) - 1 >= quorum) {
+    return Error::kOk;
+  }
   KVD_LOG(kWarn, "rejecting member remove; too few members have been connected for long enough",
-          {"connected", ConnectedVoters(*view)}, {"voters", Voters(*view)});
+          {"connected", ConnectedVoters(*view, kSettled)}, {"voters", Voters(*view)});
   return Error::kUnhealthy;
 }
 
@@ -348,9 +353,11 @@ void MembershipChanges::PromoteIfReady(uint64_t id, PromoteCallback done) {
     return done(Error::kMemberIsReadReplica, {}, {});
   replica_.driver().GetStatus(
       [this, learner = *member, done = std::move(done)](const raft::Status& status) mutable {
-        if (std::string why = NotReady(learner, replica_.member_id(), status); !why.empty()) {
-          return done(Error::kLearnerNotReady, std::move(why), {});
-        }
+        std::string why = NotReady(learner, replica_.member_id(), status);
+        // A learner that has stopped keeps its place in the log, and as a voter it could cost the quorum.
+        if (why.empty() && options_.strict_reconfig_check && !network_.ActiveSince(learner.id))
+          why = base::StrCat("member ", base::HexId(learner.id), " is not connected");
+        if (!why.empty()) return done(Error::kLearnerNotReady, std::move(why), {});
         if (Error refused = CheckPromote(learner.id); refused != Error::kOk) return done(refused, {}, {});
         ConfChangeContext context;
         context.member.id = learner.id;

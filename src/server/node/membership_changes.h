@@ -81,7 +81,7 @@ class MembershipChanges {
   Error CheckAdd(const Member& member) const;
   Error CheckRemove(uint64_t id) const;
   Error CheckPromote(uint64_t id) const;
-  size_t ConnectedVoters(const ClusterView& view) const;
+  size_t ConnectedVoters(const ClusterView& view, base::Nanos time) const;
   base::Nanos Now() const { return consensus_.clock().Monotonic(); }
 
   const Options options_;
