@@ -4,7 +4,12 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
+#include "absl/strings/match.h"
+#include "absl/time/clock.h"
+#include "base/log.h"
+#include "base/strings.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "member_history.h"
 #include "member_page.h"
@@ -14,6 +19,8 @@ namespace kvd::ctl {
 namespace {
 
 constexpr int kExitNoMember = 2;
+constexpr absl::Duration kPause = absl::Milliseconds(500);
+constexpr int kMostPauses = 6;
 
 // Any member can tell, also one without a leader: it then answers from what it has.
 Exit FindMembers(Client& client, ClusterFacts* facts) {
@@ -40,28 +47,45 @@ Exit FindMembers(Client& client, ClusterFacts* facts) {
 }
 
 // The status has the version of the API. Every release of kvd has its own version among its metrics.
-std::string ProgramAt(GlobalOptions options, const std::string& endpoint) {
-  options.command_timeout = options.dial_timeout;
-  const absl::StatusOr<std::string> page = ReadPage(options, endpoint, "/metrics");
-  if (!page.ok()) return "";
+std::string ProgramIn(const std::string& metrics) {
   constexpr std::string_view kBefore = "\nkvd_server_version{version=\"";
-  const size_t at = page->find(kBefore);
-  if (at == std::string::npos) return page->find("\netcd_server_version{") == std::string::npos ? "" : "etcd";
+  const size_t at = metrics.find(kBefore);
+  if (at == std::string::npos) return absl::StrContains(metrics, "\netcd_server_version{") ? "etcd" : "";
   const size_t start = at + kBefore.size();
-  return "kvd " + page->substr(start, page->find('"', start) - start);
+  return "kvd " + metrics.substr(start, metrics.find('"', start) - start);
 }
 
-void AskMember(Client& client, const GlobalOptions& options, MemberFacts* member) {
+void AskMember(Client& client, MemberFacts* member) {
   if (member->endpoint.empty()) return;
   etcdserverpb::StatusResponse response;
   const grpc::Status status = client.Probe(member->endpoint, &response);
   if (status.ok()) {
     member->history = HistoryIn(response);
-    member->program = ProgramAt(options, member->endpoint);
     member->status = std::move(response);
   } else {
     member->error = ConnectionError(status);
   }
+}
+
+// `all` has `member`. Returns whether it reaches the other voters.
+bool ReadMetrics(GlobalOptions options, const std::vector<MemberFacts>& all, MemberFacts* member) {
+  if (!member->status) return true;
+  options.command_timeout = options.dial_timeout;
+  const std::string metrics = ReadPage(options, member->endpoint, "/metrics").value_or("");
+  const auto has = [&metrics](const std::string& line) {
+    return absl::StrContains(metrics, "\n" + line + "\n");
+  };
+  member->program = ProgramIn(metrics);
+  member->is_disputed = has("kvd_digest_disputed 1");
+  member->is_damaged = has("kvd_database_damaged 1");
+  member->unreached.clear();
+  for (const MemberFacts& peer : all) {
+    if (member->is_learner || peer.is_learner || !peer.status) continue;
+    if (has(base::StrCat("etcd_network_active_peers{Local=\"", base::HexId(member->id), "\",Remote=\"",
+                         base::HexId(peer.id), "\"} 0")))
+      member->unreached.push_back(peer.id);
+  }
+  return member->unreached.empty();
 }
 
 // A read that needs a majority, and the alarms. Without a majority both would only take time.
@@ -93,7 +117,12 @@ void ReadTogether(Client& client, ClusterFacts* facts) {
 
 Exit AskCluster(Session& session, ClusterFacts* facts) {
   if (Exit exit = FindMembers(session.client(), facts); !exit.ok()) return exit;
-  for (MemberFacts& member : facts->members) AskMember(session.client(), session.options(), &member);
+  for (MemberFacts& member : facts->members) AskMember(session.client(), &member);
+  // A member that has just started serves before all others have connected to it.
+  int pauses = kMostPauses;
+  for (MemberFacts& member : facts->members) {
+    while (!ReadMetrics(session.options(), facts->members, &member) && pauses-- > 0) absl::SleepFor(kPause);
+  }
   ReadTogether(session.client(), facts);
   return Success();
 }

@@ -127,6 +127,14 @@ class Judgement {
         CheckSilent(member);
         continue;
       }
+      if (const uint64_t other = member.status->header().member_id(); other != 0 && other != member.id) {
+        Add(State::kNeedsAttention,
+            absl::StrCat("The state of ", name, " is unknown: member ", base::HexId(other), " responds at ",
+                         member.endpoint, "."),
+            "Give each member its own --advertise-client-urls.");
+        continue;
+      }
+      CheckMetrics(member);
       if (member.status->leader() == 0) {
         Add(State::kNeedsAttention, absl::StrCat(name, " knows no leader."),
             "Its log says which members it cannot reach.");
@@ -140,6 +148,26 @@ class Judgement {
         Add(State::kNeedsAttention, absl::StrCat(name, " is a learner: it has no vote yet."),
             absl::StrCat("When it has caught up: `kvctl member promote ", base::HexId(member.id), "`."));
       }
+    }
+  }
+
+  void CheckMetrics(const MemberFacts& member) {
+    const std::string name = NameOf(member);
+    if (member.is_disputed) {
+      Add(State::kNeedsAttention,
+          absl::StrCat(name, " has other data than another member, and no majority agrees."),
+          "See \"Members with different data\" in docs/recovery.md.");
+    }
+    if (member.is_damaged) {
+      Add(State::kNeedsAttention, absl::StrCat("The database of ", name, " has a damaged file."),
+          "Its log says what to do.");
+    }
+    for (const MemberFacts& peer : facts_.members) {
+      if (std::find(member.unreached.begin(), member.unreached.end(), peer.id) == member.unreached.end())
+        continue;
+      Add(State::kNeedsAttention,
+          absl::StrCat(name, " cannot reach ", NameOf(peer), " at ", absl::StrJoin(peer.peer_urls, ","), "."),
+          "Check the network, or correct the URL with `kvctl member update`.");
     }
   }
 

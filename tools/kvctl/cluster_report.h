@@ -24,6 +24,10 @@ struct MemberFacts {
   uint64_t history = 0;                                // 0: it tells none
   std::string program;                                 // "kvd 0.3.0" or "etcd"; empty: unknown
   bool is_read_replica = false;                        // it is a learner too
+  // From its metrics, if they can be read.
+  bool is_disputed = false;  // its data differ from those of another member, and no majority agrees
+  bool is_damaged = false;
+  std::vector<uint64_t> unreached = {};  // voters that respond to this command, but not to this voter
 };
 
 // The name, or the ID if the member has never started.

@@ -179,6 +179,8 @@ def nobody_is_singled_out(cluster, program):
         wait_until("a line in the log", lambda m=member: "no majority agrees" in m.log(), 10)
         cluster.etcdctl("put", "after", "2", endpoint=member)
     expect_alerts(right, "KvdMembersDiffer")
+    status = cluster.kvctl("status", check=False)
+    assert status.returncode == 1 and "no majority agrees" in status.stdout, status
     changed.stop()
     change(program, changed, "the-wrong-value", "the-right-value")
     changed.start()

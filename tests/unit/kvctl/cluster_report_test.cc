@@ -43,6 +43,19 @@ TEST(ClusterReport, AllIsWell) {
   EXPECT_THAT(report.problems, IsEmpty());
 }
 
+TEST(ClusterReport, AnotherMemberRespondsAtTheEndpoint_IsNotHealthy) {
+  ClusterFacts facts = Three();
+  facts.members[2].status->mutable_header()->set_member_id(1);
+  EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
+  EXPECT_THAT(Judge(facts).problems.at(0).what, HasSubstr("m3 is unknown: member 1 responds"));
+}
+
+TEST(ClusterReport, DamagedDatabase_IsNotHealthy) {
+  ClusterFacts facts = Three();
+  facts.members[1].is_damaged = true;
+  EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
+}
+
 TEST(ClusterReport, ReleasesOfKvdDiffer_TheUpgradeIsNotFinished) {
   ClusterFacts facts = Three();
   facts.members[0].program = "kvd 0.3.0";

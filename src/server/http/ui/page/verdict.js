@@ -30,6 +30,9 @@ function* memberProblems(member) {
   }
   if (member.entriesBehind > MANY_ENTRIES) yield problem(`${name} is ${countText(member.entriesBehind)} log entries behind.`);
   if (member.figure("kvd_database_damaged") > 0) yield problem(`The database of ${name} has a damaged file. Its log says what to do.`);
+  if (member.figure("kvd_digest_disputed") > 0) {
+    yield problem(`${name} has other data than another member, and no majority agrees. See "Members with different data" in the recovery guide.`);
+  }
   if (member.figure("kvd_server_members_of_other_history") > 0) {
     yield problem(`${name} refuses members that have another history. To see which, run:`, "kvctl status");
   }
