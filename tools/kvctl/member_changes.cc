@@ -32,13 +32,17 @@ grpc::Status UntilSettled(Client& client,
   const absl::Time deadline = absl::Now() + kSettle;
   while (true) {
     grpc::Status status = client.Call(method, request, response, Retry::kWrite);
-    const bool settling = ErrorText(status) == "etcdserver: unhealthy cluster" || IsOverloaded(status);
+    const bool settling = IsUnhealthyCluster(status) || IsOverloaded(status);
     if (status.ok() || !settling || absl::Now() >= deadline) return status;
     absl::SleepFor(kRepeat);
   }
 }
 
 }  // namespace
+
+bool IsUnhealthyCluster(const grpc::Status& status) {
+  return ErrorText(status) == "etcdserver: unhealthy cluster";
+}
 
 grpc::Status MemberChanges::List(MemberListResponse* response) {
   return client_.Call(&Cluster::Stub::MemberList, MemberListRequestWithRoles(true), response, Retry::kRead);

@@ -15,6 +15,9 @@
 
 namespace kvd::ctl {
 
+// Whether a change was refused because too few voters are connected.
+bool IsUnhealthyCluster(const grpc::Status& status);
+
 class MemberChanges {
  public:
   explicit MemberChanges(Client& client) : client_(client) {}

@@ -42,10 +42,12 @@ class Walk {
   // Waits until the new member has started and caught up with the leader, and makes a learner a voter.
   Exit Finish(uint64_t id, const std::vector<std::string>& urls, absl::Time deadline) {
     if (read_replica_) return changes_.AwaitStart(urls, deadline);
-    return changes_.Promote(id, deadline, [this](const std::string& reason) {
+    const Exit promoted = changes_.Promote(id, deadline, [this](const std::string& reason) {
       Note() << "waiting: " << reason << "\n";
       Flush();
     });
+    // A member that was added as a voter needs no promotion, and may not have started.
+    return promoted.ok() ? changes_.AwaitStart(urls, deadline) : promoted;
   }
 
   // Prints how to start the member `id`.
@@ -70,7 +72,15 @@ std::vector<std::string> SplitUrls(const std::string& text) {
   return absl::StrSplit(text, ',', absl::SkipEmpty());
 }
 
-// Replaces an old member, which may be dead, by a new one. The cluster never has fewer voters than before:
+std::optional<std::string> RespondingUrl(Session& session, const Member& member) {
+  for (const std::string& url : member.clienturls()) {
+    etcdserverpb::StatusResponse state;
+    if (session.client().Probe(url, &state).ok() && state.header().member_id() == member.id()) return url;
+  }
+  return std::nullopt;
+}
+
+// Replaces an old member, which may be dead, by a new one. The cluster never has fewer running voters than before:
 // the new member is added as a learner, and the old one is removed when the new one is a voter.
 class ReplaceCommand final : public Command {
  public:
@@ -103,10 +113,29 @@ class ReplaceCommand final : public Command {
     uint64_t new_id = added == nullptr ? 0 : added->id();
     const std::string name = name_.empty() ? old->name() : name_;
 
+    // Only an interrupted run leaves a voter at these URLs, and that one has the new name.
+    if (added != nullptr && !added->islearner() && (name.empty() || added->name() != name)) {
+      return Fail(kExitBadArgs, base::StrCat("the voter ", Hex(new_id), " (", added->name(),
+                                             ") has these peer URLs. If it is ",
+                                             "the new member and runs, use `member remove` for the old one"));
+    }
+
     // After an interruption, the next run continues here.
+    bool is_removed = false;
     if (new_id == 0) {
-      if (grpc::Status status = walk.Add(urls, &new_id); !status.ok()) return FailedCall(status);
-      if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
+      grpc::Status status = walk.Add(urls, &new_id);
+      // As etcd does, a cluster of three refuses even a learner while one voter is down.
+      if (IsUnhealthyCluster(status) && !old->islearner() && !RespondingUrl(session, *old)) {
+        if (status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
+        is_removed = true;
+        walk.Say() << "member " << Hex(old_id)
+                   << " is down, and is removed first. After an interruption, go on with "
+                   << "`kvctl member recover " << name << " --peer-urls=" << peer_urls_ << "`\n";
+        walk.Flush();
+        status = walk.Add(urls, &new_id);
+      }
+      if (status.ok()) status = walk.changes().List(&list);
+      if (!status.ok()) return FailedCall(status);
     }
     walk.Say() << "member " << Hex(new_id) << " is added as " << walk.role()
                << "; start it now, with an empty data "
@@ -115,6 +144,7 @@ class ReplaceCommand final : public Command {
     if (Exit exit = walk.Finish(new_id, urls, absl::Now() + wait_); !exit.ok()) return exit;
     walk.Say() << "member " << Hex(new_id) << " has caught up and " << walk.duty() << "\n";
     walk.Flush();
+    if (is_removed) return Success();
     if (grpc::Status status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
     walk.Say() << "member " << Hex(old_id) << " is removed\n";
     return Success();
@@ -201,19 +231,12 @@ class RecoverCommand final : public Command {
     return Success();
   }
 
-  static std::optional<std::string> RespondingUrl(Session& session, const Member& member) {
-    for (const std::string& url : member.clienturls()) {
-      etcdserverpb::StatusResponse state;
-      if (session.client().Probe(url, &state).ok() && state.header().member_id() == member.id()) return url;
-    }
-    return std::nullopt;
-  }
-
   // Removes the old member. If it is a learner that an earlier run has added, keeps it and sets *keep to its
   // ID.
   static Exit RemoveOld(Walk& walk, const Member& member, const std::optional<std::string>& runs_at,
                         std::optional<uint64_t>* keep) {
-    const bool keeps = (member.islearner() && !IsReadReplica(member)) || member.name().empty();
+    // A learner that has stopped cannot start again under its ID without its data.
+    const bool keeps = (member.islearner() && !IsReadReplica(member) && runs_at) || member.name().empty();
     if (!keeps && runs_at) {
       return Fail(kExitError, base::StrCat("member ", Hex(member.id()), " (", member.name(),
                                            ") is running and responds at ", *runs_at, "; stop it first"));

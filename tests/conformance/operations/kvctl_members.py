@@ -25,6 +25,8 @@ def names(cluster, kvctl):
     assert ids["db"] in cluster.kvctl("member", "update", "db", "--peer-urls", db.peer_url).stdout
     unknown = cluster.kvctl("member", "remove", "m9", check=False)
     assert unknown.returncode == 128 and f"m1 ({ids['m1']})" in unknown.stderr, unknown
+    taken = cluster.kvctl("member", "replace", "m1", "--peer-urls", db.peer_url, check=False)
+    assert taken.returncode == 128 and "(db) has these peer URLs" in taken.stderr, taken
     wait_until("m1 leads", lambda: ids["m1"] in cluster.kvctl("move-leader", "m1", check=False).stdout, 60)
     assert cluster.kvctl("member", "leave", "m1", endpoint=db, check=False).returncode == 128
     assert cluster.member_ids() == ids

@@ -1,0 +1,89 @@
+"""Changes of the membership while a member is down or cannot be reached: none costs the quorum, and `kvctl status` reports it."""
+import os
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from cluster.membership import NOT_IN_SYNC, refused
+from lib import testing
+from lib.cluster import Cluster, wait_until
+from lib.members import Walk, add, recover
+from lib.metrics import scrape
+
+
+def await_loss(member, lost_id):
+    """Waits until the member has no connection to the other one."""
+    def is_lost():
+        samples = scrape(member)["etcd_network_active_peers"].samples
+        return [value for (_, labels), value in samples.items() if ("Remote", lost_id) in labels] == [0]
+
+    wait_until(f"{member.name} misses {lost_id}", is_lost, 60)
+
+
+def stopped_learner(args, kvctl):
+    with Cluster(args.implementation, 1) as cluster:
+        voter, learner = cluster.members[0], cluster.spare("m1")
+        add(cluster, learner, "--learner")
+        old_id = cluster.member_ids()["m1"]
+        learner.kill()
+        cluster.members.remove(learner)
+        await_loss(voter, old_id)
+        refused(cluster, NOT_IN_SYNC, "member", "promote", "m1")
+        cluster.kvctl("put", "a", "1")
+        testing.step("a learner that has stopped is not promoted")
+
+        cluster.members.append(learner)
+        recover(cluster, learner,
+                [kvctl, "--endpoints", voter.endpoint, "member", "recover", "m1", "--data-dir", learner.data_dir])
+        assert cluster.member_ids()["m1"] != old_id
+        cluster.wait_equal()
+        testing.step("it is recovered under a new ID")
+
+
+def dead_voter(args, kvctl):
+    with Cluster(args.implementation, 3) as cluster:
+        dead, new = cluster.follower(), cluster.spare("new")
+        dead.kill()
+        cluster.members.remove(dead)
+        with Walk([kvctl, "--endpoints", cluster.endpoints, "member", "replace", dead.name, "--name=new",
+                   "--peer-urls", new.peer_url]) as walk:
+            new.joins = walk.settings()
+            cluster.members.append(new)
+            new.start()
+            walk.finish()
+        assert sorted(cluster.member_ids()) == sorted(member.name for member in cluster.members)
+        cluster.wait_equal()
+        testing.step("a dead voter of three is replaced")
+
+
+def wrong_peer_url(args):
+    with Cluster(args.implementation, 3, ["--election-timeout=3000"]) as cluster:
+        leader = cluster.leader()
+        hidden, dead = (member for member in cluster.members if member is not leader)
+        ids = cluster.member_ids()
+        cluster.kvctl("member", "update", hidden.name, "--peer-urls", cluster.spare("unused").peer_url)
+        cluster.wait_equal()
+        hidden.stop()
+        hidden.start()
+        hidden.wait_healthy()
+        status = cluster.kvctl("--dial-timeout=20s", "status", check=False)
+        assert status.returncode == 1 and f"{dead.name} cannot reach {hidden.name}" in status.stdout, status
+        testing.step("status names a member that the others cannot reach")
+
+        dead.kill()
+        await_loss(leader, ids[dead.name])
+        removal = cluster.kvctl("member", "remove", hidden.name, endpoint=leader, check=False)
+        assert removal.returncode == 1 and "unhealthy cluster" in removal.stderr, removal
+        cluster.kvctl("put", "a", "1", endpoint=leader)
+        testing.step("it is not removed while the quorum needs it")
+
+
+def main():
+    args = testing.arguments(__doc__)
+    kvctl = testing.need_helper(args, "kvctl")
+    stopped_learner(args, kvctl)
+    dead_voter(args, kvctl)
+    wrong_peer_url(args)
+
+
+if __name__ == "__main__":
+    main()
