@@ -64,11 +64,11 @@ absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, ba
 
 absl::Status StagedDirectory::CheckFree() {
   const absl::StatusOr<std::vector<std::string>> names = fs_.List(data_dir_);
+  const auto is_own = [this](const std::string& name) {
+    return name == kStagedMember || name == "lost+found" || base::JoinPath(data_dir_, name) == building_wal_;
+  };
   const bool free =
-      names.ok()
-          ? std::all_of(names->begin(), names->end(),
-                        [](const std::string& name) { return name == kStagedMember || name == "lost+found"; })
-          : absl::IsNotFound(names.status());
+      names.ok() ? std::all_of(names->begin(), names->end(), is_own) : absl::IsNotFound(names.status());
   if (!free) {
     return absl::AlreadyExistsError(
         base::StrCat("data-dir \"", data_dir_, "\" not empty or could not be read"));

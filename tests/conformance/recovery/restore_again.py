@@ -197,6 +197,8 @@ def empty(args, url):
         lose([member])
         os.makedirs(os.path.join(member.data_dir, "member.unfinished"))
         refuses(member, "was interrupted")
+        os.makedirs(os.path.join(member.data_dir, "wal.unfinished"))
+        assert restore(args, member, "restore", "--from", url, "--wal-dir", member.data_dir + "/wal").returncode == 0
         testing.step("no empty cluster begins in the place of an interrupted restore")
 
         shutil.rmtree(member.data_dir)
