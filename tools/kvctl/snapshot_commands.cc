@@ -37,16 +37,17 @@ class SaveCommand final : public Command {
     std::string version;
     FileSystem& fs = base::PosixFileSystem();
     const std::string part = args[0] + ".part";
-    // A second run would go on writing to the file after this one has renamed it. Some file systems have no locks.
-    const absl::StatusOr<std::unique_ptr<base::FileLock>> lock = fs.Lock(part);
+    // A second run would go on writing to the file after this one has renamed it. The lock has its own file, because on
+    // SMB it would block the writes of this run too. Some file systems have no locks.
+    const std::string lock_path = part + ".lock";
+    const absl::StatusOr<std::unique_ptr<base::FileLock>> lock = fs.Lock(lock_path);
     if (absl::IsUnavailable(lock.status()))
       return Fail(kExitInterrupted, base::StrCat("another process is saving a backup to ", args[0]));
     absl::Status saved = Receive(session, *endpoint, fs, part, &version);
     if (saved.ok()) saved = fs.Rename(part, args[0]);
-    if (!saved.ok()) {
-      fs.Remove(part).IgnoreError();
-      return Fail(kExitInterrupted, std::string(saved.message()));
-    }
+    if (!saved.ok()) fs.Remove(part).IgnoreError();
+    fs.Remove(lock_path).IgnoreError();
+    if (!saved.ok()) return Fail(kExitInterrupted, std::string(saved.message()));
     const std::string parent = std::filesystem::path(args[0]).parent_path().string();
     if (const absl::Status synced = fs.SyncDir(parent.empty() ? "." : parent); !synced.ok())
       session.err() << "Warning: the backup may not survive a power loss: " << synced.message() << "\n";

@@ -19,6 +19,7 @@ def save(cluster, member, *flags):
     path = os.path.join(cluster.directory, "backup.db")
     said = cluster.kvctl("snapshot", "save", path, *flags, endpoint=member, check=False)
     assert not os.path.exists(path + ".part"), said
+    assert said.returncode != 0 or not os.path.exists(path + ".part.lock"), said
     return said, json.loads(cluster.kvctl("snapshot", "status", path, "-w", "json", endpoint=member).stdout)["revision"]
 
 
@@ -67,15 +68,14 @@ def not_to_be_trusted(args):
         _, first = save(cluster, member)
         second = put(cluster, member)
         path = os.path.join(cluster.directory, "backup.db")
-        with open(path + ".part", "wb") as part:
-            fcntl.flock(part, fcntl.LOCK_EX)
+        with open(path + ".part.lock", "wb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
             said = cluster.kvctl("snapshot", "save", path, check=False)
-            assert said.returncode != 0 and "another process" in said.stderr and os.path.exists(part.name), said
+            assert said.returncode != 0 and "another process" in said.stderr and os.path.exists(lock.name), said
         testing.step("a second run does not write to the file of the first")
 
         alarm = {"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": str(member.status()["header"]["member_id"])}
         urllib.request.urlopen(member.client_url + "/v3/maintenance/alarm", json.dumps(alarm).encode(), timeout=30).close()
-        os.remove(path + ".part")
         said, revision = save(cluster, member, "--require-quorum")
         assert said.returncode != 0 and "CORRUPT" in said.stderr and revision == first, said
         said, revision = save(cluster, member)
