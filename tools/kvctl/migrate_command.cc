@@ -368,10 +368,10 @@ class Migration {
     std::string answer;
     std::getline(session_.in(), answer);
     if (answer == "yes") return Success();
-    // Another run may have gone on while this one waited for the answer.
+    // While this run waited for the answer, the member may have been stopped, and another run may have gone on.
     const absl::StatusOr<MigrateState> now = observer_.Observe();
     if (now.ok() && now->Find(old.id()) != nullptr && now->replacement &&
-        now->replacement->old.id() == old.id()) {
+        now->replacement->old.id() == old.id() && observer_.Answers(old.clienturls())) {
       if (Exit exit = Forget(); !exit.ok()) return exit;
     }
     return Fail(kExitError, "the answer was not \"yes\"");
