@@ -51,13 +51,15 @@ bool IsLocked(const std::string& path) {
 
 }  // namespace
 
-bool IsInUse(const std::string& data_dir) {
+bool IsInUse(const std::string& data_dir, const std::string& wal_dir) {
   const std::string databases = data_dir + "/member/rocksdb";
   for (const std::string& name :
        base::PosixFileSystem().List(databases).value_or(std::vector<std::string>())) {
     if (IsLocked(base::StrCat(databases, "/", name, "/LOCK"))) return true;
   }
-  return IsLocked(data_dir + "/member/snap/db");
+  // During a self-repair, a member has only its log open.
+  return IsLocked(data_dir + "/member/snap/db") ||
+         IsLocked((wal_dir.empty() ? data_dir + "/member/wal" : wal_dir) + "/lock");
 }
 
 absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir) {
@@ -65,12 +67,15 @@ absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir) {
   absl::StatusOr<std::vector<std::string>> names = fs.List(wal_dir);
   if (absl::IsNotFound(names.status())) return std::string();
   if (!names.ok()) return names.status();
-  if (IsLocked(base::JoinPath(wal_dir, "lock")))
-    return absl::UnavailableError(base::StrCat("a member uses the log in ", wal_dir));
   std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal") && name != "synced"; });
   if (names->empty()) return std::string();
   const std::string aside = FreeNameAside(base::JoinPath(wal_dir, "log"));
   absl::Status moved = fs.CreateDirs(aside);
+  // A member refuses to start if it cannot write to a directory within --wal-dir.
+  struct stat old = {};
+  if (moved.ok() && geteuid() == 0 && lstat(base::JoinPath(wal_dir, names->front()).c_str(), &old) == 0 &&
+      lchown(aside.c_str(), old.st_uid, old.st_gid) != 0)
+    return CannotMoveAside(wal_dir);
   for (const std::string& name : *names) {
     if (moved.ok()) moved = fs.Rename(base::JoinPath(wal_dir, name), base::JoinPath(aside, name));
   }

@@ -9,8 +9,8 @@
 
 namespace kvd::ctl {
 
-// Whether a kvd or an etcd has the database in this data directory open.
-bool IsInUse(const std::string& data_dir);
+// Whether a kvd or an etcd has the database or the log open. `wal_dir`: empty if the log is in `data_dir`.
+bool IsInUse(const std::string& data_dir, const std::string& wal_dir);
 
 // The directory becomes DIR.broken. An empty one with the same owner and mode takes its place, because the
 // member's user may not be allowed to create it. A mount point or a symbolic link stays, and its `member`

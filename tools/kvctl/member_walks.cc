@@ -184,7 +184,7 @@ class RecoverCommand final : public Command {
     const std::optional<std::string> runs_at =
         member != nullptr ? RespondingUrl(session, *member) : std::nullopt;
     // Every machine has the same path, so on the wrong machine it is that of a healthy member.
-    const bool in_use = !data_dir_.empty() && IsInUse(data_dir_);
+    const bool in_use = !data_dir_.empty() && IsInUse(data_dir_, wal_dir_);
     const bool is_starting = member != nullptr && member->name().empty();
     if (in_use && !runs_at && !is_starting) {
       return Fail(kExitError,

@@ -1,4 +1,5 @@
 """What happens to a member's data, and how the member comes back: each row of the table in docs/recovery.md."""
+import fcntl
 import os
 import pathlib
 import re
@@ -316,12 +317,20 @@ def with_a_wal_dir(args):
                               check=False)
         assert wrong.returncode == 1 and "a member runs on" in wrong.stderr, wrong
         assert os.path.exists(inside(other, "version")) and member.name in cluster.member_ids()
+        log = pathlib.Path(member.data_dir + "-wal")
+        with open(log / "lock", "rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # as in a self-repair
+            early = cluster.kvctl("member", "recover", member.name, "--wait=1s", f"--data-dir={member.data_dir}",
+                                  f"--wal-dir={log}", endpoint=other, check=False)
+        assert early.returncode == 1 and "a member runs on" in early.stderr, early
         testing.step("the data directory of a running member is not moved")
 
-        segment, = pathlib.Path(member.data_dir + "-wal").glob("*.wal")
+        segment, = log.glob("*.wal")
         os.truncate(segment, 0)
+        owner = 65534 if os.geteuid() == 0 else os.geteuid()
+        os.chown(segment, owner, -1)
         follow(args, cluster, member, refuses(member, "--wal-dir="))
-        assert (segment.parent / "log.broken" / segment.name).exists()
+        assert (log / "log.broken" / segment.name).exists() and (log / "log.broken").stat().st_uid == owner
         testing.step("a damaged log in --wal-dir: stopped, recovered")
 
 
