@@ -76,6 +76,13 @@ void Nemesis::Start() {
   Every(swarm_.member_change_every, &Nemesis::ChangeMembers);
   Every(swarm_.bad_network_every, &Nemesis::BadNetwork);
   Every(swarm_.damage_snapshot_every, &Nemesis::DamageSnapshot);
+  // A crash at a random time hits the installation of a snapshot in only one run of a thousand.
+  cluster_.SetOnSnapshotReceived([this](size_t member) {
+    if (stopped_ || !swarm_.crashes_follow_snapshots || random_.Chance(0.3)) return;
+    ++faults_;
+    KVD_PROBE("fault/power loss after a snapshot");
+    CrashSoon(member);
+  });
 }
 
 // Picks a running member. The leader is more likely than others, because its failure has more effects.
@@ -156,11 +163,13 @@ void Nemesis::Crash() {
 }
 
 void Nemesis::CrashAtOp() {
-  std::optional<size_t> member = PickMember();
-  if (!member) return;
-  uint64_t life = cluster_.life(*member);
-  cluster_.CrashAtOp(*member, random_.Between(1, 20), DrawCrash());
-  Later(milliseconds(200), [this, member = *member, life] {
+  if (std::optional<size_t> member = PickMember()) CrashSoon(*member);
+}
+
+void Nemesis::CrashSoon(size_t member) {
+  uint64_t life = cluster_.life(member);
+  cluster_.CrashAtOp(member, random_.Between(1, 20), DrawCrash());
+  Later(milliseconds(200), [this, member, life] {
     if (cluster_.alive(member) && cluster_.life(member) == life) {
       note_(absl::StrCat("member ", member, " loses power, between operations"));
       cluster_.Crash(member, DrawCrash());

@@ -51,6 +51,7 @@ class Nemesis {
 
   void Crash();
   void CrashAtOp();
+  void CrashSoon(size_t member);
   void Kill();
   void Pause();
   void Partition();

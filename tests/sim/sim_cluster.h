@@ -93,6 +93,8 @@ class SimCluster {
   void SetOnTearDown(std::function<void(size_t)> hook) { on_tear_down_ = std::move(hook); }
   // Called when a member stops because its disk has failed.
   void SetOnDiskFailure(std::function<void(size_t)> hook) { on_disk_failure_ = std::move(hook); }
+  // Called in a task of a member whose core has just been given a snapshot.
+  void SetOnSnapshotReceived(std::function<void(size_t)> hook) { on_snapshot_received_ = std::move(hook); }
   // Called in a task of a member whose process would exit with this text. The member goes on until it is killed.
   void SetOnFailed(std::function<void(size_t, const std::string&)> hook) { on_failed_ = std::move(hook); }
 
@@ -270,6 +272,7 @@ class SimCluster {
   std::vector<MemberState> members_;
   std::function<void(size_t)> on_tear_down_;
   std::function<void(size_t)> on_disk_failure_;
+  std::function<void(size_t)> on_snapshot_received_;
   std::function<void(size_t, const std::string&)> on_failed_;
   int damage_snapshots_ = 0;
   base::Nanos snapshot_time_{0};

@@ -174,6 +174,7 @@ void SimCluster::Network::TransferSnapshot(size_t to, SnapshotTransfer::Outgoing
                    [this, id, to, life, answered](const absl::Status& received) {
                      *answered = true;
                      if (received.ok()) ++cluster_.members_[to].snapshots_received;
+                     if (received.ok() && cluster_.on_snapshot_received_) cluster_.on_snapshot_received_(to);
                      Later([this, id, life, ok = received.ok()] {
                        if (Same(self_, life)) cluster_.node(self_).snapshots().OnSent(id, ok);
                      });

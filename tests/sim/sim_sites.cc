@@ -30,6 +30,7 @@ constexpr std::string_view kNames[] = {
     "fault/partition",
     "fault/pause",
     "fault/power loss",
+    "fault/power loss after a snapshot",
     "fault/power loss in an operation",
     "fault/snapshot damaged",
     "fault/sync failure",

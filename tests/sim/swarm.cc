@@ -200,6 +200,7 @@ Swarm DrawSwarm(uint64_t seed) {
     s.duration = seconds(20);
     s.think = milliseconds(200);
   }
+  s.crashes_follow_snapshots = s.crash_at_op_every.count() > 0 && Draw(seed ^ 0x696e7374616c6c).Chance(0.5);
   return s;
 }
 
@@ -225,7 +226,7 @@ std::string Swarm::Describe() const {
       ", full disk ", ms(full_disk_every), ", sync failure ", ms(sync_failure_every), ", clock ",
       ms(clock_change_every), ", bad disk ", ms(bad_disk_every), ", transfer ", ms(transfer_every),
       ", membership ", ms(member_change_every), ", bad network ", ms(bad_network_every),
-      buggify ? "; buggify" : "");
+      crashes_follow_snapshots ? "; crashes follow snapshots" : "", buggify ? "; buggify" : "");
 }
 
 }  // namespace kvd::sim
