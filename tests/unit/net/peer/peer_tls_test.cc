@@ -106,7 +106,10 @@ TEST_F(PeerTlsTest, ACertificateForAnotherAddressIsRefused) {
   ca_.Issue("nobody", {.alt_names = "DNS:*.nowhere.invalid,DNS:nowhere.invalid"});
   ca_.Issue("anybody", {.alt_names = ""});
   auto reaches = [&](const std::string& name, bool check) {
-    TestPeer server(1, With("member", check));
+    TestPeer server(1, [&](PeerTransportOptions& options) {
+      With("member", check)(options);
+      options.read_timeout = std::chrono::seconds(5);  // a slow handshake must not look like a refusal
+    });
     TlsOptions tls;
     tls.client_cert_file = dir_.Path(name + ".pem");
     tls.client_key_file = dir_.Path(name + ".key");
