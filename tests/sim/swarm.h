@@ -35,8 +35,7 @@ struct Swarm {
   // Average time between two faults of a kind; 0: no such fault.
   base::Nanos crash_every{0};
   base::Nanos crash_at_op_every{0};
-  bool crashes_follow_snapshots =
-      false;  // most members that receive a snapshot lose power while they install it
+  bool crashes_follow_snapshots = false;  // most members lose power while they install a snapshot
   base::Nanos kill_every{0};
   base::Nanos pause_every{0};
   bool pause_cuts_off = false;  // a paused member also loses the messages of the others
