@@ -116,12 +116,14 @@ absl::Status Inspection::CheckLogOfRestore() const {
   const bool is_within = unused && is_as_restored(*unused);
   if (!(is_within || (version.is_restored && found_.has_log)) || is_as_restored(options.wal_dir))
     return absl::OkStatus();
-  return absl::FailedPreconditionError(base::StrCat(
-      "the data in ", options.member_dir, " were restored, but --wal-dir ", options.wal_dir,
-      " does not have the log of that restore. Move any files there aside, and put in those of ",
-      is_within ? *unused : "the --wal-dir of the restore",
-      version.is_restored ? ""
-                          : ". If the member has already run on a copy of those files, delete them instead"));
+  return absl::FailedPreconditionError(
+      base::StrCat("the data in ", options.member_dir, " were restored, but --wal-dir ", options.wal_dir,
+                   " does not have the log of that restore. Move any files there aside, and put in those of ",
+                   is_within ? *unused : "the --wal-dir of the restore",
+                   version.is_restored ? ""
+                                       : base::StrCat(". If the member has already run on a copy of those "
+                                                      "files, keep --wal-dir as it is, and move ",
+                                                      *unused, " aside instead")));
 }
 
 absl::Status Inspection::FindDatabase() {
