@@ -24,16 +24,16 @@ namespace {
 using etcdserverpb::KV;
 
 // The loads of etcdctl, so that results can be compared.
-struct Load {
+struct CheckLoad {
   std::string_view name, long_name;
   int writes_per_second;  // of check perf
   int64_t keys;           // of check datascale
   int clients;
 };
-constexpr std::array<Load, 4> kLoads = {{{"s", "small", 150, 10'000, 50},
-                                         {"m", "medium", 1000, 100'000, 200},
-                                         {"l", "large", 8000, 1'000'000, 500},
-                                         {"xl", "xLarge", 15'000, 3'000'000, 1000}}};
+constexpr std::array<CheckLoad, 4> kLoads = {{{"s", "small", 150, 10'000, 50},
+                                              {"m", "medium", 1000, 100'000, 200},
+                                              {"l", "large", 8000, 1'000'000, 500},
+                                              {"xl", "xLarge", 15'000, 3'000'000, 1000}}};
 constexpr absl::Duration kPerfTime = absl::Seconds(60);
 constexpr size_t kPerfKeyBytes = 256, kPerfValueBytes = 1024;
 constexpr size_t kScaleKeyBytes = 512, kScaleValueBytes = 512;
@@ -109,8 +109,8 @@ class LoadCommand : public Command {
  protected:
   explicit LoadCommand(std::string prefix) : prefix_(std::move(prefix)) {}
 
-  Exit Begin(Session& session, const Load** load) {
-    const auto* found = std::find_if(kLoads.begin(), kLoads.end(), [this](const Load& one) {
+  Exit Begin(Session& session, const CheckLoad** load) {
+    const auto* found = std::find_if(kLoads.begin(), kLoads.end(), [this](const CheckLoad& one) {
       return one.name == load_name_ || one.long_name == load_name_;
     });
     if (found == kLoads.end()) {
@@ -218,7 +218,7 @@ class PerfCommand final : public LoadCommand {
   PerfCommand() : LoadCommand("/etcdctl-check-perf/") {}
 
   Exit Run(Session& session, const std::vector<std::string>&) override {
-    const Load* load = nullptr;
+    const CheckLoad* load = nullptr;
     if (Exit exit = Begin(session, &load); !exit.ok()) return exit;
     const int64_t puts = load->writes_per_second * absl::ToInt64Seconds(kPerfTime);
     Results results;
@@ -254,7 +254,7 @@ class DatascaleCommand final : public LoadCommand {
   DatascaleCommand() : LoadCommand("/etcdctl-check-datascale/") {}
 
   Exit Run(Session& session, const std::vector<std::string>&) override {
-    const Load* load = nullptr;
+    const CheckLoad* load = nullptr;
     if (Exit exit = Begin(session, &load); !exit.ok()) return exit;
     const absl::StatusOr<double> before = ResidentBytes(session);
     if (!before.ok()) return Fail(kExitError, std::string(before.status().message()));

@@ -13,7 +13,7 @@ namespace asio = boost::asio;
 using boost::system::error_code;
 
 namespace {
-constexpr size_t kReadBytes = size_t{128} << 10;
+constexpr size_t kStreamReadBytes = size_t{128} << 10;
 constexpr size_t kMaxRefusalBytes = 4096;
 }  // namespace
 
@@ -21,7 +21,7 @@ StreamReader::StreamReader(std::shared_ptr<PeerCore> core, std::shared_ptr<Peer>
     : core_(std::move(core)),
       peer_(std::move(peer)),
       kind_(kind),
-      buffer_(std::make_unique_for_overwrite<char[]>(kReadBytes)) {}
+      buffer_(std::make_unique_for_overwrite<char[]>(kStreamReadBytes)) {}
 
 StreamReader::~StreamReader() = default;
 
@@ -92,7 +92,7 @@ void StreamReader::Write() {
 
 void StreamReader::Read() {
   socket_->async_read_some(
-      asio::buffer(buffer_.get(), kReadBytes),
+      asio::buffer(buffer_.get(), kStreamReadBytes),
       [self = self(), socket = socket_, attempt = attempt_](error_code ec, size_t n) {
         if (self->attempt_ != attempt) return;
         IoThread::Batch batch(self->core_->thread);

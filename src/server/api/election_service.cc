@@ -158,8 +158,8 @@ class LeaderCall final : public Recipe {
 };
 
 // While a client has more unread bytes than this, it gets no further values.
-constexpr size_t kMostQueuedBytes = size_t{1} << 20;
-static_assert(kMostQueuedBytes >= net::FrontDoorOptions{}.stream_high_bytes, "OnWritable must follow");
+constexpr size_t kMostObservedBytes = size_t{1} << 20;
+static_assert(kMostObservedBytes >= net::FrontDoorOptions{}.stream_high_bytes, "OnWritable must follow");
 
 // Observe sends the leader's key whenever the leader proclaims a value, and whenever there is another leader.
 // A client that does not read in time misses values, but always gets the last one, as with etcd.
@@ -239,7 +239,7 @@ class ObserveStream final : public Recipe, public net::StreamHandler {
   // Returns false if the present watch has ended: the client has to read first, or the call is over.
   bool Send(int64_t revision, const mvccpb::KeyValue& kv) {
     if (call_ == nullptr) return false;
-    missed_values_ = call_->queued_bytes() >= kMostQueuedBytes;
+    missed_values_ = call_->queued_bytes() >= kMostObservedBytes;
     if (missed_values_ || RefuseForMemory(*call_, kv.ByteSizeLong())) {
       StopWatch();
       return false;

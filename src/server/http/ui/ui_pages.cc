@@ -12,7 +12,7 @@
 namespace kvd::server {
 namespace {
 
-constexpr std::string_view kPrefix = "/ui/";
+constexpr std::string_view kUiPrefix = "/ui/";
 constexpr std::string_view kIndex = "index.html";
 
 // Keys and values are foreign text: nothing but the page's own files may run. The page asks the other members too.
@@ -28,7 +28,7 @@ const char* TypeOf(std::string_view name) {
 
 void ServeFile(net::HttpCall& call) {
   constexpr int kNotFound = 404;
-  std::string_view name = std::string_view(call.request().path).substr(kPrefix.size());
+  std::string_view name = std::string_view(call.request().path).substr(kUiPrefix.size());
   if (name.empty()) name = kIndex;
   net::HttpResponse response;
   response.headers = {{"X-Content-Type-Options", "nosniff"}, {"Cache-Control", "no-cache"}};
@@ -64,7 +64,7 @@ void RegisterUiPages(net::FrontDoor& door, std::function<std::string()> recent_l
     response.headers.emplace_back("Location", "ui/");
     call->Reply(std::move(response));
   });
-  door.RegisterHttp("GET", kPrefix, [](const std::shared_ptr<net::HttpCall>& call) { ServeFile(*call); });
+  door.RegisterHttp("GET", kUiPrefix, [](const std::shared_ptr<net::HttpCall>& call) { ServeFile(*call); });
 }
 
 }  // namespace kvd::server
