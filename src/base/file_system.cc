@@ -316,7 +316,15 @@ class PosixFileSystemImpl final : public FileSystem {
       close(fd);
       return ErrorOf("lock", path, error);
     }
-    return std::make_unique<PosixFileLock>(fd);
+    auto lock = std::make_unique<PosixFileLock>(fd);
+    // The former holder may have removed the file after the open above. A lock on that file excludes nobody.
+    struct stat locked {};
+    struct stat named {};
+    if (fstat(fd, &locked) == -1) return ErrorOf("stat", path, errno);
+    if (stat(path.c_str(), &named) == -1) return ErrorOf("lock", path, errno == ENOENT ? EWOULDBLOCK : errno);
+    if (named.st_dev != locked.st_dev || named.st_ino != locked.st_ino)
+      return ErrorOf("lock", path, EWOULDBLOCK);
+    return lock;
   }
 };
 

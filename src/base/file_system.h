@@ -82,7 +82,7 @@ class FileSystem {
   // Free space of the file system that holds `path`; UINT64_MAX if it is not known.
   virtual absl::StatusOr<uint64_t> FreeBytes(const std::string& path) = 0;
   // Takes an exclusive lock on a file (flock, as etcd does for its WAL), which is created if it does not
-  // exist. kUnavailable if this or another process holds the lock.
+  // exist. kUnavailable if this or another process holds the lock. The holder may remove the file.
   virtual absl::StatusOr<std::unique_ptr<FileLock>> Lock(const std::string& path) = 0;
 };
 

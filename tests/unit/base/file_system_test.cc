@@ -4,9 +4,11 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "support/mem_file_system.h"
@@ -197,6 +199,35 @@ TEST(PosixFileSystemTest, FewFileDescriptorsLeft_OnlyForWriting) {
   EXPECT_TRUE(writing.ok()) << writing;
   EXPECT_TRUE(fs.Open(path, Mode::kRead).ok());
   EXPECT_TRUE(fs.Remove(path).ok());
+}
+
+TEST(PosixFileSystemTest, LockWhoseHoldersRemoveTheFile_HasOneHolder) {
+  FileSystem& fs = PosixFileSystem();
+  const std::string path = testing::TempDir() + "/removed-lock-" + std::to_string(getpid());
+  std::atomic<int> holders = 0;
+  std::atomic<int> turns = 0;
+  std::atomic<int> overlaps = 0;
+  std::vector<std::thread> threads;
+  for (int i = 0; i < 4; ++i) {
+    threads.emplace_back([&] {
+      for (int attempt = 0; attempt < 10'000; ++attempt) {
+        const auto lock = fs.Lock(path);
+        if (!lock.ok()) {
+          EXPECT_TRUE(absl::IsUnavailable(lock.status())) << lock.status();
+          continue;
+        }
+        ++turns;
+        if (++holders > 1) ++overlaps;
+        std::this_thread::yield();
+        --holders;
+        fs.Remove(path).IgnoreError();
+      }
+    });
+  }
+  for (std::thread& thread : threads) thread.join();
+  fs.Remove(path).IgnoreError();
+  EXPECT_GT(turns, 0);
+  EXPECT_EQ(overlaps, 0);
 }
 
 TEST(JoinPath, PutsOneSlashBetween) {
