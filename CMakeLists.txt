@@ -13,6 +13,7 @@ endif()
 
 include(KvdCompiler)
 include(KvdDependencies)
+include(KvdQuick)
 include(KvdRoom)
 
 if(KVD_BUILD_TESTS)

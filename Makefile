@@ -1,17 +1,23 @@
 # Every target works on a fresh Debian machine: `deps` installs the packages that are missing.
 SHELL := /bin/bash
+# `make run` alone takes the preset that builds fastest, unless the optimised programs exist or clang cannot be installed.
+ifeq ($(or $(MAKECMDGOALS),run)$(wildcard build/release/bin/kvd),run)
+PRESET ?= $(if $(shell command -v clang++ apt-get),quick,release)
+endif
 PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)
 
-.PHONY: run build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
+.PHONY: run programs build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
 
-run: $(BUILD)/build.ninja
+run: programs
+	scripts/run-local-cluster.sh --bin $(BUILD)/bin
+
+programs: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl
-	scripts/run-local-cluster.sh
 
 deps:
-	scripts/install-deps.sh
+	scripts/install-deps.sh $(filter quick,$(PRESET))
 
 $(BUILD)/build.ninja: deps
 	cmake --preset $(PRESET)

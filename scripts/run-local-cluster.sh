@@ -119,6 +119,11 @@ The cluster serves. Try, in another terminal:
   etcdctl --endpoints=$endpoints get --prefix ''
 TEXT
 
+if [[ $bin == */quick/bin ]]; then
+  echo
+  echo "These programs are not optimised. \`make programs\` builds the optimised ones in build/release/bin."
+fi
+
 if [[ -t 0 || $keep -eq 1 ]]; then
   echo
   echo "Ctrl-C stops it."
