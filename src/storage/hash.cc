@@ -30,12 +30,13 @@ struct HashView : View {
 };
 
 std::optional<HashView> OpenHashView(const StoreImpl& store, int64_t revision, StoreError* error) {
+  const HistoryCensus::BetweenRemovals census(store.history_census());
   const PublishedState::Frozen frozen(store.published());
   std::optional<View> opened = frozen.MakeView(revision, error);
   if (!opened) return std::nullopt;
   HashView view{*std::move(opened), {}, {}};
   if (view.compact >= 0) view.compact_pin = store.published().pins().Add(view.compact);
-  HistoryCensus::Snapshot history = store.history_census().UpTo(view.read_revision, store.engine());
+  HistoryCensus::Snapshot history = census.UpTo(view.read_revision, store.engine());
   view.snapshot = std::move(history.engine);
   view.records = history.records;
   return view;

@@ -66,7 +66,13 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
   int64_t to;
   {
     // No compaction is published meanwhile. The engine snapshot keeps records that a later sweep removes.
-    const PublishedState::Frozen frozen(impl->published());
+    std::optional<HistoryCensus::BetweenRemovals> census;
+    std::optional<PublishedState::Frozen> frozen(impl->published());
+    if (query.from_revision == impl->published().compact_revision()) {
+      frozen.reset();
+      census.emplace(impl->history_census());
+      frozen.emplace(impl->published());
+    }
     int64_t current = impl->published().revision();
     to = query.to_revision > 0 && query.to_revision < current ? query.to_revision : current;
     history.compact_revision = impl->published().compact_revision();
@@ -77,7 +83,7 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
     history.next_revision = std::max(query.from_revision, to + 1);
     if (query.from_revision > to || interval.empty()) return history;
     if (query.from_revision == history.compact_revision) {
-      HistoryCensus::Snapshot taken = impl->history_census().RemovedAt(query.from_revision, impl->engine());
+      HistoryCensus::Snapshot taken = census->RemovedAt(query.from_revision, impl->engine());
       snapshot = std::move(taken.engine);
       swept = taken.records;
     } else {

@@ -83,17 +83,17 @@ std::optional<Tally> HistoryCensus::Between(int64_t first, int64_t last) const {
   return last < first ? Tally{} : AddedBelow(last + 1) - AddedBelow(first);
 }
 
-HistoryCensus::Snapshot HistoryCensus::UpTo(int64_t last, Engine& engine) const {
-  base::MutexLock removal(removal_mu_);
+HistoryCensus::Snapshot HistoryCensus::BetweenRemovals::UpTo(int64_t last, Engine& engine) const {
   Snapshot snapshot{engine.TakeSnapshot(), {}};
-  base::MutexLock lock(mu_);
-  snapshot.records = AddedBelow(last + 1) - removed_;
+  base::MutexLock lock(census_.mu_);
+  snapshot.records = census_.AddedBelow(last + 1) - census_.removed_;
   return snapshot;
 }
 
-HistoryCensus::Snapshot HistoryCensus::RemovedAt(int64_t compact_revision, Engine& engine) const {
-  base::MutexLock removal(removal_mu_);
-  return {engine.TakeSnapshot(), highest_removed_ == compact_revision ? removed_at_highest_ : Tally{}};
+HistoryCensus::Snapshot HistoryCensus::BetweenRemovals::RemovedAt(int64_t compact_revision,
+                                                                  Engine& engine) const {
+  return {engine.TakeSnapshot(),
+          census_.highest_removed_ == compact_revision ? census_.removed_at_highest_ : Tally{}};
 }
 
 }  // namespace kvd::storage

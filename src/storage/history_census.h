@@ -69,12 +69,23 @@ class HistoryCensus {
     std::unique_ptr<EngineSnapshot> engine;
     Tally records;  // those that the request covers
   };
-  // An engine snapshot, and its records up to the revision `last`. Waits for a running Remove. REQUIRES: `last`
-  // is not below the compact revision.
-  Snapshot UpTo(int64_t last, Engine& engine) const;
-  // An engine snapshot, and the records that sweeps have removed from the compact revision. A transaction that
-  // changes a key twice has such a record.
-  Snapshot RemovedAt(int64_t compact_revision, Engine& engine) const;
+  // While it exists, no Remove runs. It waits for the engine write of a running one, so take it before
+  // PublishedState::Frozen: otherwise the next publication, and every reader after that, would wait too.
+  class BetweenRemovals {
+   public:
+    explicit BetweenRemovals(const HistoryCensus& census) : census_(census), lock_(census.removal_mu_) {}
+
+    // An engine snapshot, and its records up to the revision `last`. REQUIRES: `last` is not below the compact
+    // revision.
+    Snapshot UpTo(int64_t last, Engine& engine) const ABSL_NO_THREAD_SAFETY_ANALYSIS;
+    // An engine snapshot, and the records that sweeps have removed from the compact revision. A transaction that
+    // changes a key twice has such a record.
+    Snapshot RemovedAt(int64_t compact_revision, Engine& engine) const ABSL_NO_THREAD_SAFETY_ANALYSIS;
+
+   private:
+    const HistoryCensus& census_;
+    base::MutexLock lock_;
+  };
 
  private:
   // From `first` up to the next run, each revision has `records_each` records.

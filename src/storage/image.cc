@@ -64,8 +64,8 @@ class StoreImageImpl final : public StoreImage {
       : store_(std::move(store)), engine_(store_->engine()) {
     {
       const PublishedState::BetweenCommits quiet(store_->published());
-      HistoryCensus::Snapshot history =
-          store_->history_census().UpTo(store_->published().revision(), engine_);
+      HistoryCensus::Snapshot history = HistoryCensus::BetweenRemovals(store_->history_census())
+                                            .UpTo(store_->published().revision(), engine_);
       snapshot_ = std::move(history.engine);
       history_ = history.records;
       rows_ = store_->table_census().rows();

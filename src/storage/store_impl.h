@@ -5,9 +5,9 @@
 // compacted versions.
 //
 // Locks, in the order of locking: a slice of the sweeper, PublishedState::BetweenCommits, the LatestTable,
-// PublishedState::Frozen, the SharedIndex, then one of the others. A commit writes to the engine under the second
-// or the third. Ranges, transactions and watchers wait for neither, except that a read at the compact revision waits
-// for a write of the sweeper.
+// HistoryCensus::BetweenRemovals, PublishedState::Frozen, the SharedIndex, then one of the others. A commit writes to
+// the engine under the second or the third, and the sweeper under the fourth. Ranges, transactions and watchers wait for
+// none of these, except that hashes and events from the compact revision wait for the sweeper's write.
 #pragma once
 
 #include <memory>

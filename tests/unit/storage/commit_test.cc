@@ -12,6 +12,7 @@
 #include "base/executor.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "faulty_engine.h"
+#include "storage/records.h"
 #include "storage/store.h"
 #include "storage_test_util.h"
 
@@ -83,6 +84,47 @@ TEST(Commit, WhileTheEngineWrites_AListDoesNotCompleteTheLatestTable) {
   EXPECT_EQ(ListedValues(*store, {.key = "a", .range_end = "z"}), "22");
   EXPECT_EQ(writes, 2) << "between commits a list completes the table";
   engine.after_write = nullptr;
+}
+
+TEST(Commit, WhileASweepWrites_ItsWaitersHoldUpNoCommitAndNoRange) {
+  EngineHome home(EngineKind::kRocks);
+  base::ThreadExecutor background("background");
+  auto owned = std::make_unique<FaultyEngine>(home.Open());
+  FaultyEngine& engine = *owned;
+  std::promise<void> writing;
+  std::promise<void> released;
+  std::promise<void> swept;
+  std::atomic<bool> is_first = true;
+  engine.after_write = [&] {
+    std::string record;
+    if (!background.IsCurrent() || engine.Get(RevisionTableKey({2, 0}, false), &record, nullptr)) return;
+    if (!is_first.exchange(false)) return;
+    writing.set_value();
+    released.get_future().wait();
+  };
+  const std::unique_ptr<Store> store = Store::Open(std::move(owned), background, {}).value();
+  CommitBothKeys(*store, "1");
+  CommitBothKeys(*store, "2");
+  {
+    ApplyBatch batch = store->BeginApply();
+    ASSERT_TRUE(batch.Compact(5, [&] { swept.set_value(); }).ok());
+    batch.Commit({.index = store->applied().index + 1, .term = 1});
+  }
+  writing.get_future().wait();
+  auto hash = std::async(std::launch::async, [&] { return store->HashKv(0); });
+  auto events = std::async(std::launch::async,
+                           [&] { return store->Events(base::KeyInterval::All(), {.from_revision = 5}); });
+  EXPECT_EQ(hash.wait_for(std::chrono::milliseconds(200)), std::future_status::timeout);
+  auto others = std::async(std::launch::async, [&] {
+    CommitBothKeys(*store, "3");
+    return ListedValues(*store, {.key = "a", .range_end = "z"});
+  });
+  EXPECT_EQ(others.wait_for(std::chrono::seconds(30)), std::future_status::ready);
+  released.set_value();
+  EXPECT_EQ(others.get(), "33");
+  EXPECT_EQ(hash.get().hash, store->HashKv(0).hash);
+  EXPECT_EQ(events.get().events.size(), 3U);
+  swept.get_future().wait();
 }
 
 class NamedObserver final : public StoreObserver {

@@ -49,12 +49,12 @@ TEST(HistoryCensus, UpTo_CountsCompactedRecordsUntilTheyAreRemoved) {
   census.Add(4, 2);
   census.Add(10, 3);
   census.Add(11, 1);
-  EXPECT_EQ(census.UpTo(10, *engine).records, (Tally{5, 38}));
+  EXPECT_EQ(HistoryCensus::BetweenRemovals(census).UpTo(10, *engine).records, (Tally{5, 38}));
   const DeadVersion dead[] = {{.revision = {10, 0}}, {.revision = {4, 1}}};
   ASSERT_TRUE(census.Remove(dead, *engine, *engine->NewBatch()));
-  EXPECT_EQ(census.UpTo(11, *engine).records, (Tally{4, 35}));
-  EXPECT_EQ(census.RemovedAt(10, *engine).records, (Tally{1, 10}));
-  EXPECT_EQ(census.RemovedAt(11, *engine).records, Tally{});
+  EXPECT_EQ(HistoryCensus::BetweenRemovals(census).UpTo(11, *engine).records, (Tally{4, 35}));
+  EXPECT_EQ(HistoryCensus::BetweenRemovals(census).RemovedAt(10, *engine).records, (Tally{1, 10}));
+  EXPECT_EQ(HistoryCensus::BetweenRemovals(census).RemovedAt(11, *engine).records, Tally{});
 }
 
 }  // namespace
