@@ -78,6 +78,15 @@ std::optional<uint64_t> NumberOf(std::string_view message, uint32_t number) {
   return last;
 }
 
+// Protobuf merges the occurrences of a nested message, which is the same as to parse them one after the other.
+std::string MergedMessageOf(std::string_view message, uint32_t number) {
+  std::string merged;
+  for (FieldReader reader(message); reader.Next();) {
+    if (reader.field() == number && reader.type() == WireType::kLength) merged.append(reader.bytes());
+  }
+  return merged;
+}
+
 void AppendList(const ShownField& field, std::string_view message, std::string& out) {
   const size_t before = out.size();
   AppendName(field.name, "", out);
@@ -106,7 +115,7 @@ void AppendFields(absl::Span<const ShownField> fields, std::string_view message,
         room.Add([&](std::string& out) { AppendList(field, message, out); });
         break;
       case Kind::kMessage:
-        AppendFields(field.inner, BytesOf(message, field.number), room);
+        AppendFields(field.inner, MergedMessageOf(message, field.number), room);
         break;
       case Kind::kNumber:
       case Kind::kId:

@@ -154,6 +154,19 @@ TEST(RequestFacts, FieldOccursTwice_TheLastOneCounts) {
             R"({"key":"written"})");
 }
 
+TEST(RequestFacts, MessageOccursTwice_IsMergedAsByProtobuf) {
+  etcdserverpb::AuthRoleGrantPermissionRequest first, second, merged;
+  first.set_name("role");
+  first.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
+  first.mutable_perm()->set_key("granted");
+  second.mutable_perm()->set_range_end("z");
+  const std::string both = first.SerializeAsString() + second.SerializeAsString();
+  ASSERT_TRUE(merged.ParseFromString(both));
+  const std::string facts = Facts("/etcdserverpb.Auth/RoleGrantPermission", both);
+  EXPECT_EQ(facts, Facts("/etcdserverpb.Auth/RoleGrantPermission", merged));
+  EXPECT_THAT(facts, HasSubstr("granted"));
+}
+
 TEST(RequestFacts, Txn) {
   etcdserverpb::TxnRequest txn;
   auto* compare = txn.add_compare();
