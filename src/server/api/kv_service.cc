@@ -169,6 +169,8 @@ void KvService::Txn(net::UnaryCall call, RequestView request, const Caller& call
     return RunTxn(std::move(call), std::move(request), caller);
   }
   lists_.Post([this, call = std::move(call)] {
+    // The decoded operations take up to 60 times the size of the request.
+    if (RefuseForMemory(call, base::MemoryBudget::kMuchBytes)) return;
     RequestView whole =
         RequestView::FromClient(RequestField::kTxn, call.request(), LimitsOfTxn(max_txn_ops_, INT64_MAX));
     if (whole.result() == Decoded::kMalformed) return FailMalformed(call);

@@ -91,6 +91,15 @@ TEST_F(ShortOfMemory, LongListSortedByValue_IsRefused) {
   EXPECT_EQ(ErrorWith(4'000'000, "KV/Range", range), "");
 }
 
+TEST_F(ShortOfMemory, TxnOfManyOperations_IsRefusedBeforeItIsDecoded) {
+  pb::TxnRequest txn;
+  for (int i = 0; i < 20'000; ++i) txn.add_success();
+  // With an unknown field, the operations cannot be counted without protobuf's parser.
+  ASSERT_TRUE(txn.mutable_success(0)->ParseFromString(std::string("\x78\x00", 2)));
+  EXPECT_EQ(ErrorWith(500'000, "KV/Txn", txn), "out of memory");
+  EXPECT_EQ(ErrorWith(4'000'000, "KV/Txn", txn), "etcdserver: too many operations in txn request");
+}
+
 TEST_F(KvServiceTest, Txn_ReadsAndWrites) {
   pb::TxnRequest txn;
   txn.add_success()->mutable_request_put()->set_key("a");
