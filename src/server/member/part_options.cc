@@ -57,10 +57,9 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.auto_promote_learners = config.auto_promote_learners || members_join;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);
   const bool simple = tokens.ok() && tokens->kind == AuthTokenSettings::Kind::kSimple;
-  // As in etcd, 0 stands for the default.
-  const uint64_t seconds = config.auth_token_ttl_seconds == 0 ? 300 : config.auth_token_ttl_seconds;
   constexpr uint64_t kMostSeconds = 9'000'000'000;  // that fit into nanoseconds
-  node.auth_token_ttl = std::chrono::seconds(simple ? std::min(seconds, kMostSeconds) : 0);
+  node.auth_token_ttl =
+      std::chrono::seconds(simple ? std::min(config.auth_token_ttl_seconds, kMostSeconds) : 0);
   node.seed = base::SystemSeed();
   node.limits.max_uncommitted_bytes = memory.log;
   node.limits.max_apply_bytes = memory.log;
