@@ -36,7 +36,8 @@ def older_kvd(commit=OLDER):
     if not os.path.isdir(source):
         subprocess.run(["git", "-C", ROOT, "worktree", "prune"], check=True)
         subprocess.run(["git", "-C", ROOT, "worktree", "add", "--detach", source, commit], check=True, capture_output=True)
-    subprocess.run(["cmake", "--preset", "release"], cwd=source, check=True, capture_output=True)
+    subprocess.run(["scripts/install-deps.sh"], cwd=source, check=True)  # it needs packages that this commit does not
+    subprocess.run(["cmake", "--preset", "release"], cwd=source, check=True)
     subprocess.run(["cmake", "--build", "build/release", "--target", "kvd"], cwd=source, check=True)
     return binary
 
