@@ -317,7 +317,8 @@ class PosixFileSystemImpl final : public FileSystem {
       return ErrorOf("lock", path, error);
     }
     auto lock = std::make_unique<PosixFileLock>(fd);
-    // The former holder may have removed the file after the open above. A lock on that file excludes nobody.
+    // The previous holder may have unlinked the file between open and flock. Another process can then create
+    // a new file at this path and lock it too.
     struct stat locked {};
     struct stat named {};
     if (fstat(fd, &locked) == -1) return ErrorOf("stat", path, errno);
