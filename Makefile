@@ -1,9 +1,5 @@
 # Every target works on a fresh Debian machine: `deps` installs the packages that are missing.
 SHELL := /bin/bash
-# `make run` alone takes the preset that builds fastest, unless the optimised programs exist or clang cannot be installed.
-ifeq ($(or $(MAKECMDGOALS),run)$(wildcard build/release/bin/kvd),run)
-PRESET ?= $(if $(shell command -v clang++ apt-get),quick,release)
-endif
 PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)

@@ -1,4 +1,4 @@
-# The shortest first build, for `make run` (preset quick). Most of a compiler's time goes into headers, so up to 48 files are
+# The shortest first build, for `make run PRESET=quick`. Most of a compiler's time goes into headers, so up to 48 files are
 # one unit, and all units share precompiled headers. The preset uses clang, which also precompiles their templates.
 #
 # Every source file sees these headers here. The other presets check its includes, and report its warnings.
