@@ -58,10 +58,10 @@ absl::Status LoadIndex(StoreImpl& store, const MetaState& state, std::vector<Orp
   absl::Cleanup resume_compactions = [&engine] { engine.PauseCompactions(false); };
   // The list cache is still empty, so the loader may use that much memory.
   HistoryLoader history(engine, store.background(), store.options().list_cache_bytes);
+  census.Reset(state.compact_revision);  // its lock comes before that of the index
   const auto index = store.index().Change();
   index->Clear();
   std::vector<int64_t> raised_revisions;
-  census.Reset(state.compact_revision);
   // First the live keys, in key order. The history then adds their older versions and the deleted keys.
   int64_t live = 0;
   bool leased = false;
