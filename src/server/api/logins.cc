@@ -120,7 +120,7 @@ void Logins::Enter(const std::shared_ptr<Login>& login) {
                   // The user may have another password by now.
                   if (gate_.auth().revision() != login->stored.revision) return Check(login);
                   etcdserverpb::AuthenticateResponse response;
-                  response.ParseFromString(outcome.body);
+                  if (!response.ParseFromString(outcome.body)) return End(*login, Error::kInternal);
                   if (response.token().empty()) return End(*login, Error::kAuthFailed);
                   Remember(*login, response.token());
                   End(*login, response.token());

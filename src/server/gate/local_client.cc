@@ -74,7 +74,9 @@ void LocalClient::Txn(const TxnRequest& request, TxnCallback done) {
         base::Executor& reader = outcome.late_body == nullptr ? executor : gate.lists();
         reader.Post([&gate, &executor, done = std::move(done), outcome = std::move(outcome)]() mutable {
           TxnResponse response;
-          response.ParseFromString(outcome.TakeBody());
+          if (!response.ParseFromString(outcome.TakeBody()) && outcome.error == Error::kOk) {
+            outcome.error = Error::kInternal;
+          }
           *response.mutable_header() = ToMessage(gate.Header(outcome.revision));
           AnswerOn(executor, std::move(done), outcome.error, std::move(response));
         });
@@ -93,7 +95,7 @@ void LocalClient::ReadTxn(const TxnRequest& request, TxnCallback done) {
       storage::OpResult result;
       if (error == Error::kOk) error = gate.keys().ReadTxn(caller(), *txn->view.txn(), &result);
       TxnResponse response;
-      if (error == Error::kOk) response.ParseFromString(result.body);
+      if (error == Error::kOk && !response.ParseFromString(result.body)) error = Error::kInternal;
       *response.mutable_header() =
           ToMessage(gate.Header(error == Error::kOk ? result.revision : gate.keys().current_revision()));
       AnswerOn(executor, std::move(done), error, std::move(response));
