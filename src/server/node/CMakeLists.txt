@@ -31,6 +31,7 @@ kvd_part(server node
     repair_client.cc
     repair_permits.cc
     repair_request.cc
+    snapshot_approval.cc
     snapshot_checks.cc
     silent_peers.cc
     snapshot_transfer.cc

@@ -14,20 +14,8 @@
 namespace kvd::server {
 namespace {
 
-constexpr base::Nanos kDigestTimeout = std::chrono::seconds(2);
 constexpr base::Nanos kFirstConfirmPause = std::chrono::seconds(2);
 constexpr base::Nanos kLongestConfirmPause = std::chrono::minutes(10);
-
-// The two digests at the newest index that both lists have. The lists are newest first.
-std::optional<std::pair<StateDigest, StateDigest>> NewestCommonDigests(
-    const std::vector<StateDigest>& ours, const std::vector<StateDigest>& theirs) {
-  for (const StateDigest& own : ours) {
-    const auto other = std::find_if(theirs.begin(), theirs.end(),
-                                    [&own](const StateDigest& digest) { return digest.index == own.index; });
-    if (other != theirs.end()) return std::pair(own, *other);
-  }
-  return std::nullopt;
-}
 
 }  // namespace
 
@@ -82,7 +70,11 @@ void DigestCheck::OnResponse(Round& round, uint64_t member, const absl::StatusOr
   if (const auto common = theirs ? NewestCommonDigests(parts_.recorder.Recent(), *theirs) : std::nullopt) {
     const bool equal = common->first == common->second;
     round.equal[member] = equal;
-    if (!equal && reported_.insert(member).second) {
+    round.index[member] = common->first.index;
+    if (const auto earlier = reported_.find(member); !equal && earlier != reported_.end()) {
+      round.differs_since = std::max(round.differs_since, earlier->second);
+    } else if (!equal) {
+      reported_[member] = common->first.index;
       KVD_LOG(kWarn, "the digest of a member differs from that of this member",
               {"member", base::HexId(member)}, {"index", common->first.index},
               {"parts", DifferentParts(common->first, common->second)});
@@ -104,7 +96,9 @@ void DigestCheck::Finish(const Round& round) {
     differing += known && !compared->second ? 1 : 0;
     if (member.is_learner) continue;
     ++voters;
-    agreeing_voters += id == round.view->local_id || (known && compared->second) ? 1 : 0;
+    // A member that is far behind agrees with both sides, at an index before their difference.
+    const bool agrees = known && compared->second && round.index.at(id) >= round.differs_since;
+    agreeing_voters += id == round.view->local_id || agrees ? 1 : 0;
   }
   const bool in_majority = agreeing_voters > voters / 2;
   const size_t missed = round.asked - round.equal.size() - round.skipped;

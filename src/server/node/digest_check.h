@@ -14,7 +14,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -68,9 +67,12 @@ class DigestCheck {
   struct Round {
     std::shared_ptr<const ClusterView> view;
     size_t asked = 0;
-    size_t waiting = 0;                   // members that have not responded
-    size_t skipped = 0;                   // members without digests
-    std::map<uint64_t, bool> equal = {};  // by member that could be compared
+    size_t waiting = 0;                       // members that have not responded
+    size_t skipped = 0;                       // members without digests
+    std::map<uint64_t, bool> equal = {};      // by member that could be compared
+    std::map<uint64_t, uint64_t> index = {};  // at which each of them was compared
+    uint64_t differs_since =
+        0;  // the highest index at which an earlier round first found a difference that remains
   };
 
   void Ask();
@@ -86,7 +88,8 @@ class DigestCheck {
   base::ThreadRole background_role_;
   bool asking_ ABSL_GUARDED_BY(background_role_) = false;
   base::Nanos last_round_ ABSL_GUARDED_BY(background_role_);
-  std::set<uint64_t> reported_ ABSL_GUARDED_BY(background_role_);  // members whose difference is in the log
+  // The members whose difference is in the log, with the index at which it was found.
+  std::map<uint64_t, uint64_t> reported_ ABSL_GUARDED_BY(background_role_);
   // A full comparison is expensive. It is repeated at growing intervals, unless Round::equal changes.
   bool confirming_ ABSL_GUARDED_BY(background_role_) = false;
   std::map<uint64_t, bool> confirmed_for_ ABSL_GUARDED_BY(background_role_);

@@ -13,6 +13,7 @@
 #include "server/node/heartbeat_filter.h"
 #include "server/node/leadership.h"
 #include "server/node/repair_permits.h"
+#include "server/node/snapshot_approval.h"
 #include "server/replica/fence.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -181,9 +182,11 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                               executors.background);
   MakeDataChecks(std::move(events.on_fenced));
   MakeLeadership(std::move(events.found_damage));
-  snapshots_ =
-      std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners, snapshot_images_,
-                                         replica_->driver(), *access_, executors.bulk, executors.background);
+  snapshot_approval_ = std::make_unique<SnapshotApproval>(
+      SnapshotApproval::Parts{cluster_, *digests_, network, *access_, executors.apply, executors.background});
+  snapshots_ = std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners,
+                                                  snapshot_images_, *snapshot_approval_, replica_->driver(),
+                                                  *access_, executors.bulk, executors.background);
   history_ = std::make_unique<HistoryKeeper>(
       std::move(history),
       HistoryKeeper::Events{.save = [&disk](const HistoryState& saved) { return disk.SaveHistory(saved); },

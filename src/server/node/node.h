@@ -67,6 +67,7 @@ class DigestRecorder;
 class FenceGuard;
 class FullComparison;
 class Leadership;
+class SnapshotApproval;
 
 class Node final : public PeerReceiver, public HeaderSource {
  public:
@@ -225,6 +226,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<FenceGuard> fence_;
   std::unique_ptr<DigestCheck> digest_check_;
   std::unique_ptr<Leadership> leadership_;
+  std::unique_ptr<SnapshotApproval> snapshot_approval_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
   std::unique_ptr<HistoryKeeper> history_;
   std::unique_ptr<OwnMembership> own_membership_;

@@ -11,6 +11,7 @@
 #include "server/disk/member_disk.h"
 #include "server/lease/lessor.h"
 #include "server/membership/read_replicas.h"
+#include "server/node/snapshot_approval.h"
 #include "server/node/snapshot_checks.h"
 #include "storage/store.h"
 
@@ -26,12 +27,14 @@ constexpr base::Nanos kReplicaSnapshotTime = std::chrono::minutes(5);
 }  // namespace
 
 SnapshotTransfer::SnapshotTransfer(MemberDisk& disk, const StateMachine& machine, int64_t max_learners,
-                                   SnapshotImages& images, RaftDriver& driver, ClusterAccess& cluster,
-                                   base::Executor& bulk, base::Executor& background)
+                                   SnapshotImages& images, const SnapshotApproval& approval,
+                                   RaftDriver& driver, ClusterAccess& cluster, base::Executor& bulk,
+                                   base::Executor& background)
     : disk_(disk),
       machine_(machine),
       max_learners_(max_learners),
       images_(images),
+      approval_(approval),
       driver_(driver),
       cluster_(cluster),
       bulk_(bulk),
@@ -51,7 +54,7 @@ void SnapshotTransfer::Make(raft::Message message, absl::AnyInvocable<void(absl:
   const bool limited = IsReadReplica(*machine_.cluster.View(), message.to);
   images_.Get(
       at_least, SnapshotImages::For::kMember, nullptr,
-      [limited, message = std::move(message),
+      [this, limited, message = std::move(message),
        done = std::move(done)](absl::StatusOr<std::shared_ptr<SnapshotImage>> image) mutable {
         if (!image.ok()) return done(image.status());
         auto snapshot = std::make_shared<raft::Snapshot>();
@@ -59,7 +62,23 @@ void SnapshotTransfer::Make(raft::Message message, absl::AnyInvocable<void(absl:
         message.snapshot = std::move(snapshot);
         message.context = ChecksumContext((*image)->crc32c());
         const base::Nanos limit = kReplicaSnapshotTime + std::chrono::seconds((*image)->size_bytes() >> 20);
-        done(Outgoing{std::move(message), *std::move(image), limited ? std::optional(limit) : std::nullopt});
+        Approve({std::move(message), *std::move(image), limited ? std::optional(limit) : std::nullopt},
+                std::move(done));
+      });
+}
+
+void SnapshotTransfer::Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
+  const uint64_t receiver = outgoing.message.to;
+  const raft::Index index = outgoing.image->meta().index;
+  approval_.Request(
+      receiver, index,
+      [this, outgoing = std::move(outgoing), done = std::move(done)](absl::Status approved) mutable {
+        // The last reference to an image may close a replaced database, which takes long.
+        bulk_.Post([approved = std::move(approved), outgoing = std::move(outgoing),
+                    done = std::move(done)]() mutable {
+          if (!approved.ok()) return done(std::move(approved));
+          done(std::move(outgoing));
+        });
       });
 }
 

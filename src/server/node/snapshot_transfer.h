@@ -2,7 +2,8 @@
 // leader's log does not hold any more:
 //
 //   leader     the core asks for a snapshot -> Make opens an image of the store, an etcd database
-//              -> PeerLink sends the image -> OnSent tells the core the result
+//              -> SnapshotApproval compares the data with the other voters -> PeerLink sends the image
+//              -> OnSent tells the core the result
 //   follower   PeerLink writes the file -> Receive builds a new state machine from it and checks it
 //              -> the core takes the snapshot, the log records it -> Install replaces the state machine
 //
@@ -35,6 +36,7 @@
 namespace kvd::server {
 
 class MemberDisk;
+class SnapshotApproval;
 
 class SnapshotTransfer {
  public:
@@ -48,10 +50,10 @@ class SnapshotTransfer {
 
   // `max_learners`: as for Cluster, to check a received database.
   SnapshotTransfer(MemberDisk& disk, const StateMachine& machine, int64_t max_learners,
-                   SnapshotImages& images, RaftDriver& driver, ClusterAccess& cluster, base::Executor& bulk,
-                   base::Executor& background);
+                   SnapshotImages& images, const SnapshotApproval& approval, RaftDriver& driver,
+                   ClusterAccess& cluster, base::Executor& bulk, base::Executor& background);
 
-  // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images.
+  // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images or on `bulk`.
   void Make(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   // The follower has the snapshot, or the transfer has failed.
   void OnSent(uint64_t id, bool ok);
@@ -76,6 +78,7 @@ class SnapshotTransfer {
   const Stats& stats() const { return stats_; }
 
  private:
+  void Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   absl::Status Build(const raft::Message& message, const std::string& path);
   absl::Status Check(const raft::Snapshot& snapshot, const storage::Store& received) const;
 
@@ -83,6 +86,7 @@ class SnapshotTransfer {
   const StateMachine machine_;
   const int64_t max_learners_;
   SnapshotImages& images_;
+  const SnapshotApproval& approval_;
   RaftDriver& driver_;
   ClusterAccess& cluster_;
   base::Executor& bulk_;

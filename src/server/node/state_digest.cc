@@ -36,6 +36,16 @@ std::string DifferentParts(const StateDigest& a, const StateDigest& b) {
   return names;
 }
 
+std::optional<std::pair<StateDigest, StateDigest>> NewestCommonDigests(
+    const std::vector<StateDigest>& ours, const std::vector<StateDigest>& theirs) {
+  for (const StateDigest& own : ours) {
+    const auto other = std::find_if(theirs.begin(), theirs.end(),
+                                    [&own](const StateDigest& digest) { return digest.index == own.index; });
+    if (other != theirs.end()) return std::pair(own, *other);
+  }
+  return std::nullopt;
+}
+
 std::string EncodeDigestRequest(const DigestRequest& request) {
   std::string bytes;
   base::AppendUint64Field(bytes, kDigestVersionField, request.version);

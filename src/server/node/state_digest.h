@@ -5,11 +5,13 @@
 #pragma once
 
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace kvd::server {
@@ -28,6 +30,9 @@ struct StateDigest {
 };
 // For the log: "keys,leases".
 std::string DifferentParts(const StateDigest& a, const StateDigest& b);
+// The two digests at the newest index that both lists have. The lists are newest first.
+std::optional<std::pair<StateDigest, StateDigest>> NewestCommonDigests(
+    const std::vector<StateDigest>& ours, const std::vector<StateDigest>& theirs);
 
 // The body of GET /members/digest.
 struct DigestRequest {
@@ -35,6 +40,7 @@ struct DigestRequest {
   uint64_t mark =
       0;  // asks for the full digest at this mark (replica/comparison_mark.h); 0: for recent digests
 };
+inline constexpr std::chrono::seconds kDigestTimeout{2};  // of a request for recent digests
 std::string EncodeDigestRequest(const DigestRequest& request);
 // Nothing if the bytes are no such request.
 std::optional<DigestRequest> DecodeDigestRequest(std::string_view bytes);

@@ -81,6 +81,15 @@ class DigestCheckTest : public ::testing::Test {
     }
   }
 
+  // Stops a member, and writes until it needs a snapshot.
+  size_t LeaveBehind() {
+    const size_t behind = (leader_ + 2) % cluster_->node(leader_).cluster().View()->members.size();
+    cluster_->Kill(behind);
+    RunWithLoad(seconds(20));
+    cluster_->RunFor(seconds(5));
+    return behind;
+  }
+
   // The members that have a fence, as a correct member sees it.
   std::vector<size_t> Fenced(std::optional<size_t> seen_by = std::nullopt) {
     std::vector<size_t> fenced;
@@ -173,6 +182,60 @@ TEST_F(DigestCheckTest, TwoMembersDiffer_NobodyIsFenced_AndBothReportIt) {
     EXPECT_EQ(Stats(i).differing_peers, 1u);
     EXPECT_LE(Stats(i).full_comparisons, 6u);
   }
+}
+
+// With a copy of the leader's data, the third member would outvote the correct one.
+TEST_F(DigestCheckTest, LeaderDiffers_ItsSnapshotDoesNotDecideTheDispute) {
+  Start(Defaults(3));
+  const size_t behind = LeaveBehind();
+  ChangeKey(leader_);
+  cluster_->Restart(behind);
+  RunWithLoad(seconds(30));
+  EXPECT_EQ(cluster_->snapshots_received(behind), 0);
+  EXPECT_THAT(Fenced(), IsEmpty());
+  // The third member still agrees with both, at an index before the difference.
+  EXPECT_TRUE(Stats(follower_).disputed);
+  EXPECT_TRUE(Stats(leader_).disputed);
+
+  cluster_->Kill(leader_);
+  ASSERT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(30)));
+  cluster_->Restart(leader_);
+  ASSERT_TRUE(cluster_->RunUntil([&] { return !Fenced(follower_).empty(); }, seconds(30)));
+  EXPECT_THAT(Fenced(follower_), ElementsAre(leader_));
+}
+
+TEST_F(DigestCheckTest, LeaderDiffers_WhileTheOthersLag_SendsNoSnapshot) {
+  Start(Defaults(3));
+  const size_t behind = LeaveBehind();
+  cluster_->Isolate(behind, true);
+  cluster_->Restart(behind);
+  cluster_->SetApplyLatency(follower_, {.max = std::chrono::milliseconds(900)});
+  const auto put = cluster_->Put(leader_, "y", "1");
+  ASSERT_TRUE(cluster_->RunUntil([&] { return put->finished; }));
+  Change(leader_, [](storage::ApplyBatch& batch) { batch.Put({.key = "y", .value = "bad"}); });
+  cluster_->Isolate(behind, false);
+  cluster_->RunFor(seconds(10));
+  EXPECT_EQ(cluster_->snapshots_received(behind), 0);
+}
+
+TEST_F(DigestCheckTest, FollowerDiffers_AndStops_TheSnapshotIsSent) {
+  Start(Defaults(3));
+  const size_t behind = LeaveBehind();
+  ChangeKey(follower_);
+  cluster_->Restart(behind);
+  cluster_->RunFor(seconds(20));
+  cluster_->Kill(follower_);
+  EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(30)));
+}
+
+TEST_F(DigestCheckTest, MembersDiffer_AndTheQuorumNeedsTheReceiver_TheSnapshotIsSent) {
+  Start(Defaults(5));
+  const size_t behind = LeaveBehind();
+  cluster_->Kill((leader_ + 3) % 5);
+  cluster_->Kill((leader_ + 4) % 5);
+  ChangeKey(follower_);
+  cluster_->Restart(behind);
+  EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(30)));
 }
 
 TEST_F(DigestCheckTest, MissingMember_DecidesWhenItReturns) {
