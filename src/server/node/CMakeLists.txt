@@ -11,6 +11,7 @@ kvd_part(server node
     heartbeat_filter.cc
     history_keeper.cc
     join_requests.cc
+    known_differences.cc
     leader_candidacy.cc
     leader_choice.cc
     leader_hold.cc

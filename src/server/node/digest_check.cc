@@ -47,6 +47,8 @@ void DigestCheck::Ask() {
   background_role_.AssertHeld();
   auto round = std::make_shared<Round>();
   round->view = WithoutOtherReplicas(parts_.members.View());
+  parts_.differences.ForgetRemovedMembers(*round->view);
+  round->counts_from = parts_.differences.HighestIndex();
   round->asked = round->view->members.size() - round->view->members.count(round->view->local_id);
   round->waiting = round->asked;
   if (round->waiting == 0) return Finish(*round);
@@ -63,24 +65,19 @@ void DigestCheck::Ask() {
 void DigestCheck::OnResponse(Round& round, uint64_t member, const absl::StatusOr<PeerAnswer>& response) {
   background_role_.AssertHeld();
   std::optional<std::vector<StateDigest>> theirs;
-  if (response.ok() && response->status == kDigestUnsupported) ++round.skipped;
+  if (response.ok() && response->status == kDigestUnsupported) {
+    ++round.skipped;
+    parts_.differences.Forget(member);
+  }
   if (response.ok() && response->status == kDigestReady) {
     theirs = DecodeDigestResponse(response->body, round.view->cluster_id, member);
   }
   if (const auto common = theirs ? NewestCommonDigests(parts_.recorder.Recent(), *theirs) : std::nullopt) {
     const bool equal = common->first == common->second;
     round.equal[member] = equal;
-    round.index[member] = common->first.index;
-    if (const auto earlier = reported_.find(member); !equal && earlier != reported_.end()) {
-      round.differs_since = std::max(round.differs_since, earlier->second);
-    } else if (!equal) {
-      reported_[member] = common->first.index;
-      KVD_LOG(kWarn, "the digest of a member differs from that of this member",
-              {"member", base::HexId(member)}, {"index", common->first.index},
-              {"parts", DifferentParts(common->first, common->second)});
-    } else if (equal && reported_.erase(member) > 0) {
-      KVD_LOG(kInfo, "the digest of a member is equal again", {"member", base::HexId(member)});
-    }
+    const bool votes = !round.view->members.at(member).is_learner;
+    if (equal && votes && common->first.index >= round.counts_from) ++round.agreeing_voters;
+    parts_.differences.Record(member, common->first, common->second, Now());
   }
   if (--round.waiting == 0) Finish(round);
 }
@@ -88,17 +85,14 @@ void DigestCheck::OnResponse(Round& round, uint64_t member, const absl::StatusOr
 void DigestCheck::Finish(const Round& round) {
   asking_ = false;
   size_t voters = 0;
-  size_t agreeing_voters = 0;
+  size_t agreeing_voters = round.agreeing_voters;
   size_t differing = 0;
   for (const auto& [id, member] : round.view->members) {
     const auto compared = round.equal.find(id);
-    const bool known = compared != round.equal.end();
-    differing += known && !compared->second ? 1 : 0;
+    differing += compared != round.equal.end() && !compared->second ? 1 : 0;
     if (member.is_learner) continue;
     ++voters;
-    // A member that is far behind agrees with both sides, at an index before their difference.
-    const bool agrees = known && compared->second && round.index.at(id) >= round.differs_since;
-    agreeing_voters += id == round.view->local_id || agrees ? 1 : 0;
+    agreeing_voters += id == round.view->local_id ? 1 : 0;
   }
   const bool in_majority = agreeing_voters > voters / 2;
   const size_t missed = round.asked - round.equal.size() - round.skipped;
@@ -148,6 +142,7 @@ void DigestCheck::OnConfirmed(Standing standing) {
       KVD_LOG(kError, "members have different data, and no majority agrees; all of them continue to serve");
       return;
     case Standing::kAgrees:
+      parts_.differences.OverruleAll();
       KVD_LOG(kWarn,
               "digests differed, but a full comparison shows that this member has the data of the majority");
       return;

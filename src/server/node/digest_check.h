@@ -26,6 +26,7 @@
 #include "server/node/digest_recorder.h"
 #include "server/node/fence_guard.h"
 #include "server/node/full_comparison.h"
+#include "server/node/known_differences.h"
 
 namespace kvd::server {
 
@@ -34,6 +35,7 @@ class DigestCheck {
   struct Parts {
     const Cluster& members;
     DigestRecorder& recorder;
+    KnownDifferences& differences;  // used on `background`
     FullComparison& full;
     FenceGuard& fence;
     ClusterAccess& cluster;
@@ -67,12 +69,13 @@ class DigestCheck {
   struct Round {
     std::shared_ptr<const ClusterView> view;
     size_t asked = 0;
-    size_t waiting = 0;                       // members that have not responded
-    size_t skipped = 0;                       // members without digests
-    std::map<uint64_t, bool> equal = {};      // by member that could be compared
-    std::map<uint64_t, uint64_t> index = {};  // at which each of them was compared
-    uint64_t differs_since =
-        0;  // the highest index at which an earlier round first found a difference that remains
+    size_t waiting = 0;                   // members that have not responded
+    size_t skipped = 0;                   // members without digests
+    std::map<uint64_t, bool> equal = {};  // by member that could be compared
+    // A member that is far behind agrees with both sides of a difference. So an agreement counts for a majority only from
+    // the index of the differences that earlier rounds have found.
+    uint64_t counts_from = 0;
+    size_t agreeing_voters = 0;  // besides this member
   };
 
   void Ask();
@@ -88,8 +91,6 @@ class DigestCheck {
   base::ThreadRole background_role_;
   bool asking_ ABSL_GUARDED_BY(background_role_) = false;
   base::Nanos last_round_ ABSL_GUARDED_BY(background_role_);
-  // The members whose difference is in the log, with the index at which it was found.
-  std::map<uint64_t, uint64_t> reported_ ABSL_GUARDED_BY(background_role_);
   // A full comparison is expensive. It is repeated at growing intervals, unless Round::equal changes.
   bool confirming_ ABSL_GUARDED_BY(background_role_) = false;
   std::map<uint64_t, bool> confirmed_for_ ABSL_GUARDED_BY(background_role_);

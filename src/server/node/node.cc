@@ -11,6 +11,7 @@
 #include "server/node/fence_guard.h"
 #include "server/node/full_comparison.h"
 #include "server/node/heartbeat_filter.h"
+#include "server/node/known_differences.h"
 #include "server/node/leadership.h"
 #include "server/node/repair_permits.h"
 #include "server/node/snapshot_approval.h"
@@ -183,7 +184,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   MakeDataChecks(std::move(events.on_fenced));
   MakeLeadership(std::move(events.found_damage));
   snapshot_approval_ = std::make_unique<SnapshotApproval>(
-      SnapshotApproval::Parts{cluster_, *digests_, network, *access_, executors.apply, executors.background});
+      SnapshotApproval::Parts{cluster_, *digests_, *differences_, network, *access_, executors.apply,
+                              executors.background, executors.scans});
   snapshots_ = std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners,
                                                   snapshot_images_, *snapshot_approval_, replica_->driver(),
                                                   *access_, executors.bulk, executors.background);
@@ -207,8 +209,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                             .on_removed = std::move(events.on_removed),
                             .on_failed = std::move(events.on_failed)},
       cluster_, network, *access_, executors.apply, executors.background);
-  repairs_ = std::make_unique<RepairPermits>(
-      RepairPermits::Parts{cluster_, alarms_, lessor_, *replica_, network, executors.consensus, *history_});
+  repairs_ = std::make_unique<RepairPermits>(RepairPermits::Parts{
+      cluster_, alarms_, lessor_, *replica_, network, executors.consensus, *history_, *digest_check_});
   peer_requests_ = std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
                                                                       .cluster = cluster_,
                                                                       .hashes = hashes_,
@@ -245,9 +247,11 @@ void Node::MakeDataChecks(std::function<void()> on_fenced) {
   }
   fence_ = std::make_unique<FenceGuard>(std::move(fence), cluster_, lessor_, *access_, executors_.apply,
                                         executors_.background);
+  differences_ = std::make_unique<KnownDifferences>();
   digest_check_ = std::make_unique<DigestCheck>(options_.settings.digest_check_interval,
                                                 DigestCheck::Parts{.members = cluster_,
                                                                    .recorder = *digests_,
+                                                                   .differences = *differences_,
                                                                    .full = *full_comparison_,
                                                                    .fence = *fence_,
                                                                    .cluster = *access_,

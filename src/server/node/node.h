@@ -66,6 +66,7 @@ class DigestCheck;
 class DigestRecorder;
 class FenceGuard;
 class FullComparison;
+class KnownDifferences;
 class Leadership;
 class SnapshotApproval;
 
@@ -224,6 +225,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<CorruptionCheck> corruption_;
   std::unique_ptr<FullComparison> full_comparison_;
   std::unique_ptr<FenceGuard> fence_;
+  std::unique_ptr<KnownDifferences> differences_;
   std::unique_ptr<DigestCheck> digest_check_;
   std::unique_ptr<Leadership> leadership_;
   std::unique_ptr<SnapshotApproval> snapshot_approval_;

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/membership/read_replicas.h"
+#include "server/node/digest_check.h"
 #include "server/replica/fence.h"
 
 namespace kvd::server {
@@ -89,6 +90,9 @@ PeerAnswer RepairPermits::Decide(const RepairRequest& request, const raft::Statu
   if (!AreOthersHealthy(request.member_id, status.conf_state)) {
     return {repair_status::kNotNow, "the other members are no healthy majority"};
   }
+  // No snapshot would come (snapshot_approval.h). After a refusal the member can start with its old database.
+  if (parts_.digests.stats().disputed)
+    return {repair_status::kNotNow, "the other members have different data"};
   // A read replica is in no quorum, so it neither waits for the permission nor keeps it from a voter.
   if (!IsReadReplica(*parts_.members.View(), request.member_id)) {
     if (std::optional<PeerAnswer> refusal = TakePermission(request.member_id, status))

@@ -22,6 +22,8 @@
 
 namespace kvd::server {
 
+class DigestCheck;
+
 class RepairPermits {
  public:
   struct Parts {
@@ -32,6 +34,7 @@ class RepairPermits {
     const PeerNetwork& network;
     base::Executor& consensus;
     const HistoryKeeper& history;
+    const DigestCheck& digests;
   };
   explicit RepairPermits(const Parts& parts) : parts_(parts), consensus_role_(parts.consensus) {}
 

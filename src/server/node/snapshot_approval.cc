@@ -3,10 +3,12 @@
 #include <chrono>
 #include <cstddef>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/log.h"
 #include "base/strings.h"
 #include "server/node/peer_paths.h"
 #include "server/node/state_digest.h"
@@ -16,86 +18,125 @@ namespace {
 
 // A follower applies an entry later than the leader, so it may not have a digest for the index of the image yet.
 constexpr base::Nanos kPauseForLaggards = std::chrono::milliseconds(100);
-constexpr int kMostApprovalRounds = 10;
+constexpr base::Nanos kPatienceWithLaggards = std::chrono::seconds(1);
+// A voter that differs may be the correct one, so its restart must not release the snapshot.
+constexpr base::Nanos kTimeToReturn = std::chrono::minutes(1);
 
 }  // namespace
 
 struct SnapshotApproval::Inquiry {
-  // The results of the current round, by voter.
-  struct Tally {
-    size_t waiting = 0;
-    size_t voters = 0;
-    size_t with_digests = 0;
-    size_t agreeing = 0;  // at the index of the image, or later
-    std::vector<uint64_t> differing = {};
-  };
-
   uint64_t receiver = 0;
   raft::Index index = 0;
   Done done = nullptr;
-  int rounds = 0;
-  Tally tally = {};
+  base::Nanos begun{0};
+  // Of the current round.
+  std::shared_ptr<const ClusterView> view = nullptr;
+  size_t waiting = 0;
+  std::set<uint64_t> undecided = {};
+  // Of all rounds.
+  std::set<uint64_t> agreeing = {};  // at `index` or later
+  std::set<uint64_t> without_digests = {};
 };
 
-void SnapshotApproval::Request(uint64_t receiver, raft::Index index, Done done) const {
-  if (!parts_.recorder.enabled()) return done(absl::OkStatus());
-  auto inquiry =
-      std::make_shared<Inquiry>(Inquiry{.receiver = receiver, .index = index, .done = std::move(done)});
-  parts_.apply.Post([this, inquiry = std::move(inquiry)]() mutable {
+void SnapshotApproval::BeforeImage(uint64_t receiver, Done done) const {
+  parts_.background.Post([this, receiver, reply = std::move(done)]() mutable {
+    const raft::Index index(parts_.differences.HighestIndex());
+    if (index == 0) return Finish(std::move(reply), absl::OkStatus());
+    ForImage(receiver, index, std::move(reply));
+  });
+}
+
+void SnapshotApproval::ForImage(uint64_t receiver, raft::Index index, Done done) const {
+  if (!parts_.recorder.enabled()) return Finish(std::move(done), absl::OkStatus());
+  auto inquiry = std::make_shared<Inquiry>(
+      Inquiry{.receiver = receiver, .index = index, .done = std::move(done), .begun = Now()});
+  parts_.apply.Post([this, inquiry] {
     parts_.recorder.Refresh();
-    parts_.background.Post([this, asked = std::move(inquiry)] { Ask(asked); });
+    parts_.background.Post([this, inquiry] { Ask(inquiry); });
   });
 }
 
 void SnapshotApproval::Ask(const std::shared_ptr<Inquiry>& inquiry) const {
-  ++inquiry->rounds;
-  inquiry->tally = {};
-  const std::shared_ptr<const ClusterView> view = parts_.members.View();
-  for (const auto& [id, member] : view->members) {
-    if (member.is_learner) continue;
-    ++inquiry->tally.voters;
-    if (id == view->local_id || id == inquiry->receiver || !parts_.network.ActiveSince(id)) continue;
-    ++inquiry->tally.waiting;
+  inquiry->view = parts_.members.View();
+  inquiry->undecided.clear();
+  for (const auto& [id, member] : inquiry->view->members) {
+    const bool is_witness = !member.is_learner && id != inquiry->view->local_id && id != inquiry->receiver;
+    if (!is_witness || !parts_.network.ActiveSince(id)) continue;
+    ++inquiry->waiting;
     parts_.cluster.Ask(member.peer_urls,
                        {"GET", std::string(peer_path::kDigest), EncodeDigestRequest({}), kDigestTimeout},
                        [this, inquiry, peer = id](const absl::StatusOr<PeerAnswer>& response) {
                          parts_.background.Post([this, inquiry, peer, response] {
                            OnResponse(*inquiry, peer, response);
-                           if (--inquiry->tally.waiting == 0) Decide(inquiry);
+                           if (--inquiry->waiting == 0) Decide(inquiry);
                          });
                        });
   }
-  if (inquiry->tally.waiting == 0) Decide(inquiry);
+  if (inquiry->waiting == 0) Decide(inquiry);
 }
 
 void SnapshotApproval::OnResponse(Inquiry& inquiry, uint64_t member,
                                   const absl::StatusOr<PeerAnswer>& response) const {
-  if (!response.ok() || response->status != kDigestReady) return;
-  const std::optional<std::vector<StateDigest>> theirs =
-      DecodeDigestResponse(response->body, parts_.members.cluster_id(), member);
-  if (!theirs) return;
-  Inquiry::Tally& tally = inquiry.tally;
-  ++tally.with_digests;
-  const auto common = NewestCommonDigests(parts_.recorder.Recent(), *theirs);
-  if (!common) return;
-  if (common->first != common->second) return tally.differing.push_back(member);
-  if (common->first.index >= inquiry.index) ++tally.agreeing;
+  if (response.ok() && response->status == kDigestUnsupported) {
+    parts_.differences.Forget(member);
+    inquiry.without_digests.insert(member);
+    return;
+  }
+  std::optional<std::vector<StateDigest>> theirs;
+  if (response.ok() && response->status == kDigestReady) {
+    theirs = DecodeDigestResponse(response->body, inquiry.view->cluster_id, member);
+  }
+  const auto common = theirs ? NewestCommonDigests(parts_.recorder.Recent(), *theirs) : std::nullopt;
+  if (common) parts_.differences.Record(member, common->first, common->second, Now());
+  if (common && common->first == common->second && common->first.index >= inquiry.index) {
+    inquiry.agreeing.insert(member);
+  } else if (parts_.differences.Of(member) == nullptr) {
+    inquiry.undecided.insert(member);
+  }
+}
+
+bool SnapshotApproval::Differs(uint64_t member) const {
+  const KnownDifferences::Difference* known = parts_.differences.Of(member);
+  return known != nullptr && !known->overruled &&
+         (parts_.network.ActiveSince(member) || Now() - known->last_found < kTimeToReturn);
 }
 
 void SnapshotApproval::Decide(const std::shared_ptr<Inquiry>& inquiry) const {
-  const Inquiry::Tally& tally = inquiry->tally;
-  const size_t differing = tally.differing.size();
-  const size_t laggards = tally.with_digests - tally.agreeing - differing;
-  if (laggards > 0 && tally.agreeing <= differing && inquiry->rounds < kMostApprovalRounds) {
+  size_t voters = 0;
+  size_t agreeing = 0;
+  size_t current = 1;  // the voters that can commit a write, as far as this member knows
+  std::vector<uint64_t> differing;
+  for (const auto& [id, member] : inquiry->view->members) {
+    if (member.is_learner) continue;
+    ++voters;
+    if (id == inquiry->receiver) continue;
+    if (Differs(id)) {
+      differing.push_back(id);
+    } else if (inquiry->agreeing.contains(id)) {
+      ++agreeing;
+    } else if (!inquiry->without_digests.contains(id)) {
+      continue;
+    }
+    ++current;
+  }
+  if (!inquiry->undecided.empty() && agreeing <= differing.size() &&
+      Now() - inquiry->begun < kPatienceWithLaggards) {
     parts_.background.PostAfter(kPauseForLaggards, [this, inquiry] { Ask(inquiry); });
     return;
   }
-  Done done = std::move(inquiry->done);
-  const bool is_quorum = tally.with_digests + 1 > tally.voters / 2;
-  if (differing <= tally.agreeing || !is_quorum) return done(absl::OkStatus());
-  done(absl::FailedPreconditionError(base::StrCat(
-      "the data of this member differ from those of member ", base::HexId(tally.differing[0]),
-      ", and a snapshot would spread them; see \"Members with different data\" in docs/recovery.md")));
+  const Member* receiver = inquiry->view->Find(inquiry->receiver);
+  const bool quorum_needs_receiver = receiver != nullptr && !receiver->is_learner && current <= voters / 2;
+  if (differing.size() <= agreeing || quorum_needs_receiver) {
+    return Finish(std::move(inquiry->done), absl::OkStatus());
+  }
+  Finish(std::move(inquiry->done),
+         absl::FailedPreconditionError(base::StrCat(
+             "the data of this member differ from those of member ", base::HexId(differing.front()),
+             ", and a snapshot would spread them; see \"Members with different data\" in docs/recovery.md")));
+}
+
+void SnapshotApproval::Finish(Done done, absl::Status status) const {
+  parts_.images.Post([reply = std::move(done), result = std::move(status)]() mutable { reply(result); });
 }
 
 }  // namespace kvd::server

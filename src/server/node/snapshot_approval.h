@@ -1,9 +1,5 @@
-// Decides whether the data of this member may go to another member as a snapshot. Wrong data that were copied would get a
-// second vote, and could outvote the correct members (docs/decisions/0028-digests-and-scrub.md).
-//
-// This member compares its digests with those of the connected voters, except the receiver. It refuses if no more of
-// them agree than differ, itself included. It does not refuse if these voters are no quorum, because the cluster may then
-// need the receiver for every write.
+// Decides whether the data of this member may go to another member as a snapshot. A copy of wrong data is a second vote for
+// them, and could outvote the correct members (docs/decisions/0028-digests-and-scrub.md has the rules).
 //
 // Thread-safety: thread-safe. Ownership: borrows everything; the executors must have stopped before it is destroyed.
 #pragma once
@@ -19,6 +15,7 @@
 #include "server/membership/cluster.h"
 #include "server/node/cluster_access.h"
 #include "server/node/digest_recorder.h"
+#include "server/node/known_differences.h"
 #include "server/node/peer_network.h"
 
 namespace kvd::server {
@@ -28,17 +25,21 @@ class SnapshotApproval {
   struct Parts {
     const Cluster& members;
     DigestRecorder& recorder;
+    KnownDifferences& differences;  // used on `background`
     const PeerNetwork& network;
     ClusterAccess& cluster;
     base::Executor& apply;
     base::Executor& background;
+    base::Executor& images;
   };
   explicit SnapshotApproval(const Parts& parts) : parts_(parts) {}
 
+  // Runs on `images`, where the last reference to an image may be dropped. Gets kFailedPrecondition for a refusal.
   using Done = absl::AnyInvocable<void(absl::Status)>;
-  // For an image of the store at `index`, which already exists. `done` runs on any thread, and gets kFailedPrecondition
-  // for a refusal. Members without digests are skipped; each round of requests takes up to 2 seconds.
-  void Request(uint64_t receiver, raft::Index index, Done done) const;
+  // Spares the work for an image that would be refused. It asks other members only if a difference is known.
+  void BeforeImage(uint64_t receiver, Done done) const;
+  // For an existing image of the store at `index`. Takes up to 3 seconds if a voter lags or does not respond.
+  void ForImage(uint64_t receiver, raft::Index index, Done done) const;
 
  private:
   struct Inquiry;
@@ -46,6 +47,9 @@ class SnapshotApproval {
   void Ask(const std::shared_ptr<Inquiry>& inquiry) const;
   void OnResponse(Inquiry& inquiry, uint64_t member, const absl::StatusOr<PeerAnswer>& response) const;
   void Decide(const std::shared_ptr<Inquiry>& inquiry) const;
+  bool Differs(uint64_t member) const;
+  void Finish(Done done, absl::Status status) const;
+  base::Nanos Now() const { return parts_.background.clock().Monotonic(); }
 
   const Parts parts_;
 };

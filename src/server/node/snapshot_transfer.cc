@@ -50,6 +50,16 @@ const SnapshotFiles& SnapshotTransfer::files() const {
 // --- The sender. ---
 
 void SnapshotTransfer::Make(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
+  const uint64_t receiver = message.to;
+  approval_.BeforeImage(receiver, [this, message = std::move(message),
+                                   done = std::move(done)](const absl::Status& approved) mutable {
+    if (!approved.ok()) return done(approved);
+    MakeImage(std::move(message), std::move(done));
+  });
+}
+
+void SnapshotTransfer::MakeImage(raft::Message message,
+                                 absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
   const raft::Index at_least = message.snapshot->meta.index;
   const bool limited = IsReadReplica(*machine_.cluster.View(), message.to);
   images_.Get(
@@ -70,15 +80,11 @@ void SnapshotTransfer::Make(raft::Message message, absl::AnyInvocable<void(absl:
 void SnapshotTransfer::Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
   const uint64_t receiver = outgoing.message.to;
   const raft::Index index = outgoing.image->meta().index;
-  approval_.Request(
+  approval_.ForImage(
       receiver, index,
-      [this, outgoing = std::move(outgoing), done = std::move(done)](absl::Status approved) mutable {
-        // The last reference to an image may close a replaced database, which takes long.
-        bulk_.Post([approved = std::move(approved), outgoing = std::move(outgoing),
-                    done = std::move(done)]() mutable {
-          if (!approved.ok()) return done(std::move(approved));
-          done(std::move(outgoing));
-        });
+      [outgoing = std::move(outgoing), done = std::move(done)](const absl::Status& approved) mutable {
+        if (!approved.ok()) return done(approved);
+        done(std::move(outgoing));
       });
 }
 

@@ -53,7 +53,7 @@ class SnapshotTransfer {
                    SnapshotImages& images, const SnapshotApproval& approval, RaftDriver& driver,
                    ClusterAccess& cluster, base::Executor& bulk, base::Executor& background);
 
-  // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images or on `bulk`.
+  // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images.
   void Make(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   // The follower has the snapshot, or the transfer has failed.
   void OnSent(uint64_t id, bool ok);
@@ -78,6 +78,7 @@ class SnapshotTransfer {
   const Stats& stats() const { return stats_; }
 
  private:
+  void MakeImage(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   void Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   absl::Status Build(const raft::Message& message, const std::string& path);
   absl::Status Check(const raft::Snapshot& snapshot, const storage::Store& received) const;

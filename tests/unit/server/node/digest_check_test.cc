@@ -197,8 +197,15 @@ TEST_F(DigestCheckTest, LeaderDiffers_ItsSnapshotDoesNotDecideTheDispute) {
   EXPECT_TRUE(Stats(follower_).disputed);
   EXPECT_TRUE(Stats(leader_).disputed);
 
+  cluster_->Kill(follower_);
+  cluster_->RunFor(seconds(30));
+  EXPECT_TRUE(Stats(leader_).disputed);
+  cluster_->Restart(follower_);
+  cluster_->RunFor(seconds(90));
+  EXPECT_EQ(cluster_->snapshots_received(behind), 0);
+
   cluster_->Kill(leader_);
-  ASSERT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(30)));
+  ASSERT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(75)));
   cluster_->Restart(leader_);
   ASSERT_TRUE(cluster_->RunUntil([&] { return !Fenced(follower_).empty(); }, seconds(30)));
   EXPECT_THAT(Fenced(follower_), ElementsAre(leader_));
@@ -225,17 +232,20 @@ TEST_F(DigestCheckTest, FollowerDiffers_AndStops_TheSnapshotIsSent) {
   cluster_->Restart(behind);
   cluster_->RunFor(seconds(20));
   cluster_->Kill(follower_);
-  EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(30)));
+  EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(75)));
 }
 
 TEST_F(DigestCheckTest, MembersDiffer_AndTheQuorumNeedsTheReceiver_TheSnapshotIsSent) {
   Start(Defaults(5));
+  const size_t also_behind = (leader_ + 3) % 5;
+  cluster_->Kill(also_behind);
   const size_t behind = LeaveBehind();
-  cluster_->Kill((leader_ + 3) % 5);
-  cluster_->Kill((leader_ + 4) % 5);
   ChangeKey(follower_);
+  cluster_->Kill((leader_ + 4) % 5);
   cluster_->Restart(behind);
-  EXPECT_TRUE(cluster_->RunUntil([&] { return cluster_->snapshots_received(behind) > 0; }, seconds(30)));
+  cluster_->Restart(also_behind);
+  cluster_->RunFor(seconds(20));
+  EXPECT_GT(cluster_->snapshots_received(behind) + cluster_->snapshots_received(also_behind), 0);
 }
 
 TEST_F(DigestCheckTest, MissingMember_DecidesWhenItReturns) {

@@ -16,6 +16,7 @@
 #include "server/node/repair_client.h"
 #include "server/node/repair_request.h"
 #include "sim_cluster.h"
+#include "storage/store.h"
 
 namespace kvd::server {
 namespace {
@@ -244,6 +245,20 @@ TEST_F(SelfRepairTest, NoMajority_NothingChanges_UntilThereIsOne) {
   EXPECT_EQ(ActiveOf(victim), old);
   cluster().Restart(other);
   EXPECT_EQ(process.Await(), absl::OkStatus());
+}
+
+TEST_F(SelfRepairTest, OthersHaveDifferentData_NoPermission) {
+  Found(3);
+  const size_t damaged = Follower();
+  storage::Store& store = cluster().node(Follower(2)).store();
+  Damage(damaged);
+  cluster().RunFor(seconds(5));
+  ASSERT_EQ(StatusOf(RequestOf(damaged)), repair_status::kGranted);
+  storage::ApplyBatch batch = store.BeginApply();
+  batch.Put({.key = "stray", .value = "x"});
+  batch.Commit(store.applied());
+  cluster().RunFor(seconds(15));
+  EXPECT_THAT(AskLeader(EncodeRepairRequest(RequestOf(damaged))).body, HasSubstr("different data"));
 }
 
 TEST_F(SelfRepairTest, TwoOfFive_OneAfterTheOther) {
