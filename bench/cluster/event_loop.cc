@@ -1,6 +1,7 @@
 #include "event_loop.h"
 
 #include <sys/epoll.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -71,8 +72,9 @@ void EventLoop::RunOnce(uint64_t deadline_ns) {
     timeout.tv_sec = static_cast<time_t>(left / kNsPerSecond);
     timeout.tv_nsec = static_cast<long>(left % kNsPerSecond);  // NOLINT: the type that timespec has
   }
-  const int n = epoll_pwait2(epoll_, events.data(), static_cast<int>(events.size()),
-                             deadline_ns == kNever ? nullptr : &timeout, nullptr);
+  // glibc has a function for this system call only since 2.35, and conda-forge builds against an older one.
+  const auto n = syscall(SYS_epoll_pwait2, epoll_, events.data(), static_cast<int>(events.size()),
+                         deadline_ns == kNever ? nullptr : &timeout, nullptr, size_t{0});
   for (int i = 0; i < n; ++i) {
     // No source ends while events are handed out: connections end between two rounds.
     static_cast<Source*>(events[i].data.ptr)->OnReady(events[i].events);
