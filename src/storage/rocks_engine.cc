@@ -110,6 +110,7 @@ class DiskListener final : public rocksdb::EventListener {
     if (full_.exchange(false)) KVD_LOG(kInfo, "the disk of the database has space again");
     recovered_.NotifyAll();
   }
+  bool was_full() const { return full_; }
   // Returns when there may be room, at the latest after 100 ms.
   void WaitForRoom() {
     base::MutexLock lock(mutex_);
@@ -333,6 +334,7 @@ class RocksEngine : public Engine {
     while (!TryFlush()) disk_->WaitForRoom();
   }
   bool TryFlush() override {
+    if (WaitsForDiskSpace()) return false;
     rocksdb::Status status = db_->Flush(flush_);
     if (!status.ok() && !IsFull(status)) FailStop("flush", status);
     return status.ok() && AwaitFlushed(/*tries=*/20);
@@ -490,6 +492,13 @@ class RocksEngine : public Engine {
     const bool enough = static_cast<double>(garbage) > share * static_cast<double>(bytes);
     if (!enough || !most) return std::nullopt;
     return KeySpan(most->smallestkey, most->largestkey);
+  }
+
+  // RocksDB 11 resumes after a full disk only when no flush is scheduled, and each call of Flush schedules one. An
+  // empty write shows the error without that effect.
+  bool WaitsForDiskSpace() {
+    rocksdb::WriteBatch empty;
+    return disk_->was_full() && IsFull(db_->Write(write_at_once_, &empty));
   }
 
   // Waits until all memtables are flushed, because after a full disk Flush of RocksDB 7.8 returns too early,
