@@ -67,6 +67,10 @@ void SnapshotTransfer::MakeImage(raft::Message message,
       [this, limited, message = std::move(message),
        done = std::move(done)](absl::StatusOr<std::shared_ptr<SnapshotImage>> image) mutable {
         if (!image.ok()) return done(image.status());
+        // No receiver takes entries of a later term than that of the message.
+        if ((*image)->meta().term > message.term) {
+          return done(absl::AbortedError("the term in which this member led has ended"));
+        }
         auto snapshot = std::make_shared<raft::Snapshot>();
         snapshot->meta = (*image)->meta();
         message.snapshot = std::move(snapshot);
@@ -80,6 +84,10 @@ void SnapshotTransfer::MakeImage(raft::Message message,
 void SnapshotTransfer::Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
   const uint64_t receiver = outgoing.message.to;
   const raft::Index index = outgoing.image->meta().index;
+  {
+    base::MutexLock lock(mutex_);
+    transfers_[receiver].index = index;
+  }
   approval_.ForImage(
       receiver, index,
       [outgoing = std::move(outgoing), done = std::move(done)](const absl::Status& approved) mutable {
@@ -93,13 +101,12 @@ void SnapshotTransfer::Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::
 // later each time.
 void SnapshotTransfer::OnSent(uint64_t id, bool ok) {
   int failures = 0;
+  raft::Index index = 0;
   {
     base::MutexLock lock(mutex_);
-    if (ok) {
-      failures_.erase(id);
-    } else {
-      failures = ++failures_[id];
-    }
+    Transfer& transfer = transfers_[id];
+    failures = transfer.failures = ok ? 0 : transfer.failures + 1;
+    index = transfer.index;
   }
   if (failures > 1) {
     const base::Nanos wait =
@@ -111,7 +118,8 @@ void SnapshotTransfer::OnSent(uint64_t id, bool ok) {
   // A member of etcd that has replaced its data by a snapshot refuses requests with "too many requests", and does
   // not become ready, until it applies an entry (ETCD: server/etcdserver/server.go, setAppliedIndex). An idle
   // cluster has none. This one has no effect: it asks for alarms.
-  if (ok) cluster_.Propose(RequestField::kAlarm, {});
+  // If a later entry is not committed, the first entry of the next leader takes its place.
+  if (ok && driver_.state().last_index <= index) cluster_.Propose(RequestField::kAlarm, {});
 }
 
 // --- The receiver. ---

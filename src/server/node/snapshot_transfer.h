@@ -78,6 +78,11 @@ class SnapshotTransfer {
   const Stats& stats() const { return stats_; }
 
  private:
+  struct Transfer {
+    raft::Index index = 0;  // of the newest image
+    int failures = 0;       // in a row
+  };
+
   void MakeImage(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   void Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   absl::Status Build(const raft::Message& message, const std::string& path);
@@ -95,7 +100,7 @@ class SnapshotTransfer {
 
   Stats stats_;
   base::Mutex mutex_;
-  std::map<uint64_t, int> failures_ ABSL_GUARDED_BY(mutex_);  // in a row, by receiver
+  std::map<uint64_t, Transfer> transfers_ ABSL_GUARDED_BY(mutex_);  // by receiver
 };
 
 }  // namespace kvd::server

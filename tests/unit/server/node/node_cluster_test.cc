@@ -357,6 +357,51 @@ TEST(NodeCluster, AnEntryFollowsASnapshot_InAnIdleCluster) {
                                seconds(60)));
 }
 
+// An entry for each snapshot would give the other lagging members more to catch up with.
+TEST(NodeCluster, NoEntryIsAddedToASnapshot_IfAWriteFollowsIt) {
+  SimCluster cluster({.members = 3, .seed = 31});
+  ASSERT_TRUE(WaitUntilAllServe(cluster));
+  const size_t leader = *cluster.Leader();
+  const size_t away = (leader + 1) % 3;
+  cluster.Isolate(away, true);
+  for (int i = 0; i < 3000; ++i) {
+    auto put = cluster.Put(leader, "k", std::to_string(i));
+    ASSERT_TRUE(cluster.RunUntil([&] { return put->finished; }));
+  }
+  cluster.SetSnapshotTime(seconds(4));
+  cluster.Isolate(away, false);
+  cluster.RunFor(seconds(2));
+  auto put = cluster.Put(leader, "k", "during the transfer");
+  ASSERT_TRUE(cluster.RunUntil([&] { return put->finished; }));
+  const raft::Index last = cluster.node(leader).replica().driver().state().commit;
+  cluster.RunFor(seconds(5));
+  ASSERT_EQ(cluster.snapshots_received(away), 1);
+  EXPECT_EQ(cluster.node(away).replica().applier().applied_index(), last);
+}
+
+// The image is made after the core has asked for it. The receiver would report the message as malformed.
+TEST(NodeCluster, FormerLeader_SendsNoSnapshotWithEntriesOfALaterTerm) {
+  SimCluster cluster({.members = 3, .seed = 33});
+  ASSERT_TRUE(WaitUntilAllServe(cluster));
+  const size_t former = *cluster.Leader();
+  const raft::Term term = cluster.node(former).replica().driver().state().term;
+  const auto make = [&] {
+    std::optional<absl::Status> result;
+    cluster.node(former).snapshots().Make(
+        {.type = raft::MessageType::kSnap,
+         .to = cluster.id((former + 2) % 3),
+         .term = term,
+         .snapshot = std::make_shared<raft::Snapshot>()},
+        [&](const absl::StatusOr<SnapshotTransfer::Outgoing>& made) { result = made.status(); });
+    EXPECT_TRUE(cluster.RunUntil([&] { return result.has_value(); }));
+    return result.value().code();
+  };
+  EXPECT_EQ(make(), absl::StatusCode::kOk);
+  cluster.node(former).replica().MoveLeader(cluster.id((former + 1) % 3), [](Error) {});
+  cluster.RunFor(seconds(2));
+  EXPECT_EQ(make(), absl::StatusCode::kAborted);
+}
+
 // A member is slow to apply a change of the membership. Meanwhile it gets a snapshot in which the change is
 // undone.
 TEST(NodeCluster, ChangeFromBeforeASnapshot_DoesNotChangeItsMembership) {

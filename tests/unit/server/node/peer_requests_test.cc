@@ -318,6 +318,7 @@ TEST_F(ReadReplicaTest, SnapshotForIt_HasATimeLimit) {
   for (const size_t to : {kReplica, (*cluster_.Leader() + 1) % 3}) {
     raft::Message message;
     message.to = cluster_.id(to);
+    message.term = leader().replica().driver().state().term;
     message.snapshot = std::make_shared<raft::Snapshot>();
     std::optional<bool> limited;
     leader().snapshots().Make(std::move(message),
