@@ -16,6 +16,7 @@
 #include "cluster_facts.h"
 #include "command.h"
 #include "go_format.h"
+#include "google/protobuf/text_format.h"
 #include "member_page.h"
 
 namespace kvd::ctl {
@@ -61,7 +62,9 @@ class SupportBundleCommand final : public Command {
         if (!member.endpoint.empty()) endpoints.push_back(member.endpoint);
         if (!member.status) continue;
         Title(text, base::StrCat("status of ", NameOf(member)));
-        text << member.status->DebugString();
+        // The DebugString of newer versions of protobuf begins with a random marker.
+        std::string status;
+        if (google::protobuf::TextFormat::PrintToString(*member.status, &status)) text << status;
       }
     } else {
       text << exit.message << "\n";
