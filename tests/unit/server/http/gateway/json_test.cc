@@ -1,5 +1,6 @@
 // JSON to messages and back. The expected texts are those of Go's encoding/json and protojson.
 
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -25,7 +26,13 @@ std::string Read(std::string_view text) {
   if (!bytes.ok()) return std::string(bytes.status().message());
   Message message;
   if (!message.ParseFromString(*bytes)) return "no message";
-  return message.ShortDebugString();
+  // ShortDebugString has no stable format.
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string printed;
+  EXPECT_TRUE(printer.PrintToString(message, &printed));
+  if (printed.ends_with(' ')) printed.pop_back();
+  return printed;
 }
 
 // Translates the message `step` bytes at a time.
