@@ -53,7 +53,8 @@ class SnapshotTransfer {
                    SnapshotImages& images, const SnapshotApproval& approval, RaftDriver& driver,
                    ClusterAccess& cluster, base::Executor& bulk, base::Executor& background);
 
-  // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images.
+  // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images. It gets kAborted
+  // if the image has entries of a later term than the message.
   void Make(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   // The follower has the snapshot, or the transfer has failed.
   void OnSent(uint64_t id, bool ok);
@@ -78,6 +79,7 @@ class SnapshotTransfer {
   const Stats& stats() const { return stats_; }
 
  private:
+  // Stays after a success, because transfers to one receiver can overlap and each needs the index.
   struct Transfer {
     raft::Index index = 0;  // of the newest image
     int failures = 0;       // in a row
