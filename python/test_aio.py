@@ -2,11 +2,18 @@
 import asyncio
 import os
 import tempfile
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from test_api import WAIT, free_url
 
 import kvd.aio
+
+
+async def cancel_until_done(task):
+    while task.cancel():
+        await asyncio.sleep(0)
 
 
 class AioTest(unittest.IsolatedAsyncioTestCase):
@@ -87,6 +94,32 @@ class AioTest(unittest.IsolatedAsyncioTestCase):
             await self.store.delete(claim.key)
             self.assertIsInstance(await asyncio.wait_for(seen.get(), WAIT), kvd.Error)
             self.assertIsInstance(await claim.wait_ended(), kvd.Error)
+
+    async def test_task_that_is_cancelled_again_gives_its_lock_up(self):
+        with kvd.Store(timeout=WAIT) as store:
+            for steps in range(8):
+                with store.watch("door", timeout=WAIT) as changes:
+                    task = asyncio.ensure_future(kvd.aio.wrap(store).acquire("door", ttl=600))
+                    await asyncio.sleep(0)
+                    next(changes)  # blocks the loop, so the task does not learn of its lock
+                    store.put("later", "")
+                    task.cancel()
+                    for _ in range(steps):
+                        await asyncio.sleep(0)
+                    await cancel_until_done(task)
+                    self.assertTrue(task.cancelled())
+                    self.assertTrue((await asyncio.to_thread(changes.next_changes, WAIT)).events[0].is_delete)
+
+    async def test_cancelled_close_still_closes(self):
+        loop, busy = asyncio.get_running_loop(), threading.Event()
+        loop.set_default_executor(pool := ThreadPoolExecutor(1))
+        pool.submit(busy.wait, WAIT)
+        task = asyncio.create_task(self.store.close())
+        await asyncio.sleep(0)
+        await cancel_until_done(task)
+        busy.set()
+        await asyncio.to_thread(int)  # runs after the close
+        self.assertTrue(self.store.closed)
 
     async def test_cancelled_start_frees_the_directory(self):
         with tempfile.TemporaryDirectory() as directory:

@@ -17,6 +17,7 @@ import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import kvd
 
@@ -288,6 +289,13 @@ class LeaseTest(OneStore):
             self.assertFalse(self.store.txn([claim.guard]))
         with self.store.acquire("door") as later:
             self.assertGreater(later.revision, claim.revision)
+
+    def test_second_interrupt_does_not_keep_the_lock(self):
+        call = kvd._operations.acquire(self.store, "door", ttl=600)
+        call.wait()
+        with mock.patch.object(call, "wait", side_effect=KeyboardInterrupt):
+            self.assertRaises(KeyboardInterrupt, call.settled_result)
+        self.assertIsNone(self.store.leader("door"))
 
     def test_election(self):
         with self.store.observe("chief", WAIT) as leaders:

@@ -75,8 +75,10 @@ class Call(Generic[T]):
         try:
             self.wait()
         except BaseException:
-            self.cancel()
-            self.wait()
-            self.free()
+            try:
+                self.cancel()
+                self.wait()
+            finally:  # Ctrl-C may come again
+                self.free()
             raise
         return self.result()

@@ -77,14 +77,27 @@ async def result(call: Call[T]) -> T:
         call.free()
 
 
+def in_thread(function: Callable[[], None]) -> asyncio.Future[None]:
+    """Unlike with asyncio.to_thread, `function` also runs if the task is cancelled before a thread is free."""
+    return asyncio.shield(asyncio.get_running_loop().run_in_executor(None, function))
+
+
 async def settled_result(call: Call[T]) -> T:
-    """As Call.settled_result."""
+    """As Call.settled_result. A further cancellation ends the wait, and the call is freed all the same."""
+    def settle() -> None:
+        call.wait()
+        call.free()  # waits if the call has made its object after all
+
     try:
         await wait(call)
     except asyncio.CancelledError:
         call.cancel()
-        await wait(call)
-        await asyncio.to_thread(call.free)  # waits if the call has made its object after all
+        try:
+            await wait(call)
+        except asyncio.CancelledError:
+            in_thread(settle)
+            raise
+        await in_thread(settle)
         raise
     try:
         return call.outcome()

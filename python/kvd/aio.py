@@ -65,7 +65,7 @@ class Client(Base):
 
     async def close(self) -> None:
         """Gives up leases and locks, ends watches and the calls of other tasks, and stops an embedded member."""
-        await asyncio.to_thread(self._connection.close)
+        await _loop.in_thread(self._connection.close)
 
     async def __aenter__(self) -> Self:
         return self
