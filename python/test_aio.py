@@ -1,6 +1,7 @@
 """The client for asyncio."""
 import asyncio
 import os
+import sys
 import tempfile
 import threading
 import unittest
@@ -120,6 +121,42 @@ class AioTest(unittest.IsolatedAsyncioTestCase):
         busy.set()
         await asyncio.to_thread(int)  # runs after the close
         self.assertTrue(self.store.closed)
+
+    async def test_transact_runs_again_after_a_compaction_in_concurrent_reads(self):
+        async def gather(attempt):
+            await asyncio.gather(attempt.get("b"), attempt.get("c"))
+
+        async def group(attempt):
+            async with asyncio.TaskGroup() as tasks:
+                for key in "bcd":
+                    tasks.create_task(attempt.get(key))
+
+        for read in [gather, group] if sys.version_info >= (3, 11) else [gather]:
+            runs = []
+
+            async def body(attempt, read=read, runs=runs):
+                runs.append(await attempt.get("a"))
+                if len(runs) == 1:
+                    await self.store.compact(await self.store.put("other", ""))
+                await read(attempt)
+                attempt["runs"] = str(len(runs))
+
+            await self.store.transact(body)
+            self.assertEqual(await self.store.get("runs", None), b"2")
+
+    async def test_transact_refuses_a_function_that_does_not_run(self):
+        async def generator(attempt):
+            yield attempt.put("k", "v")
+
+        async def write(attempt):
+            attempt.put("k", "v")
+
+        async def forgets_await(attempt):
+            return write(attempt)
+
+        for body in (generator, forgets_await):
+            with self.assertRaises(TypeError):
+                await self.store.transact(body)
 
     async def test_cancelled_start_frees_the_directory(self):
         with tempfile.TemporaryDirectory() as directory:

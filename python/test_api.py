@@ -180,6 +180,42 @@ class TransactionTest(OneStore):
             store.transact(body)
             self.assertEqual(rivals, [])
 
+    def test_transact_runs_again_after_a_wrapped_compaction(self):
+        rivals = [lambda: None, lambda: self.store.compact(self.store.put("other", ""))]
+
+        def body(attempt):
+            attempt.get("a")
+            rivals.pop()()
+            try:
+                attempt.get("b")
+            except kvd.Error as error:
+                raise LookupError from error
+
+        self.store.transact(body)
+        self.assertEqual(rivals, [])
+        # The compaction of another revision is no conflict.
+        self.assertRaises(kvd.CompactedError, self.store.transact, lambda _: self.store.get("a", revision=1))
+
+    def test_functions_that_do_not_run_are_refused(self):
+        def generator(*arguments):
+            yield arguments[0].put("k", "v")
+
+        def named(attempt):
+            yield attempt.put("k", "v")
+
+        async def coroutine(attempt):
+            attempt.put("k", "v")
+
+        async def async_generator(attempt):
+            yield attempt.put("k", "v")
+
+        for body in (generator, coroutine, async_generator, lambda one: named(one), lambda one: async_generator(one)):
+            self.assertRaises(TypeError, self.store.transact, body)
+        self.assertRaises(TypeError, self.store.lease, 60, on_lost=generator)
+        self.assertRaises(TypeError, self.store.mirror, on_change=async_generator)
+        self.store["a"] = ""
+        self.assertEqual(list(self.store.transact(lambda attempt: (item.key for item in attempt.list()))), [b"a"])
+
     def test_transact_sees_its_writes_and_commits_nothing_after_an_error(self):
         self.store.update({"p/1": "1", "p/2": "2"})
 

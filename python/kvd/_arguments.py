@@ -1,6 +1,7 @@
 """Checks arguments, and gives them the types of kvd/c.h. ctypes alone would cut numbers and texts without an error."""
 from __future__ import annotations
 
+import inspect
 import math
 import numbers
 import operator
@@ -104,3 +105,5 @@ def choice(name: str, names: Sequence[str], what: str) -> int:
 def check_callable(function: object, what: str) -> None:
     if not callable(function):
         raise wrong_type(what, "callable", function)
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"{what} must not be a generator function: calling it runs none of its code")

@@ -1,6 +1,7 @@
 """The read-modify-write transaction, without its waits. It reads at one revision, and commits if nothing read has changed."""
 from __future__ import annotations
 
+import inspect
 import random
 import time
 from collections.abc import Iterator
@@ -74,7 +75,8 @@ class AttemptBase:
         try:
             yield
         except BaseException as error:
-            self._failure = error
+            if self._failure is None:  # concurrent reads fail, or are cancelled, because of the first
+                self._failure = error
             raise
 
     def _item(self, key: bytes) -> Item | None:
@@ -86,14 +88,29 @@ class AttemptBase:
 
     @contextmanager
     def _running(self) -> Iterator[None]:
-        """A compaction of the revision that is being read counts as a conflict."""
+        """A compaction of the revision that is being read counts as a conflict, whichever exception the function makes of it."""
         try:
             yield
-        except CompactedError as error:
-            if error is not self._failure:
+        except Exception:
+            if not isinstance(self._failure, CompactedError):
                 raise
         finally:
             self._is_over = True
+
+    def _check_has_run(self, result: object) -> None:
+        """A generator or a coroutine that still has this attempt would use it after the commit. Others are mere results."""
+        if inspect.isgenerator(result):
+            frame = result.gi_frame
+        elif inspect.isasyncgen(result):
+            frame = result.ag_frame
+        elif inspect.iscoroutine(result):
+            frame = result.cr_frame
+        else:
+            return
+        if frame is not None and any(value is self for value in frame.f_locals.values()):
+            if inspect.iscoroutine(result):
+                result.close()
+            raise TypeError(f"the function of a transaction has returned a {type(result).__name__} instead of running it")
 
     def _commit(self) -> Call[bool] | bool:
         """False: a conflict."""

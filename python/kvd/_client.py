@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _admin, _connection, _operations
-from ._arguments import Data, Path, to_bytes
+from ._arguments import Data, Path, check_callable, to_bytes
 from ._attempt import schedule
 from ._call import Call
 from ._connection import Base, Connection, Made, immediate, named_like
@@ -87,6 +87,7 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
 
         An exception of `body` ends the call without a write.
         """
+        check_callable(body, "the function of a transaction")
         attempts = schedule(self._connection, timeout)
         while True:
             deadline, pause = next(attempts)
@@ -95,7 +96,10 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
             with attempt._running():
                 result = body(attempt)
                 if inspect.isawaitable(result):
+                    if inspect.iscoroutine(result):
+                        result.close()  # or Python warns that it was never awaited
                     raise TypeError("an async function needs the client of kvd.aio")
+                attempt._check_has_run(result)
             commit = attempt._commit()
             if commit if isinstance(commit, bool) else commit.result():
                 return result

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _admin, _client, _connection, _loop, _operations
 from ._aio_objects import Attempt, Claim, Lease, Mirror, Observer, Scan, Watch
-from ._arguments import Data, Path, wrong_type
+from ._arguments import Data, Path, check_callable, wrong_type
 from ._attempt import schedule
 from ._call import Call
 from ._connection import Base, Connection, Made, immediate, named_like
@@ -88,6 +88,7 @@ class Client(Base):
 
     async def transact(self, body: Callable[[Attempt], Awaitable[T]], *, timeout: float | None = None) -> T:
         """Runs `body`, commits its writes, and returns its result. After a conflict it runs `body` again, until the timeout."""
+        check_callable(body, "the function of a transaction")
         attempts = schedule(self._connection, timeout)
         while True:
             deadline, pause = next(attempts)
@@ -98,6 +99,7 @@ class Client(Base):
                 if not inspect.isawaitable(running):
                     raise TypeError("the function of a transaction must be async")
                 result = await running
+                attempt._check_has_run(result)
             commit = attempt._commit()
             if commit if isinstance(commit, bool) else await _loop.result(commit):
                 return result
