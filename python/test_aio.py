@@ -7,7 +7,7 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from test_api import WAIT, free_url
+from test_api import WAIT, free_url, unreachable
 
 import kvd.aio
 
@@ -157,6 +157,25 @@ class AioTest(unittest.IsolatedAsyncioTestCase):
         for body in (generator, forgets_await):
             with self.assertRaises(TypeError):
                 await self.store.transact(body)
+
+    async def test_close_tries_again_after_a_failed_release(self):
+        async with self.store.lock("door", ttl=600) as claim:
+            with unreachable(claim), self.assertRaises(kvd.Error):
+                await claim.release()
+        self.assertEqual(await self.store.list_leases(), [])
+
+    async def test_cancelled_release_goes_on(self):
+        url = free_url()
+        async with kvd.aio.Store(client_url=url, timeout=WAIT) as store:
+            for method in ("release", "close"):
+                async with kvd.aio.connect(url, timeout=WAIT) as client:
+                    claim = await client.acquire("door", ttl=600)
+                    task = asyncio.create_task(getattr(claim, method)())
+                    await asyncio.sleep(0)
+                    await cancel_until_done(task)
+                    if method == "release":
+                        await (await store.acquire("door", WAIT)).release()
+                self.assertEqual(await store.list_leases(), [])
 
     async def test_cancelled_start_frees_the_directory(self):
         with tempfile.TemporaryDirectory() as directory:

@@ -37,6 +37,14 @@ def free_url(scheme="http"):
     raise OSError("no free port")
 
 
+def unreachable(holding):
+    """Makes the revocation of a lease or a claim fail without an effect."""
+    def fail(_, timeout_ms):
+        return kvd._library.lib.kvd_describe_lease(holding._connection.handle(), 1, timeout_ms)
+
+    return mock.patch.object(holding, "_give_up_function", fail)
+
+
 def keys(items):
     return [item.key for item in items]
 
@@ -438,9 +446,7 @@ class AdministrationTest(unittest.TestCase):
                 store.close()
                 self.assertIsInstance(impatient.wait_ended(WAIT), kvd.DeadlineExceededError)
                 self.assertIsNone(claim.wait_ended(0.2))
-                for one in (claim, impatient):  # close() would wait for the member
-                    with contextlib.suppress(kvd.Error):
-                        one.release(timeout=0)
+                client.close()  # waits for the member once, and not for each claim
 
     def test_close_gives_locks_up_and_ends_waits(self):
         url = free_url()
@@ -454,6 +460,18 @@ class AdministrationTest(unittest.TestCase):
                 next(queued)
             self.assertIsInstance(waiting.exception(WAIT), kvd.Error)
             self.assertEqual(len(store), 1)  # the key of its own lock
+
+    def test_close_tries_again_after_a_failed_release(self):
+        url = free_url()
+        with kvd.Store(client_url=url, timeout=WAIT) as store:
+            for closes_client in (False, True):
+                with kvd.connect(url, timeout=WAIT) as client:
+                    claim, lease = client.acquire("door", ttl=600), client.lease(600)
+                    for holding, give_up in ((claim, claim.release), (lease, lease.revoke)):
+                        with unreachable(holding):
+                            self.assertRaises(kvd.Error, give_up)
+                        (client if closes_client and holding is lease else holding).close()
+                    self.assertEqual(store.list_leases(), [])
 
     def test_close_withdraws_a_wait_that_is_just_beginning(self):
         def stall(frame, event, _):

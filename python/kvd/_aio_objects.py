@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from . import _loop
 from ._arguments import Data, duration
 from ._attempt import AttemptBase
+from ._call import Call
 from ._connection import Made
 from ._errors import ClosedError, Error, timed_out
 from ._feeds import Feed, ObserverBase, ScanBase, WatchBase
@@ -107,10 +108,20 @@ class _Holding(Holding):
         return call.error() if await _loop.wait(call, None if timeout is None else duration(timeout)) else None
 
     async def close(self) -> None:
-        if (call := self._end()) is not None:
+        if (call := self._begin_close()) is not None:
             # A cancelled task must still give its lock up, so the call lives until it has ended.
-            _loop.keep_until_ended(call)
+            _loop.keep_until_ended(call, lambda _: self._let_go())
             await _loop.wait(call)
+
+    async def _give_up_confirmed(self, timeout: float | None) -> None:
+        def ended(call: Call[None]) -> None:
+            if call.error() is None:
+                self._let_go()
+
+        call = self._give_up(timeout)
+        _loop.keep_until_ended(call, ended)
+        await _loop.wait(call)
+        call.outcome()
 
     async def __aenter__(self) -> Self:
         return self
@@ -121,7 +132,7 @@ class _Holding(Holding):
 
 class Lease(LeaseBase, _Holding):
     async def revoke(self, *, timeout: float | None = None) -> None:
-        await _loop.result(self._give_up(timeout))
+        await self._give_up_confirmed(timeout)
 
 
 class Claim(ClaimBase, _Holding):
@@ -129,7 +140,7 @@ class Claim(ClaimBase, _Holding):
         await _loop.result(self._proclaim(value, timeout))
 
     async def release(self, *, timeout: float | None = None) -> None:
-        await _loop.result(self._give_up(timeout))
+        await self._give_up_confirmed(timeout)
 
 
 class Attempt(AttemptBase):

@@ -31,6 +31,7 @@ class Holding(Child):
         self._on_lost: Callable[[Error | None], object] | None = made.detail
         self._give_up_function = give_up
         self._is_given_up = False
+        self._is_closed = False
         self._ended = Call(ended(self._handle), _responses.nothing)
         self._connection.adopt(self, keep=True)
         if self._on_lost is None:
@@ -43,17 +44,26 @@ class Holding(Child):
             self._on_lost(self._ended.error())
 
     def _let_go(self) -> None:
+        """From here on, no close tries to give it up."""
         _process.check_fork()
-        self._is_given_up = True
+        self._is_given_up = self._is_closed = True
         self._connection.forget(self)
 
     def _give_up(self, timeout: float | None) -> Call[None]:
+        """The caller lets go after a success. Until then a close, also that of the client, tries again."""
         timeout_ms = self._connection.milliseconds(timeout)
-        self._let_go()
+        _process.check_fork()
+        self._is_given_up = True
         return Call(self._give_up_function(self._handle, timeout_ms), _responses.nothing)
 
+    def _begin_close(self) -> Call[None] | None:
+        """The caller lets go when the call has ended. A client that closes earlier would abort the call."""
+        return None if self._is_closed or _process.is_forked else self._give_up(CLOSE_TIMEOUT)
+
     def _end(self) -> Call[None] | None:
-        return None if self._is_given_up or _process.is_forked else self._give_up(CLOSE_TIMEOUT)
+        if (call := self._begin_close()) is not None:
+            self._let_go()
+        return call
 
     def _ending(self) -> Call[None]:
         _process.check_fork()

@@ -62,9 +62,9 @@ async def wait(call: Call[Any], timeout: float | None = None) -> bool:
     return bool(done)
 
 
-def keep_until_ended(call: Call[Any]) -> None:
-    """Without a reference a call is cancelled."""
-    _future_of(call).add_done_callback(lambda _: call)
+def keep_until_ended(call: Call[T], then: Callable[[Call[T]], None]) -> None:
+    """Without a reference a call is cancelled. `then` runs on the loop, also if the task has been cancelled."""
+    _future_of(call).add_done_callback(lambda _: then(call))
 
 
 async def result(call: Call[T]) -> T:

@@ -116,16 +116,18 @@ class _Holding(Holding, Closing):
 
     def close(self) -> None:
         """Gives it up. If the cluster does not respond within 2 seconds, it is left to its TTL."""
-        if (call := self._end()) is not None:
+        if (call := self._begin_close()) is not None:
             call.wait()
+            self._let_go()
 
 
 class Lease(LeaseBase, _Holding):
     """A lease that is renewed in the background."""
 
     def revoke(self, *, timeout: float | None = None) -> None:
-        """As close, but raises an Error if the cluster has not confirmed it."""
+        """As close, but raises an Error if the cluster has not confirmed it. A later close then tries again."""
         self._give_up(timeout).result()
+        self._let_go()
 
 
 class Claim(ClaimBase, _Holding):
@@ -136,8 +138,9 @@ class Claim(ClaimBase, _Holding):
         self._proclaim(value, timeout).result()
 
     def release(self, *, timeout: float | None = None) -> None:
-        """As close, but raises an Error if the cluster has not confirmed it."""
+        """As close, but raises an Error if the cluster has not confirmed it. A later close then tries again."""
         self._give_up(timeout).result()
+        self._let_go()
 
 
 class Attempt(AttemptBase):
