@@ -177,6 +177,29 @@ class AioTest(unittest.IsolatedAsyncioTestCase):
                         await (await store.acquire("door", WAIT)).release()
                 self.assertEqual(await store.list_leases(), [])
 
+    async def test_timeouts_hold_beside_another_reader(self):
+        async with self.store.watch("k", timeout=0.01) as watch:
+            other = asyncio.create_task(watch.next_changes())
+            await asyncio.sleep(0)
+            with self.assertRaises(kvd.DeadlineExceededError):
+                await asyncio.wait_for(watch.next_changes(0.01), WAIT)
+            with self.assertRaises(StopAsyncIteration):
+                await asyncio.wait_for(watch.__anext__(), WAIT)
+            await self.store.put("k", "v")
+            self.assertEqual((await other).events[0].value, b"v")
+
+    async def test_readers_of_an_observer_time_out_together(self):
+        async with self.store.observe("chief", 0.1) as leaders:
+            steps = asyncio.gather(*(leaders.__anext__() for _ in range(20 * WAIT)), return_exceptions=True)
+            self.assertLessEqual((await asyncio.wait_for(steps, WAIT)).count(None), 1)
+
+    async def test_readers_share_the_events(self):
+        async with self.store.watch("k", timeout=WAIT) as watch:
+            steps = asyncio.gather(*(watch.__anext__() for _ in range(4)))
+            await self.store.txn(then=[kvd.Put(f"k{n}") for n in range(3)])
+            await self.store.put("k3", "")
+            self.assertEqual(sorted(event.key for event in await steps), [b"k0", b"k1", b"k2", b"k3"])
+
     async def test_cancelled_start_frees_the_directory(self):
         with tempfile.TemporaryDirectory() as directory:
             options = {"name": "a", "cluster": {name: free_url() for name in "abc"}}

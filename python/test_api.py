@@ -273,6 +273,11 @@ class FollowingTest(OneStore):
         threading.Timer(0.05, watch.close).start()
         self.assertEqual(list(watch), [])
 
+    def test_iteration_times_out_beside_another_reader(self):
+        for feed in (self.store.watch("k", timeout=0.01), self.store.observe("chief", 0.01)):
+            with ThreadPoolExecutor(1) as pool, feed, feed._turn:  # as a reader that waits without a limit
+                self.assertEqual(pool.submit(list, feed).result(WAIT), [])
+
     def test_mirror(self):
         self.store["m/a"] = "1"
         changes = queue.Queue()

@@ -3,15 +3,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _loop
 from ._arguments import Data, duration
 from ._attempt import AttemptBase
 from ._call import Call
-from ._connection import Made
 from ._errors import ClosedError, Error, timed_out
 from ._feeds import Feed, ObserverBase, ScanBase, WatchBase
 from ._holdings import ClaimBase, Holding, LeaseBase
@@ -49,51 +49,52 @@ class Scan(ScanBase, AsyncIterator[Item]):
         return self._items.popleft()
 
 
-def _deadline(timeout: float | None) -> float | None:
-    return None if timeout is None else time.monotonic() + duration(timeout)
+async def _ended_call(feed: Feed[T], left: Callable[[], float]) -> Call[T] | None:
+    """The call of the feed when it has ended, or None when no seconds are `left`.
 
-
-async def _receive(feed: Feed[T], deadline: float | None) -> list[T]:
-    """The next result, or none by the deadline."""
+    All readers wait for the same call, so none delays the timeout of another. The first one that wakes collects it.
+    """
     call = feed._next_call()
-    return [feed._collect(call)] if await _loop.wait(call, None if deadline is None else deadline - time.monotonic()) else []
+    while not await _loop.wait(call, None if left() == math.inf else left()):
+        if left() <= 0:
+            return None
+    return call
 
 
 class Watch(WatchBase, _Closing, AsyncIterator[Event]):
-    def __init__(self, made: Made) -> None:
-        super().__init__(made)
-        self._turn = asyncio.Lock()
+    async def _receive(self, left: Callable[[], float]) -> bool:
+        """Whether there is something to return: events, or a report of progress that this task has collected."""
+        while not self._events:
+            call = await _ended_call(self, left)
+            if call is None:
+                return False
+            if call is self._pending:
+                self._add(self._collect(call))
+                break
+        return True
 
     async def __anext__(self) -> Event:
-        async with self._turn:
-            with contextlib.suppress(ClosedError):
-                deadline = _deadline(self._idle_timeout)
-                while not self._events and (received := await _receive(self, deadline)):
-                    self._add(received[0])
-            if not self._events:
-                raise StopAsyncIteration
-            return self._events.popleft()
+        since = time.monotonic()
+        with contextlib.suppress(ClosedError):
+            while await self._receive(lambda: self._idle_left(since)):
+                if self._events:
+                    return self._events.popleft()
+        raise StopAsyncIteration
 
     async def next_changes(self, timeout: float | None = None) -> Changes:
-        async with self._turn:
-            if not self._events:
-                received = await _receive(self, _deadline(timeout))
-                if not received:
-                    raise timed_out("there was no change in time")
-                self._add(received[0])
-            return self._drain()
+        deadline = math.inf if timeout is None else time.monotonic() + duration(timeout)
+        if not await self._receive(lambda: deadline - time.monotonic()):
+            raise timed_out("there was no change in time")
+        return self._drain()
 
 
 class Observer(ObserverBase, _Closing, AsyncIterator["Item | None"]):
-    def __init__(self, made: Made) -> None:
-        super().__init__(made)
-        self._turn = asyncio.Lock()
-
     async def __anext__(self) -> Item | None:
-        async with self._turn:
-            with contextlib.suppress(ClosedError):
-                for leader in await _receive(self, _deadline(self._idle_timeout)):
-                    return leader
+        since = time.monotonic()
+        with contextlib.suppress(ClosedError):
+            while (call := await _ended_call(self, lambda: self._idle_left(since))) is not None:
+                if call is self._pending:
+                    return self._collect(call)
         raise StopAsyncIteration
 
 

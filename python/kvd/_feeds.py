@@ -1,6 +1,8 @@
 """Scans, watches and observers, without their waits. A wait that is interrupted leaves its call under way, so nothing is lost."""
 from __future__ import annotations
 
+import math
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
@@ -50,7 +52,14 @@ class Feed(Child, Generic[T]):
         self._idle_timeout: float | None = made.detail
         self._next, self._cancel, self._decode = next_call, cancel, decode
         self._pending: Call[T] | None = None
+        self._active_at = -math.inf  # when a reader last got an event or a leader
         made.connection.adopt(self, keep=False)
+
+    def _idle_left(self, since: float) -> float:
+        """The seconds until a step that has begun at `since` ends the iteration. What other readers get prolongs them."""
+        if self._idle_timeout is None:
+            return math.inf
+        return max(since, self._active_at) + self._idle_timeout - time.monotonic()
 
     def _open_handle(self) -> _process.Handle:
         _process.check_fork()
@@ -103,6 +112,8 @@ class WatchBase(Feed[Changes]):
     def _add(self, changes: Changes) -> None:
         self._events.extend(changes.events)
         self._reported = changes.revision
+        if changes.events:
+            self._active_at = time.monotonic()
 
     def _drain(self) -> Changes:
         events, self._events = self._events, deque()
@@ -112,3 +123,8 @@ class WatchBase(Feed[Changes]):
 class ObserverBase(Feed["Item | None"]):
     def __init__(self, made: Made) -> None:
         super().__init__(made, lib.kvd_observer_next, lib.kvd_observer_cancel, _responses.item)
+
+    def _collect(self, call: Call[Item | None]) -> Item | None:
+        leader = super()._collect(call)
+        self._active_at = time.monotonic()
+        return leader

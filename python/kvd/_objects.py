@@ -57,6 +57,10 @@ def _receive(feed: Feed[T], deadline: float) -> list[T]:
     return [feed._collect(call)] if call.wait(deadline - time.monotonic()) else []
 
 
+def _take_turn(turn: threading.Lock, left: float) -> bool:
+    return turn.acquire(timeout=min(max(left, 0), threading.TIMEOUT_MAX))
+
+
 class Watch(WatchBase, Closing, Iterator[Event]):
     """Iterates over Events. close() ends it, and so does closing the store."""
 
@@ -65,18 +69,24 @@ class Watch(WatchBase, Closing, Iterator[Event]):
         self._turn = threading.Lock()
 
     def __next__(self) -> Event:
-        with self._turn, contextlib.suppress(ClosedError):
-            deadline = _deadline(self._idle_timeout)
-            while not self._events and (received := _receive(self, deadline)):
-                self._add(received[0])
-            if self._events:
-                return self._events.popleft()
+        since = time.monotonic()
+        while not _take_turn(self._turn, self._idle_left(since)):
+            if self._idle_left(since) <= 0 and not self._events:
+                raise StopIteration
+        try:
+            with contextlib.suppress(ClosedError):
+                while not self._events and (received := _receive(self, time.monotonic() + self._idle_left(since))):
+                    self._add(received[0])
+                if self._events:
+                    return self._events.popleft()
+        finally:
+            self._turn.release()
         raise StopIteration
 
     def next_changes(self, timeout: float | None = None) -> Changes:
         """The next whole revisions, or a report of progress. After DeadlineExceededError the watch goes on."""
         deadline = _deadline(timeout)
-        if self._turn.acquire(timeout=min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)):
+        if _take_turn(self._turn, deadline - time.monotonic()):
             try:
                 if self._events:
                     return self._drain()
@@ -96,9 +106,16 @@ class Observer(ObserverBase, Closing, Iterator["Item | None"]):
         self._turn = threading.Lock()
 
     def __next__(self) -> Item | None:
-        with self._turn, contextlib.suppress(ClosedError):
-            for leader in _receive(self, _deadline(self._idle_timeout)):
-                return leader
+        since = time.monotonic()
+        while not _take_turn(self._turn, self._idle_left(since)):
+            if self._idle_left(since) <= 0:
+                raise StopIteration
+        try:
+            with contextlib.suppress(ClosedError):
+                for leader in _receive(self, time.monotonic() + self._idle_left(since)):
+                    return leader
+        finally:
+            self._turn.release()
         raise StopIteration
 
 
