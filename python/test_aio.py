@@ -200,6 +200,9 @@ class AioTest(unittest.IsolatedAsyncioTestCase):
             await self.store.put("k3", "")
             self.assertEqual(sorted(event.key for event in await steps), [b"k0", b"k1", b"k2", b"k3"])
 
+    async def test_empty_key_is_missing(self):
+        self.assertEqual((await self.store.get("", 5), await self.store.transact(lambda attempt: attempt.get(""))), (5, None))
+
     async def test_cancelled_start_frees_the_directory(self):
         with tempfile.TemporaryDirectory() as directory:
             options = {"name": "a", "cluster": {name: free_url() for name in "abc"}}

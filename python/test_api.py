@@ -107,6 +107,23 @@ class KeysTest(OneStore):
         self.assertRaises(KeyError, store.popitem)
         self.assertRaises(KeyError, store.pop, "a")
 
+    def test_empty_key_is_missing(self):
+        store = self.store
+        self.assertEqual((store.get(""), store.get("", 5), store.pop("", 5), ("", b"") in store.items()), (None, 5, 5, False))
+        for method in (store.__getitem__, store.__delitem__, store.pop):
+            self.assertRaises(KeyError, method, "")
+        self.assertEqual(store.transact(lambda attempt: ("" in attempt, attempt.get("", 5))), (False, 5))
+        self.assertRaises(kvd.InvalidArgumentError, store.watch, kvd.Range.key(""))
+
+    def test_negative_settings_are_refused(self):
+        for option in ({"election_timeout": -1}, {"history_seconds": -0.5}, {"history_revisions": -1}, {"quota_bytes": -1}):
+            self.assertRaises(kvd.InvalidArgumentError, kvd.Store, **option)
+        self.assertRaises(ValueError, kvd.Store, timeout=-1)
+        self.assertRaises(ValueError, kvd.connect, free_url(), timeout=-1)
+        self.assertRaises(ValueError, self.store.grant_lease, -5)
+        self.assertRaises(ValueError, self.store.lease, -0.5)
+        self.assertRaises(ValueError, self.store.scan, page_size=-1)
+
     def test_wrong_arguments_change_nothing(self):
         store = self.store
         for wrong in (5, 1.5, None, True, [1], {}):
@@ -235,7 +252,8 @@ class TransactionTest(OneStore):
 
         def swallow(attempt):
             attempt["p/3"] = "3"
-            self.assertRaises(kvd.InvalidArgumentError, attempt.get, "")
+            with mock.patch.object(attempt, "_fetch", side_effect=kvd.InvalidArgumentError(3, "refused")):
+                self.assertRaises(kvd.InvalidArgumentError, attempt.get, "k")
 
         def never(attempt):
             attempt["p/3"] = attempt["p/1"]

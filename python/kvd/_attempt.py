@@ -53,7 +53,8 @@ class AttemptBase:
 
     def _knows(self, keys: Range) -> bool:
         self._check_open()
-        if keys.kind == "key" and (keys.first in self._written or keys.first in self._read):
+        # No store has the empty key, and a member refuses to read it.
+        if keys.kind == "key" and (not keys.first or keys.first in self._written or keys.first in self._read):
             return True
         return any(keys.first.startswith(prefix) for prefix in self._listed)
 

@@ -80,6 +80,8 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
     def get(self, key: Data, default: Any = NO_DEFAULT, *, revision: int = 0, serializable: bool = False,
             timeout: float | None = None) -> Any:
         """An Item, or None. With a default it returns the value or the default, as a dict does."""
+        if _operations.is_empty_key(self, key):
+            return item_or_value(None, default)
         return item_or_value(_operations.get_item(self, key, revision, serializable, timeout).result(), default)
 
     def transact(self, body: Callable[[Attempt], T], *, timeout: float | None = None) -> T:
@@ -121,14 +123,13 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
         return found.value
 
     def __contains__(self, key: Data) -> bool:  # type: ignore[override]
-        # A member refuses to read the empty key.
-        return bool(to_bytes(key)) and self.get(key) is not None
+        return self.get(key) is not None
 
     def __setitem__(self, key: Data, value: Data) -> None:
         self.put(key, value)
 
     def __delitem__(self, key: Data) -> None:
-        if not self.delete(key):
+        if _operations.is_empty_key(self, key) or not self.delete(key):
             raise KeyError(key)
 
     def __iter__(self) -> Iterator[bytes]:
@@ -156,8 +157,9 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
 
     def pop(self, key: Data, default: Any = NO_DEFAULT) -> Any:
         """Is atomic: only one client gets the value."""
-        for item in self.erase(to_bytes(key), previous=True).previous:
-            return item.value
+        if not _operations.is_empty_key(self, key):
+            for item in self.erase(to_bytes(key), previous=True).previous:
+                return item.value
         if default is NO_DEFAULT:
             raise KeyError(key)
         return default

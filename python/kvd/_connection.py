@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from . import _library as c
 from . import _process, _responses
-from ._arguments import Path, c_path, c_text, c_texts, check_callable, duration, integer, milliseconds
+from ._arguments import Path, c_path, c_text, c_texts, check_callable, duration, integer, milliseconds, not_negative
 from ._call import Call
 from ._errors import ClosedError, Error, error_of
 from ._library import lib
@@ -164,7 +164,7 @@ def start(directory: Path | None, flags: Iterable[str], relay: Relay, *, timeout
           **options: Unpack[MemberOptions]) -> Call[Connection]:
     settings = member_options(directory, flags, **options)
     start_ms = milliseconds(start_timeout)
-    duration(timeout)
+    not_negative(duration(timeout), "timeout")
     number = 0
     if on_end is not None:
         check_callable(on_end, "on_end")
@@ -189,8 +189,8 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
 
     The revision is raised by `bump_revision`, by default 1,000,000,000, so that no client goes on from what it has cached.
     """
-    if bump_revision is not None and integer(bump_revision, "bump_revision") < 0:
-        raise ValueError("bump_revision must not be negative")
+    if bump_revision is not None:
+        not_negative(integer(bump_revision, "bump_revision"), "bump_revision")
     arguments = (c_path(snapshot, "snapshot"), member_options(directory, flags, **options),
                  -1 if bump_revision is None else bump_revision, bool(skip_hash_check), milliseconds(timeout))
     _process.before_open()
@@ -207,7 +207,7 @@ def connect(*endpoints: str, user: str | None = None, password: str | None = Non
     options = c.ClientOptions(*c_texts(endpoints, "the endpoints"), c_text(user, "user"), c_text(password, "password"),
                               c_tls(tls, "tls"), c_text(ca_pem, "ca_pem"), c_text(certificate_pem, "certificate_pem"),
                               c_text(key_pem, "key_pem"))
-    duration(timeout)
+    not_negative(duration(timeout), "timeout")
     _process.before_open()
     client = c_void_p()
     if code := lib.kvd_open_client(options, byref(client)):

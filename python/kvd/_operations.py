@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from . import _library as c
 from . import _mirror, _responses
-from ._arguments import Data, c_bytes, check_callable, duration, integer, whole_seconds
+from ._arguments import Data, c_bytes, check_callable, duration, integer, not_negative, to_bytes, whole_seconds
 from ._call import Call
 from ._connection import Base, Made
-from ._errors import Error
+from ._errors import Error, error_of
 from ._library import lib
 from ._options import LeaseLike, ReadOptions, ScanOptions, c_prefix, c_range, lease_id, read_options, write_options
 from ._process import Handle
@@ -44,6 +44,14 @@ def write(self: Base, key: Data, value: Data = b"", *, lease: LeaseLike | None =
                                  write_options(lease, previous, keep_value, keep_lease))
 
 
+def is_empty_key(self: Base, key: Data) -> bool:
+    """No store has this key, and a member refuses to look for it. A mapping reports it as missing."""
+    if to_bytes(key):
+        return False
+    self._connection.handle()  # a closed client raises for any key
+    return True
+
+
 def get_item(self: Base, key: Data, revision: int, serializable: bool, timeout: float | None) -> Call[Item | None]:
     options = None if revision == 0 and not serializable else read_options(revision=revision, serializable=serializable)
     return self._connection.call(lib.kvd_read, _responses.item, timeout, c.Range(0, c_bytes(key)), options)
@@ -67,6 +75,7 @@ def scan(self: Base, prefix: Keys = "", page_size: int = 1000, *, timeout: float
     """Iterates over the Items with the prefix or in the Range. It reads pages, all at one revision. `timeout` is for each."""
     connection = self._connection
     timeout_ms = connection.milliseconds(timeout)
+    not_negative(integer(page_size, "page_size"), "page_size")
     cursor = lib.kvd_scan(connection.handle(), c_prefix(prefix), read_options(page_size, **options))
     return Made(connection, Handle(cursor, lib.kvd_cursor_free), timeout_ms)
 
@@ -99,6 +108,8 @@ def watch(self: Base, prefix: Keys, from_revision: int = 0, timeout: float | Non
 
     `from_revision` 0: changes from now on. `open_timeout` limits this call.
     """
+    if isinstance(prefix, Range) and prefix == Range.key(""):  # a member would watch the key "\0"
+        raise error_of(3, b"etcdserver: key is not provided")
     options = c.WatchOptions(integer(from_revision, "from_revision"), bool(previous), bool(progress), not puts, not deletes)
     idle = None if timeout is None else duration(timeout)
     return self._connection.make("watcher", idle, lib.kvd_watch_range, open_timeout, c_prefix(prefix), options)
@@ -118,9 +129,13 @@ def mirror(self: Base, prefix: Keys = "", *, on_change: Callable[[Changes], obje
                                  listener.number)
 
 
+def _lease_ttl(ttl: float) -> int:
+    return whole_seconds(not_negative(duration(ttl, "ttl"), "ttl"), "ttl")
+
+
 def grant_lease(self: Base, ttl: float, id: int = 0, *, timeout: float | None = None) -> Call[LeaseInfo]:
     """A lease that nothing renews. It ends after `ttl` seconds. `id` 0: the member chooses one."""
-    return self._connection.call(lib.kvd_grant_lease, _responses.lease, timeout, whole_seconds(ttl, "ttl"), integer(id, "id"))
+    return self._connection.call(lib.kvd_grant_lease, _responses.lease, timeout, _lease_ttl(ttl), integer(id, "id"))
 
 
 def renew_lease(self: Base, lease: LeaseLike, *, timeout: float | None = None) -> Call[LeaseInfo]:
@@ -153,7 +168,7 @@ def _on_lost(self: Base, callback: Callable[[Error], object] | None) -> Callable
 def lease(self: Base, ttl: float, *, on_lost: Callable[[Error], object] | None = None,
           timeout: float | None = None) -> Call[Made]:
     """A new lease that is renewed until it or the client is closed. `on_lost` gets the reason if it ends before."""
-    return self._connection.make("session", _on_lost(self, on_lost), lib.kvd_open_session, timeout, whole_seconds(ttl, "ttl"))
+    return self._connection.make("session", _on_lost(self, on_lost), lib.kvd_open_session, timeout, _lease_ttl(ttl))
 
 
 def resume_lease(self: Base, lease: LeaseLike, *, on_lost: Callable[[Error], object] | None = None,

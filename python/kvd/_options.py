@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Literal, Protocol, TypedDict, Union
 
 from . import _library as c
-from ._arguments import Path, c_bytes, c_path, c_text, c_texts, choice, integer, milliseconds, whole_seconds, wrong_type
-from ._errors import Error
+from ._arguments import Path, c_bytes, c_path, c_text, c_texts, choice, duration, integer, milliseconds, whole_seconds, wrong_type
+from ._errors import Error, error_of
 from ._values import KINDS, Keys, Range, Tls
 
 _ORDERS = ("key", "version", "create_revision", "mod_revision", "value")
@@ -107,6 +107,9 @@ def member_options(directory: Path | None, flags: Iterable[str], *, name: str | 
         raise wrong_type("cluster", "a dict of names and peer URLs", cluster)
     if not isinstance(sync, int):  # None must not switch it off
         raise wrong_type("sync", "bool", sync)
+    for seconds, what in ((history_seconds, "history_seconds"), (election_timeout, "election_timeout")):
+        if seconds is not None and duration(seconds, what) < 0:  # rounding could make it 0, which is the default
+            raise error_of(3, f"{what} must not be negative".encode())
     peers = [c.Peer(c_text(peer, "a name"), c_text(url, "a peer URL")) for peer, url in (cluster or {}).items()]
     return c.MemberOptions(
         c_path(directory, "directory"), *c_texts(flags, "flags"), c_text(user, "user"), c_text(password, "password"),
