@@ -188,6 +188,8 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
     """Makes a data directory from a backup, and returns its revision. A Store with the same options then runs it.
 
     The revision is raised by `bump_revision`, by default 1,000,000,000, so that no client goes on from what it has cached.
+    If the cluster has been restored since the backup was made, the default repeats the revisions and fencing tokens of that
+    restore.
     """
     if bump_revision is not None:
         not_negative(integer(bump_revision, "bump_revision"), "bump_revision")
