@@ -42,6 +42,7 @@ add_library(kvctl_lib STATIC
   member_role.cc
   member_walks.cc
   migrate_command.cc
+  migrate_lock.cc
   migrate_observer.cc
   migrate_plan.cc
   migrate_record.cc

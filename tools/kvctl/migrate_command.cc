@@ -14,6 +14,7 @@
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
 #include "member_changes.h"
+#include "migrate_lock.h"
 #include "migrate_observer.h"
 #include "migrate_plan.h"
 #include "migrate_settings.h"
@@ -56,11 +57,27 @@ std::string HostOf(const etcdserverpb::Member& member) {
   return url.ok() && !url->IsUnix() ? url->Hostname() : "localhost";
 }
 
+std::string WhoIsMissing(const MigrateState& state) {
+  const MigrateMember* successor = state.Successor();
+  if (!state.replacement.has_value() || (successor != nullptr && !successor->listed.islearner())) {
+    return "No member is missing.";
+  }
+  const etcdserverpb::Member& old = state.replacement->old;
+  if (state.Find(old.id()) == nullptr) {
+    return base::StrCat(old.name(), " is being replaced; the cluster runs on the other members.");
+  }
+  return base::StrCat("No member has left the cluster. If ", old.name(),
+                      " has stopped, it can be started again with its old data directory.");
+}
+
 // One run of the command.
 class Migration {
  public:
   Migration(Session& session, MigrateObserver& observer, const MigrateOptions& options)
-      : session_(session), observer_(observer), options_(options) {}
+      : session_(session),
+        observer_(observer),
+        options_(options),
+        lock_(session.options(), observer, session.out()) {}
 
   Exit Run() {
     absl::StatusOr<MigrateState> state = observer_.Observe();
@@ -77,13 +94,14 @@ class Migration {
     MigrateState last = *std::move(state);
     while (true) {
       state = observer_.Observe();
+      lock_.FollowObserver();
       if (state.ok() && !state->refusal.empty()) return Fail(kExitError, state->refusal);
       if (state.ok()) last = *state;
       const MigrateStep step = state.ok()
                                    ? NextMigrateStep(last, options_.to)
                                    : MigrateStep{Kind::kWait, 0, 0, std::string(state.status().message())};
       waited_ = false;
-      if (Exit exit = Do(last, step); !exit.ok()) return Stopped(exit, last);
+      if (Exit exit = DoWithLock(last, step); !exit.ok()) return Stopped(exit, last);
       if (!waited_) waits_since_.reset();
       if (step.kind == Kind::kDone) return Success();
     }
@@ -217,6 +235,22 @@ class Migration {
     for (const std::string& flag : FlagsOfNew(state, old)) out() << "      " << flag << "\n";
     out() << "\n";
     out().flush();
+  }
+
+  // A run that finds nothing to do writes nothing, not even the lock.
+  Exit DoWithLock(const MigrateState& state, const MigrateStep& step) {
+    if (step.kind == Kind::kDone || step.kind == Kind::kStop || step.kind == Kind::kWait)
+      return Do(state, step);
+    MigrateLock::Verdict verdict{};
+    if (const grpc::Status status = lock_.Hold(&verdict); !status.ok()) return Settled(status);
+    if (verdict == MigrateLock::Verdict::kRefused) return Fail(kExitError, lock_.refusal());
+    return verdict == MigrateLock::Verdict::kGoOn ? Do(state, step) : Success();
+  }
+
+  // False also if that is not known.
+  bool HasLock() {
+    MigrateLock::Verdict verdict{};
+    return lock_.Hold(&verdict).ok() && verdict == MigrateLock::Verdict::kGoOn;
   }
 
   Exit Do(const MigrateState& state, const MigrateStep& step) {
@@ -371,7 +405,7 @@ class Migration {
     // While this run waited for the answer, the member may have been stopped, and another run may have gone on.
     const absl::StatusOr<MigrateState> now = observer_.Observe();
     if (now.ok() && now->Find(old.id()) != nullptr && now->replacement &&
-        now->replacement->old.id() == old.id() && observer_.Answers(old.clienturls())) {
+        now->replacement->old.id() == old.id() && observer_.Answers(old.clienturls()) && HasLock()) {
       if (Exit exit = Forget(); !exit.ok()) return exit;
     }
     return Fail(kExitError, "the answer was not \"yes\"");
@@ -504,23 +538,21 @@ class Migration {
 
   // Adds to an error what it means for the cluster, and the ways on and back.
   Exit Stopped(const Exit& exit, const MigrateState& before) {
-    // A step can take hours, in which another run may have removed the member.
-    const auto lists_old = [&before](const MigrateState& in) {
-      return in.Find(before.replacement->old.id()) != nullptr;
-    };
-    const absl::StatusOr<MigrateState> now =
-        before.replacement && lists_old(before) ? observer_.Observe() : before;
-    const MigrateState& state = before.replacement && now.ok() && !lists_old(*now) ? *now : before;
+    std::string other;
+    const grpc::Status asked = lock_.FindOtherRun(&other);
+    // What another run does next is not known, so any advice could be wrong.
+    if (!other.empty()) return Fail(exit.code, exit.message == other ? other : exit.message + "\n" + other);
+    // A step can take hours, and the cluster may have changed since `before`.
+    absl::StatusOr<MigrateState> now =
+        asked.ok() ? observer_.Observe() : absl::UnavailableError(ErrorText(asked));
     std::string text = exit.message;
-    const MigrateMember* successor = state.Successor();
-    if (!state.replacement.has_value() || (successor != nullptr && !successor->listed.islearner())) {
-      base::StrAppend(&text, "\nNo member is missing.");
-    } else if (state.Find(state.replacement->old.id()) != nullptr) {
-      base::StrAppend(&text, "\nNo member has left the cluster. If ", state.replacement->old.name(),
-                      " has stopped, it can be started again with its old data directory.");
+    if (now.ok() && now->refusal.empty()) {
+      if (!now->replacement.has_value()) now->replacement = before.replacement;
+      base::StrAppend(&text, "\n", WhoIsMissing(*now));
     } else {
-      base::StrAppend(&text, "\n", state.replacement->old.name(),
-                      " is being replaced; the cluster runs on the other members.");
+      base::StrAppend(
+          &text,
+          "\nThe state of the cluster is not known. See `kvctl status` before you start or stop a member.");
     }
     base::StrAppend(&text, "\nTo go on, call the same command again.");
     base::StrAppend(
@@ -532,6 +564,7 @@ class Migration {
   Session& session_;
   MigrateObserver& observer_;
   const MigrateOptions options_;
+  MigrateLock lock_;
   std::set<std::string> stopped_, started_;  // names of members that this run has had stopped and started
   bool dropped_ = false;                     // whether a learner of the wrong program was removed
   std::string waits_for_;                    // the last reason that was shown
@@ -544,6 +577,7 @@ class Migration {
 class MigrateCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
     flags.String("to", &to_, "the program that all members run in the end: kvd or etcd");
     flags.Bool("dry-run", &options_.dry_run, "check the cluster and show what would be done");
     flags.Bool("yes", &options_.yes,
@@ -575,7 +609,10 @@ class MigrateCommand final : public Command {
     if (!options_.drop_v2_data && v2_deprecation_ != "write-only") {
       return Fail(kExitBadArgs, "--v2-deprecation must be write-only or write-only-drop-data");
     }
-    if (!settings_.empty()) {
+    if (options_.wait < absl::ZeroDuration()) return Fail(kExitBadArgs, "--wait must not be negative");
+    if (flags_->Changed("settings")) {
+      // An unset variable of the shell must not skip the check.
+      if (settings_.empty()) return Fail(kExitBadArgs, "--settings needs a file");
       if (Exit exit = ShowSettings(session); !exit.ok()) return exit;
     }
     if (Exit exit = session.LogIn(); !exit.ok()) return exit;  // also asks for the password
@@ -598,6 +635,7 @@ class MigrateCommand final : public Command {
     return Fail(kExitError, message);
   }
 
+  const FlagSet* flags_ = nullptr;
   std::string to_ = "kvd", settings_, v2_deprecation_ = "write-only";
   int64_t trusted_revision_ = 0;
   MigrateOptions options_;

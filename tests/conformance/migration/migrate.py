@@ -86,6 +86,12 @@ def short(args, helper):
         with subprocess.Popen([test.kvctl, "--endpoints", cluster.endpoints, "migrate"], stdin=subprocess.PIPE, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=clean_environment()) as asking:
             assert any("data directory aside" in line for line in asking.stdout)
+            second = cluster.kvctl("migrate", "--run=echo the hook is called; false", check=False)
+            assert second.returncode == 1 and "the hook is called" not in second.stdout, second
+            assert f"is running (process {asking.pid} on " in second.stderr and "data directory" not in second.stderr, second
+            testing.step("a second run is refused")
+
+            cluster.etcdctl("del", "/_kvctl/migrate-lock")  # as if the machine of the first run slept
             first = test.migrate()
             first.obey(first.next_request())
             step, name, *_ = first.next_request()
@@ -93,9 +99,10 @@ def short(args, helper):
             first.kill()
             testing.step(f"killed while {name} is missing")
             _, said = asking.communicate("", timeout=120)
-        assert f"{name} is being replaced" in said, said
+        assert "has lost its lock" in said and "data directory" not in said, said
         assert cluster.etcdctl("get", "/_kvctl/migrate").stdout
         testing.step("a run that was left at its question keeps the record of the other one")
+        # The next run meets the lock of the killed one.
         test.there_and_back(load)
 
 

@@ -1,16 +1,19 @@
 """kvctl migrate does not act on a record that a backup has brought from another cluster or history, or that another user may
-have written."""
+have written. It stops without its lock, and gives no advice from a state that it cannot read."""
 import json
 import os
 import re
+import shutil
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.cluster import Cluster, Member
+from lib.stored_keys import Keys
 from recovery.restore_again import lose, restore, run
 
 KEY = "/_kvctl/migrate"
+LOCK = "/_kvctl/migrate-lock"
 ROOT = ["--user", "root:secret"]
 
 
@@ -27,6 +30,40 @@ def restore_all(args, cluster, backup):
     run(cluster.members)
 
 
+def wrong_flags(cluster):
+    for flag in ("--settings=", "--wait=-1s"):
+        done = cluster.kvctl("migrate", "--dry-run", flag, check=False)
+        assert done.returncode == 128 and flag.split("=")[0] in done.stderr, done
+
+
+def lock(cluster, kvctl):
+    """REQUIRES: a record, of a member that runs."""
+    assert not cluster.kvctl("get", LOCK).stdout and "found 0" in cluster.kvctl("lease", "list").stdout
+    error, _ = migrate(cluster, f"--run={kvctl} --endpoints={cluster.endpoints} del {LOCK}", "--wait=20s")
+    assert "has lost its lock" in error and "data directory" not in error, error
+    cluster.kvctl("put", LOCK, "by hand")
+    error, called = migrate(cluster)
+    assert f"kvctl del {LOCK}" in error and not called, (error, called)
+    cluster.kvctl("del", LOCK)
+    testing.step("a run releases its lock, and does nothing without it")
+
+    leader = cluster.leader()
+    Keys(leader).call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID=leader.status()["header"]["member_id"])
+    assert len(migrate(cluster)[1]) == 1
+    cluster.kvctl("alarm", "disarm")
+    testing.step("a replacement goes on in a cluster that has no space for the lock")
+
+
+def lose_during_run(cluster):
+    pids = " ".join(str(member.process.pid) for member in cluster.members)
+    error, _ = migrate(cluster, f"--run=kill -9 {pids}; false", "--command-timeout=2s")
+    assert "is not known" in error and "data directory" not in error, error
+    for member in cluster.members:
+        member.ended()
+        shutil.rmtree(member.data_dir)
+    testing.step("without a cluster to ask, the command gives no advice on data directories")
+
+
 def main():
     args = testing.arguments(__doc__)
     with Cluster(args.implementation, 3, ["--bcrypt-cost=4"]) as cluster:
@@ -34,8 +71,9 @@ def main():
         assert len(begun) == 1 and migrate(cluster)[1] == begun
         backup = os.path.join(cluster.directory, "backup.db")
         cluster.kvctl("snapshot", "save", backup, endpoint=cluster.leader())
-
-        lose(cluster.members)
+        wrong_flags(cluster)
+        lock(cluster, testing.need_helper(args, "kvctl"))
+        lose_during_run(cluster)
         restore_all(args, cluster, backup)
         error, called = migrate(cluster)
         assert "written in the history" in error and not called, (error, called)
