@@ -72,6 +72,7 @@ add_library(kvctl_lib STATIC
   watch_stream.cc)
 # Readable values, `history` and `undo`.
 target_sources(kvctl_lib PRIVATE
+  kubernetes/exact_json.cc
   kubernetes/keys.cc
   kubernetes/object.cc
   tree.cc

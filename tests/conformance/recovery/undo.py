@@ -5,8 +5,10 @@ import glob
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
+import threading
 import time
 from unittest import mock
 
@@ -69,6 +71,8 @@ def wrong_flags(scene):
                          ("choose the state", "--prefix=a"),
                          ("exclude each other", "a", "--before-delete", "--to-revision=2"),
                          ("is no time", "a", "--to-time=yesterday"),
+                         ("--timeline is empty", "a", "--before-delete", f"--from={scene.archive}", "--timeline="),
+                         ("--etcd-prefix is empty", "--namespace=a", "--before-delete", "--etcd-prefix="),
                          ("needs --from", "a", "--before-delete", "--other-cluster")]:
         scene.refuses(says, *words, code=128)
     scene.refuses("--to-time needs --from", "a", "--to-time=2020-01-01T00:00Z")
@@ -95,6 +99,18 @@ def live_history(scene):
     assert scene.json("history", "h/none", says="has no change") == []
     assert scene.json("history", "h/a", "--rev=999", says="from revision 999 on") == []
     testing.step("history lists the changes and their differences")
+
+
+def exact_numbers(scene):
+    numbers = ["12345678901234567890123", "12345678901234567890124", "0.10000000000000000001"]
+    for number in [*numbers, " " + numbers[-1], " " + numbers[-1]]:
+        scene.keys.put("number", f'{{"apiVersion":"v1","kind":"X","metadata":{{"name":"a"}},"n":[{{"m":{number}}},[],1]}}')
+    changes = json.loads(scene.run("history", "number", "-w", "json").stdout, parse_int=str, parse_float=str)
+    assert [change["object"]["n"] for change in changes[:3]] == [[{"m": number}, [], "1"] for number in numbers], changes
+    _, digit, _, blank, same = [change["diff"] for change in scene.json("history", "number", "--diff")]
+    assert any(line.startswith("+") and line.endswith(numbers[1]) for line in digit), digit
+    assert len(blank) == 1 and blank[0].startswith("! the bytes differ") and not same, (blank, same)
+    testing.step("history rounds no number, and hides no difference")
 
 
 def series_of_deletions(scene):
@@ -142,6 +158,26 @@ def changed_keys(scene):
                                  "c/raced": b"later", "c/returned": b"later"}
     assert keys.records("c/")["c/equal"]["mod_revision"] == str(then)
     testing.step("--overwrite resets changed keys, but none that changed after the plan")
+
+
+def kept_keys(scene):
+    keys = scene.keys
+    words = ["--prefix=k/", f"--to-revision={keys.put_all({f'k/{name}': 'then' for name in ('busy', 'gone', 'kept')})}"]
+
+    def undo(meanwhile, *more):
+        keys.put_all({"k/busy": "then", "k/kept": "then"})
+        keys.delete("k/gone")
+        code, text = scene.answer_after(meanwhile, "yes\n", *words, *more)
+        assert "created 1, overwritten 0" in text, text
+        return code, text
+
+    code, text = undo(lambda: keys.put_all({"k/busy": "now", "k/kept": "then"}))
+    assert code == 0 and "stay so: 1, such as k/busy" in text, text
+    code, text = undo(lambda: keys.put_all({"k/busy": "now", "k/kept": "then"}), "--overwrite")
+    assert code == 1 and "was made: 1\n  k/busy\n" in text, text
+    code, text = undo(lambda: keys.delete("k/kept"))
+    assert code == 1 and "was made: 1\n  k/kept\n" in text and "k/kept" not in keys.values("k/"), text
+    testing.step("a key that the plan keeps is reported if it changes before the answer")
 
 
 def leases(scene):
@@ -487,7 +523,10 @@ def archive_with_gap(scene, revision):
     scene.refuses("lacks the revisions", "p/a", "--before-delete", f"--from={copy}")
     scene.refuses("lacks the segment", "p/a", f"--to-revision={revision}", f"--from={copy}")
     scene.run("history", "p/a", f"--from={copy}", code=1, says="not complete")
+    alone = scene.run("history", "p/a", f"--from={copy}", "--other-cluster", code=1, says=f"the revisions {revision} to ")
+    assert '"first"' in alone.stdout, alone
     testing.step("a gap in the archive is an error")
+    return copy
 
 
 def other_cluster(scene, archive, backup):
@@ -500,6 +539,7 @@ def other_cluster(scene, archive, backup):
     os.mkdir(scratch)
     result = scene.json("undo", *words, "--other-cluster", "--yes", f"--scratch-dir={scratch}", code=1)
     assert (result["counts"]["create"], result["counts"]["tooLarge"]) == (100, 1) and not os.listdir(scratch), result
+    assert [key["note"] for key in result["keys"] if "note" in key] == ["fits with --max-request-bytes=101038"], result
     assert scene.keys.values("big/") == {f"big/{i}": b"x" * 200 * i for i in range(100)}
     testing.step("data of another cluster need --other-cluster; transactions fit the members' limits")
 
@@ -553,6 +593,29 @@ def several_bases(args):
             testing.step("the history before a restore is read only on request")
 
 
+def interrupted_download(scene, kvctl, store):
+    hangs, released = threading.Event(), threading.Event()
+
+    def hang(request):
+        if request.method == "GET" and "Credential=kvctl/" in request.headers["Authorization"] and "base-" in request.key:
+            hangs.set()
+            released.wait(120)
+
+    store.intercept = hang
+    with Scratch() as scratch, subprocess.Popen(
+            [kvctl, "--endpoints", scene.cluster.endpoints, "history", "o/a", f"--from={store.url}", f"--scratch-dir={scratch}"],
+            stderr=subprocess.PIPE, text=True, env=clean_environment()) as process:
+        try:
+            assert hangs.wait(60) and os.listdir(scratch)
+            process.send_signal(signal.SIGTERM)  # a test in the background may inherit an ignored SIGINT
+            said = process.communicate(timeout=15)[1]
+        finally:
+            released.set()
+        assert "interrupted" in said and not os.listdir(scratch), said
+    store.intercept = None
+    testing.step("a signal ends a download that hangs")
+
+
 def object_store(args):
     with S3Server() as store, mock.patch.dict(os.environ, store.environment | {"AWS_MAX_ATTEMPTS": "2"}), \
             Cluster(args.implementation, 1, [f"--backup-to={store.url}", "--backup-sync-interval=1s"]) as cluster:
@@ -594,6 +657,7 @@ def object_store(args):
             scene.refuses(says, *words)
             scene.run("history", "o/a", source, code=1, says=says)
         store.amend = None
+        interrupted_download(scene, testing.need_helper(args, "kvctl"), store)
 
         scene.run("undo", *words, "--yes", says="created 2")
         assert keys.values("o/") == {"o/a": b"2", "o/b": b"1"}
@@ -620,7 +684,7 @@ def main():
             keys.delete("p/a")
             keys.put_all({f"big/{i}": "x" * 200 * i for i in range(100)} | {"big/50a": "x" * 100_000})
             keys.delete_prefix("big/")
-            for check in (live_history, series_of_deletions, changed_keys, leases):
+            for check in (live_history, exact_numbers, series_of_deletions, changed_keys, kept_keys, leases):
                 check(scene)
             before_lease_ends = lease_ends(scene)
             backup = backup_file(scene)
@@ -636,9 +700,10 @@ def main():
             replaced_objects(scene)
             users(scene)
             points_in_time(scene, second)
-            archive_with_gap(scene, second)
+            with_gap = archive_with_gap(scene, second)
             with Cluster(args.implementation, 1, ["--max-txn-ops=10", "--max-request-bytes=50000"]) as other:
                 other_cluster(Scene(other), archive, backup)
+                Scene(other).refuses("lacks the segment", "p/a", "--before-delete", f"--from={with_gap}", "--other-cluster")
             sums(scene)
             cluster.members[0].stop()
             offline = cluster.kvctl("history", "h/a", "--from", archive, "--dial-timeout=100ms", endpoint=cluster.members[0])

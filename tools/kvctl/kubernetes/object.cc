@@ -13,6 +13,7 @@
 #include "base/json.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
+#include "kubernetes/exact_json.h"
 
 namespace kvd::ctl::k8s {
 namespace {
@@ -176,7 +177,7 @@ std::optional<Node> DecodeProtobuf(std::string_view envelope, Extent extent) {
 bool CopyJson(const base::Json& json, int depth, Node& into) {
   if (!json.is_structured()) {
     into.type = json.is_string() ? Node::Type::kText : Node::Type::kLiteral;
-    into.text = json.is_string() ? json.get<std::string>() : json.dump();
+    into.text = json.is_string() ? json.get<std::string>() : TextOfLiteral(json);
     return true;
   }
   into.type = json.is_object() ? Node::Type::kMap : Node::Type::kList;
@@ -195,8 +196,8 @@ bool MayBeJsonObject(std::string_view value) {
 
 std::optional<Node> DecodeJson(std::string_view value, Extent extent) {
   if (!MayBeJsonObject(value) || value.find("\"apiVersion\"") == std::string_view::npos) return std::nullopt;
-  absl::StatusOr<base::Json> json = base::ParseJson(value);
-  if (!json.ok()) return std::nullopt;
+  std::optional<base::Json> json = ParseExactJson(value);
+  if (!json) return std::nullopt;
   Node object = Node::Map("object");
   for (const char* name : {"apiVersion", "kind", "metadata"}) {
     const auto found = json->find(name);

@@ -187,15 +187,23 @@ class ArchiveSource final : public Source {
       }
     }
     if (parts.empty()) return absl::NotFoundError(base::StrCat(description(), " has no complete base yet"));
-    if (!follows_cluster_) {
-      const archive::Timeline& last = timelines_.back();
-      if (absl::Status whole = archive::CheckReachesEnd(last, archive::RestorableRanges(last)); !whole.ok())
-        return whole;
-    } else if (End().revision < context_.cluster->revision()) {
+    if (follows_cluster_ && End().revision < context_.cluster->revision()) {
       present_ = OpenLiveSource(context_, End().revision);
       parts.push_back(context_.cluster->revision() + 1);
     }
     return parts;
+  }
+
+  absl::Status CheckEnd() const override {
+    if (follows_cluster_) return absl::OkStatus();
+    const archive::Timeline& last = timelines_.back();
+    absl::Status whole = archive::CheckReachesEnd(last, archive::RestorableRanges(last));
+    int64_t known = last.newest ? last.newest->revision : 0;
+    for (const archive::SegmentName& segment : last.segments) known = std::max(known, segment.revision);
+    const int64_t reached = End().revision;
+    if (whole.ok() || known <= reached) return whole;
+    return {whole.code(), base::StrCat(whole.message(), ", so the revisions ", reached + 1, " to ", known,
+                                       " cannot be read")};
   }
 
   absl::Status ReadPart(size_t part, Journal& journal) override {
@@ -283,6 +291,7 @@ class ArchiveSource final : public Source {
     {
       Scratch scratch;
       if (absl::Status made = scratch.Create(context_.scratch_dir); !made.ok()) return made;
+      scratch.OnSignal([this] { target_->Interrupt(); });
       base::ThreadExecutor apply("apply"), background("background");
       const server::RecoveryOptions options{
           .compare = !context_.skip_hash_check, .make_backup = false, .observer = &filler};
@@ -292,7 +301,8 @@ class ArchiveSource final : public Source {
                     : server::Replay(*planner_, plan, options, files, {apply, background}, Scratch::GoOn))
                    .status();
     }
-    status.Update(Scratch::GoOn());
+    // The error of an interrupted download would hide its cause.
+    if (absl::Status on = Scratch::GoOn(); !on.ok()) return on;
     if (!absl::IsResourceExhausted(status)) return status;
     return absl::ResourceExhaustedError(
         base::StrCat(status.message(), "; --scratch-dir names another directory"));

@@ -324,6 +324,7 @@ absl::Status FindStateBeforeDeletion(const SourceContext& context, Source& sourc
                                      Past& past) {
   const absl::StatusOr<std::vector<int64_t>> parts = source.FindParts();
   if (!parts.ok()) return parts.status();
+  if (absl::Status whole = source.CheckEnd(); !whole.ok()) return whole;
   std::deque<Journal>& journals = past.journals;
   std::string gap;  // the last one
   GoneLeases gone_leases(context);

@@ -54,6 +54,9 @@ class ChangePrinter {
       diff = DiffLines(
           before ? LinesOfValue(k8s::ShownValue(*before, options_.show_secrets)) : std::vector<TextLine>(),
           change.deletes() ? std::vector<TextLine>() : LinesOfValue(shown));
+      if (diff.empty() && before && !change.deletes() && *before != change.value) {
+        diff.emplace_back("! the bytes differ in what is not shown, such as managedFields or the formatting");
+      }
     }
     if (options_.format == "simple") {
       PrintLine(change, time, shown);
@@ -234,9 +237,12 @@ class HistoryCommand final : public Command {
       session.err() << "Warning: " << source.description() << " ends at revision " << journal.last()
                     << "; later changes are not shown\n";
     }
-    if (gaps.empty()) return absl::OkStatus();
-    return absl::DataLossError(
-        base::StrCat("the list is not complete: ", source.description(), " lacks the revisions ", gaps));
+    std::string missing =
+        gaps.empty() ? "" : base::StrCat(source.description(), " lacks the revisions ", gaps);
+    if (const absl::Status end = source.CheckEnd(); !end.ok()) {
+      base::StrAppend(&missing, missing.empty() ? "" : "; ", end.message());
+    }
+    return missing.empty() ? absl::OkStatus() : absl::DataLossError("the list is not complete: " + missing);
   }
 
   SourceFlags source_;

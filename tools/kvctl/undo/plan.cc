@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <string_view>
 #include <utility>
 
 #include "kubernetes/object.h"
@@ -80,6 +81,40 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
   if (absl::Status adapted = AdaptToKubernetes(cluster, selection, options, plan); !adapted.ok())
     return adapted;
   return plan;
+}
+
+absl::Status RecheckKeptKeys(const LiveCluster& cluster, const Selection& selection,
+                             const PlanOptions& options, Plan& plan) {
+  std::map<std::string_view, Item*> unseen;
+  for (Item& item : plan.items) {
+    if (item.action == Action::kEqual || item.action == Action::kDiffers) unseen.emplace(item.key, &item);
+  }
+  if (unseen.empty()) return absl::OkStatus();
+  std::vector<Item*> changed;
+  absl::Status compared;
+  const absl::Status read = cluster.Read(selection, 0, [&](const Change& now) {
+    const auto entry = unseen.extract(now.key);
+    if (!entry || entry.mapped()->action != Action::kEqual || entry.mapped()->revision_now == now.revision)
+      return;
+    Item& item = *entry.mapped();
+    const absl::StatusOr<bool> has_lease = item.put.lease == 0 ? true : cluster.HasLease(item.put.lease);
+    compared.Update(has_lease.ok() ? CompareItem(now, *has_lease, options, item) : has_lease.status());
+    if (item.action != Action::kEqual) changed.push_back(&item);
+  });
+  compared.Update(read);
+  if (!compared.ok()) return compared;
+  for (const auto& [key, item] : unseen) {
+    item->action = Action::kCreate;
+    changed.push_back(item);
+  }
+  for (Item* item : changed) {
+    if (!item->writes()) continue;
+    const bool needs_lease = item->put.lease != 0 && !options.without_lease;
+    const absl::StatusOr<bool> writable = needs_lease ? cluster.HasLease(item->put.lease) : true;
+    if (!writable.ok()) return writable.status();
+    item->action = *writable ? Action::kChangedMeanwhile : Action::kLeaseGone;
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace kvd::ctl::undo

@@ -27,7 +27,7 @@ enum class Action {
   kWasBeingDeleted,
   kOwnerGone,
   kAddressTaken,
-  // Only WritePlan sets these.
+  // MakePlan does not set these.
   kChangedMeanwhile,
   kTooLarge,
 };
@@ -64,5 +64,10 @@ void DropLease(const PlanOptions& options, Item& item);
 // namespace that cannot be brought back in this way.
 absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selection, State state,
                               const PlanOptions& options);
+
+// For a plan that has waited: compares the keys that it keeps with the cluster again. One that a new plan would write
+// becomes kChangedMeanwhile. Errors: those of the cluster and of the journals.
+absl::Status RecheckKeptKeys(const LiveCluster& cluster, const Selection& selection,
+                             const PlanOptions& options, Plan& plan);
 
 }  // namespace kvd::ctl::undo

@@ -28,7 +28,10 @@ constexpr ActionText kActionTexts[] = {
     {Action::kOwnerGone, "ownerGone", "leave out, their owners are left out or have been replaced"},
     {Action::kAddressTaken, "addressTaken", "cannot write, another Service has their address", true},
     {Action::kChangedMeanwhile, "changedMeanwhile", "not written, changed after the plan was made", true},
-    {Action::kTooLarge, "tooLarge", "not written, larger than the members' --max-request-bytes", true},
+    {Action::kTooLarge, "tooLarge",
+     "not written, too large for a transaction, which needs more bytes than a put (raise --max-request-bytes "
+     "of the members)",
+     true},
 };
 
 void PrintGroup(const Plan& plan, const ActionText& text, size_t most, std::ostream& out) {

@@ -23,6 +23,8 @@ using Batch = absl::Span<Item* const>;
 // For the defaults of --max-txn-ops and --max-request-bytes. A nested transaction takes one of the 128 operations.
 constexpr size_t kMostBatchKeys = 127;
 constexpr size_t kMostBatchBytes = 1 << 20;
+// For the framing of a transaction, and the header with the name of the user.
+constexpr size_t kRequestSpareBytes = 1024;
 constexpr absl::Duration kRepeatFor = absl::Seconds(60);
 constexpr absl::Duration kRepeatAfter = absl::Milliseconds(100);
 
@@ -139,7 +141,8 @@ class BatchWriter {
 
  private:
   absl::Status Send(const std::vector<Item*>& items) {
-    // A single key is not nested, so that it fits wherever it did before.
+    // A single key is not nested, so that its request is as small as it can be. The compare still makes it
+    // larger than a plain put.
     const bool nests = items.size() > 1;
     TxnRequest request;
     for (const Item* item : items) {
@@ -229,7 +232,10 @@ absl::Status WritePlan(const LiveCluster& cluster, const PlanOptions& options, P
     if (written.ok()) on_progress(batch.size(), bytes);
     return written;
   };
-  return Batches(plan).SendAll(send, [](Item& item) { item.action = Action::kTooLarge; });
+  return Batches(plan).SendAll(send, [](Item& item) {
+    item.action = Action::kTooLarge;
+    item.note = base::StrCat("fits with --max-request-bytes=", BytesOfItem(item) + kRequestSpareBytes);
+  });
 }
 
 }  // namespace kvd::ctl::undo

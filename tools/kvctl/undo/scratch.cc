@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <cerrno>
+#include <chrono>
 #include <cstdlib>
 #include <cstring>
 #include <string_view>
@@ -18,6 +19,7 @@ constexpr std::string_view kScratchPrefix = "kvctl-replay-";
 constexpr std::string_view kLockName = "lock";
 // The lock file gets its name while it is locked, so an unlocked one shows that its process has exited.
 constexpr std::string_view kNewLockName = "lock.new";
+constexpr std::chrono::milliseconds kLookForSignalEvery(50);
 
 std::atomic<bool> interrupted{false};
 
@@ -61,7 +63,18 @@ absl::Status Scratch::Create(const std::string& parent) {
   return fs.Rename(base::JoinPath(path_, kNewLockName), base::JoinPath(path_, kLockName));
 }
 
+// A signal handler may not take the locks that `interrupt` needs.
+void Scratch::OnSignal(std::function<void()> interrupt) {
+  watcher_ = std::thread([this, interrupt = std::move(interrupt)] {
+    while (!ended_.WaitForNotificationWithTimeout(kLookForSignalEvery)) {
+      if (interrupted) return interrupt();
+    }
+  });
+}
+
 Scratch::~Scratch() {
+  ended_.Notify();
+  if (watcher_.joinable()) watcher_.join();
   if (!path_.empty()) base::PosixFileSystem().RemoveAll(path_).IgnoreError();
   for (const auto& [signal, former] : former_actions_) sigaction(signal, &former, nullptr);
 }

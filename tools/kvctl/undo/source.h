@@ -49,6 +49,8 @@ class Source {
   // present, unless the source is a file or is of another cluster. Returns, in ascending order and for at least
   // one part, a revision from which on the parts before it are not needed.
   virtual absl::StatusOr<std::vector<int64_t>> FindParts() = 0;
+  // Fails if the source is known to go on behind its last part, but cannot be read there. REQUIRES: FindParts
+  virtual absl::Status CheckEnd() const { return absl::OkStatus(); }
   // REQUIRES: FindParts has returned this part.
   virtual absl::Status ReadPart(size_t part, Journal& journal) = 0;
 

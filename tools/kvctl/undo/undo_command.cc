@@ -159,6 +159,24 @@ class UndoCommand final : public Command {
     return Fail(kExitError, "nothing was written: the answer was not \"yes\". Scripts use --yes");
   }
 
+  // The question may have been open for a long time. The keys that are written have their compares.
+  Exit Recheck(Session& session, Plan& plan) const {
+    if (yes_) return Success();
+    const SourceContext& context = source_.context();
+    std::vector<const Item*> equal;
+    for (const Item& item : plan.items) {
+      if (item.action == Action::kEqual) equal.push_back(&item);
+    }
+    const absl::Status read = RecheckKeptKeys(*context.cluster, context.selection, options_, plan);
+    if (!read.ok()) return Fail(kExitError, base::StrCat("nothing was written: ", read.message()));
+    std::erase_if(equal, [](const Item* item) { return item->action != Action::kDiffers; });
+    if (!equal.empty()) {
+      session.err() << "Warning: keys that changed after the plan was made, and stay so: " << equal.size()
+                    << ", such as " << Printable(equal.front()->key) << "\n";
+    }
+    return Success();
+  }
+
   Exit AskAndWrite(Session& session, int64_t revision, Plan& plan) const {
     size_t keys = 0;
     uint64_t bytes = 0;
@@ -170,6 +188,7 @@ class UndoCommand final : public Command {
     const LiveCluster& cluster = *source_.context().cluster;
     if (absl::Status allowed = CheckPermissions(cluster, plan); !allowed.ok()) return ExitOf(allowed);
     if (Exit refused = Ask(session, keys); !refused.ok()) return refused;
+    if (Exit failed = Recheck(session, plan); !failed.ok()) return failed;
     Progress progress(session.terminal(), "writing", bytes);
     size_t done = 0;
     absl::Time shown = absl::Now();
