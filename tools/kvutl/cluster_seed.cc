@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/bootstrap/bootstrap.h"
+#include "server/disk/staged_directory.h"
 
 namespace kvd::utl {
 namespace {
@@ -28,9 +29,12 @@ bool NothingToRestore(std::string_view reason) {
 
 // A member that has left a cluster founds none, so its former data count too.
 absl::StatusOr<bool> HasRunBefore(const server::Config& config) {
-  absl::StatusOr<bool> has_data = base::PosixFileSystem().Exists(config.MemberDir());
-  if (!has_data.ok() || *has_data) return has_data;
-  return base::PosixFileSystem().Exists(base::StrCat(config.MemberDir(), ".removed"));
+  base::FileSystem& fs = base::PosixFileSystem();
+  if (server::StagedDirectory::CheckNotUnfinished(config.data_dir, config.wal_dir, fs).ok()) {
+    absl::StatusOr<bool> has_data = fs.Exists(config.MemberDir());
+    if (!has_data.ok() || *has_data) return has_data;
+  }
+  return fs.Exists(base::StrCat(config.MemberDir(), ".removed"));
 }
 
 struct OtherFounders {

@@ -12,7 +12,7 @@ namespace kvd::utl {
 
 // Whether this member is to be restored now: its name is the first of --initial-cluster in alphabetical order,
 // and no listed member has data. Waits without a limit until that is known, and logs the reason. Uses the name,
-// the data directory, the initial cluster and the peer TLS of `config`.
+// the directories, the initial cluster and the peer TLS of `config`.
 // Errors: those of these settings and of the file system; kCancelled after a signal.
 absl::StatusOr<bool> AwaitSeeding(const server::Config& config);
 

@@ -55,6 +55,7 @@ absl::StatusOr<server::Config> NewMemberFlags::MemberConfig() const {
   server::Config config = server::DefaultConfig();
   config.name = name_;
   config.data_dir = data_dir_;
+  config.wal_dir = wal_dir_;
   config.peer_tls = peer_tls_;
   config.initial_cluster = initial_cluster_;
   config.initial_cluster_token = token_;

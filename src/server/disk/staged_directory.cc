@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "wal/wal.h"
 
 namespace kvd::server {
 namespace {
@@ -20,63 +22,131 @@ std::string WithoutSlash(std::string path) {
   return path;
 }
 
-// Empty if the log has its usual place.
-std::string LogOutside(const std::string& data_dir, std::string wal_dir) {
-  wal_dir = WithoutSlash(std::move(wal_dir));
-  return wal_dir == base::JoinPath(data_dir, "member/wal") ? "" : wal_dir;
-}
-
 std::string ParentOf(const std::string& path) {
   const std::string parent = std::filesystem::path(path).parent_path();
   return parent.empty() ? "." : parent;
+}
+
+// The spelling that all names of a place have in common, whether it exists or not.
+std::string CanonicalIn(const base::FileSystem& fs, const std::string& path) {
+  if (&fs != &base::PosixFileSystem()) return WithoutSlash(path);
+  std::error_code error;
+  const std::filesystem::path whole = std::filesystem::absolute(path, error);
+  const std::filesystem::path found = std::filesystem::weakly_canonical(whole, error);
+  return WithoutSlash(error ? whole.lexically_normal() : found);
+}
+
+bool IsLinkIn(const base::FileSystem& fs, const std::string& path) {
+  std::error_code ignored;
+  return &fs == &base::PosixFileSystem() && std::filesystem::is_symlink(path, ignored);
+}
+
+bool IsAtOrBelow(const std::string& path, const std::string& dir) {
+  return (path + "/").starts_with(dir == "/" ? dir : dir + "/");
+}
+
+absl::Status RemoveAllButLock(base::FileSystem& fs, const std::string& dir) {
+  const absl::StatusOr<std::vector<std::string>> names = fs.List(dir);
+  if (!names.ok()) return names.status();
+  for (const std::string& name : *names) {
+    if (name == kLockFile) continue;
+    if (absl::Status removed = fs.RemoveAll(base::JoinPath(dir, name)); !removed.ok()) return removed;
+  }
+  return absl::OkStatus();
+}
+
+// Once the lock file is gone, the directory may be that of another process. So it goes only if it is empty.
+absl::Status GiveUp(base::FileSystem& fs, const std::string& dir, bool with_content) {
+  absl::Status removed = with_content ? RemoveAllButLock(fs, dir) : absl::OkStatus();
+  if (removed.ok()) removed = fs.Remove(base::JoinPath(dir, kLockFile));
+  if (removed.ok()) fs.Remove(dir).IgnoreError();
+  return removed;
 }
 
 }  // namespace
 
 StagedDirectory::StagedDirectory(std::string data_dir, std::string wal_dir, base::FileSystem& fs)
     : data_dir_(WithoutSlash(std::move(data_dir))),
-      final_wal_(LogOutside(data_dir_, std::move(wal_dir))),
+      given_wal_(WithoutSlash(std::move(wal_dir))),
+      member_(base::JoinPath(data_dir_, "member")),
       building_member_(base::JoinPath(data_dir_, kStagedMember)),
-      building_wal_(final_wal_.empty() ? base::JoinPath(building_member_, "wal")
-                                       : base::StrCat(final_wal_, kUnfinished)),
-      fs_(fs) {}
+      building_wal_(base::JoinPath(building_member_, "wal")),
+      fs_(fs) {
+  if (given_wal_.empty()) return;
+  const std::string log = CanonicalIn(fs_, given_wal_);
+  const std::string member = base::JoinPath(CanonicalIn(fs_, data_dir_), "member");
+  if (IsAtOrBelow(log, member)) {
+    building_wal_ = building_member_ + log.substr(member.size());
+  } else {
+    final_wal_ = log;
+    building_wal_ = base::StrCat(log, kUnfinished);
+  }
+}
 
 StagedDirectory::~StagedDirectory() {
   if (published_) return;
-  if (lock_ != nullptr) {
-    absl::Status removed = fs_.RemoveAll(building_member_);
-    removed.Update(fs_.RemoveAll(building_wal_));
-    if (!removed.ok()) KVD_LOG(kWarn, "an unfinished directory was not removed", {"error", removed});
-  }
+  absl::Status removed;
+  if (log_lock_ != nullptr) removed = GiveUp(fs_, building_wal_, owns_log_);
+  if (lock_ != nullptr) removed.Update(GiveUp(fs_, building_member_, true));
+  if (!removed.ok()) KVD_LOG(kWarn, "an unfinished directory was not removed", {"error", removed});
   for (auto dir = created_.rbegin(); dir != created_.rend(); ++dir) {
     if (!fs_.Remove(*dir).ok()) break;  // it is not empty
   }
 }
 
-absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, base::FileSystem& fs) {
-  const std::string staged = base::JoinPath(data_dir, kStagedMember);
-  if (!fs.Exists(staged).value_or(false) || fs.Exists(base::JoinPath(data_dir, "member")).value_or(false))
+// Whether a process has given its name to the database, and not yet to the log. No member has run on it.
+bool StagedDirectory::AwaitsLog() const {
+  return !final_wal_.empty() && fs_.Exists(base::JoinPath(member_, kLockFile)).value_or(false) &&
+         !fs_.Exists(base::JoinPath(member_, "wal")).value_or(true) &&
+         !fs_.Exists(final_wal_).value_or(true) && wal::Wal::Exists(fs_, building_wal_).value_or(false);
+}
+
+absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, const std::string& wal_dir,
+                                                 base::FileSystem& fs) {
+  const StagedDirectory place(data_dir, wal_dir, fs);
+  const bool has_member = fs.Exists(place.member_).value_or(false);
+  if (has_member ? !place.AwaitsLog() : !fs.Exists(place.building_member_).value_or(false))
     return absl::OkStatus();
-  return absl::FailedPreconditionError(base::StrCat("a restore into ", data_dir,
-                                                    " still runs or was interrupted. Repeat it, or delete ",
-                                                    staged, " to start without its data"));
+  return absl::FailedPreconditionError(
+      base::StrCat("a restore into ", data_dir, " still runs or was interrupted. Repeat it, or delete ",
+                   has_member ? place.member_ : place.building_member_, " to start without its data"));
+}
+
+// `dir` is the data directory, or between that and the log. It may be missing.
+bool StagedDirectory::HoldsOnlyLeftovers(const std::string& dir) const {
+  const absl::StatusOr<std::vector<std::string>> names = fs_.List(dir);
+  if (!names.ok()) return absl::IsNotFound(names.status());
+  const std::string canonical = CanonicalIn(fs_, dir);
+  return std::all_of(names->begin(), names->end(), [&](const std::string& name) {
+    const std::string path = base::JoinPath(dir, name), place = base::JoinPath(canonical, name);
+    if (name == "lost+found" || path == building_member_ || place == building_wal_) return true;
+    if (path == member_) return AwaitsLog();
+    return IsAtOrBelow(building_wal_, place) && HoldsOnlyLeftovers(path);
+  });
 }
 
 absl::Status StagedDirectory::CheckFree() {
-  const absl::StatusOr<std::vector<std::string>> names = fs_.List(data_dir_);
-  const auto is_own = [this](const std::string& name) {
-    return name == kStagedMember || name == "lost+found" || base::JoinPath(data_dir_, name) == building_wal_;
-  };
-  const bool free =
-      names.ok() ? std::all_of(names->begin(), names->end(), is_own) : absl::IsNotFound(names.status());
-  if (!free) {
+  const std::string data = CanonicalIn(fs_, data_dir_);
+  const bool is_in_the_way = final_wal_.empty()
+                                 ? building_wal_ == building_member_ ||
+                                       building_wal_ == base::JoinPath(building_member_, "snap") ||
+                                       IsAtOrBelow(building_wal_, base::JoinPath(building_member_, "rocksdb"))
+                                 : IsAtOrBelow(data, final_wal_) || IsAtOrBelow(data, building_wal_) ||
+                                       IsAtOrBelow(final_wal_, base::JoinPath(data, kStagedMember));
+  if (is_in_the_way) {
+    return absl::InvalidArgumentError(base::StrCat("wal-dir \"", given_wal_, "\" overlaps the data in \"",
+                                                   data_dir_, "\"; the log needs a directory of its own"));
+  }
+  if (!HoldsOnlyLeftovers(data_dir_) || IsLinkIn(fs_, building_member_)) {
     return absl::AlreadyExistsError(
         base::StrCat("data-dir \"", data_dir_, "\" not empty or could not be read"));
   }
   if (final_wal_.empty()) return absl::OkStatus();
-  const absl::StatusOr<bool> exists = fs_.Exists(final_wal_);
-  if (exists.ok() && !*exists) return absl::OkStatus();
-  return absl::AlreadyExistsError(base::StrCat("wal-dir \"", final_wal_, "\" exists"));
+  if (IsLinkIn(fs_, building_wal_))
+    return absl::AlreadyExistsError(
+        base::StrCat(building_wal_, " is a symbolic link; the log is built there"));
+  if (!fs_.Exists(final_wal_).value_or(true) && !IsLinkIn(fs_, final_wal_)) return absl::OkStatus();
+  return absl::AlreadyExistsError(base::StrCat("wal-dir \"", given_wal_, "\" exists"));
 }
 
 absl::Status StagedDirectory::CreateWithParents(const std::string& dir) {
@@ -107,45 +177,71 @@ absl::Status StagedDirectory::GiveToOwner() {
   return given;
 }
 
-absl::Status StagedDirectory::Begin() {
-  FindOwner();
-  if (absl::Status made = CreateWithParents(data_dir_); !made.ok()) return made;
-  if (!final_wal_.empty()) {
-    if (absl::Status made = CreateWithParents(ParentOf(final_wal_)); !made.ok()) return made;
-  }
-  if (absl::Status made = fs_.CreateDirs(building_member_); !made.ok()) return made;
-  absl::StatusOr<std::unique_ptr<base::FileLock>> lock =
-      fs_.Lock(base::JoinPath(building_member_, kLockFile));
-  if (absl::IsUnavailable(lock.status())) {
-    return absl::UnavailableError(base::StrCat("another process makes a data directory in ", data_dir_));
-  }
-  if (!lock.ok()) return lock.status();
-  lock_ = *std::move(lock);
-  // What an earlier process has left.
-  const absl::StatusOr<std::vector<std::string>> names = fs_.List(building_member_);
-  if (!names.ok()) return names.status();
-  for (const std::string& name : *names) {
-    if (name == kLockFile) continue;
-    absl::Status removed = fs_.RemoveAll(base::JoinPath(building_member_, name));
-    if (!removed.ok()) return removed;
-  }
-  if (absl::Status removed = fs_.RemoveAll(building_wal_); !removed.ok()) return removed;
-  return fs_.CreateDirs(base::JoinPath(building_member_, "snap"));
+// `name` is that of the place for the user.
+absl::StatusOr<std::unique_ptr<base::FileLock>> StagedDirectory::Claim(const std::string& dir,
+                                                                       const std::string& name) {
+  if (absl::Status made = CreateWithParents(ParentOf(dir)); !made.ok()) return made;
+  if (absl::Status made = fs_.CreateDirs(dir); !made.ok()) return made;
+  absl::StatusOr<std::unique_ptr<base::FileLock>> lock = fs_.Lock(base::JoinPath(dir, kLockFile));
+  // Not found: the other process has just renamed or removed the directory.
+  if (!absl::IsUnavailable(lock.status()) && !absl::IsNotFound(lock.status())) return lock;
+  return absl::UnavailableError(base::StrCat("another process makes a data directory in ", name));
 }
 
+absl::Status StagedDirectory::RemoveLeftovers() {
+  absl::Status done = RemoveAllButLock(fs_, building_member_);
+  if (!done.ok() || final_wal_.empty()) return done;
+  // Only its log shows that this database is unfinished, so the database goes first, and in one step.
+  if (AwaitsLog()) {
+    done = fs_.Rename(member_, base::JoinPath(building_member_, "earlier"));
+    if (done.ok()) done = fs_.SyncDir(data_dir_);
+    if (done.ok()) done = RemoveAllButLock(fs_, building_member_);
+    if (!done.ok()) return done;
+  }
+  owns_log_ = true;
+  return RemoveAllButLock(fs_, building_wal_);
+}
+
+absl::Status StagedDirectory::Begin() {
+  FindOwner();
+  absl::StatusOr<std::unique_ptr<base::FileLock>> lock = Claim(building_member_, data_dir_);
+  if (!lock.ok()) return lock.status();
+  lock_ = *std::move(lock);
+  if (!final_wal_.empty()) {
+    lock = Claim(building_wal_, given_wal_);
+    if (!lock.ok()) return lock.status();
+    log_lock_ = *std::move(lock);
+  }
+  absl::Status done = CheckFree();
+  if (done.ok()) done = RemoveLeftovers();
+  return done.ok() ? fs_.CreateDirs(base::JoinPath(building_member_, "snap")) : done;
+}
+
+// The lock files stay until both directories have their names: another process would clear one without a lock.
 absl::Status StagedDirectory::Publish() {
-  absl::Status done = fs_.Remove(base::JoinPath(building_member_, kLockFile));
-  if (done.ok()) done = GiveToOwner();
-  if (!done.ok()) return done;
   // With a log in a place of its own, the database comes first: a member refuses a database without a log,
   // but would start empty with a log alone.
-  done = fs_.Rename(building_member_, base::JoinPath(data_dir_, "member"));
-  if (!done.ok()) return done;
+  std::vector<std::pair<std::string, std::string>> moves = {{building_member_, member_}};
+  if (!final_wal_.empty()) moves.emplace_back(building_wal_, final_wal_);
+  absl::Status done = GiveToOwner();
+  size_t moved = 0;
+  for (const auto& [from, to] : moves) {
+    if (done.ok()) done = fs_.Rename(from, to);
+    if (!done.ok()) break;
+    ++moved;
+    done = fs_.SyncDir(ParentOf(to));
+  }
+  if (!done.ok()) {
+    while (moved > 0 && fs_.Rename(moves[moved - 1].second, moves[moved - 1].first).ok()) --moved;
+    published_ = moved > 0;  // what is left is complete, or can be repeated
+    return done;
+  }
   published_ = true;
-  done = fs_.SyncDir(data_dir_);
-  if (!done.ok() || final_wal_.empty()) return done;
-  done = fs_.Rename(building_wal_, final_wal_);
-  return done.ok() ? fs_.SyncDir(ParentOf(final_wal_)) : done;
+  // A lock file that stays does no harm.
+  for (const auto& move : moves) {
+    if (fs_.Remove(base::JoinPath(move.second, kLockFile)).ok()) fs_.SyncDir(move.second).IgnoreError();
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace kvd::server

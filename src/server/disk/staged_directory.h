@@ -3,6 +3,9 @@
 // that directory, which the next attempt removes. In or below a directory of another user, it gets that user as
 // its owner (file_owner.h).
 //
+// A log outside "member" is built as "LOG.unfinished", and gets its name second. A crash in between leaves a
+// "member" that counts as unfinished too.
+//
 // Thread-compatible.
 #pragma once
 
@@ -28,10 +31,11 @@ class StagedDirectory {
   // Removes what was built, unless it was published.
   ~StagedDirectory();
 
-  // Errors: kAlreadyExists, with etcdutl's text, if `data_dir` holds anything but lost+found, or `wal_dir` exists.
+  // Errors: kAlreadyExists, with etcdutl's text, if `data_dir` holds anything but lost+found, or `wal_dir` exists;
+  // kInvalidArgument if the data need the place of `wal_dir`.
   absl::Status CheckFree();
   // Creates the directory to build in, with an empty directory "snap". REQUIRES: CheckFree was OK. Errors:
-  // kUnavailable if another process builds in the same place.
+  // kUnavailable if another process builds in the same place; those of CheckFree if one has done so meanwhile.
   absl::Status Begin();
   // Where to build.
   const std::string& data_dir() const { return data_dir_; }  // the final one, for messages
@@ -41,22 +45,31 @@ class StagedDirectory {
   void SetDefaultOwner(const std::optional<FileOwner>& owner) { owner_ = owner; }
   absl::Status Publish();
 
-  // Errors: kFailedPrecondition if `data_dir` has an unfinished directory, and no member.
-  static absl::Status CheckNotUnfinished(const std::string& data_dir, base::FileSystem& fs);
+  // Errors: kFailedPrecondition if `data_dir` has an unfinished directory, and no complete member.
+  static absl::Status CheckNotUnfinished(const std::string& data_dir, const std::string& wal_dir,
+                                         base::FileSystem& fs);
 
  private:
+  bool AwaitsLog() const;
+  bool HoldsOnlyLeftovers(const std::string& dir) const;
+  absl::StatusOr<std::unique_ptr<base::FileLock>> Claim(const std::string& dir, const std::string& name);
+  absl::Status RemoveLeftovers();
   absl::Status CreateWithParents(const std::string& dir);
   void FindOwner();
   absl::Status GiveToOwner();
 
   const std::string data_dir_;
-  const std::string final_wal_;  // empty: within data_dir_
+  const std::string given_wal_;  // for messages
+  const std::string member_;
   const std::string building_member_;
-  const std::string building_wal_;
+  std::string final_wal_;  // canonical; empty: within member_
+  std::string building_wal_;
   base::FileSystem& fs_;
-  std::unique_ptr<base::FileLock> lock_;  // tells other processes that this one still builds
-  std::vector<std::string> created_;      // parents that did not exist, outermost first
-  std::optional<FileOwner> owner_;        // nothing: the user of this process
+  // They tell other processes that this one still builds.
+  std::unique_ptr<base::FileLock> lock_, log_lock_;
+  std::vector<std::string> created_;  // parents that did not exist, outermost first
+  std::optional<FileOwner> owner_;    // nothing: the user of this process
+  bool owns_log_ = false;             // building_wal_ has nothing that an earlier process has left
   bool published_ = false;
 };
 

@@ -109,7 +109,8 @@ absl::Status MemberStart::WithAdvice(const absl::Status& status) const {
 
 // Whether the member restarts from what its data directory holds. kDataLoss if a part of that is lost.
 absl::StatusOr<bool> MemberStart::HasData() {
-  const absl::Status whole = StagedDirectory::CheckNotUnfinished(config_.data_dir, disk_.file_system());
+  const absl::Status whole =
+      StagedDirectory::CheckNotUnfinished(config_.data_dir, config_.wal_dir, disk_.file_system());
   if (!whole.ok()) return whole;
   absl::StatusOr<bool> has_log = disk_.HasLog();
   if (!has_log.ok() || *has_log) return has_log;

@@ -187,6 +187,18 @@ def wal_dir(args, _):
         assert again.returncode == 1 and "revisions up to" in again.stderr, again
         testing.step("a second restore does not repeat the revisions that only the log has")
 
+        for directory in (member.data_dir, log):
+            shutil.rmtree(directory + ".old")
+        seed = [*command, "--wal-dir", log, "--seed-cluster"]
+        assert restore(args, member, *seed).returncode == 0
+        os.rename(log, log + ".unfinished")
+        open(inside(member, "unfinished-lock"), "x").close()
+        refuses(member, "was interrupted")
+        assert restore(args, member, *seed).returncode == 0
+        run([member])
+        assert keys(cluster, member) == ["saved"]
+        testing.step("a restore that was killed before it named its log is repeated")
+
 
 def empty(args, url):
     with Cluster(args.implementation, 1, ["--backup-to", url, "--backup-sync-interval", "1s"]) as cluster:
