@@ -9,9 +9,10 @@
 
 namespace kvd::utl {
 
-// Writes a copy of the database at `path` without free pages, and replaces the file with it atomically. The copy
-// gets the owner of the file. Errors: kFailedPrecondition while etcd runs; kDataLoss; kCancelled; those of the file
-// system. The database is unchanged after an error.
-absl::Status DefragmentEtcdDatabase(const std::string& path);
+// Writes a copy of the database `name` without free pages, and replaces the file with it atomically, also behind a
+// symbolic link. The copy gets the owner of the file. An etcd that starts meanwhile exits with an error.
+// Errors: kFailedPrecondition while etcd runs; kDataLoss; kCancelled; those of the file system. The data are
+// unchanged after an error.
+absl::Status DefragmentEtcdDatabase(const std::string& name);
 
 }  // namespace kvd::utl

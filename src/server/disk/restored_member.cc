@@ -139,9 +139,11 @@ absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const 
   }
   RestoredRevisions revisions;
   revisions.in_backup = builder.revision();
-  if (raise > INT64_MAX - revisions.in_backup) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the revision ", revisions.in_backup, " cannot be raised by ", raise));
+  constexpr int64_t kRevisionsToSpare = 1'000'000'000'000'000;  // 30 years of a million writes a second
+  if (raise > 0 && raise > INT64_MAX - kRevisionsToSpare - revisions.in_backup) {
+    return absl::InvalidArgumentError(absl::StrCat("the revision ", revisions.in_backup,
+                                                   " cannot be raised by ", raise,
+                                                   ": too few revisions would be left"));
   }
   if (raise > 0) builder.RaiseRevision(raise);
   revisions.restored = builder.revision();

@@ -20,6 +20,7 @@
 #include "server/replica/alarms.h"
 #include "server/replica/apply_level.h"
 #include "server/replica/fence.h"
+#include "storage/image/image_reader.h"
 #include "storage/image/image_writer.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -339,6 +340,12 @@ TEST_F(KvutlTest, Export_KeepsTheLogAndTheIds) {
   EXPECT_THAT(RunKvutl({"export", In("member1")}).err, HasSubstr("required flag(s) \"to-etcd\" not set"));
 }
 
+TEST_F(KvutlTest, Restore_RaiseThatLeavesNoRevisions_IsRefused) {
+  ExpectRefused({"snapshot", "restore", In("backup.db"), "--data-dir", In("new"), "--mark-compacted",
+                 "--bump-revision=" + std::to_string(INT64_MAX - 100)},
+                "cannot be raised");
+}
+
 TEST_F(KvutlTest, DefragAndMigrate) {
   EXPECT_EQ(RunKvutl({"defrag", "--data-dir", In("member1")}).code, 0);
   EXPECT_THAT(RunKvutl({"defrag", "--data-dir", In("none")}).err,
@@ -347,6 +354,29 @@ TEST_F(KvutlTest, DefragAndMigrate) {
             "Error: wrong target version format, expected \"X.Y\", got \"3\"\n");
   EXPECT_EQ(RunKvutl({"migrate", "--data-dir", In("member1"), "--target-version=3.4"}).code, 128);
   ExpectRefused({"migrate", "--data-dir", In("member1"), "--target-version=3.6"}, "kvutl export");
+}
+
+TEST_F(KvutlTest, Defrag_EtcdWaitsForTheOldFile_CannotUseIt) {
+  ASSERT_EQ(RunKvutl({"export", In("member1"), "--to-etcd", In("etcd")}).code, 0);
+  const std::string db = In("etcd/member/snap/db");
+  const auto is_database = [](const base::File& file) {
+    return storage::image::ImageReader::Open(file).ok();
+  };
+  const auto open = [this](const std::string& path) {
+    return *fs_.Open(path, base::FileSystem::Mode::kRead);
+  };
+  std::filesystem::rename(db, In("elsewhere"));
+  std::filesystem::create_symlink(In("elsewhere"), db);
+  const std::unique_ptr<base::File> opened_before = open(db);
+  ASSERT_TRUE(is_database(*opened_before));
+  EXPECT_EQ(RunKvutl({"defrag", "--data-dir", In("etcd")}).code, 0);
+  EXPECT_FALSE(is_database(*opened_before));
+  EXPECT_TRUE(is_database(*open(db)));
+  EXPECT_TRUE(std::filesystem::is_symlink(db));
+
+  std::filesystem::create_hard_link(In("elsewhere"), In("kept"));
+  EXPECT_EQ(RunKvutl({"defrag", "--data-dir", In("etcd")}).code, 0);
+  EXPECT_TRUE(is_database(*open(In("kept"))));
 }
 
 TEST(KvutlCommandLine, VersionAndHelp) {
