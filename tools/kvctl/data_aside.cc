@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -37,6 +38,17 @@ absl::StatusOr<std::string> MoveMemberAside(const std::string& directory) {
   return CannotMoveAside(member);
 }
 
+std::vector<std::string> NamesIn(const std::string& directory) {
+  return base::PosixFileSystem().List(directory).value_or(std::vector<std::string>());
+}
+
+// Also what a restore, a removal or a repair has left counts.
+bool HasMemberFiles(const std::string& directory) {
+  return std::ranges::any_of(NamesIn(directory), [](const std::string& name) {
+    return name == "member" || name.starts_with("member.");
+  });
+}
+
 // RocksDB locks its file with fcntl, and etcd with flock.
 bool IsLocked(const std::string& path) {
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
@@ -53,13 +65,22 @@ bool IsLocked(const std::string& path) {
 
 bool IsInUse(const std::string& data_dir, const std::string& wal_dir) {
   const std::string databases = data_dir + "/member/rocksdb";
-  for (const std::string& name :
-       base::PosixFileSystem().List(databases).value_or(std::vector<std::string>())) {
+  for (const std::string& name : NamesIn(databases)) {
     if (IsLocked(base::StrCat(databases, "/", name, "/LOCK"))) return true;
   }
   // During a self-repair, a member has only its log open.
   return IsLocked(data_dir + "/member/snap/db") ||
          IsLocked((wal_dir.empty() ? data_dir + "/member/wal" : wal_dir) + "/lock");
+}
+
+absl::Status CheckIsNoParentOfMembers(const std::string& data_dir) {
+  if (HasMemberFiles(data_dir)) return absl::OkStatus();
+  for (const std::string& name : NamesIn(data_dir)) {
+    if (const std::string inner = base::JoinPath(data_dir, name); HasMemberFiles(inner))
+      return absl::InvalidArgumentError(
+          base::StrCat(data_dir, " is no data directory, but ", inner, " is one"));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir) {
@@ -92,8 +113,10 @@ absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir) {
     return CannotMoveAside(directory);
   }
   if (S_ISLNK(old.st_mode)) return MoveMemberAside(directory);
-  std::error_code error;
-  if (S_ISDIR(old.st_mode) && std::filesystem::is_empty(directory, error)) return std::string();
+  const absl::StatusOr<std::vector<std::string>> names = base::PosixFileSystem().List(directory);
+  if (!names.ok()) return names.status();
+  if (names->empty()) return std::string();
+  if (!HasMemberFiles(directory)) return base::StrCat(directory, " has no data of a member, and stays");
 
   const std::string aside = FreeNameAside(directory);
   if (std::rename(directory.c_str(), aside.c_str()) != 0) {

@@ -12,9 +12,13 @@ namespace kvd::ctl {
 // Whether a kvd or an etcd has the database or the log open. `wal_dir`: empty if the log is in `data_dir`.
 bool IsInUse(const std::string& data_dir, const std::string& wal_dir);
 
+// Errors: kInvalidArgument if a directory within `data_dir` is a data directory, and `data_dir` is none.
+absl::Status CheckIsNoParentOfMembers(const std::string& data_dir);
+
 // The directory becomes DIR.broken. An empty one with the same owner and mode takes its place, because the
 // member's user may not be allowed to create it. A mount point or a symbolic link stays, and its `member`
-// becomes `member.broken`. Returns a sentence for the user; it is empty if there were no data.
+// becomes `member.broken`. A directory without a member's files stays as it is. Returns a sentence for the user;
+// it is empty if there were no files.
 absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir);
 
 // Moves the files in the directory of --wal-dir to its subdirectory `log.broken`. The directory itself is often a

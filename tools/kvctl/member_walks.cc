@@ -171,6 +171,8 @@ class RecoverCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (args.size() != 1) return Fail(kExitBadArgs, "member recover needs the name or ID of the member");
     if (data_dir_.empty() && !wal_dir_.empty()) return Fail(kExitBadArgs, "--wal-dir needs --data-dir");
+    if (const absl::Status checked = CheckIsNoParentOfMembers(data_dir_); !checked.ok())
+      return Fail(kExitError, std::string(checked.message()));
     Walk walk(session);
     MemberListResponse list;
     if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);

@@ -31,9 +31,19 @@ def stopped_learner(args, kvctl):
         cluster.kvctl("put", "a", "1")
         testing.step("a learner that has stopped is not promoted")
 
+        parent = os.path.dirname(voter.data_dir)
+        refused(cluster, f"{parent} is no data directory", "member", "recover", "m1", "--data-dir", parent)
+        assert cluster.member_ids()["m1"] == old_id
+        other = os.path.join(cluster.directory, "other")
+        os.makedirs(os.path.join(other, "files"))
+        with Walk([kvctl, "--endpoints", voter.endpoint, "member", "recover", "m1", "--data-dir", other]) as walk:
+            walk.settings()
+        assert os.listdir(other) == ["files"]
+        testing.step("recover moves no directory but that of a member")
+
         cluster.members.append(learner)
-        recover(cluster, learner,
-                [kvctl, "--endpoints", voter.endpoint, "member", "recover", "m1", "--data-dir", learner.data_dir])
+        recover(cluster, learner, [kvctl, "--endpoints", voter.endpoint, "member", "recover", "m1",
+                                   "--data-dir", learner.data_dir, "--peer-urls", learner.peer_url])
         assert cluster.member_ids()["m1"] != old_id
         cluster.wait_equal()
         testing.step("it is recovered under a new ID")
