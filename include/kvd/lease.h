@@ -50,7 +50,7 @@ class KVD_API Session : public Lease {
   // which the next renewal finds out; kDeadlineExceeded if it could not be renewed in time; kCancelled if
   // this program has ended the session; kAborted if the client has stopped.
   virtual Future<Status> Ended() = 0;
-  // Ends the lease now. The destructor has nothing to wait for then.
+  // Ends the lease now. The destructor has nothing to wait for then; after an error it begins another try.
   Status Revoke(const CallOptions& options = {}) { return RevokeAsync(options).Get(); }
   virtual Future<Status> RevokeAsync(const CallOptions& options = {}) = 0;
   // Stops the renewals, and leaves the lease to its TTL. Client::ResumeSession takes it up, also in another
@@ -80,7 +80,7 @@ class KVD_API Claim : public Ownership {
     return ProclaimAsync(value, options).Get();
   }
   virtual Future<Status> ProclaimAsync(std::string_view value, const CallOptions& options = {}) = 0;
-  // Unlocks, or resigns. The destructor has nothing to wait for then.
+  // Unlocks, or resigns. The destructor has nothing to wait for then; after an error it begins another try.
   Status Release(const CallOptions& options = {}) { return ReleaseAsync(options).Get(); }
   virtual Future<Status> ReleaseAsync(const CallOptions& options = {}) = 0;
 };

@@ -38,6 +38,8 @@ struct TlsFiles {
 struct RestoreOptions {
   // Raises the revision by this number and compacts all before, so that no client goes on from what it has
   // cached. Nothing: by 1,000,000,000. 0: not at all. It must be the same for all members.
+  // If the cluster was restored since the backup was made, the default repeats the revisions and fencing tokens of
+  // that restore: add 1,000,000,000 to its number.
   std::optional<int64_t> bump_revision = {};
   bool skip_hash_check = false;  // for a copy of etcd's database file, which has no hash
 };

@@ -26,6 +26,10 @@
 #include "kvd/future.h"
 #include "kvd/status.h"
 
+namespace google::protobuf {
+class MessageLite;
+}
+
 namespace kvd::embed {
 
 // Between two attempts of what goes on until it succeeds.
@@ -101,9 +105,10 @@ class Connection {
   static Result<Response> Parse(Method method, Status status, const std::string& bytes) {
     if (!status.ok()) return status;
     Response response;
-    if (response.ParseFromString(bytes)) return response;
+    if (response.ParseFromString(bytes) || ParseDeep(bytes, &response)) return response;
     return AfterSending(method, {Code::kInternal, "the response cannot be read"});
   }
+  static bool ParseDeep(const std::string& bytes, google::protobuf::MessageLite* response);
   void Send(Request request, int repeats, Reply reply);
   void SendWithToken(Request request, int repeats, Reply reply);
 

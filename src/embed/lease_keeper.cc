@@ -175,6 +175,7 @@ void LeaseKeeper::Detach() {
     const std::lock_guard lock(mutex_);
     is_given_up_ = true;
   }
+  *owes_revocation_ = false;
   Lose({Code::kCancelled, "this program has given the lease up"});
 }
 
@@ -186,11 +187,16 @@ Future<Status> LeaseKeeper::Revoke(const CallOptions& options) {
     return promise.future();
   }
   embed::Revoke(*connection_, id_, Limit::Of(options),
-                [promise](const Status& status) { promise.Set(status); });
+                [promise, owes = owes_revocation_](const Status& status) {
+                  *owes = !status.ok();
+                  promise.Set(status);
+                });
   return promise.future();
 }
 
 void LeaseKeeper::RevokeAndWait() {
+  // Without a wait: after Revoke a program may destroy the owner where it must not block.
+  if (*owes_revocation_) (void)Revoke({.timeout = kRevokeTimeout});
   if (const std::lock_guard lock(mutex_); is_given_up_) return;
   Future<Status> revoked = Revoke({.timeout = kRevokeTimeout});
   // The loop gets here if the program has dropped the future of the lease.

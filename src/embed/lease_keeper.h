@@ -79,7 +79,7 @@ class LeaseKeeper final : public Activity {
   // The same, and the destructor of its owner has nothing to do.
   void Detach();
   Future<Status> Revoke(const CallOptions& options);
-  // For the destructor of its owner.
+  // For the destructor of its owner. Repeats a Revoke that has failed.
   void RevokeAndWait();
 
  private:
@@ -94,6 +94,8 @@ class LeaseKeeper final : public Activity {
   const std::chrono::seconds ttl_;
   const Time granted_;
   std::atomic<bool> is_gone_{false};  // a member has said so; the ID may belong to a new lease now
+  // Shared with the response, which must not keep the connection alive.
+  const std::shared_ptr<std::atomic<bool>> owes_revocation_ = std::make_shared<std::atomic<bool>>(false);
 
   mutable std::mutex mutex_;
   Time alive_until_;

@@ -13,6 +13,7 @@
 #include "base/strings.h"
 #include "embed/connection.h"
 #include "embed/log.h"
+#include "server/config/url.h"
 #include "server/disk/repair_record.h"
 #include "server/restore/former_directories.h"
 
@@ -262,6 +263,16 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
   return ClosePorts(ports, parsed, member);
 }
 
+// A store in memory begins at revision 1 with each start. Only a new cluster ID tells the watches and mirrors of
+// its clients that their revisions belong to other data. Several members need a token in common.
+void MakeClusterUnique(const server::ParseResult& parsed, MemberConfig* member) {
+  server::Config& config = member->config;
+  if (member->memory == nullptr || parsed.Given("initial-cluster-token")) return;
+  const auto founders = server::ParseInitialCluster(config.initial_cluster);
+  if (founders.ok() && founders->size() == 1 && !config.ShouldDiscover() && config.discovery_srv.empty())
+    config.initial_cluster_token = member->memory->path();
+}
+
 }  // namespace
 
 Result<MemberConfig> ConfigOf(const Member::Options& options) {
@@ -272,6 +283,7 @@ Result<MemberConfig> ConfigOf(const Member::Options& options) {
   if (Status chosen = ChooseDirectory(options.data_dir, *parsed, &member); !chosen.ok()) return chosen;
   if (Status made = MakePathsAbsolute(&member.config); !made.ok()) return made;
   if (Status chosen = ChoosePorts(options, *parsed, &member); !chosen.ok()) return chosen;
+  MakeClusterUnique(*parsed, &member);
   if (const absl::Status valid = server::Validate(member.config); !valid.ok()) return FromAbsl(valid);
   return member;
 }

@@ -240,6 +240,16 @@ TEST_P(EmbedTest, Execute_ComparesAndNests) {
   EXPECT_EQ(Text(done.results[2].page()->kvs), "k=m n=1");
 }
 
+TEST_P(EmbedTest, Execute_NestedAsDeepAsAMemberAllows_HasItsResult) {
+  kvd::Txn txn{.then = {Op::Write("k", "v")}};
+  constexpr int kLevels = 120;  // each level counts as one of the 128 operations
+  for (int level = 1; level < kLevels; ++level) txn = {.then = {Op::Nested(txn)}};
+  const kvd::TxnResult done = Must(client().Execute(txn));
+  const kvd::TxnResult* inner = &done;
+  for (int level = 1; level < kLevels; ++level) inner = inner->results.at(0).nested();
+  EXPECT_NE(inner->results.at(0).written(), nullptr);
+}
+
 TEST_P(EmbedTest, Transact_WithCompetitors_LosesNoUpdate) {
   const auto increment = [](kvd::Attempt& attempt) -> kvd::Status {
     const auto now = attempt.Get("n");
@@ -422,6 +432,16 @@ TEST_P(EmbedTest, DroppedFutureOfALock_ReleasesIt) {
   auto held = Must(client().Acquire("door"));
   (void)client().async().Acquire("door", {.ttl = seconds(600)});
   ASSERT_TRUE(Eventually([&] { return Must(client().List("door/")).size() == 2; }));
+  held.reset();
+  EXPECT_TRUE(Eventually([&] { return Must(client().List("door/")).empty(); }));
+}
+
+TEST_P(EmbedTest, Release_ThatFails_IsRepeatedByTheDestructor) {
+  std::stop_source stop;
+  stop.request_stop();
+  auto held = Must(client().Acquire("door", {.ttl = seconds(600)}));
+  EXPECT_EQ(held->Release({.stop = stop.get_token()}).code(), Code::kCancelled);
+  EXPECT_EQ(Must(client().List("door/")).size(), 1);
   held.reset();
   EXPECT_TRUE(Eventually([&] { return Must(client().List("door/")).empty(); }));
 }

@@ -419,6 +419,23 @@ TEST(Mirror, AfterMissedChangesAreCompactedOrUndone_CatchesUp) {
   EXPECT_EQ(watch->Next(kPatient).status().code(), Code::kOutOfRange) << "it would skip the next changes";
 }
 
+TEST(Mirror, OfAStoreInMemoryThatStartsAgain_IsReadAgain) {
+  const Member::Options options{.client_url = FreeAddress()};
+  auto member = Must(Member::Start(options));
+  Must(member->client().Put("old", "1"));
+  const auto client = Must(kvd::Client::Connect({.endpoints = {options.client_url}}));
+  const auto mirror = Must(client->OpenMirror(KeyRange::All(), {}, kPatient));
+  const auto watch = Must(client->WatchRange(KeyRange::All(), {}, kPatient));
+  const uint64_t cluster = Must(member->client().admin().GetStatus()).cluster_id;
+
+  member.reset();
+  member = Must(Member::Start(options));
+  EXPECT_NE(Must(member->client().admin().GetStatus()).cluster_id, cluster);
+  for (const char* key : {"a", "b"}) Must(member->client().Put(key, "2"));
+  EXPECT_TRUE(Eventually([&] { return Text(mirror->List().kvs) == "a=2 b=2"; })) << Text(mirror->List().kvs);
+  EXPECT_EQ(watch->Next(kPatient).status().code(), Code::kOutOfRange);
+}
+
 TEST(Claim, BehindAnOwnerThatARestoreBringsBack_Ends) {
   const Directory directory;
   Member::Options options{.data_dir = directory / "data", .client_url = FreeAddress()};
