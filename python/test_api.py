@@ -109,7 +109,8 @@ class KeysTest(OneStore):
 
     def test_empty_key_is_missing(self):
         store = self.store
-        self.assertEqual((store.get(""), store.get("", 5), store.pop("", 5), ("", b"") in store.items()), (None, 5, 5, False))
+        self.assertEqual((store.get("", 5), store.pop("", 5), ("", b"") in store.items()), (5, 5, False))
+        self.assertRaises(kvd.InvalidArgumentError, store.get, "")
         for method in (store.__getitem__, store.__delitem__, store.pop):
             self.assertRaises(KeyError, method, "")
         self.assertEqual(store.transact(lambda attempt: ("" in attempt, attempt.get("", 5))), (False, 5))
@@ -118,11 +119,6 @@ class KeysTest(OneStore):
     def test_negative_settings_are_refused(self):
         for option in ({"election_timeout": -1}, {"history_seconds": -0.5}, {"history_revisions": -1}, {"quota_bytes": -1}):
             self.assertRaises(kvd.InvalidArgumentError, kvd.Store, **option)
-        self.assertRaises(ValueError, kvd.Store, timeout=-1)
-        self.assertRaises(ValueError, kvd.connect, free_url(), timeout=-1)
-        self.assertRaises(ValueError, self.store.grant_lease, -5)
-        self.assertRaises(ValueError, self.store.lease, -0.5)
-        self.assertRaises(ValueError, self.store.scan, page_size=-1)
 
     def test_wrong_arguments_change_nothing(self):
         store = self.store

@@ -83,12 +83,6 @@ def duration(seconds: float, what: str = "timeout") -> float:
     return seconds
 
 
-def not_negative(number: float, what: str) -> float:
-    if number < 0:
-        raise ValueError(f"{what} must not be negative")
-    return number
-
-
 def whole_seconds(seconds: float, what: str) -> int:
     return integer(math.ceil(duration(seconds, what)), what)
 

@@ -80,8 +80,8 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
     def get(self, key: Data, default: Any = NO_DEFAULT, *, revision: int = 0, serializable: bool = False,
             timeout: float | None = None) -> Any:
         """An Item, or None. With a default it returns the value or the default, as a dict does."""
-        if _operations.is_empty_key(self, key):
-            return item_or_value(None, default)
+        if default is not NO_DEFAULT and _operations.is_empty_key(self, key):
+            return default
         return item_or_value(_operations.get_item(self, key, revision, serializable, timeout).result(), default)
 
     def transact(self, body: Callable[[Attempt], T], *, timeout: float | None = None) -> T:
@@ -117,13 +117,13 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
             yield claim
 
     def __getitem__(self, key: Data) -> bytes:
-        found = self.get(key)
+        found: bytes | None = self.get(key, None)
         if found is None:
             raise KeyError(key)
-        return found.value
+        return found
 
     def __contains__(self, key: Data) -> bool:  # type: ignore[override]
-        return self.get(key) is not None
+        return self.get(key, None) is not None
 
     def __setitem__(self, key: Data, value: Data) -> None:
         self.put(key, value)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from . import _library as c
 from . import _process, _responses
-from ._arguments import Path, c_path, c_text, c_texts, check_callable, duration, integer, milliseconds, not_negative
+from ._arguments import Path, c_path, c_text, c_texts, check_callable, duration, integer, milliseconds
 from ._call import Call
 from ._errors import ClosedError, Error, error_of
 from ._library import lib
@@ -164,7 +164,7 @@ def start(directory: Path | None, flags: Iterable[str], relay: Relay, *, timeout
           **options: Unpack[MemberOptions]) -> Call[Connection]:
     settings = member_options(directory, flags, **options)
     start_ms = milliseconds(start_timeout)
-    not_negative(duration(timeout), "timeout")
+    duration(timeout)
     number = 0
     if on_end is not None:
         check_callable(on_end, "on_end")
@@ -191,8 +191,8 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
     If the cluster has been restored since the backup was made, the default repeats the revisions and fencing tokens of that
     restore.
     """
-    if bump_revision is not None:
-        not_negative(integer(bump_revision, "bump_revision"), "bump_revision")
+    if bump_revision is not None and integer(bump_revision, "bump_revision") < 0:
+        raise ValueError("bump_revision must not be negative")
     arguments = (c_path(snapshot, "snapshot"), member_options(directory, flags, **options),
                  -1 if bump_revision is None else bump_revision, bool(skip_hash_check), milliseconds(timeout))
     _process.before_open()
@@ -209,7 +209,7 @@ def connect(*endpoints: str, user: str | None = None, password: str | None = Non
     options = c.ClientOptions(*c_texts(endpoints, "the endpoints"), c_text(user, "user"), c_text(password, "password"),
                               c_tls(tls, "tls"), c_text(ca_pem, "ca_pem"), c_text(certificate_pem, "certificate_pem"),
                               c_text(key_pem, "key_pem"))
-    not_negative(duration(timeout), "timeout")
+    duration(timeout)
     _process.before_open()
     client = c_void_p()
     if code := lib.kvd_open_client(options, byref(client)):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from . import _library as c
 from . import _mirror, _responses
-from ._arguments import Data, c_bytes, check_callable, duration, integer, not_negative, to_bytes, whole_seconds
+from ._arguments import Data, c_bytes, check_callable, duration, integer, to_bytes, whole_seconds
 from ._call import Call
 from ._connection import Base, Made
 from ._errors import Error, error_of
@@ -75,7 +75,6 @@ def scan(self: Base, prefix: Keys = "", page_size: int = 1000, *, timeout: float
     """Iterates over the Items with the prefix or in the Range. It reads pages, all at one revision. `timeout` is for each."""
     connection = self._connection
     timeout_ms = connection.milliseconds(timeout)
-    not_negative(integer(page_size, "page_size"), "page_size")
     cursor = lib.kvd_scan(connection.handle(), c_prefix(prefix), read_options(page_size, **options))
     return Made(connection, Handle(cursor, lib.kvd_cursor_free), timeout_ms)
 
@@ -129,13 +128,9 @@ def mirror(self: Base, prefix: Keys = "", *, on_change: Callable[[Changes], obje
                                  listener.number)
 
 
-def _lease_ttl(ttl: float) -> int:
-    return whole_seconds(not_negative(duration(ttl, "ttl"), "ttl"), "ttl")
-
-
 def grant_lease(self: Base, ttl: float, id: int = 0, *, timeout: float | None = None) -> Call[LeaseInfo]:
     """A lease that nothing renews. It ends after `ttl` seconds. `id` 0: the member chooses one."""
-    return self._connection.call(lib.kvd_grant_lease, _responses.lease, timeout, _lease_ttl(ttl), integer(id, "id"))
+    return self._connection.call(lib.kvd_grant_lease, _responses.lease, timeout, whole_seconds(ttl, "ttl"), integer(id, "id"))
 
 
 def renew_lease(self: Base, lease: LeaseLike, *, timeout: float | None = None) -> Call[LeaseInfo]:
@@ -168,7 +163,7 @@ def _on_lost(self: Base, callback: Callable[[Error], object] | None) -> Callable
 def lease(self: Base, ttl: float, *, on_lost: Callable[[Error], object] | None = None,
           timeout: float | None = None) -> Call[Made]:
     """A new lease that is renewed until it or the client is closed. `on_lost` gets the reason if it ends before."""
-    return self._connection.make("session", _on_lost(self, on_lost), lib.kvd_open_session, timeout, _lease_ttl(ttl))
+    return self._connection.make("session", _on_lost(self, on_lost), lib.kvd_open_session, timeout, whole_seconds(ttl, "ttl"))
 
 
 def resume_lease(self: Base, lease: LeaseLike, *, on_lost: Callable[[Error], object] | None = None,

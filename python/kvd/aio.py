@@ -84,8 +84,8 @@ class Client(Base):
     async def get(self, key: Data, default: Any = NO_DEFAULT, *, revision: int = 0, serializable: bool = False,
                   timeout: float | None = None) -> Any:
         """An Item, or None. With a default it returns the value or the default, as a dict does."""
-        if _operations.is_empty_key(self, key):
-            return item_or_value(None, default)
+        if default is not NO_DEFAULT and _operations.is_empty_key(self, key):
+            return default
         return item_or_value(await _loop.result(_operations.get_item(self, key, revision, serializable, timeout)), default)
 
     async def transact(self, body: Callable[[Attempt], Awaitable[T]], *, timeout: float | None = None) -> T:
