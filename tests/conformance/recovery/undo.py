@@ -71,8 +71,6 @@ def wrong_flags(scene):
                          ("choose the state", "--prefix=a"),
                          ("exclude each other", "a", "--before-delete", "--to-revision=2"),
                          ("is no time", "a", "--to-time=yesterday"),
-                         ("--timeline is empty", "a", "--before-delete", f"--from={scene.archive}", "--timeline="),
-                         ("--etcd-prefix is empty", "--namespace=a", "--before-delete", "--etcd-prefix="),
                          ("needs --from", "a", "--before-delete", "--other-cluster")]:
         scene.refuses(says, *words, code=128)
     scene.refuses("--to-time needs --from", "a", "--to-time=2020-01-01T00:00Z")

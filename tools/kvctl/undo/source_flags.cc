@@ -37,10 +37,6 @@ Exit SourceFlags::Check() const {
   }
   if (flags_->Changed("etcd-prefix") && !has_namespace())
     return Fail(kExitBadArgs, "--etcd-prefix needs --namespace");
-  // An unset variable of the shell must not choose other data.
-  if (flags_->Changed("etcd-prefix") && etcd_prefix_.empty())
-    return Fail(kExitBadArgs, "--etcd-prefix is empty");
-  if (flags_->Changed("timeline") && timeline_.empty()) return Fail(kExitBadArgs, "--timeline is empty");
   if (has_from() && archive_.url().empty())
     return Fail(kExitBadArgs, "--from needs an archive or a backup file");
   for (const char* flag : {"timeline", "other-cluster", "skip-hash-check", "backup-encryption-key-file"}) {
