@@ -1,13 +1,7 @@
 #include "embed/connection.h"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-#include <google/protobuf/message_lite.h>
-
 #include <future>
 #include <optional>
-
-#include "server/requests/txn_codec.h"
 
 namespace kvd::embed {
 namespace {
@@ -42,14 +36,6 @@ void Connection::Call(Method method, std::string message, Limit limit, Reply rep
   if (Status why = closed(); !why.ok()) return reply(std::move(why), "");
   Send({method, std::make_shared<const std::string>(std::move(message)), std::move(limit)}, 0,
        std::move(reply));
-}
-
-// By default protobuf stops at 100 levels of messages, and each level of a transaction has two.
-bool Connection::ParseDeep(const std::string& bytes, google::protobuf::MessageLite* response) {
-  google::protobuf::io::ArrayInputStream array(bytes.data(), static_cast<int>(bytes.size()));
-  google::protobuf::io::CodedInputStream input(&array);
-  input.SetRecursionLimit(2 * server::kMaxTxnDepth + 2);
-  return response->ParseFromCodedStream(&input) && input.ConsumedEntireMessage();
 }
 
 void Connection::Send(Request request, int repeats, Reply reply) {

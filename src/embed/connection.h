@@ -25,10 +25,8 @@
 #include "embed/worker.h"
 #include "kvd/future.h"
 #include "kvd/status.h"
-
-namespace google::protobuf {
-class MessageLite;
-}
+#include "server/requests/parse_request.h"
+#include "server/requests/txn_codec.h"
 
 namespace kvd::embed {
 
@@ -105,10 +103,11 @@ class Connection {
   static Result<Response> Parse(Method method, Status status, const std::string& bytes) {
     if (!status.ok()) return status;
     Response response;
-    if (response.ParseFromString(bytes) || ParseDeep(bytes, &response)) return response;
+    // By default protobuf stops at 100 levels of messages, and each level of a transaction has two.
+    constexpr int kLevels = 2 * server::kMaxTxnDepth + 2;
+    if (response.ParseFromString(bytes) || server::ParseRequest(bytes, &response, kLevels)) return response;
     return AfterSending(method, {Code::kInternal, "the response cannot be read"});
   }
-  static bool ParseDeep(const std::string& bytes, google::protobuf::MessageLite* response);
   void Send(Request request, int repeats, Reply reply);
   void SendWithToken(Request request, int repeats, Reply reply);
 
