@@ -125,15 +125,18 @@ bool StagedDirectory::HoldsOnlyLeftovers(const std::string& dir) const {
   });
 }
 
-absl::Status StagedDirectory::CheckFree() {
+bool StagedDirectory::LogOverlapsData() const {
+  if (final_wal_.empty()) {
+    return building_wal_ == building_member_ || building_wal_ == base::JoinPath(building_member_, "snap") ||
+           IsAtOrBelow(building_wal_, base::JoinPath(building_member_, "rocksdb"));
+  }
   const std::string data = CanonicalIn(fs_, data_dir_);
-  const bool is_in_the_way = final_wal_.empty()
-                                 ? building_wal_ == building_member_ ||
-                                       building_wal_ == base::JoinPath(building_member_, "snap") ||
-                                       IsAtOrBelow(building_wal_, base::JoinPath(building_member_, "rocksdb"))
-                                 : IsAtOrBelow(data, final_wal_) || IsAtOrBelow(data, building_wal_) ||
-                                       IsAtOrBelow(final_wal_, base::JoinPath(data, kStagedMember));
-  if (is_in_the_way) {
+  return IsAtOrBelow(data, final_wal_) || IsAtOrBelow(data, building_wal_) ||
+         IsAtOrBelow(final_wal_, base::JoinPath(data, kStagedMember));
+}
+
+absl::Status StagedDirectory::CheckFree() {
+  if (LogOverlapsData()) {
     return absl::InvalidArgumentError(base::StrCat("wal-dir \"", given_wal_, "\" overlaps the data in \"",
                                                    data_dir_, "\"; the log needs a directory of its own"));
   }
@@ -144,7 +147,7 @@ absl::Status StagedDirectory::CheckFree() {
   if (final_wal_.empty()) return absl::OkStatus();
   if (IsLinkIn(fs_, building_wal_))
     return absl::AlreadyExistsError(
-        base::StrCat(building_wal_, " is a symbolic link; the log is built there"));
+        base::StrCat(building_wal_, " is a symbolic link; remove it, because the log is built there"));
   if (!fs_.Exists(final_wal_).value_or(true) && !IsLinkIn(fs_, final_wal_)) return absl::OkStatus();
   return absl::AlreadyExistsError(base::StrCat("wal-dir \"", given_wal_, "\" exists"));
 }

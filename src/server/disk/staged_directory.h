@@ -36,7 +36,8 @@ class StagedDirectory {
   // kInvalidArgument if the data need the place of `wal_dir`.
   absl::Status CheckFree();
   // Creates the directory to build in, with an empty directory "snap". REQUIRES: CheckFree was OK. Errors:
-  // kUnavailable if another process builds in the same place; those of CheckFree if one has done so meanwhile.
+  // kUnavailable if another process builds in the same place; kAlreadyExists if another process has published
+  // there since CheckFree.
   absl::Status Begin();
   // Where to build.
   const std::string& data_dir() const { return data_dir_; }  // the final one, for messages
@@ -52,6 +53,7 @@ class StagedDirectory {
 
  private:
   bool AwaitsLog() const;
+  bool LogOverlapsData() const;
   bool HoldsOnlyLeftovers(const std::string& dir) const;
   absl::StatusOr<std::unique_ptr<base::FileLock>> Claim(const std::string& dir, const std::string& name);
   absl::Status RemoveLeftovers();
