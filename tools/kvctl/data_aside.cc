@@ -77,8 +77,8 @@ absl::Status CheckIsNoParentOfMembers(const std::string& data_dir) {
   if (HasMemberFiles(data_dir)) return absl::OkStatus();
   for (const std::string& name : NamesIn(data_dir)) {
     if (const std::string inner = base::JoinPath(data_dir, name); HasMemberFiles(inner))
-      return absl::InvalidArgumentError(
-          base::StrCat(data_dir, " is no data directory, but ", inner, " is one"));
+      return absl::InvalidArgumentError(base::StrCat(data_dir, " is no data directory, but ", inner,
+                                                     " is one. Pass the member's own --data-dir"));
   }
   return absl::OkStatus();
 }

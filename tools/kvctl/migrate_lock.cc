@@ -123,7 +123,7 @@ grpc::Status MigrateLock::Hold(Verdict* verdict) {
   return status;
 }
 
-// The next Hold finds out who has the lock, also if a response is lost.
+// The response may be lost, so it is ignored. The next Hold reads which run has the lock.
 grpc::Status MigrateLock::Take() {
   Client& client = observer_.client();
   if (lease_ == 0) {

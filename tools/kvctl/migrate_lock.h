@@ -35,9 +35,9 @@ class MigrateLock {
     kLookAgain,  // another run may have acted since the last look at the cluster
     kRefused,    // another run has the lock, or this one has lost it
   };
-  // Takes the lock, or confirms that this run still has it. Waits for the lease of a run that has ended. A cluster
-  // without space takes no lock, so the verdict then is kGoOn unless another run has one. Errors: those of the call
-  // that failed; Hold can be repeated.
+  // Takes the lock, or confirms that this run still has it. Waits for the lease of a run that has ended. The alarm
+  // NOSPACE prevents a new lock. The verdict then is kGoOn, unless another run has the lock. Returns the status of
+  // an RPC that fails. Hold can be repeated after an error.
   grpc::Status Hold(Verdict* verdict);
   // For the operator; empty before the verdict kRefused.
   const std::string& refusal() const { return refusal_; }

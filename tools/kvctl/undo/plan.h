@@ -66,7 +66,7 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
                               const PlanOptions& options);
 
 // For a plan that has waited: compares the keys that it keeps with the cluster again. One that a new plan would write
-// becomes kChangedMeanwhile. Errors: those of the cluster and of the journals.
+// becomes kChangedMeanwhile. Fails if the cluster or a journal cannot be read.
 absl::Status RecheckKeptKeys(const LiveCluster& cluster, const Selection& selection,
                              const PlanOptions& options, Plan& plan);
 
