@@ -8,6 +8,7 @@ A setup that states another outcome for etcd has a row in docs/api-differences.m
 SETUPS=a,b in the environment selects setups by name.
 """
 import multiprocessing
+import multiprocessing.connection
 import os
 import re
 import socket
@@ -27,6 +28,7 @@ SETUPS = {}
 BY_ADDRESS, BY_NAME = "http://192.0.2.{n}:2380", "http://m{n}.kv.test:2380"
 BOTH = "IPv4 IPv6"
 DEAD_SERVER = "127.0.0.54"
+AT_A_TIME = 6
 
 
 def setup(expected, etcd=None, short=False):
@@ -513,9 +515,8 @@ def catching_up_over_a_slow_link(net):
     return catch_up_slowly(net, "8mbit", 30)
 
 
-def run_setup(job):
-    """In a new process. Returns what is wrong, if anything."""
-    name, which, binary = job
+def run_setup(name, which, binary):
+    """In a new process, which exits with 1 after an unexpected outcome."""
     function, expected, _ = SETUPS[name]
     die_with_parent()
     with Scratch() as directory:
@@ -526,10 +527,24 @@ def run_setup(job):
             found = traceback.format_exc()
         net.close()
         testing.step(f"{name} on {which}: {found}")
-        if found == expected[which]:
-            return ""
-        logs = "".join(f"--- m{server.n}\n{server.log()[-2000:]}" for server in net.servers)
-        return f"{name} on {which}: expected {expected[which]}, found {found}\n{logs}"
+        if found != expected[which]:
+            logs = "".join(f"--- m{server.n}\n{server.log()[-2000:]}" for server in net.servers)
+            sys.exit(f"{name} on {which}: expected {expected[which]}, found {found}\n{logs}")
+
+
+def failures_of(jobs):
+    """Not multiprocessing.Pool: a thread forks its workers, so die_with_parent kills a worker when that thread exits. If the
+    worker still holds the lock of the results, the pool never closes."""
+    started = []
+    for name, which, binary in jobs:
+        while len(running := [process.sentinel for process in started if process.is_alive()]) >= AT_A_TIME:
+            multiprocessing.connection.wait(running)
+        started.append(multiprocessing.get_context("fork").Process(target=run_setup, args=(name, which, binary),
+                                                                   name=f"{name} on {which}"))
+        started[-1].start()
+    for process in started:
+        process.join()
+    return [f"{process.name} has exited with {process.exitcode}" for process in started if process.exitcode != 0]
 
 
 def main():
@@ -542,9 +557,7 @@ def main():
     if os.environ.get("SETUPS"):
         names = os.environ["SETUPS"].split(",")
     jobs = [(name, which, binary) for name in names for which, binary in binaries.items()]
-    with multiprocessing.get_context("fork").Pool(6, maxtasksperchild=1) as pool:
-        wrong = [text for text in pool.imap_unordered(run_setup, jobs) if text]
-    if wrong:
+    if wrong := failures_of(jobs):
         sys.exit("\n".join(wrong))
     same = sum(len(set(SETUPS[name][1].values())) == 1 for name in names)
     testing.step(f"{same} setups have the same outcome on both, and {len(names) - same} differ on purpose")
