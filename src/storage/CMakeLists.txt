@@ -1,6 +1,7 @@
 kvd_room(storage
   SOURCES
     apply.cc
+    buffered_engine.cc
     bulk_loader.cc
     compaction_hash.cc
     digest.cc

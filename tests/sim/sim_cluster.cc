@@ -11,6 +11,7 @@
 #include "server/disk/log_records.h"
 #include "server/membership/second_voter.h"
 #include "sim_network.h"
+#include "storage/buffered_engine.h"
 #include "support/model_engine.h"
 
 namespace kvd::sim {
@@ -111,6 +112,8 @@ server::DiskOptions SimCluster::DiskOf(size_t i) {
     std::shared_ptr<storage::ModelDisk>& engine = members_[i].engines[path];
     if (engine == nullptr || create) engine = storage::NewModelDisk();
     std::unique_ptr<storage::Engine> opened = storage::OpenModelEngine(engine, options_.flush_every_batches);
+    if (options_.buffer_bytes > 0)
+      opened = storage::BufferSmallBatches(std::move(opened), {.buffer_bytes = options_.buffer_bytes});
     return options_.wrap_engine ? options_.wrap_engine(i, std::move(opened)) : std::move(opened);
   };
   return disk;

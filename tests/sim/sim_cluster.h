@@ -57,6 +57,7 @@ class SimCluster {
     server::NodeOptions node = DefaultNode();
     std::vector<uint32_t> priorities = {};  // --leader-priority by slot; 0 for the rest
     uint64_t flush_every_batches = 50;      // the engine flushes after so many batches
+    uint64_t buffer_bytes = 0;              // of storage::BufferOptions; 0: the engine has no buffer
     uint64_t wal_segment_bytes = 64'000'000;
     uint32_t max_wals = 5;
     Latency log_latency = {};    // of the log thread, for the disk

@@ -87,6 +87,7 @@ Swarm DrawSwarm(uint64_t seed) {
   Draw watches(seed ^ 0x77617463686573);
   limits.watch_previous_bytes = watches.One(std::array<size_t, 3>{0, 50, 4 << 20});
   c.flush_every_batches = draw.One(std::array<uint64_t, 4>{1, 5, 50, 1000});
+  c.buffer_bytes = draw.One(std::array<uint64_t, 4>{0, 0, 500, 32768});
   c.wal_segment_bytes = draw.One(std::array<uint64_t, 3>{8192, 65536, 4'000'000});
   c.max_wals = draw.One(std::array<uint32_t, 2>{1, 5});
   c.log_latency.max = milliseconds(draw.One(std::array<int, 4>{0, 1, 5, 20}));
@@ -219,14 +220,15 @@ std::string Swarm::Describe() const {
       "members ", cluster.members, ", tick ", ms(n.heartbeat), " ms, election ", n.election_ticks,
       " ticks, loss ", cluster.loss, ", delay ", ms(cluster.max_delay), " ms, snapshot count ",
       n.settings.snapshot_count, ", catch-up ", n.settings.snapshot_catchup_entries, ", flush every ",
-      cluster.flush_every_batches, ", segment ", cluster.wal_segment_bytes, ", drift ", cluster.max_drift,
-      ", clients ", clients, ", keys ", keys, ", ", ms(duration), " ms; every (ms): crash ", ms(crash_every),
-      ", in an operation ", ms(crash_at_op_every), ", kill ", ms(kill_every), ", pause ", ms(pause_every),
-      ", partition ", ms(partition_every), ", cut ", ms(cut_link_every), ", stall ", ms(stall_every),
-      ", full disk ", ms(full_disk_every), ", sync failure ", ms(sync_failure_every), ", clock ",
-      ms(clock_change_every), ", bad disk ", ms(bad_disk_every), ", transfer ", ms(transfer_every),
-      ", membership ", ms(member_change_every), ", bad network ", ms(bad_network_every),
-      crashes_follow_snapshots ? "; crashes follow snapshots" : "", buggify ? "; buggify" : "");
+      cluster.flush_every_batches, ", buffer ", cluster.buffer_bytes, ", segment ", cluster.wal_segment_bytes,
+      ", drift ", cluster.max_drift, ", clients ", clients, ", keys ", keys, ", ", ms(duration),
+      " ms; every (ms): crash ", ms(crash_every), ", in an operation ", ms(crash_at_op_every), ", kill ",
+      ms(kill_every), ", pause ", ms(pause_every), ", partition ", ms(partition_every), ", cut ",
+      ms(cut_link_every), ", stall ", ms(stall_every), ", full disk ", ms(full_disk_every), ", sync failure ",
+      ms(sync_failure_every), ", clock ", ms(clock_change_every), ", bad disk ", ms(bad_disk_every),
+      ", transfer ", ms(transfer_every), ", membership ", ms(member_change_every), ", bad network ",
+      ms(bad_network_every), crashes_follow_snapshots ? "; crashes follow snapshots" : "",
+      buggify ? "; buggify" : "");
 }
 
 }  // namespace kvd::sim

@@ -9,6 +9,7 @@
 #include "base/copy_watch.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "storage/buffered_engine.h"
 #include "storage/rocks_engine.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
@@ -97,7 +98,9 @@ absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std
   engine.copies = copies_;
   engine.is_copy = is_copy_;
   engine.on_trial = on_trial;
-  return storage::OpenRocksEngine(PathOf(number), engine);
+  absl::StatusOr<std::unique_ptr<storage::Engine>> opened = storage::OpenRocksEngine(PathOf(number), engine);
+  if (!opened.ok()) return opened;
+  return storage::BufferSmallBatches(*std::move(opened));
 }
 
 absl::StatusOr<std::unique_ptr<storage::Store>> Databases::Open(const std::string& number) {

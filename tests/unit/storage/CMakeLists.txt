@@ -1,5 +1,6 @@
 kvd_test(storage_test
   SOURCES
+    buffered_engine_test.cc
     bulk_loader_test.cc
     commit_test.cc
     concurrency_test.cc

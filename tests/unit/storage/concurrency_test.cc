@@ -170,9 +170,8 @@ TEST_P(StoreConcurrency, EveryReadThroughTheListCache_SeesWholeTransactions) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Engines, StoreConcurrency,
-                         ::testing::Values(EngineKind::kModel, EngineKind::kRocksTiny), [](const auto& kind) {
-                           return kind.param == EngineKind::kModel ? "Model" : "Rocks";
-                         });
+                         ::testing::Values(EngineKind::kModel, EngineKind::kRocksTiny, EngineKind::kBuffered),
+                         [](const auto& kind) { return NameOfKind(kind.param); });
 
 }  // namespace
 }  // namespace kvd::storage

@@ -18,7 +18,7 @@
 namespace kvd::storage {
 namespace {
 
-// Both engines must pass the same tests.
+// All engines must pass the same tests.
 class EngineTest : public ::testing::TestWithParam<EngineKind> {
  protected:
   void SetUp() override { Open(); }
@@ -141,10 +141,9 @@ TEST_P(EngineTest, CompactRange_ChangesNothingThatCanBeRead) {
   EXPECT_EQ(All(), before);
 }
 
-INSTANTIATE_TEST_SUITE_P(Engines, EngineTest, ::testing::Values(EngineKind::kModel, EngineKind::kRocks),
-                         [](const auto& kind) {
-                           return kind.param == EngineKind::kModel ? "Model" : "Rocks";
-                         });
+INSTANTIATE_TEST_SUITE_P(Engines, EngineTest,
+                         ::testing::Values(EngineKind::kModel, EngineKind::kRocks, EngineKind::kBuffered),
+                         [](const auto& kind) { return NameOfKind(kind.param); });
 
 // Large values, which lie in files apart from their keys. Each file has about ten of them.
 class SeparateValuesTest : public ::testing::Test {

@@ -23,12 +23,15 @@ class FaultyEngine final : public Engine {
   std::function<bool(std::string_view key)> hidden;
   // Iterators read this earlier state, as if the level with the newer records were missing.
   const EngineSnapshot* stale = nullptr;
+  // TryWrite fails, as on a full disk.
+  bool is_full = false;
 
   std::unique_ptr<WriteBatch> NewBatch() override { return engine_->NewBatch(); }
   void Write(WriteBatch& batch) override {
     engine_->Write(batch);
     if (after_write) after_write();
   }
+  bool TryWrite(WriteBatch& batch) override { return !is_full && Engine::TryWrite(batch); }
   using Engine::Get;
   bool Get(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
            const EngineSnapshot* snapshot) override {

@@ -18,6 +18,7 @@
 #include <thread>
 
 #include "base/executor.h"
+#include "storage/buffered_engine.h"
 #include "storage/rocks_engine.h"
 #include "storage/store.h"
 
@@ -70,7 +71,7 @@ class FullDiskTest : public testing::Test {
     options.block_cache_bytes = 1 << 20;
     auto engine = OpenRocksEngine(dir_ + "/db", options);
     EXPECT_TRUE(engine.ok()) << engine.status();
-    return *std::move(engine);
+    return BufferSmallBatches(*std::move(engine));  // as in a member
   }
   // Fills the disk.
   void Fill() {

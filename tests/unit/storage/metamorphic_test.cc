@@ -564,11 +564,7 @@ TEST_P(Metamorphic, EveryAnswer_EqualsTheModels) {
 }
 
 std::string NameOf(const ::testing::TestParamInfo<std::tuple<EngineKind, uint64_t>>& param) {
-  EngineKind kind = std::get<0>(param.param);
-  return (kind == EngineKind::kModel   ? "Model"
-          : kind == EngineKind::kRocks ? "Rocks"
-                                       : "RocksTiny") +
-         std::to_string(std::get<1>(param.param));
+  return NameOfKind(std::get<0>(param.param)) + std::to_string(std::get<1>(param.param));
 }
 
 INSTANTIATE_TEST_SUITE_P(Model, Metamorphic,
@@ -576,7 +572,8 @@ INSTANTIATE_TEST_SUITE_P(Model, Metamorphic,
                                             ::testing::Range<uint64_t>(1, 9)),
                          NameOf);
 INSTANTIATE_TEST_SUITE_P(Rocks, Metamorphic,
-                         ::testing::Combine(::testing::Values(EngineKind::kRocks, EngineKind::kRocksTiny),
+                         ::testing::Combine(::testing::Values(EngineKind::kRocks, EngineKind::kRocksTiny,
+                                                              EngineKind::kBuffered),
                                             ::testing::Range<uint64_t>(1, 4)),
                          NameOf);
 

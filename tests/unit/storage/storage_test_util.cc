@@ -7,12 +7,18 @@
 #include <map>
 
 #include "base/check.h"
+#include "storage/buffered_engine.h"
 #include "storage/rocks_engine.h"
 #include "support/model_engine.h"
 
 namespace kvd::storage {
 
 namespace fs = std::filesystem;
+
+std::string NameOfKind(EngineKind kind) {
+  constexpr const char* kNames[] = {"Model", "Rocks", "RocksTiny", "Buffered"};
+  return kNames[static_cast<int>(kind)];
+}
 
 EngineHome::EngineHome(EngineKind kind) : kind_(kind) {
   if (kind == EngineKind::kModel) {
@@ -42,6 +48,7 @@ std::unique_ptr<Engine> EngineHome::Open() {
   }
   auto engine = OpenRocksEngine(path_, options);
   KVD_CHECK(engine.ok(), "the test's engine does not open");
+  if (kind_ == EngineKind::kBuffered) return BufferSmallBatches(*std::move(engine));
   return *std::move(engine);
 }
 

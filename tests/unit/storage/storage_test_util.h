@@ -9,7 +9,10 @@
 
 namespace kvd::storage {
 
-enum class EngineKind { kModel, kRocks, kRocksTiny };
+// kBuffered is RocksDB behind BufferSmallBatches, as in a member.
+enum class EngineKind { kModel, kRocks, kRocksTiny, kBuffered };
+// For the names of tests.
+std::string NameOfKind(EngineKind kind);
 
 // The data of an engine, which outlives it. Deletes the data in the destructor.
 class EngineHome {

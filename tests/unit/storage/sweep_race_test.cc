@@ -170,10 +170,9 @@ TEST_P(SweepRace, Open_RecordThatOnlyTheFirstScanMisses_IsNotRemoved) {
   EXPECT_TRUE(Exists("b"));
 }
 
-INSTANTIATE_TEST_SUITE_P(Engines, SweepRace, ::testing::Values(EngineKind::kModel, EngineKind::kRocks),
-                         [](const auto& kind) {
-                           return kind.param == EngineKind::kModel ? "Model" : "Rocks";
-                         });
+INSTANTIATE_TEST_SUITE_P(Engines, SweepRace,
+                         ::testing::Values(EngineKind::kModel, EngineKind::kRocks, EngineKind::kBuffered),
+                         [](const auto& kind) { return NameOfKind(kind.param); });
 
 }  // namespace
 }  // namespace kvd::storage
