@@ -31,8 +31,9 @@ endfunction()
 # takes 2 % fewer instructions then.
 #
 # In position-independent code GCC inlines no function that another library could replace. Nothing replaces ours.
+# A put calls the C library some hundred times, and -fno-plt saves a jump in each call.
 function(kvd_compile_together target)
-  target_compile_options(${target} PRIVATE -fno-semantic-interposition)
+  target_compile_options(${target} PRIVATE -fno-semantic-interposition -fno-plt)
   if(KVD_UNITY)
     set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 8)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")

@@ -161,8 +161,10 @@ absl::Status PosixFile::WriteAt(uint64_t offset, absl::Span<const std::string_vi
       vec[count++] = {const_cast<char*>(piece.data()), piece.size()};
     }
     if (count == 0) return absl::OkStatus();
-    ssize_t wrote =
-        Retry([&] { return pwritev(fd_, vec, static_cast<int>(count), static_cast<off_t>(offset)); });
+    ssize_t wrote = Retry([&, at = static_cast<off_t>(offset)] {
+      return count == 1 ? pwrite(fd_, vec[0].iov_base, vec[0].iov_len, at)
+                        : pwritev(fd_, vec, static_cast<int>(count), at);
+    });
     if (wrote == -1) return Error("write");
     offset += static_cast<uint64_t>(wrote);
     size_t left = static_cast<size_t>(wrote) + skip;

@@ -1,5 +1,6 @@
 // A thread of an application that waits for its own write has nothing else to do, so it may run the steps of
 // that write in place of the threads of their executors. Unlike a network thread, it may wait for the disk.
+// A caller that must stay free lends another thread of the library instead.
 //
 // Thread-safety: an object belongs to the thread that made it.
 #pragma once
@@ -13,16 +14,16 @@ namespace kvd::base {
 
 class LentThread {
  public:
-  // Lends the calling thread while this object exists. `executor` runs its tasks on that thread, and is
-  // borrowed. Null: the thread is not lent meanwhile.
+  // Lends the thread of `executor` for what the calling thread begins while this object exists. `executor` is
+  // borrowed. Null: no thread is lent meanwhile.
   explicit LentThread(Executor* executor) : outer_(std::exchange(current_, executor)) {}
   ~LentThread() { current_ = outer_; }
   LentThread(const LentThread&) = delete;
   LentThread& operator=(const LentThread&) = delete;
 
-  // The executor of the calling thread if that is lent, else null.
+  // The executor that the calling thread lends, or null.
   static Executor* Current() { return current_; }
-  // The calling thread is not lent any more.
+  // The calling thread lends none any more.
   static void Decline() { current_ = nullptr; }
 
  private:
@@ -32,7 +33,9 @@ class LentThread {
 
 // Posts a task that may wait for the disk. A lent thread runs it after its present task, if `target` is idle
 // then. So tasks that are posted to `target` later may run earlier.
-inline void PostOrBorrow(Executor& target, Task task) {
+// A template, so that the detour of a task with one capture needs no allocation.
+template <typename Step>
+void PostOrBorrow(Executor& target, Step task) {
   // The simulation has no threads to lend, but it has the same orders of tasks.
   Executor* const via = KVD_BUGGIFY("executor/task takes a detour") ? &target : LentThread::Current();
   if (via == nullptr) return target.Post(std::move(task));

@@ -64,10 +64,28 @@ inline void AppendTag(std::string& out, uint32_t field, WireType type) {
   AppendVarint(out, uint64_t{field} << 3 | static_cast<uint32_t>(type));
 }
 
+// Up to kFields numbers and lengths of fields, encoded on the stack. One append of them all is cheaper than many.
+template <size_t kFields>
+class FieldHeads {
+ public:
+  FieldHeads& Varint(uint32_t field, uint64_t value) { return Add(field, WireType::kVarint, value); }
+  FieldHeads& Length(uint32_t field, size_t bytes) { return Add(field, WireType::kLength, bytes); }
+  std::string_view view() const { return {bytes_, size_}; }
+
+ private:
+  FieldHeads& Add(uint32_t field, WireType type, uint64_t value) {
+    char* const at = PutVarint(bytes_ + size_, uint64_t{field} << 3 | static_cast<uint32_t>(type));
+    size_ = static_cast<size_t>(PutVarint(at, value) - bytes_);
+    return *this;
+  }
+
+  char bytes_[kFields * 2 * kMaxVarintBytes];
+  size_t size_ = 0;
+};
+
 // Appends a field, also if its value is 0, as proto2 does for required fields.
 inline void AppendVarintField(std::string& out, uint32_t field, uint64_t value) {
-  AppendTag(out, field, WireType::kVarint);
-  AppendVarint(out, value);
+  out.append(FieldHeads<1>().Varint(field, value).view());
 }
 
 // Appends a field unless its value is 0, as proto3 does.
@@ -83,8 +101,7 @@ inline void AppendBoolField(std::string& out, uint32_t field, bool value) {
 
 // Appends the tag and length of a field. The caller appends its `bytes` bytes.
 inline void AppendLength(std::string& out, uint32_t field, size_t bytes) {
-  AppendTag(out, field, WireType::kLength);
-  AppendVarint(out, bytes);
+  out.append(FieldHeads<1>().Length(field, bytes).view());
 }
 
 // Appends a field of type bytes, string or message, also if it is empty.

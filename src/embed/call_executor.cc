@@ -30,16 +30,17 @@ void CallExecutor::Begin(absl::FunctionRef<void()> first) {
   // With this the consensus core runs here too, if it is idle (server/replica/inbox.h).
   base::Executor* const outer = std::exchange(of_this_thread_, this);
   first();
-  for (std::vector<base::Task> tasks = TakeTasks(); !tasks.empty(); tasks = TakeTasks()) {
-    for (base::Task& task : tasks) std::exchange(task, nullptr)();
-  }
+  while (base::Task task = TakeTask()) task();
   of_this_thread_ = outer;
 }
 
-std::vector<base::Task> CallExecutor::TakeTasks() {
+base::Task CallExecutor::TakeTask() {
   const std::lock_guard lock(mutex_);
   is_busy_ = !tasks_.empty();
-  return std::exchange(tasks_, {});
+  if (!is_busy_) return nullptr;
+  base::Task task = std::move(tasks_.front());
+  tasks_.erase(tasks_.begin());
+  return task;
 }
 
 void CallExecutor::Post(base::Task task) {
@@ -51,7 +52,7 @@ void CallExecutor::Post(base::Task task) {
   const std::shared_ptr<CallExecutor> self = shared_from_this();
   // The tasks hold their call, and that holds this executor. So they are destroyed if the loop has stopped.
   absl::Cleanup drop = [self] {
-    while (!self->TakeTasks().empty()) continue;
+    while (self->TakeTask() != nullptr) continue;
   };
   loop_.Post([self, unless_run = std::move(drop)]() mutable {
     std::move(unless_run).Cancel();

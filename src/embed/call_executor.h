@@ -6,8 +6,8 @@
 
 #include <memory>
 #include <mutex>
-#include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "base/executor.h"
 #include "kvd/status.h"
@@ -42,12 +42,12 @@ class CallExecutor final : public base::Executor, public std::enable_shared_from
   bool IsCurrent() const override { return OfThisThread() == this; }
 
  private:
-  // Returns nothing, and lets the executor rest, if there is no task.
-  std::vector<base::Task> TakeTasks();
+  // Returns null, and lets the executor rest, if there is no task.
+  base::Task TakeTask();
 
   base::Executor& loop_;
   std::mutex mutex_;
-  std::vector<base::Task> tasks_;
+  absl::InlinedVector<base::Task, 2> tasks_;
   bool is_busy_ = true;  // a thread runs the tasks, or the loop is about to
 };
 

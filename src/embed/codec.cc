@@ -205,6 +205,21 @@ Result<std::optional<KeyValue>> TakeFirst(pb::RangeResponse& response) {
   return response.kvs().empty() ? std::nullopt : std::optional(Take(*response.mutable_kvs(0)));
 }
 
+bool RevisionOnly::ParseFromString(std::string_view response) {
+  base::FieldReader fields(response);
+  while (fields.Next()) {
+    if (fields.field() != pb::PutResponse::kHeaderFieldNumber) continue;
+    base::FieldReader header(fields.bytes());
+    while (header.Next()) {
+      if (header.field() == pb::ResponseHeader::kRevisionFieldNumber &&
+          header.type() == base::WireType::kVarint)
+        revision = static_cast<int64_t>(header.varint());
+    }
+    if (!header.ok()) return false;
+  }
+  return fields.ok();
+}
+
 Written Take(pb::PutResponse& response) {
   Written written{response.header().revision()};
   if (response.has_prev_kv()) written.previous = Take(*response.mutable_prev_kv());

@@ -41,6 +41,12 @@ Erased Take(pb::DeleteRangeResponse& response);
 // Errors: kInternal if the response is not one to `txn`.
 Result<TxnResult> Take(pb::TxnResponse& response, const Txn& txn);
 
+// Of any response, the revision in its header. It is read without protobuf's allocations.
+struct RevisionOnly {
+  bool ParseFromString(std::string_view response);
+  int64_t revision = 0;
+};
+
 // What is left of `keys` after `page`, which has at least one key.
 KeyRange RestAfter(const Page& page, const KeyRange& keys, bool reverse);
 

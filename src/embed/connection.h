@@ -103,9 +103,11 @@ class Connection {
   static Result<Response> Parse(Method method, Status status, const std::string& bytes) {
     if (!status.ok()) return status;
     Response response;
-    // By default protobuf stops at 100 levels of messages, and each level of a transaction has two.
-    constexpr int kLevels = 2 * server::kMaxTxnDepth + 2;
-    if (response.ParseFromString(bytes) || server::ParseRequest(bytes, &response, kLevels)) return response;
+    if (response.ParseFromString(bytes)) return response;
+    if constexpr (std::is_convertible_v<Response*, google::protobuf::Message*>) {
+      // By default protobuf stops at 100 levels of messages, and each level of a transaction has two.
+      if (server::ParseRequest(bytes, &response, 2 * server::kMaxTxnDepth + 2)) return response;
+    }
     return AfterSending(method, {Code::kInternal, "the response cannot be read"});
   }
   void Send(Request request, int repeats, Reply reply);

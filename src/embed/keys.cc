@@ -18,9 +18,9 @@ AsyncClient::AsyncClient(std::shared_ptr<embed::Connection> connection)
 
 Future<Result<int64_t>> AsyncClient::Put(std::string_view key, std::string_view value, int64_t lease,
                                          const CallOptions& options) const {
-  return connection_->Ask<pb::PutResponse>(
+  return connection_->Ask<embed::RevisionOnly>(
       embed::kPut, embed::EncodeWrite(key, value, {.lease = lease}), options,
-      [](pb::PutResponse& response) -> Result<int64_t> { return response.header().revision(); });
+      [](embed::RevisionOnly& response) -> Result<int64_t> { return response.revision; });
 }
 
 Future<Result<std::optional<KeyValue>>> AsyncClient::Get(std::string_view key, int64_t revision,

@@ -28,9 +28,9 @@ Ready Impl::TakeReady() {
   }
   log_.TakeUnwritten(&r);
   r.must_sync = r.must_sync || !r.append.empty() || r.snapshot != nullptr;
-  r.send_now = std::exchange(send_now_, {});
-  r.send_after_persist = std::exchange(send_after_persist_, {});
-  r.reads = std::exchange(reads_, {});
+  r.send_now.swap(send_now_);
+  r.send_after_persist.swap(send_after_persist_);
+  r.reads.swap(reads_);
   if (log_.HasCommitted(config_.max_apply_bytes)) {
     log_.TakeCommitted(config_.max_committed_per_ready_bytes, &r.committed);
     if (role_ == Role::kLeader) {

@@ -10,6 +10,14 @@
 #include "storage/sweeper.h"
 
 namespace kvd::storage {
+namespace {
+
+// AppendKeyValue writes the key first.
+std::string_view KeyWithin(std::string_view record, size_t key_bytes) {
+  return record.substr(base::BytesFieldSize(key_bytes) - key_bytes, key_bytes);
+}
+
+}  // namespace
 
 Writer::Writer(StoreImpl& store, const MetaState& state)
     : store_(store), batch_(store.engine().NewBatch()), state_(state) {}
@@ -108,9 +116,7 @@ StoreError Writer::Put(const PutArgs& args, std::string* prev_kv) {
   Event event;
   event.type = Event::Type::kPut;
   event.kv = base::SharedBytes(std::move(record));
-  KeyValueView kv;
-  DecodeKeyValue(event.kv.view(), &kv);
-  event.key = kv.key;
+  event.key = KeyWithin(event.kv.view(), args.key.size());
   event.revision = version.revision();
   event.create_revision = version.create_main;
   event.version = version.version;
@@ -149,9 +155,7 @@ void Writer::AppendTombstone(std::string_view key, const KeyVersion& old) {
   Event event;
   event.type = Event::Type::kDelete;
   event.kv = base::SharedBytes(std::move(shown));
-  KeyValueView kv;
-  DecodeKeyValue(event.kv.view(), &kv);
-  event.key = kv.key;
+  event.key = KeyWithin(event.kv.view(), key.size());
   event.revision = version.revision();
   event.has_previous = old.mod_main != version.mod_main;
   if (binder_ != nullptr && old.leased && !KVD_MUTANT("deleted_key_keeps_lease")) binder_->Detach(event.key);

@@ -102,22 +102,15 @@ bool DecodeWriteStart(const Record& record, uint64_t* offset) {
 void RecordEncoder::AppendFrame(RecordType type, std::string_view head, std::string_view tail) {
   // The checksum in a crc record does not cover the record's own data.
   if (type != RecordType::kCrc) crc_ = base::Crc32c(base::Crc32c(crc_, head), tail);
-  const size_t start = buffer_.size();
   const size_t data_bytes = head.size() + tail.size();
-  buffer_.append(kFrameHeaderBytes, '\0');
-  AppendVarintField(buffer_, 1, static_cast<uint64_t>(type));
-  AppendVarintField(buffer_, 2, crc_);
-  if (data_bytes > 0) {
-    AppendLength(buffer_, 3, data_bytes);
-    buffer_.append(head);
-    buffer_.append(tail);
-  }
-  uint64_t field = buffer_.size() - start - kFrameHeaderBytes;
-  if (const uint64_t padding = (kFrameAlignment - field % kFrameAlignment) % kFrameAlignment; padding != 0) {
-    field |= (0x80 | padding) << 56;
-    buffer_.append(padding, '\0');
-  }
-  base::StoreLittleEndian64(buffer_.data() + start, field);
+  base::FieldHeads<3> fields;
+  fields.Varint(1, static_cast<uint64_t>(type)).Varint(2, crc_);
+  if (data_bytes > 0) fields.Length(3, data_bytes);
+  const uint64_t length = fields.view().size() + data_bytes;
+  const uint64_t padding = (kFrameAlignment - length % kFrameAlignment) % kFrameAlignment;
+  char header[kFrameHeaderBytes];
+  base::StoreLittleEndian64(header, padding == 0 ? length : length | (0x80 | padding) << 56);
+  buffer_.append(header, sizeof header).append(fields.view()).append(head).append(tail).append(padding, '\0');
 }
 
 void RecordEncoder::AppendWriteStart(uint64_t offset) {
@@ -127,21 +120,17 @@ void RecordEncoder::AppendWriteStart(uint64_t offset) {
 }
 
 void RecordEncoder::AppendEntry(const Entry& entry) {
-  std::string head;  // at most 45 bytes
+  base::FieldHeads<4> head;
   // A negative type is sign-extended, as protobuf's int32 is.
-  AppendVarintField(head, 1, static_cast<uint64_t>(int64_t{entry.type}));
-  AppendVarintField(head, 2, entry.term);
-  AppendVarintField(head, 3, entry.index);
-  if (!entry.data.empty()) AppendLength(head, 4, entry.data.size());
-  AppendFrame(RecordType::kEntry, head, entry.data.view());
+  head.Varint(1, static_cast<uint64_t>(int64_t{entry.type})).Varint(2, entry.term).Varint(3, entry.index);
+  if (!entry.data.empty()) head.Length(4, entry.data.size());
+  AppendFrame(RecordType::kEntry, head.view(), entry.data.view());
 }
 
 void RecordEncoder::AppendHardState(const HardState& state) {
-  std::string data;
-  AppendVarintField(data, 1, state.term);
-  AppendVarintField(data, 2, state.vote);
-  AppendVarintField(data, 3, state.commit);
-  AppendFrame(RecordType::kState, data, {});
+  base::FieldHeads<3> data;
+  data.Varint(1, state.term).Varint(2, state.vote).Varint(3, state.commit);
+  AppendFrame(RecordType::kState, data.view(), {});
 }
 
 void RecordEncoder::AppendSnapshotMarker(const SnapshotMarker& marker) {

@@ -403,7 +403,7 @@ absl::Status Wal::Impl::Sync() {
   const bool unsynced = KVD_MUTANT("ack_before_sync");
   if (absl::Status s = unsynced ? absl::OkStatus() : SyncFile(*file_); !s.ok()) return Fail(s);
   stats_.writes.Observe(written - begun);
-  stats_.syncs.Observe(Now() - written);
+  stats_.syncs.Observe(options_.no_fsync ? base::Nanos(0) : Now() - written);
   stats_.bytes.Add(buffer.size());
   offset_ += buffer.size();
   written_bytes_ += buffer.size();

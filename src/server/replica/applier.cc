@@ -132,7 +132,7 @@ class Applier::Batch {
     results.push_back({id, std::move(outcome), committed_});
   }
 
-  std::vector<ProposalTable::Result> results;
+  absl::InlinedVector<ProposalTable::Result, 4> results;
   base::SharedBytes largest;  // entry
   uint64_t mark = 0;          // of the last entry (comparison_mark.h), which ends the batch
 
@@ -156,24 +156,17 @@ Applier::Applier(Parts parts, Hooks hooks)
 Applier::~Applier() = default;
 
 void Applier::OnCommitted(std::vector<raft::Entry> entries) {
-  {
-    base::MutexLock lock(mutex_);
-    queued_.push_back({std::move(entries), nullptr, Now()});
-  }
-  Schedule();
+  Schedule({std::move(entries), nullptr, Now()});
 }
 
 void Applier::OnSnapshot(std::shared_ptr<const raft::Snapshot> snapshot) {
-  {
-    base::MutexLock lock(mutex_);
-    queued_.push_back({{}, std::move(snapshot), {}});
-  }
-  Schedule();
+  Schedule({{}, std::move(snapshot), {}});
 }
 
-void Applier::Schedule() {
+void Applier::Schedule(Item item) {
   {
     base::MutexLock lock(mutex_);
+    queued_.push_back(std::move(item));
     if (scheduled_) return;
     scheduled_ = true;
   }
@@ -182,13 +175,12 @@ void Applier::Schedule() {
 
 void Applier::ApplyQueued() {
   apply_role_.AssertHeld();
-  std::vector<Item> items;
   {
     base::MutexLock lock(mutex_);
     scheduled_ = false;
-    items.swap(queued_);
+    std::move(queued_.begin(), queued_.end(), std::back_inserter(items_));
+    queued_.clear();
   }
-  std::move(items.begin(), items.end(), std::back_inserter(items_));
   while (!changing_conf_ && !failed_) {
     // Joins all entries up to the next snapshot.
     while (!items_.empty() && items_.front().snapshot == nullptr) {

@@ -121,7 +121,7 @@ class Applier final : public CommitSink {
   };
   class Batch;
 
-  void Schedule();
+  void Schedule(Item item);
   void ApplyQueued();
   // False if it stopped at a change of the membership. FinishConfChange continues after it.
   bool ApplyEntries(std::deque<raft::Entry>& entries) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);

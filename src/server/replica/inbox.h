@@ -60,13 +60,13 @@ class Inbox {
     }
   }
 
-  // Removes and returns the contents.
-  Contents Take() {
+  // Exchanges the contents with *empty, so that both keep their allocations.
+  void Take(Contents* empty) {
     base::MutexLock lock(mutex_);
     run_scheduled_ = false;
     runs_again_ = false;
     promised_by_ = nullptr;
-    return std::exchange(contents_, Contents());
+    contents_.swap(*empty);
   }
 
  private:

@@ -6,11 +6,13 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/types/span.h"
 #include "base/clock.h"
 #include "base/durations.h"
@@ -76,8 +78,8 @@ class ProposalTable {
   }
 
   // The same for a whole batch, with one lock. The requests have taken effect at `now`.
-  void CompleteAll(std::vector<Result>& results, base::Nanos now) {
-    std::vector<std::pair<ApplyCallback, ApplyOutcome*>> ready;
+  void CompleteAll(std::span<Result> results, base::Nanos now) {
+    absl::InlinedVector<std::pair<ApplyCallback, ApplyOutcome*>, 4> ready;
     ready.reserve(results.size());
     {
       base::MutexLock lock(mutex_);
@@ -88,6 +90,7 @@ class ProposalTable {
         ready.emplace_back(std::move(it->second.callback), &result.outcome);
         waiters_.erase(it);
       }
+      if (waiters_.empty()) deadlines_.clear();  // otherwise they take memory until they expire
     }
     for (auto& [callback, outcome] : ready) callback(std::move(*outcome));
   }

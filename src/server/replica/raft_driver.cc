@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/time/time.h"
 #include "base/bytes.h"
 #include "base/lent_thread.h"
@@ -95,8 +97,12 @@ void RaftDriver::Stop() {
   });
 }
 
+// A lent thread runs the task itself. On the consensus thread, it would make the next writes pass all threads.
 void RaftDriver::Run(Task task) {
-  inbox_.Put([&](Input& input) { input.tasks.push_back(std::move(task)); }, RunMode::kPost);
+  const base::Executor* const lent = base::LentThread::Current();
+  const bool is_lent = lent != nullptr && lent == base::Executor::OfThisThread();
+  inbox_.Put([&](Input& input) { input.tasks.push_back(std::move(task)); },
+             is_lent ? RunMode::kInlineLater : RunMode::kPost);
 }
 
 void RaftDriver::Propose(uint64_t id, base::SharedBytes data, std::optional<raft::Term> only_in) {
@@ -282,8 +288,11 @@ void RaftDriver::OnTick() {
 
 void RaftDriver::ProcessInbox() {
   consensus_role_.AssertHeld();
+  Input& input = taken_;
+  inbox_.Take(&input);
+  const absl::Cleanup clear = [&input] { input.Clear(); };
+  // After Take: a second proposal must count, or the first one could wait for its sync on the lent thread.
   const base::LentThread borrowed(ThreadToBorrow());
-  Input input = inbox_.Take();
   if (stopped_) {
     for (Read& read : input.reads) read.done(Error::kStopped, 0);
     return;
@@ -381,6 +390,7 @@ void RaftDriver::StepMessage(raft::Message message) {
 }
 
 void RaftDriver::ProposePending() {
+  if (pending_.empty()) return;
   const raft::Term term = core_->term();
   const bool leads = core_->role() == raft::Role::kLeader;
   std::erase_if(pending_, [this, term, leads](const PendingProposal& p) {
@@ -391,8 +401,8 @@ void RaftDriver::ProposePending() {
     return true;
   });
   size_t at = 0;
-  std::vector<base::SharedBytes> chunk;
-  std::vector<uint64_t> ids;
+  absl::InlinedVector<base::SharedBytes, 8> chunk;
+  absl::InlinedVector<uint64_t, 8> ids;
   while (at < pending_.size()) {
     size_t end = std::min(pending_.size(), at + kProposeChunk);
     chunk.clear();
@@ -455,12 +465,12 @@ void RaftDriver::HandleReadys() {
     // state at that index, such as the keys of a lease.
     commit_.store(core_->commit(), std::memory_order_release);
     last_index_.store(core_->last_index(), std::memory_order_release);
-    HandleReady(std::move(ready));
+    HandleReady(ready);
     StartRead();
   }
 }
 
-void RaftDriver::HandleReady(raft::Ready ready) {
+void RaftDriver::HandleReady(raft::Ready& ready) {
   if (ready.soft) {
     PublishState();
     ProposePending();

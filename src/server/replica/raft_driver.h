@@ -189,6 +189,21 @@ class RaftDriver {
     std::vector<Read> reads;
     std::vector<Task> tasks;
     std::optional<raft::Persisted> persisted;
+
+    void swap(Input& other) {
+      messages.swap(other.messages);
+      proposals.swap(other.proposals);
+      reads.swap(other.reads);
+      tasks.swap(other.tasks);
+      persisted.swap(other.persisted);
+    }
+    void Clear() {
+      messages.clear();
+      proposals.clear();
+      reads.clear();
+      tasks.clear();
+      persisted.reset();
+    }
   };
   // A Ready that is not acknowledged to the core yet.
   struct UnackedReady {
@@ -217,13 +232,13 @@ class RaftDriver {
   bool TakesProposals() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void UpdateAbsentVoter() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void HandleReadys() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
-  void HandleReady(raft::Ready ready) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  void HandleReady(raft::Ready& ready) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void Acknowledge(const raft::Persisted& ack) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void AckUnwritten() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void CampaignIfAlone() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void PublishState() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void PublishWhetherAlone() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
-  // The executor of the calling thread if that may write the log and apply (base/lent_thread.h), else null.
+  // The executor that the caller lends if that may write the log and apply (base/lent_thread.h), else null.
   base::Executor* ThreadToBorrow() const;
   void TrimLog() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void UpdateFollowers(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
@@ -275,6 +290,7 @@ class RaftDriver {
   bool stopped_ ABSL_GUARDED_BY(consensus_role_) = false;
 
   Inbox<Input> inbox_;
+  Input taken_ ABSL_GUARDED_BY(consensus_role_);  // empty outside ProcessInbox
 
   std::atomic<raft::NodeId> leader_{0};
   std::atomic<raft::Role> role_{raft::Role::kFollower};

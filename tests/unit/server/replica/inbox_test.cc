@@ -46,7 +46,8 @@ class InboxTest : public ::testing::Test {
   base::ThreadExecutor owner_{"owner"};
   base::ThreadExecutor caller_{"caller"};
   Inbox<std::vector<int>> inbox_{owner_, [this] {
-                                   runs_.push_back({inbox_.Take(), std::this_thread::get_id()});
+                                   runs_.push_back({{}, std::this_thread::get_id()});
+                                   inbox_.Take(&runs_.back().contents);
                                  }};
 };
 
@@ -107,7 +108,9 @@ TEST(Inbox, InputDuringARun_IsProcessedByItsThread_ButNotForEver) {
   std::vector<bool> on_caller;
   std::promise<void> done;
   Inbox<std::vector<int>> inbox(owner, [&] {
-    EXPECT_EQ(inbox.Take().size(), 1U);
+    std::vector<int> taken;
+    inbox.Take(&taken);
+    EXPECT_EQ(taken.size(), 1U);
     on_caller.push_back(std::this_thread::get_id() == caller);
     if (on_caller.size() == 5) return std::exchange(done, {}).set_value();
     std::thread([&] { inbox.Put(add, RunMode::kInlineNow); }).join();
