@@ -31,7 +31,8 @@ add_library(kvd_embed SHARED c.cc
   waits.cc
   watch_stream.cc
   watcher.cc
-  worker.cc)
+  worker.cc
+  write_thread.cc)
 kvd_compile_together(kvd_embed)
 target_sources(kvd_embed PRIVATE c_admin.cc c_arguments.cc c_call.cc c_client.cc c_member.cc c_response.cc)
 add_library(kvd::kvd ALIAS kvd_embed)

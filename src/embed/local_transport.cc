@@ -64,7 +64,7 @@ class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
                              public std::enable_shared_from_this<LocalUnaryCall> {
  public:
   LocalUnaryCall(const net::MethodTable& methods, const net::GrpcMethod& entry,
-                 std::shared_ptr<CallExecutor> runner, base::Nanos begun, Request given, Reply reply)
+                 std::shared_ptr<CallExecutor> runner, base::Nanos begun, Request&& given, Reply&& reply)
       : LocalCall(
             entry, *runner, std::move(given.token),
             given.limit.deadline == Time::max() ? base::Nanos::max() : begun + (given.limit.deadline - Now()),
@@ -75,9 +75,10 @@ class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
         request_(std::move(given)),
         reply_(std::move(reply)) {}
 
-  void Start(Waits& waits, bool lends_thread) {
+  // `lends`: the member may write on the thread of this executor.
+  void Start(Waits& waits, base::Executor& lends) {
     self_ = shared_from_this();
-    const base::LentThread lent(lends_thread ? runner_.get() : nullptr);
+    const base::LentThread lent(&lends);
     runner_->Begin([this] { method_.unary(net::UnaryCall(this)); });
     const std::lock_guard lock(mutex_);
     if (reply_ == nullptr) return;
@@ -323,9 +324,12 @@ void LocalTransport::Unary(Request request, Reply reply) {
     return reply(std::move(refused), "");
   }
   const net::GrpcMethod& entry = EntryOf(methods_, request.method.name);
-  std::make_shared<LocalUnaryCall>(methods_, entry, std::make_shared<CallExecutor>(loop_),
-                                   loop_.clock().Monotonic(), std::move(request), std::move(reply))
-      ->Start(waits_, BlockingWrite::TakeThread(syncs_));
+  auto runner = std::make_shared<CallExecutor>(loop_);
+  base::Executor* lends = &writer_;
+  if (BlockingWrite::TakeThread(syncs_)) lends = runner.get();
+  std::make_shared<LocalUnaryCall>(methods_, entry, std::move(runner), loop_.clock().Monotonic(),
+                                   std::move(request), std::move(reply))
+      ->Start(waits_, *lends);
 }
 
 std::unique_ptr<Stream> LocalTransport::Open(StreamRequest request, StreamEvents events) {

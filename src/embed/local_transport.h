@@ -10,6 +10,7 @@
 #include "base/executor.h"
 #include "embed/transport.h"
 #include "embed/waits.h"
+#include "embed/write_thread.h"
 
 namespace kvd::net {
 class MethodTable;
@@ -26,12 +27,16 @@ class LocalTransport final : public Transport {
   void Unary(Request request, Reply reply) override;
   std::unique_ptr<Stream> Open(StreamRequest request, StreamEvents events) override;
   void Refuse(const Status& why) override;
+  // Waits for the write that runs on this transport's thread, and so for the disk. To be called after Refuse, and
+  // before the member stops.
+  void FinishWrites() { writer_.Finish(); }
 
  private:
   const net::MethodTable& methods_;
   const bool syncs_;
   base::Executor& loop_;
   Waits& waits_;
+  WriteThread writer_{loop_};
   // Calls share it while they run on the threads of the program, so that the member does not stop meanwhile.
   std::shared_mutex mutex_;
   Status refusal_;

@@ -76,12 +76,16 @@ class MemberImpl final : public Member {
     if (Status started = StartServer(limit); !started.ok()) return started;
     WatchForExit();
     if (Status ready = events_->AwaitReady(limit); !ready.ok()) return ready;
-    const auto make_transport = [this](base::Executor& loop, Waits& waits) {
-      return std::make_unique<LocalTransport>(server_->methods(), !config_.config.unsafe_no_fsync, loop,
-                                              waits);
+    LocalTransport* transport = nullptr;
+    const auto make_transport = [this, &transport](base::Executor& loop, Waits& waits) {
+      auto made =
+          std::make_unique<LocalTransport>(server_->methods(), !config_.config.unsafe_no_fsync, loop, waits);
+      transport = made.get();
+      return made;
     };
     const auto connection =
         std::make_shared<Connection>(make_transport, std::move(settings.user), std::move(settings.password));
+    transport_ = {connection, transport};
     client_ = std::make_unique<ClientImpl>(connection);
     events_->CloseAtEnd(connection);
     if (settings.history.revisions > 0) CompactOnce(limit);
@@ -93,6 +97,7 @@ class MemberImpl final : public Member {
     const std::lock_guard lock(mutex_);
     events_->Disconnect({Code::kUnavailable, "the member has stopped"});
     if (server_ != nullptr && IsProcessExiting()) return Abandon();
+    if (transport_ != nullptr) transport_->FinishWrites();
     if (server_ != nullptr) server_->Stop();
     server_.reset();
     config_.memory = nullptr;
@@ -105,10 +110,11 @@ class MemberImpl final : public Member {
     struct Remains {
       std::unique_ptr<MemberServer> server;
       std::unique_ptr<TemporaryDirectory> memory;
+      std::shared_ptr<LocalTransport> transport;
       const Remains* next = nullptr;
     };
     static std::atomic<const Remains*> all{nullptr};  // keeps them from the reports of leak checkers
-    auto* const remains = new Remains{std::move(server_), std::move(config_.memory)};
+    auto* const remains = new Remains{std::move(server_), std::move(config_.memory), std::move(transport_)};
     remains->next = all.exchange(remains);
   }
 
@@ -154,6 +160,7 @@ class MemberImpl final : public Member {
   std::mutex mutex_;  // of Stop
   const Alarm cancel_;
   std::unique_ptr<MemberServer> server_;
+  std::shared_ptr<LocalTransport> transport_;  // shares its connection
   std::unique_ptr<ClientImpl> client_;
 };
 
