@@ -34,6 +34,7 @@ using Clock = std::chrono::steady_clock;
 using Seconds = std::chrono::duration<double>;
 
 constexpr int kRounds = 5;
+constexpr int kPairs = 15;
 constexpr int kManyThreads = 16;
 constexpr int kKeys = 10'000;
 constexpr size_t kValueBytes = 256;
@@ -194,8 +195,30 @@ double Median(std::vector<double> values) {
   return values[values.size() / 2];
 }
 
+using OpenStore = std::function<std::unique_ptr<Store>(const std::string& directory, bool synced)>;
+
+// The puts of one thread in `a` over those in `b`, sorted. The speed of a virtual machine changes within seconds, so
+// the runs of a pair follow one another directly, in alternating order.
+std::vector<double> PutRatios(const OpenStore& a, const OpenStore& b, bool synced, Seconds time,
+                              const std::string& directory) {
+  const auto rate = [&](const OpenStore& open) {
+    const double puts = PutsPerSecond(*open(directory, synced), 1, time);
+    std::filesystem::remove_all(directory);
+    return puts;
+  };
+  std::vector<double> ratios;
+  for (int pair = 0; pair < kPairs; ++pair) {
+    const bool a_first = pair % 2 == 0;
+    const double first = rate(a_first ? a : b);
+    const double second = rate(a_first ? b : a);
+    ratios.push_back(a_first ? first / second : second / first);
+  }
+  std::sort(ratios.begin(), ratios.end());
+  return ratios;
+}
+
 void Run(Seconds time, const std::string& directory) {
-  const std::map<std::string, std::function<std::unique_ptr<Store>(const std::string&, bool)>> stores = {
+  const std::map<std::string, OpenStore> stores = {
       {"kvd, embedded",
        [](const auto& dir, bool synced) { return std::make_unique<Embedded>(dir, synced, ""); }},
       // As a call of RocksDB or SQLite, which has no timeout either.
@@ -243,14 +266,15 @@ void Run(Seconds time, const std::string& directory) {
     }
     std::printf(" %.0f |\n", Median(gets.at(name)));
   }
-  const auto put_ratio = [&rates](const std::string& name, bool synced) {
-    return Median(rates[name][{synced, 1}]) / Median(rates["RocksDB"][{synced, 1}]);
-  };
-  std::printf(
-      "\nOne thread, embedded: puts are %.2f of RocksDB's, %.2f without a timeout, and %.2f without sync; "
-      "gets are %.2f of SQLite's.\n",
-      put_ratio("kvd, embedded", true), put_ratio("kvd, embedded, no timeout", true),
-      put_ratio("kvd, embedded", false), Median(gets["kvd, embedded"]) / Median(gets["SQLite"]));
+  std::printf("\nOne thread, embedded: gets are %.2f of SQLite's.\n",
+              Median(gets["kvd, embedded"]) / Median(gets["SQLite"]));
+  for (const bool synced : {true, false}) {
+    const std::vector<double> ratios =
+        PutRatios(stores.at("kvd, embedded"), stores.at("RocksDB"), synced, time, directory + "/store");
+    std::printf("Puts %s sync are %.2f of RocksDB's (median of %d pairs; quartiles %.2f and %.2f).\n",
+                synced ? "with" : "without", Median(ratios), kPairs, ratios[kPairs / 4],
+                ratios[3 * kPairs / 4]);
+  }
   std::printf("\nAn embedded member with an empty store starts in %.0f ms.\n", Median(starts));
 }
 
