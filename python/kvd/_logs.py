@@ -20,7 +20,7 @@ _LONGEST_LINE = 1 << 20
 
 def _emit(line: str) -> None:
     if not logger.hasHandlers():
-        print(line, file=sys.stderr, flush=True)
+        print(f"{line}\n", end="", file=sys.stderr, flush=True)  # one write, because processes may share stderr
         return
     try:
         fields = json.loads(line)
