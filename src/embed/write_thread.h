@@ -19,7 +19,7 @@ class WriteThread final : public base::Executor {
   explicit WriteThread(base::Executor& loop);
   ~WriteThread() override { Finish(); }
 
-  // Waits for all tasks, also those that they post: the member would never repeat a dropped one. REQUIRES: no other
+  // Waits until the queue is empty, because the member would never repeat a dropped task. REQUIRES: no other
   // thread uses this object any more, and the caller is not a task.
   void Finish();
 
