@@ -2,12 +2,14 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <signal.h>
 #include <sys/file.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -15,9 +17,11 @@
 #include <climits>
 #include <cstring>
 #include <filesystem>
+#include <optional>
 #include <system_error>
 #include <utility>
 
+#include "base/direct_io.h"
 #include "base/lent_thread.h"
 #include "base/strings.h"
 
@@ -94,7 +98,15 @@ bool IsReservedForWriting(int fd) {
   return static_cast<rlim_t>(fd) + limit.rlim_cur / 8 + kForWriting >= limit.rlim_cur;
 }
 
-class PosixFile final : public File {
+constexpr int kXfsMagic = 0x58465342;  // older kernel headers lack XFS_SUPER_MAGIC
+
+// These file systems overwrite allocated blocks in place. On others the meaning of O_DIRECT varies.
+bool SuitsDirectWrites(int fd) {
+  struct statfs volume {};
+  return fstatfs(fd, &volume) == 0 && (volume.f_type == EXT4_SUPER_MAGIC || volume.f_type == kXfsMagic);
+}
+
+class PosixFile final : public File, public DirectIo {
  public:
   PosixFile(int fd, std::string path) : fd_(fd), path_(std::move(path)) {}
   ~PosixFile() override { close(fd_); }
@@ -126,13 +138,29 @@ class PosixFile final : public File {
     return static_cast<uint64_t>(st.st_ino);
   }
   const std::string& path() const override { return path_; }
+  bool SetDirect(bool on) override;
 
  private:
   absl::Status Error(std::string_view operation) const { return ErrorOf(operation, path_, errno); }
 
   const int fd_;
   const std::string path_;
+  std::optional<bool> can_be_direct_;  // unknown until it is needed
+  bool is_direct_ = false;
 };
+
+bool PosixFile::SetDirect(bool on) {
+  if (on == is_direct_) return on;
+  if (!can_be_direct_) can_be_direct_ = SuitsDirectWrites(fd_);
+  if (on && !*can_be_direct_) return false;
+  // The file was opened with none of the other flags that F_SETFL replaces.
+  if (fcntl(fd_, F_SETFL, on ? O_DIRECT : 0) == 0) {
+    is_direct_ = on;
+  } else {
+    can_be_direct_ = false;
+  }
+  return is_direct_;
+}
 
 absl::Status PosixFile::ReadAt(uint64_t offset, size_t n, std::string* out) const {
   out->resize(n);
@@ -165,6 +193,11 @@ absl::Status PosixFile::WriteAt(uint64_t offset, absl::Span<const std::string_vi
       return count == 1 ? pwrite(fd_, vec[0].iov_base, vec[0].iov_len, at)
                         : pwritev(fd_, vec, static_cast<int>(count), at);
     });
+    // The disk has larger blocks, or the kernel cannot pin the memory. Neither is a failure of the disk.
+    if (wrote == -1 && is_direct_ && (errno == EINVAL || errno == ENOMEM)) {
+      can_be_direct_ = false;
+      if (!SetDirect(false)) continue;
+    }
     if (wrote == -1) return Error("write");
     offset += static_cast<uint64_t>(wrote);
     size_t left = static_cast<size_t>(wrote) + skip;

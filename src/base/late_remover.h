@@ -32,6 +32,8 @@ class LateRemover {
   // Adds the directory of the files to the CopyWatch, until this object is destroyed. To be called once, when the owner
   // has opened the files that it reads at its start.
   void Watch(const std::string& directory);
+  // Whether Watch has succeeded.
+  bool is_watching() const { return watched_ >= 0; }
   // Files are removed in this order. If one cannot be removed, that is logged, and tried again with the next call,
   // or a second later, before the files after it.
   void Remove(std::vector<std::string> paths);

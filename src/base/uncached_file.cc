@@ -10,13 +10,12 @@
 #include <system_error>
 #include <utility>
 
+#include "base/direct_io.h"
 #include "base/strings.h"
 
 namespace kvd::base {
 namespace {
 
-// Direct I/O needs offsets, sizes and buffers that are multiples of the disk's block size.
-constexpr size_t kDirectAlignment = 4096;
 constexpr size_t kMostDirectBytes = size_t{256} << 10;
 
 class UncachedFile final : public File {

@@ -4,6 +4,7 @@ kvd_room(wal
     scan.cc
     segment.cc
     segment_source.cc
+    segment_writer.cc
     synced_mark.cc
     verify.cc
     wal.cc

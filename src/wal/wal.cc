@@ -16,6 +16,7 @@
 #include "wal/scan.h"
 #include "wal/segment.h"
 #include "wal/segment_source.h"
+#include "wal/segment_writer.h"
 #include "wal/synced_mark.h"
 
 namespace kvd::wal {
@@ -98,6 +99,8 @@ class Wal::Impl {
     if (&fs_ == &base::PosixFileSystem()) mark_->MapFile();
     remover_.Watch(dir_);
   }
+  // A copy that overlaps a direct write can have a gap that begins with a block, and would be taken for damaged.
+  bool MayBeCopied(base::Nanos now);
   // Starts a new segment. REQUIRES: the buffer is empty. After kResourceExhausted the old one is still in
   // use.
   absl::Status Cut();
@@ -113,7 +116,7 @@ class Wal::Impl {
     if (encoder_.buffer().empty() && !options_.no_fsync) encoder_.AppendWriteStart(offset_);
   }
   base::Nanos Now() const { return options_.clock == nullptr ? base::Nanos(0) : options_.clock->Monotonic(); }
-  absl::Status SyncFile(base::File& file) { return options_.no_fsync ? absl::OkStatus() : file.Sync(); }
+  absl::Status SyncFile(auto& file) { return options_.no_fsync ? absl::OkStatus() : file.Sync(); }
   absl::Status SyncDirectory() {
     const base::CopyWatch::Own own(options_.copies.get(), {});
     return fs_.SyncDir(dir_);
@@ -130,14 +133,16 @@ class Wal::Impl {
   base::LateRemover remover_;
   std::unique_ptr<SyncedMarkWriter> mark_;
 
-  std::unique_ptr<base::File> file_;  // the last segment
-  uint64_t offset_ = 0;               // in file_; everything before it is synced
-  RecordEncoder encoder_{0};          // with the buffer of records that are not written yet
+  std::unique_ptr<SegmentWriter> file_;  // the last segment
+  uint64_t offset_ = 0;                  // in file_; everything before it is synced
+  RecordEncoder encoder_{0};             // with the buffer of records that are not written yet
   std::string metadata_;
   HardState state_;  // the last appended
   Index last_index_ = 0;
   uint64_t written_bytes_ = 0;
   Stats stats_;
+  uint64_t foreign_openings_ = 0;
+  base::Nanos copied_until_ = base::Nanos::min();
   bool no_room_reported_ = false;
   absl::Status failed_;
 };
@@ -209,7 +214,7 @@ absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state
   if (absl::Status s = Install(*segment, name, head); !s.ok()) return s;
   if (absl::Status s = fs_.SyncDir(dir_); !s.ok()) return s;
   segments_.push_back({name, std::move(segment->lock)});
-  file_ = std::move(segment->file);
+  file_ = std::make_unique<SegmentWriter>(std::move(segment->file));
   offset_ = written_bytes_ = head.buffer().size();
   encoder_ = RecordEncoder(head.crc());
   WriteMark();
@@ -262,15 +267,15 @@ absl::Status Wal::Impl::RewriteTail(const Scan& scan) {
 absl::Status Wal::Impl::OpenTail(const Scan& scan) {
   auto file = fs_.Open(PathOf(segments_.back().name), Mode::kReadWrite);
   if (!file.ok()) return file.status();
-  file_ = *std::move(file);
   offset_ = scan.end_offset;
   // Truncating and allocating again fills the space after the last record with zeros.
-  if (absl::Status s = file_->Truncate(offset_); !s.ok()) return s;
-  if (absl::Status s = file_->Preallocate(options_.segment_bytes); !s.ok()) {
+  if (absl::Status s = (*file)->Truncate(offset_); !s.ok()) return s;
+  if (absl::Status s = (*file)->Preallocate(options_.segment_bytes); !s.ok()) {
     if (!absl::IsResourceExhausted(s)) return s;
     KVD_LOG(kWarn, "no disk space to preallocate the WAL segment", {"path", PathOf(segments_.back().name)},
             {"error", s});
   }
+  file_ = std::make_unique<SegmentWriter>(*std::move(file));
   // The process before may have written records without syncing them.
   return SyncFile(*file_);
 }
@@ -343,7 +348,7 @@ absl::Status Wal::Impl::Cut() {
   }
   if (status = SyncDirectory(); !status.ok()) return Fail(status);
   segments_.push_back({name, std::move(segment->lock)});
-  file_ = std::move(segment->file);
+  file_ = std::make_unique<SegmentWriter>(std::move(segment->file));
   offset_ = head.buffer().size();
   written_bytes_ += offset_;
   encoder_ = RecordEncoder(head.crc());
@@ -389,13 +394,23 @@ absl::Status Wal::Impl::Append(const HardState* state, absl::Span<const Entry> e
   return absl::OkStatus();
 }
 
+bool Wal::Impl::MayBeCopied(base::Nanos now) {
+  if (options_.copies == nullptr) return KVD_BUGGIFY("wal/cached write");
+  if (!remover_.is_watching()) return true;
+  const uint64_t openings = options_.copies->openings().files;
+  if (std::exchange(foreign_openings_, openings) != openings)
+    copied_until_ = now + options_.copies->copy_time();
+  return now < copied_until_;
+}
+
 absl::Status Wal::Impl::Sync() {
   if (!failed_.ok()) return failed_;
   const std::string& buffer = encoder_.buffer();
   if (buffer.empty()) return absl::OkStatus();
   // On a full disk a part may be written. The next attempt writes the same bytes to the same place.
   const base::Nanos begun = Now();
-  if (absl::Status s = file_->WriteAt(offset_, buffer); !s.ok()) {
+  const bool may_be_direct = !options_.no_fsync && !MayBeCopied(begun);
+  if (absl::Status s = file_->Write(offset_, buffer, may_be_direct); !s.ok()) {
     if (absl::IsResourceExhausted(s)) KVD_PROBE("wal/disk full in the middle of a write");
     return absl::IsResourceExhausted(s) ? s : Fail(s);
   }
@@ -403,7 +418,9 @@ absl::Status Wal::Impl::Sync() {
   const bool unsynced = KVD_MUTANT("ack_before_sync");
   if (absl::Status s = unsynced ? absl::OkStatus() : SyncFile(*file_); !s.ok()) return Fail(s);
   stats_.writes.Observe(written - begun);
-  stats_.syncs.Observe(options_.no_fsync ? base::Nanos(0) : Now() - written);
+  // Alerts for a slow disk use the duration of syncs, so it includes every wait for the disk.
+  const base::Nanos waits_since = file_->was_direct() ? begun : written;
+  stats_.syncs.Observe(options_.no_fsync ? base::Nanos(0) : Now() - waits_since);
   stats_.bytes.Add(buffer.size());
   offset_ += buffer.size();
   written_bytes_ += buffer.size();

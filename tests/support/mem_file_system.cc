@@ -9,6 +9,8 @@
 #include <variant>
 #include <vector>
 
+#include "base/check.h"
+#include "base/direct_io.h"
 #include "base/mutex.h"
 #include "base/strings.h"
 
@@ -281,13 +283,14 @@ struct MemFileSystem::State {
   class HeldLock;
 };
 
-class MemFileSystem::State::OpenFile final : public File {
+class MemFileSystem::State::OpenFile final : public File, public DirectIo {
  public:
   OpenFile(std::shared_ptr<State> state, NodePtr node, std::string path, bool writable)
       : state_(std::move(state)), node_(std::move(node)), path_(std::move(path)), writable_(writable) {}
 
   using File::WriteAt;
   absl::Status ReadAt(uint64_t offset, size_t n, std::string* out) const override {
+    KVD_CHECK(!is_direct_, "a read with direct I/O");
     out->clear();
     if (absl::Status s = state_->Fault(Op::kRead, path_); !s.ok()) return s;
     MutexLock lock(state_->mutex);
@@ -301,6 +304,15 @@ class MemFileSystem::State::OpenFile final : public File {
     for (std::string_view piece : pieces) data.append(piece);
     if (data.empty()) return absl::OkStatus();
     MutexLock lock(state_->mutex);
+    if (is_direct_) {
+      const uint64_t all = offset | data.size() | reinterpret_cast<uintptr_t>(pieces[0].data());
+      KVD_CHECK(pieces.size() == 1 && all % kDirectAlignment == 0, "a direct write that is not aligned");
+      // Older bytes that are written again are as safe as when the page cache does so: see CrashedFile::Tear.
+      const std::string before = node_->live.Read(offset, data.size());
+      const auto changed = std::mismatch(before.begin(), before.end(), data.begin()).second;
+      offset += static_cast<uint64_t>(changed - data.begin());
+      data.erase(data.begin(), changed);
+    }
     const uint64_t size = node_->live.size();
     const uint64_t end = offset + data.size();
     absl::Status reserved = state_->Reserve(*node_, std::max(size, end), path_);
@@ -347,6 +359,7 @@ class MemFileSystem::State::OpenFile final : public File {
     return node_->live.size();
   }
   const std::string& path() const override { return path_; }
+  bool SetDirect(bool on) override { return is_direct_ = on; }
 
  private:
   absl::Status Allowed(Op op, std::string_view what) {
@@ -363,6 +376,7 @@ class MemFileSystem::State::OpenFile final : public File {
   const NodePtr node_;
   const std::string path_;
   const bool writable_;
+  bool is_direct_ = false;
 };
 
 class MemFileSystem::State::HeldLock final : public FileLock {

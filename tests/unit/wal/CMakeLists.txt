@@ -1,6 +1,7 @@
 kvd_test(wal_test
   SOURCES
     record_test.cc
+    segment_writer_test.cc
     verify_test.cc
     wal_crash_test.cc
     wal_damage_test.cc
