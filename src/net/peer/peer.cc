@@ -398,6 +398,10 @@ void Peer::Deactivate(std::string_view action, const absl::Status& why) {
           {"action", action}, {"error", why});
 }
 
+void Peer::SetOwnStream(StreamKind kind, bool is_open) {
+  own_streams_[LaneOf(kind)] = is_open;
+}
+
 // A firewall or a wrong URL causes refusals too. In these cases the peer still reads its streams.
 void Peer::OnConnectionRefused() {
   {
@@ -419,6 +423,7 @@ PeerCounters Peer::Counters() const {
   c.sent_failures = send_failures_;
   c.received_failures = receive_failures_;
   c.disconnects = disconnects_;
+  c.own_stream = own_streams_[0] || own_streams_[1];
   c.snapshots_sent = snapshots_sent_.Values();
   c.snapshots_received = snapshots_received_.Values();
   c.round_trips = round_trips_.Values();

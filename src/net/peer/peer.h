@@ -64,6 +64,8 @@ class Peer : public std::enable_shared_from_this<Peer>, private WorkNode {
   // Streams and requests report success with Activate and failure with Deactivate.
   void Activate();
   void Deactivate(std::string_view action, const absl::Status& why);
+  // Whether the stream that this member opens at the peer is established.
+  void SetOwnStream(StreamKind kind, bool is_open);
   // The peer has answered that this member was removed from the cluster.
   void OnSaysRemoved();
   // Nothing listens at one of the peer's URLs.
@@ -150,6 +152,7 @@ class Peer : public std::enable_shared_from_this<Peer>, private WorkNode {
 
   std::atomic<uint64_t> sent_bytes_{0}, received_bytes_{0}, send_failures_{0}, receive_failures_{0};
   std::atomic<uint64_t> disconnects_{0};
+  std::array<std::atomic<bool>, 2> own_streams_{};
   base::Histogram round_trips_{base::ExponentialBounds(0.0001, 2, 16)};
   Transfers snapshots_sent_, snapshots_received_;
   std::atomic<base::Nanos> last_request_;  // at first the time of construction

@@ -192,6 +192,7 @@ struct PeerCounters {
   base::Nanos clock_difference{0};    // the peer's wall clock minus this member's, from the latest probe
   bool stream_msgapp = false;         // the peer has opened this stream
   bool stream_message = false;        // the peer has opened this stream
+  bool own_stream = false;            // this member has opened a stream at the peer's URL
 };
 
 class PeerTransport {

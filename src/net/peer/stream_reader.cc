@@ -134,6 +134,7 @@ void StreamReader::OnRead(std::string_view bytes) {
 
 void StreamReader::OnHead() {
   last_failure_ = absl::OkStatus();
+  peer_->SetOwnStream(kind_, true);
   peer_->Activate();
   KVD_LOG(kInfo, "established TCP streaming connection with remote peer",
           {"stream-reader-type", kind_ == StreamKind::kMsgApp ? "stream MsgApp v2" : "stream Message"},
@@ -203,6 +204,7 @@ void StreamReader::Fail(std::string_view action, const absl::Status& why) {
             {"local-member-id", core_->member_hex}, {"remote-peer-id", peer_->hex_id()}, {"error", why});
   }
   peer_->UrlFailed(url_);
+  peer_->SetOwnStream(kind_, false);
   peer_->Deactivate(action, why);
   if (IsConnectionRefused(why)) peer_->OnConnectionRefused();
   core_->thread.PostAfter(core_->options.reconnect_backoff, [self = self(), attempt = attempt_] {

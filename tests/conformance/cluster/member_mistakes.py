@@ -1,5 +1,6 @@
 """Changes of the membership while a member is down or cannot be reached: none costs the quorum, and `kvctl status` reports it."""
 import os
+import socket
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -10,13 +11,13 @@ from lib.members import Walk, add, recover
 from lib.metrics import scrape
 
 
-def await_loss(member, lost_id):
-    """Waits until the member has no connection to the other one."""
-    def is_lost():
+def await_peer(member, peer_id, active):
+    """Waits until the member has a connection to the other one, or has none."""
+    def is_so():
         samples = scrape(member)["etcd_network_active_peers"].samples
-        return [value for (_, labels), value in samples.items() if ("Remote", lost_id) in labels] == [0]
+        return [value for (_, labels), value in samples.items() if ("Remote", peer_id) in labels] == [int(active)]
 
-    wait_until(f"{member.name} misses {lost_id}", is_lost, 60)
+    wait_until(f"{member.name} {'reaches' if active else 'misses'} {peer_id}", is_so, 60)
 
 
 def stopped_learner(args, kvctl):
@@ -24,9 +25,10 @@ def stopped_learner(args, kvctl):
         voter, learner = cluster.members[0], cluster.spare("m1")
         add(cluster, learner, "--learner")
         old_id = cluster.member_ids()["m1"]
+        await_peer(voter, old_id, active=True)
         learner.kill()
         cluster.members.remove(learner)
-        await_loss(voter, old_id)
+        await_peer(voter, old_id, active=False)
         refused(cluster, NOT_IN_SYNC, "member", "promote", "m1")
         cluster.kvctl("put", "a", "1")
         testing.step("a learner that has stopped is not promoted")
@@ -80,11 +82,25 @@ def wrong_peer_url(args):
         testing.step("status names a member that the others cannot reach")
 
         dead.kill()
-        await_loss(leader, ids[dead.name])
+        await_peer(leader, ids[dead.name], active=False)
         removal = cluster.kvctl("member", "remove", hidden.name, endpoint=leader, check=False)
         assert removal.returncode == 1 and "unhealthy cluster" in removal.stderr, removal
         cluster.kvctl("put", "a", "1", endpoint=leader)
         testing.step("it is not removed while the quorum needs it")
+
+
+def silent_peer_url(args):
+    """A dial to such a URL fails only after seconds. Meanwhile the member's own connections make it look reachable."""
+    with Cluster(args.implementation, 3) as cluster, socket.create_server(("127.0.0.1", 0)) as silent:
+        hidden = cluster.follower()
+        cluster.kvctl("member", "update", hidden.name, "--peer-urls", f"http://127.0.0.1:{silent.getsockname()[1]}")
+        cluster.wait_equal()
+        hidden.stop()
+        hidden.start()
+        hidden.wait_healthy()
+        status = cluster.kvctl("--dial-timeout=20s", "status", check=False)
+        assert status.returncode == 1 and f"cannot reach {hidden.name}" in status.stdout, status
+        testing.step("status names a member whose peer URL does not respond")
 
 
 def main():
@@ -93,6 +109,7 @@ def main():
     stopped_learner(args, kvctl)
     dead_voter(args, kvctl)
     wrong_peer_url(args)
+    silent_peer_url(args)
 
 
 if __name__ == "__main__":

@@ -214,6 +214,19 @@ TEST(PeerTransport, ConnectionRefused_StopReportedOnlyWhenThePeerHasNoStream) {
   EXPECT_TRUE(a.handler.WaitFor([&](RecordingHandler& h) { return h.stopped[2] > before; }));
 }
 
+TEST(PeerTransport, OwnStream_OnlyWhileThePeerIsAtItsUrl) {
+  TestPeer a(1);
+  auto b = std::make_unique<TestPeer>(2);
+  a.transport->AddPeer(2, {TestPeer(9).url()});
+  b->transport->AddPeer(1, {a.url()});
+  ASSERT_TRUE(a.WaitForStreams(2));
+  EXPECT_FALSE(a.transport->Counters(2)->own_stream);
+  a.transport->UpdatePeer(2, {b->url()});
+  EXPECT_TRUE(Eventually([&] { return a.transport->Counters(2)->own_stream; }));
+  b.reset();
+  EXPECT_TRUE(Eventually([&] { return !a.transport->Counters(2)->own_stream; }));
+}
+
 TEST(PeerTransport, StreamNotRead_QueueBounded) {
   TestPeer a(1, [](PeerTransportOptions& o) {
     o.max_queued_bytes = 1 << 20;
