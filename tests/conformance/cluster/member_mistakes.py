@@ -67,17 +67,22 @@ def dead_voter(args, kvctl):
         testing.step("a dead voter of three is replaced")
 
 
+def status_with_peer_url(cluster, member, url):
+    """The restart closes the streams at the member's real URL."""
+    cluster.kvctl("member", "update", member.name, "--peer-urls", url)
+    cluster.wait_equal()
+    member.stop()
+    member.start()
+    member.wait_healthy()
+    return cluster.kvctl("--dial-timeout=20s", "status", check=False)
+
+
 def wrong_peer_url(args):
     with Cluster(args.implementation, 3, ["--election-timeout=3000"]) as cluster:
         leader = cluster.leader()
         hidden, dead = (member for member in cluster.members if member is not leader)
         ids = cluster.member_ids()
-        cluster.kvctl("member", "update", hidden.name, "--peer-urls", cluster.spare("unused").peer_url)
-        cluster.wait_equal()
-        hidden.stop()
-        hidden.start()
-        hidden.wait_healthy()
-        status = cluster.kvctl("--dial-timeout=20s", "status", check=False)
+        status = status_with_peer_url(cluster, hidden, cluster.spare("unused").peer_url)
         assert status.returncode == 1 and f"{dead.name} cannot reach {hidden.name}" in status.stdout, status
         testing.step("status names a member that the others cannot reach")
 
@@ -93,12 +98,7 @@ def silent_peer_url(args):
     """A dial to such a URL fails only after seconds. Meanwhile the member's own connections make it look reachable."""
     with Cluster(args.implementation, 3) as cluster, socket.create_server(("127.0.0.1", 0)) as silent:
         hidden = cluster.follower()
-        cluster.kvctl("member", "update", hidden.name, "--peer-urls", f"http://127.0.0.1:{silent.getsockname()[1]}")
-        cluster.wait_equal()
-        hidden.stop()
-        hidden.start()
-        hidden.wait_healthy()
-        status = cluster.kvctl("--dial-timeout=20s", "status", check=False)
+        status = status_with_peer_url(cluster, hidden, f"http://127.0.0.1:{silent.getsockname()[1]}")
         assert status.returncode == 1 and f"cannot reach {hidden.name}" in status.stdout, status
         testing.step("status names a member whose peer URL does not respond")
 
