@@ -2,7 +2,7 @@
 //
 // A copy (`cp -r`, tar, rsync) lists a directory, and then opens its files. `du`, `find` and `ls` only list it. The system
 // does not tell who has opened a file, so the member marks what it opens itself. An opening that it does not mark counts
-// as a copy, which costs only disk space. Files named *.tmp never count.
+// as a copy, which costs disk space and suspends direct log writes. Files named *.tmp never count.
 //
 // Thread-safety: thread-safe.
 #pragma once

@@ -1,7 +1,7 @@
 // A second interface of a base::File whose writes can bypass the page cache (O_DIRECT). File::Sync is still needed:
 // it flushes the cache of the disk, and the metadata of the file.
 //
-// Thread-safety and ownership: those of the file.
+// Thread-safety: thread-compatible. Ownership: the interface is a part of the file object, and is destroyed with it.
 #pragma once
 
 #include <cstddef>

@@ -3,7 +3,8 @@
 // A direct write has whole blocks: the earlier bytes of its first block, the new bytes, and zeros. The page cache
 // writes the same blocks, so the disk has the same content either way.
 //
-// Thread-safety: thread-compatible. Ownership: owns the file. Errors: those of base::File.
+// Thread-safety: thread-compatible. Ownership: the writer owns the file. Offsets and sizes are in bytes.
+// Errors: base/file_system.h lists the status codes.
 #pragma once
 
 #include <cstddef>
