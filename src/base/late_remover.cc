@@ -130,7 +130,7 @@ struct LateRemover::Shared : std::enable_shared_from_this<Shared> {
       std::string path;
       {
         MutexLock lock(mutex);
-        if (waiting.empty()) {
+        if (waiting.empty() || closed) {
           soon = false;
           return Nanos(0);
         }
@@ -139,7 +139,7 @@ struct LateRemover::Shared : std::enable_shared_from_this<Shared> {
       const auto free = fs.FreeBytes(path);
       {
         MutexLock lock(mutex);
-        if (waiting.empty() || waiting.front().path != path) continue;
+        if (waiting.empty() || closed || waiting.front().path != path) continue;
         if (MustStay(free)) return kCheckInterval;
         if (removed >= most) return Nanos(0);
         removing = true;  // so that Keep() leaves the front where it is
@@ -163,6 +163,7 @@ struct LateRemover::Shared : std::enable_shared_from_this<Shared> {
   bool is_freeing ABSL_GUARDED_BY(mutex) = false;  // after the last Run
   bool soon ABSL_GUARDED_BY(mutex) = false;        // also while the directory is copied
   bool removing ABSL_GUARDED_BY(mutex) = false;    // the first that waits
+  bool closed ABSL_GUARDED_BY(mutex) = false;      // no further removal begins
   CondVar removed_one;
 };
 
@@ -170,6 +171,14 @@ LateRemover::LateRemover(FileSystem& fs, Executor* executor, std::shared_ptr<Cop
     : shared_(std::make_shared<Shared>(fs, executor, std::move(copies))) {}
 
 LateRemover::~LateRemover() {
+  {
+    // The next owner of the directory would list a file, and then find it gone.
+    MutexLock lock(shared_->mutex);
+    shared_->closed = true;
+    while (shared_->removing) shared_->removed_one.Wait(shared_->mutex);
+    shared_->waiting.clear();
+    shared_->bytes = 0;
+  }
   if (shared_->copies != nullptr) shared_->copies->Unwatch(watched_);
 }
 

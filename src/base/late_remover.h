@@ -8,8 +8,8 @@
 //
 // With a CopyWatch, the disk space of a file is freed in steps (removed_file.h).
 //
-// Thread-safety: thread-safe. Ownership: borrows the file system and the executor. Files that still wait when the
-// object is destroyed stay; the next start of their owner has to find and remove them.
+// Thread-safety: thread-safe. Ownership: borrows the file system and the executor. The destructor waits for a removal
+// that has begun. Files that still wait then stay; the next start of their owner has to find and remove them.
 #pragma once
 
 #include <memory>

@@ -114,6 +114,13 @@ TEST_F(LateRemoverTest, NewFileOfTheSameName_IsKept) {
   EXPECT_THAT(*fs_.List("/d"), ElementsAre("a"));
 }
 
+TEST_F(LateRemoverTest, Destroyed_LeavesTheFilesThatWait) {
+  Write("a");
+  LateRemover(fs_, executor_.get(), nullptr).Remove({"/d/a"});
+  world_.RunFor(seconds(120));
+  EXPECT_THAT(*fs_.List("/d"), ElementsAre("a"));
+}
+
 TEST_F(RealDirectoryTest, LateRemover_DoesNotTakeItselfForACopy) {
   SimScheduler world{1};
   const std::unique_ptr<Executor> executor = world.NewExecutor("background");
