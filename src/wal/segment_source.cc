@@ -45,7 +45,9 @@ struct SegmentSource::Shared {
 
   base::Mutex mutex;
   bool preparing ABSL_GUARDED_BY(mutex) = false;
+  bool making ABSL_GUARDED_BY(mutex) = false;  // the task that prepares has begun
   bool closed ABSL_GUARDED_BY(mutex) = false;  // the SegmentSource is destroyed
+  base::CondVar made;
   std::optional<PreparedSegment> ready ABSL_GUARDED_BY(mutex);
 };
 
@@ -58,6 +60,8 @@ SegmentSource::~SegmentSource() {
   {
     base::MutexLock lock(shared_->mutex);
     shared_->closed = true;
+    // The next owner of the directory uses the same name.
+    while (shared_->making) shared_->made.Wait(shared_->mutex);
     unused.swap(shared_->ready);
   }
   if (unused) Discard(*std::move(unused));
@@ -78,16 +82,13 @@ void SegmentSource::Prepare() {
     {
       base::MutexLock lock(shared->mutex);
       if (shared->closed) return;
+      shared->making = true;
     }
     auto made = Make(shared->fs, path, shared->segment_bytes);
     base::MutexLock lock(shared->mutex);
-    shared->preparing = false;
-    if (!made.ok()) return;  // Take() will try again and report the error
-    if (shared->closed) {
-      shared->fs.Remove(path).IgnoreError();
-    } else {
-      shared->ready = *std::move(made);
-    }
+    shared->preparing = shared->making = false;
+    if (made.ok()) shared->ready = *std::move(made);  // otherwise Take() will try again and report the error
+    shared->made.NotifyAll();
   });
 }
 

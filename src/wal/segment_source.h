@@ -22,7 +22,7 @@ struct PreparedSegment {
 class SegmentSource {
  public:
   SegmentSource(base::FileSystem& fs, std::string dir, uint64_t segment_bytes, base::Executor* background);
-  // Removes a prepared file that was not taken.
+  // Waits for a file that is being created, and removes a prepared file that was not taken.
   ~SegmentSource();
 
   // Starts to create a file in the background. Does nothing if a file is ready or being created, or if there
