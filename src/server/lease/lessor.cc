@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "absl/container/btree_set.h"
-#include "absl/container/flat_hash_map.h"
 #include "absl/container/node_hash_map.h"
 #include "base/executor.h"
 #include "base/mutant.h"
@@ -199,7 +198,8 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   // revoke_retry_interval has passed: they may have been lost with a leader.
   bool handed_out ABSL_GUARDED_BY(mu) = false;
   Nanos handed_out_at ABSL_GUARDED_BY(mu){0};
-  absl::flat_hash_map<int64_t, Lease> leases ABSL_GUARDED_BY(mu);
+  // In a flat map, the empty slots and the second table during growth would take up to three times the memory.
+  absl::node_hash_map<int64_t, Lease> leases ABSL_GUARDED_BY(mu);
   AttachedKeys attached ABSL_GUARDED_BY(mu);
   // Lists of keys that are being made without the lock, and the entries that were removed meanwhile: such a
   // list may still read them.
