@@ -156,9 +156,9 @@ def watch(session, scale):
 
 
 def leases(session, scale):
-    """Grants, and renewals of 100,000 leases on 16 streams with 16 renewals in flight each; three members."""
-    session.take("lease_grant", "lease-grant", "--first", 1_000_000, *window(2 * scale))
-    session.run("lease-grant", "--first", 10_000_000, "--count", 100_000)
+    """Grants and renewals of 100,000 leases, on 16 streams with 16 renewals in flight each; three members."""
+    # A number, not a duration: the faster store would hold more leases, and its memory would not be comparable.
+    session.take("lease_grant", "lease-grant", "--first", 10_000_000, "--count", 100_000)
     session.take("keepalive_100k", "keepalive", "--first", 10_000_000, "--leases", 100_000, *window(2 * scale))
 
 
