@@ -132,7 +132,7 @@ bool IsSamePath(const std::string& a, const std::string& b) {
   return a == b || (!normal(a).empty() && normal(a) == normal(b));
 }
 
-// A directory in memory, if there is space for a member: 64 MB for the log, and a reserve.
+// A directory in memory, if there is space for a member's log and its reserve.
 std::string MemoryParent() {
   constexpr uint64_t kNeeded = uint64_t{512} << 20;
   std::error_code error;

@@ -13,7 +13,7 @@ from lib.load import Load
 from scene import MEMBER_ARGS, Scene, step
 
 MB = 1_000_000
-# A log segment takes 64 MB of it at once, and below 131 MB of room writes are refused.
+# A log segment takes 32 MB of it at once, and below 131 MB of room writes are refused.
 SIZE_MB = 300
 REFUSED = "etcdserver: mvcc: database space exceeded"
 

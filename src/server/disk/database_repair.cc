@@ -23,11 +23,6 @@ std::string DamagedCopyPath(const DiskOptions& options) {
   return base::JoinPath(options.backend_dir, "damaged");
 }
 
-// As MemberDisk::ReserveBytes.
-uint64_t ReserveOf(const DiskOptions& options) {
-  return options.wal_segment_bytes + options.write_buffer_bytes;
-}
-
 // RocksDB has one code for a failed read, a missing permission and too many open files.
 bool IsDamageError(const absl::Status& status) {
   return absl::IsDataLoss(status) || absl::IsNotFound(status) ||
@@ -50,7 +45,7 @@ absl::Status KeepDamagedCopy(base::FileSystem& fs, const DiskOptions& options, c
   const std::string old = base::JoinPath(options.backend_dir, number);
   const absl::StatusOr<bool> exists = fs.Exists(old);
   if (!exists.ok() || !*exists) return exists.status();
-  const uint64_t needed = 2 * BytesOfFiles(fs, old) + ReserveOf(options);
+  const uint64_t needed = 2 * BytesOfFiles(fs, old) + ReserveBytesOf(options);
   if (fs.FreeBytes(options.backend_dir).value_or(needed) < needed) {
     KVD_LOG(kWarn, "the replaced database is not kept, because disk space is low", {"path", old});
     return fs.RemoveAll(old);
@@ -66,7 +61,7 @@ DatabaseRepair::DatabaseRepair(DiskOptions options, base::FileSystem& fs, base::
     : options_(std::move(options)),
       fs_(fs),
       background_(background),
-      files_(fs, options_.snap_dir, ReserveOf(options_)),
+      files_(fs, options_.snap_dir, ReserveBytesOf(options_)),
       databases_(options_, fs, background),
       received_(options_, fs, databases_, files_) {}
 

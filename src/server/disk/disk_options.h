@@ -23,7 +23,8 @@ struct DiskOptions {
   std::string wal_dir;
   std::string snap_dir;
   std::string backend_dir;  // <data-dir>/member/rocksdb
-  uint64_t wal_segment_bytes = 64'000'000;
+  // Half of etcd's. Under load the directory has --max-wals segments and two more, mostly of flushed entries.
+  uint64_t wal_segment_bytes = 32'000'000;
   // How long files that are no longer needed stay while the directory is copied (base/late_remover.h).
   base::Nanos keep_removed{0};
   std::string program_version;  // of this kvd, for member/version
@@ -43,5 +44,11 @@ struct DiskOptions {
   std::function<absl::StatusOr<std::unique_ptr<storage::Engine>>(const std::string& path, bool create)>
       open_engine;
 };
+
+// The bytes that must stay free, beside those that the database has yet to flush. With them the log can
+// begin new segments and the database can flush, so deletes and compactions still work.
+inline uint64_t ReserveBytesOf(const DiskOptions& options) {
+  return 2 * options.wal_segment_bytes + options.write_buffer_bytes;
+}
 
 }  // namespace kvd::server

@@ -131,9 +131,7 @@ class MemberDisk {
   absl::StatusOr<uint64_t> DatabaseFreeBytes() const;
   // The smaller of that and the free bytes of the volume with the log.
   absl::StatusOr<uint64_t> FreeBytes() const;
-  // The bytes that must stay free, beside those that the database has yet to flush. With them the log can
-  // begin a new segment and the database can flush, so deletes and compactions still work.
-  uint64_t ReserveBytes() const { return options_.wal_segment_bytes + options_.write_buffer_bytes; }
+  uint64_t ReserveBytes() const { return ReserveBytesOf(options_); }
 
   SnapshotFiles& snapshots() { return snapshots_; }
   ReceivedSnapshots& received() { return received_; }

@@ -178,6 +178,20 @@ TEST_F(WalTest, FullSegment_IsFollowedByANewOne) {
   EXPECT_EQ(MustOpen().contents.entries, MakeEntries(1, 101, 1, 500));
 }
 
+TEST_F(WalTest, OtherSegmentSizeAtEachOpen_KeepsAllEntries) {
+  auto wal = MustCreate();
+  for (Index i = 1; i <= 200; ++i) {
+    MustSave(*wal, {1, 1, i}, {MakeEntry(i, 1, 500)});
+    if (i % 11 != 0) continue;
+    wal.reset();
+    options_.segment_bytes = i % 2 == 0 ? 8192 : 4096;
+    Wal::Opened opened = MustOpen();
+    ASSERT_EQ(opened.contents.entries, MakeEntries(1, i, 1, 500));
+    EXPECT_FALSE(opened.contents.repair.has_value());
+    wal = std::move(opened.wal);
+  }
+}
+
 TEST_F(WalTest, BatchLargerThanASegment_StaysWhole) {
   auto wal = MustCreate();
   MustSave(*wal, {1, 1, 0}, MakeEntries(1, 50, 1, 1000));

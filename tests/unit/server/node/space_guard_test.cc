@@ -42,7 +42,7 @@ class SpaceGuardTest : public ::testing::Test {
     DiskOptions options;
     options.member_dir = "/";
     options.wal_dir = "/log";
-    options.wal_segment_bytes = kReserve / 2;
+    options.wal_segment_bytes = kReserve / 4;
     options.write_buffer_bytes = kReserve / 2;
     disk_ = std::make_unique<MemberDisk>(options, fs_, *background_);
     cluster_.state.leader = kMember;
