@@ -54,6 +54,7 @@ class SimCluster {
     double duplicate = 0.0;  // probability that a message arrives twice; not for proposals
     base::Nanos min_delay{0};
     base::Nanos max_delay = std::chrono::milliseconds(5);
+    base::Nanos read_echo_delay{0};  // each read index arrives again, up to this much later; 0: only once
     server::NodeOptions node = DefaultNode();
     std::vector<uint32_t> priorities = {};  // --leader-priority by slot; 0 for the rest
     uint64_t flush_every_batches = 50;      // the engine flushes after so many batches

@@ -51,13 +51,17 @@ void SimCluster::Network::Send(std::vector<raft::Message> messages) {
     }
     bool again = message.type != raft::MessageType::kProp && random.Chance(cluster_.duplicate_);
     if (again) Deliver(*to, message);
+    const auto echo_delay = static_cast<uint64_t>(cluster_.options_.read_echo_delay.count());
+    if (echo_delay > 0 && message.type == raft::MessageType::kReadIndexResp)
+      Deliver(*to, message, base::Nanos(random.Below(echo_delay)));
     Deliver(*to, std::move(message));
   }
 }
 
-void SimCluster::Network::Deliver(size_t to, raft::Message message) {
-  Later([this, to, from = cluster_.id(self_), life = cluster_.life(self_),
-         greeting = cluster_.node(self_).GreetingFor(message.to), message = std::move(message)]() mutable {
+void SimCluster::Network::Deliver(size_t to, raft::Message message, base::Nanos more) {
+  auto arrive = [this, to, from = cluster_.id(self_), life = cluster_.life(self_),
+                 greeting = cluster_.node(self_).GreetingFor(message.to),
+                 message = std::move(message)]() mutable {
     if (!cluster_.alive(to) || cluster_.Cut(self_, to) || cluster_.members_[to].id != message.to) return;
     if (!cluster_.node(to).OnGreeting(from, greeting).ok()) {
       // The refusal has the receiver's greeting.
@@ -67,7 +71,8 @@ void SimCluster::Network::Deliver(size_t to, raft::Message message) {
     std::vector<raft::Message> one;
     one.push_back(std::move(message));
     cluster_.node(to).OnMessages(std::move(one));
-  });
+  };
+  Later(std::move(arrive), more);
 }
 
 // The other member may run again by then, so the report can be wrong.

@@ -32,7 +32,7 @@ class SimCluster::Network final : public server::PeerNetwork {
   }
   // After the delay of the network and `more`.
   void Later(base::Task task, base::Nanos more = {});
-  void Deliver(size_t to, raft::Message message);
+  void Deliver(size_t to, raft::Message message, base::Nanos more = {});
   void SendSnapshot(size_t to, raft::Message message);
   void TransferSnapshot(size_t to, server::SnapshotTransfer::Outgoing file);
   // Reports a failed transfer if the receiver's process ends before it has answered.

@@ -188,6 +188,7 @@ Swarm DrawSwarm(uint64_t seed) {
     ReduceToOneRegister(s);
     c.node.heartbeat = milliseconds(50);
     c.max_delay = milliseconds(70);
+    c.read_echo_delay = seconds(1);
     s.kill_every = milliseconds(250);
     s.down_for = milliseconds(1);
     s.think = milliseconds(5);
