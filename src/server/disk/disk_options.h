@@ -45,8 +45,8 @@ struct DiskOptions {
       open_engine;
 };
 
-// The bytes that must stay free, beside those that the database has yet to flush. With them the log can
-// begin new segments and the database can flush, so deletes and compactions still work.
+// The disk space that a member keeps free, in bytes. It covers two log segments and one flush, so deletes and
+// compactions still work on a full disk. The size of unflushed data is not included.
 inline uint64_t ReserveBytesOf(const DiskOptions& options) {
   return 2 * options.wal_segment_bytes + options.write_buffer_bytes;
 }
