@@ -47,7 +47,8 @@ def load(directory):
     for path in sorted(glob.glob(os.path.join(directory, "*.json"))):
         with open(path) as file:
             result = json.load(file)
-        results[result["scenario"]] = result
+        if result["rounds"]:
+            results[result["scenario"]] = result
     return results
 
 

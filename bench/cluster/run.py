@@ -2,7 +2,7 @@
 """kvd beside etcd: the same work on both, in alternating rounds, on this machine.
 
   run.py [--full | --scenarios NAME,...] [--rounds N] [--seconds S] [--scale X] [--out DIRECTORY]
-         [--bin-dir DIRECTORY] [--only kvd|etcd|kine] [--commit ID]
+         [--bin-dir DIRECTORY] [--only kvd|etcd|kine] [--commit ID] [--resume]
 
 Each scenario starts one cluster of one system at a time on loopback, with real fsync and a data directory of its own,
 which goes when it ends; in odd rounds etcd comes first. Without arguments a selection of about an hour runs, with
@@ -13,8 +13,8 @@ build/bench). publish.py copies them to the repository's table.
 etcd 3.7 and kine are built first, which needs Go. Without Go, the etcd of the machine is used.
 """
 import argparse
-import json
 import os
+import pathlib
 import platform
 import shlex
 import subprocess
@@ -24,6 +24,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import limits  # noqa: E402
 import report  # noqa: E402
+from progress import Progress, digest  # noqa: E402
 from scenarios import SCENARIOS  # noqa: E402
 from session import Failed, Unavailable  # noqa: E402
 from lib.cluster import Implementation  # noqa: E402
@@ -84,40 +85,45 @@ def implementation_of(name, args):
     return Implementation(name) if name == "etcd" else None
 
 
+def limits_of_machine(name, args):
+    bare = limits.sync()
+    if name == "hot":
+        bare |= limits.log_syncs() | limits.echo(os.path.join(args.bin_dir, "..", "bench", "echo_server"))
+    return {figure: float(f"{value:.4g}") for figure, value in bare.items()}
+
+
 def run_scenario(name, rounds, implementations, args):
     """False if a run has failed. The other runs are still made, and the table names the failed one."""
     scenario = SCENARIOS[name]
     wanted = [i for i in implementations if i.name in scenario.systems]
     if not wanted:
         raise Unavailable(f"it runs only on {', '.join(scenario.systems)}")
-    result = {
+    kvbench, here = os.path.join(args.bin_dir, "kvbench"), machine()
+    progress = Progress(pathlib.Path(args.out, name + ".json"), {
         "scenario": name, "what": (scenario.run.__doc__ or "").strip(), "command": args.command,
-        "time": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": args.commit or commit(), "machine": machine(),
+        "time": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": args.commit or commit(), "machine": here,
         "versions": versions(wanted), "rounds": [], "failed": [],
-    }
-    for number in range(1, rounds + 1):
+        "setup": {"duration": scenario.scale(args), "machine": [here["cpu"], here["cores"], here["kernel"]],
+                  "list of parts": repr(scenario.parts), "kvbench": digest(kvbench),
+                  **{one.name: digest(one.binary) for one in wanted}},
+    })
+    if args.resume:
+        progress.resume()
+    for number in range(progress.rounds + 1, rounds + 1):
         print(f"{name}: round {number} of {rounds}", flush=True)
-        bare = limits.sync()
-        if name == "hot":
-            bare |= limits.log_syncs() | limits.echo(os.path.join(args.bin_dir, "..", "bench", "echo_server"))
-        bare = {figure: float(f"{value:.4g}") for figure, value in bare.items()}
-        result["machine"]["sync_p50_us"].append(bare["sync_p50_us"])
-        this = {implementation.name: {"machine": bare} for implementation in wanted}
-        result["rounds"].append(this)
-        for part in scenario.parts:
+        for part in scenario.parts[progress.parts:]:
+            bare = {} if progress.parts else {"machine": limits_of_machine(name, args)}
+            measures, failed = {one.name: dict(bare) for one in wanted}, []
             for implementation in (wanted if number % 2 == 0 else wanted[::-1]):
                 try:
-                    this[implementation.name] |= scenario.measure_part(os.path.join(args.bin_dir, "kvbench"),
-                                                                       implementation, scenario.scale(args), part)
+                    measures[implementation.name] |= scenario.measure_part(kvbench, implementation, scenario.scale(args), part)
                 except Unavailable:
                     raise
                 except (Failed, AssertionError, subprocess.TimeoutExpired) as error:
                     print(f"run.py: {name}: {error}", file=sys.stderr)
-                    result["failed"].append(" ".join([implementation.name, *map(str, part), f"in round {number}"]))
-        # After each round, so that a run that is cut short leaves what it has.
-        with open(os.path.join(args.out, name + ".json"), "w") as file:
-            json.dump(result, file, indent=1, ensure_ascii=False)
-    return not result["failed"]
+                    failed.append(" ".join([implementation.name, *map(str, part), f"in round {number}"]))
+            progress.add(measures, failed, ends_round=part == scenario.parts[-1])
+    return not progress.result["failed"]
 
 
 def arguments():
@@ -132,6 +138,8 @@ def arguments():
     parser.add_argument("--bin-dir", default=os.path.join(ROOT, "build", "release", "bin"))
     parser.add_argument("--only", choices=("kvd", "etcd", "kine"))
     parser.add_argument("--commit", help="what kvd was built from, where that is not this tree")
+    parser.add_argument("--resume", action="store_true",
+                        help="keep the runs in DIRECTORY and make only the missing ones; needs the same programs and duration")
     args = parser.parse_args()
     if args.rounds < 0 or args.seconds < 0 or args.scale <= 0:
         parser.error("--rounds, --seconds and --scale are above 0")

@@ -1,5 +1,6 @@
 """The part of the smoke test for the scenarios of Kubernetes, and for the way from results to the repository's table.
 Speed is not looked at."""
+import argparse
 import copy
 import json
 import pathlib
@@ -15,7 +16,8 @@ import control_plane_work
 import kubernetes_work
 import publish
 import report
-from scenarios import SCENARIOS
+import run
+from scenarios import SCENARIOS, Scenario
 from session import Failed, Session, Unavailable
 from lib import testing
 from lib.cluster import Implementation, die_with_parent, wait_until
@@ -125,11 +127,45 @@ def check_publishing(results: publish.Results) -> None:
             raise AssertionError("results without etcd were published")
 
 
+def check_resuming(kvbench: str, implementation: Implementation) -> None:
+    """Interrupts the first round and the second one. Each part is measured once."""
+    calls: list[str] = []
+
+    def work(session: Session, scale: float, part: str) -> None:
+        calls.append(part)
+        if len(calls) in (2, 5):
+            raise KeyboardInterrupt
+        session.keep(part, {"call": len(calls)})
+
+    def attempt(directory: str, scale: float) -> BaseException | None:
+        try:
+            assert run.run_scenario("two", 2, [implementation], argparse.Namespace(
+                out=directory, bin_dir=pathlib.Path(kvbench).parent, command="", commit="abc", seconds=0, scale=scale,
+                resume=True))
+        except (KeyboardInterrupt, Failed) as error:
+            return error
+        return None
+
+    SCENARIOS["two"] = Scenario(work, 1, parts=[("a",), ("b",)])
+    with tempfile.TemporaryDirectory() as directory:
+        assert isinstance(attempt(directory, 1), KeyboardInterrupt) and report.load(directory) == {}
+        assert isinstance(attempt(directory, 1), KeyboardInterrupt) and len(report.load(directory)["two"]["rounds"]) == 1
+        assert "another duration" in str(attempt(directory, 2))
+        assert attempt(directory, 1) is None and attempt(directory, 1) is None
+        rounds = report.load(directory)["two"]["rounds"]
+        assert [report.figures(rounds, implementation.name, part, "call") for part in "ab"] == [[1, 4], [3, 6]], rounds
+        pathlib.Path(directory, "two.json").write_text("[")
+        assert "not a result" in str(attempt(directory, 1))
+    assert "".join(calls) == "abbabb", calls
+    del SCENARIOS["two"]
+
+
 def short(kvbench: str, implementation: Implementation) -> None:
     check_values(kvbench)
     check_drift()
     check_watches(kvbench, implementation)
-    testing.step("values, watches and the verdict on drift")
+    check_resuming(kvbench, implementation)
+    testing.step("values, watches, the verdict on drift, and an interrupted run")
     vars(kubernetes_work).update(OBJECTS=60, COMPACT_SECONDS=0.1)
     runs: dict[str, tuple[float, Callable[[Measures], bool]]] = {
         "kubernetes": (0.3 / kubernetes_work.SECONDS, lambda found: all(
