@@ -88,7 +88,7 @@ def updates(session: Session, work: Work) -> dict[str, Any]:
     for part in report.get("series", []):
         end = begin + part["at_seconds"]
         part["directory_mib"] = disk.largest(end - work.series_seconds, end)
-    return report | disk.figures()
+    return report | disk.figures() | {"rate": work.rate}
 
 
 def steady(value_bytes: int, rate: float, seconds: float, objects: int) -> Work:

@@ -42,8 +42,9 @@ def headline(results: Results) -> str:
     text = (f"With Kubernetes' updates of 4 kB objects, watches and compactions, kvd makes "
             f"{factor(work, '4k_saturated', 'ops_per_second')} times as many writes a second as {work['versions']['etcd']}, "
             f"with {factor(work, '4k_saturated', 'cpu_us_per_op')} times the CPU per write and "
-            f"{factor(work, '4k_saturated', 'member_peak_mib')} times the memory. At 1,000 writes a second, its p99 latency is "
-            f"{factor(work, '4k_1000', 'p99_us')} times etcd's. ")
+            f"{factor(work, '4k_saturated', 'member_peak_mib')} times the memory. ")
+    if not report.overloaded(work["rounds"], "4k_1000"):
+        text += f"At 1,000 writes a second, its p99 latency is {factor(work, '4k_1000', 'p99_us')} times etcd's. "
     plane = results.get("control-plane")
     if plane and plane["commit"] == work["commit"] and not plane["failed"]:
         text += f"Under a real control plane it needs {factor(plane, 'control_plane', 'cpu_seconds')} times etcd's CPU. "

@@ -144,12 +144,25 @@ def extent(result):
     return text
 
 
+def overloaded(rounds, measure):
+    """The systems that did not sustain the measure's fixed rate in some round."""
+    return sorted({system for r in rounds for system, measures in r.items()
+                   if (found := measures.get(measure, {})).get("rate") and found["ops_per_second"] < 0.99 * found["rate"]})
+
+
+def overloads(result):
+    return [f"{system} in {measure}" for measure in measure_names(result) for system in overloaded(result["rounds"], measure)]
+
+
 def conditions(result):
     machine = result["machine"]
     text = (f"**{', '.join(result['versions'].values())}; {extent(result)}.** Commit {result['commit']}, {result['time']}; "
             f"{machine['cpu']}, {machine['cores']} cores, sync {spread(machine['sync_p50_us'])} µs; `{result['command']}`\n")
     if result.get("failed"):
         text += f"\n**Runs that failed:** {'; '.join(result['failed'])}.\n"
+    if slow := overloads(result):
+        text += (f"\n**Did not sustain the rate:** {'; '.join(slow)}. Those latencies are a backlog that grows with the "
+                 "duration, and the CPU time is that of a saturated store.\n")
     return text
 
 
@@ -246,6 +259,8 @@ def summary(results):
     """The goals, and what is behind etcd, as plain lines, for a terminal."""
     for name, result in results.items():
         yield f"{name}: {extent(result)}"
+        for slow in overloads(result):
+            yield f"  below the rate   {slow}"
         for what, reached, wanted, said in goal_rows(result):
             yield f"  {said.strip('*'):15}  {reached:28} goal {wanted:10} {what}"
         for measure in measure_names(result):

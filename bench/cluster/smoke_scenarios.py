@@ -93,6 +93,17 @@ def check_drift() -> None:
         assert [line.holds(rounds) for line in budget.LINES if line.scenario == "flat"] == [holds] * 3
 
 
+def check_overload(measured: dict[str, Any]) -> None:
+    """The backlog of a store that is too slow for the rate is not published as a latency."""
+    result = copy.deepcopy(measured)
+    result["rounds"][0]["kvd"]["4k_1000"]["ops_per_second"] = 1000
+    for reached, is_slow in ((998, False), (842, True)):
+        result["rounds"][0]["etcd"]["4k_1000"]["ops_per_second"] = reached
+        text = report.section(result)
+        assert ("etcd in 4k_1000" in text) == is_slow and "kvd in 4k_" not in text, text
+        assert ("p99" in publish.headline({"kubernetes": result})) != is_slow
+
+
 def check_publishing(results: publish.Results) -> None:
     """On a copy of the repository's files."""
     with tempfile.TemporaryDirectory() as directory:
@@ -180,6 +191,7 @@ def short(kvbench: str, implementation: Implementation) -> None:
             results[name] = result_of(name, briefly(kvbench, implementation, name, scale, complete), "kvd 9")
         except Unavailable as error:
             testing.skip_part(str(error))
+    check_overload(results["kubernetes"])
     check_publishing(results)
     testing.step("the scenarios of Kubernetes, and their table")
 
