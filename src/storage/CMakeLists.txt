@@ -12,6 +12,7 @@ kvd_room(storage
     history_census.cc
     history_gaps.cc
     history_loader.cc
+    history_pass.cc
     image.cc
     key_index.cc
     latest_records.cc

@@ -10,8 +10,8 @@
 #include "base/log.h"
 #include "storage/damage_probe.h"
 #include "storage/engine.h"
+#include "storage/history_pass.h"
 #include "storage/records.h"
-#include "storage/stored_record.h"
 
 namespace kvd::storage {
 namespace {
@@ -20,14 +20,14 @@ constexpr size_t kMaxKnown = 10;  // as in etcd
 // Limits the time of a slice with large records, because other tasks of the executor wait for it.
 constexpr uint64_t kMaxSliceBytes = uint64_t{16} << 20;
 
-// Like UseRecord, but returns the error if a large value is damaged.
-std::optional<std::string> UseUndamagedRecord(Engine& engine, std::string_view stored,
+// Like HistoryPass::Use, but returns the error if a large value is damaged.
+std::optional<std::string> UseUndamagedRecord(HistoryPass& records, std::string_view stored,
                                               absl::FunctionRef<void(std::string_view record)> use) {
   {
     DamageProbe probe;
-    if (TryUseRecord(engine, stored, nullptr, use, Caching::kSkip) || probe.damage()) return probe.damage();
+    if (records.TryUse(stored, use) || probe.damage()) return probe.damage();
   }
-  UseRecord(engine, stored, nullptr, use);  // reports the missing record
+  records.Use(stored, use);  // reports the missing record
   return std::nullopt;
 }
 
@@ -55,6 +55,7 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
        .upper = RevisionTableKey({reading.hash.revision + 1, 0}, false),
        .snapshot = nullptr,
        .keep_cached = false});
+  HistoryPass records(engine_, nullptr);
   for (size_t read = 0; it->Valid(); it->Next(), ++read) {
     const std::string_view key = it->key().substr(1);
     Revision at;
@@ -70,7 +71,7 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
     reading.read.Add(at.main);
     uint32_t crc = base::Crc32c(reading.hash.added_crc, key);
     const std::optional<std::string> damage =
-        UseUndamagedRecord(engine_, it->value(), [&](std::string_view record) {
+        UseUndamagedRecord(records, it->value(), [&](std::string_view record) {
           crc = base::Crc32c(crc, record);
           reading.hash.added_bytes += key.size() + record.size();
         });

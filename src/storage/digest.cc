@@ -48,12 +48,7 @@ bool Store::HashLargeRecords(std::string* resume) {
         },
         resume);
   }
-  // Unlike Get, an iterator can leave the block cache as it is.
-  const auto records = impl->engine().NewIterator({.lower = TableKey(Table::kLarge, {}),
-                                                   .upper = TableEnd(Table::kLarge),
-                                                   .keep_cached = false,
-                                                   .short_scan = true,
-                                                   .seek_to_first = false});
+  const auto records = IterateLargeRecords(impl->engine(), nullptr);
   for (const auto& [key, revision] : wanted) {
     const std::string place = LargeTableKey(revision);
     records->Seek(place);

@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mix_bits.h"
+#include "storage/history_pass.h"
 #include "storage/store_impl.h"
 
 namespace kvd::storage {
@@ -61,6 +62,16 @@ uint32_t HashRecords(const StoreImpl& store, const HashView& view, int64_t last,
                                         .upper = RevisionTableKey({view.read_revision + 1, 0}, false),
                                         .snapshot = view.snapshot.get(),
                                         .keep_cached = false});
+  const auto is_kept = [&](Revision at, bool tombstone, std::string_view stored) {
+    if (tombstone) return false;
+    if (IsRaisedRevision(stored, tombstone)) return at.main == raised;
+    StoredRecord record;
+    KVD_CHECK(DecodeStored(stored, &record), "a stored record does not decode");
+    const auto index = store.index().Read();
+    const KeyVersion* kept = index->Find(record.kv.key, keep_at);
+    return kept != nullptr && kept->revision() == at;
+  };
+  HistoryPass records(store.engine(), view.snapshot.get());
   Tally read;
   for (; it->Valid(); it->Next()) {
     std::string_view key = it->key().substr(1);
@@ -68,23 +79,12 @@ uint32_t HashRecords(const StoreImpl& store, const HashView& view, int64_t last,
     bool tombstone;
     KVD_CHECK(DecodeRevisionKey(key, &at, &tombstone), "a stored revision does not decode");
     read.Add(at.main);
-    if (at.main > last) continue;
-    if (at.main <= compact) {
-      if (tombstone) continue;
-      if (IsRaisedRevision(it->value(), tombstone)) {
-        if (at.main != raised) continue;
-      } else {
-        StoredRecord record;
-        KVD_CHECK(DecodeStored(it->value(), &record), "a stored record does not decode");
-        const auto index = store.index().Read();
-        const KeyVersion* kept = index->Find(record.kv.key, keep_at);
-        if (kept == nullptr || kept->revision() != at) continue;
-      }
+    if (at.main > last || (at.main <= compact && !is_kept(at, tombstone, it->value()))) {
+      records.Skip(it->value());
+      continue;
     }
     crc = base::Crc32c(crc, key);
-    UseRecord(
-        store.engine(), it->value(), view.snapshot.get(),
-        [&crc](std::string_view record) { crc = base::Crc32c(crc, record); }, Caching::kSkip);
+    records.Use(it->value(), [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
   }
   CheckComplete("hash", read, view.records);
   return crc;

@@ -8,6 +8,7 @@
 #include "base/crc32c.h"
 #include "base/mutant.h"
 #include "base/sites.h"
+#include "storage/history_pass.h"
 #include "storage/store_impl.h"
 
 namespace kvd::storage {
@@ -143,14 +144,13 @@ class StoreImageImpl final : public StoreImage {
                   absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) {
     const bool is_history = bucket.table == Table::kRevision;
     Tally read = ReadUpTo(bucket.table, last);
+    HistoryPass records(engine_, snapshot_.get());
     for (auto it = Iterate(bucket.table, last); it->Valid(); it->Next()) {
       const std::string_view key = it->key().substr(1);
       AddTo(read, bucket.table, key);
       bool go_on = true;
       if (is_history) {
-        UseRecord(
-            engine_, it->value(), snapshot_.get(),
-            [&](std::string_view record) { go_on = visit(key, record); }, Caching::kSkip);
+        records.Use(it->value(), [&](std::string_view record) { go_on = visit(key, record); });
       } else {
         go_on = visit(key, it->value());
       }
@@ -336,10 +336,9 @@ absl::Status StoreBuilder::CheckHistory() const {
   uint32_t crc = 0;
   auto it = engine.NewIterator(
       {.lower = TableKey(Table::kRevision, {}), .upper = TableEnd(Table::kRevision), .keep_cached = false});
-  for (; it->Valid(); it->Next()) {
+  for (HistoryPass records(engine, nullptr); it->Valid(); it->Next()) {
     crc = base::Crc32c(crc, it->key().substr(1));
-    UseRecord(engine, it->value(), nullptr,
-              [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
+    records.Use(it->value(), [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
   }
   if (crc == impl_->history_crc) return absl::OkStatus();
   return absl::DataLossError("the new database does not hold the history that was written to it");

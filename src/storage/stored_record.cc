@@ -45,6 +45,21 @@ std::string LargeTableKey(Revision revision) {
   return out;
 }
 
+std::string ReferencedKey(std::string_view reference) {
+  StoredRecord record;
+  KVD_CHECK(DecodeStored(reference, &record), "a reference to a large record does not decode");
+  return LargeTableKey(record.revision());
+}
+
+std::unique_ptr<EngineIterator> IterateLargeRecords(Engine& engine, const EngineSnapshot* snapshot) {
+  return engine.NewIterator({.lower = TableKey(Table::kLarge, {}),
+                             .upper = TableEnd(Table::kLarge),
+                             .snapshot = snapshot,
+                             .keep_cached = false,
+                             .short_scan = true,  // the table files have only the keys
+                             .seek_to_first = false});
+}
+
 void UseRecord(Engine& engine, std::string_view stored, const EngineSnapshot* snapshot,
                absl::FunctionRef<void(std::string_view record)> use, Caching caching) {
   KVD_CHECK(TryUseRecord(engine, stored, snapshot, use, caching), "the engine does not have a large record");
@@ -56,9 +71,7 @@ bool TryUseRecord(Engine& engine, std::string_view stored, const EngineSnapshot*
     use(stored);
     return true;
   }
-  StoredRecord record;
-  KVD_CHECK(DecodeStored(stored, &record), "a reference to a large record does not decode");
-  const std::string key = LargeTableKey(record.revision());
+  const std::string key = ReferencedKey(stored);
   return caching == Caching::kKeep ? engine.Get(key, use, snapshot) : engine.GetOnce(key, use, snapshot);
 }
 

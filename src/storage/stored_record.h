@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -21,6 +22,7 @@
 namespace kvd::storage {
 
 class Engine;
+class EngineIterator;
 class EngineSnapshot;
 
 // The default size from which a value is large. At this size, looking up each value separately takes a list
@@ -49,8 +51,12 @@ inline bool IsReference(std::string_view stored) {
 
 // The engine key of a record in kLarge.
 std::string LargeTableKey(Revision revision);
+// The same for the record of a reference. REQUIRES: IsReference(reference).
+std::string ReferencedKey(std::string_view reference);
+// An iterator of kLarge that leaves the block cache as it is. Seek has to come first.
+std::unique_ptr<EngineIterator> IterateLargeRecords(Engine& engine, const EngineSnapshot* snapshot);
 
-// Whether the engine's cache keeps a large record that is read. kSkip is for passes over the whole history.
+// Whether the engine's cache keeps a large record that is read. kSkip is for passes over all latest records.
 enum class Caching { kKeep, kSkip };
 
 // Calls `use` with the whole record: `stored` itself, or the record that it refers to, read from `snapshot`

@@ -1,0 +1,34 @@
+#include "storage/history_pass.h"
+
+#include <string>
+
+#include "base/check.h"
+#include "storage/records.h"
+#include "storage/stored_record.h"
+
+namespace kvd::storage {
+
+bool HistoryPass::TryUse(std::string_view stored, absl::FunctionRef<void(std::string_view record)> use) {
+  if (!IsReference(stored)) {
+    use(stored);
+    return true;
+  }
+  if (large_ == nullptr) large_ = IterateLargeRecords(engine_, snapshot_);
+  const std::string key = ReferencedKey(stored);
+  const auto found = [&] { return large_->Valid() && large_->key() == key; };
+  if (is_before_next_) large_->Next();
+  if (!is_before_next_ || !found()) large_->Seek(key);
+  is_before_next_ = found();
+  if (is_before_next_) use(large_->value());
+  return is_before_next_;
+}
+
+void HistoryPass::Use(std::string_view stored, absl::FunctionRef<void(std::string_view record)> use) {
+  KVD_CHECK(TryUse(stored, use), "the engine does not have a large record");
+}
+
+void HistoryPass::Skip(std::string_view stored) {
+  if (IsReference(stored)) is_before_next_ = false;
+}
+
+}  // namespace kvd::storage
