@@ -1,5 +1,6 @@
 #include "storage/sweeper.h"
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
 
@@ -129,6 +130,9 @@ void Sweeper::SweepSlice() {
   }
   store_.stats().index_pause_ms.Observe(Milliseconds(Now() - begun));
   if (dead.empty()) return;
+  // The memtable starts the search for a key at the place of the one before.
+  std::sort(dead.begin(), dead.end(),
+            [](const DeadVersion& a, const DeadVersion& b) { return a.revision < b.revision; });
   deletions_ = store_.engine().NewBatch();
   for (const DeadVersion& v : dead) {
     deletions_->Delete(RevisionTableKey(v.revision, v.tombstone));
