@@ -398,7 +398,6 @@ class RocksEngine : public Engine {
     db_->GetIntProperty(rocksdb::DB::Properties::kLiveBlobFileGarbageSize, &sizes.garbage_bytes);
     db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &sizes.memory_bytes);
     sizes.disk_bytes += all_separate;
-    sizes.live_bytes += sizes.separate_bytes - std::min(sizes.garbage_bytes, sizes.separate_bytes);
     return sizes;
   }
   std::vector<std::string> Files() override { return LiveFiles().first; }

@@ -216,6 +216,13 @@ TEST_F(SeparateValuesTest, AreNotRewrittenWhenTheirKeysAreCompacted) {
   EXPECT_EQ(engine_->Sizes().garbage_bytes, 0u);
 }
 
+TEST_F(SeparateValuesTest, CountOnceAsLiveData) {
+  DeleteMost();
+  const EngineSizes sizes = engine_->Sizes();
+  EXPECT_GE(sizes.live_bytes, values_.size() * 5000);
+  EXPECT_LE(sizes.live_bytes, sizes.disk_bytes - sizes.garbage_bytes);
+}
+
 TEST_F(SeparateValuesTest, DeletedOnesAreGarbageUntilCollected) {
   DeleteMost();
   EngineSizes before = engine_->Sizes();
