@@ -83,6 +83,11 @@ class EngineLogger final : public rocksdb::Logger {
 // CollectGarbage does not rewrite a blob file with a smaller share of garbage than this.
 constexpr double kMinGarbage = 0.05;
 
+// A new iterator reads ahead in each level and in each file of level 0, and holds these bytes. A scan that begins
+// within a table is a slice of a snapshot or of a hash, and uses few of them.
+constexpr size_t kTableReadaheadBytes = 1 << 20;
+constexpr size_t kSliceReadaheadBytes = 256 << 10;
+
 bool IsFull(const rocksdb::Status& status) {
   return status.IsNoSpace();
 }
@@ -168,7 +173,9 @@ class RocksIterator final : public EngineIterator {
     // kvd writes no range deletions. With their handling on, RocksDB before 8.7 skips the rest of a level without
     // an error if it cannot read the first block of a file.
     read.ignore_range_deletions = true;
-    if (!options.keep_cached && !options.short_scan) read.readahead_size = 1 << 20;
+    if (!options.keep_cached && !options.short_scan) {
+      read.readahead_size = lower_.size() > sizeof(Table) ? kSliceReadaheadBytes : kTableReadaheadBytes;
+    }
     it_.reset(db->NewIterator(read));
     if (!options.seek_to_first) return;
     it_->SeekToFirst();
