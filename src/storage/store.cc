@@ -160,6 +160,10 @@ uint64_t Store::size_in_use_bytes() const {
   return std::min(sizes.live_bytes, sizes.disk_bytes) + sizes.memory_bytes;
 }
 
+EngineSizes Store::engine_sizes() const {
+  return Impl()->engine().Sizes();
+}
+
 void Store::HintCompaction(base::Executor& executor) {
   std::shared_ptr<StoreImpl> impl = Impl();
   impl->sweeper().HintCompaction(executor);

@@ -359,6 +359,7 @@ class Store {
   uint64_t size_bytes() const;         // etcd's database size: files on disk and memtables
   uint64_t unflushed_bytes() const;    // the memtables' part of it: about what a flush writes
   uint64_t size_in_use_bytes() const;  // an estimate of the size after a full compaction of the engine
+  EngineSizes engine_sizes() const;    // the parts of these sizes
   // etcd's Defragment: compacts the engine on `executor`. Returns at once; the compaction may take minutes.
   void HintCompaction(base::Executor& executor);
   // Collects deleted large values on `executor`, if they are more than a third of all large values and more

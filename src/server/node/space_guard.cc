@@ -25,16 +25,18 @@ constexpr base::Nanos kReclaimInterval = std::chrono::seconds(5);
 constexpr base::Nanos kGarbageInterval = std::chrono::seconds(10);
 constexpr base::Nanos kRateInterval = std::chrono::milliseconds(500);
 
-// The size at which the memtable is flushed, if it has grown by `growth` bytes in kRateInterval and the files have
-// `stored` bytes of live data. Nothing: the engine flushes it when it is full.
-std::optional<uint64_t> EarlyFlushBytes(uint64_t growth, uint64_t stored) {
+// The size at which the memtable is flushed, if it has grown by `growth` bytes in kRateInterval. Nothing: the engine
+// flushes it when it is full.
+std::optional<uint64_t> EarlyFlushBytes(uint64_t growth, const storage::EngineSizes& sizes) {
   constexpr uint64_t kLeastBytes = 8 << 20;
   constexpr uint64_t kMostBytes = 48 << 20;
   constexpr uint64_t kSlowGrowthBytes = 512 << 10;
   constexpr uint64_t kMostBytesWhileSlow = 16 << 20;
-  // After a fixed number of flushes, the engine rewrites most of a small database. So that this stays a small part of all
-  // work, a flush has the writes of two seconds, and a quarter of the database.
-  const uint64_t bytes = std::max({kLeastBytes, 4 * growth, stored / 4});
+  const uint64_t large = sizes.separate_bytes - std::min(sizes.separate_bytes, sizes.garbage_bytes);
+  const uint64_t tables = sizes.live_bytes - std::min(sizes.live_bytes, large);
+  // After a fixed number of flushes, the engine rewrites most tables of a small database. That has to stay a small part
+  // of all work. It does not rewrite large values, which count only to keep the number of their files small.
+  const uint64_t bytes = std::max({kLeastBytes, 2 * growth, tables / 3, large / 32});
   if (growth < kSlowGrowthBytes) return std::min(bytes, kMostBytesWhileSlow);
   return bytes < kMostBytes ? std::optional(bytes) : std::nullopt;
 }
@@ -154,13 +156,12 @@ void SpaceGuard::CheckQuota() {
 void SpaceGuard::FlushEarly() {
   if (Now() < next_rate_sample_) return;
   next_rate_sample_ = Now() + kRateInterval;
-  const uint64_t unflushed = store_.unflushed_bytes();
+  const storage::EngineSizes sizes = store_.engine_sizes();
+  const uint64_t unflushed = sizes.memory_bytes;
   const uint64_t before = std::exchange(sampled_unflushed_, unflushed);
   // Fewer bytes than before mean that the engine has flushed, so the rate is unknown.
   if (unflushed < before) return;
-  const uint64_t in_use = store_.size_in_use_bytes();
-  const std::optional<uint64_t> due =
-      EarlyFlushBytes(unflushed - before, in_use - std::min(in_use, unflushed));
+  const std::optional<uint64_t> due = EarlyFlushBytes(unflushed - before, sizes);
   if (!due || unflushed < *due || flushing_early_.exchange(true)) return;
   bulk_.Post([this] {
     if (!disk_nearly_full()) store_.TryFlush();  // otherwise CheckDisk decides

@@ -8,6 +8,8 @@
 #include <optional>
 #include <string>
 
+#include "base/bytes.h"
+#include "base/random.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "fake_cluster_access.h"
 #include "server/disk/member_disk.h"
@@ -177,29 +179,64 @@ TEST_F(SpaceGuardTest, NearlyFullVolumeOfTheLog_RefusesAndFlushes) {
   EXPECT_FALSE(guard_->disk_nearly_full());
 }
 
-TEST_F(SpaceGuardTest, Memtable_IsFlushedAtASizeThatFollowsTheLoad) {
-  std::string path = ::testing::TempDir() + "kvd-space-XXXXXX";
-  ASSERT_NE(::mkdtemp(path.data()), nullptr);
-  store_ = storage::Store::Open(storage::OpenRocksEngine(path, {}).value(), *bulk_).value();
-  Start({.member_id = kMember});
-  const auto write = [this](int half_seconds, size_t bytes) {
+class EarlyFlushTest : public SpaceGuardTest {
+ protected:
+  void SetUp() override {
+    ASSERT_NE(::mkdtemp(path_.data()), nullptr);
+    store_ = storage::Store::Open(storage::OpenRocksEngine(path_, {}).value(), *bulk_).value();
+    Start({.member_id = kMember});
+  }
+  void TearDown() override {
+    store_.reset();
+    std::filesystem::remove_all(path_);
+  }
+  void Write(int half_seconds, size_t bytes) {
     for (int i = 0; i < half_seconds; ++i) {
       Put(bytes);
       Check();
       world_.RunFor(std::chrono::milliseconds(500));
     }
-  };
-  write(3, 1000);
+  }
+  // Flushes 56 MiB of values that do not compress, as the entry 1.
+  void Fill(size_t value_bytes) {
+    base::Random random(1);
+    storage::ApplyBatch batch = store_->BeginApply();
+    for (size_t i = 0; i < (56 << 20) / value_bytes; ++i) {
+      std::string value;
+      while (value.size() < value_bytes) base::AppendBigEndian64(value, random.Next());
+      batch.Put({.key = "k", .value = value});
+    }
+    batch.Commit({.index = ++index_, .term = 1});
+    store_->Flush();
+  }
+
+  std::string path_ = ::testing::TempDir() + "kvd-space-XXXXXX";
+};
+
+TEST_F(EarlyFlushTest, Memtable_IsFlushedAtASizeThatFollowsTheLoad) {
+  Write(3, 1000);
   EXPECT_EQ(store_->PersistedApplied().index, 0u) << "too little to flush";
-  write(3, 6 << 20);
-  EXPECT_EQ(store_->PersistedApplied().index, 0u) << "less than two seconds of heavy writes";
-  write(3, 1000);
-  EXPECT_EQ(store_->PersistedApplied().index, 7u) << "the writes have become slow";
-  write(10, 1 << 20);
-  EXPECT_GT(store_->PersistedApplied().index, 9u) << "moderate writes";
+  Write(1, 18 << 20);
+  EXPECT_EQ(store_->PersistedApplied().index, 0u) << "less than a second of heavy writes";
+  Write(3, 1000);
+  EXPECT_EQ(store_->PersistedApplied().index, 5u) << "the writes have become slow";
+  Write(10, 1 << 20);
+  EXPECT_GT(store_->PersistedApplied().index, 7u) << "moderate writes";
   EXPECT_LT(store_->unflushed_bytes(), 8u << 20);
-  store_.reset();
-  std::filesystem::remove_all(path);
+}
+
+TEST_F(EarlyFlushTest, DatabaseOfSmallValues_HasALargerMemtable) {
+  Fill(4 << 10);
+  Write(16, 1 << 20);
+  EXPECT_EQ(store_->PersistedApplied().index, 1u);
+  Write(6, 1 << 20);
+  EXPECT_GT(store_->PersistedApplied().index, 1u);
+}
+
+TEST_F(EarlyFlushTest, DatabaseOfLargeValues_KeepsASmallMemtable) {
+  Fill(64 << 10);
+  Write(10, 1 << 20);
+  EXPECT_GT(store_->PersistedApplied().index, 1u);
 }
 
 }  // namespace
