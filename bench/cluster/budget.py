@@ -24,7 +24,7 @@ def own(measure, figure):
 class Line:
     """One comparison. `value(kvd, etcd)` of each round; the median must be on the right side of `goal`."""
 
-    def __init__(self, work, what, scenario, value, goal, at_least, unit="×"):
+    def __init__(self, work, what, scenario, value, goal, at_least, unit="×", measure=None):
         self.work = work
         self.what = what
         self.scenario = scenario
@@ -32,6 +32,7 @@ class Line:
         self.goal = goal
         self.at_least = at_least
         self.unit = unit
+        self.measure = measure
 
     def values(self, rounds):
         found = (self.value(r.get("kvd", {}), r.get("etcd", {})) for r in rounds)
@@ -47,11 +48,11 @@ class Line:
 
 def compared(work, what, scenario, measure, figure, goal):
     """kvd's figure over etcd's. A goal above 1 is a minimum, any other a maximum."""
-    return Line(work, what, scenario, ratio(measure, figure), goal, goal > 1)
+    return Line(work, what, scenario, ratio(measure, figure), goal, goal > 1, measure=measure)
 
 
 def at_most(work, what, scenario, measure, figure, goal, unit):
-    return Line(work, what, scenario, own(measure, figure), goal, False, unit)
+    return Line(work, what, scenario, own(measure, figure), goal, False, unit, measure)
 
 
 def bound_of_single_put(kvd, etcd):
@@ -115,7 +116,8 @@ LINES = [
     compared("control plane", "CPU", "control-plane", "control_plane", "cpu_seconds", 0.3),
     compared("control plane", "peak memory of a member", "control-plane", "control_plane", "member_peak_mib", 0.75),
     compared("lease renewals", "throughput", "lease", "keepalive_100k", "ops_per_second", 3),
-    Line("ten times the objects", "CPU per write, against 5,000 objects", "growth", cost_of_more_objects, 1.5, False),
+    Line("ten times the objects", "CPU per write, against 5,000 objects", "growth", cost_of_more_objects, 1.5, False,
+         measure="objects_x10"),
     at_most("last third against first", "memory of a member", "flat", "flat", "memory_drift", 1.1, "×"),
     at_most("last third against first", "data directory", "flat", "flat", "directory_drift", 1.1, "×"),
     at_most("last third against first", "p99", "flat", "flat", "p99_drift", 1.25, "×"),

@@ -77,7 +77,11 @@ def figures(rounds, system, measure, figure):
 
 def verdict(line, rounds):
     holds = line.holds(rounds)
-    return "not measured" if holds is None else "holds" if holds else "**does not hold**"
+    if holds is None:
+        return "not measured"
+    if slow := overloaded(rounds, line.measure):
+        return "**does not hold**" if "kvd" in slow else "not comparable"
+    return "holds" if holds else "**does not hold**"
 
 
 def goal(line):
@@ -187,7 +191,7 @@ def table(sections):
             overview.append([name, "not measured", "–", "–"])
             continue
         held = text.count("| holds |")
-        goals = held + text.count("| **does not hold** |") + text.count("| not measured |")
+        goals = held + sum(text.count(f"| {said} |") for said in ("**does not hold**", "not measured", "not comparable"))
         overview.append([f"[{name}](#{name})", re.search(r"^\*\*(.*?)\.\*\* Commit", text, re.MULTILINE)[1],
                          f"{held} of {goals}" if goals else "–", str(text.count(" behind** |"))])
     return "\n".join([PREAMBLE, markdown(["scenario", "measured on", "goals that hold", "figures behind etcd"], overview),

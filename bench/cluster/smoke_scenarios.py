@@ -94,14 +94,23 @@ def check_drift() -> None:
 
 
 def check_overload(measured: dict[str, Any]) -> None:
-    """The backlog of a store that is too slow for the rate is not published as a latency."""
+    """The backlog of a store that is too slow for the rate is not published as a latency, and proves no goal."""
     result = copy.deepcopy(measured)
+
+    def verdicts() -> list[str]:
+        return [row[-1] for row in report.goal_rows(result) if row[0].startswith("4 kB, 1,000")]
+
+    for figure in ("cpu_us_per_op", "p99_us", "p999_us", "member_peak_mib", "directory_peak_mib"):
+        result["rounds"][0]["etcd"]["4k_1000"][figure] *= 10
     result["rounds"][0]["kvd"]["4k_1000"]["ops_per_second"] = 1000
     for reached, is_slow in ((998, False), (842, True)):
         result["rounds"][0]["etcd"]["4k_1000"]["ops_per_second"] = reached
         text = report.section(result)
         assert ("etcd in 4k_1000" in text) == is_slow and "kvd in 4k_" not in text, text
         assert ("p99" in publish.headline({"kubernetes": result})) != is_slow
+        assert verdicts() == (["not comparable"] * 5 if is_slow else ["holds"] * 5)
+    result["rounds"][0]["kvd"]["4k_1000"]["ops_per_second"] = 900
+    assert verdicts() == ["**does not hold**"] * 5
 
 
 def check_publishing(results: publish.Results) -> None:
