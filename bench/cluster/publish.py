@@ -4,7 +4,8 @@
   publish.py [--from DIRECTORY] [SCENARIO...]    default: all scenarios in build/bench
 
 Each of these scenarios replaces its section of bench/results/table.md. The other sections stay, with the version on
-which they were measured. The plots are drawn again. The scenario "kubernetes" also replaces the section "Speed" of README.md.
+which they were measured. The plots are drawn again. "kubernetes" and "control-plane" also replace their paragraphs
+of README.md.
 """
 import argparse
 import os
@@ -37,21 +38,32 @@ def factor(result: dict[str, Any], measure: str, figure: str) -> str:
     return f"{statistics.median(ratios):.2g}"
 
 
-def headline(results: Results) -> str:
-    work = results["kubernetes"]
-    text = (f"With Kubernetes' updates of 4 kB objects, watches and compactions, kvd makes "
+def headline(work: dict[str, Any]) -> str:
+    text = (f"of 4 kB objects, watches and compactions, kvd makes "
             f"{factor(work, '4k_saturated', 'ops_per_second')} times as many writes a second as {work['versions']['etcd']}, "
             f"with {factor(work, '4k_saturated', 'cpu_us_per_op')} times the CPU per write and "
-            f"{factor(work, '4k_saturated', 'member_peak_mib')} times the memory. ")
+            f"{factor(work, '4k_saturated', 'member_peak_mib')} times the memory")
     if not report.overloaded(work["rounds"], "4k_1000"):
-        text += f"At 1,000 writes a second, its p99 latency is {factor(work, '4k_1000', 'p99_us')} times etcd's. "
-    plane = results.get("control-plane")
-    if plane and plane["commit"] == work["commit"] and not plane["failed"]:
-        text += f"Under a real control plane it needs {factor(plane, 'control_plane', 'cpu_seconds')} times etcd's CPU. "
-    text += (f"`make bench` measured this on {work['versions']['kvd']}, with three members, TLS and the load on one machine "
-             f"with {work['machine']['cores']} cores (the updates: {report.extent(work)}).")
-    return (f"## Speed\n\n{textwrap.fill(text, 128)}\n"
-            "[The results](bench/results/table.md) mark each figure in which etcd is better.\n\n")
+        text += f". At 1,000 writes a second, its p99 latency is {factor(work, '4k_1000', 'p99_us')} times etcd's"
+    return text
+
+
+def plane_headline(plane: dict[str, Any]) -> str:
+    return f"kvd needs {factor(plane, 'control_plane', 'cpu_seconds')} times the CPU of {plane['versions']['etcd']}"
+
+
+def with_headlines(readme: str, results: Results) -> str:
+    """Each scenario has its own paragraph, so that the README agrees with the table whichever of them is published."""
+    for name, opening, rest in (("kubernetes", "With Kubernetes' updates", headline),
+                                ("control-plane", "Under a real control plane", plane_headline)):
+        if result := results.get(name):
+            old = re.findall(rf"^{opening} .*?(?=\n\n)", readme, flags=re.MULTILINE | re.DOTALL)
+            if len(old) != 1:
+                raise Failed(f'README.md needs one paragraph that begins with "{opening}"')
+            failed = f"; failed runs: {len(result['failed'])}" if result["failed"] else ""
+            conditions = f"{result['versions']['kvd']} on {result['machine']['cores']} cores; {report.extent(result)}{failed}"
+            readme = readme.replace(old[0], textwrap.fill(f"{opening} {rest(result)} ({conditions}).", 128))
+    return readme
 
 
 def publish(results: Results, root: pathlib.Path) -> None:
@@ -62,12 +74,7 @@ def publish(results: Results, root: pathlib.Path) -> None:
         for system in {"kvd", "etcd"} & set(SCENARIOS[name].systems):
             if not any(set(one.get(system, {})) - {"machine"} for one in result["rounds"]):
                 raise Failed(f"{name} has no figures of {system}; measure it again, or name the other scenarios")
-    readme = (root / "README.md").read_text()
-    if "kubernetes" in results:
-        speed = headline(results)
-        readme, found = re.subn(r"^## Speed\n.*?(?=^## )", lambda _: speed, readme, flags=re.MULTILINE | re.DOTALL)
-        if found != 1:
-            raise Failed('README.md needs one section "Speed"')
+    readme = with_headlines((root / "README.md").read_text(), results)
     directory = root / "bench" / "results"
     report.write(directory, results, sections_of((directory / "table.md").read_text()))
     (root / "README.md").write_text(readme)

@@ -107,7 +107,7 @@ def check_overload(measured: dict[str, Any]) -> None:
         result["rounds"][0]["etcd"]["4k_1000"]["ops_per_second"] = reached
         text = report.section(result)
         assert ("etcd in 4k_1000" in text) == is_slow and "kvd in 4k_" not in text, text
-        assert ("p99" in publish.headline({"kubernetes": result})) != is_slow
+        assert ("p99" in publish.headline(result)) != is_slow
         assert verdicts() == (["not comparable"] * 5 if is_slow else ["holds"] * 5)
     result["rounds"][0]["kvd"]["4k_1000"]["ops_per_second"] = 900
     assert verdicts() == ["**does not hold**"] * 5
@@ -138,6 +138,14 @@ def check_publishing(results: publish.Results) -> None:
         assert bars == text.count("| holds |") + text.count("| **does not hold** |")
         assert "0.5 times as many writes a second as etcd 3, with 0.2 times the CPU" in " ".join(readme.read_text().split())
 
+        plane = result_of("control-plane", {"control_plane": {"cpu_seconds": 7}}, "kvd 9")
+        plane["rounds"][0]["etcd"]["control_plane"]["cpu_seconds"] = 100
+        paragraphs = readme.read_text().split("\n\n")
+        publish.publish({"control-plane": plane}, root)
+        changed = [new for old, new in zip(paragraphs, readme.read_text().split("\n\n"), strict=True) if old != new]
+        assert len(changed) == 1 and "0.07 times the CPU of etcd 3" in changed[0], changed
+
+        text = table.read_text()
         del results["kubernetes"]["rounds"][0]["etcd"]
         try:
             publish.publish(results, root)
