@@ -25,6 +25,7 @@ kvd_room(storage
     range.cc
     range_reader.cc
     records.cc
+    rocks_cache_purger.cc
     rocks_engine.cc
     rocks_files.cc
     rocks_guards.cc

@@ -32,6 +32,7 @@
 #include "storage/fail_stop.h"
 #include "storage/history_census.h"
 #include "storage/records.h"
+#include "storage/rocks_cache_purger.h"
 #include "storage/rocks_files.h"
 #include "storage/rocks_guards.h"
 #include "storage/rocks_open.h"
@@ -404,6 +405,7 @@ class RocksEngine : public Engine {
     db_->GetIntProperty(rocksdb::DB::Properties::kLiveBlobFileSize, &sizes.separate_bytes);
     db_->GetIntProperty(rocksdb::DB::Properties::kLiveBlobFileGarbageSize, &sizes.garbage_bytes);
     db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &sizes.memory_bytes);
+    db_->GetIntProperty(rocksdb::DB::Properties::kBlockCacheUsage, &sizes.cache_bytes);
     sizes.disk_bytes += all_separate;
     return sizes;
   }
@@ -676,6 +678,7 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
   table.block_cache = rocksdb::NewLRUCache(in.block_cache_bytes, /*num_shard_bits=*/-1);
   o.blob_cache = table.block_cache;
+  o.listeners.push_back(std::make_shared<RocksCachePurger>(table.block_cache));
   table.cache_index_and_filter_blocks = true;
   table.pin_l0_filter_and_index_blocks_in_cache = true;
   o.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));

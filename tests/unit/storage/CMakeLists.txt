@@ -24,7 +24,7 @@ kvd_test(storage_test
   LABELS unit threads)
 
 kvd_test(storage_checks_test
-  SOURCES digest_test.cc history_pass_test.cc rocks_verify_test.cc storage_test_util.cc
+  SOURCES block_cache_test.cc digest_test.cc history_pass_test.cc rocks_verify_test.cc storage_test_util.cc
   DEPS kvd_storage kvd_base)
 
 add_subdirectory(image)
