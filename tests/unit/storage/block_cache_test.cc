@@ -88,7 +88,8 @@ TEST_P(BlockCacheTest, ReadersAndOpenIterators_SurviveEvictions) {
   EXPECT_EQ(found, values_);
 }
 
-INSTANTIATE_TEST_SUITE_P(InTablesAndInBlobFiles, BlockCacheTest, ::testing::Values(1024, kSeparateValueBytes));
+INSTANTIATE_TEST_SUITE_P(InTablesAndInBlobFiles, BlockCacheTest,
+                         ::testing::Values(1024, kSeparateValueBytes));
 
 }  // namespace
 }  // namespace kvd::storage
