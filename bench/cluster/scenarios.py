@@ -145,13 +145,15 @@ def lists(session, scale):
 def watch(session, scale):
     """10,000 watchers on 100 streams of 10 connections; three members."""
     brief = window(3 * scale)
-    puts = session.take("put_without_watchers", "put", "--keys", 100, "--rate", 1000, "--connections", 4, "--streams", 64,
-                        *brief)
-    session.take("watch_one_key", "watch", "--keys", 1, *brief)
-    watched = session.take("watch_100_keys", "watch", "--keys", 100, "--rate", 1000, *brief)
+    # At a higher rate, the watchers' load makes puts share syncs. They would then cost less than is subtracted.
+    unbatched = ["--keys", 100, "--rate", 200, *window(6 * scale)]
+    puts = session.take("put_without_watchers", "put", *unbatched, "--connections", 4, "--streams", 64)
+    watched = session.take("watch_delivery", "watch", *unbatched)
     delivery_seconds = watched["cpu_seconds"] - watched["puts"] * puts["cpu_us_per_op"] / 1e6
     if delivery_seconds > 0:  # otherwise the noise is larger than the cost
         watched["events_per_delivery_cpu_second"] = watched["operations"] / delivery_seconds
+    session.take("watch_one_key", "watch", "--keys", 1, *brief)
+    session.take("watch_100_keys", "watch", "--keys", 100, "--rate", 1000, *brief)
     session.take("watch_10k_keys", "watch", "--keys", 10_000, "--rate", 1000, *brief)
 
 
