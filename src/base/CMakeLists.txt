@@ -12,7 +12,6 @@ kvd_room(base
     key_interval_set.cc
     late_remover.cc
     log.cc
-    mapped_file.cc
     memory_budget.cc
     metrics.cc
     mutant.cc

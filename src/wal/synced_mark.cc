@@ -77,16 +77,8 @@ void SyncedMarkWriter::Write(const SyncedMark& mark) {
   base::StoreLittleEndian64(bytes + 16, id_);
   const uint32_t crc = base::Crc32c(0, std::string_view(bytes, kBodyBytes));
   for (size_t i = 0; i < kChecksumBytes; ++i) bytes[kBodyBytes + i] = static_cast<char>(crc >> (8 * i));
-  const std::string_view record(bytes, sizeof bytes);
-  if (mapped_ != nullptr) {
-    mapped_->Write(record);
-  } else {
-    file_->WriteAt(0, record).IgnoreError();
-  }
-}
-
-void SyncedMarkWriter::MapFile() {
-  mapped_ = base::MappedFile::Map(file_->path(), kBodyBytes + kChecksumBytes);
+  // A mapping would save the system call, but a truncation or an I/O error would crash the process with SIGBUS.
+  file_->WriteAt(0, std::string_view(bytes, sizeof bytes)).IgnoreError();
 }
 
 }  // namespace kvd::wal

@@ -13,7 +13,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/file_system.h"
-#include "base/mapped_file.h"
 
 namespace kvd::wal {
 
@@ -39,15 +38,11 @@ class SyncedMarkWriter {
   // Does not sync. Ignores errors, because an old mark is allowed.
   void Write(const SyncedMark& mark);
   absl::Status Sync() { return file_->Sync(); }
-  // Makes later writes cheaper where the file system allows it: a system call after each sync of the log takes a fifth
-  // of the CPU time of that sync. REQUIRES: the file is one of PosixFileSystem, and Sync has succeeded.
-  void MapFile();
 
  private:
   SyncedMarkWriter(std::unique_ptr<base::File> file, uint64_t id) : file_(std::move(file)), id_(id) {}
   const std::unique_ptr<base::File> file_;
   const uint64_t id_;
-  std::unique_ptr<base::MappedFile> mapped_;  // null: writes go to file_
 };
 
 }  // namespace kvd::wal

@@ -94,11 +94,6 @@ class Wal::Impl {
   absl::Status RewriteTail(const Scan& scan);
   absl::Status OpenTail(const Scan& scan);
   absl::Status EnterLastTerm(Contents& contents);
-  // The last step of Create and Open.
-  void BeginService() {
-    if (&fs_ == &base::PosixFileSystem()) mark_->MapFile();
-    remover_.Watch(dir_);
-  }
   // A copy that overlaps a direct write can have a gap that begins with a block, and would be taken for damaged.
   bool MayBeCopied(base::Nanos now);
   // Starts a new segment. REQUIRES: the buffer is empty. After kResourceExhausted the old one is still in
@@ -218,7 +213,7 @@ absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state
   offset_ = written_bytes_ = head.buffer().size();
   encoder_ = RecordEncoder(head.crc());
   WriteMark();
-  BeginService();
+  remover_.Watch(dir_);
   return absl::OkStatus();
 }
 
@@ -322,7 +317,7 @@ absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
   mark_ = *std::move(mark);
   if (absl::Status s = EnterLastTerm(*contents); !s.ok()) return s;
   if (absl::Status s = mark_->Sync(); !s.ok()) return s;
-  BeginService();
+  remover_.Watch(dir_);
   return SyncDirectory();
 }
 

@@ -4,10 +4,12 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <filesystem>
 #include <thread>
 
 #include "base/executor.h"
 #include "support/sim_executor.h"
+#include "wal/synced_mark.h"
 #include "wal_fixture.h"
 
 namespace kvd::wal {
@@ -303,6 +305,25 @@ TEST(WalOnDisk, WithARealThreadInTheBackground) {
   background.Stop();
   EXPECT_TRUE(fs.RemoveAll(dir).ok());
   base::SetLogLevel(base::LogLevel::kInfo);
+}
+
+TEST(WalOnDisk, TruncatedMark_IsWrittenAgainByTheNextSync) {
+  std::string dir = testing::TempDir() + "kvd-wal-XXXXXX";
+  ASSERT_NE(mkdtemp(dir.data()), nullptr);
+  base::FileSystem& fs = base::PosixFileSystem();
+  const std::string wal_dir = base::JoinPath(dir, "member/wal");
+  auto wal = Wal::Create(fs, wal_dir, "metadata", {.segment_bytes = 16 << 10});
+  ASSERT_TRUE(wal.ok()) << wal.status();
+  Index index = 0;
+  for (const uintmax_t bytes : {10u, 0u}) {
+    std::filesystem::resize_file(base::JoinPath(wal_dir, kSyncedMarkName), bytes);
+    const HardState state{1, 1, ++index};
+    ASSERT_TRUE((*wal)->Append(&state, {MakeEntry(index, 1, 1000)}).ok());
+    ASSERT_TRUE((*wal)->Sync().ok());
+    EXPECT_GT(ReadSyncedMark(fs, wal_dir).value().value().offset, 1000 * index) << bytes;
+  }
+  wal->reset();
+  EXPECT_TRUE(fs.RemoveAll(dir).ok());
 }
 
 TEST_F(WalTest, Locks_KeepASecondWriterOut) {
