@@ -70,7 +70,8 @@ struct EngineSizes {
   // Large values lie in files of their own, apart from their keys. Both numbers are part of disk_bytes.
   uint64_t separate_bytes = 0;  // all large values
   uint64_t garbage_bytes = 0;   // those that were deleted or overwritten, but share a file with live ones
-  uint64_t cache_bytes = 0;     // the block cache, in memory
+
+  uint64_t cache_bytes = 0;  // the block cache, in memory
 };
 
 class Engine {

@@ -1,9 +1,10 @@
 // Frees the blocks of deleted files in RocksDB's block cache.
 //
-// RocksDB evicts a block only when the cache is full, and each new table file adds its index and its filter. So a small
-// database that changes all the time would fill the whole cache with blocks that nobody can read. The cache cannot list
-// the blocks of one file. Instead, all unused blocks are evicted after a compaction, if the files written since the
-// last eviction have twice the size of the database. Reading the live blocks again costs less than these writes did.
+// RocksDB evicts a block only when the cache is full. Each new table file adds its index and its filter. So steady
+// writes would fill the cache with blocks of deleted files. RocksDB 7.8 cannot evict the blocks of one file.
+//
+// This listener counts the bytes of new files. When they reach twice the size of the database, it evicts all unpinned
+// blocks after the next compaction. The threshold keeps the bytes to read again at half of those written, or less.
 //
 // Thread-safety: thread-safe; RocksDB calls it on its background threads. It shares the ownership of the cache, which
 // must serve only this database and must have no strict capacity limit. Errors: none.
