@@ -2,7 +2,7 @@
 """kvd beside etcd: the same work on both, in alternating rounds, on this machine.
 
   run.py [--full | --scenarios NAME,...] [--rounds N] [--seconds S] [--scale X] [--out DIRECTORY]
-         [--bin-dir DIRECTORY] [--only kvd|etcd|kine] [--commit ID] [--resume]
+         [--bin-dir DIRECTORY] [--only kvd|etcd|kine] [--commit ID] [--resume] [--fixed-rate-seconds S]
 
 Each scenario starts one cluster of one system at a time on loopback, with real fsync and a data directory of its own,
 which goes when it ends; in odd rounds etcd comes first. Without arguments a selection of about an hour runs, with
@@ -22,6 +22,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import kubernetes_work  # noqa: E402
 import limits  # noqa: E402
 import report  # noqa: E402
 from progress import Progress, digest  # noqa: E402
@@ -92,6 +93,15 @@ def limits_of_machine(name, args):
     return {figure: float(f"{value:.4g}") for figure, value in bare.items()}
 
 
+def scales_of_parts(name: str, args: argparse.Namespace) -> dict[tuple, float]:
+    scenario = SCENARIOS[name]
+    scales = dict.fromkeys(scenario.parts, scenario.scale(args))
+    if name == "kubernetes" and args.fixed_rate_seconds:
+        scales |= {(size, load): args.fixed_rate_seconds / scenario.seconds
+                   for size, load in scenario.parts if kubernetes_work.LOADS[load]}
+    return scales
+
+
 def run_scenario(name, rounds, implementations, args):
     """False if a run has failed. The other runs are still made, and the table names the failed one."""
     scenario = SCENARIOS[name]
@@ -99,11 +109,12 @@ def run_scenario(name, rounds, implementations, args):
     if not wanted:
         raise Unavailable(f"it runs only on {', '.join(scenario.systems)}")
     kvbench, here = os.path.join(args.bin_dir, "kvbench"), machine()
+    scales = scales_of_parts(name, args)
     progress = Progress(pathlib.Path(args.out, name + ".json"), {
         "scenario": name, "what": (scenario.run.__doc__ or "").strip(), "command": args.command,
         "time": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": args.commit or commit(), "machine": here,
         "versions": versions(wanted), "rounds": [], "failed": [],
-        "setup": {"duration": scenario.scale(args), "machine": [here["cpu"], here["cores"], here["kernel"]],
+        "setup": {"duration": list(scales.values()), "machine": [here["cpu"], here["cores"], here["kernel"]],
                   "list of parts": repr(scenario.parts), "kvbench": digest(kvbench),
                   **{one.name: digest(one.binary) for one in wanted}},
     })
@@ -116,7 +127,7 @@ def run_scenario(name, rounds, implementations, args):
             measures, failed = {one.name: dict(bare) for one in wanted}, []
             for implementation in (wanted if number % 2 == 0 else wanted[::-1]):
                 try:
-                    measures[implementation.name] |= scenario.measure_part(kvbench, implementation, scenario.scale(args), part)
+                    measures[implementation.name] |= scenario.measure_part(kvbench, implementation, scales[part], part)
                 except Unavailable:
                     raise
                 except (Failed, AssertionError, subprocess.TimeoutExpired) as error:
@@ -134,6 +145,8 @@ def arguments():
     parser.add_argument("--scale", type=float, default=1, help="how long windows are, against their usual length")
     parser.add_argument("--seconds", type=float, default=0, help="the duration of each run of " +
                         ", ".join(f"{name} (usually {one.seconds})" for name, one in SCENARIOS.items() if one.seconds))
+    parser.add_argument("--fixed-rate-seconds", type=float, default=0,
+                        help="replaces --seconds for those runs of kubernetes that have a fixed rate")
     parser.add_argument("--out", default=os.path.join(ROOT, "build", "bench"))
     parser.add_argument("--bin-dir", default=os.path.join(ROOT, "build", "release", "bin"))
     parser.add_argument("--only", choices=("kvd", "etcd", "kine"))
@@ -141,10 +154,11 @@ def arguments():
     parser.add_argument("--resume", action="store_true",
                         help="keep the runs in DIRECTORY and make only the missing ones; needs the same programs and duration")
     args = parser.parse_args()
-    if args.rounds < 0 or args.seconds < 0 or args.scale <= 0:
-        parser.error("--rounds, --seconds and --scale are above 0")
+    if args.rounds < 0 or args.seconds < 0 or args.fixed_rate_seconds < 0 or args.scale <= 0:
+        parser.error("--rounds, --seconds, --fixed-rate-seconds and --scale are above 0")
     # What another needs to do the same: not where things lie on this machine.
     kept = {"--scenarios": args.scenarios, "--rounds": args.rounds, "--seconds": args.seconds and f"{args.seconds:g}",
+            "--fixed-rate-seconds": args.fixed_rate_seconds and f"{args.fixed_rate_seconds:g}",
             "--scale": args.scale if args.scale != 1 else None}
     words = [word for name, value in kept.items() if value for word in (name, str(value))]
     args.command = shlex.join(["bench/cluster/run.py", *(["--full"] if args.full else []), *words])

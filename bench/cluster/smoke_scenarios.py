@@ -93,6 +93,16 @@ def check_drift() -> None:
         assert [line.holds(rounds) for line in budget.LINES if line.scenario == "flat"] == [holds] * 3
 
 
+def check_durations() -> None:
+    def seconds(name: str, of_all: float, of_fixed_rates: float) -> list[int]:
+        args = argparse.Namespace(scale=1, seconds=of_all, fixed_rate_seconds=of_fixed_rates)
+        return [round(scale * kubernetes_work.SECONDS) for scale in run.scales_of_parts(name, args).values()]
+
+    assert seconds("kubernetes", 0, 45) == [180, 45] * 3
+    assert seconds("kubernetes", 90, 0) == [90] * 6
+    assert seconds("growth", 90, 45) == [90] * 2
+
+
 def check_overload(measured: dict[str, Any]) -> None:
     """The backlog of a store that is too slow for the rate is not published as a latency, and proves no goal."""
     result = copy.deepcopy(measured)
@@ -191,6 +201,7 @@ def check_resuming(kvbench: str, implementation: Implementation) -> None:
 def short(kvbench: str, implementation: Implementation) -> None:
     check_values(kvbench)
     check_drift()
+    check_durations()
     check_watches(kvbench, implementation)
     check_resuming(kvbench, implementation)
     testing.step("values, watches, the verdict on drift, and an interrupted run")
