@@ -114,7 +114,8 @@ def run_scenario(name, rounds, implementations, args):
         "scenario": name, "what": (scenario.run.__doc__ or "").strip(), "command": args.command,
         "time": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": args.commit or commit(), "machine": here,
         "versions": versions(wanted), "rounds": [], "failed": [],
-        "setup": {"duration": list(scales.values()), "machine": [here["cpu"], here["cores"], here["kernel"]],
+        "setup": {"duration": scenario.scale(args), "machine": [here["cpu"], here["cores"], here["kernel"]],
+                  "duration at a fixed rate": (name == "kubernetes" and args.fixed_rate_seconds) or None,
                   "list of parts": repr(scenario.parts), "kvbench": digest(kvbench),
                   **{one.name: digest(one.binary) for one in wanted}},
     })
