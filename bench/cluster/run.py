@@ -22,7 +22,6 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import kubernetes_work  # noqa: E402
 import limits  # noqa: E402
 import report  # noqa: E402
 from progress import Progress, digest  # noqa: E402
@@ -96,9 +95,8 @@ def limits_of_machine(name, args):
 def scales_of_parts(name: str, args: argparse.Namespace) -> dict[tuple, float]:
     scenario = SCENARIOS[name]
     scales = dict.fromkeys(scenario.parts, scenario.scale(args))
-    if name == "kubernetes" and args.fixed_rate_seconds:
-        scales |= {(size, load): args.fixed_rate_seconds / scenario.seconds
-                   for size, load in scenario.parts if kubernetes_work.LOADS[load]}
+    if scenario.fixed_rate_parts and args.fixed_rate_seconds:
+        scales |= dict.fromkeys(scenario.fixed_rate_parts, args.fixed_rate_seconds / scenario.seconds)
     return scales
 
 
@@ -115,7 +113,7 @@ def run_scenario(name, rounds, implementations, args):
         "time": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": args.commit or commit(), "machine": here,
         "versions": versions(wanted), "rounds": [], "failed": [],
         "setup": {"duration": scenario.scale(args), "machine": [here["cpu"], here["cores"], here["kernel"]],
-                  "duration at a fixed rate": (name == "kubernetes" and args.fixed_rate_seconds) or None,
+                  "duration at a fixed rate": (scenario.fixed_rate_parts and args.fixed_rate_seconds) or None,
                   "list of parts": repr(scenario.parts), "kvbench": digest(kvbench),
                   **{one.name: digest(one.binary) for one in wanted}},
     })

@@ -265,16 +265,18 @@ def large(session, scale):
 
 class Scenario:
     """`parts`: further arguments of `run`; each part gets a new cluster. `seconds`: the usual duration of a part, where
-    --seconds can replace it. With `members` None, `run` starts its own cluster and returns the measures."""
+    --seconds can replace it. `fixed_rate_parts`: those whose duration --fixed-rate-seconds replaces. With `members` None,
+    `run` starts its own cluster and returns the measures."""
 
     def __init__(self, run, members, systems=("kvd", "etcd"), quota=QUOTA, tls=False, parts=((),), seconds=None,
-                 sync_delay_ms=0):
+                 sync_delay_ms=0, fixed_rate_parts=()):
         self.run = run
         self.members = members
         self.systems = systems
         self.quota = quota
         self.tls = tls
         self.parts = list(parts)
+        self.fixed_rate_parts = list(fixed_rate_parts)
         self.seconds = seconds
         self.sync_delay_ms = sync_delay_ms
 
@@ -300,7 +302,9 @@ class Scenario:
 
 SCENARIOS = {
     "kubernetes": Scenario(kubernetes_work.kubernetes, 3, tls=True, seconds=kubernetes_work.SECONDS,
-                           parts=itertools.product(kubernetes_work.SIZES, kubernetes_work.LOADS)),
+                           parts=itertools.product(kubernetes_work.SIZES, kubernetes_work.LOADS),
+                           fixed_rate_parts=[(size, load) for size in kubernetes_work.SIZES
+                                             for load, rate in kubernetes_work.LOADS.items() if rate]),
     "control-plane": Scenario(control_plane, None, seconds=kubernetes_work.SECONDS),
     "slow-disk": Scenario(slow_disk, 3, tls=True, sync_delay_ms=120),
     "growth": Scenario(kubernetes_work.growth, 3, systems=("kvd",), tls=True, seconds=kubernetes_work.SECONDS,

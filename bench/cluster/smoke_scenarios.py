@@ -175,20 +175,24 @@ def check_resuming(kvbench: str, implementation: Implementation) -> None:
             raise KeyboardInterrupt
         session.keep(part, {"call": len(calls)})
 
-    def attempt(directory: str, scale: float) -> BaseException | None:
+    def attempt(directory: str, scale: float, fixed_rate_seconds: float = 0) -> BaseException | None:
         try:
             assert run.run_scenario("two", 2, [implementation], argparse.Namespace(
                 out=directory, bin_dir=pathlib.Path(kvbench).parent, command="", commit="abc", seconds=0, scale=scale,
-                resume=True))
+                fixed_rate_seconds=fixed_rate_seconds, resume=True))
         except (KeyboardInterrupt, Failed) as error:
             return error
         return None
 
-    SCENARIOS["two"] = Scenario(work, 1, parts=[("a",), ("b",)])
+    SCENARIOS["two"] = Scenario(work, 1, parts=[("a",), ("b",)], seconds=1, fixed_rate_parts=[("b",)])
     with tempfile.TemporaryDirectory() as directory:
         assert isinstance(attempt(directory, 1), KeyboardInterrupt) and report.load(directory) == {}
         assert isinstance(attempt(directory, 1), KeyboardInterrupt) and len(report.load(directory)["two"]["rounds"]) == 1
         assert "another duration" in str(attempt(directory, 2))
+        assert "another duration at a fixed rate" in str(attempt(directory, 1, 2))
+        older = report.load(directory)["two"]
+        del older["setup"]["duration at a fixed rate"]
+        pathlib.Path(directory, "two.json").write_text(json.dumps(older))
         assert attempt(directory, 1) is None and attempt(directory, 1) is None
         rounds = report.load(directory)["two"]["rounds"]
         assert [report.figures(rounds, implementation.name, part, "call") for part in "ab"] == [[1, 4], [3, 6]], rounds
