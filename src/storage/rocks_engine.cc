@@ -667,6 +667,10 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   if (in.compaction_bytes_per_second > 0) {
     o.rate_limiter = std::make_shared<CompactionLimiter>(in.compaction_bytes_per_second);
   }
+  o.max_manifest_file_size = in.manifest_bytes;
+#if ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR >= 1009
+  o.max_manifest_space_amp_pct = 0;  // so that the limit means the same in all versions
+#endif
   o.bytes_per_sync = 1 << 20;
   // RocksDB would allocate 70 MB for each file, and free what it has not used. That delays the syncs of the log.
   o.allow_fallocate = false;

@@ -23,6 +23,9 @@ struct RocksOptions {
   int max_write_buffers = 4;
   uint64_t level_base_bytes = 256ull << 20;
   uint64_t target_file_bytes = 64ull << 20;
+  // Each flush and compaction extends RocksDB's manifest, and a start reads all of it. Above this size, a list of the
+  // live files replaces it. That list must be far shorter: it takes two keys and about 100 bytes for each file.
+  uint64_t manifest_bytes = 16ull << 20;
   // Values of at least this size lie in files of their own (RocksDB's blob files), so that compactions of
   // their keys do not copy them. Not above kLargeValueBytes (stored_record.h).
   uint64_t separate_value_bytes = kSeparateValueBytes;

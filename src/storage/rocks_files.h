@@ -1,13 +1,15 @@
-// RocksDB's access to its files. Deleted tables and large values stay on disk while the directory is copied, so that
-// the copy is complete (base/late_remover.h).
+// RocksDB's access to its files. Deleted tables, large values and manifests stay on disk while the directory is copied,
+// so that the copy is complete (base/late_remover.h).
 //
 // Thread-safety: thread-safe.
 #pragma once
 
 #include <rocksdb/file_system.h>
 
+#include <atomic>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "base/copy_watch.h"
 #include "base/late_remover.h"
@@ -20,7 +22,7 @@ class RocksFiles final : public rocksdb::FileSystemWrapper {
   RocksFiles(base::Executor& executor, const std::shared_ptr<base::CopyWatch>& copies);
 
   // To be called when the database in this directory is open.
-  void Watch(const std::string& directory) { remover_.Watch(directory); }
+  void Watch(const std::string& directory);
 
   const char* Name() const override { return "kvd"; }
   rocksdb::IOStatus DeleteFile(const std::string& path, const rocksdb::IOOptions& options,
@@ -38,8 +40,11 @@ class RocksFiles final : public rocksdb::FileSystemWrapper {
   void MakeRoom() { remover_.RemoveSoon(); }
 
  private:
+  bool StaysForCopies(std::string_view path) const;
+
   const std::shared_ptr<base::CopyWatch> copies_;
   base::LateRemover remover_;
+  std::atomic<bool> is_open_ = false;
 };
 
 }  // namespace kvd::storage

@@ -9,8 +9,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstring>
+#include <filesystem>
 #include <memory>
 #include <string_view>
+#include <system_error>
 
 #include "base/bytes.h"
 #include "base/crc32c.h"
@@ -125,9 +127,20 @@ absl::Status VerifyManifest(const base::File& file, uint64_t size) {
 }
 
 absl::Status VerifyCurrent(const base::File& file, const std::string& manifest) {
+  constexpr size_t kMostBytes = 64;
   std::string text;
-  if (absl::Status read = file.ReadAt(0, manifest.size() + 2, &text); !read.ok()) return read;
-  return text == manifest + "\n" ? absl::OkStatus() : FileDamage(file, 0, "it does not name the manifest");
+  if (absl::Status read = file.ReadAt(0, kMostBytes, &text); !read.ok()) return read;
+  if (text == manifest + "\n") return absl::OkStatus();
+  // RocksDB reports a new manifest only after it has replaced CURRENT and synced the directory. If that fails, version
+  // 7.8 reports the new one all the same, and CURRENT may still name the old one.
+  if (text.starts_with("MANIFEST-") && text.ends_with('\n')) {
+    text.pop_back();
+    std::error_code error;
+    if (std::filesystem::exists(std::filesystem::path(file.path()).replace_filename(text), error)) {
+      return absl::OkStatus();
+    }
+  }
+  return FileDamage(file, 0, "it does not name the manifest");
 }
 
 // Gives RocksDB one open file, under any name.
