@@ -14,37 +14,22 @@
 namespace kvd::storage {
 namespace {
 
-std::vector<std::string> ManifestsIn(const std::string& directory) {
-  std::vector<std::string> paths;
-  for (const auto& file : std::filesystem::directory_iterator(directory)) {
-    if (file.path().filename().string().starts_with("MANIFEST-")) paths.push_back(file.path());
-  }
-  return paths;
-}
-
-void PutAndFlush(Engine& engine, std::string_view key) {
-  const std::unique_ptr<WriteBatch> batch = engine.NewBatch();
-  batch->Put(key, "1");
-  engine.Write(*batch);
-  engine.Flush();
-}
-
 TEST(RocksGuards, DeleteFile_KeepsOnlyTheManifestInUse) {
   EngineHome home(EngineKind::kRocks);
-  for (int start = 0; start < 3; ++start) PutAndFlush(*home.Open(), "a");
-  const std::vector<std::string> manifests = ManifestsIn(home.path());
+  for (int start = 0; start < 3; ++start) PutAndFlush(*home.Open(), "a", "1");
+  const std::vector<std::filesystem::path> manifests = home.Files("MANIFEST-");
   ASSERT_EQ(manifests.size(), 1u);
   RocksGuards guards(rocksdb::FileSystem::Default());
   EXPECT_TRUE(guards.DeleteFile(manifests[0], {}, nullptr).ok());
-  EXPECT_EQ(ManifestsIn(home.path()), manifests);
+  EXPECT_EQ(home.Files("MANIFEST-"), manifests);
 }
 
 // The newer manifest fails after its tables are open, so RocksDB tries the older one.
 TEST(RocksGuards, OpenCopy_WithAnUnusableNewerManifest_ReadsTheEarlierState) {
   EngineHome home(EngineKind::kRocks);
-  PutAndFlush(*home.Open(), "a");
+  PutAndFlush(*home.Open(), "a", "1");
   const std::string newer = home.path() + "/MANIFEST-000900";
-  std::filesystem::copy_file(ManifestsIn(home.path())[0], newer);
+  std::filesystem::copy_file(home.Files("MANIFEST-")[0], newer);
   std::ofstream(newer, std::ios::app) << std::string("\1\2\3\4\1\0\1x", 8);  // a record with a wrong checksum
   std::ofstream(home.path() + "/CURRENT") << "MANIFEST-000901\n";
   RocksOptions options;
@@ -54,7 +39,7 @@ TEST(RocksGuards, OpenCopy_WithAnUnusableNewerManifest_ReadsTheEarlierState) {
   ASSERT_TRUE(engine.ok()) << engine.status();
   std::string value;
   EXPECT_TRUE((*engine)->Get("a", &value));
-  PutAndFlush(**engine, "b");
+  PutAndFlush(**engine, "b", "1");
   (*engine)->CompactRange({}, {});
   EXPECT_TRUE((*engine)->Get("a", &value));
 }

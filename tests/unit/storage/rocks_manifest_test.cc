@@ -14,6 +14,7 @@
 #include "base/copy_watch.h"
 #include "storage/damage_probe.h"
 #include "storage/rocks_engine.h"
+#include "storage/rocks_peek.h"
 #include "storage_test_util.h"
 #include "support/sim_executor.h"
 
@@ -32,22 +33,10 @@ class RocksManifestTest : public ::testing::Test {
     ASSERT_EQ(opened.status(), absl::OkStatus());
     engine_ = *std::move(opened);
   }
-  void Store(int number) {
-    const std::unique_ptr<WriteBatch> batch = engine_->NewBatch();
-    batch->Put("key", std::to_string(number));
-    engine_->Write(*batch);
-    engine_->Flush();
-  }
+  void Store(int number) { PutAndFlush(*engine_, "key", std::to_string(number)); }
   int Stored() {
     std::string value;
     return engine_->Get("key", &value) ? std::stoi(value) : -1;
-  }
-  std::vector<std::filesystem::path> Files(const std::string& prefix) const {
-    std::vector<std::filesystem::path> paths;
-    for (const auto& file : std::filesystem::directory_iterator(home_.path())) {
-      if (file.path().filename().string().starts_with(prefix)) paths.push_back(file.path());
-    }
-    return paths;
   }
   absl::Status ScrubCurrent() {
     const DamageProbe instead_of_an_exit;
@@ -66,8 +55,8 @@ TEST_F(RocksManifestTest, ManyFlushes_KeepItNearItsLimit) {
   Open(home_.path(), {.manifest_bytes = kLimit});
   for (int i = 1; i <= 200; ++i) Store(i);
   engine_.reset();
-  ASSERT_EQ(Files("MANIFEST-").size(), 1u);
-  EXPECT_LT(std::filesystem::file_size(Files("MANIFEST-")[0]), 2 * kLimit);
+  ASSERT_EQ(home_.Files("MANIFEST-").size(), 1u);
+  EXPECT_LT(std::filesystem::file_size(home_.Files("MANIFEST-")[0]), 2 * kLimit);
   Open(home_.path(), {});
   EXPECT_EQ(Stored(), 200);
 }
@@ -81,9 +70,21 @@ TEST_F(RocksManifestTest, ScrubDuringAReplacement_FindsNoDamage) {
   }
 }
 
+TEST_F(RocksManifestTest, PeekWhileFilesAreReplaced_Succeeds) {
+  Open(home_.path(), {.manifest_bytes = kAtEachFlush});
+  for (int i = 0; i < 300; ++i) {
+    const std::future<void> work = std::async(std::launch::async, [this, i] {
+      Store(i);
+      engine_->CompactRange({}, {});
+    });
+    while (work.wait_for(seconds(0)) != std::future_status::ready)
+      ASSERT_EQ(PeekRocksState(home_.path()).status(), absl::OkStatus());
+  }
+}
+
 TEST_F(RocksManifestTest, Current_IsDamagedUnlessItNamesAManifestThatExists) {
   Open(home_.path(), {});
-  std::filesystem::copy_file(Files("MANIFEST-")[0], home_.path() + "/MANIFEST-1000000");
+  std::filesystem::copy_file(home_.Files("MANIFEST-")[0], home_.path() + "/MANIFEST-1000000");
   for (const char* text :
        {"MANIFEST-1000001\n", "MANIFEST-1000000", "MANIFEST-1000000\n\n", "CURRENT\n", "\n", ""}) {
     std::ofstream(home_.path() + "/CURRENT") << text;
@@ -99,8 +100,8 @@ TEST_F(RocksManifestTest, CopyAcrossAReplacement_HasTheStateOfItsListing) {
   Open(home_.path(), {.manifest_bytes = kAtEachFlush,
                       .background = background_.get(),
                       .copies = std::make_shared<base::CopyWatch>(seconds(60))});
-  EXPECT_EQ(Files("MANIFEST-").size(), 1u);
-  const std::vector<std::filesystem::path> listed = Files("");
+  EXPECT_EQ(home_.Files("MANIFEST-").size(), 1u);
+  const std::vector<std::filesystem::path> listed = home_.Files("");
   ASSERT_TRUE(std::ifstream(home_.path() + "/CURRENT").is_open());
   Store(2);
   Store(3);
@@ -111,7 +112,7 @@ TEST_F(RocksManifestTest, CopyAcrossAReplacement_HasTheStateOfItsListing) {
   EXPECT_EQ(Stored(), 1);
   Open(home_.path(), {});
   EXPECT_EQ(Stored(), 3);
-  EXPECT_EQ(Files("MANIFEST-").size(), 1u);
+  EXPECT_EQ(home_.Files("MANIFEST-").size(), 1u);
 }
 
 }  // namespace

@@ -90,6 +90,21 @@ void EngineHome::Crash(std::unique_ptr<Engine>* engine) {
   engine->reset();
 }
 
+std::vector<std::filesystem::path> EngineHome::Files(std::string_view prefix) const {
+  std::vector<std::filesystem::path> paths;
+  for (const auto& file : std::filesystem::directory_iterator(path_)) {
+    if (file.path().filename().string().starts_with(prefix)) paths.push_back(file.path());
+  }
+  return paths;
+}
+
+void PutAndFlush(Engine& engine, std::string_view key, std::string_view value) {
+  const std::unique_ptr<WriteBatch> batch = engine.NewBatch();
+  batch->Put(key, value);
+  engine.Write(*batch);
+  engine.Flush();
+}
+
 }  // namespace kvd::storage
 
 #if defined(__SANITIZE_THREAD__)

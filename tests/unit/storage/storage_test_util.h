@@ -1,8 +1,11 @@
 // Engines that tests can crash and open again.
 #pragma once
 
+#include <filesystem>
 #include <memory>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "storage/engine.h"
 #include "support/model_engine.h"
@@ -27,6 +30,8 @@ class EngineHome {
   // this, close the store, then Open.
   void RememberAsCrashed();
   const std::string& path() const { return path_; }
+  // The files in path() whose names begin with `prefix`.
+  std::vector<std::filesystem::path> Files(std::string_view prefix) const;
 
  private:
   EngineKind kind_;
@@ -35,5 +40,7 @@ class EngineHome {
   std::string base_;
   std::shared_ptr<ModelDisk> disk_;
 };
+
+void PutAndFlush(Engine& engine, std::string_view key, std::string_view value);
 
 }  // namespace kvd::storage
