@@ -13,7 +13,7 @@ import urllib.request
 
 import control_plane_work
 import kubernetes_work
-from session import QUOTA, Failed, Session, show
+from session import MIB, QUOTA, Failed, Session, show
 from lib.cluster import clean_environment, die_with_parent
 
 LARGE_QUOTA = str(64 << 30)
@@ -98,12 +98,18 @@ def users(session, scale):
         session.keep(f"{name}_as_user", {"ops_per_second": statistics.median(rates[name, True]), "ratio": ratio})
 
 
-def values(session, scale):
-    """Puts of other sizes and orders, and in transactions."""
-    for name, size in (("64", 64), ("4k", 4096), ("64k", 65536)):
-        session.take(f"put_{name}", "put", "--keys", 10_000, "--value", size, *window(2 * scale))
-    session.take("put_sequential", "put", "--keys", 1_000_000, "--sequential", *window(2 * scale))
-    session.take("txn_100_puts", "txn", "--keys", 20_000, "--connections", 4, "--streams", 4, *window(2 * scale))
+VALUES = {
+    "put_64": ("put", "--keys", 10_000, "--value", 64),
+    "put_4k": ("put", "--keys", 10_000, "--value", 4096),
+    "put_64k": ("put", "--keys", 10_000, "--value", 65536),
+    "put_sequential": ("put", "--keys", 1_000_000, "--sequential"),
+    "txn_100_puts": ("txn", "--keys", 20_000, "--connections", 4, "--streams", 4),
+}
+
+
+def values(session: Session, scale: float, name: str) -> None:
+    """Puts of other sizes and orders, and in transactions. Each measure has a new cluster."""
+    session.take(name, *VALUES[name], *window(4 * scale))
 
 
 def apiserver(session, scale):
@@ -118,6 +124,7 @@ def apiserver(session, scale):
 def curve(session, scale):
     """Latency against throughput: more and more calls in flight."""
     session.run("fill", "--keys", 10_000)
+    session.settle()
     for command in ("get", "put"):
         for connections, streams in ((1, 1), (4, 1), (4, 4), (8, 8), (16, 16)):
             session.take(f"{command}_{connections * streams}", command, "--keys", 10_000, "--connections", connections,
@@ -130,6 +137,7 @@ def lists(session, scale):
     session.run("fill", *keys)
     old = session.revision()
     session.run("fill", *keys)
+    session.settle()
     brief = window(2 * scale, 0.5)
     session.take("list_unary", "list", *keys, *brief)
     session.take("list_paged", "list", *keys, "--shape", "paged", *brief)
@@ -192,12 +200,17 @@ def restart(session, member, name, how):
 
 
 def filled(session, keys, name):
-    """Every key once, 100 to a transaction; then what the memory is, at once and at rest."""
+    """Every key once, 100 to a transaction; then what the memory is, at once and at rest. The bytes include
+    the background work that the fill leaves."""
+    written_before = session.written_mib()
     report = session.run("fill", "--keys", keys, "--batch", 100, "--connections", 4, "--streams", 8, timeout=900)
     if report["errors"]:
         raise Failed(f"{session.system}: fill: {report['first_error']}")
     time.sleep(2)
     report["resident_mib"] = session.resident_mib()
+    session.settle()
+    report["written_mib"] = session.written_mib() - written_before
+    report["written_bytes_per_op"] = report["written_mib"] * MIB / report["operations"]
     report["disk_mib"] = session.disk_mib()
     session.keep(name, report)
     return report
@@ -316,7 +329,7 @@ SCENARIOS = {
     "curve": Scenario(curve, 3, tls=True),
     "hot": Scenario(hot, 3),
     "users": Scenario(users, 3),
-    "values": Scenario(values, 3),
+    "values": Scenario(values, 3, parts=[(name,) for name in VALUES]),
     "list": Scenario(lists, 1),
     "watch": Scenario(watch, 3),
     "lease": Scenario(leases, 3),

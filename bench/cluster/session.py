@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -136,6 +137,15 @@ class Session:
 
     def written_mib(self) -> float:
         return sum(self.proc_numbers("io", "write_bytes:")) / MIB
+
+    def settle(self) -> None:
+        """Waits until no member writes to its disk, so that the next measure has no background work of the last one."""
+        for _ in range(60):
+            before = self.written_mib()
+            time.sleep(2)
+            if self.written_mib() == before:
+                return
+        raise Failed(f"{self.system}: still writes to its disk after two minutes without load")
 
     def member_peak_mib(self) -> float:
         return max(self.proc_numbers("status", "VmHWM:")) / 1024
