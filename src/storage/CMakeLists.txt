@@ -31,6 +31,7 @@ kvd_room(storage
     rocks_guards.cc
     rocks_peek.cc
     rocks_verify.cc
+    rocks_writeback.cc
     shared_index.cc
     store.cc
     store_impl.cc

@@ -37,6 +37,7 @@
 #include "storage/rocks_guards.h"
 #include "storage/rocks_open.h"
 #include "storage/rocks_verify.h"
+#include "storage/rocks_writeback.h"
 #include "storage/trial_files.h"
 
 namespace kvd::storage {
@@ -747,9 +748,11 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
   } else if (options.background != nullptr && options.copies != nullptr && !for_loading) {
     file_system = files = std::make_shared<RocksFiles>(*options.background, options.copies);
   }
+  if (!for_loading) file_system = std::make_shared<RocksWriteback>(file_system, base::SystemClock());
   std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(std::make_shared<RocksGuards>(file_system));
   auto disk = std::make_shared<DiskListener>(files);
   rocksdb::Options rocks = MakeOptions(options, env.get(), disk);
+  if (!for_loading) RocksWriteback::SetSteps(rocks);
   // If RocksDB opens a database without a limit of open files, reads of these files skip the lookup in its
   // table cache. So if there are far fewer files than the limit, the limit is set after opening.
   const bool limited = options.max_open_files >= 0;

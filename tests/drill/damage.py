@@ -1,5 +1,8 @@
 """One file of a member is damaged in each round. Every response afterwards has to be right, or an error."""
+import errno
+import itertools
 import os
+import random
 import shutil
 import subprocess
 
@@ -211,3 +214,27 @@ class DamageDrill:
         client.write([("put", b"last", b"acknowledged", 0)])
         client.check_backup(client.model.revision)
         member.finish()
+
+    def failed_writeback(self):
+        """A file whose writeback has failed is not used: the member waits for disk space, or exits. No write is lost."""
+        member, original, rng = self.member, self.originals[0], random.Random(1)
+        for error, value_bytes in itertools.product((errno.ENOSPC, errno.EIO), (4_000, 40_000)):  # a table, a blob file
+            client = CheckedClient(member, original.model.copy())
+            original.restore()
+            assert member.serve(client)
+            for batch in range(3_000_000 // (25 * value_bytes)):
+                client.write([("put", b"new/%d/%d" % (batch, i), rng.randbytes(value_bytes), 0) for i in range(25)])
+            member.set_faults(writeback_errno=error)
+            self.use([client.defragment])
+            if error == errno.ENOSPC:
+                wait_until("a full disk", lambda: "the disk of the database is full" in member.log(), 60)
+                member.set_faults()
+                wait_until("the recovery", lambda: "has space again" in member.log(), 60)
+            else:
+                wait_until("the exit", lambda: not member.alive(), 60)
+                assert os.strerror(error) in member.log()
+                member.set_faults()
+            member.finish()
+            assert member.serve(client)
+            client.check_backup(client.model.revision)
+            member.finish()

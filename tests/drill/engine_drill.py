@@ -43,6 +43,8 @@ def run_rounds(args, job):
             if args.drill == "damage" and job == 0:
                 number = "over quota"
                 drill.over_quota()
+                number = "failed writeback"
+                drill.failed_writeback()
         except BaseException:
             print(f"seed {args.seed}, round {number}: {tools.story.getvalue()}", file=sys.stderr)
             for member in cluster.members:

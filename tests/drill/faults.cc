@@ -23,6 +23,7 @@ struct Control {
   std::atomic<uint64_t> inode, begin, end;
   std::atomic<uint64_t> delay_seed;  // not 0: threads sleep at random before locks, and in place of a yield
   std::atomic<uint64_t> over_quota;  // not 0: write() to a file other than the log output fails with EDQUOT
+  std::atomic<uint64_t> writeback_errno;  // not 0: a sync_file_range() that waits fails with it
 };
 
 const Control* control = nullptr;
@@ -93,6 +94,15 @@ ssize_t write(int fd, const void* buffer, size_t bytes) {
     return -1;
   }
   return Real<write>("write")(fd, buffer, bytes);
+}
+
+// Linux reports a failed writeback once. After this call has reported it, fdatasync succeeds.
+int sync_file_range(int fd, off64_t offset, off64_t bytes, unsigned flags) {
+  const int error = control == nullptr ? 0 : static_cast<int>(control->writeback_errno);
+  if (error == 0 || (flags & SYNC_FILE_RANGE_WAIT_BEFORE) == 0)
+    return Real<sync_file_range>("sync_file_range")(fd, offset, bytes, flags);
+  errno = error;
+  return -1;
 }
 
 int pthread_mutex_lock(pthread_mutex_t* mutex) noexcept {
