@@ -1,8 +1,10 @@
 // Keeps RocksDB's flushes and compactions from filling the disk's queue, in which the syncs of the log would wait
 // (docs/decisions/0040-paced-writeback.md). Each step of a file's writeback first waits for the step before.
+// The database also needs the options of SetSteps.
 //
-// Thread-safety: thread-safe; each file is used by one thread at a time. Ownership: the clock must outlive this
-// object and its files. Errors: those of the wrapped file system.
+// Thread-safety: the file system is thread-safe. Only one thread at a time may use a file.
+// Ownership: the clock must outlive the file system and its files.
+// Errors: each call returns the status of the wrapped file system.
 #pragma once
 
 #include <rocksdb/file_system.h>
