@@ -199,7 +199,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The database of {{ $labels.instance }} is damaged, and the member cannot repair itself now.
+          summary: The database of {{ $labels.instance }} is damaged, and waits for a repair.
           description: The member serves the intact data. A request that reads the damaged part stops it.
 
       - alert: KvdLogDamaged

@@ -249,39 +249,51 @@ def single_member(implementation):
 
 def found_in_background(implementation, two_at_once):
     """No client reads the damaged value."""
+    def keeps_serving(member):
+        reports_damage(member, 1)
+        wait_until("the advice", lambda: "to repair it, restart the member" in member.log(), PATIENCE)
+        serves_intact_key(member)
+        cluster.kvctl("put", "after", "1", endpoint=member)
+        assert "restarting this process" not in member.log() and repairs(member) == 0, member.log_tail()
+
+    def restart_repairs(member):
+        member.stop(PATIENCE)
+        member.start()
+        wait_until("the repair", lambda: member.healthy() and repairs(member) == 1, PATIENCE)
+        reports_damage(member, 0)
+
     with Cluster(implementation, 3) as cluster:
         part = put_large_value(cluster)
         *pair, third = cluster.members
         damage_value(third, part)
+        pair[0].stop(PATIENCE)
         third.start()
-        wait_until("the repair", lambda: third.healthy() and repairs(third) == 1, PATIENCE)
-        reports_damage(third, 0)
-        step("a member repairs damage that only a background check has read")
-        if not two_at_once:
-            return
+        keeps_serving(third)
+        pair[0].start()
+        pair[0].wait_healthy(PATIENCE)
+        restart_repairs(third)
+        step("damage that only a background check has read ends no quorum, and a restart repairs it")
         for member in pair:
             damage_value(member, part)
         for member in pair:
-            member.extra_args = ["--digest-check-interval=100ms"]  # so that both find the damage before either is repaired
             member.start()
-
-        def settled(member):
-            """A member that returns first can give the other one the majority for its repair."""
-            return member.healthy() and (repairs(member) == 1 or "starting with the damaged database" in member.log())
-
-        def both_keep_serving():
-            restarts = [member.log().count("restarting this process") for member in pair]
-            if not all(map(settled, pair)):
-                return False
-            time.sleep(3)  # a member that stops again for the same damage does so within a second
-            return all(map(settled, pair)) and restarts == [member.log().count("restarting this process") for member in pair]
-
-        wait_until("both members keep serving", both_keep_serving, PATIENCE)
         for member in pair:
+            keeps_serving(member)
+        step("two members that are damaged together keep serving")
+        if not two_at_once:
+            return
+        for member in pair:
+            member.stop(PATIENCE)
+        for member in pair:
+            member.start()
+        for member in pair:
+            # A member that returns first can give the other one the majority for its repair.
+            member.wait_healthy(PATIENCE)
+            assert repairs(member) == 1 or "starting with the damaged database" in member.log(), member.log_tail()
             reports_damage(member, 1 - repairs(member))
             serves_intact_key(member)
-        cluster.kvctl("put", "after", "1")
-        step(f"two members that are damaged together keep serving; repairs: {[repairs(member) for member in pair]}")
+        cluster.kvctl("put", "after", "2")
+        step(f"they also serve after a restart of both; repairs: {[repairs(member) for member in pair]}")
 
 
 def main():

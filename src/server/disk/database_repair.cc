@@ -196,7 +196,6 @@ absl::Status FinishRepair(base::FileSystem& fs, const DiskOptions& options, base
           {"cause", RepairCauseName(record.cause)}, {"old-database", DamagedCopyPath(options)},
           {"repairs", record.repairs + 1});
   record.cause = RepairCause::kNone;
-  record.fallbacks = 0;
   ++record.repairs;
   record.repaired_at = std::chrono::duration_cast<std::chrono::seconds>(now).count();
   return WriteRepairRecord(fs, options, record);

@@ -20,11 +20,10 @@ constexpr int64_t kRecurrenceSeconds = 600;
 // Leaves room to add to a number from the file, and to convert it to nanoseconds.
 constexpr int64_t kLargestRepairNumber = 8'000'000'000;
 
-constexpr std::array<std::pair<std::string_view, int64_t RepairRecord::*>, 6> kRepairNumbers = {{
+constexpr std::array<std::pair<std::string_view, int64_t RepairRecord::*>, 5> kRepairNumbers = {{
     {"attempts", &RepairRecord::attempts},
     {"found-at", &RepairRecord::found_at},
     {"recurrences", &RepairRecord::recurrences},
-    {"fallbacks", &RepairRecord::fallbacks},
     {"repairs", &RepairRecord::repairs},
     {"repaired-at", &RepairRecord::repaired_at},
 }};

@@ -40,7 +40,6 @@ struct RepairRecord {
   int64_t attempts = 0;     // to build a new database, since the member last started
   int64_t found_at = 0;     // when a cause was last found, in Unix seconds
   int64_t recurrences = 0;  // how many causes in a row were found soon after the one before
-  int64_t fallbacks = 0;    // starts with the damaged database since the last repair
   int64_t repairs = 0;      // completed in this data directory
   int64_t repaired_at = 0;  // the last of them, in Unix seconds
 };

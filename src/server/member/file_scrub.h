@@ -1,8 +1,8 @@
 // The scrub: reads every file of the database and of the log once in each --scrub-interval, and verifies its
 // checksums. So damage is found before a client or a restart needs the data.
 //
-// The scrub reports a damaged file of the database, and continues with the next one. SelfRepair decides whether the
-// member stops. A running member does not read its log, but it cannot start with a damaged segment. So the scrub
+// The scrub reports a damaged file of the database, and continues with the next one. The next start repairs the
+// database. A running member does not read its log, but it cannot start with a damaged segment. So the scrub
 // reports the segment, and has it removed.
 //
 // Thread-safety: thread-safe. Ownership: borrows the store and the executor. Call Stop, and stop the executor, before

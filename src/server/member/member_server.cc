@@ -254,13 +254,7 @@ absl::Status MemberServer::Impl::Start() {
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
   repair->OnStarted(node->cluster(), threads.background);
   node->Start();
-  repair->WatchChecks(
-      {.found_damage = [this] { return !has_ended && ChecksFoundDamage(); },
-       .stop =
-           [this] {
-             End(absl::AbortedError("the database of this member is damaged; its next start replaces it"));
-           }},
-      threads.background);
+  repair->WatchChecks([this] { return !has_ended && ChecksFoundDamage(); }, threads.background);
   WatchForQuorum(*node, *gate, *v2_guard, *clients);
   if (backup != nullptr) backup->Start();
   if (scrub != nullptr) scrub->Start();

@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "base/notification.h"
-#include "base/random.h"
 #include "base/strings.h"
 #include "net/io_threads.h"
 #include "net/startup/blocking_loop.h"
@@ -33,14 +32,6 @@ constexpr base::Nanos kPatienceIfDatabaseOpens = std::chrono::seconds(15);
 constexpr int64_t kRecurrencesWithoutPause = 3;
 constexpr base::Nanos kRecurrencePause = std::chrono::seconds(5);
 constexpr base::Nanos kChecksPoll = std::chrono::milliseconds(500);
-
-// How long a member serves with a damaged database before it tries a repair again: 10 to 20 minutes at first, and 11
-// to 21 hours in the end. The random part separates members that have fallen back together.
-base::Nanos PauseAfterFallbacks(int64_t fallbacks, uint64_t seed) {
-  constexpr int64_t kMostFallbackDoublings = 6;
-  const uint64_t least = uint64_t{600} << std::min(fallbacks - 1, kMostFallbackDoublings);
-  return std::chrono::seconds(static_cast<int64_t>(least + base::Random(seed).Next() % least));
-}
 
 // The members of this process.
 struct RepairRegistry {
@@ -158,7 +149,6 @@ absl::Status SelfRepair::RunIfRequested() {
             "self-repair is not possible now; starting with the damaged database, and stopping again if a "
             "request reads a damaged part",
             {"reason", base::FromAbsl(status.message())}, {"advice", Advice()});
-    fell_back_ = true;
     return absl::OkStatus();
   }
   return {status.code(),
@@ -233,11 +223,6 @@ void SelfRepair::OnStarted(const Cluster& cluster, base::Executor& background) {
   RepairRecord record = ReadRepairRecord(fs_, disk_options_);
   repairs_ = record.repairs;
   repaired_at_ = record.repaired_at;
-  if (fell_back_) {
-    const base::Clock& clock = background.clock();
-    next_attempt_ = clock.Monotonic() +
-                    PauseAfterFallbacks(++record.fallbacks, static_cast<uint64_t>(clock.Wall().count()));
-  }
   if (record.cause != RepairCause::kNone || record.attempts != 0) {
     record.cause = RepairCause::kNone;
     record.attempts = 0;
@@ -249,14 +234,13 @@ void SelfRepair::OnStarted(const Cluster& cluster, base::Executor& background) {
   SavePeers(cluster, background, ReadPeers(fs_, disk_options_));
 }
 
-void SelfRepair::WatchChecks(Checks checks, base::Executor& background) {
+void SelfRepair::WatchChecks(std::function<bool()> found_damage, base::Executor& background) {
   if (!enabled_) return;
-  background.PostAfter(kChecksPoll, [this, &background, watched = std::move(checks)]() mutable {
-    const bool due = background.clock().Monotonic() >= next_attempt_ && watched.found_damage();
-    if (!due || !Request(RepairCause::kDamaged)) return WatchChecks(std::move(watched), background);
-    if (options_.restart) return watched.stop();
+  background.PostAfter(kChecksPoll, [this, &background, found = std::move(found_damage)]() mutable {
+    if (!found() || !Request(RepairCause::kDamaged)) return WatchChecks(std::move(found), background);
     KVD_LOG(kError,
-            "the database of this member is damaged; stop the member and start it again to repair it");
+            "the database of this member is damaged; to repair it, restart the member while the others are a "
+            "healthy majority");
   });
 }
 

@@ -5,7 +5,7 @@
 //   repair.RunIfRequested();
 //   if (the start fails && repair.RequestIfUnusable(error)) repair.RunIfRequested(), and start once more;
 //   repair.OnStarted(members, background);
-//   repair.WatchChecks(checks, background);
+//   repair.WatchChecks(found_damage, background);
 //
 // Storage does not know whose database is damaged. So damage in a running member is recorded only if its process
 // has no other member.
@@ -47,13 +47,9 @@ class SelfRepair {
   bool RequestIfUnusable(const absl::Status& error);
   // The member runs. Keeps the list of members on the disk up to date, on `background`.
   void OnStarted(const Cluster& cluster, base::Executor& background);
-  struct Checks {
-    std::function<bool()> found_damage;  // whether a background check knows of damage in the database
-    std::function<void()> stop;          // ends the member for the repair that has been requested
-  };
-  // Stops the member for such damage only if a repair can follow at once. Until then the member serves what is
-  // intact. Both functions are called on `background`.
-  void WatchChecks(Checks checks, base::Executor& background);
+  // Requests a repair for the next start once a background check has found damage. The member keeps running, because
+  // the quorum may need it before a repair is done. `found_damage` is called on `background`.
+  void WatchChecks(std::function<bool()> found_damage, base::Executor& background);
   // The data differ from those of the majority. True if the next start repairs the member.
   bool OnFenced();
   void Collect(base::MetricSink& sink) const;
@@ -77,9 +73,6 @@ class SelfRepair {
   const DiskOptions disk_options_;
   // What damage that is found now means.
   std::atomic<RepairCause> cause_of_damage_{RepairCause::kUnusable};
-  bool fell_back_ = false;  // this run uses a damaged database, because its repair has failed
-  base::Nanos next_attempt_{
-      0};  // for damage that a check has found; monotonic time. Constant after OnStarted
   std::atomic<int64_t> repairs_{0};
   std::atomic<int64_t> repaired_at_{0};  // Unix seconds
 };

@@ -304,7 +304,7 @@ TEST_F(SelfRepairTest, RecordWithNonsense_NamesNoPath) {
   ASSERT_TRUE(
       base::WriteFileAtomically(cluster().fs(0), path, "database ../wal\nrepairs -1\n\nattempts 2\ncause")
           .ok());
-  EXPECT_THAT(RecordOf(0), ::testing::FieldsAre(RepairCause::kNone, "", 2, 0, 0, 0, 0, 0));
+  EXPECT_THAT(RecordOf(0), ::testing::FieldsAre(RepairCause::kNone, "", 2, 0, 0, 0, 0));
 }
 
 TEST_F(SelfRepairTest, ManyFailedAttempts_PauseIsAMinute) {
