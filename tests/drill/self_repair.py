@@ -25,7 +25,6 @@ from scene import step  # noqa: E402
 from store_model import Model  # noqa: E402
 
 PATIENCE = 300  # seconds; for everything that is not measured
-RIGHT, WRONG = b"the-right-value", b"the-wrong-value"
 
 
 def repairs(member):
@@ -138,18 +137,6 @@ class Drill:
         flip(member, "MANIFEST", None, self.rng)
         member.start()
 
-    def other_data(self, member):
-        """No checksum shows this damage, and no client of the load reads the key."""
-        value = RIGHT + b"%d" % self.rng.getrandbits(60)
-        wait_until("a write", lambda: self.cluster.kvctl("put", "changed", value.decode(), endpoint=member,
-                                                         check=False).returncode == 0, PATIENCE)
-        member.stop(PATIENCE)
-        subprocess.run([os.path.join(self.args.bin_dir, "conformance_change_record"), member.data_dir, value,
-                        value.replace(RIGHT, WRONG)], check=True, capture_output=True, timeout=PATIENCE)
-        seen = len(member.log())
-        member.start()
-        wait_until("the member finds the difference", lambda: "restarting this process" in member.log()[seen:], PATIENCE)
-
     def serves_again(self, member, count):
         wait_until(f"{member.name} is repaired and serves", lambda: member.healthy() and repairs(member) == count, PATIENCE)
         kept = sorted(os.listdir(os.path.dirname(database(member))))
@@ -158,8 +145,8 @@ class Drill:
     def round(self, number):
         """Returns the seconds from the discovery of the damage, or the start of the process, until the member serves."""
         member = self.cluster.members[number % 3]
-        damages = (self.tables_while_running, self.tables_at_rest, self.manifest, self.other_data)
-        damage = damages[number % len(damages)]
+        damages = (self.tables_while_running, self.tables_at_rest, self.manifest)
+        damage = damages[(number + number // 3) % len(damages)]
         before = wait_until("the metrics", lambda: (count := repairs(member)) is not None and [count], PATIENCE)[0]
         damage(member)
         began = time.monotonic()

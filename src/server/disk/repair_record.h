@@ -27,9 +27,9 @@ namespace kvd::server {
 // Why a database has to be replaced. A later value is more severe.
 enum class RepairCause {
   kNone,
+  kDiffers,   // written by 0.3.0 after a vote of digests; starts no repair
   kDamaged,   // a read or write has failed while the member ran; the database may still open
   kUnusable,  // the member cannot start with it
-  kDiffers,   // its data differ from those of the majority
 };
 std::string_view RepairCauseName(RepairCause cause);
 

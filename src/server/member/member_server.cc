@@ -197,10 +197,9 @@ absl::Status MemberServer::Impl::Start() {
   };
   events.on_unfit = [this](const std::string& why) { End(absl::FailedPreconditionError(why)); };
   events.on_fenced = [this] {
-    const std::string why = absl::StrCat("the data of this member, ", base::HexId(node->member_id()),
-                                         ", differ from those of the majority");
-    End(repair->OnFenced() ? absl::AbortedError(absl::StrCat(why, "; its next start replaces its database"))
-                           : WithOthersData(why));
+    End(WithOthersData(absl::StrCat("the data of this member, ", base::HexId(node->member_id()),
+                                    ", differ from those of the majority. They are kept, because a majority "
+                                    "can be wrong too")));
   };
   events.found_damage = [this] { return ChecksFoundDamage(); };
   node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), *disk,

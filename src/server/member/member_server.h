@@ -55,7 +55,7 @@ class MemberServer {
     // Clients are served from now on.
     std::function<void()> on_ready = nullptr;
     // The member has ended by itself, and is to be stopped. OK: it was removed from the cluster. Otherwise,
-    // why it cannot go on. kAborted: its data differ from those of the others, and its next start repairs it.
+    // why it cannot go on.
     std::function<void(const absl::Status& why)> on_end = nullptr;
     // The database has turned out to be damaged, and the next start repairs it. The member cannot be stopped, so
     // this function has to replace the process. If it is null or returns, the process aborts.

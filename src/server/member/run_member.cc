@@ -153,7 +153,6 @@ void NotifyReady() {
 int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, const StopEvents& stop,
                     ProcessRestart& restart, int* signal_out) {
   std::atomic<bool> failed{false};
-  std::atomic<bool> repairs{false};
   std::string fatal;  // written before `failed` is set
   MemberServer::Options options;
   options.descriptors = descriptors;
@@ -165,13 +164,8 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
   };
   options.restart = [&restart] { restart.Restart(); };
   options.on_end = [&](const absl::Status& why) {
-    if (absl::IsAborted(why)) {
-      KVD_LOG(kError, base::FromAbsl(why.message()));
-      repairs = true;
-    } else {
-      restart.Forbid();
-      fatal = std::string(why.message());
-    }
+    restart.Forbid();
+    fatal = std::string(why.message());
     failed = !why.ok();
     stop.SetEnded();
   };
@@ -190,7 +184,6 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
     // exit() would destroy static objects that the blocked thread and the open database use.
     on_exit([](int code, void*) { _exit(code); }, nullptr);
   }
-  if (repairs) restart.Restart();
   // Only now, so that it is the last line of the log.
   if (failed && !fatal.empty()) LogCauseOfExit(config, fatal);
   return failed ? 1 : 0;

@@ -74,10 +74,6 @@ void SelfRepair::OnDamage() {
   base::FlushLogging();
 }
 
-bool SelfRepair::OnFenced() {
-  return Request(RepairCause::kDiffers);
-}
-
 bool SelfRepair::Request(RepairCause cause) {
   if (!enabled_ || !CanOthersBeAMajority(KnownMembers())) return false;
   const absl::Status written = RequestRepair(fs_, disk_options_, cause, base::SystemClock().Wall());
@@ -138,7 +134,7 @@ absl::Status SelfRepair::RunIfRequested() {
     return finished;
   }
   const RepairRecord record = ReadRepairRecord(fs_, disk_options_);
-  if (!enabled_ || record.cause == RepairCause::kNone) return absl::OkStatus();
+  if (!enabled_ || record.cause < RepairCause::kDamaged) return absl::OkStatus();
   // Damage in the new database says nothing about the old one.
   cause_of_damage_ = RepairCause::kDamaged;
   absl::Status status = Run(record);
@@ -152,10 +148,8 @@ absl::Status SelfRepair::RunIfRequested() {
     return absl::OkStatus();
   }
   return {status.code(),
-          base::StrCat(record.cause == RepairCause::kDiffers
-                           ? "the data of this member differ from those of the majority"
-                           : "the database of this member is damaged",
-                       ", and self-repair is not possible: ", status.message(), "; ", Advice())};
+          base::StrCat("the database of this member is damaged, and self-repair is not possible: ",
+                       status.message(), "; ", Advice())};
 }
 
 absl::Status SelfRepair::Run(const RepairRecord& record) {

@@ -10,7 +10,7 @@
 // Storage does not know whose database is damaged. So damage in a running member is recorded only if its process
 // has no other member.
 //
-// Thread-safety: OnFenced and Collect on any thread; the rest on the thread that starts the member. Ownership: the
+// Thread-safety: Collect on any thread; the rest on the thread that starts the member. Ownership: the
 // executor of OnStarted must have stopped before this object is destroyed.
 #pragma once
 
@@ -50,8 +50,6 @@ class SelfRepair {
   // Requests a repair for the next start once a background check has found damage. The member keeps running, because
   // the quorum may need it before a repair is done. `found_damage` is called on `background`.
   void WatchChecks(std::function<bool()> found_damage, base::Executor& background);
-  // The data differ from those of the majority. True if the next start repairs the member.
-  bool OnFenced();
   void Collect(base::MetricSink& sink) const;
 
  private:

@@ -11,6 +11,7 @@ import glob
 import itertools
 import json
 import os
+import pathlib
 import subprocess
 import sys
 import time
@@ -148,14 +149,17 @@ def minority_stops(cluster, program):
     identity = member.status()["header"]["member_id"]
     member.stop()
     change(program, member, "the-right-value", "the-wrong-value")
-    for _ in range(2):
+    for left_by_0_3 in (False, False, True):
+        if left_by_0_3:
+            folder = pathlib.Path(member.data_dir, "member")
+            (folder / "repair").write_text(f"cause differs\ndatabase {(folder / 'rocksdb/ACTIVE').read_text()}\nfallbacks 0\n")
         seen = len(member.log())
         member.start()
         assert member.ended(60) == 1 and "differ from those of the majority" in member.log()[seen:], member.log_tail()
         assert cluster.etcdctl("alarm", "list", endpoint=other).stdout.split() == [f"memberID:{identity}", "alarm:CORRUPT"]
         cluster.etcdctl("put", "after", "1", endpoint=other)
     assert "ready to serve client requests" in member.log() and "ready to serve client requests" not in member.log()[seen:]
-    testing.step("a member with a changed value stops, and does not serve after a restart")
+    testing.step("a member with a changed value stops, keeps its database, and does not serve after a restart")
     change(program, member, "the-wrong-value", "the-right-value")
     member.start()
     member.wait_healthy()
@@ -188,24 +192,6 @@ def nobody_is_singled_out(cluster, program):
     testing.step("two members that differ both serve, and report it")
 
 
-def member_repairs_itself(cluster, program):
-    member = cluster.members[0]
-    member.stop()
-    change(program, member, "the-right-value", "the-wrong-value")
-    member.extra_args.remove("--self-repair=false")
-    seen = len(member.log())
-    member.start()
-    wait_until("the member is repaired", lambda: "revoking its fence" in member.log()[seen:], 120)
-    member.wait_healthy()
-    assert cluster.etcdctl("get", "k", "--print-value-only", endpoint=member).stdout.strip() == "the-right-value"
-    wait_until("the fence ends", lambda: cluster.etcdctl("alarm", "list").stdout == "", 30)
-    member.stop()
-    member.extra_args.append("--self-repair=false")
-    member.start()
-    member.wait_healthy()
-    testing.step("with self-repair, such a member gets the data of the others and ends its fence")
-
-
 def flip_bit(path, offset):
     with open(path, "r+b") as file:
         file.seek(offset)
@@ -234,7 +220,7 @@ def scrub_finds_damage(cluster):
     assert "checksum mismatch" in member.log()[seen:], member.log_tail()
     passes = metric(member, "kvd_scrub_passes_total")
     wait_until("the scrub continues", lambda: metric(member, "kvd_scrub_passes_total") > passes, 60)
-    testing.step("without self-repair, a member reports a damaged table and keeps running")
+    testing.step("a member reports a damaged table and keeps running")
 
 
 def other_alerts(place):
@@ -259,7 +245,7 @@ def main():
     for number, member in enumerate(cluster.members[:3]):
         # Members with different election timeouts store different TTLs for a short lease.
         member.extra_args = [*(OFTEN if short else ["--scrub-interval", "20s"]), "--election-timeout", str(1000 + 500 * number),
-                             "--feature-gates", "LeaseCheckpoint=true", "--self-repair=false"]
+                             "--feature-gates", "LeaseCheckpoint=true"]
     if args.form == "etcd":
         cluster.members[3].implementation = releases.released_etcd("3.7")
     with cluster:
@@ -268,7 +254,6 @@ def main():
         expect_alerts(cluster.members[0])
         if short:
             minority_stops(cluster, program)
-            member_repairs_itself(cluster, program)
             nobody_is_singled_out(cluster, program)
             scrub_finds_damage(cluster)
             other_alerts(cluster.directory)

@@ -102,7 +102,7 @@ class SelfRepairTest : public ::testing::Test {
   }
   void Damage(size_t i) {
     cluster_->Kill(i);
-    ASSERT_TRUE(RequestRepair(cluster_->fs(i), cluster_->DiskOf(i), RepairCause::kDiffers, seconds(1)).ok());
+    ASSERT_TRUE(RequestRepair(cluster_->fs(i), cluster_->DiskOf(i), RepairCause::kDamaged, seconds(1)).ok());
   }
   RepairRecord RecordOf(size_t i) { return ReadRepairRecord(cluster_->fs(i), cluster_->DiskOf(i)); }
   std::string ActiveOf(size_t i) { return ActiveDatabaseNumber(cluster_->fs(i), cluster_->DiskOf(i)); }
