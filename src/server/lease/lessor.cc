@@ -4,6 +4,7 @@
 #include <functional>
 #include <iterator>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/container/btree_set.h"
@@ -103,6 +104,10 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   Impl(Options o, base::Executor& e) : options(std::move(o)), executor(e) {}
 
   Nanos Now() const { return executor.clock().Monotonic(); }
+  // The leases with a deadline up to this time have expired. It never decreases.
+  Nanos ExpiredUpTo(Nanos now) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    return pauses.empty() ? now : *pauses.begin();
+  }
 
   // Sets the deadlines of a new lease if this member is primary.
   void Schedule(int64_t id, Lease& lease, Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
@@ -207,6 +212,7 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   std::vector<AttachedKeys::node_type> forgotten ABSL_GUARDED_BY(mu);
   // Sorted, so that every run of a seed answers them in the same order.
   std::map<int64_t, Waiters> waiting ABSL_GUARDED_BY(mu);
+  std::multiset<Nanos> pauses ABSL_GUARDED_BY(mu);  // when each began
   DeadlineHeap expiries ABSL_GUARDED_BY(mu);
   DeadlineHeap checkpoints ABSL_GUARDED_BY(mu);
 };
@@ -254,10 +260,10 @@ std::vector<int64_t> Lessor::Impl::TakeExpired(Nanos now) {
   if (handed_out && now < handed_out_at + options.revoke_retry_interval) return expired;
   if (KVD_BUGGIFY("lease/scan late")) return expired;
   const int most = KVD_BUGGIFY("lease/expire one") ? 1 : options.max_expired_at_once;
-  while (static_cast<int>(expired.size()) < most && expiries.PopDue(now, &entry)) {
+  while (static_cast<int>(expired.size()) < most && expiries.PopDue(ExpiredUpTo(now), &entry)) {
     const auto it = leases.find(entry.id);
     if (it == leases.end() || it->second.expiry_entry != entry.at) continue;
-    if (it->second.expiry > now) {  // renewed since
+    if (it->second.expiry > ExpiredUpTo(now)) {  // renewed since
       PushExpiry(entry.id, it->second, it->second.expiry);
       continue;
     }
@@ -514,6 +520,23 @@ void Lessor::ExpiredDone() {
   });
 }
 
+Nanos Lessor::PauseExpiry(const std::vector<int64_t>& renewing) {
+  base::MutexLock lock(impl_->mu);
+  const Nanos now = impl_->Now();
+  for (const int64_t id : renewing) {
+    const auto it = impl_->leases.find(id);
+    if (it != impl_->leases.end() && it->second.expiry > impl_->ExpiredUpTo(now)) {
+      it->second.expiry = std::max(it->second.expiry, now + Nanos(1));
+    }
+  }
+  return *impl_->pauses.insert(now);
+}
+
+void Lessor::ResumeExpiry(Nanos paused_at) {
+  base::MutexLock lock(impl_->mu);
+  impl_->pauses.erase(impl_->pauses.find(paused_at));
+}
+
 bool Lessor::IsPrimary() const {
   base::MutexLock lock(impl_->mu);
   return impl_->primary;
@@ -528,7 +551,7 @@ void Lessor::Renew(int64_t id, RenewCallback done) {
       const Nanos now = impl_->Now();
       if (it == impl_->leases.end()) {
         result = Error::kLeaseNotFound;
-      } else if (it->second.expiry <= now && !KVD_MUTANT("expired_lease_revived")) {
+      } else if (it->second.expiry <= impl_->ExpiredUpTo(now) && !KVD_MUTANT("expired_lease_revived")) {
         KVD_PROBE("lease/renewal waits for the revocation");
         impl_->waiting[id].push_back({std::move(done), /*for_checkpoint=*/false});
         return;
@@ -563,7 +586,7 @@ std::vector<int64_t> Lessor::RenewAtOnce(const std::vector<int64_t>& ids) {
       continue;
     }
     Impl::Lease& lease = it->second;
-    if (lease.expiry <= now || impl_->HasCheckpoint(lease)) break;
+    if (lease.expiry <= impl_->ExpiredUpTo(now) || impl_->HasCheckpoint(lease)) break;
     impl_->Extend(id, lease, now);
     ttls.push_back(lease.ttl_s);
   }

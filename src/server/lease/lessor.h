@@ -134,6 +134,11 @@ class Lessor {
   // follow.
   void ExpiredDone();
 
+  // Until the result is passed to ResumeExpiry, no lease expires whose deadline is still ahead. Pauses may
+  // overlap. A lease that only an earlier pause keeps alive expires with that pause, unless it is in `renewing`.
+  [[nodiscard]] base::Nanos PauseExpiry(const std::vector<int64_t>& renewing);
+  void ResumeExpiry(base::Nanos paused_at);
+
   // --- Requests ---
 
   // Gives the lease its full TTL again. Errors: kNotLeader, kLeaseNotFound.

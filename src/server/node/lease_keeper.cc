@@ -15,6 +15,8 @@ namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kAskRetry = std::chrono::milliseconds(50);
+// A renewal that takes less has not held up its client noticeably.
+constexpr base::Nanos kPromptRenewal = std::chrono::milliseconds(250);
 // Requests to revoke that are under way at a time: enough to share the writes of the log, and few enough to
 // leave room for clients.
 constexpr size_t kRevokesAtOnce = 128;
@@ -119,11 +121,42 @@ LeaseKeeper::LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& 
 // A leader that was paused or cut off may not know that another one has taken over and revoked the lease. A
 // new leader may not know that its predecessor has revoked it. So a renewal counts only after a round to the
 // quorum.
+//
+// That round also waits for this member's disk, but the followers commit a revocation without it. So expiry pauses
+// meanwhile. It pauses for all leases, because the other renewals of a stream wait behind this one.
 void LeaseKeeper::RenewHere(std::vector<int64_t> ids, Renewed done) {
   if (KVD_MUTANT("renew_without_quorum")) return RenewAsLeader(ids, std::move(done));
-  cluster_.LinearizableRead([this, ids = std::move(ids), done = std::move(done)](Error error) mutable {
-    if (error != Error::kOk) return done(Error::kNotLeader, {});
-    RenewAsLeader(ids, std::move(done));
+  const base::Nanos paused_at = lessor_.PauseExpiry(ids);
+  cluster_.LinearizableRead(
+      [this, paused_at, ids = std::move(ids), done = std::move(done)](Error error) mutable {
+        if (error == Error::kOk) {
+          RenewAsLeader(ids, std::move(done));
+          return ResumeExpiry(paused_at);
+        }
+        // The client gets no promise, but it may take most of a TTL to try again.
+        lessor_.RenewAtOnce(ids);
+        reads_fail_.exchange(true) ? ResumeExpiry(paused_at) : ResumeExpiryOnceReadsWork(paused_at);
+        done(Error::kNotLeader, {});
+      });
+}
+
+// Clients that were held up get as much time again to send their renewals.
+void LeaseKeeper::ResumeExpiry(base::Nanos paused_at) {
+  const base::Nanos waited = Now() - paused_at;
+  if (waited < kPromptRenewal) return lessor_.ResumeExpiry(paused_at);
+  background_.PostAfter(std::min(waited, options_.request_timeout),
+                        [this, paused_at] { lessor_.ResumeExpiry(paused_at); });
+}
+
+void LeaseKeeper::ResumeExpiryOnceReadsWork(base::Nanos paused_at) {
+  background_.PostAfter(kAskRetry, [this, paused_at] {
+    cluster_.LinearizableRead([this, paused_at](Error error) {
+      if (error != Error::kOk && error != Error::kStopped && cluster_.is_leader()) {
+        return ResumeExpiryOnceReadsWork(paused_at);
+      }
+      reads_fail_ = false;
+      ResumeExpiry(paused_at);
+    });
   });
 }
 

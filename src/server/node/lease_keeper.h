@@ -73,6 +73,8 @@ class LeaseKeeper {
  private:
   void RenewHere(std::vector<int64_t> ids, Renewed done);
   void RenewAsLeader(const std::vector<int64_t>& ids, Renewed done);
+  void ResumeExpiry(base::Nanos paused_at);
+  void ResumeExpiryOnceReadsWork(base::Nanos paused_at);
   // Runs `make` at once for a short list, and on `lists` for a long one.
   void MakeList(size_t bytes, MayList may_list, base::Task make);
   void MakeNextList();
@@ -100,6 +102,7 @@ class LeaseKeeper {
   base::Mutex lists_mutex_;
   std::deque<base::Task> long_lists_ ABSL_GUARDED_BY(lists_mutex_);  // the first is being made
 
+  std::atomic<bool> reads_fail_{false};  // ResumeExpiryOnceReadsWork is under way
   base::Counter expired_;
   std::atomic<raft::Term> charge_term_{0};  // the term in which this member last took charge of the leases
 };

@@ -1,6 +1,7 @@
 // A cluster for tests of one part of a node: records what the part proposes, and gives prepared answers.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,7 +27,7 @@ class FakeClusterAccess final : public ClusterAccess {
     proposals.push_back({field, std::string(request), only_in});
     done(ApplyOutcome());
   }
-  void LinearizableRead(AppliedWaiters::Callback done) override { done(Error::kOk); }
+  void LinearizableRead(AppliedWaiters::Callback done) override { read(std::move(done)); }
   void AwaitKnownCommits(AppliedWaiters::Callback done) override { done(Error::kOk); }
   void Ask(std::vector<std::string>, PeerRequest request, PeerNetwork::Done done) override {
     AskLeader(std::move(request), std::move(done));
@@ -37,6 +38,7 @@ class FakeClusterAccess final : public ClusterAccess {
   }
 
   RaftDriver::State state;
+  std::function<void(AppliedWaiters::Callback)> read = [](auto done) { done(Error::kOk); };
   absl::StatusOr<PeerAnswer> answer = absl::NotFoundError("no leader");
   std::vector<Proposal> proposals;
   std::vector<PeerRequest> questions;

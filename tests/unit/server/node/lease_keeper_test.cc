@@ -42,6 +42,11 @@ class LeaseKeeperTest : public ::testing::Test {
     });
     return renewed_;
   }
+  void ReadsTake(base::Nanos time, Error result) {
+    cluster_.read = [this, time, result](AppliedWaiters::Callback done) {
+      background_->PostAfter(time, [result, reply = std::move(done)]() mutable { reply(result); });
+    };
+  }
 
   Numbers renewed_;
   base::SimScheduler world_{1};
@@ -87,6 +92,53 @@ TEST_F(LeaseKeeperTest, ExpiredLease_IsRevokedOnlyInTheTermOfThisLeader) {
   AppendInt64Field(revoke, 1, kLease);
   EXPECT_EQ(cluster_.proposals[0].request, revoke);
   EXPECT_EQ(cluster_.proposals[0].only_in, std::optional<raft::Term>(5));
+}
+
+TEST_F(LeaseKeeperTest, RenewalWaitsBeyondTheTtl_ItsLeaseAndThoseBehindItLive) {
+  ASSERT_TRUE(lessor_.Grant(kLease + 1, 10).ok());
+  Lead(5);
+  ApplyFirstEntryOf(5);
+  world_.RunFor(seconds(8));
+  ReadsTake(seconds(6), Error::kOk);
+  for (const int64_t lease : {kLease, kLease + 1}) {
+    Renew({lease});
+    world_.RunFor(seconds(7));
+    EXPECT_EQ(renewed_, Numbers{10});
+  }
+  EXPECT_TRUE(cluster_.proposals.empty());
+}
+
+TEST_F(LeaseKeeperTest, RenewalFails_NoLeaseExpiresUntilRenewalsWorkAgain) {
+  Lead(5);
+  ApplyFirstEntryOf(5);
+  ReadsTake(seconds(7), Error::kTimeout);
+  for (int i = 0; i < 3; ++i) {
+    keeper_.Renew({kLease}, [](Error error, const Numbers&) { EXPECT_EQ(error, Error::kNotLeader); });
+    world_.RunFor(seconds(30));
+  }
+  ReadsTake(seconds(0), Error::kOk);
+  world_.RunFor(seconds(7));
+  Renew({kLease});
+  world_.RunFor(seconds(9));
+  EXPECT_EQ(renewed_, Numbers{10});
+  EXPECT_TRUE(cluster_.proposals.empty());
+  world_.RunFor(seconds(2));
+  EXPECT_EQ(cluster_.proposals.size(), 1);
+}
+
+TEST_F(LeaseKeeperTest, SlowRenewalsOverlapAllTheTime_AnAbandonedLeaseStillExpires) {
+  ASSERT_TRUE(lessor_.Grant(kLease + 1, 10).ok());
+  Lead(5);
+  ApplyFirstEntryOf(5);
+  ReadsTake(seconds(2), Error::kOk);
+  for (int i = 0; i < 16; ++i) {
+    Renew({kLease + 1});
+    world_.RunFor(seconds(1));
+  }
+  std::string revoke;
+  AppendInt64Field(revoke, 1, kLease);
+  ASSERT_EQ(cluster_.proposals.size(), 1);
+  EXPECT_EQ(cluster_.proposals[0].request, revoke);
 }
 
 TEST_F(LeaseKeeperTest, Follower_AsksTheLeaderUntilItAnswers) {
