@@ -19,4 +19,5 @@ kvd_part(server archive
     segment_writer.cc
     target.cc
   DEPS kvd_base kvd_raft kvd_net_http kvd_server_config absl::status absl::statusor absl::function_ref
-  PRIVATE_DEPS kvd_server_archive_s3 kvd_storage kvd_storage_image absl::strings absl::str_format absl::time OpenSSL::Crypto)
+  PRIVATE_DEPS kvd_server_archive_s3 kvd_server_requests kvd_storage kvd_storage_image
+    absl::strings absl::str_format absl::time OpenSSL::Crypto)

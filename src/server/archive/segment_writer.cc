@@ -8,11 +8,30 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/archive/files.h"
+#include "server/requests/log_entry.h"
 
 namespace kvd::server::archive {
 namespace {
 
 using OpenedWriter = absl::StatusOr<std::unique_ptr<SegmentWriter>>;
+
+// A reader of the archive could use the token of a login in the running cluster. A replay needs only the user's name.
+raft::Entry WithoutToken(raft::Entry entry) {
+  constexpr uint32_t kUserName = 1;  // of etcdserverpb.InternalAuthenticateRequest
+  LogRequest login;
+  if (entry.type != raft::EntryType::kNormal || !DecodeLogEntry(entry.data.view(), &login) ||
+      login.field != RequestField::kAuthenticate) {
+    return entry;
+  }
+  std::string kept;
+  for (FieldReader fields(login.request); fields.Next();) {
+    if (fields.field() == kUserName && fields.type() == WireType::kLength) {
+      AppendBytesField(kept, kUserName, fields.bytes());
+    }
+  }
+  entry.data = base::SharedBytes(EncodeLogEntry(login.id, login.field, kept, login.caller));
+  return entry;
+}
 
 // `recorded`: what the history's timeline has so far.
 WriterState StateToRecord(const SegmentWriter::Parts& parts, const WriterState& recorded) {
@@ -94,7 +113,7 @@ OpenedWriter ContinueTimeline(const SegmentWriter::Parts& parts, const Timeline&
     }
   } else if (!own.ok() && !absl::IsNotFound(own.status())) {
     return own.status();
-  } else if (!own.ok() || own->front() != last) {
+  } else if (!own.ok() || WithoutToken(own->front()) != WithoutToken(last)) {  // 0.3.0 archived tokens
     return nullptr;
   }
   if (absl::Status tidied = parts.target.Tidy(timeline.directory()); !tidied.ok()) return tidied;
@@ -217,7 +236,7 @@ absl::Status SegmentWriter::TakeEntriesTo(const Mark& mark) {
     const absl::StatusOr<std::vector<raft::Entry>> entries = parts_.source.Read(next_, mark.index);
     if (!entries.ok()) return entries.status();
     for (const raft::Entry& entry : *entries) {
-      segment_->Add(entry);
+      segment_->Add(WithoutToken(entry));
       if (entry.term != parts_.term && !entry.data.empty()) has_older_writes_ = true;
     }
     next_ = entries->back().index + 1;

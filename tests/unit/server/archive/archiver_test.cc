@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "archiver_fixture.h"
+#include "server/archive/files.h"
 #include "server/archive/recovery_plan.h"
+#include "server/requests/log_entry.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -17,6 +19,27 @@ namespace {
 using std::chrono::minutes;
 using std::chrono::seconds;
 using ::testing::SizeIs;
+
+TEST_F(ArchiverTest, Login_IsArchivedWithoutItsToken_AndTheNextLeaderContinuesAfterIt) {
+  std::string name;
+  AppendBytesField(name, 1, "root");
+  std::string login = name;
+  AppendBytesField(login, 3, "secret");
+  for (const int leader : {1, 2}) {
+    Member member(*this, leader);
+    member.log.Write(leader, EncodeLogEntry(9, RequestField::kAuthenticate, login));
+    member.archiver.Start();
+    scheduler_.RunFor(std::chrono::seconds(30));
+  }
+  const std::vector<Timeline> timelines = Timelines();
+  ASSERT_EQ(timelines.size(), 1);
+  ASSERT_EQ(timelines[0].segments.size(), 2);
+  for (const SegmentName& file : timelines[0].segments) {
+    const auto segment = ReadSegment(*MakeFileTarget(fs_, "/backup", 0, 99), timelines[0].directory(), file);
+    EXPECT_EQ(segment.value().entries.at(0).data.view(),
+              EncodeLogEntry(9, RequestField::kAuthenticate, name));
+  }
+}
 
 TEST_F(ArchiverTest, Leader_WritesABaseAndAllEntriesBehindIt) {
   Member member(*this, 1);
