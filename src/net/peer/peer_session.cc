@@ -83,6 +83,7 @@ void PeerSession::ShakeHands() {
 // A certificate that names hosts is valid only for connections from their addresses.
 void PeerSession::CheckAddress() {
   const TlsSession::Hosts hosts = socket_.tls()->PeerHosts();
+  client_certificate_ = hosts.only_client;
   if (!core_->options.check_client_address || (hosts.addresses.empty() && hosts.names.empty())) {
     return NextRequest();
   }
@@ -410,6 +411,7 @@ void PeerSession::Custom(PeerTransport::PathHandler& handler, std::string path, 
     request.path = std::move(path);
     request.query = std::move(query);
     request.headers = head_.fields;
+    request.from_client_certificate = client_certificate_;
     request.body = std::move(collected_);
     state_ = State::kHandling;
     deadline_ = base::Nanos::max();

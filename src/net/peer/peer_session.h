@@ -100,6 +100,7 @@ class PeerSession final : public PeerConnection {
   uint64_t sender_ = 0;                         // who has identified the connection, otherwise
   base::Nanos body_begun_{0};
   uint64_t body_bytes_ = 0;
+  bool client_certificate_ = false;
   bool closed_ = false;
 };
 

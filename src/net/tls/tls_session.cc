@@ -471,6 +471,7 @@ TlsSession::Hosts TlsSession::PeerHosts() const {
   hosts.names = certificate->names.dns;
   for (const std::string& address : certificate->names.addresses)
     hosts.addresses.push_back(tls_internal::AddressText(address));
+  hosts.only_client = !certificate->for_servers || (hosts.names.empty() && hosts.addresses.empty());
   return hosts;
 }
 

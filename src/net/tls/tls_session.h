@@ -74,6 +74,8 @@ class TlsSession {
   // The hosts that the peer's certificate names. Empty if the peer has no certificate.
   struct Hosts {
     std::vector<std::string> addresses, names;
+    // The peer has a certificate with which it could not be a server: it names no host, or lacks serverAuth.
+    bool only_client = false;
   };
   Hosts PeerHosts() const;
   // The common name in the peer's certificate, or "".

@@ -11,6 +11,7 @@
 #include "net/io_thread.h"
 #include "net/peer/append_stats.h"
 #include "net/peer/peer_transport.h"
+#include "net/tls/tls_context.h"
 #include "raftpb/raft.pb.h"
 #include "server/node/peer_io.h"
 #include "server/node/peer_paths.h"
@@ -147,7 +148,22 @@ class PeerLink::Impl final : public net::PeerHandler {
     }
   }
 
+  // Where one CA serves both ports, the certificate of an application passes the handshake too.
+  bool IsFromApplication(const net::PeerRequest& request) const {
+    if (!request.from_client_certificate) return false;
+    const net::TlsOptions& tls = tls_->options();
+    return tls.client_cert_file.empty() && tls.allowed_cns.empty() && tls.allowed_hostnames.empty();
+  }
+
   void Serve(net::PeerRequest request, net::PeerTransport::Respond respond) {
+    const std::string_view path = request.path;
+    if ((path == peer_path::kJoin || path == kJoinAsReplicaPath || path == kBecomeReplicaPath) &&
+        IsFromApplication(request)) {
+      return respond({412,
+                      {},
+                      "its certificate is that of a client; a member's --peer-cert-file needs the usage "
+                      "serverAuth and a host name or address"});
+    }
     PeerRequest asked;
     asked.method = std::move(request.method);
     asked.path = std::move(request.path);
