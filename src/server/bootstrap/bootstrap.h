@@ -90,6 +90,8 @@ struct BootstrapEnvironment {
   // The version of the program that one member runs, from the same request.
   std::function<absl::StatusOr<Version>(const std::vector<std::string>& peer_urls, Duration timeout)>
       fetch_server_version;
+  // Succeeds if the member at these peer URLs completes a linearizable read, which needs a leader with a quorum.
+  std::function<absl::Status(const std::vector<std::string>& peer_urls, Duration timeout)> read_with_quorum;
   // For --initial-cluster-state=auto. Serves the peer port until the result is destroyed. `cluster`: the text of
   // --initial-cluster; `cluster_id`: the ID of the cluster that its members found.
   std::function<absl::StatusOr<std::shared_ptr<Announcer>>(const std::string& cluster, uint64_t cluster_id)>
@@ -166,6 +168,11 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
 // Members that do not answer do not count. Errors: kFailedPrecondition.
 absl::Status CheckVersionsOfOthers(uint64_t local_id, const std::vector<Member>& members,
                                    const BootstrapEnvironment& environment);
+// For --force-new-cluster: whether no other voter of this cluster has a leader. Voters that do not respond do not
+// count. Errors: kFailedPrecondition, unless --skip-start-checks names this check.
+absl::Status CheckOthersHaveNoLeader(const Config& config, uint64_t local_id, uint64_t cluster_id,
+                                     const std::vector<Member>& members,
+                                     const BootstrapEnvironment& environment);
 // The new cluster that --initial-cluster names, after the checks of a member that forms it, with the same
 // errors. Uses only the resolver of `environment`. REQUIRES: config.initial_cluster can be parsed.
 absl::StatusOr<BootstrapResult> StaticCluster(const Config& config, const BootstrapEnvironment& environment);

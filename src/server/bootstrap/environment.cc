@@ -147,6 +147,17 @@ absl::StatusOr<Version> FetchServerVersion(const PeerClient& client,
   return ParseVersion(reply->server);
 }
 
+// etcd since 3.5 and every kvd make a linearizable read for this path.
+absl::Status ReadWithQuorum(const PeerClient& client, const std::vector<std::string>& peer_urls,
+                            Duration timeout) {
+  absl::Status last = absl::UnavailableError("there is no URL to ask");
+  for (const std::string& url : peer_urls) {
+    last = Get(client, url, "/downgrade/enabled", timeout).status();
+    if (last.ok() || absl::IsCancelled(last)) break;
+  }
+  return last;
+}
+
 }  // namespace
 
 absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& config, int interrupt_fd) {
@@ -172,6 +183,9 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
   };
   environment.fetch_server_version = [peers](const std::vector<std::string>& urls, Duration timeout) {
     return FetchServerVersion(peers, urls, timeout);
+  };
+  environment.read_with_quorum = [peers](const std::vector<std::string>& urls, Duration timeout) {
+    return ReadWithQuorum(peers, urls, timeout);
   };
   environment.announce = [&config, tls = *tls](
                              const std::string& cluster,

@@ -13,8 +13,8 @@ namespace kvd::server {
 namespace {
 
 // In the order of StartCheck.
-constexpr std::array kStartCheckNames = {"member",   "cluster",    "bootstrapped",
-                                         "versions", "corruption", "lost-log"};
+constexpr std::array kStartCheckNames = {"member",     "cluster",  "bootstrapped", "versions",
+                                         "corruption", "lost-log", "leader"};
 
 }  // namespace
 

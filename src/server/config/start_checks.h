@@ -16,6 +16,7 @@ enum class StartCheck {
   kVersions,      // another member seems too old or too new
   kCorruption,    // the data differ from those of another member
   kLostLog,       // the member has exited because a leader counted on entries that its log lacks
+  kLeader,        // --force-new-cluster, although the other voters have a leader
 };
 
 // Errors: kInvalidArgument if --skip-start-checks has an unknown name.

@@ -160,7 +160,8 @@ absl::Status MemberStart::CheckData() {
       PlanEndOfAlarms(config_, state.member_id, **store, *state.log);
   if (!entries.ok()) return entries.status();
   for (std::string& data : *entries) disk_.AddForcedEntry(std::move(data));
-  return absl::OkStatus();
+  // Last, so that the others have little time to elect a leader before this member runs.
+  return CheckOthersHaveNoLeader(config_, state.member_id, state.cluster_id, members, environment_);
 }
 
 absl::Status MemberStart::CompareWithPeers(const MemberDisk::State& state,

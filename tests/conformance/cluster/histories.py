@@ -157,7 +157,7 @@ def forced_beside_the_others(args):
         fill(cluster)
         a.kill()
         put(b, "majority")
-        a.extra_args = ["--force-new-cluster"]
+        a.extra_args = ["--force-new-cluster", "--skip-start-checks=leader"]
         a.start()
         put(a, "forced")
         # The operator has asked for a cluster of its own, so the forced member serves. It has removed the two others.

@@ -181,7 +181,26 @@ def join(cluster, member, *flags):
         "get", "later", "--consistency=s", endpoint=member, check=False).stdout, 60, pause=0.3)
 
 
+def forgotten_force(args, others):
+    with Cluster(others, 3) as cluster:
+        cluster.etcdctl("put", "key", "kept")
+        cluster.wait_equal()
+        member = cluster.leader()
+        member.kill()
+        cluster.implementation = member.implementation = args.implementation
+        refuses(member, [FORCE], "would split the cluster", "--skip-start-checks=leader", watched=member.data_dir)
+        start(member)
+        assert len(cluster.member_ids(member)) == 3
+        member.kill()
+        cluster.leader().kill()
+        start(member, FORCE)
+        assert list(cluster.member_ids(member)) == [member.name] and value(member, "key") == "kept"
+        testing.step(f"beside {others.name}: refused while the others have a leader, and not beside a minority")
+
+
 def force(args):
+    for others in (args.implementation, released_etcd("3.5")):
+        forgotten_force(args, others)
     with Cluster(args.implementation, 3) as cluster:
         first, second, third = cluster.members
         cluster.kvctl("put", "key", "kept")

@@ -22,6 +22,7 @@ server::Config Machine::Settings() const {
   config.initial_cluster_token = flags.token;
   config.initial_cluster_state = flags.state;
   config.force_new_cluster = flags.force_new_cluster;
+  if (flags.despite_leader) config.skip_start_checks = {"leader"};
   config.read_replica = flags.read_replica;
   return config;
 }

@@ -24,6 +24,7 @@ class Machine {
     std::string token;
     server::ClusterState state = server::ClusterState::kNew;
     bool force_new_cluster = false;
+    bool despite_leader = false;  // --skip-start-checks=leader
     bool read_replica = false;
   };
   // What the operator knows of the machine, and wants from it.

@@ -106,6 +106,10 @@ server::PeerRequest RequestFor(std::string_view path, Duration timeout) {
   return {.method = "GET", .path = std::string(path), .body = "", .timeout = timeout};
 }
 
+absl::Status StatusIn(const Response& response) {
+  return response.answer.status == kHttpOk ? absl::OkStatus() : absl::UnavailableError(response.answer.body);
+}
+
 absl::StatusOr<RemoteCluster> ClusterIn(const Response& response) {
   const server::PeerAnswer& answer = response.answer;
   if (answer.status == 412) return absl::FailedPreconditionError(answer.body);
@@ -142,6 +146,9 @@ server::BootstrapEnvironment SimulatedEnvironment(AddressNetwork& network, size_
   };
   environment.fetch_version = [client](const UrlList& urls, Duration timeout) {
     return client.Ask(urls, RequestFor(server::peer_path::kVersion, timeout), ClusterVersionIn);
+  };
+  environment.read_with_quorum = [client](const UrlList& urls, Duration timeout) {
+    return client.Ask(urls, RequestFor(server::peer_path::kDowngradeEnabled, timeout), StatusIn);
   };
   environment.fetch_announcement = [client](const UrlList& urls, Duration timeout) {
     return client.Ask(urls, RequestFor(kAnnouncementPath, timeout), AnnouncementIn);

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "operator/faults.h"
 #include "storage/store.h"
@@ -206,13 +207,17 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   survivor.flags.force_new_cluster = true;
   const StartObstacle obstacle = random_.Chance(0.5) ? RandomObstacle(random_) : StartObstacle();
   bool runs = TryStart(survivor, obstacle);
-  if (!runs && obstacle.port_in_use && may_give_up && !moves) {
+  const bool would_split = !runs && absl::StrContains(survivor.last_error().message(), "would split");
+  if (would_split) world_.Count(Occurrence::kForceBesideLeader, survivor.name());
+  if (!runs && (obstacle.port_in_use || (would_split && random_.Chance(0.3))) && may_give_up && !moves) {
     world_.Count(Occurrence::kForceGivenUp, survivor.name());
     survivor.disk().choice = before;
     survivor.flags.force_new_cluster = survivor.care.held = false;
     return;
   }
+  survivor.flags.despite_leader = true;
   if (!runs && !world_.verdict().failed()) runs = TryStart(survivor, {});
+  survivor.flags.despite_leader = false;
   if (!runs)
     return world_.verdict().Fail("liveness", "a forced cluster does not start: " + fleet_.Describe());
   world_.Count(Occurrence::kForce, survivor.name());

@@ -32,6 +32,8 @@ std::string_view NameOf(Occurrence what) {
       return "step: restore the same backup again";
     case Occurrence::kForce:
       return "step: force a new cluster";
+    case Occurrence::kForceBesideLeader:
+      return "outcome: a forced start is refused, because the others have a leader";
     case Occurrence::kForceGivenUp:
       return "step: give up a forced cluster after a refused start";
     case Occurrence::kLeave:

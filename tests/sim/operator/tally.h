@@ -24,6 +24,7 @@ enum class Occurrence {
   kRestoreAgain,
   kForce,
   kForceGivenUp,
+  kForceBesideLeader,
   kLeave,
   kMoveOne,
   kMoveAll,
