@@ -7,6 +7,7 @@ kvd_room(base
     durations.cc
     executor.cc
     file_system.cc
+    json.cc
     json_text.cc
     key_interval.cc
     key_interval_set.cc

@@ -5,6 +5,7 @@ kvd_part(server replica
     applier.cc
     fence.cc
     limits/limit_keys.cc
+    limits/write_limit.cc
     limits/write_limits.cc
     log_writer.cc
     permission.cc
