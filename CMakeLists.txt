@@ -1,7 +1,7 @@
 cmake_minimum_required(VERSION 3.25)
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 include(KvdMissing)
-kvd_require_compiler()
+kvd_choose_compiler()
 project(kvd VERSION 0.3.0 LANGUAGES CXX)
 
 # Inside another project, only the library is built.
@@ -13,7 +13,7 @@ endif()
 
 include(KvdCompiler)
 include(KvdDependencies)
-include(KvdQuick)
+include(KvdHeaders)
 include(KvdRoom)
 
 if(KVD_BUILD_TESTS)

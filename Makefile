@@ -13,6 +13,7 @@ programs: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl
 
 deps:
+	@[[ -d $(BUILD) ]] || echo "A first build takes 4 to 8 minutes on 2 cores for the programs, and as long again for the tests."
 	scripts/install-deps.sh $(filter quick,$(PRESET))
 
 $(BUILD)/build.ninja: deps

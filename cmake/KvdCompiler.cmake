@@ -6,7 +6,7 @@ set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${kvd_BINARY_DIR}/bin)
 
 set(KVD_SANITIZE "" CACHE STRING "Sanitizers to build with, as -fsanitize= takes them")
-option(KVD_UNITY "Compile several source files of a folder at once, which is two to three times as fast" ON)
+option(KVD_UNITY "Compile several source files of a folder at once, with precompiled headers" ON)
 option(KVD_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 
 # Warnings are errors in the folders of the presets, build/NAME, with the compilers of CI. Another compiler has warnings that
@@ -22,10 +22,6 @@ option(KVD_WERROR "Treat warnings as errors" ${is_own_build})
 # A project that contains kvd chooses its tools itself.
 if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-  find_program(KVD_CCACHE ccache)
-  if(KVD_CCACHE)
-    set(CMAKE_CXX_COMPILER_LAUNCHER ${KVD_CCACHE})
-  endif()
   find_program(KVD_MOLD mold)
   if(KVD_MOLD AND NOT KVD_FUZZ)
     include(CheckLinkerFlag)
@@ -53,12 +49,15 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     -Wno-restrict -Wno-maybe-uninitialized -Wno-stringop-overflow -Wno-array-bounds -Wno-free-nonheap-object)
 endif()
 if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
-  target_compile_options(kvd_warnings INTERFACE -Wthread-safety)
+  target_compile_options(kvd_warnings INTERFACE -Wthread-safety -Wno-missing-braces)
 endif()
 
-# For the commands of the tools, which mostly wait for a member. -O1 compiles them a third faster.
+# For code that no request of a client passes: tools, starts, settings. Larger units instantiate each template less often.
+# Clang inlines at -O1 as much as at -O2, and then takes as long. Call it after kvd_compile_together.
 function(kvd_optimize_less target)
-  target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>)
+  set(less_inlining "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=25")
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1;-g0;$<$<CXX_COMPILER_ID:Clang>:${less_inlining}>>")
+  set_target_properties(${target} PROPERTIES UNITY_BUILD_BATCH_SIZE 32)
 endfunction()
 
 if(KVD_SANITIZE)

@@ -16,10 +16,20 @@ function(kvd_fail_for_missing)
     "docs/embedding-install.md has the packages of conda-forge.")
 endfunction()
 
-# Before project(), whose own error names no package.
-function(kvd_require_compiler)
+# Before project(), whose own error names no package. Clang 14 builds kvd in about half the time of GCC. Other versions
+# of clang are not tested, and clang 14 cannot read the standard library of every GCC.
+function(kvd_choose_compiler)
   if(CMAKE_CXX_COMPILER OR DEFINED ENV{CXX} OR CMAKE_TOOLCHAIN_FILE OR DEFINED ENV{CMAKE_TOOLCHAIN_FILE})
     return()
+  endif()
+  find_program(kvd_clang clang++-14 NO_CACHE)
+  if(kvd_clang AND CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
+    execute_process(COMMAND ${kvd_clang} -std=c++20 -fsyntax-only -include chrono -x c++ /dev/null
+      RESULT_VARIABLE failed OUTPUT_QUIET ERROR_QUIET)
+    if(NOT failed)
+      set(CMAKE_CXX_COMPILER ${kvd_clang} CACHE FILEPATH "The C++ compiler")
+      return()
+    endif()
   endif()
   find_program(kvd_compiler NAMES c++ g++ clang++ NO_CACHE)
   if(NOT kvd_compiler)

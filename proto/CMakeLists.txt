@@ -48,13 +48,17 @@ add_custom_command(
   DEPENDS ${service_paths}
   VERBATIM)
 
-add_library(kvd_proto STATIC ${message_sources} ${message_headers})
+add_custom_target(kvd_generated DEPENDS ${message_headers} ${service_headers})
+
+add_library(kvd_proto STATIC ${message_sources})
+add_dependencies(kvd_proto kvd_generated)
 target_include_directories(kvd_proto SYSTEM PUBLIC ${KVD_PROTO_OUT})
 target_link_libraries(kvd_proto PUBLIC protobuf::libprotobuf)
+kvd_precompiled(proto kvd_proto)
+target_compile_options(kvd_proto PRIVATE $<$<CONFIG:Release>:-g0>)
 
-add_library(kvd_proto_grpc STATIC ${service_sources} ${service_headers})
+add_library(kvd_proto_grpc STATIC ${service_sources})
 target_link_libraries(kvd_proto_grpc PUBLIC kvd_proto gRPC::grpc++ absl::synchronization)
-kvd_optimize_less(kvd_proto_grpc)
-if(KVD_QUICK)
-  kvd_compile_together(kvd_proto_grpc)
-endif()
+# The stubs only pass calls on, and the generator cannot leave out their unused server side.
+target_compile_options(kvd_proto_grpc PRIVATE -O0 -g0)
+set_target_properties(kvd_proto_grpc PROPERTIES UNITY_BUILD ${KVD_UNITY})

@@ -11,8 +11,10 @@ library_packages=(
   libboost-dev librocksdb-dev libabsl-dev libc-ares-dev libyaml-dev nlohmann-json3-dev
   libspdlog-dev libfmt-dev libcrypt-dev libpugixml-dev
 )
+# The default compiler (cmake/KvdMissing.cmake). Later releases of Debian do not have it, and build with GCC.
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then library_packages+=(clang-14); fi
 program_packages=("${library_packages[@]}" mold make git libjemalloc-dev)
-build_packages=("${program_packages[@]}" ccache libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
+build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
 test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-yaml groff-base ca-certificates)
 dist_packages=(binutils ca-certificates jq python3 python3-venv dpkg-dev mmdebstrap)
@@ -27,7 +29,7 @@ if [[ ${1:-} == names ]]; then
 fi
 case "${1:-build}" in
   library) wanted=("${library_packages[@]}") ;;
-  quick) wanted=("${program_packages[@]}" clang) ;;
+  quick) wanted=("${program_packages[@]}") ;;
   build) wanted=("${build_packages[@]}") ;;
   test) wanted=("${build_packages[@]}" "${test_packages[@]}") ;;
   test-all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}") ;;
@@ -38,7 +40,7 @@ case "${1:-build}" in
   profile) wanted=("${build_packages[@]}" "${test_packages[@]}" "${profile_packages[@]}") ;;
   fuzz) wanted=("${build_packages[@]}" "${fuzz_packages[@]}") ;;
   all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
-     "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}" clang) ;;
+     "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
   *) echo "usage: $0 [library|quick|build|test|test-all|dist|lint|editor|go|profile|fuzz|all]" >&2; exit 2 ;;
 esac
 

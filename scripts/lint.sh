@@ -47,7 +47,7 @@ scripts/check-bans.sh || failed=1
 # folder at once, because most of the time goes into the headers that they share. Changed files are read one by one.
 if [[ $tidy -eq 1 ]]; then
   if [[ -n "$ref" ]]; then build=build/lint unity=OFF; else build=build/lint-all unity=ON; fi
-  cmake --preset release -B "$build" -DKVD_UNITY=$unity > /dev/null
+  cmake --preset release -B "$build" -DKVD_UNITY=$unity -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON > /dev/null
   cmake --build "$build" --target kvd_proto kvd_proto_grpc kvd_ui_files drill_history > /dev/null  # generated files
   # clang-tidy takes the settings of a group of files from the folder of CMake's file that includes them.
   printf 'InheritParentConfig: true\nChecks: "-bugprone-suspicious-include"\n' > "$build/.clang-tidy"
@@ -57,7 +57,7 @@ if [[ $tidy -eq 1 ]]; then
   if [[ -n "$ref" ]]; then
     mapfile -t sources < <(printf '%s\n' "${sources[@]}" | grep -Fxf <(printf "$PWD/%s\n" "${files[@]}"))
   fi
-  # The commands are GCC's: clang does not know all of its options, and its -Wall asks for more braces.
+  # The commands may be GCC's: clang does not know all of its options, and its -Wall asks for more braces.
   [[ ${#sources[@]} -eq 0 ]] || printf '%s\0' "${sources[@]}" | xargs -0 -n 1 -P "$(nproc)" clang-tidy-14 --quiet -p "$build" \
     --extra-arg=-Wno-unknown-warning-option --extra-arg=-Wno-unused-command-line-argument \
     --extra-arg=-Wno-ignored-optimization-argument --extra-arg=-Wthread-safety --extra-arg=-Wno-missing-braces \

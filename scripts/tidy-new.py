@@ -16,7 +16,7 @@ TIDY = [
     # The findings are filtered here, because the compiler reaches the headers of src through links in the build folder.
     "--header-filter=.*", "--warnings-as-errors=-*", "--extra-arg=-Wno-error",
     "--extra-arg=-Wthread-safety",
-    # The commands are GCC's, and clang does not know all of their options.
+    # The commands may be GCC's, and clang does not know all of their options.
     "--extra-arg=-Wno-unknown-warning-option", "--extra-arg=-Wno-unused-command-line-argument",
     "--extra-arg=-Wno-ignored-optimization-argument",
 ]

@@ -1,5 +1,3 @@
-include(unit/QuickCompile.cmake)
-
 add_subdirectory(sim)
 add_subdirectory(support)
 foreach(room base raft wal storage net server embed cli kvctl kvutl sim bench drill)

@@ -26,6 +26,8 @@ target_link_libraries(kvd_bench_cluster PUBLIC kvd_base PRIVATE kvd_warnings Pkg
 
 add_executable(kvbench kvbench.cc)
 target_link_libraries(kvbench PRIVATE kvd_warnings kvd_bench_cluster)
+kvd_compile_together(kvd_bench_cluster std)
+kvd_precompiled(std kvbench)
 
 add_test(NAME bench_smoke
   COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/smoke.py --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

@@ -10,7 +10,6 @@
 namespace kvd::bench {
 namespace {
 
-constexpr uint64_t kNsPerSecond = 1'000'000'000;
 constexpr uint64_t kPatienceNs = 60 * kNsPerSecond;
 
 // Watches, and puts to the watched keys. Each value begins with the time when its put was due.

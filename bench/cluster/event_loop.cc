@@ -14,8 +14,6 @@
 namespace kvd::bench {
 namespace {
 
-constexpr uint64_t kNsPerSecond = 1'000'000'000;
-
 void Control(int epoll, int operation, int fd, EventLoop::Source* source, bool want_write) {
   epoll_event event{};
   event.events = EPOLLIN | (want_write ? static_cast<uint32_t>(EPOLLOUT) : 0U);

@@ -9,6 +9,8 @@
 
 namespace kvd::bench {
 
+inline constexpr uint64_t kNsPerSecond = 1'000'000'000;
+
 // Nanoseconds of the monotonic clock.
 uint64_t NowNs();
 

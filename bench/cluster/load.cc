@@ -8,7 +8,6 @@ namespace kvd::bench {
 namespace {
 
 constexpr uint64_t kDrainNs = 10'000'000'000;
-constexpr double kNsPerSecond = 1e9;
 
 [[noreturn]] void GiveUp(const std::string& why) {
   std::fprintf(stderr, "kvbench: %s\n", why.c_str());

@@ -6,6 +6,7 @@ target_link_libraries(kvd_bench_instructions PUBLIC benchmark::benchmark PRIVATE
 function(kvd_bench name)
   add_executable(${name} ${name}.cc)
   target_link_libraries(${name} PRIVATE kvd_warnings ${ARGN} kvd_bench_instructions benchmark::benchmark_main)
+  kvd_precompiled(std ${name})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bench)
 endfunction()
 

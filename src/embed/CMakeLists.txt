@@ -33,7 +33,7 @@ add_library(kvd_embed SHARED c.cc
   watcher.cc
   worker.cc
   write_thread.cc)
-kvd_compile_together(kvd_embed)
+kvd_compile_together(kvd_embed hidden)
 target_sources(kvd_embed PRIVATE c_admin.cc c_arguments.cc c_call.cc c_client.cc c_member.cc c_response.cc)
 add_library(kvd::kvd ALIAS kvd_embed)
 set_target_properties(kvd_embed PROPERTIES OUTPUT_NAME kvd EXPORT_NAME kvd

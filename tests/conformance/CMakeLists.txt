@@ -13,9 +13,12 @@ add_executable(conformance_scale
 target_link_libraries(conformance_scale PRIVATE PkgConfig::NGHTTP2)
 add_executable(conformance_change_record recovery/change_record.cc)
 target_link_libraries(conformance_change_record PRIVATE kvd_warnings kvd_storage)
+kvd_precompiled(std conformance_change_record)
 foreach(helper killload apiserver followers diff scale)
   target_link_libraries(conformance_${helper} PRIVATE
     kvd_warnings kvd_test_support kvd_proto kvd_proto_grpc Threads::Threads)
+  kvd_compile_together(conformance_${helper} grpc)
+  kvd_optimize_less(conformance_${helper})
 endforeach()
 
 # conformance_NAME runs FOLDER/NAME.py; with more arguments, conformance_NAME_ARGUMENTS runs it with these.

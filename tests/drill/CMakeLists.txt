@@ -21,6 +21,9 @@ target_link_libraries(kvd-check-history PRIVATE kvd_warnings drill_check)
 add_executable(drill_clients clients.cc clients_main.cc recorder.cc)
 target_link_libraries(drill_clients PRIVATE
   kvd_warnings drill_history kvd_base kvd_test_support kvd_proto kvd_proto_grpc Threads::Threads)
+kvd_compile_together(drill_clients grpc)
+kvd_optimize_less(drill_clients)
+kvd_precompiled(proto drill_history drill_check kvd-check-history)
 
 # All of them in a short form; `make drill` runs them in full.
 add_test(NAME drill COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/drill.py

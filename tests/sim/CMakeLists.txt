@@ -26,11 +26,13 @@ add_library(kvd_sim STATIC
 target_include_directories(kvd_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvd_sim PUBLIC kvd_server_api kvd_server_node kvd_storage kvd_wal kvd_proto kvd_test_calls kvd_test_doubles
   PRIVATE kvd_warnings)
+kvd_compile_together(kvd_sim proto)
 
 add_subdirectory(operator)
 
 add_executable(kvd-sim main.cc)
 target_link_libraries(kvd-sim PRIVATE kvd_warnings kvd_sim kvd_sim_operator kvd_allocator)
+kvd_precompiled(proto kvd-sim)
 
 # 50 fixed seeds, and new ones for 20 seconds.
 add_test(NAME sim_smoke COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/smoke.sh $<TARGET_FILE:kvd-sim>)

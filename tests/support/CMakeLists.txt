@@ -15,3 +15,6 @@ target_link_libraries(kvd_test_calls PUBLIC kvd_net PRIVATE kvd_warnings)
 add_library(kvd_test_doubles STATIC mem_file_system.cc model_engine.cc sim_executor.cc)
 target_include_directories(kvd_test_doubles PUBLIC ${CMAKE_SOURCE_DIR}/tests)
 target_link_libraries(kvd_test_doubles PUBLIC kvd_base PRIVATE kvd_warnings kvd_storage absl::synchronization)
+
+kvd_precompiled(std kvd_test_calls kvd_test_doubles kvd_test_support)
+kvd_precompiled(test kvd_test_etcd)

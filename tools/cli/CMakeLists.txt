@@ -15,5 +15,5 @@ target_include_directories(kvd_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvd_cli
   PUBLIC kvd_server_archive absl::status absl::statusor absl::strings absl::time absl::span
   PRIVATE kvd_warnings kvd_base kvd_storage_image absl::str_format)
-kvd_compile_together(kvd_cli)
+kvd_compile_together(kvd_cli std)
 kvd_optimize_less(kvd_cli)

@@ -101,9 +101,10 @@ target_link_libraries(kvctl_lib
   PUBLIC kvd_channel kvd_cli kvd_proto kvd_proto_grpc absl::status absl::statusor absl::strings absl::time absl::synchronization
   PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_server_membership
           kvd_storage_image absl::str_format Threads::Threads)
-kvd_compile_together(kvctl_lib)
+kvd_compile_together(kvctl_lib grpc)
 kvd_optimize_less(kvctl_lib)
 
 add_executable(kvctl main.cc)
 target_link_libraries(kvctl PRIVATE kvd_warnings kvctl_lib)
+kvd_precompiled(grpc kvctl)
 kvd_program(kvctl)

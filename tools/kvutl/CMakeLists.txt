@@ -21,9 +21,10 @@ target_link_libraries(kvutl_lib
   PUBLIC kvd_cli kvd_server_restore absl::status absl::statusor absl::strings absl::time
   PRIVATE kvd_warnings kvd_base kvd_proto kvd_raft kvd_wal kvd_server_bootstrap kvd_server_config kvd_server_disk kvd_server_membership kvd_recovery kvd_storage
     kvd_storage_image)
-kvd_compile_together(kvutl_lib)
+kvd_compile_together(kvutl_lib proto)
 kvd_optimize_less(kvutl_lib)
 
 add_executable(kvutl main.cc)
 target_link_libraries(kvutl PRIVATE kvd_warnings kvutl_lib kvd_base kvd_allocator)
+kvd_precompiled(std kvutl)
 kvd_program(kvutl)

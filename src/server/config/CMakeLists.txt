@@ -30,3 +30,4 @@ if(GIT_FOUND)
 endif()
 set_source_files_properties(help.cc PROPERTIES
   COMPILE_DEFINITIONS "KVD_GIT_SHA=\"${KVD_GIT_SHA}\"")
+kvd_optimize_less(kvd_server_config)

@@ -31,3 +31,4 @@ kvd_part(server disk
   DEPS kvd_base kvd_raft kvd_storage kvd_wal kvd_server_membership absl::status absl::statusor
     absl::function_ref absl::synchronization
   PRIVATE_DEPS kvd_storage_image kvd_server_auth kvd_server_lease kvd_server_requests kvd_proto absl::strings)
+kvd_optimize_less(kvd_server_disk)

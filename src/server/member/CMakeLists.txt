@@ -32,3 +32,4 @@ kvd_part(server member
     kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_replica kvd_server_requests
     kvd_server_bootstrap kvd_server_gate kvd_server_http kvd_server_membership
     kvd_server_node absl::time)
+kvd_optimize_less(kvd_server_member)

@@ -12,3 +12,4 @@ kvd_part(server membership
   DEPS kvd_server_errors absl::status absl::statusor absl::strings absl::span absl::synchronization
   PRIVATE_DEPS kvd_base OpenSSL::Crypto)
 set_source_files_properties(version.cc PROPERTIES COMPILE_DEFINITIONS "KVD_VERSION=\"${PROJECT_VERSION}\"")
+kvd_optimize_less(kvd_server_membership)

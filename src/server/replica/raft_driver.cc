@@ -290,7 +290,7 @@ void RaftDriver::ProcessInbox() {
   consensus_role_.AssertHeld();
   Input& input = taken_;
   inbox_.Take(&input);
-  const absl::Cleanup clear = [&input] { input.Clear(); };
+  const absl::Cleanup clear = [taken = &input] { taken->Clear(); };
   // After Take: a second proposal must count, or the first one could wait for its sync on the lent thread.
   const base::LentThread borrowed(ThreadToBorrow());
   if (stopped_) {

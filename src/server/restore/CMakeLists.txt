@@ -5,3 +5,4 @@ kvd_part(server restore
     restore_backup.cc
   DEPS kvd_base kvd_server_archive kvd_server_config kvd_server_disk absl::status absl::statusor
   PRIVATE_DEPS kvd_server_bootstrap kvd_server_membership kvd_storage kvd_storage_image kvd_wal absl::strings)
+kvd_optimize_less(kvd_server_restore)

@@ -24,6 +24,7 @@ kvd_test(net_parts_test
 add_library(kvd_net_test_certificates STATIC tls/certificates.cc)
 target_include_directories(kvd_net_test_certificates PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvd_net_test_certificates PRIVATE kvd_warnings kvd_base OpenSSL::SSL OpenSSL::Crypto)
+kvd_precompiled(std kvd_net_test_server kvd_net_test_certificates)
 
 kvd_test(net_tls_test
   SOURCES tls/front_door_tls_test.cc tls/tls_session_test.cc

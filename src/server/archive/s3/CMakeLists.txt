@@ -15,3 +15,4 @@ kvd_part(server archive_s3
   DEPS kvd_base kvd_net_client kvd_net_http kvd_net_startup kvd_server_config kvd_pugixml absl::status absl::statusor
     absl::function_ref absl::time
   PRIVATE_DEPS kvd_net_tls absl::strings nlohmann_json::nlohmann_json OpenSSL::Crypto)
+kvd_optimize_less(kvd_server_archive_s3)

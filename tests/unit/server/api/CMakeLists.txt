@@ -6,4 +6,4 @@ kvd_test(server_api_test
     recipe_test.cc
   DEPS kvd_server_api kvd_sim kvd_test_calls kvd_proto
   LABELS unit sim)
-kvd_compile_together(server_api_test)
+kvd_compile_together(server_api_test test)

@@ -8,4 +8,4 @@ kvd_test(server_gateway_test
   LABELS unit sim)
 # For the fixture with the services of a member.
 target_include_directories(server_gateway_test PRIVATE ${CMAKE_SOURCE_DIR}/tests/unit/server/api)
-kvd_compile_together(server_gateway_test)
+kvd_compile_together(server_gateway_test test)
