@@ -26,7 +26,7 @@ build: $(BUILD)/build.ninja
 etcd: deps
 	scripts/build-etcd.sh 3.7.4 3.5.36
 
-# Unit tests, 50 seeds of the simulation and one short process test for each feature. With CI=true a skip is a failure.
+# Unit tests, 100 seeds of the simulation and one short process test for each feature. With CI=true a skip is a failure.
 test: build etcd
 	scripts/install-deps.sh test
 	scripts/run-tests.sh $(BUILD) -LE long
@@ -42,7 +42,7 @@ proof: $(BUILD)/build.ninja
 	scripts/install-deps.sh test
 	/usr/bin/python3 tests/conformance/compatibility/proof.py all --bin-dir $(BUILD)/bin --work-dir $(BUILD)/tests/conformance
 
-# For the loop while you work: unit tests, 50 seeds of the simulation, source rules, the format of changed files, and the
+# For the loop while you work: unit tests, 100 seeds of the simulation, source rules, the format of changed files, and the
 # quick linters on new files.
 check: build
 	scripts/lint-new.sh
@@ -63,7 +63,8 @@ endif
 # Runs random programs on kvd and on a real etcd, and compares every answer: make diff OPS=1000000 ETCD=3.6
 diff: build
 	scripts/install-deps.sh test
-	DIFF_ETCD=$(or $(ETCD),3.7) DIFF_OPERATIONS=$(or $(OPS),50000) /usr/bin/python3 tests/conformance/compatibility/diff.py --bin-dir $(BUILD)/bin
+	DIFF_ETCD=$(or $(ETCD),3.7) DIFF_OPERATIONS=$(or $(OPS),50000) DIFF_SEED=$(or $(DIFF_SEED),$$SRANDOM) \
+	  /usr/bin/python3 tests/conformance/compatibility/diff.py --bin-dir $(BUILD)/bin
 
 # Measures 100,000 watchers, a client that stops reading, a list of 1 GB and a million leases: about 15 minutes
 scale: build
@@ -73,7 +74,7 @@ scale: build
 # Kills, pauses, separates and fills up members, and cuts their power: about 10 minutes. make drill DRILLS="kill network" SEED=7
 drill: build
 	scripts/install-deps.sh test
-	/usr/bin/python3 tests/drill/drill.py --bin-dir $(BUILD)/bin $(if $(SEED),--seed $(SEED)) $(DRILLS)
+	/usr/bin/python3 tests/drill/drill.py --bin-dir $(BUILD)/bin --seed $(or $(SEED),$$SRANDOM) $(DRILLS)
 
 lint: deps
 	scripts/lint-new.sh

@@ -7,7 +7,6 @@ nothing, and the members end up equal.
 What a drill needs and is not allowed here is said in one line, and it is skipped."""
 import argparse
 import os
-import random
 import subprocess
 import sys
 import time
@@ -69,7 +68,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--short", action="store_true", help="all of them in less than a minute")
     parser.add_argument("--bin-dir", default="build/release/bin")
-    parser.add_argument("--seed", type=int, default=random.randrange(2**32))
+    parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("drills", nargs="*", metavar="DRILL", help=", ".join(DRILLS))
     args = parser.parse_args()
     unknown = [name for name in args.drills if name not in DRILLS]

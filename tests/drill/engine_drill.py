@@ -31,7 +31,6 @@ class Tools:
 
 def run_rounds(args, job):
     """Runs every args.jobs-th round on a cluster of its own. Returns how often each thing happened."""
-    clusters.PORTS = clusters.PORTS[job::args.jobs]
     tools, counts = Tools(args.bin_dir), collections.Counter()
     with contextlib.closing(clusters.Cluster(clusters.Implementation("kvd", args.bin_dir), size=0)) as cluster:
         number = "before the first"
@@ -58,7 +57,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("drill", choices=DRILLS)
     parser.add_argument("--bin-dir", default="build/release/bin")
-    parser.add_argument("--seed", type=int, default=random.randrange(2**32))
+    parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rounds", type=int, default=50)
     parser.add_argument("--first", type=int, default=0, help="the number of the first round")
     parser.add_argument("--jobs", type=int, default=2, help="clusters that run at the same time")

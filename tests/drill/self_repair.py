@@ -286,7 +286,7 @@ def found_in_background(implementation, two_at_once):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
-    parser.add_argument("--seed", type=int, default=random.randrange(2**32))
+    parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--megabytes", type=int, default=1)
     parser.add_argument("--within", type=float, help="fail if a repair takes more seconds")

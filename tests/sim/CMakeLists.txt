@@ -34,7 +34,6 @@ add_executable(kvd-sim main.cc)
 target_link_libraries(kvd-sim PRIVATE kvd_warnings kvd_sim kvd_sim_operator kvd_allocator)
 kvd_precompiled(proto kvd-sim)
 
-# 50 fixed seeds, and new ones for 20 seconds.
 add_test(NAME sim_smoke COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/smoke.sh $<TARGET_FILE:kvd-sim>)
 set_tests_properties(sim_smoke PROPERTIES LABELS sim TIMEOUT 300)
 

@@ -3,7 +3,6 @@
 The real one is Debian's, or the release that DIFF_ETCD names: 3.5, 3.6 or 3.7."""
 import concurrent.futures
 import os
-import random
 import subprocess
 import sys
 import tempfile
@@ -24,7 +23,7 @@ def main():
     if os.access(MEMORY, os.W_OK):
         tempfile.tempdir = MEMORY
     operations = int(os.environ.get("DIFF_OPERATIONS", "50000"))
-    seed = int(os.environ.get("DIFF_SEED", random.randrange(2**32)))
+    seed = int(os.environ.get("DIFF_SEED", "1"))
     # A program mostly waits for its watches, so several pairs of clusters run at the same time.
     pairs = min(4, max(1, operations // 5_000))
 

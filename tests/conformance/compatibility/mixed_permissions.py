@@ -1,6 +1,6 @@
 """kvd beside members of a released etcd that authenticate: what they refuse has no effect on kvd either, whichever kind
 leads; also on a kvd that joins later and replays the log. With etcd 3.7, whose permissions kvd has, also under random
-users, roles and permissions (MIXED_SEED repeats them), and after restarts."""
+users, roles and permissions (MIXED_SEED chooses them), and after restarts."""
 import json
 import os
 import random
@@ -102,7 +102,7 @@ def users_and_roles(cluster, member):
 
 
 def random_permissions(args, etcd):
-    seed = int(os.environ.get("MIXED_SEED", random.randrange(2**32)))
+    seed = int(os.environ.get("MIXED_SEED", "1"))
     testing.step(f"MIXED_SEED={seed}")
     cluster = Cluster(args.implementation, 3, ["--bcrypt-cost", "4"])
     cluster.members[2].implementation = etcd

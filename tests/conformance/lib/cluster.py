@@ -7,6 +7,8 @@
 Every wait is bounded. Whatever happens, the processes end with the test (also if the test itself is killed) and
 their directories are removed; KEEP=1 in the environment keeps them.
 """
+import collections
+import contextlib
 import ctypes
 import json
 import os
@@ -17,6 +19,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -24,23 +27,34 @@ import urllib.request
 READY_TIMEOUT = 60
 # Below the range of ports for outgoing connections, so that a member's port stays free while the member is down.
 # None begins like 2379 or 2380: tests replace those in the commands of a page, one address after the other.
-PORTS = [*range(20000, 23000), *range(24000, 30000)]
+PORT_BLOCKS = [range(first, first + 20) for first in (*range(20000, 23000, 20), *range(24000, 32000, 20))]
 
-_taken = set()
+
+def _own_ports():
+    """Tests run side by side. An abstract socket reserves each block of ports until this process exits."""
+    reservations = []
+    # Not in the order of the test's seed: a client that is left of the last test may still connect to its ports.
+    for block in random.SystemRandom().sample(PORT_BLOCKS, len(PORT_BLOCKS)):
+        reservations.append(socket.socket(socket.AF_UNIX))
+        try:
+            reservations[-1].bind(f"\0kvd-test-ports-{block.start}")
+        except OSError:
+            reservations.pop().close()
+        else:
+            yield from block
+
+
+_ports = collections.defaultdict(_own_ports)  # by process ID, because some tests fork
+_ports_lock = threading.Lock()
 
 
 def free_port():
-    while True:
-        port = random.choice(PORTS)
-        if port in _taken:
-            continue
-        with socket.socket() as probe:
-            try:
+    with _ports_lock:
+        for port in _ports[os.getpid()]:
+            with socket.socket() as probe, contextlib.suppress(OSError):
                 probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        _taken.add(port)
-        return port
+                return port
+    raise AssertionError("all ports for tests are in use")
 
 
 def die_with_parent():

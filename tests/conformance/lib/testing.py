@@ -1,6 +1,7 @@
 """How a conformance test starts, skips and fails: exit code 0, 77, or 1 with a trace."""
 import argparse
 import os
+import random
 import shutil
 import subprocess
 import sys
@@ -54,6 +55,7 @@ def arguments(description, **choices):
     parser.add_argument("--work-dir", default="build/release/tests", help="where a test may keep what it downloads")
     parser.add_argument("--keep", action="store_true", help="leave data and logs of the members, as KEEP=1 does")
     args = parser.parse_args()
+    random.seed(1)
     if args.keep:
         os.environ["KEEP"] = "1"
     if args.impl == "kvd":

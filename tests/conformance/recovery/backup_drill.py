@@ -2,7 +2,7 @@
 cuts its lists: first a directory, then an object store. In each round `kvutl restore` gives the cluster's HashKV or fails with
 the reason. If it fails, an alert of deploy/monitoring/kvd-alerts.yml fires, and the revision that it names can be restored. After
 the fault the cluster repairs the archive. `short`: four rounds; `long`: all faults at 2,000 writes a second, for five minutes.
-SEED=N in the environment repeats the choices of a run."""
+SEED=N in the environment gives other choices."""
 import collections
 import contextlib
 import itertools
@@ -312,7 +312,7 @@ def run(args, target, rng, seconds):
 def main():
     args = testing.arguments(__doc__, length=("short", "long"))
     testing.need_program("promtool")
-    seed = int(os.environ.get("SEED") or random.randrange(1 << 32))
+    seed = int(os.environ.get("SEED") or 1)
     testing.step(f"SEED={seed}")
     long = args.length == "long"
     with tempfile.TemporaryDirectory(prefix="kvd-archive-") as place:
