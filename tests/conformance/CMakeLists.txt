@@ -3,7 +3,6 @@
 
 add_executable(conformance_killload load/killload.cc)
 add_executable(conformance_apiserver compatibility/apiserver.cc)
-add_executable(conformance_followers compatibility/followers.cc)
 add_executable(conformance_diff
   compatibility/diff/diff.cc compatibility/diff/program.cc compatibility/diff/rules.cc compatibility/diff/runner.cc
   compatibility/diff/side.cc)
@@ -14,7 +13,7 @@ target_link_libraries(conformance_scale PRIVATE PkgConfig::NGHTTP2)
 add_executable(conformance_change_record recovery/change_record.cc)
 target_link_libraries(conformance_change_record PRIVATE kvd_warnings kvd_storage)
 kvd_precompiled(std conformance_change_record)
-foreach(helper killload apiserver followers diff scale)
+foreach(helper killload apiserver diff scale)
   target_link_libraries(conformance_${helper} PRIVATE
     kvd_warnings kvd_test_support kvd_proto kvd_proto_grpc Threads::Threads)
   kvd_compile_together(conformance_${helper} grpc)
@@ -93,7 +92,6 @@ kvd_conformance_test(backup_drill 600 short)
 kvd_conformance_test(backup_drill 1200 long)
 set_tests_properties(conformance_backup_drill_long PROPERTIES LABELS "conformance;long")
 kvd_conformance_test(probes 100)
-kvd_conformance_test(followers 200)
 kvd_conformance_test(space 300)
 kvd_conformance_test(membership 400)
 kvd_conformance_test(read_replicas 300 short)

@@ -184,7 +184,7 @@ def join(cluster, member, *flags):
 def forgotten_force(args, others):
     with Cluster(others, 3) as cluster:
         cluster.etcdctl("put", "key", "kept")
-        cluster.wait_equal()
+        cluster.settle()
         member = cluster.leader()
         member.kill()
         cluster.implementation = member.implementation = args.implementation
@@ -206,7 +206,7 @@ def force(args):
         cluster.kvctl("put", "key", "kept")
         ids = {name: str(int(text, 16)) for name, text in cluster.member_ids().items()}
         post(first, "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": ids[third.name]})
-        post(third, "/v3/maintenance/alarm", {"action": "GET"})  # it has the alarm then
+        cluster.settle()
         for member in cluster.members:
             member.kill()
         old_url = first.peer_url

@@ -313,8 +313,28 @@ class Cluster:
         leader = self.leader()
         return next(member for member in self.members if member is not leader)
 
+    def settle(self, members=None, timeout=READY_TIMEOUT):
+        """Waits until each running member knows a leader and has applied all that was committed before this call. Call it
+        between a change and a look at one member's own state: a serializable read, a hash, a metric, a stop for its files.
+        `members` are the ones to wait for instead."""
+        members = members or [member for member in self.members if member.alive() and not member.paused]
+
+        def statuses():
+            found = [member.status() for member in members]
+            return found if all(status and status.get("leader") for status in found) else None
+
+        found = wait_until("each running member knows a leader", statuses, timeout)
+        goal = max(status["raftIndex"] for status in found)
+
+        def caught_up(latest):
+            return latest and all(status.get("raftAppliedIndex", 0) >= goal for status in latest)
+
+        if not caught_up(found):
+            wait_until(f"each running member has applied index {goal}", lambda: caught_up(statuses()), timeout)
+
     def wait_equal(self, timeout=60):
         """Waits until all members have the same revision, and returns it; then their HashKV must be equal."""
+        self.settle(self.members, timeout)
         seen = {}
 
         def revisions():

@@ -3,6 +3,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 
 from lib import releases, suites
 from lib.cluster import clean_environment, die_with_parent, wait_until
@@ -11,7 +12,8 @@ from lib.cluster import clean_environment, die_with_parent, wait_until
 def build(args):
     """The path of the program. It has the module files of etcd's build, and so uses the packages compiled for that."""
     module = os.path.join(os.path.dirname(releases.program("3.7", "etcd", build=False)), "module")
-    directory = os.path.abspath(os.path.join(args.work_dir, "go_writers"))
+    # One for each test, because tests run side by side.
+    directory = os.path.abspath(os.path.join(args.work_dir, "go_writers", os.path.basename(sys.argv[0])))
     os.makedirs(directory, exist_ok=True)
     for name in ("go.mod", "go.sum"):
         shutil.copy(os.path.join(module, name), directory)

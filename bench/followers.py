@@ -3,7 +3,7 @@ import os
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "tests", "conformance"))
 from lib import testing
 from lib.cluster import Cluster, clean_environment, die_with_parent
 
@@ -42,7 +42,7 @@ def later(etcd, tested):
 
 def main():
     args = testing.arguments(__doc__)
-    program = testing.need_helper(args, "conformance_followers")
+    program = testing.need_helper(args, "bench_followers")
     with Cluster(testing.real_etcd(), 3) as etcd, Cluster(args.implementation, 3) as tested:
         of_etcd, of_tested = [], []
         while len(of_etcd) < ROUNDS.start or (later(of_etcd, of_tested) and len(of_etcd) < ROUNDS.stop):

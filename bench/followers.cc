@@ -1,6 +1,6 @@
 // Counts how often a client that has been answered by one member finds another member behind that answer.
 //
-//   conformance_followers WRITE_ENDPOINT READ_ENDPOINT TRIES
+//   bench_followers WRITE_ENDPOINT READ_ENDPOINT TRIES
 //
 // Prints one line of counts, each of TRIES tries:
 //   stale      a serializable get at the second member, sent when the first had answered a put, lacks the put
