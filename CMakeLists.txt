@@ -18,6 +18,7 @@ include(KvdRoom)
 
 if(KVD_BUILD_TESTS)
   enable_testing()
+  include(KvdSchedule)
   add_custom_target(thread_tests)
 endif()
 if(KVD_BUILD_PROGRAMS)

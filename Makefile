@@ -4,7 +4,7 @@ PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)
 
-.PHONY: run programs build test test-all proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
+.PHONY: run programs build test test-all release-check proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
 
 run: programs
 	scripts/run-local-cluster.sh --bin $(BUILD)/bin
@@ -31,10 +31,14 @@ test: build etcd
 	scripts/install-deps.sh test
 	scripts/run-tests.sh $(BUILD) -LE long
 
-# The tests of `make test` and those with the label `long`: planted bugs, gigabytes of data, mixed versions.
+# The tests of `make test` and the long ones, part by part. Some parts: make test-all PARTS="cluster backup"
 test-all: build etcd
 	scripts/install-deps.sh test-all
-	scripts/run-tests.sh $(BUILD)
+	scripts/run-long-tests.sh $(BUILD) $(PARTS)
+
+# The tests that compile kvd again: packages, other compilers and systems, older releases, planted bugs.
+release-check:
+	$(MAKE) test-all PARTS=release
 
 # The test suites of etcd and Kubernetes on kvd. Writes docs/compatibility.md.
 proof: $(BUILD)/build.ninja

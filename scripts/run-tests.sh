@@ -2,7 +2,7 @@
 # Runs ctest, and lists the tests and the parts of tests that were skipped. With CI=true, a skip is a failure unless
 # .ci/allowed-skips.txt names it. BUILD_DIR/results/summary.txt keeps ctest's closing lines.
 #
-#   scripts/run-tests.sh BUILD_DIR [CTEST_ARGUMENT...]
+#   scripts/run-tests.sh BUILD_DIR [CTEST_ARGUMENT...]       SLOTS=1 runs one test at a time (cmake/KvdSchedule.cmake)
 set -euo pipefail
 scripts=$(dirname "$0")
 build=$(realpath -e "$1")
@@ -13,7 +13,7 @@ mkdir "$results"
 
 status=0
 # A skipped part shows only in the output of a test, so ctest must keep all of it.
-GTEST_OUTPUT=xml:$results/gtest/ ctest --test-dir "$build" --output-on-failure --no-tests=error -j 2 \
+GTEST_OUTPUT=xml:$results/gtest/ ctest --test-dir "$build" --output-on-failure --no-tests=error -j "${SLOTS:-$((4 * $(nproc)))}" \
   --output-junit "$results/ctest.xml" --test-output-size-passed 100000000 "$@" 2>&1 | tee "$results/ctest.log" || status=1
 sed -nE '/^[0-9]+% tests passed/,$p' "$results/ctest.log" > "$results/summary.txt"
 

@@ -34,4 +34,6 @@ add_test(NAME bench_smoke
 set_tests_properties(bench_smoke PROPERTIES LABELS bench TIMEOUT 400 SKIP_RETURN_CODE 77)
 add_test(NAME bench_smoke_long
   COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/smoke.py long --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(bench_smoke_long PROPERTIES LABELS "bench;long" TIMEOUT 1800 SKIP_RETURN_CODE 77)
+set_tests_properties(bench_smoke_long PROPERTIES LABELS bench TIMEOUT 1800 SKIP_RETURN_CODE 77)
+kvd_busy_tests(2 bench_ smoke)
+kvd_long_tests(kubernetes bench_ smoke_long)

@@ -28,14 +28,18 @@ kvd_precompiled(proto drill_history drill_check kvd-check-history)
 # All of them in a short form; `make drill` runs them in full.
 add_test(NAME drill COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/drill.py
   --short --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(drill PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)
+set_tests_properties(drill PROPERTIES LABELS drill TIMEOUT 600 SKIP_RETURN_CODE 77)
+kvd_busy_tests(3 "" drill)
 
 add_test(NAME drill_self_repair_short COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill_self_repair_short PROPERTIES LABELS drill TIMEOUT 300)
-add_test(NAME drill_self_repair_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
-  --rounds 100 --megabytes 1000 --within 30 --slow-cases --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(drill_self_repair_long PROPERTIES LABELS "drill;long" TIMEOUT 7200 RUN_SERIAL TRUE)
+foreach(seed 1 2)
+  add_test(NAME drill_self_repair_long_${seed} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
+    --seed ${seed} --rounds 50 --megabytes 1000 --within 30 --slow-cases --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(drill_self_repair_long_${seed} PROPERTIES LABELS drill TIMEOUT 3600)
+  kvd_long_tests(repair-${seed} drill_ self_repair_long_${seed})
+endforeach()
 
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.
@@ -46,13 +50,16 @@ if(NOT KVD_SANITIZE)
   add_executable(drill_split_tables split_tables.cc)
   target_link_libraries(drill_split_tables PRIVATE kvd_warnings kvd_storage)
 
-  function(kvd_engine_drill drill form labels timeout)
+  function(kvd_engine_drill drill form timeout)
     add_test(NAME drill_${drill}_${form} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/engine_drill.py
       ${drill} ${ARGN} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(drill_${drill}_${form} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout} RUN_SERIAL TRUE)
+    set_tests_properties(drill_${drill}_${form} PROPERTIES LABELS drill TIMEOUT ${timeout})
   endfunction()
-  kvd_engine_drill(damage short drill 300 --rounds 60 --seed 3)
-  kvd_engine_drill(crashes short drill 300 --rounds 30 --seed 3)
-  kvd_engine_drill(damage long "drill;long" 3600 --rounds 2000)
-  kvd_engine_drill(crashes long "drill;long" 3600 --rounds 1000)
+  kvd_engine_drill(damage short 300 --rounds 60 --seed 3)
+  kvd_engine_drill(crashes short 300 --rounds 30 --seed 3)
+  kvd_engine_drill(damage long 3600 --rounds 2000)
+  kvd_engine_drill(crashes long 3600 --rounds 1000)
+  kvd_busy_tests(2 drill_ damage_short crashes_short)
+  kvd_long_tests(damage drill_ damage_long)
+  kvd_long_tests(crashes drill_ crashes_long)
 endif()

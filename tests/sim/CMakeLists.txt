@@ -44,6 +44,8 @@ add_test(NAME sim_read_replicas COMMAND kvd-sim --read-replicas --seed=1 --seeds
 add_test(NAME sim_operator_read_replicas COMMAND kvd-sim --operator --read-replicas --seed=1 --seeds=20 --jobs=2)
 set_tests_properties(sim_read_replicas sim_operator_read_replicas PROPERTIES LABELS sim TIMEOUT 300)
 
+kvd_busy_tests(3 sim_ smoke operator)
+
 add_test(NAME sim_minute COMMAND kvd-sim --minute)
 set_tests_properties(sim_minute PROPERTIES LABELS sim TIMEOUT 120)
 
@@ -53,5 +55,6 @@ set_tests_properties(sim_regressions PROPERTIES LABELS "sim;lint" TIMEOUT 60)
 # The planted bugs that are found fastest. They need a build folder of their own, which the first run builds.
 if(NOT KVD_MUTANTS AND NOT KVD_SANITIZE)
   add_test(NAME sim_mutants_quick COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/mutants.sh --quick)
-  set_tests_properties(sim_mutants_quick PROPERTIES LABELS "sim;long" TIMEOUT 1500)
+  set_tests_properties(sim_mutants_quick PROPERTIES LABELS sim TIMEOUT 1500)
+  kvd_long_tests(release sim_ mutants_quick)
 endif()

@@ -234,7 +234,7 @@ def other_alerts(place):
 
 def main():
     parser = argparse.ArgumentParser(add_help=False)
-    parser.add_argument("--seconds", type=int, default=3600)
+    parser.add_argument("--seconds", type=int, default=1500)
     own, sys.argv[1:] = parser.parse_known_args()
     args = testing.arguments(__doc__, form=("short", "long", "etcd"))
     testing.need_program("promtool")

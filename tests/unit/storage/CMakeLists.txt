@@ -36,3 +36,4 @@ kvd_test(storage_full_disk_test
   SOURCES full_disk_test.cc
   DEPS kvd_storage
   LABELS unit threads)
+kvd_busy_tests(2 storage_ test)

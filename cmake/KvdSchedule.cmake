@@ -1,0 +1,21 @@
+# When tests run. Most process tests wait, so scripts/run-tests.sh gives ctest four slots for each CPU.
+#
+# kvd_busy_tests(SLOTS PREFIX NAME...): the tests PREFIX+NAME use much CPU time, and take so many slots each. They start first.
+#
+# kvd_long_tests(PART PREFIX NAME...): `make test` leaves them out, and `make test-all PARTS=PART` runs them, one at a time.
+# A part should take at most 30 minutes. The part `release` has the tests that compile kvd again.
+
+function(kvd_busy_tests slots prefix)
+  list(TRANSFORM ARGN PREPEND "${prefix}")
+  set_tests_properties(${ARGN} PROPERTIES PROCESSORS ${slots} COST ${slots}000)
+endfunction()
+
+function(kvd_long_tests part prefix)
+  foreach(name ${ARGN})
+    # Builds with a sanitizer leave some tests out.
+    if(TEST ${prefix}${name} OR NOT KVD_SANITIZE)
+      set_property(TEST ${prefix}${name} APPEND PROPERTY LABELS long part-${part})
+      set_property(TEST ${prefix}${name} PROPERTY RUN_SERIAL TRUE)
+    endif()
+  endforeach()
+endfunction()
