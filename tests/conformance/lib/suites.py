@@ -25,7 +25,7 @@ ISOLATED = ["setpriv", "--pdeathsig=KILL", "unshare", *(["--map-root-user"] if o
 def go(directory, *arguments):
     # As build-etcd.sh builds, so that both use the same compiled packages.
     environment = {**os.environ, "GOTOOLCHAIN": "auto", "GOFLAGS": "-mod=mod -trimpath", "CGO_ENABLED": "0"}
-    result = subprocess.run(["nice", releases.go(), *arguments], cwd=directory, env=environment,
+    result = subprocess.run([releases.go(), *arguments], cwd=directory, env=environment,
                             capture_output=True, text=True, check=False)
     assert result.returncode == 0, f"the suite cannot be built: {result.stderr}"
     return result.stdout.strip()

@@ -13,7 +13,7 @@ import urllib.request
 from concurrent import futures
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import http2, metrics, releases, testing
+from lib import http2, metrics, suites, testing
 from lib.cluster import Cluster, free_port, wait_until
 from lib.python_packages import install
 
@@ -186,8 +186,8 @@ def profile(args):
         except urllib.error.HTTPError as error:
             assert error.code == 400, error
         binary = os.path.join(args.bin_dir, "kvd")
-        raw = subprocess.run([releases.go(), "tool", "pprof", "-raw", binary, path], capture_output=True, text=True,
-                             timeout=120)
+        pprof = suites.go(cluster.directory, "tool", "-n", "pprof")  # Go compiles it at its first use
+        raw = subprocess.run([pprof, "-raw", "-symbolize=none", binary, path], capture_output=True, text=True, timeout=120)
         # Go's reader of debug information names only some functions of a C++ program, depending on its layout.
         base = int(re.search(rb"([0-9a-f]+)-[0-9a-f]+ r..p 00000000 .*/kvd\n", file)[1], 16)
         addresses = [hex(int(found, 16) - base) for found in re.findall(r"^ *\d+: 0x(\w+) M=1\b", raw.stdout, re.M)]
