@@ -12,6 +12,7 @@ kvd_part(server node
     history_keeper.cc
     join_requests.cc
     known_differences.cc
+    leader_calls.cc
     leader_candidacy.cc
     leader_choice.cc
     leader_hold.cc

@@ -37,7 +37,7 @@ class ClusterAccess {
 
   // As PeerNetwork::Ask.
   virtual void Ask(std::vector<std::string> urls, PeerRequest request, PeerNetwork::Done done) = 0;
-  // Asks the leader, once. kNotFound if no other member is known to lead.
+  // Asks the leader, once. kNotFound if no other member is known to lead; kAborted if the leader changes.
   virtual void AskLeader(PeerRequest request, PeerNetwork::Done done) = 0;
 };
 

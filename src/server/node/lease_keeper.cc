@@ -253,8 +253,8 @@ void LeaseKeeper::AskLeader(PeerRequest request, base::Nanos deadline, PeerNetwo
   request.timeout = deadline - Now();
   if (request.timeout <= base::Nanos(0)) return done(absl::DeadlineExceededError("no leader answered"));
   PeerRequest copy = request;
-  cluster_.AskLeader(std::move(copy), [this, request = std::move(request), deadline,
-                                       done = std::move(done)](absl::StatusOr<PeerAnswer> answer) mutable {
+  auto on_response = [this, request = std::move(request), deadline,
+                      done = std::move(done)](absl::StatusOr<PeerAnswer> answer) mutable {
     if (answer.ok() && (answer->status == kOk || answer->status == kHttpNotFound)) {
       return done(std::move(answer));
     }
@@ -263,7 +263,11 @@ void LeaseKeeper::AskLeader(PeerRequest request, base::Nanos deadline, PeerNetwo
                           [this, request = std::move(request), deadline, done = std::move(done)]() mutable {
                             AskLeader(std::move(request), deadline, std::move(done));
                           });
-  });
+  };
+  if (!cluster_.is_leader()) return cluster_.AskLeader(std::move(copy), std::move(on_response));
+  // This member was elected meanwhile.
+  if (copy.path == peer_path::kLeases) return ServeRenew(copy, std::move(on_response));
+  ServeTimeToLive(copy, std::move(on_response));
 }
 
 void LeaseKeeper::ServeRenew(const PeerRequest& request, PeerReceiver::Respond respond) {

@@ -12,6 +12,7 @@
 #include "server/node/full_comparison.h"
 #include "server/node/heartbeat_filter.h"
 #include "server/node/known_differences.h"
+#include "server/node/leader_calls.h"
 #include "server/node/leadership.h"
 #include "server/node/repair_permits.h"
 #include "server/node/snapshot_approval.h"
@@ -92,13 +93,17 @@ class Node::Access final : public ClusterAccess {
     if (leader == nullptr || leader->id == replica_.member_id()) {
       return done(absl::NotFoundError("no other member is known to lead"));
     }
-    network_.Ask(leader->peer_urls, std::move(request), std::move(done));
+    network_.Ask(leader->peer_urls, std::move(request), leader_calls_.Track(leader->id, std::move(done)));
+    // The leader may have changed before the call was tracked.
+    if (replica_.driver().leader() != leader->id) EndCallsToFormerLeaders();
   }
+  void EndCallsToFormerLeaders() { leader_calls_.OnLeader(replica_.driver().leader()); }
 
  private:
   Replica& replica_;
   PeerNetwork& network_;
   const Cluster& members_;
+  LeaderCalls leader_calls_;
 };
 
 // The callbacks that name parts which are made later are called only once the node has started.
@@ -415,6 +420,7 @@ void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
     });
   }
   leases_->OnStateChange(state);
+  if (new_leader) access_->EndCallsToFormerLeaders();
 }
 
 bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {

@@ -212,7 +212,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<DigestRecorder> digests_;
   std::unique_ptr<RaftTransport> transport_;
   std::unique_ptr<Replica> replica_;
-  std::unique_ptr<ClusterAccess> access_;
+  std::unique_ptr<Access> access_;
   std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<ReadReplicaRole> role_;
   std::unique_ptr<JoinRequests> joins_;

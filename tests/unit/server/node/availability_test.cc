@@ -88,6 +88,37 @@ TEST(Transfer, AFollowerIsStuck_AnotherOneIsTheSuccessor) {
   EXPECT_EQ(replica.SuccessorOf(cluster.id(leader)), cluster.id(3 - leader - stuck));
 }
 
+// One of the two followers becomes the leader itself.
+TEST(HungLeader, LeaseRequestsAtBothFollowers_EndSoonAfterTheElection) {
+  for (uint64_t seed = 1; seed <= 6; ++seed) {
+    SCOPED_TRACE(seed);
+    int responses = 0;
+    SimCluster cluster({.members = 3, .seed = seed});
+    ASSERT_TRUE(cluster.WaitForLeader());
+    std::string grant;
+    AppendInt64Field(grant, 1, 60);
+    AppendInt64Field(grant, 2, 77);
+    cluster.Propose(0, RequestField::kLeaseGrant, grant);
+    cluster.RunFor(seconds(3));
+    const size_t leader = cluster.Leader().value_or(0);
+    cluster.Pause(leader, seconds(30));
+    for (const size_t follower : {(leader + 1) % 3, (leader + 2) % 3}) {
+      cluster.node(follower).leases().Renew({77}, [&](Error error, const std::vector<int64_t>& ttls) {
+        EXPECT_EQ(error, Error::kOk);
+        EXPECT_EQ(ttls, std::vector<int64_t>{60});
+        ++responses;
+      });
+      cluster.node(follower).leases().TimeToLive(77, false, [&](Error error, const Lessor::Info&) {
+        EXPECT_EQ(error, Error::kOk);
+        ++responses;
+      });
+    }
+    ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Leader().value_or(leader) != leader; }));
+    cluster.RunFor(milliseconds(500));
+    EXPECT_EQ(responses, 4);
+  }
+}
+
 // Member 0 leads at first, and member 1 is preferred. The times are the defaults.
 class PreferredLeader : public ::testing::Test {
  protected:
