@@ -31,6 +31,8 @@ RaftCore::Impl::Impl(const Config& config, const LogView* view, base::Random ran
 }
 
 void Impl::Tick() {
+  // An election begins when the candidate's vote is on disk. Otherwise a slow disk would restart it for ever.
+  if (role_ == Role::kCandidate && self_vote_term_ == term_) return;
   ++election_elapsed_;
   if (role_ != Role::kLeader) {
     const bool due = election_elapsed_ >= election_timeout_ || KVD_BUGGIFY("raft/campaign early");

@@ -392,5 +392,23 @@ TEST(Snapshot, NotSentToASilentFollower_OrWithoutASnapshot) {
   EXPECT_THAT(OfType(s.Settle(), MessageType::kSnap), SizeIs(1));
 }
 
+TEST(Election, OwnVoteTakesSeveralTimeoutsToWrite_TheCandidateWinsItsTerm) {
+  for (const size_t voters : {1, 3}) {
+    TestCluster cluster(voters);
+    const Term before = cluster.core(1).term();
+    cluster.core(1).Campaign();
+    for (int round = 0; round < 4 && cluster.core(1).role() != Role::kCandidate; ++round) {
+      cluster.Settle();
+      cluster.Deliver();
+    }
+    ASSERT_EQ(cluster.core(1).role(), Role::kCandidate);
+    cluster[1].TakeReady(&cluster.network);
+    for (int tick = 0; tick < 100; ++tick) cluster.core(1).Tick();
+    cluster.Stabilize();
+    EXPECT_EQ(cluster.Leader(), 1);
+    EXPECT_EQ(cluster.core(1).term(), before + 1);
+  }
+}
+
 }  // namespace
 }  // namespace kvd::raft
