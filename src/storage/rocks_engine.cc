@@ -694,7 +694,7 @@ absl::Status OpenError(const std::string& path, const rocksdb::Status& status) {
   std::string text = path + ": " + status.ToString();
   if (status.IsCorruption()) return absl::DataLossError(text);
   if (status.IsInvalidArgument()) return absl::NotFoundError(text);
-  if (status.IsIOError() && text.find("lock") != std::string::npos)
+  if (status.IsIOError() && text.find("/LOCK: ") != std::string::npos)
     return absl::FailedPreconditionError(text);
   return absl::InternalError(text);
 }

@@ -328,6 +328,18 @@ TEST(RocksEngineTest, SecondOpener_IsRefused) {
   EXPECT_EQ(second.status().code(), absl::StatusCode::kFailedPrecondition) << second.status();
 }
 
+TEST(RocksEngineTest, MissingManifestInAPathWithTheWordLock_IsNotTakenForASecondOpener) {
+  EngineHome home(EngineKind::kRocks);
+  const std::string path = home.path() + "/block-storage/LOCK/1";
+  std::filesystem::create_directories(path);
+  ASSERT_TRUE(OpenRocksEngine(path, {}).ok());
+  for (const auto& file : std::filesystem::directory_iterator(path)) {
+    if (file.path().filename().string().starts_with("MANIFEST")) std::filesystem::remove(file);
+  }
+  const absl::Status opened = OpenRocksEngine(path, {}).status();
+  EXPECT_FALSE(opened.ok() || absl::IsFailedPrecondition(opened)) << opened;
+}
+
 TEST(RocksEngineTest, NewDatabase_LogsNoError) {
   EngineHome home(EngineKind::kRocks);
   ::testing::internal::CaptureStderr();
