@@ -216,7 +216,7 @@ class Member:
 
 def clean_environment():
     """Without what would change what a server or client does."""
-    hidden = ("ETCD_", "ETCDCTL_", "KVD_", "KVCTL_", "http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY")
+    hidden = ("ETCD_", "ETCDCTL_", "KVD_", "KVCTL_", "GRPC_ENABLE_FORK", "http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY")
     environment = {k: v for k, v in os.environ.items() if not k.startswith(hidden)}
     environment["ETCDCTL_API"] = "3"
     return environment

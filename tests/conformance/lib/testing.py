@@ -13,6 +13,9 @@ from lib.cluster import Implementation  # noqa: E402
 
 SKIPPED = 77
 
+# gRPC's fork handler can wait for ever when a test starts a process. The child calls exec, and needs no handler.
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+
 
 def skip_part(reason):
     """Reports a check that this machine cannot run. The test continues. In CI, scripts/check-skips.py fails on this line."""

@@ -24,7 +24,6 @@ PARENT = "b7ad6b7169203331"
 def collector(spans, port=0, on_export=lambda context: 0):
     """The port of a collector that puts what it gets into `spans`, read with OpenTelemetry's own descriptions.
     `on_export` may fail the request, or return how many of its spans the collector rejects."""
-    os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"  # members start while the collector runs
     import grpc
     from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 
