@@ -11,6 +11,13 @@ results=$build/results
 rm -rf "$results"
 mkdir "$results"
 
+# Debian puts dnsmasq and haproxy only into the PATH of root.
+PATH=$PATH:/usr/sbin
+# Unit tests use fixed names in this directory. Files of another run or user must not meet them.
+TEST_TMPDIR=$(mktemp -d)/
+export TEST_TMPDIR
+trap 'rm -rf "$TEST_TMPDIR"' EXIT
+
 status=0
 # A skipped part shows only in the output of a test, so ctest must keep all of it.
 GTEST_OUTPUT=xml:$results/gtest/ ctest --test-dir "$build" --output-on-failure --no-tests=error -j "${SLOTS:-$((4 * $(nproc)))}" \

@@ -48,7 +48,8 @@ class SmallDisk:
         os.unlink(self.ballast)
 
     def grow(self, size_mb):
-        subprocess.run(["mount", "-o", f"remount,size={size_mb}m", self.path], check=True)
+        # The present options name an owner that a user namespace does not know.
+        subprocess.run(["mount", "--options-mode=ignore", "-o", f"remount,size={size_mb}m", self.path], check=True)
 
     def close(self):
         subprocess.run(["umount", "-l", self.path], check=False)
