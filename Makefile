@@ -13,7 +13,7 @@ programs: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl
 
 deps:
-	@[[ -d $(BUILD) ]] || echo "A first build takes 4 to 8 minutes on 2 cores for the programs, and as long again for the tests."
+	@[[ -d $(BUILD) ]] || echo "A first build takes 4 to 8 minutes on 2 cores for the programs, and 7 to 14 more for the tests and etcd."
 	scripts/install-deps.sh $(filter quick,$(PRESET))
 
 $(BUILD)/build.ninja: deps

@@ -52,7 +52,7 @@ if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   target_compile_options(kvd_warnings INTERFACE -Wthread-safety -Wno-missing-braces)
 endif()
 
-# For code that no request of a client passes: tools, starts, settings. Larger units instantiate each template less often.
+# For code outside the hot paths: tools, starts, settings. Larger units instantiate each template less often.
 # Clang inlines at -O1 as much as at -O2, and then takes as long. Call it after kvd_compile_together.
 function(kvd_optimize_less target)
   set(less_inlining "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=25")

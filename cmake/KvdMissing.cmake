@@ -16,7 +16,7 @@ function(kvd_fail_for_missing)
     "docs/embedding-install.md has the packages of conda-forge.")
 endfunction()
 
-# Before project(), whose own error names no package. Clang 14 builds kvd in about half the time of GCC. Other versions
+# Before project(), whose own error names no package. Clang 14 builds kvd faster than GCC. Other versions
 # of clang are not tested, and clang 14 cannot read the standard library of every GCC.
 function(kvd_choose_compiler)
   if(CMAKE_CXX_COMPILER OR DEFINED ENV{CXX} OR CMAKE_TOOLCHAIN_FILE OR DEFINED ENV{CMAKE_TOOLCHAIN_FILE})
