@@ -3,6 +3,7 @@
 checked as part of a source file that includes it. Findings in other files do not count; compile errors do."""
 import argparse
 import concurrent.futures
+import json
 import os
 import pathlib
 import re
@@ -21,6 +22,7 @@ TIDY = [
     "--extra-arg=-Wno-ignored-optimization-argument",
 ]
 FINDING = re.compile(r"^(?=\S.*:\d+:\d+: warning: )", re.MULTILINE)
+USING_DECLARATION = re.compile(r"^using [\w:]+;", re.MULTILINE)
 
 
 def lines_of(*command: str) -> list[str]:
@@ -70,11 +72,30 @@ def units_for(files: list[str]) -> set[str]:
     return units
 
 
-def findings(unit: str, files: set[str]) -> list[str]:
+def groups_of(units: set[str]) -> list[list[str]]:
+    """Most of the time goes into shared headers. So the files of one folder with the same flags are read together."""
+    commands = json.loads(pathlib.Path(BUILD, "compile_commands.json").read_text(encoding="utf-8"))
+    flags = {os.path.relpath(entry["file"]): entry["command"].split(".dir/")[0] for entry in commands}
+    groups: dict[tuple[str, str], list[str]] = {}
+    alone = []
+    for unit in sorted(units):
+        # misc-unused-using-decls sees only the main file.
+        if unit not in flags or USING_DECLARATION.search(pathlib.Path(unit).read_text(encoding="utf-8")):
+            alone.append([unit])
+        else:
+            groups.setdefault((os.path.dirname(unit), flags[unit]), []).append(unit)
+    return sorted([*groups.values(), *alone], key=lambda group: sum(map(os.path.getsize, group)), reverse=True)
+
+
+def findings(group: list[str], files: set[str]) -> list[str]:
+    *others, unit = group
+    included = [f"--extra-arg=-include{os.path.abspath(path)}" for path in others]
     # The build has no C compiler. A C file is a program that uses the public header.
     flags = ["--", "-std=c99", "-Iinclude"] if unit.endswith(".c") else []
-    result = subprocess.run([*TIDY, unit, *flags], capture_output=True, text=True, check=False)
+    result = subprocess.run([*TIDY, *included, unit, *flags], capture_output=True, text=True, check=False)
     if result.returncode != 0 or "Compile command not found" in result.stderr or "Error parsing" in result.stderr:
+        if others:  # files that the build compiles one by one may define the same names
+            return [text for path in group for text in findings([path], files)]
         return [f"{result.stdout}{result.stderr}{unit}: clang-tidy could not check this file\n"]
     return [text for text in FINDING.split(result.stdout)[1:] if os.path.realpath(text.split(":")[0]) in files]
 
@@ -90,10 +111,10 @@ def main() -> None:
     if args.configure_only:
         return
     files = [os.path.relpath(path) for path in args.files] or lines_of("scripts/new-files.py", "c++")
-    units = sorted(units_for(files), key=os.path.getsize, reverse=True)
+    groups = groups_of(units_for(files))
     checked = {os.path.realpath(path) for path in files}
     with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("JOBS") or os.cpu_count() or 1)) as pool:
-        found = dict.fromkeys(text for texts in pool.map(lambda unit: findings(unit, checked), units) for text in texts)
+        found = dict.fromkeys(text for texts in pool.map(lambda group: findings(group, checked), groups) for text in texts)
     print(f"{''.join(found)}clang-tidy: {len(files)} files, {len(found)} findings")
     sys.exit(1 if found else 0)
 
