@@ -16,6 +16,7 @@ function(kvd_header_set name)
   # A precompiled header needs the same flags as its users. CMake would give programs -fPIE, and gRPC asks for -pthread.
   add_library(kvd_flags_${name} INTERFACE)
   target_compile_options(kvd_flags_${name} INTERFACE -fPIC -pthread -Wno-error=invalid-pch ${SET_OPTIONS})
+  target_compile_options(kvd_flags_${name} INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wpedantic>)  # it changes a macro of GCC
   foreach(dependency absl::base ${SET_DEPS})
     target_include_directories(kvd_flags_${name} SYSTEM INTERFACE $<TARGET_PROPERTY:${dependency},INTERFACE_INCLUDE_DIRECTORIES>)
     target_compile_definitions(kvd_flags_${name} INTERFACE $<TARGET_PROPERTY:${dependency},INTERFACE_COMPILE_DEFINITIONS>)
