@@ -11,6 +11,7 @@ set(KVD_PROTO_FILES
   etcdserverpb/raft_internal
   etcdserverpb/rpc
   grpc/health/v1/health
+  kvdpb/care
   kvdpb/usage
   membershippb/membership
   mvccpb/kv
@@ -21,6 +22,7 @@ set(KVD_PROTO_FILES
 set(KVD_PROTO_SERVICES
   etcdserverpb/rpc
   grpc/health/v1/health
+  kvdpb/care
   kvdpb/usage
   v3electionpb/v3election
   v3lockpb/v3lock)

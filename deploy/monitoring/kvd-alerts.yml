@@ -194,13 +194,22 @@ groups:
           summary: The members of {{ $labels.job }} cannot compare their data.
           description: A member has been unreachable or far behind for 30 minutes.
 
+      - alert: KvdMemberOutOfService
+        expr: kvd_server_out_of_service{job=~".*(kvd|etcd).*"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The member {{ $labels.instance }} is out of service.
+          description: It votes, but serves no clients. kvctl status has the cause.
+
       - alert: KvdDatabaseDamaged
         expr: kvd_database_damaged{job=~".*(kvd|etcd).*"} > 0
         labels:
           severity: critical
         annotations:
           summary: The database of {{ $labels.instance }} is damaged, and waits for a repair.
-          description: The member serves the intact data. A request that reads the damaged part stops it.
+          description: The member serves the intact data. A request that reads the damaged part fails.
 
       - alert: KvdLogDamaged
         expr: |

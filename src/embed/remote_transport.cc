@@ -11,6 +11,8 @@
 #include <thread>
 #include <utility>
 
+#include "server/requests/service_phase.h"
+
 namespace kvd::embed {
 namespace {
 
@@ -35,6 +37,7 @@ Status ToStatus(const grpc::Status& status) {
 
 void AddMetadata(const std::string& token, bool needs_leader, grpc::ClientContext* context) {
   // A member without a leader refuses at once, and the call goes to the next one.
+  context->AddMetadata(server::kFailsOverKey, "true");
   if (needs_leader) context->AddMetadata("hasleader", "true");
   if (!token.empty()) context->AddMetadata("token", token);
 }

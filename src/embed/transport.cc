@@ -1,5 +1,7 @@
 #include "embed/transport.h"
 
+#include "server/errors/error.h"
+
 namespace kvd::embed {
 namespace {
 
@@ -26,8 +28,8 @@ bool MayFollowEffect(const Status& status) {
 
 bool IsRefusal(const Status& status) {
   const std::string& text = status.message();
-  return text == "etcdserver: no leader" || text == "etcdserver: not leader" ||
-         text == "etcdserver: rpc not supported for learner";
+  return text == "etcdserver: no leader" || text == server::ErrorText(server::Error::kOutOfService) ||
+         text == "etcdserver: not leader" || text == "etcdserver: rpc not supported for learner";
 }
 
 Status AfterSending(Method method, Status status) {

@@ -150,6 +150,7 @@ void Impl::StartEarlyElection(NodeId stopped) {
   if (role_ != Role::kFollower || leader_ != stopped) return;
   KVD_PROBE("raft/early election");
   ForgetLeader();
+  if (reluctant_) return;
   Campaign(trace::CampaignKind::kPreElection);
   early_election_ = true;
 }

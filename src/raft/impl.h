@@ -103,8 +103,6 @@ struct RaftCore::Impl {
   void HandleSnapshot(const Message& m);
   bool Restore(std::shared_ptr<const Snapshot> snapshot);
   void ReportSnapshot(NodeId id, bool ok);
-  void OfferSnapshot(NodeId id);
-  bool StartSnapshot(Progress& p);
 
   // --- read_index.cc ---
   struct PendingRead {
@@ -164,6 +162,7 @@ struct RaftCore::Impl {
 
   int election_elapsed_ = 0;
   int heartbeat_elapsed_ = 0;
+  bool reluctant_ = false;
   int election_timeout_ = 0;  // in ticks; drawn anew for each term
 
   // Follower only: the index in the last answer to an accepted append of the present leader.

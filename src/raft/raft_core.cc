@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/mutant.h"
 #include "base/sites.h"
 #include "raft/conf_change.h"
 #include "raft/impl.h"
@@ -30,13 +31,19 @@ RaftCore::Impl::Impl(const Config& config, const LogView* view, base::Random ran
   Reset(term_);
 }
 
+constexpr int kReluctantTimeouts = 3;
+
 void Impl::Tick() {
   // An election begins when the candidate's vote is on disk. Otherwise a slow disk would restart it for ever.
   if (role_ == Role::kCandidate && self_vote_term_ == term_) return;
   ++election_elapsed_;
   if (role_ != Role::kLeader) {
     const bool due = election_elapsed_ >= election_timeout_ || KVD_BUGGIFY("raft/campaign early");
-    if (due && Promotable()) {
+    if (due && reluctant_ &&
+        (election_elapsed_ < election_timeout_ + kReluctantTimeouts * config_.election_ticks ||
+         KVD_MUTANT("sick_member_never_campaigns"))) {
+      ForgetLeader();
+    } else if (due && Promotable()) {
       election_elapsed_ = 0;
       Campaign(trace::CampaignKind::kPreElection);
     }
@@ -323,9 +330,10 @@ void RaftCore::ReportStopped(NodeId id) {
 void RaftCore::ReportSnapshot(NodeId id, bool ok) {
   impl_->ReportSnapshot(id, ok);
 }
-void RaftCore::OfferSnapshot(NodeId id) {
-  impl_->OfferSnapshot(id);
+void RaftCore::SetReluctant(bool reluctant) {
+  impl_->reluctant_ = reluctant;
 }
+
 void RaftCore::OnPersisted(const Persisted& ack) {
   impl_->OnPersisted(ack);
 }
@@ -367,6 +375,9 @@ Index RaftCore::commit() const {
 }
 Index RaftCore::applied() const {
   return impl_->log_.applied();
+}
+Index RaftCore::applicable() const {
+  return impl_->log_.SnapshotPending() ? applied() : std::min(commit(), impl_->log_.StableIndex());
 }
 Index RaftCore::last_index() const {
   return impl_->log_.LastIndex();

@@ -230,6 +230,9 @@ class RaftCore {
   void ForgetLeader();
   // Starts an election now instead of at the timeout, if this member may be elected.
   void Campaign();
+  // A reluctant member campaigns only if no other one has won for several election timeouts. It may have the only log
+  // that can win.
+  void SetReluctant(bool reluctant);
   // Reports that messages to this member are being lost.
   void ReportUnreachable(NodeId id);
   // Reports that the process of this member has ended. Its followers start an election now instead of at their
@@ -237,13 +240,11 @@ class RaftCore {
   void ReportStopped(NodeId id);
   // Reports that the transfer of a MsgSnap to this member has ended. `ok` is false if it failed.
   void ReportSnapshot(NodeId id, bool ok);
-  // Makes a leader send a snapshot to a member that has asked for one, whatever its log holds. Does nothing
-  // while a snapshot is on its way to that member.
-  void OfferSnapshot(NodeId id);
 
   // Acknowledges all Readys up to ack.number. `ack` is the Ready::ack of the last one.
   void OnPersisted(const Persisted& ack);
-  // Reports that all entries up to `index` are applied.
+  // Reports that all entries up to `index` are applied. Those that were not handed out yet are skipped.
+  // REQUIRES: index <= applicable().
   void OnApplied(Index index);
   // Sets the membership to which the change at `index` has led. Call it in the order of the log. It has no
   // effect if the core has received a snapshot behind `index`, since the membership of the snapshot is newer.
@@ -263,6 +264,7 @@ class RaftCore {
   Term term() const;
   Index commit() const;
   Index applied() const;
+  Index applicable() const;  // the last entry that is committed, and on disk
   Index last_index() const;
   ConfState conf_state() const;
   Status GetStatus() const;

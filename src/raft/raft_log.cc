@@ -115,8 +115,8 @@ void RaftLog::CommitTo(Index index) {
 
 void RaftLog::AppliedTo(Index index, bool by_snapshot) {
   if (index <= applied_) return;
-  KVD_CHECK(index <= commit_ && (by_snapshot || index <= applying_),
-            "only entries that were handed out can be applied");
+  KVD_CHECK(index <= commit_ && (by_snapshot || index <= StableIndex()),
+            "only committed entries on disk can be applied");
   applied_ = index;
   applying_ = std::max(applying_, index);
   while (!batches_.empty() && batches_.front().last <= index) {

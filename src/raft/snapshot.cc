@@ -15,21 +15,11 @@ bool Impl::SendSnapshot(Progress& p) {
     KVD_PROBE("raft/no snapshot for a silent member");
     return false;
   }
-  return StartSnapshot(p);
-}
-
-void Impl::OfferSnapshot(NodeId id) {
-  Progress* p = role_ == Role::kLeader && id != id_ ? Find(id) : nullptr;
-  if (p != nullptr && p->state != ProgressState::kSnapshot) StartSnapshot(*p);
-}
-
-bool Impl::StartSnapshot(Progress& p) {
   std::optional<SnapshotMeta> meta = log_.view().SnapshotToSend();
   if (!meta.has_value()) return false;
   KVD_CHECK(meta->index + 1 >= log_.FirstIndex(), "the log must continue the snapshot");
   Trace(trace::SnapshotSent{p.id, meta->index, meta->term});
-  // A member that has asked for the snapshot can have later entries.
-  ChangeProgress(p, ProgressState::kSnapshot, std::max(meta->index, p.match));
+  ChangeProgress(p, ProgressState::kSnapshot, meta->index);
   p.append_due = false;
   auto snapshot = std::make_shared<Snapshot>();
   snapshot->meta = std::move(*meta);

@@ -6,7 +6,7 @@ kvd_room(storage
     compaction_hash.cc
     digest.cc
     empty_engine.cc
-    fail_stop.cc
+    damage.cc
     hash.cc
     history.cc
     history_census.cc
@@ -32,6 +32,7 @@ kvd_room(storage
     rocks_peek.cc
     rocks_verify.cc
     rocks_writeback.cc
+    salvage.cc
     shared_index.cc
     store.cc
     store_impl.cc

@@ -21,6 +21,7 @@ void ApplyBatch::Prefetch(absl::Span<const std::string_view> keys) const {
 }
 
 OpResult ApplyBatch::Put(const PutArgs& args, Answer answer) {
+  const DamageProbe probe;
   Writer& writer = impl_->writer();
   OpResult result;
   result.error = writer.CheckLease(args.lease);
@@ -31,12 +32,14 @@ OpResult ApplyBatch::Put(const PutArgs& args, Answer answer) {
     result.error = writer.Put(args, wants_prev ? &prev_kv : nullptr);
     writer.End();
     if (!prev_kv.empty()) base::AppendBytesField(result.body, 2, prev_kv);
+    if (probe.found()) result.error = StoreError::kDamaged;
   }
   result.revision = writer.state().revision;
   return result;
 }
 
 OpResult ApplyBatch::DeleteRange(const DeleteRangeArgs& args, Answer answer) {
+  const DamageProbe probe;
   Writer& writer = impl_->writer();
   OpResult result;
   std::string prev_kvs;
@@ -48,6 +51,7 @@ OpResult ApplyBatch::DeleteRange(const DeleteRangeArgs& args, Answer answer) {
   if (answer == Answer::kFull) {
     base::AppendInt64Field(result.body, 2, result.count);
     result.body.append(prev_kvs);
+    if (probe.found()) result.error = StoreError::kDamaged;
   }
   return result;
 }
@@ -100,8 +104,12 @@ int64_t ApplyBatch::revision() const {
   return impl_->writer().state().revision;
 }
 
-void ApplyBatch::Commit(AppliedState applied) {
-  impl_->writer().Commit(applied);
+bool ApplyBatch::spoiled() const {
+  return impl_->writer().spoiled();
+}
+
+bool ApplyBatch::Commit(AppliedState applied) {
+  return impl_->writer().Commit(applied);
 }
 
 }  // namespace kvd::storage

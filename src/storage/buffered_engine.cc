@@ -97,7 +97,7 @@ class BufferedEngine final : public Engine {
     return std::make_unique<BufferableBatch>(inner_->NewBatch(), options_.small_batch_bytes);
   }
   void Write(WriteBatch& batch) override {
-    while (!TryWrite(batch)) WaitForRoom();
+    WaitUntil([&] { return TryWrite(batch); });
   }
   bool TryWrite(WriteBatch& batch) override {
     auto& changes = static_cast<BufferableBatch&>(batch);
@@ -106,7 +106,8 @@ class BufferedEngine final : public Engine {
     if (puts == nullptr) return WriteBuffer() && inner_->TryWrite(changes.AsLarge());
     return Collect(*puts) || (WriteBuffer() && Collect(*puts));
   }
-  void WaitForRoom() override { inner_->WaitForRoom(); }
+  bool WaitForRoom() override { return inner_->WaitForRoom(); }
+  Damage& damage() override { return inner_->damage(); }
 
   bool Get(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
            const EngineSnapshot* snapshot) override {
@@ -143,7 +144,7 @@ class BufferedEngine final : public Engine {
   }
 
   void Flush() override {
-    while (!TryDrain()) WaitForRoom();
+    WaitUntil([this] { return TryDrain(); });
     inner_->Flush();
   }
   bool TryFlush() override {

@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/log.h"
-#include "storage/damage_probe.h"
+#include "storage/damage.h"
 #include "storage/engine.h"
 #include "storage/history_pass.h"
 #include "storage/records.h"
@@ -19,17 +19,6 @@ namespace {
 constexpr size_t kMaxKnown = 10;  // as in etcd
 // Limits the time of a slice with large records, because other tasks of the executor wait for it.
 constexpr uint64_t kMaxSliceBytes = uint64_t{16} << 20;
-
-// Like HistoryPass::Use, but returns the error if a large value is damaged.
-std::optional<std::string> UseUndamagedRecord(HistoryPass& records, std::string_view stored,
-                                              absl::FunctionRef<void(std::string_view record)> use) {
-  {
-    DamageProbe probe;
-    if (records.TryUse(stored, use) || probe.damage()) return probe.damage();
-  }
-  records.Use(stored, use);  // reports the missing record
-  return std::nullopt;
-}
 
 }  // namespace
 
@@ -49,6 +38,7 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
     if (expected_.empty() || expected_.front().hash.revision > revision) return true;
     reading = expected_.front();
   }
+  const DamageProbe probe;
   const uint64_t max_bytes = reading.hash.added_bytes + kMaxSliceBytes;
   auto it = engine_.NewIterator(
       {.lower = RevisionTableKey({std::max(reading.next_main, int64_t{0}), reading.next_sub}, false),
@@ -56,7 +46,7 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
        .snapshot = nullptr,
        .keep_cached = false});
   HistoryPass records(engine_, nullptr);
-  for (size_t read = 0; it->Valid(); it->Next(), ++read) {
+  for (size_t read = 0; it->Valid() && !probe.found(); it->Next(), ++read) {
     const std::string_view key = it->key().substr(1);
     Revision at;
     bool tombstone;
@@ -70,27 +60,19 @@ bool CompactionHashes::ReadSlice(int64_t revision, size_t max_records) {
     }
     reading.read.Add(at.main);
     uint32_t crc = base::Crc32c(reading.hash.added_crc, key);
-    const std::optional<std::string> damage =
-        UseUndamagedRecord(records, it->value(), [&](std::string_view record) {
-          crc = base::Crc32c(crc, record);
-          reading.hash.added_bytes += key.size() + record.size();
-        });
-    // Only a compaction removes a damaged value, so it must not depend on reading it.
-    if (damage) {
-      KVD_LOG(kError, "a large value in the database is damaged; the compaction continues without its hash",
-              {"compact-revision", reading.hash.revision}, {"error", *damage}, {"advice", "check the disk"});
-      base::MutexLock lock(mu_);
-      expected_.pop_front();
-      return false;
-    }
+    records.Use(it->value(), [&](std::string_view record) {
+      crc = base::Crc32c(crc, record);
+      reading.hash.added_bytes += key.size() + record.size();
+    });
     reading.hash.added_crc = crc;
   }
   const std::optional<Tally> expected = census_.Between(reading.hash.previous + 1, reading.hash.revision);
   KVD_CHECK(expected.has_value(), "a compaction is hashed before its sweep");
-  CheckComplete("hash of a compaction", reading.read, *expected);
+  CheckComplete(engine_, "hash of a compaction", reading.read, *expected);
   base::MutexLock lock(mu_);
   expected_.pop_front();
-  known_.push_back(reading.hash);
+  // Only a compaction removes a damaged record, so it goes on without its hash.
+  if (!probe.found()) known_.push_back(reading.hash);
   if (known_.size() > kMaxKnown) known_.pop_front();
   return expected_.empty() || expected_.front().hash.revision > revision;
 }

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/damage_probe.h"
+#include "storage/damage.h"
 #include "storage/record_hash.h"
 #include "storage/store_impl.h"
 #include "storage/writer.h"
@@ -55,10 +55,9 @@ bool Store::HashLargeRecords(std::string* resume) {
     const bool found = records->Valid() && records->key() == place;
     const uint32_t hash = found ? HashOfRecord(records->value()) : kNotHashed;
     // A sweep may have removed a record that is no longer the latest one.
-    if (impl->index().Change()->SetHash(key, revision, hash) && !found &&
-        !DamageProbe::Report("the large value of revision " + std::to_string(revision.main) +
-                             " is missing")) {
-      FailIncompleteRead("large record", {}, {1, static_cast<uint64_t>(revision.main)});
+    if (impl->index().Change()->SetHash(key, revision, hash) && !found) {
+      impl->engine().damage().Report("the large value of revision " + std::to_string(revision.main) +
+                                     " is missing");
     }
   }
   return false;

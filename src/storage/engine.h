@@ -6,10 +6,9 @@
 // after some prefix of the batches. The Raft log holds the changes after it, and is cut only up to the
 // applied index that GetPersisted returns.
 //
-// Errors: an engine that cannot read or write its data ends the process, with one log line that names the
-// operation and the reason, because no caller could continue. Only opening an engine returns a status. A full
-// disk does not end the process: writes stay in memory, and once memory is full too, Write and Flush wait for
-// room. Reads continue.
+// Errors: an engine that cannot read or write its data reports damage (damage.h). Only opening an engine returns a
+// status. A full disk is no damage: writes stay in memory, and once memory is full too, Write and Flush wait for
+// disk space. Reads continue.
 //
 // Thread-safety: thread-safe, unless a class says otherwise.
 #pragma once
@@ -22,6 +21,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "storage/damage.h"
 
 namespace kvd::storage {
 
@@ -87,8 +87,8 @@ class Engine {
     Write(batch);
     return true;
   }
-  // Returns when there may be room, at the latest after about 100 ms.
-  virtual void WaitForRoom() {}
+  // Returns when there may be room, at the latest after about 100 ms. False if the engine takes no writes any more.
+  virtual bool WaitForRoom() { return true; }
 
   // Calls `use` with the value, which is valid only during the call. Returns false, without a call, if the
   // key does not exist.
@@ -148,6 +148,19 @@ class Engine {
                                   absl::FunctionRef<bool(size_t bytes)> /*pace*/) {
     return absl::OkStatus();
   }
+
+  virtual Damage& damage() { return damage_; }
+
+ protected:
+  // Repeats `write` until it succeeds, or reports damage.
+  void WaitUntil(absl::FunctionRef<bool()> write) {
+    while (!write()) {
+      if (!WaitForRoom()) return damage().Report("cannot write after " + damage().error());
+    }
+  }
+
+ private:
+  Damage damage_;
 };
 
 }  // namespace kvd::storage

@@ -10,6 +10,7 @@ enum class StoreError {
   kLeaseNotFound,    // requested lease not found
   kKeyNotFound,      // key not found (ignore_value or ignore_lease on a missing key)
   kResponseTooLong,  // the transaction has taken effect, but there is no response
+  kDamaged,          // the same, because the response needs a damaged record
 };
 
 // For logs and tests. Clients see the texts of server/errors.
@@ -25,6 +26,8 @@ inline const char* ToString(StoreError e) {
       return "lease not found";
     case StoreError::kKeyNotFound:
       return "key not found";
+    case StoreError::kDamaged:
+      return "damaged";
     case StoreError::kResponseTooLong:
       return "response too long";
   }

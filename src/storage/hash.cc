@@ -86,7 +86,7 @@ uint32_t HashRecords(const StoreImpl& store, const HashView& view, int64_t last,
     crc = base::Crc32c(crc, key);
     records.Use(it->value(), [&crc](std::string_view record) { crc = base::Crc32c(crc, record); });
   }
-  CheckComplete("hash", read, view.records);
+  CheckComplete(store.engine(), "hash", read, view.records);
   return crc;
 }
 
@@ -157,7 +157,7 @@ HashResult Store::HashKv(int64_t revision) const {
     result.hash =
         HashRecords(*impl, *view, compaction->previous, compaction->previous, revision, result.hash);
     result.hash = base::CombineCrc32c(result.hash, compaction->added_crc, compaction->added_bytes);
-    impl->compaction_hashes().SetHash(revision, result.hash);
+    if (!DamageProbe::Found()) impl->compaction_hashes().SetHash(revision, result.hash);
     return result;
   }
   result.hash = HashHistory(*impl, *view);

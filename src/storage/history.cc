@@ -121,7 +121,10 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
           history.events.push_back(MakeEvent(v.revision(), v.tombstone, record));
         },
         snapshot.get());
-    KVD_CHECK(found, "the index names a revision that the engine does not have");
+    if (!found) {
+      impl->engine().damage().Report("the index names a revision that the engine does not have");
+      return history;
+    }
     budget.Scanned();
     budget.Took(history.events.back().kv.size());
   }
@@ -152,7 +155,7 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
             .events = {},
             .compact_revision = impl->published().compact_revision()};
   }
-  CheckComplete("history for a watcher", read, *added - swept);
+  CheckComplete(impl->engine(), "history for a watcher", read, *added - swept);
   return history;
 }
 

@@ -4,8 +4,7 @@
 #include <iterator>
 
 #include "base/check.h"
-#include "base/log.h"
-#include "storage/fail_stop.h"
+#include "base/strings.h"
 
 namespace kvd::storage {
 namespace {
@@ -18,12 +17,11 @@ uint64_t SumOfRevisions(int64_t first, uint64_t count) {
 
 }  // namespace
 
-void FailIncompleteRead(std::string_view what, Tally read, Tally expected) {
-  KVD_LOG(kFatal, "the database returned other records than the key index expects; stopping", {"read", what},
-          {"records", read.records}, {"expected-records", expected.records},
-          {"revision-sum", read.revision_sum}, {"expected-revision-sum", expected.revision_sum},
-          {"advice", kDamageAdvice});
-  StopForDamage();
+void FailIncompleteRead(Engine& engine, std::string_view what, Tally read, Tally expected) {
+  engine.damage().Report(
+      base::StrCat("the database returned other records than the key index expects: ", what, " has ",
+                   read.records, " of ", expected.records, " records, with the revision sum ",
+                   read.revision_sum, " of ", expected.revision_sum));
 }
 
 void HistoryCensus::Reset(int64_t compact_revision) {

@@ -40,14 +40,10 @@ struct Tally {
   friend bool operator==(const Tally&, const Tally&) = default;
 };
 
-// For the log line with which a member stops if its database cannot be read.
-inline constexpr std::string_view kDamageAdvice =
-    "check the disk, then restore this member from its peers or a backup";
-
-// Logs that the read `what` found other records than expected, and aborts, as after any failure of the engine.
-[[noreturn]] void FailIncompleteRead(std::string_view what, Tally read, Tally expected);
-inline void CheckComplete(std::string_view what, Tally read, Tally expected) {
-  if (read != expected) FailIncompleteRead(what, read, expected);
+// Reports damage: the read `what` has found other records than expected.
+void FailIncompleteRead(Engine& engine, std::string_view what, Tally read, Tally expected);
+inline void CheckComplete(Engine& engine, std::string_view what, Tally read, Tally expected) {
+  if (read != expected) FailIncompleteRead(engine, what, read, expected);
 }
 
 class HistoryCensus {

@@ -109,7 +109,9 @@ class HistoryLoader::Reader : public std::enable_shared_from_this<Reader> {
   void ReadOne() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
     reading_ = true;
     mu_.Unlock();
+    const DamageProbe probe;
     Chunk chunk = ReadLoadChunk(*history_);
+    chunk.damaged |= probe.found();
     mu_.Lock();
     reading_ = false;
     ended_ |= chunk.last;

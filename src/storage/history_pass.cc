@@ -8,23 +8,16 @@
 
 namespace kvd::storage {
 
-bool HistoryPass::TryUse(std::string_view stored, absl::FunctionRef<void(std::string_view record)> use) {
-  if (!IsReference(stored)) {
-    use(stored);
-    return true;
-  }
+void HistoryPass::Use(std::string_view stored, absl::FunctionRef<void(std::string_view record)> use) {
+  if (!IsReference(stored)) return use(stored);
   if (large_ == nullptr) large_ = IterateLargeRecords(engine_, snapshot_);
   const std::string key = ReferencedKey(stored);
   const auto found = [&] { return large_->Valid() && large_->key() == key; };
   if (is_before_next_) large_->Next();
   if (!is_before_next_ || !found()) large_->Seek(key);
   is_before_next_ = found();
-  if (is_before_next_) use(large_->value());
-  return is_before_next_;
-}
-
-void HistoryPass::Use(std::string_view stored, absl::FunctionRef<void(std::string_view record)> use) {
-  KVD_CHECK(TryUse(stored, use), "the engine does not have a large record");
+  if (is_before_next_) return use(large_->value());
+  engine_.damage().Report("the engine does not have a large record");
 }
 
 void HistoryPass::Skip(std::string_view stored) {

@@ -20,10 +20,7 @@ class HistoryPass {
   // `snapshot` may be null if the records exist already, and no sweep removes them during the pass.
   HistoryPass(Engine& engine, const EngineSnapshot* snapshot) : engine_(engine), snapshot_(snapshot) {}
 
-  // Calls `use` with the record of the next entry of the history. Returns false if a large record is missing, or
-  // if it is damaged and the thread has a DamageProbe.
-  bool TryUse(std::string_view stored, absl::FunctionRef<void(std::string_view record)> use);
-  // Like TryUse, but a missing record aborts the process.
+  // Calls `use` with the record of the next entry of the history. A missing one is damage (damage.h).
   void Use(std::string_view stored, absl::FunctionRef<void(std::string_view record)> use);
   // For an entry that the caller leaves out. Its value is not read, so it may be damaged.
   void Skip(std::string_view stored);

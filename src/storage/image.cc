@@ -14,24 +14,6 @@
 namespace kvd::storage {
 namespace {
 
-// etcd's buckets, in the order of their names.
-struct Bucket {
-  std::string_view name;
-  Table table;
-};
-constexpr Bucket kBuckets[] = {
-    {"alarm", Table::kAlarm},
-    {"auth", Table::kAuth},
-    {"authRoles", Table::kAuthRoles},
-    {"authUsers", Table::kAuthUsers},
-    {"cluster", Table::kCluster},
-    {"key", Table::kRevision},
-    {"lease", Table::kLease},
-    {"members", Table::kMembers},
-    {"members_removed", Table::kMembersRemoved},
-    {"meta", Table::kMeta},
-};
-
 // Keys of etcd's "meta" bucket.
 constexpr std::string_view kConsistentIndex = "consistent_index";
 constexpr std::string_view kTerm = "term";
@@ -158,7 +140,7 @@ class StoreImageImpl final : public StoreImage {
       stops_[std::string(it->key())] = read;
       return;
     }
-    CheckComplete("image of the bucket " + std::string(bucket.name), read,
+    CheckComplete(engine_, "image of the bucket " + std::string(bucket.name), read,
                   is_history ? history_ : Tally{.records = rows_.Of(bucket.table)});
   }
 
@@ -171,7 +153,7 @@ class StoreImageImpl final : public StoreImage {
       ++read.records;
       if (key != kStorageVersionKey) meta.emplace(key, it->value());
     }
-    CheckComplete("image of the bucket meta", read, {.records = rows_.Of(Table::kMeta)});
+    CheckComplete(engine_, "image of the bucket meta", read, {.records = rows_.Of(Table::kMeta)});
     if (!conf_state_.empty()) meta.emplace(kConfStateKey, conf_state_);
     int64_t swept = -1;
     engine_.Get(

@@ -19,8 +19,7 @@ namespace kvd::storage {
 namespace {
 
 absl::Status Damaged(std::string_view what) {
-  return absl::DataLossError("storage: " + std::string(what) +
-                             "; the database is damaged: restore this member from its peers or a backup");
+  return absl::DataLossError("storage: " + std::string(what) + "; the database is damaged");
 }
 
 constexpr std::string_view kScanIncomplete = "records of the history are missing or cannot be read";
@@ -157,7 +156,7 @@ absl::Status RestoreLatest(Engine& engine, const MetaState& state) {
     latest[TableKey(Table::kLatest, record.kv.key)].assign(tombstone ? std::string_view() : history->value());
   }
   history.reset();
-  if (!gaps.Finish(current_revision)) return Damaged(kScanIncomplete);
+  if (!gaps.Finish(current_revision) || DamageProbe::Found()) return Damaged(kScanIncomplete);
   if (!latest.empty()) KVD_PROBE("storage/latest records restored from the history");
   const std::unique_ptr<WriteBatch> batch = engine.NewBatch();
   for (const auto& [key, record] : latest) {
@@ -197,7 +196,8 @@ absl::Status LoadStore(StoreImpl& store) {
 
   std::vector<OrphanedRecord> orphans;
   absl::Status loaded = LoadIndex(store, state, &orphans);
-  if (!orphans.empty() && DeleteOrphanedRecords(engine, orphans, state.compact_revision)) {
+  if (!orphans.empty() && !DamageProbe::Found() &&
+      DeleteOrphanedRecords(engine, orphans, state.compact_revision)) {
     KVD_LOG(kWarn, "removed deleted keys that an interrupted compaction had left in the database",
             {"keys", orphans.size()}, {"compact-revision", state.compact_revision});
     loaded = LoadIndex(store, state, &orphans);
@@ -228,7 +228,10 @@ absl::Status Store::EndTrial() {
 absl::StatusOr<std::unique_ptr<Store>> Store::Open(std::unique_ptr<Engine> engine, base::Executor& background,
                                                    const StoreOptions& options) {
   auto impl = std::make_shared<StoreImpl>(std::move(engine), background, options);
+  const DamageProbe probe;
   absl::Status status = LoadStore(*impl);
+  // The engine also knows what the thread of the HistoryLoader has found.
+  if (const std::string error = impl->engine().damage().error(); !error.empty()) return Damaged(error);
   if (!status.ok()) return status;
   return std::unique_ptr<Store>(new Store(std::move(impl)));
 }

@@ -183,7 +183,10 @@ size_t LatestSource::Next(size_t max_keys, size_t max_size, std::string* out) {
     read.Add(ModRevisionOf(record));
   };
   for (; read.records < max_keys && out->size() < max_size; iterator_->Next()) {
-    if (!iterator_->Valid()) FailIncompleteRead("list", read, {.records = max_keys});
+    if (!iterator_->Valid()) {
+      FailIncompleteRead(query_.store.engine(), "list", read, {.records = max_keys});
+      break;
+    }
     // The view's pin protects large records, so they are read from the present state of the engine.
     UseRecord(query_.store.engine(), iterator_->value(), nullptr, append);
   }
@@ -207,7 +210,7 @@ void LatestSource::CompareWithIndex(Tally read, std::string_view last_key) const
         return false;
       },
       next_key());
-  if (read != expected || !same_end) FailIncompleteRead("list", read, expected);
+  if (read != expected || !same_end) FailIncompleteRead(query_.store.engine(), "list", read, expected);
 }
 
 void LatestSource::ReleaseIterator() {
@@ -280,7 +283,7 @@ size_t IndexSource::AppendSome(size_t max_keys, size_t max_size, std::string* ou
     if (found > 0) return found;
     const size_t begin = out->size();
     AppendRecord(KeyAt(next_), version, out);
-    cache.Add(version.revision(), std::string_view(*out).substr(begin));
+    if (out->size() > begin) cache.Add(version.revision(), std::string_view(*out).substr(begin));
   }
   return 1;
 }
@@ -488,7 +491,7 @@ size_t RangeReader::Next(size_t max_keys, size_t max_bytes, std::string* out) {
   constexpr size_t kNoLimit = std::numeric_limits<size_t>::max();
   const size_t max_size = max_bytes == 0 || max_bytes > kNoLimit - before ? kNoLimit : before + max_bytes;
   const size_t keys = ReadFromSource(max_keys == 0 ? left : std::min(max_keys, left), max_size, out);
-  left_ -= static_cast<int64_t>(keys);
+  left_ = DamageProbe::Found() ? 0 : left_ - static_cast<int64_t>(keys);
   given_bytes_ += out->size() - before;
   query_.keep_cached = given_bytes_ < query_.store.options().cached_read_bytes;
   if (done() || given_bytes_ - released_at_ >= query_.store.options().iterator_bytes) ReleaseIterator();

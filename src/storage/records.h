@@ -72,4 +72,22 @@ std::string RevisionTableKey(Revision revision, bool tombstone);
 // The exclusive upper bound of the table's engine keys.
 std::string TableEnd(Table table);
 
+// etcd's buckets, in the order of their names.
+struct Bucket {
+  std::string_view name;
+  Table table;
+};
+inline constexpr Bucket kBuckets[] = {
+    {"alarm", Table::kAlarm},
+    {"auth", Table::kAuth},
+    {"authRoles", Table::kAuthRoles},
+    {"authUsers", Table::kAuthUsers},
+    {"cluster", Table::kCluster},
+    {"key", Table::kRevision},
+    {"lease", Table::kLease},
+    {"members", Table::kMembers},
+    {"members_removed", Table::kMembersRemoved},
+    {"meta", Table::kMeta},
+};
+
 }  // namespace kvd::storage

@@ -24,13 +24,12 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "base/mutex.h"
 #include "storage/bulk_loader.h"
-#include "storage/damage_probe.h"
-#include "storage/fail_stop.h"
-#include "storage/history_census.h"
+#include "storage/damage.h"
 #include "storage/records.h"
 #include "storage/rocks_cache_purger.h"
 #include "storage/rocks_files.h"
@@ -50,15 +49,9 @@ std::string_view ToView(const rocksdb::Slice& s) {
   return std::string_view(s.data(), s.size());
 }
 
-// Ends the process, because the database cannot be read or written any more.
-[[noreturn]] void FailStop(std::string_view operation, const rocksdb::Status& status) {
-  KVD_LOG(kFatal, "storage engine failed; stopping", {"operation", operation}, {"error", status.ToString()},
-          {"advice", kDamageAdvice});
-  StopForDamage();
-}
-
-void MustSucceed(std::string_view operation, const rocksdb::Status& status) {
-  if (!status.ok()) FailStop(operation, status);
+bool Succeeded(Damage& damage, std::string_view operation, const rocksdb::Status& status) {
+  if (!status.ok()) damage.Report(std::string(operation) + ": " + status.ToString());
+  return status.ok();
 }
 
 // Sends RocksDB's warnings and errors to the member's log. RocksDB's own log file lies beside the data, and
@@ -94,7 +87,7 @@ bool IsFull(const rocksdb::Status& status) {
   return status.IsNoSpace();
 }
 
-// Handles errors of RocksDB's background work. All but a full disk end the process. If the disk is full,
+// Handles errors of RocksDB's background work. All but a full disk are damage. If the disk is full,
 // RocksDB checks for room every few seconds, and then repeats the failed work. Until then it refuses writes,
 // unless only a compaction has failed.
 class DiskListener final : public rocksdb::EventListener {
@@ -104,7 +97,10 @@ class DiskListener final : public rocksdb::EventListener {
 
   void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) override {
     if (!IsFull(*status) || status->severity() >= rocksdb::Status::kFatalError) {
-      FailStop("background work " + std::to_string(static_cast<int>(reason)), *status);
+      if (reason != rocksdb::BackgroundErrorReason::kCompaction || !status->IsCorruption())
+        return Fail(*status);
+      // The compaction has changed nothing. With the error, RocksDB would refuse all writes.
+      return damage_.Note("compaction: " + std::exchange(*status, rocksdb::Status::OK()).ToString());
     }
     if (files_ != nullptr) files_->MakeRoom();
     if (full_.exchange(true)) return;
@@ -118,6 +114,13 @@ class DiskListener final : public rocksdb::EventListener {
     recovered_.NotifyAll();
   }
   bool was_full() const { return full_; }
+  Damage& damage() { return damage_; }
+  // RocksDB refuses all further writes.
+  void Fail(const rocksdb::Status& status) {
+    damage_.Note("write: " + status.ToString());
+    failed_ = true;
+  }
+  bool failed() const { return failed_; }
   // Returns when there may be room, at the latest after 100 ms.
   void WaitForRoom() {
     base::MutexLock lock(mutex_);
@@ -134,6 +137,8 @@ class DiskListener final : public rocksdb::EventListener {
 
  private:
   const std::shared_ptr<RocksFiles> files_;
+  Damage damage_;
+  std::atomic<bool> failed_{false};
   std::atomic<bool> full_{false};
   std::atomic<bool> had_recovery_{false};
   base::Mutex mutex_;  // for the wait only
@@ -143,9 +148,11 @@ class DiskListener final : public rocksdb::EventListener {
 class RocksBatch final : public WriteBatch {
  public:
   void Put(std::string_view key, std::string_view value) override {
-    MustSucceed("batch put", batch.Put(ToSlice(key), ToSlice(value)));
+    KVD_CHECK(batch.Put(ToSlice(key), ToSlice(value)).ok(), "a batch has no size limit");
   }
-  void Delete(std::string_view key) override { MustSucceed("batch delete", batch.Delete(ToSlice(key))); }
+  void Delete(std::string_view key) override {
+    KVD_CHECK(batch.Delete(ToSlice(key)).ok(), "a batch has no size limit");
+  }
   void Clear() override { batch.Clear(); }
   size_t count() const override { return static_cast<size_t>(batch.Count()); }
 
@@ -165,8 +172,12 @@ class RocksSnapshot final : public EngineSnapshot {
 
 class RocksIterator final : public EngineIterator {
  public:
-  RocksIterator(rocksdb::DB* db, const IteratorOptions& options)
-      : lower_(options.lower), upper_(options.upper), lower_slice_(lower_), upper_slice_(upper_) {
+  RocksIterator(rocksdb::DB* db, Damage& damage, const IteratorOptions& options)
+      : damage_(damage),
+        lower_(options.lower),
+        upper_(options.upper),
+        lower_slice_(lower_),
+        upper_slice_(upper_) {
     rocksdb::ReadOptions read;
     read.iterate_lower_bound = &lower_slice_;
     if (!upper_.empty()) read.iterate_upper_bound = &upper_slice_;
@@ -197,11 +208,10 @@ class RocksIterator final : public EngineIterator {
 
  private:
   void CheckStatus() {
-    if (it_->Valid()) return;
-    const rocksdb::Status status = it_->status();
-    if (!status.ok() && !DamageProbe::Report(status.ToString())) FailStop("iterate", status);
+    if (!it_->Valid()) Succeeded(damage_, "iterate", it_->status());
   }
 
+  Damage& damage_;
   const std::string lower_;
   const std::string upper_;
   const rocksdb::Slice lower_slice_;
@@ -300,7 +310,7 @@ class RocksEngine : public Engine {
 
   std::unique_ptr<WriteBatch> NewBatch() override { return std::make_unique<RocksBatch>(); }
   void Write(WriteBatch& batch) override {
-    while (!TryWrite(batch)) WaitForRoom();
+    WaitUntil([&] { return TryWrite(batch); });
   }
   bool TryWrite(WriteBatch& batch) override {
     rocksdb::WriteBatch* const changes = &static_cast<RocksBatch&>(batch).batch;
@@ -313,12 +323,15 @@ class RocksEngine : public Engine {
       if (stopped != 0) return false;
       status = db_->Write(write_, changes);
     }
-    if (IsFull(status)) return false;
-    MustSucceed("write", status);
+    if (!Wrote(status)) return false;
     if (trial_ != nullptr) trial_->writes.push_back(*changes);
     return true;
   }
-  void WaitForRoom() override { disk_->WaitForRoom(); }
+  bool WaitForRoom() override {
+    disk_->WaitForRoom();
+    return !disk_->failed();
+  }
+  Damage& damage() override { return disk_->damage(); }
   bool Get(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
            const EngineSnapshot* snapshot) override {
     return Read(key, use, snapshot, /*keep_cached=*/true);
@@ -329,24 +342,19 @@ class RocksEngine : public Engine {
   }
   bool GetPersisted(std::string_view key, std::string* value) override {
     rocksdb::Status status = db_->Get(persisted_, ToSlice(key), value);
-    if (status.IsNotFound()) return false;
-    MustSucceed("get persisted", status);
-    return true;
+    return !status.IsNotFound() && Succeeded(damage(), "get persisted", status);
   }
   std::unique_ptr<EngineIterator> NewIterator(const IteratorOptions& options) override {
-    return std::make_unique<RocksIterator>(db_.get(), options);
+    return std::make_unique<RocksIterator>(db_.get(), damage(), options);
   }
   std::unique_ptr<EngineSnapshot> TakeSnapshot() override {
     return std::make_unique<RocksSnapshot>(db_.get());
   }
   void Flush() override {
-    while (!TryFlush()) disk_->WaitForRoom();
+    WaitUntil([this] { return TryFlush(); });
   }
   bool TryFlush() override {
-    if (WaitsForDiskSpace()) return false;
-    rocksdb::Status status = db_->Flush(flush_);
-    if (!status.ok() && !IsFull(status)) FailStop("flush", status);
-    return status.ok() && AwaitFlushed(/*tries=*/20);
+    return !WaitsForDiskSpace() && Wrote(db_->Flush(flush_)) && AwaitFlushed(/*tries=*/20);
   }
   void CompactRange(std::string_view lower, std::string_view upper) override {
     rocksdb::Slice from = ToSlice(lower), to = ToSlice(upper);
@@ -422,13 +430,17 @@ class RocksEngine : public Engine {
       verified = VerifyRocksFile(path, manifest, pace);
       if (!absl::IsDataLoss(verified) && !absl::IsNotFound(verified)) return verified;
     }
-    const std::string error(verified.message());
-    if (!DamageProbe::Report(error)) FailStop("scrub", rocksdb::Status::Corruption(error));
+    damage().Report(std::string(verified.message()));
     return verified;
   }
 
  private:
   using KeySpan = std::pair<std::string, std::string>;  // both inclusive
+
+  bool Wrote(const rocksdb::Status& status) {
+    if (!status.ok() && !IsFull(status)) disk_->Fail(status);
+    return status.ok();
+  }
 
   bool Read(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
             const EngineSnapshot* snapshot, bool keep_cached) {
@@ -437,8 +449,7 @@ class RocksEngine : public Engine {
     if (snapshot) read.snapshot = static_cast<const RocksSnapshot*>(snapshot)->snapshot;
     rocksdb::PinnableSlice value;
     rocksdb::Status status = db_->Get(read, db_->DefaultColumnFamily(), ToSlice(key), &value);
-    if (status.IsNotFound() || (!status.ok() && DamageProbe::Report(status.ToString()))) return false;
-    MustSucceed("get", status);
+    if (status.IsNotFound() || !Succeeded(damage(), "get", status)) return false;
     use(ToView(value));
     return true;
   }
@@ -446,7 +457,7 @@ class RocksEngine : public Engine {
   std::pair<std::vector<std::string>, RocksManifest> LiveFiles() {
     std::vector<std::string> files;
     RocksManifest manifest;
-    MustSucceed("list files", db_->GetLiveFiles(files, &manifest.bytes, /*flush_memtable=*/false));
+    Succeeded(damage(), "list files", db_->GetLiveFiles(files, &manifest.bytes, /*flush_memtable=*/false));
     for (std::string& file : files) {
       if (file.starts_with("/MANIFEST-")) manifest.name = file.substr(1);
       file.insert(0, db_->GetName());
@@ -469,7 +480,7 @@ class RocksEngine : public Engine {
     // IsCompactionTooLarge: an earlier compaction found no room, and RocksDB expects that this one would not
     // either.
     const bool no_room = IsFull(status) || status.IsCompactionTooLarge();
-    if (!status.ok() && !status.IsIncomplete() && !no_room) FailStop("compact", status);
+    if (!status.ok() && !status.IsIncomplete() && !no_room) damage().Note("compaction: " + status.ToString());
     return status.ok();
   }
   // Chooses what CollectGarbage rewrites next: the key range of the table file that refers to the blob file
@@ -576,7 +587,7 @@ class LoadingEngine final : public RocksEngine {
     return RocksEngine::TryWrite(static_cast<LoadBatch&>(batch).others);
   }
   void Flush() override {
-    MustSucceed("load", loader_.Finish());
+    Succeeded(damage(), "load", loader_.Finish());
     RocksEngine::Flush();
   }
   EngineSizes Sizes() override {
@@ -692,7 +703,9 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
 
 absl::Status OpenError(const std::string& path, const rocksdb::Status& status) {
   std::string text = path + ": " + status.ToString();
-  if (status.IsCorruption()) return absl::DataLossError(text);
+  // RocksDB has one code for a failed read, a missing permission and too many open files.
+  const bool unreadable = status.IsPathNotFound() || text.ends_with(": Input/output error");
+  if (status.IsCorruption() || unreadable) return absl::DataLossError(text);
   if (status.IsInvalidArgument()) return absl::NotFoundError(text);
   if (status.IsIOError() && text.find("/LOCK: ") != std::string::npos)
     return absl::FailedPreconditionError(text);

@@ -22,8 +22,6 @@ std::shared_ptr<StoreImpl> Store::Impl() const {
 
 void Store::ReplaceWith(std::unique_ptr<Store> other, absl::AnyInvocable<void()> on_closed) {
   std::shared_ptr<StoreImpl> old = Impl(), next = other->Impl();
-  KVD_CHECK(next->published().revision() >= old->published().revision(),
-            "a store is not replaced by an older one");
   other.reset();
   next->writer().TakeOverFrom(old->writer());
   old->OnClosed(std::move(on_closed));
@@ -70,6 +68,7 @@ AppliedState Store::PersistedApplied() const {
   std::shared_ptr<StoreImpl> impl = Impl();
   std::string bytes;
   MetaState state;
+  const DamageProbe probe;  // without the record, the whole log stays
   if (!impl->engine().GetPersisted(TableKey(Table::kMeta, kStateKey), &bytes)) return {};
   KVD_CHECK(DecodeState(bytes, &state), "the record of the applied state does not decode");
   return {state.applied_index, state.applied_term};
@@ -79,7 +78,10 @@ void Store::ForEachLeasedKey(absl::FunctionRef<void(std::string_view key, int64_
   std::shared_ptr<StoreImpl> impl = Impl();
   if (!impl->index().has_leased_keys()) return;
   View view = impl->OpenCompleteView();
-  for (; !view.latest_complete; view = impl->OpenCompleteView()) impl->engine().WaitForRoom();
+  for (; !view.latest_complete; view = impl->OpenCompleteView()) {
+    if (!impl->engine().WaitForRoom())
+      return impl->engine().damage().Report("cannot write the latest records");
+  }
   impl->ForEachLatestRecord(view, "keys with leases",
                             [&visit](std::string_view key, std::string_view, const StoredRecord& record) {
                               if (record.kv.lease != 0) visit(key, record.kv.lease);
@@ -110,7 +112,19 @@ void Store::ForEachInTable(
     if (TableCensus::Counts(table, key)) ++read.records;
     visit(key, it->value());
   }
-  CheckComplete("table", read, expected);
+  CheckComplete(impl->engine(), "table", read, expected);
+}
+
+std::string Store::damage() const {
+  return Impl()->engine().damage().error();
+}
+
+void Store::ForgetDamage() {
+  Impl()->engine().damage().Forget();
+}
+
+void Store::StopWaiting() {
+  Impl()->writer().StopWaiting();
 }
 
 std::vector<std::string> Store::Files() const {

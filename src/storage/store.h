@@ -15,7 +15,7 @@
 // the logical one takes effect with the commit; the sweep, which removes old revisions from disk, runs on the
 // `background` executor.
 //
-// Errors: each result has a StoreError. An engine that fails ends the process (engine.h).
+// Errors: each result has a StoreError. Every read may meet damage (damage.h); a batch has its own probe.
 #pragma once
 
 #include <cstdint>
@@ -122,7 +122,10 @@ class ApplyBatch {
   // The revision after the operations so far, published or not.
   int64_t revision() const;
   // Writes all changes and the applied state in one engine write, publishes them, and calls the observers.
-  void Commit(AppliedState applied);
+  // False if spoiled(), if the engine has failed, and after Store::StopWaiting. The store then commits nothing any more.
+  bool Commit(AppliedState applied);
+  // Whether the effect of an operation has depended on a damaged record.
+  bool spoiled() const;
 
  private:
   friend class Store;
@@ -272,7 +275,7 @@ class Store {
   // lease binder stay, and StoreObserver::OnReplaced is called. A long read that has begun before ends on the
   // old contents. When the last such read has ended, the old engine is closed, and `on_closed` runs, on any
   // thread.
-  // REQUIRES: no batch is open, and `other` is not at a lower revision.
+  // REQUIRES: no batch is open, unless its Commit has failed.
   void ReplaceWith(std::unique_ptr<Store> other, absl::AnyInvocable<void()> on_closed);
 
   // --- Published state. A thread that sees an applied index also sees all changes up to it. ---
@@ -338,6 +341,9 @@ class Store {
   // reads the whole store, on any thread, and must be destroyed before the store. Null if the disk is full.
   // REQUIRES: no batch is open.
   absl::AnyInvocable<uint64_t()> OpenFullHash() const;
+  // The first damage that was found in the present contents; empty: none.
+  std::string damage() const;
+  void ForgetDamage();
   // As Engine::Files and Engine::VerifyFile.
   std::vector<std::string> Files() const;
   absl::Status VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) const;
@@ -350,6 +356,8 @@ class Store {
 
   // --- The store as a whole. ---
   std::unique_ptr<StoreImage> OpenImage() const;
+  // A commit to the present contents fails instead of waiting for disk space.
+  void StopWaiting();
   void Flush();     // returns when everything committed before is durable
   bool TryFlush();  // like Flush, but false if the disk has no room for it
   const StoreStats& stats()

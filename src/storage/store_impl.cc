@@ -140,7 +140,7 @@ void StoreImpl::Fetch(const View& view, const KeyVersion& version,
     return;
   }
   bool found = engine_->Get(RecordTableKey(version), use);
-  KVD_CHECK(found, "the index names a revision that the engine does not have");
+  if (!found) engine_->damage().Report("the index names a revision that the engine does not have");
 }
 
 void StoreImpl::ForEachLatestRecord(
@@ -163,7 +163,7 @@ void StoreImpl::ForEachLatestRecord(
                        expected.Add(version.mod_main);
                        return true;
                      });
-  CheckComplete(what, read, expected);
+  CheckComplete(*engine_, what, read, expected);
 }
 
 }  // namespace kvd::storage

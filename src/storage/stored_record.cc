@@ -62,7 +62,8 @@ std::unique_ptr<EngineIterator> IterateLargeRecords(Engine& engine, const Engine
 
 void UseRecord(Engine& engine, std::string_view stored, const EngineSnapshot* snapshot,
                absl::FunctionRef<void(std::string_view record)> use, Caching caching) {
-  KVD_CHECK(TryUseRecord(engine, stored, snapshot, use, caching), "the engine does not have a large record");
+  if (!TryUseRecord(engine, stored, snapshot, use, caching))
+    engine.damage().Report("the engine does not have a large record");
 }
 
 bool TryUseRecord(Engine& engine, std::string_view stored, const EngineSnapshot* snapshot,

@@ -67,6 +67,7 @@ class Evaluator {
 
   StoreError Run(const TxnArgs& request, OpResult* result) {
     ChooseBranches(request);
+    if (writer_ != nullptr && DamageProbe::Found()) writer_->Spoil();
     size_t next = 0;
     StoreError error = Check(request, &next);
     if (error != StoreError::kNone) return error;
@@ -389,7 +390,9 @@ OpResult ApplyBatch::Txn(const TxnArgs& request, Answer answer) {
   writer.Begin();
   View before = writer.ViewNow();
   Evaluator evaluator(*impl_, &writer, before, answer == Answer::kFull);
+  const DamageProbe probe;
   result.error = evaluator.Run(request, &result);
+  if (probe.found()) result.error = StoreError::kDamaged;
   result.revision = writer.End();
   return result;
 }

@@ -23,7 +23,6 @@ Writer::Writer(StoreImpl& store, const MetaState& state)
     : store_(store), batch_(store.engine().NewBatch()), state_(state) {}
 
 void Writer::TakeOverFrom(const Writer& old) {
-  KVD_CHECK(old.events_.empty(), "a store is replaced between batches");
   observers_ = old.observers_;
   binder_ = old.binder_;
 }
@@ -91,6 +90,7 @@ StoreError Writer::Put(const PutArgs& args, std::string* prev_kv) {
       store_.Fetch(view, *old, [&previous](std::string_view record) { previous.assign(record); });
       KeyValueView kv;
       KVD_CHECK(DecodeKeyValue(previous, &kv), "a stored record does not decode");
+      if (previous.empty() && (args.ignore_value || args.ignore_lease)) Spoil();
       if (args.ignore_value) value = kv.value;
       if (args.ignore_lease) lease = kv.lease;
       if (prev_kv != nullptr) prev_kv->append(previous);
@@ -233,7 +233,8 @@ void Writer::DeleteTable(Table table, std::string_view key) {
   store_.table_census().Delete(table, key);
 }
 
-void Writer::Commit(AppliedState applied) {
+bool Writer::Commit(AppliedState applied) {
+  if (spoiled_) return false;
   state_.applied_index = applied.index;
   state_.applied_term = applied.term;
   if (KVD_MUTANT("applied_index_not_in_batch")) {
@@ -242,7 +243,12 @@ void Writer::Commit(AppliedState applied) {
   }
   batch_->Put(TableKey(Table::kMeta, kStateKey), EncodeState(state_));
   if (conf_state_) batch_->Put(TableKey(Table::kMeta, kConfStateKey), *conf_state_);
-  while (!WriteAndPublish()) store_.engine().WaitForRoom();
+  while (!WriteAndPublish()) {
+    if (!store_.engine().WaitForRoom() || !may_wait_) {
+      Spoil();
+      return false;
+    }
+  }
   if (KVD_BUGGIFY("storage/flush")) store_.engine().Flush();
   batch_->Clear();
   conf_state_.reset();
@@ -259,6 +265,7 @@ void Writer::Commit(AppliedState applied) {
     compactions_.clear();
     store_.sweeper().Request(state_.compact_revision, std::exchange(on_swept_, {}));
   }
+  return true;
 }
 
 // Returns false if the engine has no room. The caller waits without a lock, so that backups can begin.

@@ -2,6 +2,7 @@
 // (store.h) is its public form. Apply thread only.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -57,7 +58,12 @@ class Writer {
   void PutTable(Table table, std::string_view key, std::string_view value);
   void DeleteTable(Table table, std::string_view key);
   void SetConfState(std::string_view conf_state) { conf_state_ = std::string(conf_state); }
-  void Commit(AppliedState applied);
+  bool Commit(AppliedState applied);
+  // The effect of an operation depends on a damaged record. Nothing is committed any more.
+  void Spoil() { spoiled_ = true; }
+  bool spoiled() const { return spoiled_; }
+  // As Store::StopWaiting. Any thread.
+  void StopWaiting() { may_wait_ = false; }
 
  private:
   bool WriteAndPublish();
@@ -77,6 +83,8 @@ class Writer {
   std::vector<absl::AnyInvocable<void()>> on_swept_;
   std::string key_buffer_;
   std::string reference_;
+  bool spoiled_ = false;
+  std::atomic<bool> may_wait_{true};
 };
 
 }  // namespace kvd::storage

@@ -1,5 +1,6 @@
 kvd_room(wal
   SOURCES
+    entry_run.cc
     record.cc
     scan.cc
     segment.cc

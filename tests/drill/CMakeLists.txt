@@ -33,10 +33,12 @@ kvd_busy_tests(3 "" drill)
 
 add_test(NAME drill_self_repair_short COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(drill_self_repair_short PROPERTIES LABELS drill TIMEOUT 300)
+add_test(NAME drill_salvage COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/salvage.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_self_repair_short drill_salvage PROPERTIES LABELS drill TIMEOUT 300)
 foreach(seed 1 2)
   add_test(NAME drill_self_repair_long_${seed} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
-    --seed ${seed} --rounds 50 --megabytes 1000 --within 30 --slow-cases --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    --seed ${seed} --rounds 50 --megabytes 1000 --within 30 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   set_tests_properties(drill_self_repair_long_${seed} PROPERTIES LABELS drill TIMEOUT 3600)
   kvd_long_tests(repair-${seed} drill_ self_repair_long_${seed})
 endforeach()
@@ -49,6 +51,10 @@ if(NOT KVD_SANITIZE)
   target_link_libraries(drill_faults PRIVATE kvd_warnings ${CMAKE_DL_LIBS})
   add_executable(drill_split_tables split_tables.cc)
   target_link_libraries(drill_split_tables PRIVATE kvd_warnings kvd_storage)
+
+  add_test(NAME drill_hung_disk COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/hung_disk.py
+    --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(drill_hung_disk PROPERTIES LABELS drill TIMEOUT 300)
 
   function(kvd_engine_drill drill form timeout)
     add_test(NAME drill_${drill}_${form} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/engine_drill.py

@@ -143,14 +143,17 @@ class DamageDrill:
 
     def join(self, client):
         """A new member gets a snapshot."""
+        def cannot_send():
+            return not self.member.alive() or "the database is damaged" in self.member.log()
+
         shutil.rmtree(self.learner.data_dir, ignore_errors=True)
         learner = add_learner(self.member, self.learner, client.model)
         self.learner.start()
         try:
             now = client.model.revision
-            wait_until("the new member catches up", lambda: not self.member.alive() or learner.revision(1) == now, 60, 0.02)
-            if not self.member.alive():
-                raise Refused("the member has exited")
+            wait_until("the new member catches up", lambda: cannot_send() or learner.revision(1) == now, 60, 0.02)
+            if cannot_send():
+                raise Refused("the member sends no snapshot")
             learner.check_list(now)
         finally:
             self.learner.finish()
@@ -216,7 +219,7 @@ class DamageDrill:
         member.finish()
 
     def failed_writeback(self):
-        """A file whose writeback has failed is not used: the member waits for disk space, or exits. No write is lost."""
+        """A file whose writeback has failed is not used: the member waits for disk space, or a restart. No write is lost."""
         member, original, rng = self.member, self.originals[0], random.Random(1)
         for error, value_bytes in itertools.product((errno.ENOSPC, errno.EIO), (4_000, 40_000)):  # a table, a blob file
             client = CheckedClient(member, original.model.copy())
@@ -231,7 +234,7 @@ class DamageDrill:
                 member.set_faults()
                 wait_until("the recovery", lambda: "has space again" in member.log(), 60)
             else:
-                wait_until("the exit", lambda: not member.alive(), 60)
+                wait_until("the damage", lambda: "the database is damaged" in member.log(), 60)
                 assert os.strerror(error) in member.log()
                 member.set_faults()
             member.finish()

@@ -54,6 +54,24 @@ def table_files(member):
     return {path: os.stat(path).st_ino for path in file_parts.files_by_kind(database(member))["sst"]}
 
 
+def forget_start_of_log(member):
+    """A whole log would rebuild the database without another member. An export drops its first entry."""
+    member.stop(PATIENCE)
+    exported = member.data_dir + ".exported"
+    kvutl(member, "export", member.data_dir, "--to-etcd", exported).check_returncode()
+    shutil.rmtree(member.data_dir)
+    os.rename(exported, member.data_dir)
+    member.start()
+    member.wait_healthy(PATIENCE)
+    if member.implementation.name == "kvd":
+        wait_until("the list of peers", lambda: os.path.exists(os.path.join(member.data_dir, "member", "peers")), PATIENCE)
+
+
+def kvutl(member, *args):
+    program = os.path.join(os.path.dirname(member.cluster.implementation.binary), "kvutl")
+    return subprocess.run([program, *args], capture_output=True, text=True, timeout=PATIENCE, check=False, cwd=member.cluster.directory)
+
+
 def check_alerts(directory):
     """One repair raises a warning for six hours. Three within a day are critical. A sample is five minutes."""
     def case(repaired_at, counts, minute, expected):
@@ -92,6 +110,8 @@ class Drill:
             client.write([("put", b"data/%d/%d" % (batch, number), value, 0) for number, value in enumerate(values)])
         for member in self.cluster.members:
             self.client(member).defragment()  # writes the table files
+        for member in self.cluster.members:
+            forget_start_of_log(member)
 
     def load(self, name):
         """Writes new keys. Every member that responds must have the last of them, and the right data."""
@@ -117,7 +137,7 @@ class Drill:
         seen = len(member.log())
 
         def found():
-            if "restarting this process" in member.log()[seen:]:
+            if "the database is damaged" in member.log()[seen:]:
                 return True
             with contextlib.suppress(Refused, TimeoutError, FileNotFoundError):
                 flip(member, "sst", None, self.rng)
@@ -139,8 +159,7 @@ class Drill:
 
     def serves_again(self, member, count):
         wait_until(f"{member.name} is repaired and serves", lambda: member.healthy() and repairs(member) == count, PATIENCE)
-        kept = sorted(os.listdir(os.path.dirname(database(member))))
-        assert "damaged" in kept and not [name for name in kept if name.startswith("damaged") and name != "damaged"], kept
+        wait_until("the old database is set aside", lambda: "damaged" in os.listdir(os.path.dirname(database(member))), PATIENCE)
 
     def round(self, number):
         """Returns the seconds from the discovery of the damage, or the start of the process, until the member serves."""
@@ -160,7 +179,7 @@ class Drill:
 
     def without_majority(self):
         """Also: the flag turns the repair off, and a signal ends the wait."""
-        _, member, other = self.cluster.members
+        third, member, other = self.cluster.members
         before = repairs(member)
         member.stop(PATIENCE)
         flip(member, "MANIFEST", None, self.rng)
@@ -170,15 +189,22 @@ class Drill:
         assert member.ended(PATIENCE) == 1 and "member recover" in member.log_tail(1), member.log_tail()
         member.extra_args = []
         other.kill()
+        third.kill()
         seen = len(member.log())
         member.start()
         self.says(member, "self-repair waits", seen)
+        said = self.cluster.kvctl("status", endpoint=member, check=False).stdout
+        assert f"{member.name} has a damaged database" in said and repairs(member) == before, said
+        backup = self.cluster.kvctl("snapshot", "save", os.path.join(self.cluster.directory, "empty.db"), endpoint=member, check=False)
+        assert backup.returncode != 0, backup
         member.stop()
         assert table_files(member) == files, "the database was changed without a majority"
         member.start()
         other.start()
         self.serves_again(member, before + 1)
-        step("without a majority the database stays; with one it is replaced")
+        third.start()
+        third.wait_healthy(PATIENCE)
+        step("alone, the member keeps its database and shows its status; one other member is enough for a repair")
 
 
 def put_large_value(cluster):
@@ -217,6 +243,14 @@ def single_member(implementation):
         member.extra_args = ["--scrub-interval=0"]
         member.start()
         reports_damage(member, 1)
+        for call in (("get", "large"), ("get", "", "--prefix"), ("get", "", "--prefix", "--sort-by=VALUE"), ("endpoint", "hashkv"),
+                     ("snapshot", "save", os.path.join(cluster.directory, "backup.db"))):
+            failed = cluster.kvctl("--command-timeout=1s", *call, check=False)
+            assert failed.returncode != 0 and "damaged" in failed.stderr, failed
+        with contextlib.suppress(Refused):
+            watch = {"create_request": {"key": b64(b"a"), "range_end": b64(b"z"), "start_revision": 1}}
+            for response in CheckedClient(member, Model()).messages("watch", watch):
+                assert "events" not in response, "a watch has skipped the damaged record"
         serves_intact_key(member)
         member.stop(PATIENCE)
         member.extra_args = ["--scrub-interval=200ms", "--digest-check-interval=0"]
@@ -224,7 +258,7 @@ def single_member(implementation):
         reports_damage(member, 1)
         wait_until("the scrub ends its pass", lambda: metrics.scrape(member)["kvd_scrub_passes_total"].value() > 0, PATIENCE)
         serves_intact_key(member)
-        cluster.kvctl("del", "large")
+        assert "damaged" in cluster.kvctl("del", "large", "--prev-kv", check=False).stderr  # it takes effect
         cluster.kvctl("put", "after", "1")
         cluster.kvctl("compaction", "--physical", str(member.status()["header"]["revision"]))
         cluster.kvctl("defrag")
@@ -234,53 +268,57 @@ def single_member(implementation):
     step("a single member with a damaged value serves the other keys, and is intact again without that one")
 
 
-def found_in_background(implementation, two_at_once):
+def found_in_background(implementation):
     """No client reads the damaged value."""
-    def keeps_serving(member):
-        reports_damage(member, 1)
-        wait_until("the advice", lambda: "to repair it, restart the member" in member.log(), PATIENCE)
-        serves_intact_key(member)
-        cluster.kvctl("put", "after", "1", endpoint=member)
-        assert "restarting this process" not in member.log() and repairs(member) == 0, member.log_tail()
-
-    def restart_repairs(member):
-        member.stop(PATIENCE)
-        member.start()
+    def is_repaired(member):
         wait_until("the repair", lambda: member.healthy() and repairs(member) == 1, PATIENCE)
         reports_damage(member, 0)
 
     with Cluster(implementation, 3) as cluster:
         part = put_large_value(cluster)
         *pair, third = cluster.members
-        damage_value(third, part)
-        pair[0].stop(PATIENCE)
-        third.start()
-        keeps_serving(third)
-        pair[0].start()
-        pair[0].wait_healthy(PATIENCE)
-        restart_repairs(third)
-        step("damage that only a background check has read ends no quorum, and a restart repairs it")
+        third.stop(PATIENCE)
         for member in pair:
             damage_value(member, part)
         for member in pair:
             member.start()
         for member in pair:
-            keeps_serving(member)
-        step("two members that are damaged together keep serving")
-        if not two_at_once:
-            return
-        for member in pair:
-            member.stop(PATIENCE)
-        for member in pair:
-            member.start()
-        for member in pair:
-            # A member that returns first can give the other one the majority for its repair.
+            reports_damage(member, 1)
+            wait_until("the reason", lambda m=member: "self-repair waits" in m.log(), PATIENCE)
             member.wait_healthy(PATIENCE)
-            assert repairs(member) == 1 or "starting with the damaged database" in member.log(), member.log_tail()
-            reports_damage(member, 1 - repairs(member))
             serves_intact_key(member)
-        cluster.kvctl("put", "after", "2")
-        step(f"they also serve after a restart of both; repairs: {[repairs(member) for member in pair]}")
+        cluster.kvctl("put", "after", "1", endpoint=pair[0])
+        step("two members that are damaged together keep serving")
+        third.start()
+        for member in pair:
+            is_repaired(member)
+        cluster.wait_equal(PATIENCE)
+        step("both repair themselves once an intact member runs")
+
+
+def beside_etcd(implementation):
+    """Also: the takeover of a member on which a client has revoked the lease with the ID of the history."""
+    with Cluster(implementation, 3) as cluster:
+        member, _, etcd = cluster.members
+        part = put_large_value(cluster)
+        etcd.implementation = Implementation("etcd", binary=releases.program("3.7", "etcd", build=False))
+        forget_start_of_log(etcd)
+        identity = cluster.member_ids()[etcd.name]
+        cluster.etcdctl("move-leader", identity, endpoint=cluster.leader())
+        damage_value(member, part)
+        member.start()
+        wait_until("the repair", lambda: member.healthy() and repairs(member) == 1, PATIENCE)
+        client = CheckedClient(etcd, Model())
+        client.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID=int(identity, 16))  # no new lease
+        for lease in client.call("lease/leases")["leases"]:
+            client.call("lease/revoke", ID=lease["ID"])
+        etcd.stop(PATIENCE)
+        wait_until("no alarm", lambda: cluster.kvctl("alarm", "disarm", check=False).returncode == 0, PATIENCE)
+        etcd.implementation = implementation
+        etcd.start()
+        etcd.wait_healthy(PATIENCE)
+        cluster.wait_equal(PATIENCE)
+    step("a member is repaired while etcd leads")
 
 
 def main():
@@ -290,12 +328,12 @@ def main():
     parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--megabytes", type=int, default=1)
     parser.add_argument("--within", type=float, help="fail if a repair takes more seconds")
-    parser.add_argument("--slow-cases", action="store_true", help="also the case that waits for 15 s")
     args = parser.parse_args()
     step(f"self-repair: seed {args.seed}")
     implementation = Implementation("kvd", args.bin_dir)
     single_member(implementation)
-    found_in_background(implementation, two_at_once=args.slow_cases)
+    found_in_background(implementation)
+    beside_etcd(implementation)
     with Cluster(implementation, 3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         drill = Drill(cluster, args)
         check_alerts(cluster.directory)

@@ -13,6 +13,7 @@ add_library(kvd_sim STATIC
   run.cc
   service_clients.cc
   service_phase.cc
+  sickness.cc
   sim_cluster.cc
   sim_network.cc
   sim_sites.cc
@@ -42,7 +43,8 @@ set_tests_properties(sim_operator PROPERTIES LABELS sim TIMEOUT 600)
 
 add_test(NAME sim_read_replicas COMMAND kvd-sim --read-replicas --seed=1 --seeds=12 --jobs=2)
 add_test(NAME sim_operator_read_replicas COMMAND kvd-sim --operator --read-replicas --seed=1 --seeds=20 --jobs=2)
-set_tests_properties(sim_read_replicas sim_operator_read_replicas PROPERTIES LABELS sim TIMEOUT 300)
+add_test(NAME sim_sickness COMMAND kvd-sim --sickness --seed=1 --seeds=200 --jobs=2)
+set_tests_properties(sim_sickness sim_read_replicas sim_operator_read_replicas PROPERTIES LABELS sim TIMEOUT 300)
 
 kvd_busy_tests(3 sim_ smoke operator)
 

@@ -27,6 +27,7 @@
 #include "operator/tally.h"
 #include "priorities.h"
 #include "run.h"
+#include "sickness.h"
 #include "sim_sites.h"
 
 namespace kvd::sim {
@@ -46,7 +47,8 @@ struct Flags {
   Probes probes = Probes::kNo;
   bool with_operator = false;  // runs of operator/operator_run.h; the probes are then its steps and outcomes
   bool read_replicas = false;
-  bool minute = false;  // one minute of three members under load, and what it costs
+  bool sickness = false;  // runs of sickness.h
+  bool minute = false;    // one minute of three members under load, and what it costs
   std::string self;
 };
 
@@ -89,6 +91,8 @@ bool Parse(int argc, char** argv, Flags* flags) {
       flags->with_operator = true;
     } else if (argument == "--read-replicas") {
       flags->read_replicas = true;
+    } else if (argument == "--sickness") {
+      flags->sickness = true;
     } else if (argument == "--minute") {
       flags->minute = true;
     } else {
@@ -96,7 +100,7 @@ bool Parse(int argc, char** argv, Flags* flags) {
           << "kvd-sim: " << argument << "\n"
           << "usage: kvd-sim [--seed=N] [--seeds=K] [--jobs=J] [--log=none|events|full] [--until=SECONDS]\n"
              "               [--budget=SECONDS] [--keep-going] [--probes[=required]] [--mutant=NAME]\n"
-             "               [--operator] [--read-replicas]\n"
+             "               [--operator] [--read-replicas] [--sickness]\n"
              "       kvd-sim --minute\n";
       return false;
     }
@@ -108,6 +112,7 @@ std::string Replay(const Flags& flags, uint64_t seed) {
   std::string command = flags.self + " --seed=" + std::to_string(seed) + " --log=full";
   if (flags.with_operator) command += " --operator";
   if (flags.read_replicas) command += " --read-replicas";
+  if (flags.sickness) command += " --sickness";
   if (!flags.mutant.empty()) command += " --mutant=" + flags.mutant;
   return command;
 }
@@ -120,6 +125,7 @@ std::string Replay(const Flags& flags, uint64_t seed) {
   options.log_events = flags.log != "none";
   options.until = base::Nanos(static_cast<int64_t>(flags.until_s * 1e9));
   const auto run = [&](const RunOptions& how) {
+    if (flags.sickness) return RunWithSickness(seed, how);
     if (flags.with_operator) return RunWithOperator(seed, flags.read_replicas, how);
     return Run(WithPriorities(flags.read_replicas ? WithReadReplicas(DrawSwarm(seed)) : DrawSwarm(seed)),
                how);
@@ -138,7 +144,7 @@ std::string Replay(const Flags& flags, uint64_t seed) {
               << "\n  replay: " << Replay(flags, seed) << std::endl;
     std::_Exit(kFailed);
   }
-  if (flags.seeds == 1 && flags.with_operator) {
+  if (flags.seeds == 1 && (flags.with_operator || flags.sickness)) {
     std::cout << "seed " << seed << " ok: " << static_cast<double>(result.simulated.count()) / 1e9
               << " s simulated, trace " << std::hex << result.trace << std::dec << std::endl;
   } else if (flags.seeds == 1) {

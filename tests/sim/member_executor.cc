@@ -78,6 +78,10 @@ void MemberExecutor::Pump() {
 
 void MemberExecutor::RunNext() {
   Nanos now = scheduler_.clock().Monotonic();
+  if (latency_.hangs) {
+    inner_->PostAfter(std::chrono::milliseconds(100), [this] { RunNext(); });
+    return;
+  }
   if (now < time_.paused_until) {
     inner_->PostAfter(time_.paused_until - now, [this] { RunNext(); });
     return;

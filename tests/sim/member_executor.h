@@ -37,6 +37,7 @@ struct Latency {
   base::Nanos max{0};         // uniformly distributed from 0
   double stall_chance = 0.0;  // per task
   base::Nanos max_stall{0};
+  bool hangs = false;  // no task runs while this is set
 };
 
 class MemberClock final : public base::Clock {

@@ -27,6 +27,7 @@ while read -r name room what; do
   kind=()
   [[ $room == operator ]] && kind=(--operator)
   [[ $room == replicas ]] && kind=(--read-replicas)
+  [[ $room == sickness ]] && kind=(--sickness)
   if out=$(nice -n 10 "$sim" "${kind[@]}" --seed=1 --seeds="$seeds" --jobs=2 --mutant="$name" 2> /dev/null); then
     printf '%-30s %-10s %-24s %s\n' "$name" "$room" 'NOT FOUND' "$seeds"
     missed=$((missed + 1))
@@ -40,7 +41,7 @@ while read -r name room what; do
 done < tests/sim/mutants.txt
 
 clean=(nice -n 10 "$sim" --seed=1 --seeds="$((most > 50 ? most : 50))" --jobs=2)
-if ! "${clean[@]}" || ! "${clean[@]}" --operator || ! "${clean[@]}" --read-replicas; then
+if ! "${clean[@]}" || ! "${clean[@]}" --operator || ! "${clean[@]}" --read-replicas || ! "${clean[@]}" --sickness; then
   echo 'the build without a planted bug fails as well'
   exit 1
 fi

@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/sites.h"
-#include "server/disk/lost_log_marker.h"
 
 namespace kvd::sim {
 
@@ -63,8 +62,8 @@ void Nemesis::Start() {
   });
   // A disk that has lied can lose the record of the history. The other members then refuse this one. A member that
   // has only lost entries stays, so that the checks cover what it does until it exits.
-  cluster_.SetOnFailed([this](size_t member, const std::string& why) {
-    if (!cluster_.disk_has_lied(member) || server::IsLostLogMessage(why)) return;
+  cluster_.SetOnFailed([this](size_t member, server::Node::End cause, const std::string& why) {
+    if (!cluster_.disk_has_lied(member) || cause == server::Node::End::kLostLog) return;
     Later(Nanos(1), [this, member, why, life = cluster_.life(member)] {
       if (!cluster_.alive(member) || cluster_.life(member) != life) return;
       note_(absl::StrCat("member ", member, " exits: ", why));

@@ -136,7 +136,7 @@ class OneRun {
       const server::DigestCheck::Stats digests = node.digest_check().stats();
       if (digests.differences > 0 || digests.disputed ||
           node.alarms().IsRaised(server::AlarmType::kCorrupt) ||
-          !server::FenceAlarms(node.lessor(), *node.cluster().View()).empty()) {
+          server::IsFenced(node.lessor(), node.member_id()) || !node.store().damage().empty()) {
         verdict_.Fail("corruption", absl::StrCat("member ", i, " knows of a member whose data differ"));
       }
     }

@@ -75,6 +75,7 @@ SimCluster::SimCluster(const Options& options)
     m.clock = std::make_unique<MemberClock>(scheduler_.clock(), *m.time);
     m.log_latency = std::make_unique<Latency>(options.log_latency);
     m.apply_latency = std::make_unique<Latency>(options.other_latency);
+    m.files_latency = std::make_unique<Latency>(options.other_latency);
     m.other_latency = std::make_unique<Latency>(options.other_latency);
     m.network = std::make_unique<Network>(*this, i);
     if (options.checker != nullptr) m.trace = std::make_unique<TraceFilter>(*this, i);
@@ -125,9 +126,10 @@ base::Random SimCluster::RandomOfLife(size_t i) const {
 
 base::Executor& SimCluster::AddExecutor(size_t i, const std::string& name) {
   MemberState& m = members_[i];
-  const Latency& latency = name == "log"     ? *m.log_latency
-                           : name == "apply" ? *m.apply_latency
-                                             : *m.other_latency;
+  const Latency& latency = name == "log"                            ? *m.log_latency
+                           : name == "apply"                        ? *m.apply_latency
+                           : name == "background" || name == "bulk" ? *m.files_latency
+                                                                    : *m.other_latency;
   m.executors.push_back(std::make_unique<MemberExecutor>(scheduler_, name, *m.clock, *m.time, latency,
                                                          RandomOfLife(i).Split(name)));
   return *m.executors.back();
@@ -149,8 +151,9 @@ absl::Status SimCluster::Boot(size_t i, Start start, std::vector<Member> members
   m.fs->SetFaultHook(
       [this, i](base::MemFileSystem::Op op, const std::string& path) { return OnDiskOp(i, op, path); });
   for (const char* name : {"consensus", "log", "apply", "watch", "background", "bulk"}) AddExecutor(i, name);
-  server::NodeExecutors executors{*m.executors[0], *m.executors[1], *m.executors[2], *m.executors[3],
-                                  *m.executors[4], *m.executors[5], *m.executors[5], *m.executors[5]};
+  server::NodeExecutors executors{*m.executors[0], *m.executors[1], *m.executors[2],
+                                  *m.executors[3], *m.executors[4], *m.executors[5],
+                                  *m.executors[5], *m.executors[5], m.executors[5].get()};
   m.disk = std::make_unique<server::MemberDisk>(DiskOf(i), *m.fs, executors.background);
   absl::StatusOr<server::MemberDisk::State> state =
       start == Start::kAgain
@@ -177,13 +180,15 @@ absl::Status SimCluster::Boot(size_t i, Start start, std::vector<Member> members
   options.settings.read_replica = m.read_replica;
   Node::Events events;
   events.on_ready = [] {};
-  events.on_disk_failure = [this, i](const absl::Status&) {
-    members_[i].dying = true;
-    if (on_disk_failure_) on_disk_failure_(i);
-  };
-  events.on_removed = [this, i] { members_[i].removed = true; };
-  events.on_failed = [this, i](const std::string& why) {
-    if (on_failed_) on_failed_(i, why);
+  events.on_end = [this, i](Node::End cause, const std::string& why) {
+    if (cause == Node::End::kDiskFailed) {
+      members_[i].dying = true;
+      if (on_disk_failure_) on_disk_failure_(i);
+    } else if (cause == Node::End::kRemoved) {
+      members_[i].removed = true;
+    } else if (on_failed_) {
+      on_failed_(i, cause, why);
+    }
   };
   m.node = std::make_unique<Node>(options, executors, *m.disk, std::move(*state), std::move(members),
                                   *m.network, std::move(events));
@@ -350,6 +355,16 @@ void SimCluster::Pause(size_t i, base::Nanos duration) {
   members_[i].time->paused_until = scheduler_.clock().Monotonic() + duration;
 }
 
+void SimCluster::Hang(size_t i, bool log, bool database) {
+  members_[i].log_latency->hangs = log;
+  members_[i].apply_latency->hangs = database;
+  members_[i].files_latency->hangs = log && database;
+}
+
+void SimCluster::DamageValues(size_t i, const std::string& text) {
+  for (const auto& [path, disk] : members_[i].engines) storage::DamageValues(*disk, text);
+}
+
 void SimCluster::SetDiskRoom(size_t i, std::optional<uint64_t> bytes) {
   base::MemFileSystem& fs = *members_[i].fs;
   fs.SetCapacity(UINT64_MAX);
@@ -387,7 +402,8 @@ void SimCluster::Heal() {
     if (m.disk_has_lied) m.fs->MakeDurable();
     SetDiskRoom(i, std::nullopt);
     m.time->paused_until = base::Nanos(0);
-    m.log_latency->stall_chance = m.apply_latency->stall_chance = m.other_latency->stall_chance = 0;
+    m.log_latency->stall_chance = m.apply_latency->stall_chance = m.files_latency->stall_chance =
+        m.other_latency->stall_chance = 0;
   }
 }
 

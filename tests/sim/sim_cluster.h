@@ -98,7 +98,9 @@ class SimCluster {
   // Called in a task of a member whose core has just been given a snapshot.
   void SetOnSnapshotReceived(std::function<void(size_t)> hook) { on_snapshot_received_ = std::move(hook); }
   // Called in a task of a member whose process would exit with this text. The member goes on until it is killed.
-  void SetOnFailed(std::function<void(size_t, const std::string&)> hook) { on_failed_ = std::move(hook); }
+  void SetOnFailed(std::function<void(size_t, server::Node::End, const std::string&)> hook) {
+    on_failed_ = std::move(hook);
+  }
 
   // The leader that a majority of the voters follows; nullopt if there is none.
   std::optional<size_t> Leader();
@@ -151,6 +153,10 @@ class SimCluster {
   // Sets the latency of a member's log thread.
   void SetLogLatency(size_t i, const Latency& latency) { *members_[i].log_latency = latency; }
   void SetApplyLatency(size_t i, const Latency& latency) { *members_[i].apply_latency = latency; }
+  // Stops the threads that would wait for a hung disk, or lets them go on.
+  void Hang(size_t i, bool log, bool database);
+  // As storage::DamageValues, for the databases that the member has now.
+  void DamageValues(size_t i, const std::string& text);
   // Limits the free space of a member's disk. nullopt: no limit.
   void SetDiskRoom(size_t i, std::optional<uint64_t> bytes);
   // Flips a bit in the synced part of the last log segment of a member that is down. False if there is no
@@ -164,11 +170,6 @@ class SimCluster {
   void DamageSnapshots(int n) { damage_snapshots_ += n; }
   // How long a snapshot is on its way, besides the delay of the network.
   void SetSnapshotTime(base::Nanos time) { snapshot_time_ = time; }
-  // Gets the snapshots for member `i` while its node does not run, as during a self-repair. Null: they fail. A
-  // `done` that is destroyed without a call is a lost connection.
-  using SnapshotTaker = std::function<void(raft::Message, const std::string& bytes,
-                                           absl::AnyInvocable<void(absl::Status)> done)>;
-  void SetSnapshotTaker(size_t i, SnapshotTaker taker) { members_[i].snapshot_taker = std::move(taker); }
   // How many snapshots have arrived at the member that has this slot now.
   int snapshots_received(size_t i) const { return members_[i].snapshots_received; }
   // Makes a log file of a member that is down unreadable. False if there is none.
@@ -216,6 +217,7 @@ class SimCluster {
     std::unique_ptr<MemberClock> clock;
     std::unique_ptr<Latency> log_latency;
     std::unique_ptr<Latency> apply_latency;
+    std::unique_ptr<Latency> files_latency;
     std::unique_ptr<Latency> other_latency;
     std::vector<std::unique_ptr<MemberExecutor>> executors;
     std::unique_ptr<Network> network;
@@ -224,7 +226,6 @@ class SimCluster {
     std::unique_ptr<MemberServices> services;  // null until they are used
     uint64_t life = 0;
     int snapshots_received = 0;
-    SnapshotTaker snapshot_taker;
     int apply_level = server::kNewestApplyLevel;
     bool read_replica = false;
     bool created = false;
@@ -275,7 +276,7 @@ class SimCluster {
   std::function<void(size_t)> on_tear_down_;
   std::function<void(size_t)> on_disk_failure_;
   std::function<void(size_t)> on_snapshot_received_;
-  std::function<void(size_t, const std::string&)> on_failed_;
+  std::function<void(size_t, server::Node::End, const std::string&)> on_failed_;
   int damage_snapshots_ = 0;
   base::Nanos snapshot_time_{0};
   std::set<size_t> isolated_;

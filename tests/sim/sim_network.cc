@@ -136,25 +136,15 @@ void SimCluster::Network::TransferSnapshot(size_t to, SnapshotTransfer::Outgoing
   SnapshotTransfer& sender = cluster_.node(self_).snapshots();
   base::Random& random = cluster_.network_random_;
   uint64_t id = file.message.to;
-  if (const SnapshotTaker& taker = cluster_.members_[to].snapshot_taker; taker && !cluster_.Cut(self_, to)) {
-    auto connection = std::make_shared<Connection>(
-        [this, id, life = cluster_.life(self_)](const absl::StatusOr<server::PeerAnswer>& answer) {
-          Later([this, id, life, ok = answer.ok()] {
-            if (Same(self_, life)) cluster_.node(self_).snapshots().OnSent(id, ok);
-          });
-        });
-    const std::string image = ReadImage(std::move(file.image)).value();
-    return taker(std::move(file.message), image, [connection](const absl::Status& received) {
-      connection->answered = received.ok();
-      if (received.ok()) connection->back(server::PeerAnswer());
-    });
-  }
   if (!cluster_.alive(to) || cluster_.Cut(self_, to) || cluster_.members_[to].id != id ||
       random.Chance(cluster_.loss_)) {
     return sender.OnSent(id, false);
   }
   absl::StatusOr<std::string> bytes = ReadImage(std::move(file.image));
-  KVD_CHECK(bytes.ok(), "a snapshot that was made can be read");
+  if (!bytes.ok()) {
+    KVD_CHECK(!cluster_.node(self_).store().damage().empty(), "a snapshot of an intact store can be read");
+    return sender.OnSent(id, false);
+  }
   if (cluster_.damage_snapshots_ > 0) {
     --cluster_.damage_snapshots_;
     // Half of the senders act as etcd's members, which send no checksum. Without one only a malformed file is

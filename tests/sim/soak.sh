@@ -19,4 +19,6 @@ echo "the same seeds with an operator"
 echo "the same seeds with read replicas, without and with an operator"
 "${run[@]}" --read-replicas || status=1
 "${run[@]}" --operator --read-replicas || status=1
+echo "the same seeds with sick members"
+"${run[@]}" --sickness || status=1
 exit "$status"

@@ -29,6 +29,13 @@ class ModelDisk {
   uint64_t written ABSL_GUARDED_BY(mu) = 0;  // the last batch
   uint64_t flushed ABSL_GUARDED_BY(mu) = 0;  // the last batch before the last flush; a crash keeps it
   std::multiset<uint64_t> snapshots ABSL_GUARDED_BY(mu);  // the batch numbers of all engine snapshots
+  std::string damaged ABSL_GUARDED_BY(mu);                // as for DamageValues; empty: no damage
+
+  bool CanRead(const std::string& value, Damage& damage) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    if (damaged.empty() || value.find(damaged) == std::string::npos) return true;
+    damage.Report("checksum mismatch");
+    return false;
+  }
 
   // The value that a read at `batch` sees, or null.
   static const std::string* At(const Cells& cells, uint64_t batch) {
@@ -126,8 +133,9 @@ class ModelSnapshot final : public EngineSnapshot {
 
 class ModelIterator final : public EngineIterator {
  public:
-  ModelIterator(const std::shared_ptr<ModelDisk>& disk, IteratorOptions options)
+  ModelIterator(const std::shared_ptr<ModelDisk>& disk, Damage& damage, IteratorOptions options)
       : disk_(disk),
+        damage_(damage),
         options_(std::move(options)),
         snapshot_(options_.snapshot
                       ? ModelSnapshot(disk, static_cast<const ModelSnapshot*>(options_.snapshot)->batch)
@@ -155,7 +163,7 @@ class ModelIterator final : public EngineIterator {
       if (const std::string* value = ModelDisk::At(it->second, snapshot_.batch)) {
         key_ = it->first;
         value_ = *value;
-        valid_ = true;
+        valid_ = disk_->CanRead(*value, damage_);
         return;
       }
     }
@@ -163,6 +171,7 @@ class ModelIterator final : public EngineIterator {
   }
 
   std::shared_ptr<ModelDisk> disk_;
+  Damage& damage_;
   IteratorOptions options_;
   ModelSnapshot snapshot_;
   std::string key_;
@@ -193,7 +202,7 @@ class ModelEngine final : public Engine {
       uint64_t at = snapshot ? static_cast<const ModelSnapshot*>(snapshot)->batch : disk_->written;
       auto it = disk_->map.find(key);
       const std::string* value = it == disk_->map.end() ? nullptr : ModelDisk::At(it->second, at);
-      if (!value) return false;
+      if (!value || !disk_->CanRead(*value, damage())) return false;
       copy = *value;
     }
     use(copy);
@@ -208,7 +217,7 @@ class ModelEngine final : public Engine {
     return true;
   }
   std::unique_ptr<EngineIterator> NewIterator(const IteratorOptions& options) override {
-    return std::make_unique<ModelIterator>(disk_, options);
+    return std::make_unique<ModelIterator>(disk_, damage(), options);
   }
   std::unique_ptr<EngineSnapshot> TakeSnapshot() override { return std::make_unique<ModelSnapshot>(disk_); }
   void Flush() override {
@@ -218,6 +227,11 @@ class ModelEngine final : public Engine {
   void CompactRange(std::string_view, std::string_view) override {}
   void CollectGarbage(double) override {}
   void StopCompacting() override {}
+  std::vector<std::string> Files() override { return {"all"}; }
+  absl::Status VerifyFile(const std::string&, absl::FunctionRef<bool(size_t)>) override {
+    base::MutexLock lock(disk_->mu);
+    return disk_->CanRead(disk_->damaged, damage()) ? absl::OkStatus() : absl::DataLossError("damaged");
+  }
   EngineSizes Sizes() override {
     base::MutexLock lock(disk_->mu);
     return {.disk_bytes = disk_->bytes, .live_bytes = disk_->bytes};
@@ -232,6 +246,11 @@ class ModelEngine final : public Engine {
 
 std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches) {
   return std::make_unique<ModelEngine>(std::move(disk), flush_every_batches);
+}
+
+void DamageValues(ModelDisk& disk, std::string text) {
+  base::MutexLock lock(disk.mu);
+  disk.damaged = std::move(text);
 }
 
 }  // namespace kvd::storage

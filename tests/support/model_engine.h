@@ -16,4 +16,7 @@ std::shared_ptr<ModelDisk> NewModelDisk();
 // each so many batches.
 std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches = 0);
 
+// From now on, values that contain `text` cannot be read from this disk.
+void DamageValues(ModelDisk& disk, std::string text);
+
 }  // namespace kvd::storage

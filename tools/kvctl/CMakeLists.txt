@@ -55,6 +55,7 @@ add_library(kvctl_lib STATIC
   password_prompt.cc
   printer.cc
   quorum_check.cc
+  repair_commands.cc
   role_commands.cc
   simple_printer.cc
   snapshot_commands.cc
@@ -99,7 +100,7 @@ target_include_directories(kvctl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(kvctl_lib PRIVATE KVD_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvctl_lib
   PUBLIC kvd_channel kvd_cli kvd_proto kvd_proto_grpc absl::status absl::statusor absl::strings absl::time absl::synchronization
-  PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_server_membership
+  PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_server_errors kvd_server_membership
           kvd_storage_image absl::str_format Threads::Threads)
 kvd_compile_together(kvctl_lib grpc)
 kvd_optimize_less(kvctl_lib)

@@ -9,6 +9,8 @@
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "member_history.h"
 #include "net/status_code.h"
+#include "server/errors/error.h"
+#include "server/requests/service_phase.h"
 #include "srv_lookup.h"
 
 namespace kvd::ctl {
@@ -125,7 +127,8 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Client::Connect(absl::Time deadli
 }
 
 bool SaysNoLeader(const grpc::Status& status) {
-  return status.error_message() == "etcdserver: no leader";
+  return status.error_message() == "etcdserver: no leader" ||
+         status.error_message() == server::ErrorText(server::Error::kOutOfService);
 }
 
 grpc::Status Client::Repeat(Retry retry, absl::Time deadline, Attempt attempt) {
@@ -139,7 +142,8 @@ grpc::Status Client::Repeat(Retry retry, absl::Time deadline, Attempt attempt) {
     grpc::Status status = attempt(*channel);
     // The last attempt of a read may have had too little time to get the same error.
     const bool late = status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED;
-    if (retry == Retry::kRead && late && SaysNoLeader(previous)) return previous;
+    if (retry == Retry::kRead && late && previous.error_message().starts_with("etcdserver: "))
+      return previous;
     previous = status;
     // A member says this only of a request that has had no effect, so a write can go to the next endpoint.
     if (retry != Retry::kRead && SaysNoLeader(status) && ++without_leader < endpoints_.size()) {
@@ -174,6 +178,7 @@ grpc::Status Client::LogIn() {
   grpc::Status status = Repeat(Retry::kRead, deadline, [&](const std::shared_ptr<grpc::Channel>& channel) {
     grpc::ClientContext context;
     context.set_deadline(absl::ToChronoTime(deadline));
+    context.AddMetadata(server::kFailsOverKey, "true");
     return etcdserverpb::Auth::Stub(channel).Authenticate(&context, request, &response);
   });
   // A cluster without authentication accepts requests without a token.
@@ -184,6 +189,7 @@ grpc::Status Client::LogIn() {
 }
 
 grpc::Status Client::Prepare(grpc::ClientContext& context) {
+  context.AddMetadata(server::kFailsOverKey, "true");
   if (!options_.auth_jwt_token.empty()) {
     context.AddMetadata(kTokenKey, options_.auth_jwt_token);
     return grpc::Status::OK;

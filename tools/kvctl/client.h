@@ -133,7 +133,7 @@ class Client {
   std::string login_error_;
 };
 
-// Whether the member has refused the call because it knows no leader.
+// Whether the member has refused the call because it knows no leader, or is out of service.
 bool SaysNoLeader(const grpc::Status& status);
 
 // Why an endpoint could not be reached, from the error of a call to it: "Connection refused", "no response".

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
+#include "kvdpb/care.grpc.pb.h"
 #include "member_history.h"
 #include "member_page.h"
 #include "member_role.h"
@@ -100,7 +101,18 @@ void ReadTogether(Client& client, ClusterFacts* facts) {
   etcdserverpb::RangeRequest read;
   read.set_key("health");
   etcdserverpb::RangeResponse answer;
-  const grpc::Status status = client.Call(&etcdserverpb::KV::Stub::Range, read, &answer, Retry::kRead);
+  // The given endpoint may be the one that is out of service.
+  const auto serving =
+      std::find_if(facts->members.begin(), facts->members.end(), [facts](const MemberFacts& member) {
+        return member.status && !member.is_learner && facts->reports.contains(member.id) &&
+               facts->reports.at(member.id).serves();
+      });
+  const auto call = [&](auto method, const auto& request, auto* response) {
+    return serving == facts->members.end()
+               ? client.Call(method, request, response, Retry::kRead)
+               : client.CallEndpoint(serving->endpoint, method, request, response);
+  };
+  const grpc::Status status = call(&etcdserverpb::KV::Stub::Range, read, &answer);
   // Permission denied also proves that a majority has answered.
   if (!status.ok() && status.error_code() != grpc::StatusCode::PERMISSION_DENIED) {
     facts->read_error = ErrorText(status);
@@ -108,12 +120,19 @@ void ReadTogether(Client& client, ClusterFacts* facts) {
   etcdserverpb::AlarmRequest request;
   request.set_action(etcdserverpb::AlarmRequest::GET);
   etcdserverpb::AlarmResponse alarms;
-  if (client.Call(&etcdserverpb::Maintenance::Stub::Alarm, request, &alarms, Retry::kRead).ok()) {
+  if (call(&etcdserverpb::Maintenance::Stub::Alarm, request, &alarms).ok()) {
     facts->alarms = {alarms.alarms().begin(), alarms.alarms().end()};
   }
 }
 
 }  // namespace
+
+kvdpb::ProblemsResponse AskProblems(Client& client, const std::string& endpoint) {
+  kvdpb::ProblemsResponse response;
+  const grpc::Status status =
+      client.CallEndpoint(endpoint, &kvdpb::Care::Stub::Problems, kvdpb::ProblemsRequest(), &response);
+  return status.ok() ? response : kvdpb::ProblemsResponse();
+}
 
 Exit AskCluster(Session& session, ClusterFacts* facts) {
   if (Exit exit = FindMembers(session.client(), facts); !exit.ok()) return exit;
@@ -122,6 +141,11 @@ Exit AskCluster(Session& session, ClusterFacts* facts) {
   int pauses = kMostPauses;
   for (MemberFacts& member : facts->members) {
     while (!ReadMetrics(session.options(), facts->members, &member) && pauses-- > 0) absl::SleepFor(kPause);
+  }
+  for (const MemberFacts& member : facts->members) {
+    if (!member.status || facts->reports.contains(member.id)) continue;
+    const kvdpb::ProblemsResponse all = AskProblems(session.client(), member.endpoint);
+    for (const kvdpb::Report& report : all.reports()) facts->reports.emplace(report.member_id(), report);
   }
   ReadTogether(session.client(), facts);
   return Success();

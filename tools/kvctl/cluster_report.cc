@@ -95,7 +95,7 @@ class Judgement {
     }
   }
 
-  // A member of kvd ends when its data differ, and the others go on. A member of etcd runs on, and all
+  // A member of kvd 0.3 ends when its data differ, and the others go on. A member of etcd runs on, and all
   // members refuse writes.
   void CheckCorrupt(uint64_t id) {
     if (id == 0) {
@@ -123,6 +123,10 @@ class Judgement {
     }
     for (const MemberFacts& member : facts_.members) {
       const std::string name = NameOf(member);
+      if (const auto own = facts_.reports.find(member.id); own != facts_.reports.end()) {
+        for (const kvdpb::Problem& problem : own->second.problems())
+          Add(State::kNeedsAttention, problem.what(), problem.next());
+      }
       if (!member.status) {
         CheckSilent(member);
         continue;
@@ -153,12 +157,13 @@ class Judgement {
 
   void CheckMetrics(const MemberFacts& member) {
     const std::string name = NameOf(member);
-    if (member.is_disputed) {
+    const bool reports = facts_.reports.contains(member.id);
+    if (member.is_disputed && !reports) {
       Add(State::kNeedsAttention,
           absl::StrCat(name, " has other data than another member, and no majority agrees."),
           "See \"Members with different data\" in docs/recovery.md.");
     }
-    if (member.is_damaged) {
+    if (member.is_damaged && !reports) {
       Add(State::kNeedsAttention, absl::StrCat("The database of ", name, " has a damaged file."),
           "Its log says what to do.");
     }
@@ -193,7 +198,7 @@ class Judgement {
 
   void CheckSpace() {
     for (const MemberFacts& member : facts_.members) {
-      if (!member.status || member.status->dbsizequota() <= 0) continue;
+      if (!member.status || member.status->dbsizequota() <= 0 || facts_.reports.contains(member.id)) continue;
       const double used =
           static_cast<double>(member.status->dbsize()) / static_cast<double>(member.status->dbsizequota());
       if (used < kQuotaWarning || !facts_.alarms.empty()) continue;

@@ -4,12 +4,14 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <ostream>
 #include <string>
 #include <vector>
 
 #include "etcdserverpb/rpc.pb.h"
+#include "kvdpb/care.pb.h"
 
 namespace kvd::ctl {
 
@@ -24,7 +26,7 @@ struct MemberFacts {
   uint64_t history = 0;                                // 0: it tells none
   std::string program;                                 // "kvd 0.3.0" or "etcd"; empty: unknown
   bool is_read_replica = false;                        // it is a learner too
-  // From its metrics, if they can be read.
+  // From its metrics, if they can be read. The first two count for kvd 0.3, which has no report.
   bool is_disputed = false;  // its data differ from those of another member, and no majority agrees
   bool is_damaged = false;
   std::vector<uint64_t> unreached = {};  // voters that respond to this command, but not to this voter
@@ -36,7 +38,8 @@ std::string NameOf(const MemberFacts& member);
 struct ClusterFacts {
   std::vector<MemberFacts> members;
   std::vector<etcdserverpb::AlarmMember> alarms;
-  std::string read_error;  // of a linearizable read; empty: it succeeded
+  std::string read_error;                          // of a linearizable read; empty: it succeeded
+  std::map<uint64_t, kvdpb::Report> reports = {};  // by member; none of etcd or of kvd before 0.4
 };
 
 struct ClusterReport {

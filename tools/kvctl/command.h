@@ -91,6 +91,7 @@ std::vector<CommandEntry> MirrorCommands();
 std::vector<CommandEntry> OldCommands();
 std::vector<CommandEntry> MemberCommands();
 std::vector<CommandEntry> MemberWalkCommands();
+std::vector<CommandEntry> RepairCommands();
 std::vector<CommandEntry> LeaveCommands();
 std::vector<CommandEntry> MigrateCommands();
 std::vector<CommandEntry> LeaderCommands();

@@ -134,6 +134,11 @@ Manual::Group MemberPages() {
           {"member replace", "kvctl member replace m1 --peer-urls http://10.0.0.4:2380 --name m4",
            kMemberDetails},
           {"member recover", "kvctl member recover m1 --data-dir /var/lib/kvd", kMemberDetails},
+          {"member diff", "kvctl member diff",
+           "Exits with 1 if the members differ, or if one cannot be compared."},
+          {"member repair", "kvctl member repair m1\nkvctl member repair m1 --from m2",
+           "The member keeps running and voting. Its old database goes to member/rocksdb/damaged if there is "
+           "disk space."},
           {"member leave", "kvctl --endpoints 127.0.0.1:2379 member leave",
            "With MEMBER, it refuses unless the member at the endpoint has this name or ID."},
           {"move-leader", "kvctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 move-leader m2",

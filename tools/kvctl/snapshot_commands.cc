@@ -8,6 +8,7 @@
 #include "backup_source.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "cluster_facts.h"
 #include "command.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "storage/image/image_reader.h"
@@ -67,8 +68,10 @@ class SaveCommand final : public Command {
         ChooseBackupSource(session.client(), session.options(), limit);
     if (!source.ok()) return source.status();
     const auto& [endpoint, quorum, is_corrupt] = *source;
-    if (is_corrupt) {
-      const std::string alarm = base::StrCat(endpoint, " has the alarm CORRUPT");
+    const kvdpb::ProblemsResponse all = AskProblems(session.client(), endpoint);
+    if (is_corrupt || (!all.reports().empty() && all.reports(0).members_differ())) {
+      const std::string alarm = base::StrCat(
+          endpoint, is_corrupt ? " has the alarm CORRUPT" : " and another member have different data");
       if (require_quorum_) return absl::FailedPreconditionError(alarm + "; no backup was written");
       session.err() << "Warning: " << alarm << ". The backup may have wrong data.\n";
     }

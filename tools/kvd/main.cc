@@ -32,7 +32,7 @@ int main(int argc, char** argv) {
     return parsed.exit_code;
   }
   int stopped_by = 0;
-  int code = kvd::server::RunMember(parsed, std::vector<std::string>(argv, argv + argc), &stopped_by);
+  int code = kvd::server::RunMember(parsed, &stopped_by);
   if (stopped_by != 0 && getpid() != 1) {
     // End by the same signal, so that the parent process sees it.
     signal(stopped_by, SIG_DFL);

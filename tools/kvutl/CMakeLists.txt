@@ -13,6 +13,7 @@ add_library(kvutl_lib STATIC
   new_member.cc
   offline_member.cc
   print_facts.cc
+  salvage_command.cc
   snapshot_commands.cc
   snapshot_restore.cc
   version_command.cc)

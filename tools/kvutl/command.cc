@@ -14,8 +14,8 @@ namespace {
 
 std::vector<CommandEntry> AllCommands() {
   std::vector<CommandEntry> all;
-  for (auto* group :
-       {&SnapshotCommands, &ArchiveCommands, &HashKvCommands, &DirectoryCommands, &VersionCommands}) {
+  for (auto* group : {&SnapshotCommands, &ArchiveCommands, &HashKvCommands, &DirectoryCommands,
+                      &SalvageCommands, &VersionCommands}) {
     for (CommandEntry& entry : group()) all.push_back(std::move(entry));
   }
   return all;

@@ -57,6 +57,7 @@ std::vector<CommandEntry> SnapshotCommands();
 std::vector<CommandEntry> ArchiveCommands();
 std::vector<CommandEntry> HashKvCommands();
 std::vector<CommandEntry> DirectoryCommands();
+std::vector<CommandEntry> SalvageCommands();
 std::vector<CommandEntry> VersionCommands();
 
 const ctl::Manual& KvutlManual();

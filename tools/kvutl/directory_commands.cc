@@ -108,7 +108,9 @@ class CheckCommand final : public Command {
     // Opening the store has read all records, compared the latest ones with the history, and checked the
     // checksums of the files. HashKv reads the large values too.
     storage::Store& store = member.store();
+    const storage::DamageProbe probe;
     const storage::HashResult hash = store.HashKv(0);
+    if (probe.found()) return probe.status();
     streams.out << "database: revision " << store.current_revision() << ", compacted "
                 << store.compact_revision() << ", " << store.live_keys() << " keys, applied index "
                 << store.applied().index << ": intact\n";
@@ -171,7 +173,7 @@ class CheckCommand final : public Command {
     for (const server::Member& member : members) {
       if (member.id == id && member.IsStarted()) config.name = member.name;
     }
-    return server::HowToRecover(config, members, id, has_state.ok() && *has_state);
+    return server::HowToRecover(config, members, id, has_state.ok() && *has_state, disk.HasBothParts());
   }
 
   std::string wal_dir_;

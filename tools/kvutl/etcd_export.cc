@@ -13,6 +13,7 @@
 #include "base/strings.h"
 #include "raftpb/raft.pb.h"
 #include "server/disk/conf_state_codec.h"
+#include "server/disk/log_start.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_membership.h"
 #include "wal/wal.h"
@@ -35,8 +36,8 @@ absl::Status WriteSnapFile(const std::string& dir, const raft::SnapshotMeta& met
   return base::WriteFileAtomically(base::PosixFileSystem(), base::JoinPath(dir, name), file);
 }
 
-absl::Status WriteLog(const server::MemberDisk::Contents& from, const raft::SnapshotMeta& meta,
-                      const std::string& dir) {
+absl::Status WriteLog(OfflineMember& member, const raft::SnapshotMeta& meta, const std::string& dir) {
+  const server::MemberDisk::Contents& from = member.contents();
   base::FileSystem& fs = base::PosixFileSystem();
   wal::HardState hard = from.log->hard_state;
   hard.commit = std::max(hard.commit, wal::Index(meta.index));
@@ -48,7 +49,9 @@ absl::Status WriteLog(const server::MemberDisk::Contents& from, const raft::Snap
     absl::StatusOr<std::unique_ptr<wal::Wal>> wal =
         wal::Wal::Create(fs, dir, from.log->metadata, wal::Options());
     if (!wal.ok()) return wal.status();
-    absl::Status written = (*wal)->Append(&hard, {});
+    const server::DiskOptions& disk = member.options();
+    absl::Status written = (*wal)->Append(
+        &hard, server::EntriesUpTo(meta, disk.settings.snapshot_catchup_entries, fs, disk.wal_dir));
     if (written.ok() && meta.index > 0) {
       written = (*wal)->SaveSnapshot({meta.index, meta.term, server::EncodeConfState(meta.conf_state)});
     }
@@ -69,7 +72,7 @@ absl::Status WriteLog(const server::MemberDisk::Contents& from, const raft::Snap
 absl::Status ExportToEtcd(OfflineMember& member, server::StagedDirectory& target, server::GoOn go_on) {
   base::FileSystem& fs = base::PosixFileSystem();
   // A young member may have everything in its log. etcd then makes the database from it.
-  if (member.store().applied().index == 0) return WriteLog(member.contents(), {}, target.wal_dir());
+  if (member.store().applied().index == 0) return WriteLog(member, {}, target.wal_dir());
   const std::string snap_dir = base::JoinPath(target.member_dir(), "snap");
   const std::string database = base::JoinPath(snap_dir, "db");
   raft::SnapshotMeta meta;
@@ -92,7 +95,7 @@ absl::Status ExportToEtcd(OfflineMember& member, server::StagedDirectory& target
   if (!file.ok()) return file.status();
   if (absl::Status synced = (*file)->Sync(); !synced.ok()) return synced;
   if (absl::Status snap = WriteSnapFile(snap_dir, meta, *std::move(membership)); !snap.ok()) return snap;
-  return WriteLog(member.contents(), meta, target.wal_dir());
+  return WriteLog(member, meta, target.wal_dir());
 }
 
 }  // namespace kvd::utl

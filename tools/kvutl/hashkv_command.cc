@@ -34,7 +34,9 @@ absl::StatusOr<HashKv> HashOfDirectory(const std::string& data_dir, const std::s
     return absl::FailedPreconditionError(
         "the database is missing; start the member once to build it from the log");
   }
+  const storage::DamageProbe probe;
   const storage::HashResult result = (*member)->store().HashKv(revision);
+  if (probe.found()) return probe.status();
   if (result.error == storage::StoreError::kCompacted) {
     return absl::OutOfRangeError("mvcc: required revision has been compacted");
   }

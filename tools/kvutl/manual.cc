@@ -32,6 +32,8 @@ const ctl::Manual& KvutlManual() {
                 {"backup verify", "kvutl backup verify --from file:///mnt/backup/kvd --max-age 1h"}}},
               {"Data directories of stopped members",
                {{"check", "kvutl check /var/lib/kvd"},
+                {"salvage",
+                 "kvutl salvage /var/lib/kvd salvaged.db\nkvutl salvage /var/lib/kvd salvaged.db --restore"},
                 {"hashkv", "kvutl hashkv /var/lib/kvd\nkvutl hashkv backup.db --rev 1000"},
                 {"defrag", "kvutl defrag --data-dir /var/lib/kvd"},
                 {"export", "kvutl export /var/lib/kvd --to-etcd /var/lib/etcd"},

@@ -88,7 +88,7 @@ class OfflineMachine {
     if (absl::Status loaded = LoadTables({*store_, lessor_, cluster_, alarms_, auth_}); !loaded.ok())
       return loaded;
     raft::ConfState membership;
-    if (!ConfStateFromJson(store_->conf_state(), &membership)) {
+    if (store_->applied().index > 0 && !ConfStateFromJson(store_->conf_state(), &membership)) {
       return absl::DataLossError("the membership in the base cannot be read");
     }
     applier_ = std::make_unique<Applier>(
@@ -307,6 +307,25 @@ absl::StatusOr<Recovered> Recover(RecoveryPlanner& planner, const archive::Wante
     // A damaged file with a hash is noted too, but is not what a replay fails for.
     if (planner.damage().size() == damaged || recovered.status() != planner.damage().back()) return recovered;
   }
+}
+
+absl::Status ApplyAndCompact(std::unique_ptr<storage::Store> store, std::vector<raft::Entry> entries,
+                             const RecoveryExecutors& executors,
+                             absl::FunctionRef<absl::Status(const storage::Store&)> use) {
+  storage::Store& state = *store;
+  OfflineMachine machine(std::move(store), executors, nullptr);
+  if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
+  if (!entries.empty()) machine.Apply(std::move(entries));
+  machine.Finish();
+  base::Notification compacted;
+  executors.apply.Post([&] {
+    storage::ApplyBatch batch = state.BeginApply();
+    batch.Compact(batch.revision());
+    batch.Commit(state.applied());
+    compacted.Notify();
+  });
+  compacted.WaitForNotification();
+  return state.damage().empty() ? use(state) : absl::DataLossError(state.damage());
 }
 
 }  // namespace kvd::server

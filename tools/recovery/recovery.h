@@ -80,4 +80,10 @@ absl::StatusOr<Recovered> Recover(archive::RecoveryPlanner& planner, const archi
                                   const RecoveryOptions& options, const RecoveryFiles& files,
                                   const RecoveryExecutors& executors, GoOn go_on);
 
+// Applies the entries that follow the state of `store`, compacts all of its history, and calls `use` with the result.
+// Errors: kDataLoss if its tables cannot be loaded; those of `use`.
+absl::Status ApplyAndCompact(std::unique_ptr<storage::Store> store, std::vector<raft::Entry> entries,
+                             const RecoveryExecutors& executors,
+                             absl::FunctionRef<absl::Status(const storage::Store&)> use);
+
 }  // namespace kvd::server

@@ -20,6 +20,6 @@ kvd_part(server api
     snapshot_stream.cc
     usage_service.cc
     watch_service.cc
-    without_quorum.cc
+    out_of_service.cc
   DEPS kvd_server_gate kvd_net kvd_proto
   PRIVATE_DEPS kvd_storage kvd_server_observability kvd_server_config absl::strings)

@@ -9,7 +9,7 @@
 
 #include "net/method_table.h"
 #include "server/api/call_helpers.h"
-#include "server/api/without_quorum.h"
+#include "server/api/out_of_service.h"
 #include "server/gate/gate.h"
 
 namespace kvd::server {
@@ -21,20 +21,13 @@ constexpr base::Nanos kWaitPoll = std::chrono::milliseconds(20);
 
 enum class NextStep { kBegin, kPoll, kAwaitLogin, kRefuse };
 
-// What decides the next step of a call.
-struct Admission {
-  Gate& gate;
-  const std::atomic<bool>& auth_in_doubt;
-};
-
-NextStep NextStepOf(Admission admission, const net::CallContext& call, std::string_view request) {
-  const Gate& gate = admission.gate;
+NextStep NextStepOf(Gate& gate, const net::CallContext& call, std::string_view request) {
   switch (gate.phase()) {
     case Gate::Phase::kStarting:
       return NextStep::kPoll;
     case Gate::Phase::kWithoutQuorum:
-      if (admission.auth_in_doubt.load() && NeedsPermission(call.method())) return NextStep::kRefuse;
-      return IsServedWithoutQuorum(gate, call.method(), request) ? NextStep::kBegin : NextStep::kRefuse;
+    case Gate::Phase::kOutOfService:
+      return IsServedAlone(gate, call, request) ? NextStep::kBegin : NextStep::kRefuse;
     case Gate::Phase::kServing:
       break;
   }
@@ -42,19 +35,19 @@ NextStep NextStepOf(Admission admission, const net::CallContext& call, std::stri
   return gate.MustAwaitLogin(call) ? NextStep::kAwaitLogin : NextStep::kBegin;
 }
 
-void StartUnary(Admission admission, const net::GrpcMethod& method, net::UnaryCall call) {
-  switch (NextStepOf(admission, call.context(), call.request())) {
+void StartUnary(Gate& gate, const net::GrpcMethod& method, net::UnaryCall call) {
+  switch (NextStepOf(gate, call.context(), call.request())) {
     case NextStep::kBegin:
       return method.unary(std::move(call));
     case NextStep::kRefuse:
-      return Fail(call, Error::kNoLeader);
+      return Fail(call, gate.Refusal());
     case NextStep::kPoll:
-      call.executor().PostAfter(kWaitPoll, [admission, &method, call] {
-        if (!call.cancelled()) StartUnary(admission, method, call);
+      call.executor().PostAfter(kWaitPoll, [&gate, &method, call] {
+        if (!call.cancelled()) StartUnary(gate, method, call);
       });
       return;
     case NextStep::kAwaitLogin:
-      admission.gate.LinearizableRead([&method, call](Error error) {
+      gate.LinearizableRead([&method, call](Error error) {
         if (error != Error::kOk) return Fail(call, error);
         call.executor().Post([&method, call] {
           if (!call.cancelled()) method.unary(call);
@@ -70,19 +63,18 @@ class WaitingStream final : public net::StreamHandler, public std::enable_shared
 
   WaitingStream(StreamPtr call, Begin begin) : call_(std::move(call)), begin_(std::move(begin)) {}
 
-  void Await(Admission admission) {
+  void Await(Gate& gate) {
     if (closed_) return;
-    switch (NextStepOf(admission, *call_, {})) {
+    switch (NextStepOf(gate, *call_, {})) {
       case NextStep::kBegin:
         return Start(Error::kOk);
       case NextStep::kRefuse:
-        return Start(Error::kNoLeader);
+        return Start(gate.Refusal());
       case NextStep::kPoll:
-        call_->executor().PostAfter(kWaitPoll,
-                                    [admission, self = shared_from_this()] { self->Await(admission); });
+        call_->executor().PostAfter(kWaitPoll, [&gate, self = shared_from_this()] { self->Await(gate); });
         return;
       case NextStep::kAwaitLogin:
-        admission.gate.LinearizableRead([self = shared_from_this()](Error error) {
+        gate.LinearizableRead([self = shared_from_this()](Error error) {
           self->call_->executor().Post([self, error] { self->Start(error); });
         });
     }
@@ -119,40 +111,38 @@ class WaitingStream final : public net::StreamHandler, public std::enable_shared
   bool closed_ = false;
 };
 
-std::shared_ptr<net::StreamHandler> StartStream(Admission admission, const StreamPtr& call,
+std::shared_ptr<net::StreamHandler> StartStream(Gate& gate, const StreamPtr& call,
                                                 WaitingStream::Begin begin) {
   auto waiting = std::make_shared<WaitingStream>(call, std::move(begin));
   call->PauseReading();
-  call->executor().Post([admission, waiting] { waiting->Await(admission); });
+  call->executor().Post([&gate, waiting] { waiting->Await(gate); });
   return waiting;
 }
 
 }  // namespace
 
-void AddWithWait(Gate& gate, const std::atomic<bool>& auth_in_doubt, const net::MethodTable& inner,
-                 net::MethodTable& methods) {
-  const Admission admission{gate, auth_in_doubt};
+void AddWithWait(Gate& gate, const net::MethodTable& inner, net::MethodTable& methods) {
   for (const net::GrpcMethod* method : inner.List()) {
     switch (method->kind) {
       case net::GrpcMethod::Kind::kUnary:
-        methods.AddUnary(method->name, [admission, method](net::UnaryCall call) {
-          StartUnary(admission, *method, std::move(call));
+        methods.AddUnary(method->name, [&gate, method](net::UnaryCall call) {
+          StartUnary(gate, *method, std::move(call));
         });
         break;
       case net::GrpcMethod::Kind::kServerStream:
-        methods.AddServerStream(method->name, [admission, method](std::string_view request,
-                                                                  const StreamPtr& call) {
-          if (NextStepOf(admission, *call, {}) == NextStep::kBegin)
-            return method->server_stream(request, call);
-          return StartStream(admission, call, [method, request = std::string(request)](const StreamPtr& c) {
-            return method->server_stream(request, c);
-          });
-        });
+        methods.AddServerStream(
+            method->name, [&gate, method](std::string_view request, const StreamPtr& call) {
+              if (NextStepOf(gate, *call, {}) == NextStep::kBegin)
+                return method->server_stream(request, call);
+              return StartStream(gate, call, [method, request = std::string(request)](const StreamPtr& c) {
+                return method->server_stream(request, c);
+              });
+            });
         break;
       case net::GrpcMethod::Kind::kBidi:
-        methods.AddBidi(method->name, [admission, method](const StreamPtr& call) {
-          if (NextStepOf(admission, *call, {}) == NextStep::kBegin) return method->bidi(call);
-          return StartStream(admission, call, [method](const StreamPtr& c) { return method->bidi(c); });
+        methods.AddBidi(method->name, [&gate, method](const StreamPtr& call) {
+          if (NextStepOf(gate, *call, {}) == NextStep::kBegin) return method->bidi(call);
+          return StartStream(gate, call, [method](const StreamPtr& c) { return method->bidi(c); });
         });
         break;
     }

@@ -19,11 +19,11 @@ class LastingStreams {
   class Stream {
    public:
     virtual ~Stream() = default;
-    // The member stops. Called once, on any thread.
+    // The member stops, or goes out of service. Called once, on any thread.
     virtual void OnStop() = 0;
   };
 
-  // After Stop, calls OnStop at once.
+  // After an End for good, calls OnStop at once.
   void Add(const std::shared_ptr<Stream>& stream) {
     {
       base::MutexLock lock(mutex_);
@@ -39,11 +39,11 @@ class LastingStreams {
     stream->OnStop();
   }
 
-  void Stop() {
+  void End(bool for_good) {
     std::vector<std::weak_ptr<Stream>> all;
     {
       base::MutexLock lock(mutex_);
-      stopped_ = true;
+      stopped_ |= for_good;
       all.swap(streams_);
     }
     for (const std::weak_ptr<Stream>& weak : all) {

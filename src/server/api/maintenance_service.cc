@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "kvdpb/care.pb.h"
 #include "server/api/call_helpers.h"
 #include "server/api/downgrade.h"
 #include "server/api/leader_fields.h"
@@ -56,6 +57,24 @@ void MaintenanceService::Register(Handlers& handlers) {
                            [this](const Handlers::Stream& call, std::string_view, const Caller& caller) {
                              return Snapshot(call, caller);
                            });
+  handlers.AddUnary(
+      "/kvdpb.Care/Problems", AsBytes,
+      [this](const net::UnaryCall& call, std::string_view, const Caller& caller) {
+        const Error refused =
+            gate_.maintenance().Problems(caller, [this, call](const kvdpb::ProblemsResponse& all) {
+              call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), all.SerializeAsString()));
+            });
+        if (refused != Error::kOk) Fail(call, refused);
+      });
+  handlers.AddUnary(
+      "/kvdpb.Care/Repair", As<kvdpb::RepairRequest>,
+      [this](const net::UnaryCall& call, const kvdpb::RepairRequest& request, const Caller& caller) {
+        const ErrorOr<uint64_t> repairs = gate_.maintenance().Repair(caller, request.source());
+        if (!repairs.ok()) return Fail(call, repairs.error());
+        kvdpb::RepairResponse response;
+        response.set_repairs(*repairs);
+        call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), response.SerializeAsString()));
+      });
 }
 
 void MaintenanceService::Alarm(const net::UnaryCall& call, const etcdserverpb::AlarmRequest& request,
@@ -67,7 +86,7 @@ void MaintenanceService::Alarm(const net::UnaryCall& call, const etcdserverpb::A
     return call.Fail(net::StatusCode::kInvalidArgument,
                      absl::StrCat("etcdserver: unknown alarm type ", static_cast<int>(request.alarm())));
   }
-  gate_.maintenance().Alarms(caller, call.request(), [this, call](ApplyOutcome&& outcome) {
+  gate_.Propose(caller, RequestField::kAlarm, call.request(), [this, call](ApplyOutcome&& outcome) {
     if (outcome.error != Error::kOk) return Fail(call, outcome.error);
     call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), std::move(outcome.body)));
   });
@@ -84,6 +103,8 @@ void MaintenanceService::Status(const net::UnaryCall& call, std::string_view, co
   status.set_raftterm(member->term);
   status.set_raftappliedindex(member->applied_index);
   if (member->leader == 0) status.add_errors(std::string(ErrorText(Error::kNoLeader)));
+  if (gate_.phase() == Gate::Phase::kOutOfService)
+    status.add_errors(std::string(ErrorText(Error::kOutOfService)));
   for (const server::Alarm& alarm : member->alarms) {
     status.add_errors(
         absl::StrCat("memberID:", alarm.member, " alarm:", base::ToAbsl(AlarmName(alarm.type)), " "));

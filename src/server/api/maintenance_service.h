@@ -1,4 +1,4 @@
-// etcdserverpb.Maintenance.
+// etcdserverpb.Maintenance and kvdpb.Care.
 //
 // Threads: see server/api/services.h. Ownership: borrows what the constructor takes.
 #pragma once

@@ -100,7 +100,9 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
     if (closed_.load(std::memory_order_acquire) || cancelled()) return Release();
     if (cursor_ == nullptr && !Open()) return;
     storage::StoreError error = storage::StoreError::kNone;
-    if (!cursor_->Prepare(&error)) return Post(&SlicedResponse::Prepare);
+    const storage::DamageProbe probe;
+    if (!cursor_->Prepare(&error) && !probe.found()) return Post(&SlicedResponse::Prepare);
+    if (probe.found()) error = storage::StoreError::kDamaged;
     if (error != storage::StoreError::kNone) {
       Refuse(ToError(error));
       return Release();
@@ -210,11 +212,12 @@ class UnaryResponse final : public SlicedResponse, public net::WriteEvents {
 
   bool WriteSlice() override {
     slice_.reserve(slice_.size() + expected_slice_bytes_);
+    const storage::DamageProbe probe;
     cursor_->Read(kSliceBytes, &slice_);
     expected_slice_bytes_ = slice_.size() + slice_.size() / 8;
     const bool done = cursor_->done();
     if (done) slice_ += tail_;
-    if (done ? slice_.size() != left_ : slice_.size() >= left_) {
+    if (probe.found() || (done ? slice_.size() != left_ : slice_.size() >= left_)) {
       KVD_LOG(kError, "a list is not as long as the index says: the call is broken off",
               {"revision", cursor_->header_revision()}, {"expected-bytes", left_},
               {"made-bytes", slice_.size()});
@@ -270,7 +273,12 @@ class StreamedResponse final : public SlicedResponse, public RangeStreamHandler 
     std::string fields;
     fields.reserve(expected_chunk_bytes_);
     auto& cursor = static_cast<storage::RangeCursor&>(*cursor_);  // as NewCursor made it
+    const storage::DamageProbe probe;
     const size_t keys = cursor.Next(chunk_keys_, max_chunk_bytes_, &fields);
+    if (probe.found()) {
+      Refuse(Error::kDamaged);
+      return false;
+    }
     expected_chunk_bytes_ = fields.size() + fields.size() / 8;
     if (fields.size() < max_chunk_bytes_ / 2) {
       chunk_keys_ *= 2;
@@ -303,7 +311,9 @@ void ReplyShortList(Gate& gate, base::Executor& lists, const storage::RangeArgs&
   if (!opened.ok()) return Fail(call, opened.error());
   std::unique_ptr<storage::RangeCursor> cursor = *std::move(opened);
   std::string body;
+  const storage::DamageProbe probe;
   if (!cursor->done()) cursor->Next(0, kSliceBytes, &body);
+  if (probe.found()) return Fail(call, Error::kDamaged);
   if (RefuseForMemory(call, body.size())) return;
   if (!cursor->done()) {
     return std::make_shared<UnaryResponse>(gate, lists, call)->StartAfter(std::move(body), std::move(cursor));

@@ -25,7 +25,7 @@ struct Services::All {
   Gate& gate;
   std::shared_ptr<LeaderGuard> leader_guard;
   std::unique_ptr<UsageMeter> meter;
-  std::unique_ptr<LastingStreams> lasting;
+  std::shared_ptr<LastingStreams> lasting;
   KvService kv;
   WatchService watch;
   LeaseService lease;
@@ -37,14 +37,16 @@ struct Services::All {
   HealthService health;
   UsageService usage;
   net::MethodTable methods = {};  // without the waits of call_wait.h
-  std::atomic<bool> auth_in_doubt = false;
 };
 
 Services::Services(Gate& gate, const ServiceExecutors& executors, const ServiceOptions& options) {
   auto guard = std::make_shared<LeaderGuard>(gate, executors.background);
   auto meter = std::make_unique<UsageMeter>(gate, executors.background.clock());
   UsageMeter& calls = *meter;
-  auto lasting = std::make_unique<LastingStreams>();
+  auto lasting = std::make_shared<LastingStreams>();
+  gate.ObservePhase([lasting](Gate::Phase phase) {
+    if (phase == Gate::Phase::kOutOfService) lasting->End(/*for_good=*/false);
+  });
   LastingStreams& streams = *lasting;
   all_.reset(new All{
       gate, guard, std::move(meter), std::move(lasting),
@@ -70,7 +72,7 @@ void Services::Register(net::MethodTable& methods) {
   all_->election.Register(handlers);
   all_->health.Register(handlers);
   all_->usage.Register(handlers);
-  AddWithWait(all_->gate, all_->auth_in_doubt, all_->methods, methods);
+  AddWithWait(all_->gate, all_->methods, methods);
   methods.ReportCalls([&meter = *all_->meter](const net::FinishedCall& call) { meter.Add(call); });
   all_->leader_guard->Start();
 }
@@ -79,13 +81,9 @@ void Services::RecordWatchesIn(AuditLog& log) {
   all_->watch.RecordIn(log);
 }
 
-void Services::SetAuthInDoubt(bool in_doubt) {
-  all_->auth_in_doubt.store(in_doubt);
-}
-
 void Services::Shutdown() {
   all_->leader_guard->Stop();
-  all_->lasting->Stop();
+  all_->lasting->End(/*for_good=*/true);
 }
 
 }  // namespace kvd::server

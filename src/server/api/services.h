@@ -44,9 +44,6 @@ class Services {
   void Register(net::MethodTable& methods);
   // Lets the log learn of watches, which are requests within a call. As WatchService::RecordIn.
   void RecordWatchesIn(AuditLog& log);
-  // Whether the log may have a committed change of authentication, users or roles that is not applied. A member
-  // without a quorum then refuses all calls that need a permission. Any thread.
-  void SetAuthInDoubt(bool in_doubt);
   // To be called before the node stops. Ends the streams of lease renewals and of health checks. From
   // then on no stream ends because there is no leader.
   void Shutdown();

@@ -402,6 +402,7 @@ bool Archiver::BaseIsDue() const {
   const Writing& writing = *writing_;
   if (!found_ || stopping_ || Now() < std::max(next_base_attempt_, next_attempt_)) return false;
   return !found_->own->problem.ok() || writing.found_damage ||
+         source_.differences() != differences_at_base_ ||
          (writing.next_base && Now() >= *writing.next_base) ||
          writing.bytes_since_base >
              std::max(options_.min_entry_bytes, options_.entries_per_base * writing.base_bytes);
@@ -412,6 +413,7 @@ absl::Status Archiver::MakeBase() {
   Writing& writing = *writing_;
   const base::Nanos start = Now();
   const WallTime time = WallNow();
+  const uint64_t differences = source_.differences();
   absl::StatusOr<LogSource::Image> image = source_.MakeImage([this] { return WriteMeanwhile(); });
   if (!image.ok()) return image.status();
   // A base beyond the last segment would look like a gap. The next Write reports a failure.
@@ -427,6 +429,7 @@ absl::Status Archiver::MakeBase() {
   absl::Status put = target_.PutSized(base::StrCat(directory, "/", name.ToString()), image->bytes, next);
   if (!put.ok()) return put;
   base_took_ = Now() - start;
+  differences_at_base_ = differences;
   writing.found_damage = false;
   writing.next_base = start + options_.base_interval;
   writing.base_bytes = image->bytes;

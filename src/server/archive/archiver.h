@@ -140,6 +140,7 @@ class Archiver {
   base::Nanos next_base_attempt_ ABSL_GUARDED_BY(role_){0};  // after a failure or a repair
   int repairs_ ABSL_GUARDED_BY(role_) = 0;                   // bases since the chain was last read intact
   base::Nanos base_took_ ABSL_GUARDED_BY(role_){0};          // to write
+  uint64_t differences_at_base_ ABSL_GUARDED_BY(role_) = 0;
   base::Nanos next_warning_ ABSL_GUARDED_BY(role_){0};
   base::Nanos next_upkeep_warning_ ABSL_GUARDED_BY(role_){0};
   bool failing_ ABSL_GUARDED_BY(role_) = false;

@@ -37,6 +37,8 @@ class LogSource {
   virtual std::optional<raft::Term> leads_in() const = 0;
   // Whether this member leads or knows a leader, and so learns what is committed. Any thread.
   virtual bool has_leader() const = 0;
+  // Grows when members begin or cease to have different data. An earlier base may have the wrong ones.
+  virtual uint64_t differences() const { return 0; }
   // The history, this member's compact revision at its start, and the absent members.
   virtual WriterState State() const = 0;
   // What this member has applied.

@@ -25,7 +25,7 @@ std::string RecoverCommand(const Config& config, const std::vector<Member>& memb
 }
 
 std::string HowToRecover(const Config& config, const std::vector<Member>& members, uint64_t local_id,
-                         bool has_state) {
+                         bool has_state, bool can_salvage) {
   const bool alone = members.size() == 1 && IsLocal(config, members[0], local_id);
   std::string text;
   if (!alone) {
@@ -34,7 +34,13 @@ std::string HowToRecover(const Config& config, const std::vector<Member>& member
                     "`, which moves the data directory aside and shows how to start it again");
   }
   base::StrAppend(&text, alone ? "; " : "; if there are no others: ");
-  if (has_state) {
+  if (can_salvage) {
+    const bool in_place = alone && config.wal_dir.empty();
+    base::StrAppend(&text, "to save all that can be read, and to see what is lost: `kvutl salvage ",
+                    config.data_dir, " salvaged.db",
+                    config.wal_dir.empty() ? "" : " --wal-dir=" + config.WalDir(),
+                    in_place ? " --restore`" : "`, then restore that backup");
+  } else if (has_state) {
     base::StrAppend(&text, "to go on with what the database holds, without what only the log held: `mv ",
                     config.WalDir(), " ", config.WalDir(),
                     ".broken`, and start once with --force-new-cluster");

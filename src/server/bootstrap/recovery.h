@@ -17,8 +17,9 @@ namespace kvd::server {
 std::string RecoverCommand(const Config& config, const std::vector<Member>& members, uint64_t local_id);
 
 // The part of an error message after the description of the damage: how to recover the member if the others
-// still run, and if there are no others. `has_state`: the database can be opened.
+// still run, and if there are no others. `has_state`: the database can be opened. `can_salvage`: there are a
+// database of kvd and a log, intact or not.
 std::string HowToRecover(const Config& config, const std::vector<Member>& members, uint64_t local_id,
-                         bool has_state);
+                         bool has_state, bool can_salvage);
 
 }  // namespace kvd::server

@@ -49,7 +49,7 @@ KVD_SETTING("no-space-auto-disarm", kMember, kActive, bool, no_space_auto_disarm
 KVD_SETTING("no-space-compaction", kMember, kActive, bool, no_space_compaction, true,
     "Whether the leader compacts what is older than ten minutes while there is no space.")
 KVD_SETTING("self-repair", kMember, kActive, bool, self_repair, true,
-    "Whether a member whose database is damaged replaces it by a snapshot of the leader.")
+    "Whether a member whose database is damaged replaces it by a snapshot of another member.")
 KVD_FLAG("memory-limit", kMember, kActive, CUSTOM(SetMemoryLimit, GetMemoryLimit),
     "Memory of the process, such as 4GiB; requests beyond it are refused. Empty: 70% of the machine's or "
     "container's; 0: no limit.")

@@ -4,7 +4,6 @@ kvd_part(server disk
     conf_state_codec.cc
     data_version.cc
     database_import.cc
-    database_repair.cc
     databases.cc
     etcd_directory.cc
     file_owner.cc

@@ -64,16 +64,12 @@ absl::StatusOr<bool> Databases::FindActive() {
   absl::StatusOr<std::string> number = base::ReadFile(fs_, base::JoinPath(options_.backend_dir, kActiveFile));
   if (absl::IsNotFound(number.status())) return false;
   if (!number.ok()) return number.status();
-  if (!options_.open_engine) {
-    // RocksDB cannot be opened without this file, which names the others.
-    absl::StatusOr<bool> exists = fs_.Exists(base::JoinPath(PathOf(*number), "CURRENT"));
-    if (!exists.ok()) return exists.status();
-    if (!*exists) return false;
-  }
+  if (NumberOf(*number) == 0) return false;
   base::MutexLock lock(mutex_);
   active_ = *std::move(number);
   last_number_ = std::max(last_number_, NumberOf(active_));
-  return true;
+  // RocksDB cannot be opened without this file, which names the others.
+  return options_.open_engine ? true : fs_.Exists(base::JoinPath(PathOf(active_), "CURRENT"));
 }
 
 std::string Databases::active() const {
@@ -150,6 +146,24 @@ absl::Status Databases::Remove(std::string_view number) {
   return fs_.RemoveAll(PathOf(number));
 }
 
+absl::Status Databases::SetAside(std::string_view number) {
+  const absl::StatusOr<bool> exists = fs_.Exists(PathOf(number));
+  if (number.empty() || !exists.ok() || !*exists) return exists.status();
+  absl::Status status = Remove("damaged");
+  if (status.ok()) status = fs_.Rename(PathOf(number), PathOf("damaged"));
+  return status.ok() ? fs_.SyncDir(options_.backend_dir) : status;
+}
+
+// A snapshot needs a file and a database.
+bool Databases::HasSpaceToKeep(std::string_view number) const {
+  uint64_t needed = ReserveBytesOf(options_);
+  for (const std::string& name : fs_.List(PathOf(number)).value_or(std::vector<std::string>())) {
+    const auto file = fs_.Open(base::JoinPath(PathOf(number), name), base::FileSystem::Mode::kRead);
+    if (file.ok()) needed += 2 * (*file)->Size().value_or(0);
+  }
+  return fs_.FreeBytes(options_.backend_dir).value_or(needed) >= needed;
+}
+
 absl::Status Databases::RemoveOthers(const std::set<std::string>& kept) {
   absl::StatusOr<std::vector<std::string>> names = fs_.List(options_.backend_dir);
   if (!names.ok()) return names.status();
@@ -157,7 +171,7 @@ absl::Status Databases::RemoveOthers(const std::set<std::string>& kept) {
   uint64_t last = NumberOf(active);
   for (const std::string& name : *names) {
     last = std::max(last, NumberOf(name));
-    if (NumberOf(name) == 0 || name == active || kept.contains(name)) continue;
+    if (NumberOf(name) == 0 || name == active || active.empty() || kept.contains(name)) continue;
     if (absl::Status removed = Remove(name); !removed.ok()) return removed;
   }
   base::MutexLock lock(mutex_);

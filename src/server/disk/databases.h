@@ -43,7 +43,7 @@ class Databases {
 
   // Reads ACTIVE. False if there is no active database.
   absl::StatusOr<bool> FindActive();
-  // The number of the active database. REQUIRES: FindActive returned true, or CreateFirst has succeeded.
+  // The number of the active database. Empty if FindActive has found none in ACTIVE.
   std::string active() const;
   std::string PathOf(std::string_view number) const;
 
@@ -60,7 +60,12 @@ class Databases {
   absl::Status Activate(const std::string& number, const std::string& file);
   // REQUIRES: no store has the database open.
   absl::Status Remove(std::string_view number);
-  // Removes all databases but the active one and `kept`. For the start of a member, before NewNumber.
+  // As Remove, but keeps the database as `damaged`, in place of an earlier one.
+  absl::Status SetAside(std::string_view number);
+  // Whether the disk has space for that, and for another snapshot.
+  bool HasSpaceToKeep(std::string_view number) const;
+  // Removes all databases but the active one and `kept`; none if it is unknown which one was active. For the start
+  // of a member, before NewNumber.
   absl::Status RemoveOthers(const std::set<std::string>& kept);
 
  private:

@@ -9,6 +9,7 @@
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
+#include "server/disk/repair_record.h"
 #include "storage/empty_engine.h"
 
 namespace kvd::server {
@@ -96,10 +97,42 @@ absl::Status Inspection::Run(bool salvage) {
   is_copy_ = *is_copy;
   parts_.databases.SetIsCopy(is_copy_);
 
-  if (!found_.has_database && etcd_database_.empty()) return ReadWholeLog();
-  absl::Status usable = FindDatabase();
+  if (!found_.has_database && etcd_database_.empty()) return found_.unusable = ReadWholeLog();
+  absl::Status usable = found_.unusable = FindDatabase();
   if (usable.ok()) usable = CheckLogOfRestore();
   return usable.ok() && found_.has_log ? ReadLog(salvage) : usable;
+}
+
+absl::Status Inspection::RunWithoutDatabase(const absl::Status& error) {
+  const DiskOptions& options = parts_.options;
+  // A restored or new directory has the ID of a member that may have run before, but not its log.
+  const std::optional<HistoryState> history = found_.version.value_or(DataVersion()).history;
+  if (!absl::IsDataLoss(found_.unusable) || !found_.has_log || !etcd_database_.empty() || !history ||
+      history->blank || !options.settings.self_repair) {
+    return error;
+  }
+  found_.store.reset();
+  found_.applied = {};
+  found_.from = {};
+  found_.stored = {};
+  if (ReadWholeLog().ok()) return absl::OkStatus();
+
+  std::vector<Member>& members = found_.stored.members = ReadPeers(parts_.fs, options);
+  const auto can_send = [this](const Member& member) {
+    return member.id != found_.version->member_id && !member.is_learner && member.IsStarted();
+  };
+  if (options.force_new_cluster || std::none_of(members.begin(), members.end(), can_send)) return error;
+  const auto markers = wal::Wal::ReadSnapshotMarkers(parts_.fs, options.wal_dir);
+  if (!markers.ok() || markers->empty()) return error;
+  raft::ConfState membership;
+  DecodeConfState(markers->back().conf_state, &membership);
+  found_.applied = {markers->back().index, markers->back().term, membership};
+  found_.source = Source::kNone;
+  auto empty = storage::Store::Open(storage::OpenEmptyEngine(), parts_.background);
+  if (!empty.ok()) return empty.status();
+  found_.store = *std::move(empty);
+  found_.store->BeginApply().Commit({found_.applied.index, found_.applied.term});
+  return ReadLog(/*salvage=*/false);
 }
 
 // The log from before a restore has the same IDs. If it is still in --wal-dir, its entries would undo the restore.
@@ -179,6 +212,13 @@ absl::Status Inspection::ReadWholeLog() {
     return absl::NotFoundError(base::StrCat("there is no database of a member in ", options.member_dir));
   }
   absl::StatusOr<wal::Contents> log = wal::Wal::Read(parts_.fs, options.wal_dir, wal::SnapshotMarker());
+  // After a received snapshot, the log may have other entries up to its index, or none.
+  const auto is_gap = [&log](const wal::SnapshotMarker& marker) {
+    return marker.index > log->entries.size() ||
+           (marker.index > 0 && log->entries[marker.index - 1].term != marker.term);
+  };
+  if (log.ok() && std::any_of(log->snapshots.begin(), log->snapshots.end(), is_gap))
+    log = absl::NotFoundError("a snapshot has replaced entries");
   if (!log.ok() || BeginsWithABackup(*log)) {
     return absl::DataLossError(base::StrCat(
         "database file ", base::JoinPath(options.backend_dir, "ACTIVE"),
@@ -218,10 +258,11 @@ absl::Status Inspection::FindMarker(bool salvage) {
         *reached;  // the database was copied before the log, which still has the entries between them
     return absl::OkStatus();
   }
-  if (!recovered.ok()) return recovered.status();
-  return absl::DataLossError(base::StrCat("the log in ", options.wal_dir, " begins after index ", meta.index,
-                                          ", the state machine ends at ", found_.applied.index,
-                                          ", and the snapshot between them is missing"));
+  if (!recovered.ok()) return found_.unusable = recovered.status();
+  return found_.unusable = absl::DataLossError(
+             base::StrCat("the log in ", options.wal_dir, " begins after index ", meta.index,
+                          ", the state machine ends at ", found_.applied.index,
+                          ", and the snapshot between them is missing"));
 }
 
 absl::Status Inspection::ReadLog(bool salvage) {

@@ -46,6 +46,7 @@ class Inspection {
     std::optional<DataVersion> version;
     bool has_log = false;
     bool has_database = false;  // an active one of kvd
+    absl::Status unusable;      // why it is of no use
 
     MemberDisk::Source source = MemberDisk::Source::kActive;
     std::optional<EtcdState> etcd;          // with kEtcd
@@ -69,6 +70,8 @@ class Inspection {
   // Call it once. `salvage`: also accept a database that is older than the newest marker of the log, if the log has
   // the entries between them. Errors: those of MemberDisk::Open; kNotFound without a log and a database.
   absl::Status Run(bool salvage);
+  // After Run has failed with `error`: finds a way to start if only the database is at fault, and --self-repair allows it.
+  absl::Status RunWithoutDatabase(const absl::Status& error);
   // Sets Findings::store if it is null. With kLog it is an empty one in memory. REQUIRES: Run was OK.
   absl::Status BuildStore();
   // The database that BuildStore has built is about to become the active one.

@@ -22,10 +22,6 @@ std::string LostLogMessage(uint64_t member, uint64_t leader, uint64_t last_index
                       "serve with the other members under this ID");
 }
 
-bool IsLostLogMessage(std::string_view message) {
-  return message.find(kLostLogText) != std::string_view::npos;
-}
-
 absl::Status WriteLostLogMarker(base::FileSystem& fs, const std::string& member_dir,
                                 std::string_view message) {
   return base::WriteFileAtomically(fs, LostLogPath(member_dir), message);
@@ -38,8 +34,9 @@ absl::StatusOr<std::optional<std::string>> ReadLostLogMarker(base::FileSystem& f
   if (!*exists) return std::optional<std::string>();
   // The file counts, whatever has happened to its content.
   const std::string message = base::ReadFile(fs, LostLogPath(member_dir)).value_or("");
-  return std::optional(IsLostLogMessage(message) ? message
-                                                 : base::StrCat("the log of this member ", kLostLogText));
+  return std::optional(message.find(kLostLogText) != std::string::npos
+                           ? message
+                           : base::StrCat("the log of this member ", kLostLogText));
 }
 
 absl::Status RemoveLostLogMarker(base::FileSystem& fs, const std::string& member_dir) {

@@ -18,7 +18,6 @@ namespace kvd::server {
 
 // The message for a log that ends at `last_index`.
 std::string LostLogMessage(uint64_t member, uint64_t leader, uint64_t last_index);
-bool IsLostLogMessage(std::string_view message);
 
 // The marker is durable when this returns.
 absl::Status WriteLostLogMarker(base::FileSystem& fs, const std::string& member_dir,

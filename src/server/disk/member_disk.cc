@@ -123,6 +123,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
   State state;
   state.member_id = member_id;
   state.cluster_id = cluster_id;
+  state.is_new = true;
   // This replaces the database of an earlier start that ended before it had a log. Nothing in it was
   // acknowledged.
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.CreateFirst();
@@ -155,6 +156,7 @@ absl::StatusOr<const MemberDisk::State*> MemberDisk::Inspect() {
   etcd_lock_.reset();
   std::unique_ptr<Inspection> inspection = NewInspection();
   absl::Status status = inspection->Run(/*salvage=*/false);
+  if (!status.ok()) status = inspection->RunWithoutDatabase(status);
   known_members_ = inspection->found().stored.members;
   if (status.ok()) status = Examine(*inspection);
   if (!status.ok()) return status;
@@ -167,6 +169,7 @@ absl::Status MemberDisk::Examine(Inspection& inspection) {
   Inspection::Findings& found = inspection.found();
   State& state = inspected_ = State();
   state.conf_state = found.applied.conf_state;
+  if (found.source == Source::kNone) state.unusable = std::string(found.unusable.message());
   absl::Status status = found.has_log
                             ? LoadLog(found.log, found.from, found.applied.index, options_.wal_dir, state)
                             : FindIdsWithoutLog(inspection);
@@ -250,6 +253,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
       options_.force_new_cluster ? AppendAsCommitted(std::move(forced_), state) : SaveVersion(state, version);
   if (!status.ok()) return status;
   if (!has_etcd_files()) RemoveLeftOver(/*keep_received=*/false);  // it would remove files of etcd
+  LoadEarlierEntries(fs_, options_, state);
   return state;
 }
 
@@ -263,10 +267,13 @@ absl::Status MemberDisk::OpenDatabase(Inspection& inspection, State& state) {
     if (!lock.ok()) return lock.status();
     found.log_lock = *std::move(lock);
   }
+  if (absl::Status made = fs_.CreateDirs(options_.backend_dir); !made.ok()) return made;
   if (found.source == Source::kLog) {
-    KVD_LOG(kWarn, "the database is missing; building it again from the log, which is whole",
-            {"path", options_.backend_dir}, {"entries", state.log->size()});
-    if (absl::Status made = fs_.CreateDirs(options_.backend_dir); !made.ok()) return made;
+    KVD_LOG(kWarn,
+            found.unusable.ok() ? "the database is missing; building it again from the log, which is whole"
+                                : "the database is damaged; building it again from the log, which is whole",
+            {"path", options_.backend_dir}, {"entries", state.log->size()}, {"error", found.unusable});
+    if (absl::Status kept = databases_.SetAside(databases_.active()); !kept.ok()) return kept;
     absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.CreateFirst();
     if (store.ok()) state.store = *std::move(store);
     return store.status();

@@ -58,9 +58,13 @@ class MemberDisk {
     std::unique_ptr<wal::Wal> wal;
     std::unique_ptr<storage::Store> store;
     std::unique_ptr<raft::MemoryLog> log;
+    raft::Index marker = 0;  // the newest one of the log, which may begin earlier
     raft::HardState hard;
     raft::ConfState conf_state;           // at the index that the store has applied
     std::optional<HistoryState> history;  // nothing: the data are those of etcd or of an earlier version
+    bool is_new = false;                  // Create has made the directory
+    // Why the database does not open. If not empty, `store` has no data, and is at the marker of the log.
+    std::string unusable;
   };
 
   // The database with which a member continues.
@@ -68,7 +72,8 @@ class MemberDisk {
     kActive,
     kReceived,  // that of a received snapshot, which is not active yet
     kEtcd,      // a new one, built from that of etcd
-    kLog,       // a new, empty one: the database is missing, and the log has all entries
+    kLog,       // a new, empty one: the database is missing or damaged, and the log has all entries
+    kNone,      // the database is missing or damaged, and another member has to send one
   };
 
   // What an offline tool reads. While this object lives, no member can start on the directory. It must be destroyed
@@ -90,6 +95,8 @@ class MemberDisk {
   absl::StatusOr<bool> HasLog() const;
   // Whether there is a database with any applied entry.
   absl::StatusOr<bool> HasState();
+  // Whether there are a database of kvd and a log, intact or not.
+  bool HasBothParts() { return databases_.FindActive().value_or(false) && HasLog().value_or(false); }
   // Errors: kDataLoss if there is such a database, but no log.
   absl::Status CheckLogNotLost();
   // The members in the database that HasState has read. After Inspect or Open, with the changes in the
@@ -133,6 +140,7 @@ class MemberDisk {
   absl::StatusOr<uint64_t> FreeBytes() const;
   uint64_t ReserveBytes() const { return ReserveBytesOf(options_); }
 
+  const DiskOptions& options() const { return options_; }
   SnapshotFiles& snapshots() { return snapshots_; }
   ReceivedSnapshots& received() { return received_; }
   base::FileSystem& file_system() { return fs_; }

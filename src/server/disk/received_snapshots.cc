@@ -49,9 +49,10 @@ absl::Status ReceivedSnapshots::Fill(const std::string& path, Received& received
     if (!engine.ok()) return engine.status();
     // On a full disk the engine would wait for room, which this database itself takes.
     auto has_room = [&] { return files_.CheckRoom((*engine)->Sizes().memory_bytes); };
-    if (absl::Status imported = ImportDatabase(fs_, path, **engine, options, has_room); !imported.ok()) {
-      return imported;
-    }
+    const storage::DamageProbe probe;
+    absl::Status imported = ImportDatabase(fs_, path, **engine, options, has_room);
+    imported.Update(probe.status());
+    if (!imported.ok()) return imported;
   }
   // Open it as the next start would.
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.Open(received.number);
@@ -109,8 +110,10 @@ absl::StatusOr<ReceivedSnapshots::Activated> ReceivedSnapshots::Activate(const r
   return out;
 }
 
-void ReceivedSnapshots::Release(std::string number) {
+void ReceivedSnapshots::Release(std::string number, bool keep) {
+  if (number.empty()) return;
   base::MutexLock lock(mutex_);
+  if (keep) to_keep_ = number;
   released_.push_back(std::move(number));
 }
 
@@ -130,6 +133,7 @@ bool ReceivedSnapshots::HasUnused(raft::Index applied) {
 void ReceivedSnapshots::RemoveUnused(raft::Index applied) {
   std::vector<Received> dropped;
   std::vector<std::string> numbers;
+  std::string to_keep;
   {
     base::MutexLock lock(mutex_);
     auto unused = std::stable_partition(received_.begin(), received_.end(),
@@ -137,6 +141,7 @@ void ReceivedSnapshots::RemoveUnused(raft::Index applied) {
     std::move(unused, received_.end(), std::back_inserter(dropped));
     received_.erase(unused, received_.end());
     numbers.swap(released_);
+    to_keep = to_keep_;
   }
   absl::Status status;
   for (Received& received : dropped) {
@@ -147,7 +152,10 @@ void ReceivedSnapshots::RemoveUnused(raft::Index applied) {
     received.store.reset();
     numbers.push_back(received.number);
   }
-  for (const std::string& number : numbers) status.Update(databases_.Remove(number));
+  for (const std::string& number : numbers) {
+    const bool keep = number == to_keep && databases_.HasSpaceToKeep(number);
+    status.Update(keep ? databases_.SetAside(number) : databases_.Remove(number));
+  }
   if (!status.ok()) {
     KVD_LOG(kWarn, "an old database was not removed; the next start removes it", {"error", status});
   }
@@ -190,7 +198,8 @@ void ReceivedSnapshots::Forget(const raft::SnapshotMeta& meta) {
   std::erase_if(received_, [&meta](const Received& received) { return IsSame(received.meta, meta); });
 }
 
-absl::Status ReceivedSnapshots::RemoveLeftOver(bool keep_received, std::set<std::string> kept) {
+absl::Status ReceivedSnapshots::RemoveLeftOver(bool keep_received) {
+  std::set<std::string> kept;
   if (!keep_received) {
     absl::StatusOr<std::vector<std::string>> files = fs_.List(options_.snap_dir);
     if (!files.ok()) return files.status();

@@ -55,8 +55,8 @@ class ReceivedSnapshots {
   // REQUIRES: Receive or Recover has succeeded for this snapshot.
   absl::StatusOr<Activated> Activate(const raft::SnapshotMeta& meta);
 
-  // No store has this replaced database open any more.
-  void Release(std::string number);
+  // No store has this replaced database open any more. `keep`: it is set aside if there is disk space.
+  void Release(std::string number, bool keep = false);
   // The core has not accepted the snapshot.
   void Refuse(const raft::SnapshotMeta& meta);
   // Whether RemoveUnused would remove anything. A received snapshot up to `applied`, the index that the
@@ -73,8 +73,8 @@ class ReceivedSnapshots {
   // The start does not call Activate. The files stay.
   void Forget(const raft::SnapshotMeta& meta);
   // Removes what an earlier process has left. With `keep_received`, the databases of received snapshots stay:
-  // the log, which may refer to one, has not been read yet. The databases with the numbers in `kept` stay too.
-  absl::Status RemoveLeftOver(bool keep_received, std::set<std::string> kept = {});
+  // the log, which may refer to one, has not been read yet.
+  absl::Status RemoveLeftOver(bool keep_received);
 
  private:
   struct Received {
@@ -100,6 +100,7 @@ class ReceivedSnapshots {
 
   base::Mutex mutex_;
   std::vector<Received> received_ ABSL_GUARDED_BY(mutex_);
+  std::string to_keep_ ABSL_GUARDED_BY(mutex_);                // one of released_
   std::vector<std::string> released_ ABSL_GUARDED_BY(mutex_);  // numbers of replaced databases
 };
 

@@ -38,11 +38,13 @@ absl::StatusOr<uint64_t> WriteSnapshotFile(storage::StoreImage& image, base::Fil
   SnapshotRecords records(writer);
   Pace pace(go_on);
   absl::Status status;
+  const storage::DamageProbe probe;
   image.ForEachRecord([&](std::string_view bucket, std::string_view key, std::string_view value) {
     status = records.Add(bucket, key, value);
     if (status.ok()) status = pace.Add(key.size() + value.size());
     return status.ok();
   });
+  status.Update(probe.status());
   if (!status.ok()) return status;
   absl::StatusOr<uint64_t> size = writer.Finish();
   if (!size.ok()) return size.status();

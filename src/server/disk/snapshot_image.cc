@@ -20,6 +20,7 @@ absl::StatusOr<bool> AddRecords(storage::StoreImage& records, storage::StoreImag
                                 const storage::image::ImagePages& pages) {
   absl::Status status;
   bool more = false;
+  const storage::DamageProbe probe;
   records.ForEachRecord(
       [&](std::string_view bucket, std::string_view key, std::string_view value) {
         status = out.Add(bucket, key, value);
@@ -30,6 +31,7 @@ absl::StatusOr<bool> AddRecords(storage::StoreImage& records, storage::StoreImag
         return false;
       },
       position);
+  status.Update(probe.status());
   if (!status.ok()) return status;
   return more;
 }

@@ -48,7 +48,9 @@ absl::StatusOr<std::shared_ptr<SnapshotImage>> SnapshotImages::GetNow(raft::Inde
                      " of different revisions are not finished yet; try again later"));
   }
   const base::Nanos begun = executor_.clock().Monotonic();
+  const storage::DamageProbe probe;
   absl::StatusOr<std::shared_ptr<SnapshotImage>> image = SnapshotImage::Make(store_.OpenImage(), go_on);
+  if (probe.found()) return probe.status();
   if (!image.ok()) return image.status();
   seconds_.Observe(executor_.clock().Monotonic() - begun);
   images_.push_back(*image);

@@ -10,6 +10,7 @@
 namespace kvd::server {
 
 absl::StatusOr<std::string> SnapshotMembership(storage::StoreImage& image) {
+  const storage::DamageProbe probe;
   TableRows members;
   TableRows removed;
   TableRows about;
@@ -25,6 +26,7 @@ absl::StatusOr<std::string> SnapshotMembership(storage::StoreImage& image) {
         },
         {bucket, {}});
   }
+  if (probe.found()) return probe.status();
   Cluster cluster(Cluster::Options{});
   if (absl::Status loaded = cluster.Load(members, removed, about); !loaded.ok()) return loaded;
   return EncodeV2Store(*cluster.View());

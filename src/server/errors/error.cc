@@ -51,6 +51,8 @@ constexpr Row kRows[] = {
     {Error::kTooManyRequests, kResourceExhausted, "etcdserver: too many requests"},
     {Error::kResponseTooLong, kResourceExhausted,
      "etcdserver: the transaction has taken effect, but its response is too long to be sent"},
+    {Error::kDamaged, kUnavailable, "etcdserver: the database of this member is damaged (kvctl status)"},
+    {Error::kOutOfService, kUnavailable, "etcdserver: this member is out of service (kvctl status)"},
     {Error::kPrefixFull, kResourceExhausted,
      "etcdserver: the keys with this prefix take as much room as they may (kvctl limit list)"},
     {Error::kTooManyWrites, kResourceExhausted,
@@ -166,6 +168,8 @@ Error ToError(storage::StoreError error) {
       return Error::kLeaseNotFound;
     case storage::StoreError::kKeyNotFound:
       return Error::kKeyNotFound;
+    case storage::StoreError::kDamaged:
+      return Error::kDamaged;
     case storage::StoreError::kResponseTooLong:
       return Error::kResponseTooLong;
   }

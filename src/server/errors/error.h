@@ -35,6 +35,8 @@ enum class [[nodiscard]] Error : uint8_t{
     kRequestTooLarge,
     kTooManyRequests,
     kResponseTooLong,
+    kDamaged,
+    kOutOfService,
     kPrefixFull,
     kTooManyWrites,
     kUserWritesTooMuch,

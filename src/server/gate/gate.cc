@@ -52,12 +52,24 @@ Gate::Gate(Node& node, GateOptions options)
       cluster_(*this, node),
       maintenance_(*this, node) {}
 
+Gate::Phase Gate::phase() const {
+  return node_.service().phase();
+}
+
+void Gate::ObservePhase(std::function<void(Phase)> on_change) {
+  node_.service().Observe(std::move(on_change));
+}
+
+bool Gate::auth_in_doubt() const {
+  return node_.service().auth_in_doubt();
+}
+
 bool Gate::HasAppliedWholeLog() const {
   return node_.replica().applier().applied_index() >= node_.replica().state().last_index;
 }
 
 Error Gate::Admit(Learner learner) const {
-  return phase() == Phase::kServing ? CheckLearner(learner) : Error::kNoLeader;
+  return phase() == Phase::kServing ? CheckLearner(learner) : Refusal();
 }
 
 Error Gate::CheckLearner(Learner learner) const {
@@ -169,6 +181,10 @@ void Gate::LinearizableRead(absl::AnyInvocable<void(Error)> done) {
   node_.replica().LinearizableRead(std::move(done));
 }
 
+base::Executor& Gate::timers() {
+  return node_.consensus();
+}
+
 base::Executor& Gate::lists() {
   return node_.lists();
 }
@@ -182,9 +198,7 @@ base::Nanos Gate::election_timeout() const {
 }
 
 base::Nanos Gate::time_without_leader() const {
-  const std::optional<base::Nanos> since = node_.replica().driver().no_leader_since();
-  return std::max(since ? node_.background().clock().Monotonic() - *since : base::Nanos(0),
-                  node_.role().time_without_leader());
+  return node_.time_without_leader();
 }
 
 bool Gate::AwaitsElection() const {

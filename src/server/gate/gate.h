@@ -16,6 +16,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <string_view>
 #include <utility>
 
@@ -31,6 +32,7 @@
 #include "server/gate/maintenance_gate.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_view.h"
+#include "server/requests/service_phase.h"
 
 namespace kvd::base {
 class Executor;
@@ -57,14 +59,13 @@ class Gate {
 
   // --- Who makes a request, and whether this member serves it now. ---
 
-  // How far the member has got since its start (decision 30).
-  enum class Phase {
-    kStarting,       // it has yet to catch up with a leader: calls wait
-    kWithoutQuorum,  // it has found no leader: it serves its status and backups, and refuses the rest
-    kServing,        // the initial value, for owners that call the gate only when the member is ready
-  };
-  Phase phase() const { return phase_.load(std::memory_order_acquire); }
-  void set_phase(Phase next) { phase_.store(next, std::memory_order_release); }
+  // As in ServiceState.
+  using Phase = ServicePhase;
+  Phase phase() const;
+  void ObservePhase(std::function<void(Phase)> on_change);
+  bool auth_in_doubt() const;
+  // What a call gets that this member does not serve in its phase.
+  Error Refusal() const { return phase() == Phase::kOutOfService ? Error::kOutOfService : Error::kNoLeader; }
   // Whether every entry of the log is applied. The member then cannot have served newer data before its restart.
   bool HasAppliedWholeLog() const;
 
@@ -76,7 +77,7 @@ class Gate {
   // reads, whose caller is looked up when they are made.
   Error Admit(const net::CallContext& call, Learner learner, Caller* caller,
               ClientVersions::Kind kind = ClientVersions::Kind::kUnary) const;
-  // For requests that carry no gRPC metadata. Errors: kNotSupportedForLearner; kNoLeader before Phase::kServing.
+  // For requests that carry no gRPC metadata. Errors: kNotSupportedForLearner; Refusal() outside Phase::kServing.
   Error Admit(Learner learner) const;
   // Whether the client wants to be served only while there is a leader.
   static bool AsksForLeader(const net::CallContext& call);
@@ -118,6 +119,8 @@ class Gate {
 
   // For reads that take too long for a connection's thread (KeyGate::IsLong).
   base::Executor& lists();
+  // For short tasks that must run while the disk hangs.
+  base::Executor& timers();
 
   // --- What responses say. ---
 
@@ -145,7 +148,6 @@ class Gate {
 
   Node& node_;
   const GateOptions options_;
-  std::atomic<Phase> phase_{Phase::kServing};
   mutable ClientVersions client_versions_;
   KeyGate keys_;
   LeaseGate leases_;

@@ -51,7 +51,9 @@ std::string WatchRefusal(Error error) {
 Error KeyGate::Range(const Caller& caller, const storage::RangeArgs& args, storage::OpResult* result) const {
   if (Error refused = CheckRead(node_.auth(), caller, args.key, args.range_end); refused != Error::kOk)
     return refused;
+  const storage::DamageProbe probe;
   node_.store().Range(args, result);
+  if (probe.found()) return Error::kDamaged;
   return result->ok() ? CheckUnchanged(node_.auth(), caller) : ToError(result->error);
 }
 
@@ -60,7 +62,9 @@ ErrorOr<std::unique_ptr<storage::RangeCursor>> KeyGate::OpenRange(const Caller& 
   Error error = CheckRead(node_.auth(), caller, args.key, args.range_end);
   if (error != Error::kOk) return error;
   storage::StoreError failed = storage::StoreError::kNone;
+  const storage::DamageProbe probe;
   std::unique_ptr<storage::RangeCursor> cursor = node_.store().OpenRange(args, &failed);
+  if (probe.found()) return Error::kDamaged;
   error = cursor == nullptr ? ToError(failed) : CheckUnchanged(node_.auth(), caller);
   if (error != Error::kOk) return error;
   return cursor;
@@ -68,7 +72,9 @@ ErrorOr<std::unique_ptr<storage::RangeCursor>> KeyGate::OpenRange(const Caller& 
 
 Error KeyGate::ReadTxn(const Caller& caller, const storage::TxnArgs& txn, storage::OpResult* result) const {
   if (Error refused = CheckTxn(caller, txn); refused != Error::kOk) return refused;
+  const storage::DamageProbe probe;
   node_.store().ReadTxn(txn, result);
+  if (probe.found()) return Error::kDamaged;
   return result->ok() ? CheckUnchanged(node_.auth(), caller) : ToError(result->error);
 }
 

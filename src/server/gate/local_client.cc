@@ -6,6 +6,7 @@
 
 #include "server/gate/gate.h"
 #include "server/requests/kv_requests.h"
+#include "storage/damage.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -74,9 +75,11 @@ void LocalClient::Txn(const TxnRequest& request, TxnCallback done) {
         base::Executor& reader = outcome.late_body == nullptr ? executor : gate.lists();
         reader.Post([&gate, &executor, done = std::move(done), outcome = std::move(outcome)]() mutable {
           TxnResponse response;
+          const storage::DamageProbe probe;
           if (!response.ParseFromString(outcome.TakeBody()) && outcome.error == Error::kOk) {
             outcome.error = Error::kInternal;
           }
+          if (probe.found()) outcome.error = Error::kDamaged;
           *response.mutable_header() = ToMessage(gate.Header(outcome.revision));
           AnswerOn(executor, std::move(done), outcome.error, std::move(response));
         });

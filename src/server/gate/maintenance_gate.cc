@@ -5,11 +5,12 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.pb.h"
 #include "server/gate/gate.h"
+#include "server/node/digest_check.h"
 #include "server/node/leadership.h"
 #include "server/node/node.h"
-#include "server/replica/fence.h"
+#include "server/node/problems.h"
+#include "server/node/repair.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 
@@ -36,8 +37,12 @@ MemberHealth MaintenanceGate::Health() const {
   health.is_leader = node_.replica().is_leader();
   health.is_learner = node_.own_membership().is_learner() && !node_.role().enabled();
   health.no_space = node_.has_no_space();
-  health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt);
-  if (node_.replica().log_stalled()) health.log_stalled_for = node_.replica().log_writer().stalled_for();
+  health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt) || node_.differs();
+  health.stalled_for = node_.service().stalled_for();
+  if (!node_.replica().log_writer().is_full() &&
+      node_.replica().log_writer().waiting_for() > gate_.election_timeout()) {
+    health.log_stalled_for = node_.replica().log_writer().waiting_for();
+  }
   return health;
 }
 
@@ -72,8 +77,7 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   status.size_in_use_bytes = node_.store().size_in_use_bytes();
   status.max_size_bytes = node_.space().max_db_size();
   status.alarms = node_.alarms().List(AlarmType::kNone);
-  const std::vector<Alarm> fences = FenceAlarms(node_.lessor(), *node_.cluster().View());
-  status.alarms.insert(status.alarms.end(), fences.begin(), fences.end());
+  if (node_.differs()) status.alarms.push_back({node_.member_id(), AlarmType::kCorrupt});
   const Leadership::State leadership = node_.leadership().state();
   status.leader_priority = node_.leadership().priority();
   status.leader_problem = leadership.problem;
@@ -81,26 +85,18 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   return status;
 }
 
-void MaintenanceGate::Alarms(const Caller& caller, std::string_view request, ApplyCallback done) {
-  etcdserverpb::AlarmRequest alarm;
-  const bool ends_fence = alarm.ParseFromArray(request.data(), static_cast<int>(request.size())) &&
-                          alarm.action() == etcdserverpb::AlarmRequest::DEACTIVATE &&
-                          alarm.alarm() == etcdserverpb::CORRUPT &&
-                          IsFenced(node_.lessor(), alarm.memberid());
-  if (!ends_fence) return gate_.Propose(caller, RequestField::kAlarm, request, std::move(done));
-  // The first entry checks the permission, and clears an alarm that the member may have as well.
-  auto end_fence = [this, member = alarm.memberid(), done = std::move(done)](ApplyOutcome&& cleared) mutable {
-    if (cleared.error != Error::kOk) return done(std::move(cleared));
-    std::string revoke;
-    AppendInt64Field(revoke, 1, FenceOf(member));
-    gate_.Propose(gate_.OwnIdentity(), RequestField::kLeaseRevoke, revoke,
-                  [member, done = std::move(done)](ApplyOutcome&& revoked) mutable {
-                    revoked.body.clear();
-                    AppendBytesField(revoked.body, 2, Alarms::Encode({member, AlarmType::kCorrupt}));
-                    done(std::move(revoked));
-                  });
-  };
-  gate_.Propose(caller, RequestField::kAlarm, request, std::move(end_fence));
+Error MaintenanceGate::Problems(const Caller& caller,
+                                std::function<void(const kvdpb::ProblemsResponse&)> done) {
+  if (Error refused = gate_.CheckUser(caller); refused != Error::kOk) return refused;
+  node_.problems().Collect(std::move(done));
+  return Error::kOk;
+}
+
+ErrorOr<uint64_t> MaintenanceGate::Repair(const Caller& caller, uint64_t source) {
+  if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
+  const uint64_t repairs = node_.repair().record().repairs;
+  if (Error refused = node_.repair().Request(source); refused != Error::kOk) return refused;
+  return repairs;
 }
 
 Error MaintenanceGate::HashKv(const Caller& caller, int64_t revision, absl::AnyInvocable<bool()> is_open,
@@ -119,6 +115,8 @@ Error MaintenanceGate::HashAll(const Caller& caller, absl::AnyInvocable<bool()> 
 Error MaintenanceGate::Snapshot(const Caller& caller, absl::AnyInvocable<bool()> is_open,
                                 SnapshotImages::Done done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
+  if (node_.differs() || node_.digest_check().stats().differing_peers > 0)
+    KVD_LOG(kWarn, "a client takes a backup while the members have different data");
   // The image holds everything that the client may have seen on this member before its request.
   const raft::Index at_least(node_.store().applied().index);
   node_.snapshot_images().Get(at_least, SnapshotImages::For::kClient, std::move(is_open), std::move(done));

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -20,6 +21,10 @@
 #include "server/requests/alarm.h"
 #include "server/requests/apply_outcome.h"
 #include "storage/requests.h"
+
+namespace kvdpb {
+class ProblemsResponse;
+}
 
 namespace kvd::server {
 
@@ -53,6 +58,7 @@ struct MemberHealth {
   bool corrupt = false;     // the CORRUPT alarm is raised
   // How long the log has been waiting for the disk; 0 as long as that is shorter than an election.
   base::Nanos log_stalled_for{0};
+  base::Nanos stalled_for{0};  // as in ServiceState
 };
 
 struct MemberRole {
@@ -78,10 +84,10 @@ class MaintenanceGate {
   // Errors: those of Gate::CheckUser.
   ErrorOr<MemberStatus> Status(const Caller& caller) const;
 
-  // Lists, raises or clears alarms. `request` is an encoded AlarmRequest, and the answer an AlarmResponse without
-  // its header. To clear the alarm of a fenced member (replica/fence.h) lets the member serve again. Errors: those
-  // of Gate::Propose.
-  void Alarms(const Caller& caller, std::string_view request, ApplyCallback done);
+  // As Problems::Collect, for a user.
+  Error Problems(const Caller& caller, std::function<void(const kvdpb::ProblemsResponse&)> done);
+  // As Repair::Request, for an administrator. Returns the number of earlier repairs.
+  ErrorOr<uint64_t> Repair(const Caller& caller, uint64_t source);
 
   // HashKv, HashAll and Snapshot take long, and may have to wait for one another. When the work begins,
   // `is_open` tells whether the client still waits. If it does not, or if the function returns an error,

@@ -15,6 +15,8 @@ namespace {
 
 constexpr int kOk = 200;
 constexpr int kUnavailable = 503;
+// Probes usually allow one second.
+constexpr base::Nanos kHealthPatience = std::chrono::milliseconds(800);
 
 void Reply(net::HttpCall& call, int status, std::string_view type, std::string body) {
   net::HttpResponse response;
@@ -176,12 +178,19 @@ void HttpEndpoints::CheckSerializable(Verdict done) {
 
 void HttpEndpoints::CheckLinearizable(Verdict done) {
   if (gate_.phase() != Gate::Phase::kServing) {
-    const bool has_leader = gate_.maintenance().Health().has_leader;
-    return done(std::string(has_leader ? "the member is catching up" : ErrorText(Error::kNoLeader)));
+    const bool catches_up =
+        gate_.maintenance().Health().has_leader && gate_.phase() != Gate::Phase::kOutOfService;
+    return done(std::string(catches_up ? "the member is catching up" : ErrorText(gate_.Refusal())));
   }
   if (gate_.maintenance().Health().cut_off) return done(std::string(ErrorText(Error::kNoLeader)));
-  gate_.LinearizableRead(
-      [done = std::move(done)](Error error) mutable { done(std::string(ErrorText(error))); });
+  const auto once = [called = std::make_shared<std::atomic<bool>>(),
+                     verdict = std::make_shared<Verdict>(std::move(done))](std::string_view failure) {
+    if (!called->exchange(true)) std::exchange(*verdict, nullptr)(std::string(failure));
+  };
+  gate_.LinearizableRead([once](Error error) { once(ErrorText(error)); });
+  gate_.timers().PostAfter(kHealthPatience, [this, once] {
+    if (gate_.maintenance().Health().stalled_for > kHealthPatience / 2) once("the member waits for its disk");
+  });
 }
 
 void HttpEndpoints::CheckNonLearner(Verdict done) {

@@ -9,7 +9,6 @@ kvd_part(server member
     config_check.cc
     credentials.cc
     descriptors.cc
-    file_scrub.cc
     forced_alarms.cc
     initial_check.cc
     member_server.cc
@@ -18,15 +17,9 @@ kvd_part(server member
     memory_watch.cc
     part_options.cc
     path_checks.cc
-    quorum_watch.cc
     reserved_ports.cc
-    process_restart.cc
-    repair_port.cc
     run_member.cc
-    scrub_progress.cc
-    self_repair.cc
     thread_delays.cc
-    v2_guard.cc
   DEPS kvd_base kvd_server_config
   PRIVATE_DEPS kvd_net kvd_net_peer kvd_net_startup kvd_proto kvd_storage kvd_wal kvd_server_api kvd_server_archive kvd_server_observability
     kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_replica kvd_server_requests

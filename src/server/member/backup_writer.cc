@@ -13,7 +13,9 @@
 #include "server/archive/archiver.h"
 #include "server/archive/recorded_hashes.h"
 #include "server/disk/backup_reader.h"
+#include "server/node/digest_check.h"
 #include "server/node/node.h"
+#include "server/node/problems.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -57,7 +59,8 @@ class NodeLog final : public LogSource {
 
   std::optional<raft::Term> leads_in() const override {
     // A stopped node responds to nothing, so the archiver must not begin to write.
-    if (node_.replica().stopped()) return std::nullopt;
+    if (node_.replica().stopped() || node_.service().phase() == ServicePhase::kOutOfService)
+      return std::nullopt;
     const RaftDriver::State state = node_.replica().driver().state();
     if (state.role != raft::Role::kLeader) return std::nullopt;
     return state.term;
@@ -65,6 +68,7 @@ class NodeLog final : public LogSource {
 
   bool has_leader() const override { return node_.replica().driver().state().leader != raft::kNoNode; }
 
+  uint64_t differences() const override { return node_.digest_check().stats().changes; }
   archive::WriterState State() const override {
     archive::WriterState state;
     state.history = node_.history().id();
@@ -127,8 +131,9 @@ class NodeLog final : public LogSource {
   std::optional<RecordedHash> HashChanges(int64_t after, Position at) override {
     after = std::max(after, node_.store().compact_revision());
     if (after >= at.revision) return std::nullopt;
+    const storage::DamageProbe probe;
     const std::optional<uint32_t> hash = HashOfChanges(node_.store(), after, at.revision);
-    if (!hash) return std::nullopt;
+    if (!hash || probe.found()) return std::nullopt;
     return RecordedHash{at.index, RecordedHash::Kind::kChanges, at.revision, after, *hash};
   }
 
@@ -149,7 +154,9 @@ class NodeLog final : public LogSource {
   }
 
   absl::StatusOr<Image> MakeImage(GoOn go_on) override {
+    const storage::DamageProbe probe;
     std::unique_ptr<storage::StoreImage> records = node_.store().OpenImage();
+    if (probe.found()) return probe.status();
     const Position position{raft::Index(records->applied().index), records->revision()};
     absl::StatusOr<std::shared_ptr<SnapshotImage>> image = SnapshotImage::Make(std::move(records), go_on);
     if (!image.ok()) return image.status();
@@ -202,7 +209,21 @@ struct BackupWriter::Impl {
 
 BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
                            base::Executor& executor, BeforeWait before_wait)
-    : impl_(std::make_unique<Impl>(config, node, std::move(target), executor, std::move(before_wait))) {}
+    : impl_(std::make_unique<Impl>(config, node, std::move(target), executor, std::move(before_wait))) {
+  // Only the leader writes the archive, so its check decides. A new archive is not restorable before its first base.
+  const base::Nanos too_old = std::max<base::Nanos>(std::chrono::minutes(5), 3 * config.backup_sync_interval);
+  node.problems().AddSource([&node, &archiver = impl_->archiver, too_old](const Problems::Add& add) {
+    if (!node.replica().is_leader()) return;
+    const char* const next = "Check the target of --backup-to. The member's log has the error.";
+    if (!archiver.restorable() && archiver.failures() + archiver.breaks() > 0) {
+      add("finds that the newest state cannot be restored from the backup archive", next);
+    } else if (archiver.age() > too_old) {
+      add(base::StrCat("finds that the backup archive lacks the last ",
+                       archiver.age() / std::chrono::seconds(1), " s"),
+          next);
+    }
+  });
+}
 BackupWriter::~BackupWriter() = default;
 
 absl::StatusOr<std::unique_ptr<archive::Target>> BackupWriter::OpenTarget(const Config& config,

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <set>
 
 #include "absl/time/time.h"
 #include "base/log.h"
@@ -101,6 +102,20 @@ void CertificateWatch::Collect(base::MetricSink& sink) const {
     sink.Gauge("kvd_tls_certificate_expiry_timestamp_seconds",
                "When a certificate that the member presents or trusts expires, in seconds since 1970.",
                static_cast<double>(expiry), labels);
+  }
+}
+
+void CertificateWatch::List(const Problems::Add& add) const {
+  std::set<std::string> files;  // both ports may use the same one
+  for (const Port& port : ports_) {
+    for (const net::CertificateInUse& certificate : port.tls->Certificates()) {
+      if (ValidityWarning(certificate, WallSeconds(executor_.clock())).empty() ||
+          !files.insert(certificate.file).second)
+        continue;
+      add(base::StrCat("has a certificate in ", certificate.file, " that is valid from ",
+                       UtcText(certificate.not_before), " and expires at ", UtcText(certificate.not_after)),
+          "Replace the file. The member reads it without a restart.");
+    }
   }
 }
 

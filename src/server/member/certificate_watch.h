@@ -16,6 +16,7 @@
 #include "net/tls/tls_context.h"
 #include "server/config/config.h"
 #include "server/member/credentials.h"
+#include "server/node/problems.h"
 
 namespace kvd::server {
 
@@ -27,6 +28,7 @@ class CertificateWatch {
   // To be called before the member listens, so that it never presents its own expired certificate.
   void Start();
   void Collect(base::MetricSink& sink) const;
+  void List(const Problems::Add& add) const;
 
  private:
   struct Port {

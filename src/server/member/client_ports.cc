@@ -57,16 +57,15 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
                          base::MetricRegistry& metrics, MemberThreads& threads)
     : config_(config),
       gate_(gate),
-      other_endpoints_(gate, threads.background.clock()),
       services_(gate, {threads.background, threads.lists, threads.passwords}, {.settings = config}),
       http_(gate, metrics),
       door_(threads.client_io, DoorOptionsOf(config, descriptors.client_connections, memory)),
       metrics_door_(threads.client_io, DoorOptionsOf(config, descriptors.metrics_connections, memory)),
       v2_members_(gate, methods_, /*may_change=*/config.enable_grpc_gateway),
       v2_stats_(gate, methods_, appends, threads.background.clock(), config.name) {
-  gate.set_phase(Gate::Phase::kStarting);
+  gate.ObservePhase([this](Gate::Phase phase) { OnPhase(phase); });
   door_.SetGrpcFilter([this](const net::CallContext& call, std::string_view request) {
-    return other_endpoints_.LetsIn(call, request);
+    return LetsIn(gate_, call, request);
   });
   services_.Register(door_.methods());
   http_.Register(door_);
@@ -138,28 +137,14 @@ void ClientPorts::AwaitCalls() {
   KVD_LOG(kWarn, "stopping while calls of clients are still running", {"connections", door_.connections()});
 }
 
-void ClientPorts::Open() {
+void ClientPorts::OnPhase(Gate::Phase phase) {
+  door_.DelayConnections(phase == Gate::Phase::kServing ? base::Nanos(0) : kConnectionDelay);
   if (std::exchange(opened_, true)) return;
   if (recent_load_ != nullptr) recent_load_->Start();
   door_.Start();
 }
 
-void ClientPorts::SetWithoutQuorum(bool without_quorum) {
-  base::MutexLock lock(mutex_);
-  if (gate_.phase() == Gate::Phase::kServing) return;
-  gate_.set_phase(without_quorum ? Gate::Phase::kWithoutQuorum : Gate::Phase::kStarting);
-  if (!without_quorum) return;
-  door_.DelayConnections(OtherEndpointsFirst::kConnectionDelay);
-  Open();
-}
-
-void ClientPorts::Serve() {
-  {
-    base::MutexLock lock(mutex_);
-    gate_.set_phase(Gate::Phase::kServing);
-    door_.DelayConnections(base::Nanos(0));
-    Open();
-  }
+void ClientPorts::LogReady() const {
   for (const Url& url : config_.listen_client_urls) {
     if (url.IsSecure()) {
       KVD_LOG(kInfo, "serving client traffic securely", {"address", url.host});

@@ -1,7 +1,7 @@
 // What a member serves to clients: the gRPC services, the same as JSON, the HTTP endpoints and the metrics page,
 // on the URLs of its settings.
 //
-// Thread-safety: one thread at a time; Serve and the Set functions may come from any thread. Ownership: borrows
+// Thread-safety: one thread at a time; LogReady on any thread. Ownership: borrows
 // everything that it is given. The node and the executors are stopped between PrepareStop and the destructor.
 #pragma once
 
@@ -12,8 +12,8 @@
 #include "base/mutex.h"
 #include "net/front_door.h"
 #include "net/tls/tls_context.h"
+#include "server/api/out_of_service.h"
 #include "server/api/services.h"
-#include "server/api/without_quorum.h"
 #include "server/config/config.h"
 #include "server/gate/gate.h"
 #include "server/http/discovery_service.h"
@@ -44,19 +44,15 @@ class ClientPorts {
   // Binds all URLs, and serves those of --listen-metrics-urls at once. `tls`: for secure URLs. Errors: those
   // of net::FrontDoor::Listen, with the URL.
   absl::Status Listen(std::shared_ptr<const net::TlsContext> tls);
-  // Starts the audit log, which writes its file on `writer`. To be called before Serve, and only if
+  // Starts the audit log, which writes its file on `writer`. To be called before the node starts, and only if
   // --audit-log is set. Errors: kInvalidArgument if the file cannot be opened.
   absl::Status OpenAuditLog(base::Executor& writer);
-  // Sends traces to the collector on `exporter`. To be called before Serve, and only with
+  // Sends traces to the collector on `exporter`. To be called before the node starts, and only with
   // --enable-distributed-tracing.
   void SendTraces(base::Executor& exporter, base::MetricRegistry& metrics);
-  // Begins to serve clients. After Listen.
-  void Serve();
-  // Before Serve: whether to serve what a member without a quorum can (Gate::Phase). The ports stay open when
-  // that ends, and calls wait.
-  void SetWithoutQuorum(bool without_quorum);
-  // As Services::SetAuthInDoubt. To be called before SetWithoutQuorum(true).
-  void SetAuthInDoubt(bool in_doubt) { services_.SetAuthInDoubt(in_doubt); }
+  // Logs that the member serves clients.
+  void LogReady() const;
+
   // Accepts no more connections, asks the clients to leave, and ends all lasting streams except watches. To be
   // called before the node stops.
   void PrepareStop();
@@ -69,13 +65,11 @@ class ClientPorts {
   void Close();
 
  private:
-  void Open() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void OnPhase(Gate::Phase phase);
 
   const Config& config_;
   Gate& gate_;
-  base::Mutex mutex_;  // orders the changes of the gate's phase
-  bool opened_ ABSL_GUARDED_BY(mutex_) = false;
-  OtherEndpointsFirst other_endpoints_;
+  bool opened_ = false;                  // by OnPhase
   std::unique_ptr<AuditLog> audit_log_;  // null: --audit-log is not set
   std::unique_ptr<Tracer> tracer_;       // null: --enable-distributed-tracing is not set
   SlowRequests slow_requests_;

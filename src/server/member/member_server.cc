@@ -14,25 +14,22 @@
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/recovery.h"
-#include "server/disk/lost_log_marker.h"
 #include "server/gate/gate.h"
 #include "server/member/backup_writer.h"
 #include "server/member/certificate_watch.h"
 #include "server/member/client_ports.h"
 #include "server/member/compaction/automatic_compaction.h"
 #include "server/member/credentials.h"
-#include "server/member/file_scrub.h"
 #include "server/member/member_start.h"
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
 #include "server/member/part_options.h"
-#include "server/member/quorum_watch.h"
-#include "server/member/self_repair.h"
-#include "server/member/v2_guard.h"
 #include "server/membership/version.h"
-#include "server/node/digest_check.h"
+#include "server/node/file_scrub.h"
 #include "server/node/node.h"
 #include "server/node/peer_link.h"
+#include "server/node/problems.h"
+#include "server/node/repair.h"
 #include "server/observability/metrics/digest_metrics.h"
 #include "server/observability/metrics/metrics.h"
 #include "server/observability/metrics/node_metrics.h"
@@ -50,24 +47,19 @@ constexpr base::Nanos kArchiveLimit = std::chrono::seconds(3);
 }  // namespace
 
 struct MemberServer::Impl {
-  Impl(Config settings, Options given, std::shared_ptr<SelfRepair> self_repair)
-      : config(std::move(settings)), options(std::move(given)), repair(std::move(self_repair)) {}
+  Impl(Config settings, Options given) : config(std::move(settings)), options(std::move(given)) {}
   ~Impl();
 
   absl::Status Start();
   // As MemberServer::Stop, but the object stays.
   bool Stop();
 
-  absl::Status WithOthersData(absl::string_view why) const;
   absl::Status ListenForPeers();
-  void MakeScrub();
-  bool ChecksFoundDamage() const;
-  void MarkLostLog(const std::string& why);
-  void End(const absl::Status& why);
+  void CollectRepairMetrics(base::MetricSink& sink) const;
+  void End(Node::End cause, const std::string& message);
 
   const Config config;
   const Options options;
-  const std::shared_ptr<SelfRepair> repair;
   base::FileSystem& fs = base::PosixFileSystem();
   base::MetricRegistry metrics;
   base::MemoryBudget memory{options.memory.limit};
@@ -76,7 +68,6 @@ struct MemberServer::Impl {
   std::unique_ptr<MemberDisk> disk;
   std::unique_ptr<MemberStart> starting;  // destroyed after the node, which has the files open
   std::unique_ptr<PeerLink> peers;
-  std::unique_ptr<V2Guard> v2_guard;
   std::unique_ptr<Node> node;
   std::unique_ptr<Gate> gate;
   std::unique_ptr<ClientPorts> clients;
@@ -84,19 +75,11 @@ struct MemberServer::Impl {
   std::unique_ptr<CertificateWatch> certificate_watch;
   std::vector<std::shared_ptr<AutoCompactor>> compactors;
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
-  std::unique_ptr<FileScrub> scrub;      // null if --scrub-interval is 0
   std::once_flag ended;
-  std::once_flag lost_log_marked;
   std::atomic<bool> has_ended{false};
   std::atomic<bool> removed{false};  // from the cluster
   bool stopped = false;
 };
-
-// Adds to an error the command that gives this member the data of the others.
-absl::Status MemberServer::Impl::WithOthersData(absl::string_view why) const {
-  const std::string command = RecoverCommand(config, node->cluster().View()->Members(), node->member_id());
-  return absl::DataLossError(absl::StrCat(why, "; to get the data of the other members: `", command, "`"));
-}
 
 absl::Status MemberServer::Impl::ListenForPeers() {
   for (const Url& url : config.listen_peer_urls) {
@@ -112,33 +95,40 @@ absl::Status MemberServer::Impl::ListenForPeers() {
   return absl::OkStatus();
 }
 
-void MemberServer::Impl::MakeScrub() {
-  if (config.scrub_interval <= base::Nanos(0)) return;
-  scrub = std::make_unique<FileScrub>(
-      FileScrub::Options{.member_dir = config.MemberDir(),
-                         .wal_dir = config.WalDir(),
-                         .interval = config.scrub_interval,
-                         .bytes_per_second = config.scrub_rate,
-                         .copies = disk->copies(),
-                         .abandon_segment = [this](uint64_t sequence) { node->AbandonLogSegment(sequence); }},
-      node->store(), threads.scrub.emplace("scrub", MemberThreads::kBulkyNice));
-  metrics.AddCollector([this](base::MetricSink& sink) { scrub->Collect(sink); });
+void MemberServer::Impl::CollectRepairMetrics(base::MetricSink& sink) const {
+  if (node->scrub() != nullptr) node->scrub()->Collect(sink);
+  const RepairRecord record = node->repair().record();
+  sink.Counter("kvd_self_repairs_total",
+               "How often this member has replaced its database in a repair. Survives restarts.",
+               static_cast<double>(record.repairs));
+  sink.Gauge("kvd_self_repair_last_timestamp_seconds",
+             "When this member last replaced its database, in Unix seconds; 0 if never.",
+             static_cast<double>(record.repaired_at));
+  sink.Gauge("kvd_database_damaged", "1 while the database of this member is known to be damaged.",
+             node->repair().damage().empty() ? 0 : 1);
+  sink.Gauge("kvd_server_out_of_service",
+             "1 while this member votes but serves no clients; `kvctl status` has the cause.",
+             node->service().phase() == ServicePhase::kOutOfService ? 1 : 0);
 }
 
-bool MemberServer::Impl::ChecksFoundDamage() const {
-  return node->digest_check().found_damage() || (scrub != nullptr && scrub->found_damage());
-}
-
-void MemberServer::Impl::MarkLostLog(const std::string& why) {
-  std::call_once(lost_log_marked, [&] {
-    if (absl::Status written = WriteLostLogMarker(fs, config.MemberDir(), why); !written.ok()) {
-      KVD_LOG(kError, "cannot record that the log has lost entries; do not restart this member",
-              {"error", written});
-    }
-  });
-}
-
-void MemberServer::Impl::End(const absl::Status& why) {
+void MemberServer::Impl::End(Node::End cause, const std::string& message) {
+  absl::Status why;
+  switch (cause) {
+    case Node::End::kDiskFailed:
+      KVD_LOG(kFatal, "the disk has failed; stopping", {"error", message});
+      base::FlushLogging();
+      std::abort();
+    case Node::End::kRemoved:
+      removed = true;
+      break;
+    case Node::End::kLostLog:
+    case Node::End::kOtherHistory:
+      why = absl::FailedPreconditionError(
+          absl::StrCat(message, "; to join them: `", RecoverCommand(config, {}, 0), "`"));
+      break;
+    case Node::End::kUnfit:
+      why = absl::FailedPreconditionError(message);
+  }
   has_ended = true;
   std::call_once(ended, [&] {
     if (options.on_end) options.on_end(why);
@@ -171,37 +161,12 @@ absl::Status MemberServer::Impl::Start() {
           {"local-member-id", base::HexId(state->member_id)}, {"cluster-id", base::HexId(state->cluster_id)},
           {"name", config.name}, {"data-dir", config.data_dir},
           {"revision", state->store->current_revision()});
-  v2_guard = std::make_unique<V2Guard>(V2Guard::Options{.member_dir = config.MemberDir(),
-                                                        .is_new = how->mode != StartMode::kRestart,
-                                                        .joins = how->mode == StartMode::kJoin,
-                                                        .may_drop = config.MayDropV2Data(),
-                                                        .log_at_start = state->log->LastIndex()},
-                                       fs, threads.background.clock());
-  if (absl::Status loaded = v2_guard->Load(); !loaded.ok()) return loaded;
   Node::Events events;
-  events.on_v2_entry = [this](const raft::Entry& entry) { v2_guard->OnEntry(entry); };
-  events.on_v2_store = [this](std::string_view json) { v2_guard->OnSnapshot(json); };
   events.on_ready = [this] {
-    if (absl::Status v2 = v2_guard->CheckCaughtUp(*node->cluster().View()); !v2.ok()) return End(v2);
-    clients->Serve();
+    clients->LogReady();
     if (options.on_ready) options.on_ready();
   };
-  events.on_removed = [this] {
-    removed = true;
-    End(absl::OkStatus());
-  };
-  events.on_failed = [this](const std::string& why) {
-    if (IsLostLogMessage(why)) MarkLostLog(why);
-    End(absl::FailedPreconditionError(
-        absl::StrCat(why, "; to join them: `", RecoverCommand(config, {}, 0), "`")));
-  };
-  events.on_unfit = [this](const std::string& why) { End(absl::FailedPreconditionError(why)); };
-  events.on_fenced = [this] {
-    End(WithOthersData(absl::StrCat("the data of this member, ", base::HexId(node->member_id()),
-                                    ", differ from those of the majority. They are kept, because a majority "
-                                    "can be wrong too")));
-  };
-  events.found_damage = [this] { return ChecksFoundDamage(); };
+  events.on_end = std::bind_front(&Impl::End, this);
   node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), *disk,
                                 std::move(*state), how->members, *peers, std::move(events));
   if (absl::Status loaded = node->Load(); !loaded.ok()) return loaded;
@@ -212,14 +177,8 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectPeerMetrics(*node, *peers, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectFeatureMetrics(config, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectMemoryMetrics(memory, sink); });
-  metrics.AddCollector([this](base::MetricSink& sink) { repair->Collect(sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectDigestMetrics(*node, sink); });
-  MakeScrub();
-  metrics.AddCollector([this](base::MetricSink& sink) {
-    sink.Gauge("kvd_database_damaged",
-               "1 while the member serves with a database in which a background check has found damage.",
-               ChecksFoundDamage() ? 1 : 0);
-  });
+  metrics.AddCollector([this](base::MetricSink& sink) { CollectRepairMetrics(sink); });
   threads.MeasureDelaysIn(metrics);
   gate = std::make_unique<Gate>(*node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
                                                    .jwt = credentials.jwt.get()});
@@ -246,17 +205,14 @@ absl::Status MemberServer::Impl::Start() {
   certificate_watch = std::make_unique<CertificateWatch>(config, credentials, threads.bulk);
   certificate_watch->Start();
   metrics.AddCollector([this](base::MetricSink& sink) { certificate_watch->Collect(sink); });
+  node->problems().AddSource([this](const Problems::Add& add) { certificate_watch->List(add); });
   start.ports().ReleaseForPeers();
   if (absl::Status listening = ListenForPeers(); !listening.ok()) return listening;
   start.ports().ReleaseForClients();
   if (absl::Status listening = clients->Listen(credentials.client_tls); !listening.ok()) return listening;
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
-  repair->OnStarted(node->cluster(), threads.background);
   node->Start();
-  repair->WatchChecks([this] { return !has_ended && ChecksFoundDamage(); }, threads.background);
-  WatchForQuorum(*node, *gate, *v2_guard, *clients);
   if (backup != nullptr) backup->Start();
-  if (scrub != nullptr) scrub->Start();
   compactors = StartAutomaticCompaction(*gate, threads.background,
                                         {.keep_time = config.auto_compaction_period,
                                          .keep_revisions = config.auto_compaction_revisions,
@@ -270,7 +226,6 @@ bool MemberServer::Impl::Stop() {
   if (node != nullptr) node->HandOver(kHandOverLimit);
   for (const std::shared_ptr<AutoCompactor>& compactor : compactors) compactor->Stop();
   if (clients != nullptr) clients->PrepareStop();
-  if (scrub != nullptr) scrub->Stop();
   // A member that has ended by itself may have wrong data, or cannot commit.
   if (clients != nullptr && !has_ended) {
     // After the GOAWAY, so that clients resume their watches at another member.
@@ -301,16 +256,9 @@ MemberServer::~MemberServer() = default;
 
 absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& config,
                                                                   const Options& options) {
-  const auto repair = std::make_shared<SelfRepair>(config, options);
-  // The second attempt follows the repair of a database with which the first could not start.
-  for (bool first = true;; first = false) {
-    if (absl::Status repaired = repair->RunIfRequested(); !repaired.ok()) return repaired;
-    auto impl = std::make_unique<Impl>(config, options, repair);
-    const absl::Status started = impl->Start();
-    if (started.ok()) return std::unique_ptr<MemberServer>(new MemberServer(std::move(impl)));
-    impl.reset();
-    if (!first || !repair->RequestIfUnusable(started)) return started;
-  }
+  auto impl = std::make_unique<Impl>(config, options);
+  if (absl::Status started = impl->Start(); !started.ok()) return started;
+  return std::unique_ptr<MemberServer>(new MemberServer(std::move(impl)));
 }
 
 const net::MethodTable& MemberServer::methods() const {

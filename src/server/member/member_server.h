@@ -57,16 +57,12 @@ class MemberServer {
     // The member has ended by itself, and is to be stopped. OK: it was removed from the cluster. Otherwise,
     // why it cannot go on.
     std::function<void(const absl::Status& why)> on_end = nullptr;
-    // The database has turned out to be damaged, and the next start repairs it. The member cannot be stopped, so
-    // this function has to replace the process. If it is null or returns, the process aborts.
-    std::function<void()> restart = nullptr;
   };
 
   // Starts the member that `config` describes (REQUIRES: Validate(config) is OK) and returns when it takes
   // part in its cluster. It serves clients once there is a leader: see on_ready. A member that restarts and finds
   // no quorum serves its status and backups before that. Errors: the message says
   // what is wrong with the settings, the data directory or the cluster, and what to do; kCancelled.
-  // A member with a damaged database first repairs itself (self_repair.h), which waits for the others.
   static absl::StatusOr<std::unique_ptr<MemberServer>> Start(const Config& config, const Options& options);
   ~MemberServer();  // Stop()s, and waits as long as that takes
   MemberServer(const MemberServer&) = delete;

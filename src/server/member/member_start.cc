@@ -104,7 +104,8 @@ absl::Status MemberStart::WithAdvice(const absl::Status& status) const {
   if (!absl::IsDataLoss(status)) return status;
   const std::vector<Member>& known = disk_.known_members();
   const std::vector<Member> members = PeersOrStored(disk_.file_system(), config_.MemberDir(), known);
-  return {status.code(), absl::StrCat(status.message(), HowToRecover(config_, members, 0, !known.empty()))};
+  return {status.code(), absl::StrCat(status.message(), HowToRecover(config_, members, 0, !known.empty(),
+                                                                     disk_.HasBothParts()))};
 }
 
 // Whether the member restarts from what its data directory holds. kDataLoss if a part of that is lost.
@@ -151,6 +152,7 @@ absl::Status MemberStart::CheckData() {
   }
   if (!status.ok()) return status;
 
+  if (!state.unusable.empty()) return absl::OkStatus();
   const absl::StatusOr<const storage::Store*> store = disk_.InspectStore();
   status = store.status();
   if (status.ok() && (*store)->applied().index > 0) status = CheckTables(**store, config_.max_learners);
@@ -212,7 +214,12 @@ absl::Status MemberStart::Check() {
 absl::Status MemberStart::CheckAlone() {
   const absl::StatusOr<bool> has_data = HasData();
   if (!has_data.ok()) return has_data.status();
-  if (*has_data) return InspectOwnData().status();
+  if (*has_data) {
+    const absl::StatusOr<const MemberDisk::State*> state = InspectOwnData();
+    return !state.ok() || (*state)->unusable.empty()
+               ? state.status()
+               : absl::DataLossError((*state)->unusable + "; a start gets a copy from another member");
+  }
   const absl::Status forced = config_.force_new_cluster ? CheckForcedWithoutData(config_) : absl::OkStatus();
   return forced.ok() ? CheckFirstStart(config_) : forced;
 }

@@ -40,12 +40,12 @@ class MemberThreads {
   std::optional<base::ThreadExecutor> audit;    // writes the audit log, if there is one
   std::optional<base::ThreadExecutor> tracing;  // sends traces to their collector, if there is one
   std::optional<base::ThreadExecutor> archive;  // writes the archive, if there is one
-  std::optional<base::ThreadExecutor> scrub;    // reads all files, unless --scrub-interval is 0
+  base::ThreadExecutor scrub{"scrub", kBulkyNice};
   bool archive_stopped = false;
   net::IoThreads peer_io{1, "peer"};
   net::IoThreads client_io;
 
-  NodeExecutors ForNode() { return {consensus, log, apply, watch, background, bulk, scans, lists}; }
+  NodeExecutors ForNode() { return {consensus, log, apply, watch, background, bulk, scans, lists, &scrub}; }
 
   void MeasureDelaysIn(base::MetricRegistry& metrics) {
     MeasureDelays("consensus", consensus, metrics);
@@ -73,10 +73,9 @@ class MemberThreads {
   // two.
   void StopExecutors() {
     for (base::ThreadExecutor* executor :
-         {&consensus, &log, &apply, &watch, &background, &bulk, &scans, &files, &lists, &passwords}) {
+         {&consensus, &log, &apply, &watch, &background, &bulk, &scans, &files, &lists, &passwords, &scrub}) {
       executor->Stop();
     }
-    if (scrub) scrub->Stop();
     if (audit) audit->Stop();
     if (tracing) tracing->Stop();
   }

@@ -50,6 +50,7 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.client_urls = ToStrings(config.advertise_client_urls);
   node.heartbeat = std::chrono::milliseconds(config.heartbeat_interval_ms);
   node.election_ticks = config.ElectionTicks();
+  node.scrub_rate = config.scrub_rate;
   node.lease_checkpoints = config.features.lease_checkpoint;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;

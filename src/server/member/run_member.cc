@@ -26,7 +26,6 @@
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
-#include "server/member/process_restart.h"
 
 // Protobuf 22 has replaced this header by Abseil's logging.
 #if GOOGLE_PROTOBUF_VERSION < 4022000
@@ -127,12 +126,10 @@ class StopEvents {
   int signal_fd() const { return signal_fd_; }
   // The member has ended by itself. Any thread.
   void SetEnded() const { eventfd_write(end_fd_, 1); }
-  // Blocks until one of the two has come. Returns the signal, or 0. A pending signal would survive a restart,
-  // but one that has been read would not.
-  int Wait(ProcessRestart& restart) const {
+  // Blocks until one of the two has come. Returns the signal, or 0.
+  int Wait() const {
     pollfd fds[] = {{signal_fd_, POLLIN, 0}, {end_fd_, POLLIN, 0}};
     while (poll(fds, 2, -1) < 0) KVD_CHECK(errno == EINTR, "both descriptors are open");
-    if (fds[0].revents != 0) restart.Forbid();
     signalfd_siginfo info{};
     if (fds[0].revents == 0 || read(signal_fd_, &info, sizeof(info)) != sizeof(info)) return 0;
     return static_cast<int>(info.ssi_signo);
@@ -151,7 +148,7 @@ void NotifyReady() {
 
 // Returns the exit code.
 int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, const StopEvents& stop,
-                    ProcessRestart& restart, int* signal_out) {
+                    int* signal_out) {
   std::atomic<bool> failed{false};
   std::string fatal;  // written before `failed` is set
   MemberServer::Options options;
@@ -162,9 +159,7 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
     LogPage(config);
     NotifyReady();
   };
-  options.restart = [&restart] { restart.Restart(); };
   options.on_end = [&](const absl::Status& why) {
-    restart.Forbid();
     fatal = std::string(why.message());
     failed = !why.ok();
     stop.SetEnded();
@@ -174,7 +169,7 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
     LogCauseOfExit(config, base::FromAbsl(member.status().message()));
     return 1;
   }
-  *signal_out = stop.Wait(restart);
+  *signal_out = stop.Wait();
   if (*signal_out != 0) {
     KVD_LOG(kInfo, "received signal; shutting down", {"signal", strsignal(*signal_out)});
   }
@@ -207,11 +202,10 @@ base::LogOptions LogOptionsOf(const Config& config) {
   return log;
 }
 
-int RunMember(const ParseResult& parsed, std::vector<std::string> argv, int* signal_out) {
+int RunMember(const ParseResult& parsed, int* signal_out) {
   *signal_out = 0;
   if (parsed.action == ParseResult::Action::kCheck) return CheckConfig(parsed);
   const StopEvents stop;  // before there is another thread, which would not have the signals blocked
-  ProcessRestart restart(std::move(argv));
   signal(SIGPIPE, SIG_IGN);
   // Programs that rotate logs send it. The audit log notices by itself that its file was renamed.
   if (!parsed.config.audit_log.empty()) signal(SIGHUP, SIG_IGN);
@@ -232,7 +226,7 @@ int RunMember(const ParseResult& parsed, std::vector<std::string> argv, int* sig
 
   int code = 1;
   if (const auto descriptors = PrepareDescriptors(); descriptors.ok()) {
-    code = RunUntilStopped(parsed.config, *descriptors, stop, restart, signal_out);
+    code = RunUntilStopped(parsed.config, *descriptors, stop, signal_out);
     // After a failure, the last line of the log is its cause.
     if (code == 0) KVD_LOG(kInfo, "closed kvd server");
   } else {

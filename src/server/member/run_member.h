@@ -16,8 +16,8 @@ namespace kvd::server {
 base::LogOptions LogOptionsOf(const Config& config);
 
 // Returns the exit code: 0 after an orderly stop or the member's removal from its cluster, 1 if it could not
-// start or go on (the log says why). `signal_out` gets the signal that stopped it, or 0. For a self-repair the
-// process runs the program again, with `argv`. With --check-config it runs only CheckConfig.
-int RunMember(const ParseResult& parsed, std::vector<std::string> argv, int* signal_out);
+// start or go on (the log says why). `signal_out` gets the signal that stopped it, or 0.
+// With --check-config it runs only CheckConfig.
+int RunMember(const ParseResult& parsed, int* signal_out);
 
 }  // namespace kvd::server

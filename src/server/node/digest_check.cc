@@ -33,7 +33,7 @@ void DigestCheck::Check() {
   background_role_.AssertHeld();
   if (!parts_.recorder.enabled()) return;
   parts_.recorder.ExpireMarks();
-  if (asking_ || Now() - last_round_ < interval_ || parts_.fence.stopped()) return;
+  if (asking_ || Now() - last_round_ < interval_) return;
   asking_ = true;
   last_round_ = Now();
   // A member that has applied nothing since its start has no digest yet.
@@ -47,8 +47,9 @@ void DigestCheck::Ask() {
   background_role_.AssertHeld();
   auto round = std::make_shared<Round>();
   round->view = WithoutOtherReplicas(parts_.members.View());
-  parts_.differences.ForgetRemovedMembers(*round->view);
-  round->counts_from = parts_.differences.HighestIndex();
+  std::erase_if(differences_,
+                [&round](const auto& known) { return round->view->Find(known.first) == nullptr; });
+  for (const auto& [id, index] : differences_) round->counts_from = std::max(round->counts_from, index);
   round->asked = round->view->members.size() - round->view->members.count(round->view->local_id);
   round->waiting = round->asked;
   if (round->waiting == 0) return Finish(*round);
@@ -67,7 +68,7 @@ void DigestCheck::OnResponse(Round& round, uint64_t member, const absl::StatusOr
   std::optional<std::vector<StateDigest>> theirs;
   if (response.ok() && response->status == kDigestUnsupported) {
     ++round.skipped;
-    parts_.differences.Forget(member);
+    differences_.erase(member);
   }
   if (response.ok() && response->status == kDigestReady) {
     theirs = DecodeDigestResponse(response->body, round.view->cluster_id, member);
@@ -77,9 +78,25 @@ void DigestCheck::OnResponse(Round& round, uint64_t member, const absl::StatusOr
     round.equal[member] = equal;
     const bool votes = !round.view->members.at(member).is_learner;
     if (equal && votes && common->first.index >= round.counts_from) ++round.agreeing_voters;
-    parts_.differences.Record(member, common->first, common->second, Now());
+    Record(member, common->first, common->second);
   }
   if (--round.waiting == 0) Finish(round);
+}
+
+void DigestCheck::Record(uint64_t member, const StateDigest& own, const StateDigest& theirs) {
+  const auto known = differences_.find(member);
+  if (own != theirs && known == differences_.end()) {
+    differences_[member] = own.index;
+    KVD_LOG(kWarn, "the digest of a member differs from that of this member", {"member", base::HexId(member)},
+            {"index", own.index}, {"parts", DifferentParts(own, theirs)});
+  } else if (own == theirs && known != differences_.end() && own.index >= known->second) {
+    differences_.erase(known);
+    KVD_LOG(kInfo, "the digest of a member is equal again", {"member", base::HexId(member)});
+  } else {
+    return;
+  }
+  base::MutexLock lock(mutex_);
+  ++stats_.changes;
 }
 
 void DigestCheck::Finish(const Round& round) {
@@ -104,18 +121,20 @@ void DigestCheck::Finish(const Round& round) {
     stats_.compared_peers = round.equal.size();
     stats_.differing_peers = differing;
     stats_.missed_peers = missed;
+    stats_.in_doubt = !differences_.empty() && !in_majority;
     if (in_majority || (complete && differing == 0)) stats_.disputed = false;
     if (complete && differing == 0 && !round.equal.empty()) {
       stats_.last_success = parts_.background.clock().Wall();
     }
   }
-  if ((differing > 0 && !in_majority) || KVD_BUGGIFY("node/full comparison without cause"))
+  if ((parts_.fence.differs() ? in_majority : differing > 0 && !in_majority) ||
+      KVD_BUGGIFY("node/full comparison without cause"))
     return Confirm(round);
-  if (complete) confirmed_for_.clear();
+  if (complete && !parts_.fence.differs()) confirmed_for_.clear();
 }
 
 void DigestCheck::Confirm(const Round& round) {
-  if (confirming_ || !parts_.cluster.has_leader() || parts_.fence.stopped()) return;
+  if (confirming_ || !parts_.cluster.has_leader()) return;
   if (round.equal != confirmed_for_) {
     confirmed_for_ = round.equal;
     confirm_pause_ = kFirstConfirmPause;
@@ -142,7 +161,7 @@ void DigestCheck::OnConfirmed(Standing standing) {
       KVD_LOG(kError, "members have different data, and no majority agrees; all of them continue to serve");
       return;
     case Standing::kAgrees:
-      parts_.differences.OverruleAll();
+      parts_.fence.Unfence();
       KVD_LOG(kWarn,
               "digests differed, but a full comparison shows that this member has the data of the majority");
       return;

@@ -3,7 +3,7 @@
 // digests of this version are skipped.
 //
 // A difference alone stops nobody. A member that differs from another one, and is not part of a majority that agrees,
-// starts a full comparison (full_comparison.h). Only its result can stop the member (fence_guard.h).
+// starts a full comparison (full_comparison.h). Only its result takes the member out of service (fence_guard.h).
 //
 // Thread-safety: Check on the background executor; stats() on any thread. Ownership: borrows everything; the
 // executors must have stopped before it is destroyed.
@@ -26,7 +26,6 @@
 #include "server/node/digest_recorder.h"
 #include "server/node/fence_guard.h"
 #include "server/node/full_comparison.h"
-#include "server/node/known_differences.h"
 
 namespace kvd::server {
 
@@ -35,7 +34,6 @@ class DigestCheck {
   struct Parts {
     const Cluster& members;
     DigestRecorder& recorder;
-    KnownDifferences& differences;  // used on `background`
     FullComparison& full;
     FenceGuard& fence;
     ClusterAccess& cluster;
@@ -58,12 +56,13 @@ class DigestCheck {
     size_t missed_peers = 0;
     // A full comparison has confirmed the present difference, and found no majority that agrees.
     bool disputed = false;
+    bool in_doubt =
+        false;  // a member has differed, and the last round found no majority that agrees with this one
+    uint64_t changes = 0;  // how often a difference has begun or ended
     // The wall clock when this member last agreed with every member that has digests, and there was one; 0: never.
     base::Nanos last_success{0};
   };
   Stats stats() const;
-  // As DigestRecorder::found_damage. Any thread.
-  bool found_damage() const { return parts_.recorder.found_damage(); }
 
  private:
   struct Round {
@@ -80,6 +79,8 @@ class DigestCheck {
 
   void Ask();
   void OnResponse(Round& round, uint64_t member, const absl::StatusOr<PeerAnswer>& response);
+  void Record(uint64_t member, const StateDigest& own, const StateDigest& theirs)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Finish(const Round& round) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Confirm(const Round& round) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void OnConfirmed(Standing standing);
@@ -89,6 +90,8 @@ class DigestCheck {
   const Parts parts_;
 
   base::ThreadRole background_role_;
+  // By member that differs: the index at which that was first found.
+  std::map<uint64_t, uint64_t> differences_ ABSL_GUARDED_BY(background_role_);
   bool asking_ ABSL_GUARDED_BY(background_role_) = false;
   base::Nanos last_round_ ABSL_GUARDED_BY(background_role_);
   // A full comparison is expensive. It is repeated at growing intervals, unless Round::equal changes.

@@ -10,7 +10,7 @@
 #include "server/membership/cluster.h"
 #include "server/replica/alarms.h"
 #include "server/replica/comparison_mark.h"
-#include "storage/damage_probe.h"
+#include "storage/damage.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -76,7 +76,6 @@ void DigestRecorder::Record(uint64_t index) {
     if (!hashing_large_.exchange(true)) scans_.Post([this] { HashLargeRecords({}); });
     return;
   }
-  found_damage_.store(false, std::memory_order_relaxed);
   base::MutexLock lock(mutex_);
   if (batches_[newest_].index != index) newest_ = (newest_ + 1) % kRecentBatches;
   batches_[newest_] = digest;
@@ -86,18 +85,14 @@ void DigestRecorder::Record(uint64_t index) {
 }
 
 void DigestRecorder::Refresh() {
+  if (machine_.store.BeginApply().spoiled()) return;  // the index has the changes of a batch that failed
   Record(machine_.store.applied().index);
 }
 
 void DigestRecorder::HashLargeRecords(std::string resume) {
   storage::DamageProbe probe;
   if (!machine_.store.HashLargeRecords(&resume)) {
-    if (const std::optional<std::string>& damage = probe.damage(); damage && !found_damage_.exchange(true)) {
-      KVD_LOG(kError,
-              "a large value in the database is damaged; this member has no digest while the value is live",
-              {"error", *damage}, {"advice", "check the disk"});
-    }
-    if (resume.empty() && found_damage_) {
+    if (resume.empty() && !machine_.store.damage().empty()) {
       scans_.PostAfter(kDamagedValuePause, [this] { HashLargeRecords({}); });
       return;
     }
@@ -124,7 +119,6 @@ void DigestRecorder::OnMark(uint64_t mark) {
 void DigestRecorder::OnSnapshot() {
   apply_role_.AssertHeld();
   auth_version_.reset();
-  found_damage_ = false;
   std::deque<Mark> replaced;  // their views close the old database, which needs no lock
   base::MutexLock lock(mutex_);
   batches_ = {};
@@ -159,11 +153,12 @@ DigestRecorder::Full DigestRecorder::FullAt(uint64_t mark) {
   held->expires = Now() + kMarkLifetime;
   if (held->hash_keys != nullptr) {
     scans_.Post([this, mark, hash_keys = std::exchange(held->hash_keys, nullptr)]() mutable {
+      const storage::DamageProbe probe;
       const uint64_t keys = hash_keys();
       base::MutexLock relock(mutex_);
       Mark* waiting = Find(mark);
       if (waiting == nullptr) return;
-      waiting->full.status = kDigestReady;
+      waiting->full.status = probe.found() ? kDigestUnsupported : kDigestReady;
       waiting->full.digest.parts[StateDigest::kKeys] = keys;
     });
   }

@@ -50,8 +50,6 @@ class DigestRecorder {
 
   // --- Any thread. ---
   bool enabled() const { return enabled_; }
-  // Whether the digest is incomplete because a live large value cannot be read.
-  bool found_damage() const { return found_damage_; }
   // Newest first.
   std::vector<StateDigest> Recent() const;
   struct Full {
@@ -87,7 +85,6 @@ class DigestRecorder {
   base::Executor& apply_;
   base::Executor& scans_;
   std::atomic<bool> hashing_large_{false};
-  std::atomic<bool> found_damage_{false};
 
   // Parts that rarely change, each with the state from which it was calculated.
   base::ThreadRole apply_role_;

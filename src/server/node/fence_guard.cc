@@ -17,8 +17,6 @@ constexpr base::Nanos kFirstVerifyPause = std::chrono::milliseconds(500);
 constexpr int kMostVerifyDoublings = 7;
 // A member that starts serves after so many comparisons that could not decide and found no difference.
 constexpr int kUndecidedAttempts = 3;
-// How long a member in the minority waits for its fence to be committed.
-constexpr base::Nanos kOwnFenceLimit = std::chrono::milliseconds(500);
 constexpr base::Nanos kFenceCleanupPause = std::chrono::seconds(2);
 
 }  // namespace
@@ -38,14 +36,14 @@ bool FenceGuard::IsOwnFenceSet() const {
 }
 
 void FenceGuard::Admit(std::function<void()> serve) {
-  if (stopped()) return;
-  if (!IsOwnFenceSet()) {
+  if (!IsOwnFenceSet() && !outvoted_) {
     caught_up_ = true;
     return serve();
   }
   background_.Post([this, serve = std::move(serve)]() mutable {
     background_role_.AssertHeld();
     held_back_ = std::move(serve);
+    unverified_ = true;
     caught_up_ = true;
     Check();
   });
@@ -53,7 +51,7 @@ void FenceGuard::Admit(std::function<void()> serve) {
 
 void FenceGuard::Check() {
   background_role_.AssertHeld();
-  if (stopped() || !caught_up_) return;
+  if (outvoted_ || !caught_up_) return;
   ForgetRemovedMembers();
   if (verifying_) return;
   if (IsOwnFenceSet()) {
@@ -97,9 +95,7 @@ void FenceGuard::OnVerified(Standing standing) {
     case Standing::kMinority:
       return FenceSelf();
     case Standing::kAgrees:
-      KVD_LOG(kInfo, "this member has the data of the majority; revoking its fence");
-      Revoke(members_.local_id());
-      return Release();
+      return Unfence();
     case Standing::kDisputed:
       disputed_ = true;
       KVD_LOG(kError, "the fence of this member stays: members have different data, and no majority agrees",
@@ -113,21 +109,30 @@ void FenceGuard::OnVerified(Standing standing) {
 }
 
 void FenceGuard::Release() {
-  if (held_back_ != nullptr && !stopped()) apply_.Post(std::exchange(held_back_, nullptr));
+  if (held_back_ == nullptr || outvoted_) return;
+  unverified_ = false;
+  apply_.Post(std::exchange(held_back_, nullptr));
 }
 
 void FenceGuard::FenceSelf() {
+  if (!outvoted_.exchange(true)) {
+    KVD_LOG(kError,
+            "the data of this member differ from those of the majority. They are kept, because a majority "
+            "can be wrong too",
+            {"advice", "kvctl status"});
+  }
+  // The fence keeps the member from serving after a restart.
+  if (!IsOwnFenceSet()) cluster_.Propose(RequestField::kLeaseGrant, FenceGrantRequest(members_.local_id()));
+}
+
+void FenceGuard::Unfence() {
   background_role_.AssertHeld();
-  if (stopped_.exchange(true)) return;
-  const auto report = [this] {
-    background_role_.AssertHeld();
-    if (!std::exchange(reported_, true) && options_.on_fenced) options_.on_fenced();
-  };
-  if (IsFenced(lessor_, members_.local_id())) return report();
-  // The fence shows the cause to clients, and keeps the member from serving after a restart.
-  cluster_.Propose(RequestField::kLeaseGrant, FenceGrantRequest(members_.local_id()), std::nullopt,
-                   [this, report](ApplyOutcome&&) { background_.Post(report); });
-  background_.PostAfter(kOwnFenceLimit, report);
+  outvoted_ = false;
+  if (IsOwnFenceSet()) {
+    KVD_LOG(kInfo, "this member has the data of the majority; revoking its fence");
+    Revoke(members_.local_id());
+  }
+  Release();
 }
 
 void FenceGuard::ForgetRemovedMembers() {

@@ -1,9 +1,9 @@
-// Stops this member if its data differ from those of the majority, and decides what its fence means
+// Knows whether the data of this member differ from those of the majority, and decides what its fence means
 // (replica/fence.h).
 //
 // A fence may be forged, out of date, or restored from a backup. So it only makes the member compare all its data
-// with those of the others. If the member is in the minority, it stops. If it agrees with the majority, it revokes
-// the fence. A member that starts with a fence serves no client before that.
+// with those of the others. If the member is in the minority, it goes out of service. If it agrees with the
+// majority, it revokes the fence. A member that starts with a fence serves no client before that.
 //
 // Thread-safety: see each method. Ownership: borrows everything; the executors must have stopped before it is
 // destroyed.
@@ -33,8 +33,6 @@ class FenceGuard {
     Compare by_digests = nullptr;
     // HashKV, which etcd has too; used if `by_digests` cannot decide. If both are null, fences are ignored.
     Compare by_hashes = nullptr;
-    // This member must stop serving clients. Called once, on the background executor. May be null.
-    std::function<void()> on_fenced = nullptr;
   };
   FenceGuard(Options options, const Cluster& members, const Lessor& lessor, ClusterAccess& cluster,
              base::Executor& apply, base::Executor& background);
@@ -46,10 +44,12 @@ class FenceGuard {
   void Check();
   // A full comparison has shown that this member is in the minority. Background executor.
   void FenceSelf();
+  // One has shown that it agrees with the majority, or its database was replaced. Background executor.
+  void Unfence();
   // Whether this member obeys a fence. Any thread.
   bool enabled() const { return options_.by_digests || options_.by_hashes; }
-  // Whether this member is known to be in the minority. Any thread.
-  bool stopped() const { return stopped_.load(std::memory_order_acquire); }
+  // Whether this member is in the minority, or was before its start. Any thread.
+  bool differs() const { return outvoted_ || unverified_; }
 
  private:
   bool IsOwnFenceSet() const;
@@ -69,12 +69,12 @@ class FenceGuard {
   base::Executor& background_;
   // While a member starts, it applies old entries, and a fence may be one that has ended since.
   std::atomic<bool> caught_up_{false};
-  std::atomic<bool> stopped_{false};
+  std::atomic<bool> outvoted_{false};
+  std::atomic<bool> unverified_{false};  // Admit has held `serve` back
 
   base::ThreadRole background_role_;
   std::function<void()> held_back_ ABSL_GUARDED_BY(background_role_);  // `serve` of Admit
   bool verifying_ ABSL_GUARDED_BY(background_role_) = false;
-  bool reported_ ABSL_GUARDED_BY(background_role_) = false;  // on_fenced has been called
   int attempts_ ABSL_GUARDED_BY(background_role_) = 0;       // to verify the present fence
   bool disputed_ ABSL_GUARDED_BY(background_role_) = false;  // one of them has found a difference
   base::Nanos next_attempt_ ABSL_GUARDED_BY(background_role_){0};

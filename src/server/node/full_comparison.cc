@@ -46,8 +46,14 @@ void FullComparison::Run(Done done) {
       [this, round = running_](ApplyOutcome&&) { background_.Post([this, round] { Begin(round); }); });
 }
 
+void FullComparison::Abandon() {
+  background_role_.AssertHeld();
+  if (const RoundPtr round = running_) Finish(*round, Standing::kUnknown);
+}
+
 void FullComparison::Begin(const RoundPtr& round) {
   background_role_.AssertHeld();
+  if (round != running_) return;
   if (recorder_.FullAt(round->mark).status == kDigestNoMark) return Finish(*round, Standing::kUnknown);
   round->begun = Now();
   const std::shared_ptr<const ClusterView> view = WithoutOtherReplicas(members_.View());

@@ -35,6 +35,8 @@ class FullComparison {
 
   // Calls `done` on the background executor. Calls that overlap share one comparison.
   void Run(Done done);
+  // The database was replaced: a running comparison ends without a result.
+  void Abandon();
   // The number of comparisons that this member has started.
   uint64_t started() const { return started_.value(); }
 

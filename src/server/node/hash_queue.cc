@@ -36,7 +36,9 @@ void HashQueue::RunNext() {
   std::erase_if(job.callers, [](Caller& caller) { return caller.is_open && !caller.is_open(); });
   if (job.callers.empty()) return;
   const base::Nanos begun = executor_.clock().Monotonic();
-  const storage::HashResult result = job.revision ? store_.HashKv(*job.revision) : HashEveryBucket();
+  const storage::DamageProbe probe;
+  storage::HashResult result = job.revision ? store_.HashKv(*job.revision) : HashEveryBucket();
+  if (probe.found()) result.error = storage::StoreError::kDamaged;
   (job.revision ? keys_seconds_ : all_seconds_).Observe(executor_.clock().Monotonic() - begun);
   for (Caller& caller : job.callers) caller.done(result);
 }

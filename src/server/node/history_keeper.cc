@@ -107,7 +107,11 @@ absl::Status HistoryKeeper::OnGreeting(uint64_t peer, std::string_view greeting)
   const std::optional<Greeting> theirs = DecodeGreeting(greeting);
   if (!theirs) return absl::FailedPreconditionError("the history of the member cannot be read");
   base::MutexLock lock(mutex_);
-  const Kinship kinship = CompareGreetings(OwnGreeting(peer), *theirs);
+  Greeting own = OwnGreeting(peer);
+  // A client of etcd may have revoked the lease with the ID. So these data are judged as their etcd was (OnSilence).
+  if (options_.taken_over && state_ == HistoryState() && !replaying_ && theirs->knows_you)
+    own.id = theirs->id;
+  const Kinship kinship = CompareGreetings(own, *theirs);
   if (kinship == Kinship::kUndecided) return absl::UnavailableError("a member still reads its log");
   if (kinship != Kinship::kSame) return Refuse(peer, kinship, *theirs);
   refused_.erase(peer);

@@ -126,6 +126,11 @@ LeaseKeeper::LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& 
 // meanwhile. It pauses for all leases, because the other renewals of a stream wait behind this one.
 void LeaseKeeper::RenewHere(std::vector<int64_t> ids, Renewed done) {
   if (KVD_MUTANT("renew_without_quorum")) return RenewAsLeader(ids, std::move(done));
+  if (KVD_MUTANT("lease_expires_during_renewal")) {
+    return cluster_.LinearizableRead([this, ids, done = std::move(done)](Error error) mutable {
+      error == Error::kOk ? RenewAsLeader(ids, std::move(done)) : done(error, {});
+    });
+  }
   const base::Nanos paused_at = lessor_.PauseExpiry(ids);
   cluster_.LinearizableRead(
       [this, paused_at, ids = std::move(ids), done = std::move(done)](Error error) mutable {

@@ -4,18 +4,21 @@
 #include <cstdlib>
 #include <future>
 
+#include "base/file_system.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "server/disk/lost_log_marker.h"
 #include "server/node/digest_check.h"
 #include "server/node/digest_recorder.h"
 #include "server/node/fence_guard.h"
+#include "server/node/file_scrub.h"
 #include "server/node/full_comparison.h"
 #include "server/node/heartbeat_filter.h"
-#include "server/node/known_differences.h"
 #include "server/node/leader_calls.h"
 #include "server/node/leadership.h"
-#include "server/node/repair_permits.h"
-#include "server/node/snapshot_approval.h"
+#include "server/node/problems.h"
+#include "server/node/repair.h"
+#include "server/node/v2_guard.h"
 #include "server/replica/fence.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -58,7 +61,6 @@ RaftDriver::Options DriverOptions(const NodeOptions& options) {
   driver.follower_grace = options.limits.follower_grace;
   driver.max_log_bytes = options.limits.max_log_bytes;
   driver.max_catch_up_bytes = options.limits.max_catch_up_bytes;
-  driver.stall_limit = options.ElectionTimeout();
   driver.trace = options.trace;
   if (options.settings.initial_election_tick_advance) driver.advance_ticks = options.election_ticks - 1;
   return driver;
@@ -111,9 +113,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
            std::vector<Member> members, PeerNetwork& network, Events events)
     : options_(std::move(options)),
       executors_(executors),
-      on_disk_failure_(std::move(events.on_disk_failure)),
-      on_v2_entry_(std::move(events.on_v2_entry)),
-      on_v2_store_(std::move(events.on_v2_store)),
+      events_(std::move(events)),
       network_(network),
       member_id_(state.member_id),
       cluster_id_(state.cluster_id),
@@ -132,25 +132,34 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                       [this](const std::vector<LeaseCheckpoint>& c) { leases_->ProposeCheckpoints(c); }},
               executors.background) {
   cluster_.SetIds(member_id_, cluster_id_);
-  cluster_.SetBootstrapMembers(members);
+  cluster_.SetBootstrapMembers(state.unusable.empty() ? members : disk.known_members());
+  v2_guard_ = std::make_unique<V2Guard>(V2Guard::Options{.member_dir = disk.options().member_dir,
+                                                         .is_new = state.is_new,
+                                                         .joins = state.is_new && state.log->LastIndex() == 0,
+                                                         .may_drop = disk.options().may_drop_v2_data,
+                                                         .log_at_start = state.log->LastIndex()},
+                                        disk.file_system(), executors.background.clock());
   hub_ = MakeHub();
   auth_.SetOnChange([this] { hub_->RecheckPermissions(); });
   limits_ = std::make_unique<WriteLimits>(*store_, auth_, executors.apply.clock());
   store_->AddObserver(hub_->observer());
   store_->AddObserver(*limits_);
   store_->SetLeaseBinder(&lessor_.binder());
-  const raft::Index log_start = state.log->FirstIndex();
   HistoryKeeper::Options history{
       .state = state.history.value_or(HistoryState()),
       .committed = state.hard.commit,
       .published = PublishedInLog(*state.log, raft::Index(store_->applied().index)),
-      .seed = options_.seed};
+      .seed = options_.seed,
+      .taken_over =
+          disk.has_etcd_files() || disk.file_system()
+                                       .Exists(base::JoinPath(disk.options().member_dir, "etcd-before"))
+                                       .value_or(false)};
   digests_ = std::make_unique<DigestRecorder>(
       options_.settings.digest_check_interval > base::Nanos(0) && !KVD_MUTANT("no_digest_comparison"),
       machine(), executors.apply, executors.scans);
   transport_ =
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
-  replica_ = MakeReplica(state);
+  replica_ = MakeReplica(disk, state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
 
   members_ = std::make_unique<MembershipChanges>(
@@ -162,7 +171,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       ReadReplicaRole::Options{.enabled = options_.settings.read_replica,
                                .apply_level = options_.apply_level,
                                .election_timeout = options_.ElectionTimeout(),
-                               .on_unfit = events.on_unfit ? events.on_unfit : events.on_failed},
+                               .on_unfit = EndWith(End::kUnfit)},
       ReadReplicaRole::Parts{cluster_, lessor_, *replica_, *access_, executors.background});
   joins_ = std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_);
   founder_notices_ =
@@ -176,7 +185,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       LogTrimmer::Options{
           .snapshot_point_every = options_.limits.snapshot_point_every,
           .checkpoint_every = std::min<uint64_t>(options_.settings.snapshot_count, kCheckpointEvery)},
-      *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), log_start - 1);
+      *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), state.marker);
   space_ =
       std::make_unique<SpaceGuard>(SpaceGuard::Options{.member_id = member_id_,
                                                        .quota_bytes = options_.settings.quota_backend_bytes,
@@ -186,19 +195,16 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                    [this] { log_trimmer_->CheckpointSoon(); });
   version_ = std::make_unique<ClusterVersion>(options_.apply_level, cluster_, lessor_, *access_,
                                               executors.background);
-  MakeDataChecks(std::move(events.on_fenced));
-  MakeLeadership(std::move(events.found_damage));
-  snapshot_approval_ = std::make_unique<SnapshotApproval>(
-      SnapshotApproval::Parts{cluster_, *digests_, *differences_, network, *access_, executors.apply,
-                              executors.background, executors.scans});
-  snapshots_ = std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners,
-                                                  snapshot_images_, *snapshot_approval_, replica_->driver(),
-                                                  *access_, executors.bulk, executors.background);
+  MakeDataChecks(disk);
+  MakeLeadership();
+  snapshots_ =
+      std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners, snapshot_images_,
+                                         replica_->driver(), *access_, executors.bulk, executors.background);
   history_ = std::make_unique<HistoryKeeper>(
       std::move(history),
       HistoryKeeper::Events{.save = [&disk](const HistoryState& saved) { return disk.SaveHistory(saved); },
                             .on_settled = [this] { own_membership_->Publish(); },
-                            .on_failed = events.on_failed},
+                            .on_failed = EndWith(End::kOtherHistory)},
       HistoryKeeper::Parts{.store = *store_,
                            .members = cluster_,
                            .alarms = alarms_,
@@ -210,19 +216,22 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                              .client_urls = options_.client_urls,
                              .election_timeout = options_.ElectionTimeout(),
                              .may_publish = [this] { return history_->may_publish(); }},
-      OwnMembership::Events{.on_ready = [this, serve = std::move(events.on_ready)] { fence_->Admit(serve); },
-                            .on_removed = std::move(events.on_removed),
-                            .on_failed = std::move(events.on_failed)},
+      OwnMembership::Events{.on_ready = [this] { OnCaughtUp(); },
+                            .on_removed = [this] { events_.on_end(End::kRemoved, ""); },
+                            .on_failed = EndWith(End::kOtherHistory)},
       cluster_, network, *access_, executors.apply, executors.background);
-  repairs_ = std::make_unique<RepairPermits>(RepairPermits::Parts{
-      cluster_, alarms_, lessor_, *replica_, network, executors.consensus, *history_, *digest_check_});
+  repair_ = std::make_unique<Repair>(*this, disk, network, state.unusable);
+  service_ = std::make_unique<ServiceState>(*this, network, *v2_guard_, executors.consensus);
+  problems_ = std::make_unique<Problems>(*this, network);
   peer_requests_ = std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
                                                                       .cluster = cluster_,
                                                                       .hashes = hashes_,
                                                                       .digests = *digests_,
                                                                       .members = *members_,
                                                                       .joins = *joins_,
-                                                                      .repairs = *repairs_,
+                                                                      .repair = *repair_,
+                                                                      .service = *service_,
+                                                                      .problems = *problems_,
                                                                       .leases = *leases_,
                                                                       .leadership = *leadership_,
                                                                       .version = *version_,
@@ -231,7 +240,17 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
 
 Node::~Node() = default;
 
-void Node::MakeDataChecks(std::function<void()> on_fenced) {
+void Node::MakeDataChecks(MemberDisk& disk) {
+  if (executors_.scrub != nullptr && options_.settings.scrub_interval > base::Nanos(0)) {
+    scrub_ = std::make_unique<FileScrub>(
+        FileScrub::Options{.member_dir = disk.options().member_dir,
+                           .wal_dir = disk.options().wal_dir,
+                           .interval = options_.settings.scrub_interval,
+                           .bytes_per_second = options_.scrub_rate,
+                           .copies = disk.copies(),
+                           .abandon_segment = [this](uint64_t sequence) { AbandonLogSegment(sequence); }},
+        *store_, disk.file_system(), *executors_.scrub);
+  }
   corruption_ = std::make_unique<CorruptionCheck>(
       CorruptionCheck::Options{.interval = options_.settings.corrupt_check_time,
                                .compaction_interval = options_.compact_hash_check_interval},
@@ -243,7 +262,7 @@ void Node::MakeDataChecks(std::function<void()> on_fenced) {
                              .background = executors_.background});
   full_comparison_ = std::make_unique<FullComparison>(cluster_, *digests_, *access_, executors_.background,
                                                       options_.seed ^ member_id_);
-  FenceGuard::Options fence{.on_fenced = std::move(on_fenced)};
+  FenceGuard::Options fence;
   if (digests_->enabled()) {
     fence.by_digests = [this](FullComparison::Done done) { full_comparison_->Run(std::move(done)); };
   }
@@ -252,11 +271,9 @@ void Node::MakeDataChecks(std::function<void()> on_fenced) {
   }
   fence_ = std::make_unique<FenceGuard>(std::move(fence), cluster_, lessor_, *access_, executors_.apply,
                                         executors_.background);
-  differences_ = std::make_unique<KnownDifferences>();
   digest_check_ = std::make_unique<DigestCheck>(options_.settings.digest_check_interval,
                                                 DigestCheck::Parts{.members = cluster_,
                                                                    .recorder = *digests_,
-                                                                   .differences = *differences_,
                                                                    .full = *full_comparison_,
                                                                    .fence = *fence_,
                                                                    .cluster = *access_,
@@ -264,13 +281,13 @@ void Node::MakeDataChecks(std::function<void()> on_fenced) {
                                                                    .background = executors_.background});
 }
 
-void Node::MakeLeadership(std::function<bool()> found_damage) {
+void Node::MakeLeadership() {
   LeaderHealth health;
   health.is_ready = [this] { return own_membership_->ready(); };
   health.disk_is_full = [this] { return space_->disk_nearly_full(); };
-  health.data_in_doubt = [this, damaged = std::move(found_damage)] {
-    return fence_->stopped() || IsFenced(lessor_, member_id_) || alarms_.IsRaised(AlarmType::kCorrupt) ||
-           digest_check_->stats().differing_peers > 0 || (damaged && damaged());
+  health.data_in_doubt = [this] {
+    return differs() || IsFenced(lessor_, member_id_) || alarms_.IsRaised(AlarmType::kCorrupt) ||
+           digest_check_->stats().differing_peers > 0 || repair_->wanted();
   };
   leadership_ = std::make_unique<Leadership>(
       options_.settings, options_.ElectionTimeout(), std::move(health),
@@ -295,13 +312,21 @@ std::unique_ptr<WatchHub> Node::MakeHub() {
   return std::make_unique<WatchHub>(watch, *store_, *this, executors_.watch, executors_.background);
 }
 
-std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
+std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& state) {
   Replica::Options options;
   options.core = CoreConfig(options_, state, raft::Index(store_->applied().index));
   options.driver = DriverOptions(options_);
-  options.driver.on_lost_log = [this](raft::NodeId leader, raft::Index last_index) {
-    own_membership_->OnLostLog(leader, last_index);
+  options.driver.on_tick = [this] { service_->Check(); };
+  options.driver.on_lost_log = [this, &disk](raft::NodeId leader, raft::Index last_index) {
+    const std::string why = LostLogMessage(member_id_, leader, last_index);
+    if (absl::Status marked = WriteLostLogMarker(disk.file_system(), disk.options().member_dir, why);
+        !marked.ok()) {
+      KVD_LOG(kError, "cannot record that the log has lost entries; do not restart this member",
+              {"error", marked});
+    }
+    events_.on_end(End::kLostLog, why);
   };
+  options.halted = !state.unusable.empty();
   options.seed = options_.seed;
   options.settings = options_.settings;
   options.max_pending_bytes = options_.limits.max_pending_bytes;
@@ -320,7 +345,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
   hooks.on_user_write = [this](std::string_view user, int64_t revision) {
     limits_->OnUserWrite(user, revision);
   };
-  hooks.on_v2_entry = on_v2_entry_;
+  hooks.on_v2_entry = [this](const raft::Entry& entry) { v2_guard_->OnEntry(entry); };
   hooks.on_membership = [this] {
     own_membership_->OnMembership();
     log_trimmer_->OnMembership();
@@ -328,7 +353,9 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
   };
   hooks.on_removed = [this] { own_membership_->OnRemoved(); };
   hooks.install_snapshot = [this](const raft::Snapshot& snapshot) { return InstallSnapshot(snapshot); };
-  hooks.on_log_failure = [this](const absl::Status& status) { OnDiskFailure(status); };
+  hooks.on_log_failure = [this](const absl::Status& status) {
+    events_.on_end(End::kDiskFailed, status.ToString());
+  };
   return std::make_unique<Replica>(
       std::move(options),
       Replica::Executors{executors_.consensus, executors_.log, executors_.apply, executors_.background},
@@ -336,6 +363,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk::State& state) {
 }
 
 absl::Status Node::Load() {
+  if (absl::Status loaded = v2_guard_->Load(); !loaded.ok() || replica_->applier().halted()) return loaded;
   limits_->Load();
   return LoadTables(machine());
 }
@@ -347,9 +375,11 @@ void Node::Start() {
     replica_->Start();
   });
   executors_.background.Post([this] { Housekeep(); });
+  if (scrub_ != nullptr) scrub_->Start();
 }
 
 void Node::HandOver(base::Nanos limit) {
+  service_->Withdraw();
   const uint64_t preferred = leadership_->Withdraw();
   if (!replica_->is_leader()) return;
   const uint64_t successor = preferred != 0 ? preferred : replica_->SuccessorOf(member_id_);
@@ -364,6 +394,7 @@ void Node::HandOver(base::Nanos limit) {
 }
 
 void Node::Stop() {
+  if (scrub_ != nullptr) scrub_->Stop();
   replica_->Stop();
   hub_->Shutdown(absl::StatusCode::kUnavailable, ErrorText(Error::kStopped));
   lessor_.Demote();
@@ -375,6 +406,7 @@ void Node::Stop() {
     replica_->log_writer().Finish([done] { done->set_value(); });
   });
   finished.wait_for(kStopLimit);
+  store_->StopWaiting();
 }
 
 void Node::AbandonLogSegment(uint64_t sequence) {
@@ -392,6 +424,10 @@ void Node::Housekeep() {
   if (replica_->stopped()) return;
   replica_->ExpireRequests();
   space_->Check();
+  repair_->Check();
+  executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });
+  // The other parts would act on a state that is empty or half applied.
+  if (replica_->applier().halted()) return;
   role_->Check(own_membership_->ready());
   history_->Check(own_membership_->ready());
   own_membership_->Publish();
@@ -405,13 +441,12 @@ void Node::Housekeep() {
   members_->CheckSecondVoter();
   corruption_->Check();
   space_->RemoveUnusedFiles();
-  executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });
 }
 
 void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
   if (new_leader && !own_membership_->ready()) {
     executors_.background.Post([this] {
-      if (replica_->stopped() || !own_membership_->CanPublish()) return;
+      if (replica_->stopped() || replica_->applier().halted() || !own_membership_->CanPublish()) return;
       // The version goes first: a voter that joins a cluster without a version could not start, and the
       // cluster might need its vote.
       version_->CheckMembers();
@@ -424,22 +459,45 @@ void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
 }
 
 bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
-  if (on_v2_store_) on_v2_store_(snapshot.data.view());
-  const absl::Status installed = snapshots_->Install(snapshot);
+  v2_guard_->OnSnapshot(snapshot.data.view());
+  const bool repairs = repair_->wanted();
+  const absl::Status installed =
+      snapshots_->Install(snapshot, /*keep=*/repairs || differs() || digest_check_->stats().in_doubt);
   if (!installed.ok()) {
-    OnDiskFailure(installed);
+    events_.on_end(End::kDiskFailed, installed.ToString());
     return false;
   }
   digests_->OnSnapshot();
   own_membership_->OnSnapshot();
+  repair_->OnInstalled(snapshot.meta.index, repairs);
+  executors_.background.Post([this] {
+    full_comparison_->Abandon();
+    if (differs()) fence_->Unfence();
+  });
   return true;
 }
 
-void Node::OnDiskFailure(const absl::Status& status) {
-  if (on_disk_failure_) return on_disk_failure_(status);
-  KVD_LOG(kFatal, "the disk has failed; stopping", {"error", status});
-  base::FlushLogging();
-  std::abort();
+void Node::OnCaughtUp() {
+  if (absl::Status v2 = v2_guard_->CheckCaughtUp(*cluster_.View()); !v2.ok())
+    return events_.on_end(End::kUnfit, std::string(v2.message()));
+  fence_->Admit([this] {
+    service_->OnReady();
+    events_.on_ready();
+  });
+}
+
+std::function<void(std::string)> Node::EndWith(End cause) const {
+  return std::bind_front(events_.on_end, cause);
+}
+
+bool Node::differs() const {
+  return fence_->differs();
+}
+
+base::Nanos Node::time_without_leader() const {
+  const std::optional<base::Nanos> since = replica_->driver().no_leader_since();
+  return std::max(since ? executors_.background.clock().Monotonic() - *since : base::Nanos(0),
+                  role_->time_without_leader());
 }
 
 std::string Node::GreetingFor(uint64_t peer) {

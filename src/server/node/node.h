@@ -1,6 +1,7 @@
 // A member of the cluster without its servers for clients: the replica, and the parts that keep it going.
 // This is the only place that knows all of them; they know one another only through the interfaces that they
-// get.
+// get, except repair(), service() and problems(), which judge the whole node. The program and the simulation
+// differ only in the disk, the executors and the network that they pass.
 //
 //   replica()         requests, log, consensus and state machine
 //   members()         changes of the membership
@@ -12,7 +13,12 @@
 //   history()         the identity of the cluster's history
 //   digest_check()    compares the digests of the members
 //   CorruptionCheck   compares their hashes, as etcd does
-//   FenceGuard        stops this member if it has other data than the majority
+//   FenceGuard        knows whether this member has other data than the majority
+//   FileScrub         verifies the checksums of all files
+//   repair()          replaces a damaged database
+//   service()         whether the member serves clients and should lead
+//   problems()        what is wrong with it
+//   V2Guard           data of etcd's v2 API
 //   own_membership()  this member's name and URLs, and its removal
 //   role()            whether it is a read replica, and in contact with a leader
 //   snapshots()       databases from and to other members
@@ -52,6 +58,7 @@
 #include "server/node/peer_network.h"
 #include "server/node/peer_requests.h"
 #include "server/node/read_replica_role.h"
+#include "server/node/service_state.h"
 #include "server/node/snapshot_transfer.h"
 #include "server/node/space_guard.h"
 #include "server/replica/alarms.h"
@@ -66,35 +73,26 @@ class DigestCheck;
 class DigestRecorder;
 class FenceGuard;
 class FullComparison;
-class KnownDifferences;
+class FileScrub;
 class Leadership;
-class SnapshotApproval;
+class V2Guard;
 
 class Node final : public PeerReceiver, public HeaderSource {
  public:
-  // Each is called once, on one of the node's executors.
+  // Why a member has to stop.
+  enum class End {
+    kRemoved,  // from the cluster, and the other members know it
+    // The log or a received snapshot cannot be written. The process must stop at once: nothing that the node still
+    // does may reach a client or another member.
+    kDiskFailed,
+    kLostLog,       // it lacks entries that it has acknowledged, so it could vote twice in a term
+    kOtherHistory,  // its data are not those of the others' cluster
+    kUnfit,         // its flags or its version do not suit the cluster
+  };
+  // Called on one of the node's executors.
   struct Events {
-    std::function<void()> on_ready;  // published: the member can serve clients
-    // The disk of the log, or of a received snapshot, has failed for good. The process must stop at once, and
-    // nothing that the node still does may reach a client or another member. Without a function the node
-    // aborts the process.
-    std::function<void(const absl::Status&)> on_disk_failure = nullptr;
-    // No longer a member, and the other members know it: the process stops.
-    std::function<void()> on_removed;
-    // This member cannot go on: the process stops with this text. May be empty.
-    std::function<void(std::string why)> on_failed = nullptr;
-    // The same, if the cause is a flag or the version of the program and not the data. Empty: on_failed.
-    std::function<void(std::string why)> on_unfit = nullptr;
-    // The data of this member differ from those of the majority (fence_guard.h): the process stops without
-    // serving clients. May be empty.
-    std::function<void()> on_fenced = nullptr;
-    // Whether a background check knows of damage in the database. Called often, on the background executor. May be
-    // empty.
-    std::function<bool()> found_damage = nullptr;
-    // These two are called any number of times, on the apply executor, and may be empty: with an entry that changes
-    // the store of etcd's v2 API, and with that store in a snapshot that is about to be installed.
-    std::function<void(const raft::Entry&)> on_v2_entry = nullptr;
-    std::function<void(std::string_view json)> on_v2_store = nullptr;
+    std::function<void()> on_ready;  // once: the member has caught up, and serves clients
+    std::function<void(End cause, const std::string& message)> on_end;
   };
 
   // `members`: the cluster as it is known now. The log may name others.
@@ -141,6 +139,14 @@ class Node final : public PeerReceiver, public HeaderSource {
   const Alarms& alarms() const { return alarms_; }
   const AuthStore& auth() const { return auth_; }
   const DigestCheck& digest_check() const { return *digest_check_; }
+  Repair& repair() const { return *repair_; }
+  ServiceState& service() const { return *service_; }
+  Problems& problems() const { return *problems_; }
+  const FileScrub* scrub() const { return scrub_.get(); }  // null: there is none
+  // As FenceGuard::differs.
+  bool differs() const;
+  // How long this member has known no leader; 0 while it knows one.
+  base::Nanos time_without_leader() const;
   HashQueue& hashes() { return hashes_; }
   const HashQueue& hashes() const { return hashes_; }
   // The database has reached its quota, or the disk is nearly full.
@@ -149,6 +155,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   SnapshotImages& snapshot_images() { return snapshot_images_; }
   const SnapshotImages& snapshot_images() const { return snapshot_images_; }
   const NodeOptions& options() const { return options_; }
+  base::Executor& consensus() { return executors_.consensus; }
   base::Executor& apply() { return executors_.apply; }
   base::Executor& background() { return executors_.background; }
   base::Executor& bulk() { return executors_.bulk; }
@@ -182,19 +189,18 @@ class Node final : public PeerReceiver, public HeaderSource {
 
   StateMachine machine() { return {*store_, lessor_, cluster_, alarms_, auth_}; }
   std::unique_ptr<WatchHub> MakeHub();
-  std::unique_ptr<Replica> MakeReplica(MemberDisk::State& state);
-  void MakeDataChecks(std::function<void()> on_fenced);
-  void MakeLeadership(std::function<bool()> found_damage);
+  std::unique_ptr<Replica> MakeReplica(MemberDisk& disk, MemberDisk::State& state);
+  void MakeDataChecks(MemberDisk& disk);
+  void MakeLeadership();
   void OnStateChange(const RaftDriver::State& state, bool new_leader);
   bool InstallSnapshot(const raft::Snapshot& snapshot);
-  void OnDiskFailure(const absl::Status& status);
+  void OnCaughtUp();
+  std::function<void(std::string)> EndWith(End cause) const;
   void Housekeep();
 
   const NodeOptions options_;
   const NodeExecutors executors_;
-  const std::function<void(const absl::Status&)> on_disk_failure_;
-  const std::function<void(const raft::Entry&)> on_v2_entry_;
-  const std::function<void(std::string_view json)> on_v2_store_;
+  const Events events_;
   PeerNetwork& network_;
   const uint64_t member_id_;
   const uint64_t cluster_id_;
@@ -217,7 +223,6 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<ReadReplicaRole> role_;
   std::unique_ptr<JoinRequests> joins_;
   std::unique_ptr<FounderNotices> founder_notices_;
-  std::unique_ptr<RepairPermits> repairs_;
   std::unique_ptr<LeaseKeeper> leases_;
   std::unique_ptr<LogTrimmer> log_trimmer_;
   std::unique_ptr<SpaceGuard> space_;
@@ -225,13 +230,16 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<CorruptionCheck> corruption_;
   std::unique_ptr<FullComparison> full_comparison_;
   std::unique_ptr<FenceGuard> fence_;
-  std::unique_ptr<KnownDifferences> differences_;
   std::unique_ptr<DigestCheck> digest_check_;
   std::unique_ptr<Leadership> leadership_;
-  std::unique_ptr<SnapshotApproval> snapshot_approval_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
   std::unique_ptr<HistoryKeeper> history_;
   std::unique_ptr<OwnMembership> own_membership_;
+  std::unique_ptr<V2Guard> v2_guard_;
+  std::unique_ptr<FileScrub> scrub_;
+  std::unique_ptr<Repair> repair_;
+  std::unique_ptr<ServiceState> service_;
+  std::unique_ptr<Problems> problems_;
   std::unique_ptr<PeerRequests> peer_requests_;
 };
 

@@ -23,14 +23,15 @@ namespace kvd::server {
 
 // Borrowed. Several may be the same one.
 struct NodeExecutors {
-  base::Executor& consensus;   // the consensus core
-  base::Executor& log;         // writes and syncs of the log
-  base::Executor& apply;       // changes of the state machine
-  base::Executor& watch;       // delivery of events
-  base::Executor& background;  // short periodic work and timers
-  base::Executor& bulk;        // work that reads or writes the whole store, and takes long
-  base::Executor& scans;       // hashes and snapshots, for which the whole store is read
-  base::Executor& lists;       // long lists, for clients and other members
+  base::Executor& consensus;        // the consensus core
+  base::Executor& log;              // writes and syncs of the log
+  base::Executor& apply;            // changes of the state machine
+  base::Executor& watch;            // delivery of events
+  base::Executor& background;       // short periodic work and timers
+  base::Executor& bulk;             // work that reads or writes the whole store, and takes long
+  base::Executor& scans;            // hashes and snapshots, for which the whole store is read
+  base::Executor& lists;            // long lists, for clients and other members
+  base::Executor* scrub = nullptr;  // reads all files, and blocks meanwhile; null: no scrub
 };
 
 // Sizes that suit every process. The simulation draws other ones, so that rare cases become frequent.
@@ -61,6 +62,7 @@ struct NodeOptions {
   std::vector<std::string> client_urls;  // published to the cluster
   base::Nanos heartbeat = std::chrono::milliseconds(100);
   int election_ticks = 10;  // heartbeats in an election timeout
+  uint64_t scrub_rate = 0;  // bytes per second; 0: no limit
   bool lease_checkpoints = false;
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore
   // Between two comparisons of the members' hashes of compactions; 0: none.

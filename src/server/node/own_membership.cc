@@ -7,7 +7,6 @@
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
 #include "membershippb/membership.pb.h"
-#include "server/disk/lost_log_marker.h"
 #include "server/membership/read_replicas.h"
 
 namespace kvd::server {
@@ -169,12 +168,6 @@ void OwnMembership::OnToldRemoved(uint64_t by) {
             "'kvctl member list' says at each member",
             {"local-member-id", base::HexId(view->local_id)}, {"remote-peer-id", base::HexId(by)});
   }
-}
-
-// With its old ID the member could vote twice in a term, or elect a leader that lacks acknowledged writes.
-void OwnMembership::OnLostLog(uint64_t leader, uint64_t last_index) const {
-  if (!events_.on_failed) return;
-  events_.on_failed(LostLogMessage(members_.local_id(), leader, last_index));
 }
 
 // One member with a wrong data directory must not stop the others. So this member stops only if most members

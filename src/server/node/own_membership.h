@@ -58,9 +58,6 @@ class OwnMembership {
   void OnToldRemoved(uint64_t by);
   // Another member says that it belongs to another cluster. Background executor.
   void OnClusterMismatch(uint64_t by);
-  // The log, which ends at `last_index`, lacks entries that this member has acknowledged to `leader`. Any
-  // thread.
-  void OnLostLog(uint64_t leader, uint64_t last_index) const;
 
  private:
   void BecomeReady();

@@ -9,9 +9,11 @@
 namespace kvd::server::peer_path {
 
 inline constexpr std::string_view kMembers = "/members";
-inline constexpr std::string_view kPromote = "/members/promote/";  // and the decimal ID of a learner
-inline constexpr std::string_view kJoin = "/members/join";         // join_requests.h
-inline constexpr std::string_view kRepair = "/members/repair";     // repair_request.h
+inline constexpr std::string_view kPromote = "/members/promote/";   // and the decimal ID of a learner
+inline constexpr std::string_view kJoin = "/members/join";          // join_requests.h
+inline constexpr std::string_view kCopy = "/members/copy";          // repair.h
+inline constexpr std::string_view kState = "/members/state";        // service_state.h
+inline constexpr std::string_view kProblems = "/members/problems";  // problems.h
 inline constexpr std::string_view kHashKv = "/members/hashkv";
 inline constexpr std::string_view kDigest = "/members/digest";           // state_digest.h
 inline constexpr std::string_view kLeadership = "/members/leadership";   // leader_message.h
@@ -20,9 +22,9 @@ inline constexpr std::string_view kLeasesInternal = "/leases/internal";  // tell
 inline constexpr std::string_view kVersion = "/version";
 inline constexpr std::string_view kDowngradeEnabled = "/downgrade/enabled";
 
-inline constexpr std::string_view kAll[] = {kMembers,          kPromote, kJoin,           kHashKv,
-                                            kDigest,           kLeases,  kLeasesInternal, kVersion,
-                                            kDowngradeEnabled, kRepair,  kLeadership,     kJoinAsReplicaPath,
-                                            kBecomeReplicaPath};
+inline constexpr std::string_view kAll[] = {
+    kMembers,          kPromote,          kJoin, kHashKv, kDigest,   kLeases,     kLeasesInternal,
+    kVersion,          kDowngradeEnabled, kCopy, kState,  kProblems, kLeadership, kJoinAsReplicaPath,
+    kBecomeReplicaPath};
 
 }  // namespace kvd::server::peer_path

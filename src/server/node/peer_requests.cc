@@ -9,11 +9,14 @@
 #include "absl/strings/str_cat.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "kvdpb/care.pb.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/digest_recorder.h"
 #include "server/node/leadership.h"
 #include "server/node/peer_paths.h"
-#include "server/node/repair_permits.h"
+#include "server/node/problems.h"
+#include "server/node/repair.h"
+#include "server/node/service_state.h"
 
 namespace kvd::server {
 namespace {
@@ -35,7 +38,7 @@ std::optional<int64_t> HashRevision(std::string_view body) {
 void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respond) {
   const std::string_view path = request.path;
   if (path.starts_with(peer_path::kPromote)) return parts_.members.ServePromote(request, std::move(respond));
-  if (path == peer_path::kRepair) return parts_.repairs.Serve(request, std::move(respond));
+  if (path == peer_path::kCopy) return respond(parts_.repair.Serve(request));
   if (path == peer_path::kJoin || path == kJoinAsReplicaPath)
     return parts_.joins.Serve(request, std::move(respond));
   if (path == kBecomeReplicaPath) return parts_.joins.ServeBecomeReplica(request, std::move(respond));
@@ -48,6 +51,8 @@ void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   if (path == peer_path::kLeases) return parts_.leases.ServeRenew(request, std::move(respond));
   if (path == peer_path::kLeasesInternal) return parts_.leases.ServeTimeToLive(request, std::move(respond));
   if (path == peer_path::kDigest) return respond(parts_.digests.Serve(request));
+  if (path == peer_path::kState) return respond({200, parts_.service.Describe().SerializeAsString()});
+  if (path == peer_path::kProblems) return respond({200, parts_.problems.Own().SerializeAsString()});
   if (path == peer_path::kVersion) return parts_.version.ServeVersion(std::move(respond));
   if (path == peer_path::kDowngradeEnabled) return parts_.version.ServeDowngradeEnabled(std::move(respond));
   if (path != peer_path::kMembers) return respond({404, "404 page not found\n"});
@@ -57,6 +62,9 @@ void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
 void PeerRequests::ServeHashKv(const PeerRequest& request, PeerReceiver::Respond respond) {
   const std::optional<int64_t> revision = HashRevision(request.body);
   if (!revision) return respond({400, "error unmarshalling request\n"});
+  // A leader of etcd would stop the whole cluster for a member that has taken itself out already.
+  if (parts_.service.phase() == ServicePhase::kOutOfService)
+    return respond({503, std::string(ErrorText(Error::kOutOfService))});
   auto answer = std::make_shared<PeerReceiver::Respond>(std::move(respond));
   auto done = [&header = parts_.header, can_fence = parts_.can_fence,
                answer](const storage::HashResult& hash) {

@@ -16,7 +16,9 @@ namespace kvd::server {
 
 class DigestRecorder;
 class Leadership;
-class RepairPermits;
+class Problems;
+class Repair;
+class ServiceState;
 
 class PeerRequests {
  public:
@@ -27,7 +29,9 @@ class PeerRequests {
     DigestRecorder& digests;
     MembershipChanges& members;
     JoinRequests& joins;
-    RepairPermits& repairs;
+    Repair& repair;
+    const ServiceState& service;
+    const Problems& problems;
     LeaseKeeper& leases;
     Leadership& leadership;
     ClusterVersion& version;

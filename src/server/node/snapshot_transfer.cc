@@ -11,7 +11,6 @@
 #include "server/disk/member_disk.h"
 #include "server/lease/lessor.h"
 #include "server/membership/read_replicas.h"
-#include "server/node/snapshot_approval.h"
 #include "server/node/snapshot_checks.h"
 #include "storage/store.h"
 
@@ -27,14 +26,12 @@ constexpr base::Nanos kReplicaSnapshotTime = std::chrono::minutes(5);
 }  // namespace
 
 SnapshotTransfer::SnapshotTransfer(MemberDisk& disk, const StateMachine& machine, int64_t max_learners,
-                                   SnapshotImages& images, const SnapshotApproval& approval,
-                                   RaftDriver& driver, ClusterAccess& cluster, base::Executor& bulk,
-                                   base::Executor& background)
+                                   SnapshotImages& images, RaftDriver& driver, ClusterAccess& cluster,
+                                   base::Executor& bulk, base::Executor& background)
     : disk_(disk),
       machine_(machine),
       max_learners_(max_learners),
       images_(images),
-      approval_(approval),
       driver_(driver),
       cluster_(cluster),
       bulk_(bulk),
@@ -50,16 +47,6 @@ const SnapshotFiles& SnapshotTransfer::files() const {
 // --- The sender. ---
 
 void SnapshotTransfer::Make(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
-  const uint64_t receiver = message.to;
-  approval_.BeforeImage(receiver, [this, message = std::move(message),
-                                   done = std::move(done)](const absl::Status& approved) mutable {
-    if (!approved.ok()) return done(approved);
-    MakeImage(std::move(message), std::move(done));
-  });
-}
-
-void SnapshotTransfer::MakeImage(raft::Message message,
-                                 absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
   const raft::Index at_least = message.snapshot->meta.index;
   const bool limited = IsReadReplica(*machine_.cluster.View(), message.to);
   images_.Get(
@@ -68,7 +55,7 @@ void SnapshotTransfer::MakeImage(raft::Message message,
        done = std::move(done)](absl::StatusOr<std::shared_ptr<SnapshotImage>> image) mutable {
         if (!image.ok()) return done(image.status());
         // No receiver takes entries of a later term than that of the message.
-        if ((*image)->meta().term > message.term) {
+        if (message.term != 0 && (*image)->meta().term > message.term) {
           return done(absl::AbortedError("the term in which this member led has ended"));
         }
         auto snapshot = std::make_shared<raft::Snapshot>();
@@ -76,24 +63,33 @@ void SnapshotTransfer::MakeImage(raft::Message message,
         message.snapshot = std::move(snapshot);
         message.context = ChecksumContext((*image)->crc32c());
         const base::Nanos limit = kReplicaSnapshotTime + std::chrono::seconds((*image)->size_bytes() >> 20);
-        Approve({std::move(message), *std::move(image), limited ? std::optional(limit) : std::nullopt},
-                std::move(done));
+        {
+          base::MutexLock lock(mutex_);
+          transfers_[message.to].index = (*image)->meta().index;
+        }
+        done(Outgoing{std::move(message), *std::move(image), limited ? std::optional(limit) : std::nullopt});
       });
 }
 
-void SnapshotTransfer::Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done) {
-  const uint64_t receiver = outgoing.message.to;
-  const raft::Index index = outgoing.image->meta().index;
+void SnapshotTransfer::SendCopy(uint64_t to, RaftTransport& transport) {
   {
     base::MutexLock lock(mutex_);
-    transfers_[receiver].index = index;
+    if (std::exchange(transfers_[to].copying, true)) return;
   }
-  approval_.ForImage(
-      receiver, index,
-      [outgoing = std::move(outgoing), done = std::move(done)](const absl::Status& approved) mutable {
-        if (!approved.ok()) return done(approved);
-        done(std::move(outgoing));
-      });
+  cluster_.Propose(RequestField::kAlarm, {}, std::nullopt, [this, to, &transport](ApplyOutcome&& outcome) {
+    if (outcome.error != Error::kOk) return OnSent(to, false);
+    auto snapshot = std::make_shared<raft::Snapshot>();
+    snapshot->meta.index = raft::Index(machine_.store.applied().index);
+    transport.Send({{.type = raft::MessageType::kSnap,
+                     .to = to,
+                     .from = machine_.cluster.local_id(),
+                     .snapshot = snapshot}});
+  });
+}
+
+bool SnapshotTransfer::IsSendingCopy(uint64_t to) {
+  base::MutexLock lock(mutex_);
+  return transfers_[to].copying;
 }
 
 // When a transfer fails, the core asks for the next one at once. A receiver whose disk is full would make
@@ -107,6 +103,7 @@ void SnapshotTransfer::OnSent(uint64_t id, bool ok) {
     Transfer& transfer = transfers_[id];
     failures = transfer.failures = ok ? 0 : transfer.failures + 1;
     index = transfer.index;
+    transfer.copying = false;
   }
   if (failures > 1) {
     const base::Nanos wait =
@@ -129,6 +126,8 @@ void SnapshotTransfer::Receive(raft::Message message, std::shared_ptr<const Snap
   if (message.snapshot == nullptr) {
     return done(absl::InvalidArgumentError("a snapshot message without a snapshot"));
   }
+  if (message.term == 0 && !expects_copy_)
+    return done(absl::FailedPreconditionError("this member has asked for no copy"));
   bulk_.Post([this, message = std::move(message), file = std::move(file), done = std::move(done)]() mutable {
     const raft::SnapshotMeta meta = message.snapshot->meta;
     const base::Nanos begun = bulk_.clock().Monotonic();
@@ -146,6 +145,14 @@ void SnapshotTransfer::Receive(raft::Message message, std::shared_ptr<const Snap
     }
     KVD_LOG(kInfo, "received and saved database snapshot", {"remote-id", base::HexId(message.from)},
             {"incoming-snapshot-index", meta.index});
+    received_from_ = message.from;
+    received_index_ = meta.index;
+    if (message.term == 0) {
+      // A damaged database may have stopped its writes for good.
+      machine_.store.StopWaiting();
+      driver_.ReplaceState(message.snapshot);
+      return done(absl::OkStatus());
+    }
     std::vector<raft::Message> messages;
     messages.push_back(std::move(message));
     driver_.Step(std::move(messages));
@@ -162,16 +169,17 @@ void SnapshotTransfer::Receive(raft::Message message, std::shared_ptr<const Snap
 // the snapshot, the member cannot return to its old state.
 absl::Status SnapshotTransfer::Build(const raft::Message& message, const std::string& path) {
   if (absl::Status whole = CheckSnapshotFile(disk_.file_system(), message, path); !whole.ok()) return whole;
-  return disk_.received().Receive(path, message.snapshot->meta, [&](const storage::Store& received) {
-    return Check(*message.snapshot, received);
-  });
+  return disk_.received().Receive(path, message.snapshot->meta,
+                                  [&](const storage::Store& received) { return Check(message, received); });
 }
 
-absl::Status SnapshotTransfer::Check(const raft::Snapshot& snapshot, const storage::Store& received) const {
+absl::Status SnapshotTransfer::Check(const raft::Message& message, const storage::Store& received) const {
   if (absl::Status loaded = CheckTables(received, max_learners_); !loaded.ok()) return loaded;
   // Read before the applied index, since this member goes on applying entries.
   const int64_t revision = machine_.store.current_revision();
-  if (machine_.store.applied().index < snapshot.meta.index && received.current_revision() < revision) {
+  // A copy may replace wrong data.
+  if (message.term != 0 && machine_.store.applied().index < message.snapshot->meta.index &&
+      received.current_revision() < revision) {
     return absl::DataLossError(absl::StrCat("the database of the snapshot ends at revision ",
                                             received.current_revision(), ", but this member is at ",
                                             revision));
@@ -179,7 +187,7 @@ absl::Status SnapshotTransfer::Check(const raft::Snapshot& snapshot, const stora
   return absl::OkStatus();
 }
 
-absl::Status SnapshotTransfer::Install(const raft::Snapshot& snapshot) {
+absl::Status SnapshotTransfer::Install(const raft::Snapshot& snapshot, bool keep) {
   KVD_LOG(kInfo, "applying snapshot", {"current-applied-index", machine_.store.applied().index},
           {"incoming-leader-snapshot-index", snapshot.meta.index});
   stats_.installing.Set(1);
@@ -189,9 +197,10 @@ absl::Status SnapshotTransfer::Install(const raft::Snapshot& snapshot) {
     KVD_LOG(kError, "the received snapshot cannot be adopted", {"error", active.status()});
     return active.status();
   }
-  machine_.store.ReplaceWith(
-      std::move(active->store),
-      [&disk = disk_, replaced = std::move(active->replaced)] { disk.received().Release(replaced); });
+  machine_.store.ReplaceWith(std::move(active->store),
+                             [&disk = disk_, keep, replaced = std::move(active->replaced)] {
+                               disk.received().Release(replaced, keep);
+                             });
   machine_.lessor.Clear();
   if (absl::Status loaded = LoadTables(machine_); !loaded.ok()) {
     KVD_LOG(kError, "the received snapshot cannot be read", {"error", loaded});

@@ -2,10 +2,11 @@
 // leader's log does not hold any more:
 //
 //   leader     the core asks for a snapshot -> Make opens an image of the store, an etcd database
-//              -> SnapshotApproval compares the data with the other voters -> PeerLink sends the image
-//              -> OnSent tells the core the result
+//              -> PeerLink sends the image -> OnSent tells the core the result
 //   follower   PeerLink writes the file -> Receive builds a new state machine from it and checks it
 //              -> the core takes the snapshot, the log records it -> Install replaces the state machine
+//
+// A *copy* is a snapshot for a repair (repair.h). Any voter can send one. Its message has the term 0, and no core sees it.
 //
 // server/disk/member_disk.h describes what is on the disk meanwhile.
 //
@@ -36,7 +37,6 @@
 namespace kvd::server {
 
 class MemberDisk;
-class SnapshotApproval;
 
 class SnapshotTransfer {
  public:
@@ -50,14 +50,22 @@ class SnapshotTransfer {
 
   // `max_learners`: as for Cluster, to check a received database.
   SnapshotTransfer(MemberDisk& disk, const StateMachine& machine, int64_t max_learners,
-                   SnapshotImages& images, const SnapshotApproval& approval, RaftDriver& driver,
-                   ClusterAccess& cluster, base::Executor& bulk, base::Executor& background);
+                   SnapshotImages& images, RaftDriver& driver, ClusterAccess& cluster, base::Executor& bulk,
+                   base::Executor& background);
 
   // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images. It gets kAborted
   // if the image has entries of a later term than the message.
   void Make(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   // The follower has the snapshot, or the transfer has failed.
   void OnSent(uint64_t id, bool ok);
+  // Sends a copy that is newer than all that was committed before the call. It is under way until OnSent.
+  void SendCopy(uint64_t to, RaftTransport& transport);
+  bool IsSendingCopy(uint64_t to);
+  // Whether Receive takes copies.
+  void ExpectCopy(bool expected) { expects_copy_ = expected; }
+  // Of the last snapshot that Receive has taken.
+  uint64_t received_from() const { return received_from_; }
+  raft::Index received_index() const { return received_index_; }
 
   // Where the file of an arriving snapshot is written.
   SnapshotFiles& files();
@@ -67,8 +75,8 @@ class SnapshotTransfer {
   void Receive(raft::Message message, std::shared_ptr<const SnapshotFiles::Temporary> file,
                absl::AnyInvocable<void(absl::Status)> done);
   // Replaces the state machine by a received snapshot. Apply executor. After an error the member cannot go
-  // on.
-  absl::Status Install(const raft::Snapshot& snapshot);
+  // on. `keep`: as for ReceivedSnapshots::Release.
+  absl::Status Install(const raft::Snapshot& snapshot, bool keep);
 
   // For the metrics; any thread.
   struct Stats {
@@ -83,24 +91,25 @@ class SnapshotTransfer {
   struct Transfer {
     raft::Index index = 0;  // of the newest image
     int failures = 0;       // in a row
+    bool copying = false;
   };
 
-  void MakeImage(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
-  void Approve(Outgoing outgoing, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
   absl::Status Build(const raft::Message& message, const std::string& path);
-  absl::Status Check(const raft::Snapshot& snapshot, const storage::Store& received) const;
+  absl::Status Check(const raft::Message& message, const storage::Store& received) const;
 
   MemberDisk& disk_;
   const StateMachine machine_;
   const int64_t max_learners_;
   SnapshotImages& images_;
-  const SnapshotApproval& approval_;
   RaftDriver& driver_;
   ClusterAccess& cluster_;
   base::Executor& bulk_;
   base::Executor& background_;
 
   Stats stats_;
+  std::atomic<bool> expects_copy_{false};
+  std::atomic<uint64_t> received_from_{0};
+  std::atomic<raft::Index> received_index_{0};
   base::Mutex mutex_;
   std::map<uint64_t, Transfer> transfers_ ABSL_GUARDED_BY(mutex_);  // by receiver
 };

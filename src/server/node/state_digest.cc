@@ -122,7 +122,7 @@ Standing StandingOf(uint64_t self, const std::vector<ComparedMember>& members) {
     const bool majority = agreeing_voters > voters / 2;
     if (*member.digest == own_digest) {
       if (majority) return Standing::kAgrees;
-    } else if (majority && agreeing >= 2) {
+    } else if (majority && (agreeing >= 2 || !own->votes)) {
       return Standing::kMinority;
     } else {
       standing = Standing::kDisputed;

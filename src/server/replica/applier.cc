@@ -23,7 +23,6 @@
 #include "server/membership/cluster.h"
 #include "server/replica/batch_tables.h"
 #include "server/replica/comparison_mark.h"
-#include "server/replica/fence.h"
 #include "server/replica/permission.h"
 #include "server/requests/canonical_request.h"
 #include "server/requests/kv_requests.h"
@@ -189,12 +188,12 @@ void Applier::ApplyQueued() {
       std::move(entries.begin(), entries.end(), std::back_inserter(entries_));
       items_.pop_front();
     }
-    if (!entries_.empty()) {
+    if (!entries_.empty() && !held_ && !halted()) {
       if (!ApplyEntries(entries_)) return;
     } else if (!items_.empty()) {
       std::shared_ptr<const raft::Snapshot> snapshot = std::move(items_.front().snapshot);
       items_.pop_front();
-      InstallSnapshot(*snapshot);
+      BeginSnapshot(snapshot);
     } else {
       return;
     }
@@ -243,11 +242,15 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     term = entry.term;
     bytes += entry.data.size();
     ++count;
+    if (batch.apply().spoiled()) break;
     if (index % kDigestStride == 0 && hooks_.on_stride) hooks_.on_stride(index);
   }
   if (index != before) {
     const base::Nanos decided = Now();
-    batch.apply().Commit({index, term});
+    if (!batch.apply().Commit({index, term})) {
+      Halt(conf_change ? conf_change->index : index);
+      return true;
+    }
     const base::Nanos written = Now();
     stats_.commits.Observe(written - decided);
     for (const auto& [kind, number] : batch.entries()) {
@@ -473,10 +476,6 @@ void Applier::ApplyAlarm(std::string_view body, uint64_t id, Batch& batch) {
       break;
     default:
       answer = parts_.alarms.List(alarm.type);
-      if (alarm.type == AlarmType::kNone || alarm.type == AlarmType::kCorrupt) {
-        const std::vector<Alarm> fences = FenceAlarms(parts_.lessor, *parts_.cluster.View());
-        answer.insert(answer.end(), fences.begin(), fences.end());
-      }
       break;
   }
   batch.SetAlarms(parts_.alarms.IsRaised(AlarmType::kNoSpace), parts_.alarms.IsRaised(AlarmType::kCorrupt));
@@ -640,9 +639,12 @@ void Applier::FinishConfChange(const raft::Entry& entry, const raft::ConfChange&
     KVD_CHECK(error == Error::kOk, "an allowed configuration change can be applied");
   }
   if (possible) batch.SetConfState(ConfStateToJson(membership_));
-  batch.Commit({entry.index, entry.term});
-  conf_changed_at_.store(entry.index, std::memory_order_release);
   changing_conf_ = false;
+  if (!batch.Commit({entry.index, entry.term})) {
+    Halt(entry.index);
+    return ApplyQueued();
+  }
+  conf_changed_at_.store(entry.index, std::memory_order_release);
   Publish(entry.index, entry.term, entry.data.size());
   if (changes) {
     if (hooks_.on_v2_entry) hooks_.on_v2_entry(entry);
@@ -657,14 +659,42 @@ void Applier::FinishConfChange(const raft::Entry& entry, const raft::ConfChange&
   ApplyQueued();
 }
 
+void Applier::Hold(bool hold) {
+  if (held_.exchange(hold) && !hold) Schedule({});
+}
+
+void Applier::Halt(raft::Index taken) {
+  KVD_LOG(kError, "the database cannot apply the log any more", {"index", taken},
+          {"damage", parts_.store.damage()});
+  KVD_CHECK(hooks_.on_halt != nullptr, "only a member can go on without its database");
+  halted_at_ = taken;
+  halted_ = true;
+  hooks_.on_halt();
+}
+
+// The core has not seen a snapshot of RaftDriver::ReplaceState, which may skip changes of the membership.
+void Applier::BeginSnapshot(const std::shared_ptr<const raft::Snapshot>& snapshot) {
+  if (snapshot->meta.index <= applied_index() || snapshot->meta.index < halted_at_) return;
+  raft::ConfState members = snapshot->meta.conf_state;
+  raft::Normalize(&members);
+  if (std::exchange(membership_, members) == members) return InstallSnapshot(*snapshot);
+  changing_conf_ = true;
+  hooks_.set_membership(snapshot->meta.index, membership_, [this, snapshot] {
+    parts_.executor.Post([this, snapshot] {
+      apply_role_.AssertHeld();
+      changing_conf_ = false;
+      InstallSnapshot(*snapshot);
+      ApplyQueued();
+    });
+  });
+}
+
 void Applier::InstallSnapshot(const raft::Snapshot& snapshot) {
-  if (snapshot.meta.index <= applied_index()) return;
   if (!hooks_.install_snapshot(snapshot)) {
     failed_ = true;
     return;
   }
-  membership_ = snapshot.meta.conf_state;
-  raft::Normalize(&membership_);
+  halted_ = false;
   conf_changed_at_.store(snapshot.meta.index, std::memory_order_release);
   Publish(snapshot.meta.index, snapshot.meta.term, 0);
   hooks_.on_membership();

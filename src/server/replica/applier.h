@@ -73,6 +73,8 @@ class Applier final : public CommitSink {
     // Replaces the state machine by a received snapshot. False if that failed: the process stops, and no
     // further entry is applied.
     std::function<bool(const raft::Snapshot&)> install_snapshot;
+    // halted() has become true. Null: the process aborts.
+    std::function<void()> on_halt = nullptr;
   };
   struct Parts {
     uint64_t member_id = 0;
@@ -91,6 +93,7 @@ class Applier final : public CommitSink {
     // The membership with which the consensus core starts.
     raft::ConfState membership = {};
     const Settings& settings = DefaultSettings();
+    bool halted = false;  // the store only stands in for a database that does not open
   };
   // For the metrics.
   struct Stats {
@@ -106,7 +109,10 @@ class Applier final : public CommitSink {
   void OnCommitted(std::vector<raft::Entry> entries) override;
   void OnSnapshot(std::shared_ptr<const raft::Snapshot> snapshot) override;
 
-  // Any thread.
+  // Any thread. While it is held, the applier installs snapshots and begins no batch.
+  void Hold(bool hold);
+  // Whether the store has failed to commit a batch. Only a snapshot ends that.
+  bool halted() const { return halted_.load(std::memory_order_acquire); }
   raft::Index applied_index() const { return applied_index_.load(std::memory_order_acquire); }
   raft::Term applied_term() const { return applied_term_.load(std::memory_order_acquire); }
   // The index of the last change of the membership.
@@ -143,6 +149,9 @@ class Applier final : public CommitSink {
   // `possible`: whether membership_ has changed, or could have.
   void FinishConfChange(const raft::Entry& entry, const raft::ConfChange& change, Error refused,
                         bool possible) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
+  void Halt(raft::Index taken) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
+  void BeginSnapshot(const std::shared_ptr<const raft::Snapshot>& snapshot)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
   void InstallSnapshot(const raft::Snapshot& snapshot) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
   // Whether the rules of this level hold for the current entry.
   bool InForce(ApplyLevel level) const;
@@ -173,6 +182,9 @@ class Applier final : public CommitSink {
       false;                                          // entries wait until the core has the new membership
   bool failed_ ABSL_GUARDED_BY(apply_role_) = false;  // a snapshot could not be installed
 
+  raft::Index halted_at_ ABSL_GUARDED_BY(apply_role_) = 0;  // entries_ lacks the entries up to here
+  std::atomic<bool> held_{false};
+  std::atomic<bool> halted_{parts_.halted};
   std::atomic<raft::Index> applied_index_{0};
   std::atomic<raft::Term> applied_term_{0};
   std::atomic<raft::Index> conf_changed_at_{0};

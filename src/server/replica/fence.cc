@@ -1,7 +1,6 @@
 #include "server/replica/fence.h"
 
 #include "server/lease/lessor.h"
-#include "server/membership/cluster.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {
@@ -22,14 +21,6 @@ std::string FenceRevokeRequest(uint64_t member) {
 
 bool IsFenced(const Lessor& lessor, uint64_t member) {
   return lessor.Exists(FenceOf(member));
-}
-
-std::vector<Alarm> FenceAlarms(const Lessor& lessor, const ClusterView& view) {
-  std::vector<Alarm> alarms;
-  for (const auto& [id, member] : view.members) {
-    if (!member.is_read_replica && IsFenced(lessor, id)) alarms.push_back({id, AlarmType::kCorrupt});
-  }
-  return alarms;
 }
 
 }  // namespace kvd::server

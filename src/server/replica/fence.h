@@ -1,8 +1,7 @@
 // Members that are fenced, because their data differ from those of the majority (digest_check.h and
-// corruption_check.h in server/node). A fenced member stops, and serves no client until its data agree again. Clients
-// see the fence as a CORRUPT alarm of that member.
+// corruption_check.h in server/node). A fenced member serves no client until its data agree again.
 //
-// etcd has only that alarm, and under it every member refuses every write. Members of kvd therefore do not put
+// etcd has only the alarm CORRUPT, and under it every member refuses every write. Members of kvd therefore do not put
 // it into the log for a member that can fence itself: a member is fenced while the lease with its ID exists.
 // Members of etcd keep such a lease like any other, and apply all entries as before, also when they join later
 // and apply the log from its beginning.
@@ -16,14 +15,10 @@
 
 #include <cstdint>
 #include <string>
-#include <vector>
-
-#include "server/requests/alarm.h"
 
 namespace kvd::server {
 
 class Lessor;
-struct ClusterView;
 
 // "kvd-", as in each reserved lease (IsReservedLease), a set bit, and the last 31 bits of the member's ID.
 // The bit tells it from an apply level.
@@ -36,8 +31,5 @@ std::string FenceGrantRequest(uint64_t member);
 std::string FenceRevokeRequest(uint64_t member);
 
 bool IsFenced(const Lessor& lessor, uint64_t member);
-// An alarm for each member that is fenced, by member. Not for a read replica: `etcdctl endpoint health` fails on every
-// member while there is an alarm.
-std::vector<Alarm> FenceAlarms(const Lessor& lessor, const ClusterView& view);
 
 }  // namespace kvd::server

@@ -19,6 +19,9 @@ constexpr base::Nanos kSpaceRetry = std::chrono::milliseconds(500);
 constexpr base::Nanos kSlowSync = std::chrono::seconds(1);
 constexpr base::Nanos kFastWrite = std::chrono::milliseconds(20);
 
+// So many writes in a row that each take so long mean a slow disk.
+constexpr int kSlowSeries = 5;
+constexpr base::Nanos kSlowWrite = std::chrono::milliseconds(100);
 // A write of so many entries means that the log is under load.
 constexpr size_t kLoadEntries = 8;
 
@@ -53,8 +56,9 @@ base::Nanos LogWriter::waiting_for() const {
   return since == 0 ? base::Nanos(0) : executor_.clock().Monotonic() - base::Nanos(since);
 }
 
-base::Nanos LogWriter::stalled_for() const {
-  return no_space_.load(std::memory_order_acquire) ? base::Nanos(0) : waiting_for();
+base::Nanos LogWriter::slow_writes() const {
+  const bool recent = executor_.clock().Monotonic() - written_at_.load() < std::chrono::minutes(1);
+  return recent ? slow_write_.load() : base::Nanos(0);
 }
 
 LogWriter::Outcome LogWriter::Check(const absl::Status& status) {
@@ -150,6 +154,9 @@ void LogWriter::WriteQueued() {
   }
   const base::Nanos took = executor_.clock().Monotonic() - start;
   is_slow_.store(took > kFastWrite, std::memory_order_relaxed);
+  slow_in_a_row_ = took > kSlowWrite ? std::min(slow_in_a_row_ + 1, kSlowSeries) : 0;
+  slow_write_.store(slow_in_a_row_ == kSlowSeries ? took : base::Nanos(0), std::memory_order_relaxed);
+  written_at_.store(start + took, std::memory_order_relaxed);
   if (took > kSlowSync) {
     KVD_LOG(kWarn, "slow fdatasync", {"took", absl::StrCat(took.count() / 1000000, "ms")},
             {"expected-duration", "1s"});

@@ -70,8 +70,10 @@ class LogWriter {
 
   // How long the oldest job has waited for its sync; 0 if none waits.
   base::Nanos waiting_for() const;
-  // The same, but 0 while the disk is full: a restart of the member would not give it room.
-  base::Nanos stalled_for() const;
+  // Whether it waits for disk space.
+  bool is_full() const { return no_space_.load(std::memory_order_acquire); }
+  // How long the last write took, if it ended a series of slow ones within the last minute; otherwise 0.
+  base::Nanos slow_writes() const;
   // Whether the last write took so long that the wake-up of a thread does not matter beside it.
   bool is_slow() const { return is_slow_.load(std::memory_order_relaxed); }
 
@@ -114,6 +116,9 @@ class LogWriter {
   base::Durations checkpoints_;  // written on the log executor
   std::atomic<bool> no_space_{false};
   std::atomic<bool> is_slow_{false};
+  int slow_in_a_row_ ABSL_GUARDED_BY(log_role_) = 0;
+  std::atomic<base::Nanos> slow_write_{};
+  std::atomic<base::Nanos> written_at_{};
   // Monotonic nanoseconds since when the oldest job waits for its sync; 0: none waits.
   std::atomic<int64_t> unsynced_since_{0};
 };

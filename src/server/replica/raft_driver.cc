@@ -177,16 +177,15 @@ void RaftDriver::ReportSnapshot(raft::NodeId id, bool ok) {
   Run([id, ok](raft::RaftCore& core) { core.ReportSnapshot(id, ok); });
 }
 
-void RaftDriver::SupportRepair(raft::NodeId id, bool send_snapshot) {
-  Run([this, id, send_snapshot](raft::RaftCore& core) {
+void RaftDriver::ReplaceState(std::shared_ptr<const raft::Snapshot> snapshot) {
+  Run([this, snapshot = std::move(snapshot)](raft::RaftCore&) {
     consensus_role_.AssertHeld();
-    const auto follower = followers_.find(id);
-    if (follower != followers_.end()) {
-      follower->second.heard_from = consensus_.clock().Monotonic();
-      follower->second.needs_snapshot = true;
-    }
-    if (send_snapshot) core.OfferSnapshot(id);
+    replacement_ = snapshot;
   });
+}
+
+void RaftDriver::SetReluctant(bool reluctant) {
+  Run([reluctant](raft::RaftCore& core) { core.SetReluctant(reluctant); });
 }
 
 void RaftDriver::TransferLeadership(raft::NodeId to, absl::AnyInvocable<void(raft::TransferResult)> done) {
@@ -270,7 +269,10 @@ void RaftDriver::OnTick() {
   core_->Tick();
   UpdateFollowers(now);
   NoteLateHeartbeat(now);
-  HandOverIfLogStalls(now);
+  if (options_.on_tick) options_.on_tick();
+  if (replacement_ != nullptr && !is_leader() && core_->applicable() >= replacement_->meta.index) {
+    sink_.OnSnapshot(std::exchange(replacement_, nullptr));
+  }
   DropExpired(now);
   held_.DropExpired(now);
   held_changes_.DropExpired(now);
@@ -579,44 +581,6 @@ void RaftDriver::PublishWhetherAlone() {
   const raft::Status status = core_->GetStatus();
   const bool alone = status.peers.size() == 1 && status.peers.front().id == status.id;
   alone_from_.store(alone ? core_->last_index() : raft::Index(UINT64_MAX));
-}
-
-// The followers alone can commit entries while the leader's disk hangs or is full, but the leader's own queue
-// grows without end. So it hands over to the follower that has synced the most, if that is more than it has
-// synced itself. The leadership does not go round while no disk works, since each successor has written what
-// the one before could not.
-void RaftDriver::HandOverIfLogStalls(base::Nanos now) {
-  if (options_.stall_limit <= base::Nanos(0) || core_->role() != raft::Role::kLeader ||
-      now < next_stall_check_)
-    return;
-  const base::Nanos stalled = writer_.waiting_for();
-  if (stalled <= options_.stall_limit) return;
-  next_stall_check_ = now + options_.stall_limit;
-  const raft::Status status = core_->GetStatus();
-  raft::Index own = 0;
-  raft::PeerStatus best;
-  for (const raft::PeerStatus& peer : status.peers) {
-    if (peer.id == status.id) {
-      own = peer.match;
-      continue;
-    }
-    // Not recent_active: the core may reset it in the same ticks in which this runs.
-    const auto follower = followers_.find(peer.id);
-    const bool active =
-        follower != followers_.end() && now - follower->second.heard_from < options_.stall_limit;
-    if (!peer.learner && active && peer.match > best.match) best = peer;
-  }
-  const int64_t ms = std::chrono::duration_cast<std::chrono::milliseconds>(stalled).count();
-  // A member that did not take over may have a full disk too. It is asked again once it has written more.
-  if (best.match <= std::max(own, offered_at_)) {
-    KVD_LOG(kWarn, "the disk of the log is stalled or full, and no other member has written more",
-            {"stalled-for-ms", ms});
-    return;
-  }
-  offered_at_ = best.match;
-  KVD_LOG(kWarn, "the disk of the log is stalled or full; giving up the leadership", {"stalled-for-ms", ms},
-          {"successor", base::HexId(best.id)});
-  (void)core_->TransferLeadership(best.id);
 }
 
 // Records when the leader last heard from each follower. The core's own flag, recent_active, is reset at

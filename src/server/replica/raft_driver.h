@@ -62,11 +62,10 @@ class RaftDriver {
     // and until it has the entries that were written meanwhile; otherwise it would need another snapshot.
     base::Nanos follower_grace = std::chrono::seconds(30);
     uint64_t max_catch_up_bytes = 256 << 20;
-    // A leader whose log has waited longer, for a sync or for room, gives up the leadership. 0: never.
-    base::Nanos stall_limit{0};
     // Entries applied between two trims of the log in memory.
     uint64_t trim_every = 1000;
-    raft::TraceSink* trace = nullptr;  // receives the core's events; borrowed
+    raft::TraceSink* trace = nullptr;         // receives the core's events; borrowed
+    std::function<void()> on_tick = nullptr;  // on the consensus executor; may be empty
     // This member has lost entries that it had acknowledged to `leader` (lost_log_watch.h). Called at most
     // once, on the consensus executor. May be empty.
     std::function<void(raft::NodeId leader, raft::Index last_index)> on_lost_log = nullptr;
@@ -114,9 +113,10 @@ class RaftDriver {
   void ReportUnreachable(raft::NodeId id);
   void ReportStopped(raft::NodeId id);
   void ReportSnapshot(raft::NodeId id, bool ok);
-  // For a follower that replaces its database and sends no messages meanwhile. A leader keeps the entries that
-  // the follower will need, for follower_grace from now. With `send_snapshot` it also sends a snapshot.
-  void SupportRepair(raft::NodeId id, bool send_snapshot);
+  // Gives a snapshot to the applier alone, once this member follows and has committed its entries. The log stays.
+  void ReplaceState(std::shared_ptr<const raft::Snapshot> snapshot);
+  // As raft::RaftCore::SetReluctant.
+  void SetReluctant(bool reluctant);
   void TransferLeadership(raft::NodeId to, absl::AnyInvocable<void(raft::TransferResult)> done);
   void Campaign();
   // A follower knows no leader until it next hears from one.
@@ -245,7 +245,6 @@ class RaftDriver {
   void NoteLateHeartbeat(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   // The last index up to which no follower needs the log any more.
   raft::Index UnneededByFollowers(const raft::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
-  void HandOverIfLogStalls(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
 
   const Options options_;
   base::Executor& consensus_;
@@ -277,9 +276,7 @@ class RaftDriver {
   uint64_t trimmed_bytes_ ABSL_GUARDED_BY(consensus_role_) = 0;        // of the log after the last trim
   std::map<raft::NodeId, Follower> followers_
       ABSL_GUARDED_BY(consensus_role_);  // empty unless this member leads
-  base::Nanos next_stall_check_ ABSL_GUARDED_BY(consensus_role_){0};
-  // What the member had written that was last asked to take over from a stalled log.
-  raft::Index offered_at_ ABSL_GUARDED_BY(consensus_role_) = 0;
+  std::shared_ptr<const raft::Snapshot> replacement_ ABSL_GUARDED_BY(consensus_role_);  // of ReplaceState
   base::Nanos next_refusal_log_ ABSL_GUARDED_BY(consensus_role_){0};
   base::Nanos next_heartbeat_log_ ABSL_GUARDED_BY(consensus_role_){0};
   base::Nanos last_tick_ ABSL_GUARDED_BY(consensus_role_){0};

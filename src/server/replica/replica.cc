@@ -57,7 +57,8 @@ Replica::Replica(Options options, Executors executors, const StateMachine& machi
                 .apply_level = options_.apply_level,
                 .log_at_start = log->LastIndex(),
                 .membership = options_.core.conf_state,
-                .settings = options_.settings},
+                .settings = options_.settings,
+                .halted = options_.halted},
                {.set_membership =
                     [this](raft::Index index, const raft::ConfState& membership, base::Task done) {
                       driver_.SetMembership(index, membership, std::move(done));
@@ -69,7 +70,8 @@ Replica::Replica(Options options, Executors executors, const StateMachine& machi
                 .on_mark = hooks_.on_mark,
                 .on_membership = hooks_.on_membership,
                 .on_removed = hooks_.on_removed,
-                .install_snapshot = hooks_.install_snapshot}),
+                .install_snapshot = hooks_.install_snapshot,
+                .on_halt = [this] { FailWaiting(); }}),
       driver_(options_.core, std::move(log), options_.seed,
               {.consensus = executors.consensus,
                .writer = writer_,
@@ -86,6 +88,11 @@ void Replica::Stop() {
   driver_.Stop();
   proposals_.FailAll(Error::kStopped);
   waiters_.FailAll(Error::kStopped);
+}
+
+void Replica::FailWaiting() {
+  proposals_.FailAll(Error::kTimeout);
+  waiters_.FailAll(Error::kTimeout);
 }
 
 // --- Requests. ---

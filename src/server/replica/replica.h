@@ -57,6 +57,7 @@ class Replica {
     uint64_t max_pending_bytes = 128 << 20;
     int apply_level = kNewestApplyLevel;
     Settings settings = {};
+    bool halted = false;  // as in Applier::Parts
   };
   // How the rest of the member takes part. Called on the apply executor, except where noted.
   struct Hooks {
@@ -91,6 +92,8 @@ class Replica {
   void Start() { driver_.Start(); }
   // Fails every waiting request with kStopped, and every later one.
   void Stop();
+  // Fails the requests that wait for the applier with kTimeout.
+  void FailWaiting();
   bool stopped() const { return stopped_.load(std::memory_order_acquire); }
 
   // --- Requests. Errors besides those of applying one: kStopped and the kTimeout family. ---
@@ -132,8 +135,6 @@ class Replica {
   bool is_leader() const { return driver_.is_leader(); }
   // Whether this member has connections to a majority of the voters, itself included.
   bool QuorumReachable() const;
-  // Whether the log has been waiting for a sync for longer than an election takes.
-  bool log_stalled() const { return writer_.stalled_for() > ElectionTimeout(); }
   // When this member learned of the latest leader, on the monotonic clock.
   base::Nanos leader_elected() const { return base::Nanos(leader_elected_.load(std::memory_order_acquire)); }
   uint64_t leader_changes() const { return leader_changes_.load(std::memory_order_relaxed); }
@@ -142,6 +143,7 @@ class Replica {
 
   RaftDriver& driver() { return driver_; }
   const RaftDriver& driver() const { return driver_; }
+  Applier& applier() { return applier_; }
   const Applier& applier() const { return applier_; }
   LogWriter& log_writer() { return writer_; }
   const LogWriter& log_writer() const { return writer_; }

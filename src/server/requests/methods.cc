@@ -100,6 +100,8 @@ constexpr ApiMethod kApiMethods[] = {
     {"/v3electionpb.Election/Resign", "/v3/election/resign", kVoter, kWrite, kLeaderFields},
     {"/v3electionpb.Election/Leader", "/v3/election/leader", kVoter, kRead, kNameAndLeaseFields},
     {"/v3electionpb.Election/Observe", "/v3/election/observe", kVoter, kRead, kNameAndLeaseFields},
+    {"/kvdpb.Care/Problems", "/v3/kvd/problems", kAnyMember, kRead},
+    {"/kvdpb.Care/Repair", "/v3/kvd/repair", kAnyMember, kWrite},
     {"/kvdpb.Usage/Top", "/v3/kvd/top", kAnyMember, kRead},
     {"/kvdpb.Usage/Space", "/v3/kvd/space", kAnyMember, kRead, kPrefixFields},
     {"/grpc.health.v1.Health/Check", "", kOpenAlone, kUnrecorded},

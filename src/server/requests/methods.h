@@ -33,7 +33,7 @@ struct ApiMethod {
   struct Access {
     bool admitted = true;         // false: the call does not pass Gate::Admit
     bool on_learner = false;      // a serializable Range is also served by a learner
-    bool without_quorum = false;  // it is about the member that is asked; see also api/without_quorum.h
+    bool without_quorum = false;  // it is about the member that is asked; see also api/out_of_service.h
   };
   enum class Effect {
     kUnrecorded,  // health checks

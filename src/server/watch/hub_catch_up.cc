@@ -98,6 +98,7 @@ base::KeyInterval SliceQuery::interval() const {
 }
 
 Slice ReadSlice(const storage::Store& store, const SliceQuery& query) {
+  const storage::DamageProbe probe;
   storage::EventHistory history = store.Events(query.interval(), {.from_revision = query.from_revision,
                                                                   .to_revision = query.to_revision,
                                                                   .max_events = query.max_events,
@@ -120,6 +121,7 @@ Slice ReadSlice(const storage::Store& store, const SliceQuery& query) {
   for (EncodedEvent& event : slice.events) {
     if (query.without_previous || event.event().is_create()) event.WithoutPrevious();
   }
+  slice.damaged = probe.found();
   return slice;
 }
 
@@ -291,7 +293,9 @@ void WatchHub::Core::OnSlice(Slice slice) {
   read_running_ = false;
   std::vector<Watcher*> watchers = std::exchange(reading_, {});
   std::erase(watchers, nullptr);
-  if (slice.compacted) {
+  if (slice.damaged) {
+    OnDamagedRead(watchers);
+  } else if (slice.compacted) {
     KVD_PROBE("watch/compaction overtakes a read");
     OnCompactedRead(watchers, slice.compact_revision);
   } else if (slice.no_room_for != 0) {
@@ -313,7 +317,9 @@ void WatchHub::Core::OnSlice(Slice slice) {
     }
     if (!near.empty()) {
       Slice rest = ReadSlice(store_, QueryFor(near));
-      if (rest.compacted) {
+      if (rest.damaged) {
+        OnDamagedRead(near);
+      } else if (rest.compacted) {
         OnCompactedRead(near, rest.compact_revision);
       } else {
         Deliver(near, std::move(rest), /*last_read=*/true);
@@ -378,6 +384,12 @@ void WatchHub::Core::OnCompactedRead(std::vector<Watcher*>& watchers, int64_t co
       SetState(*watcher, Watcher::State::kBehind, watcher->next_revision);
     }
   }
+}
+
+void WatchHub::Core::OnDamagedRead(const std::vector<Watcher*>& watchers) {
+  std::set<uint64_t> serials;
+  for (const Watcher* watcher : watchers) serials.insert(watcher->stream->serial);
+  for (const uint64_t serial : serials) EndStream(serial, Error::kDamaged);
 }
 
 }  // namespace kvd::server

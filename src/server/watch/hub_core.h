@@ -30,6 +30,7 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/random.h"
+#include "server/errors/error.h"
 #include "server/watch/watch_hub.h"
 #include "server/watch/watch_wire.h"
 #include "server/watch/watcher.h"
@@ -101,6 +102,7 @@ class DueEvents {
 // The result of one read of history.
 struct Slice {
   bool compacted = false;
+  bool damaged = false;  // the events are incomplete
   int64_t compact_revision = 0;
   int64_t next_revision = 0;  // `events` has all events of the query below this revision
   std::vector<EncodedEvent> events;
@@ -144,6 +146,7 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   void RecheckPermissions();
   void HoldHistory(bool hold);
   void Shutdown(absl::StatusCode code, std::string message);
+  void EndStreams();
   // The hub is destroyed: later tasks do nothing.
   void Abandon() { abandoned_.store(true, std::memory_order_relaxed); }
   Stats stats() const;
@@ -206,6 +209,8 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   void Refuse(Stream& stream, std::string_view reason);
   void EndForbidden(Stream& stream);
   void CancelWith(Watcher& watcher, std::string_view reason);
+  void EndStream(uint64_t serial, Error error);
+  void OnDamagedRead(const std::vector<Watcher*>& watchers);
   void RemoveStream(uint64_t serial);
   void EraseWatcher(Watcher& watcher);
   void AnswerProgress();

@@ -145,14 +145,18 @@ void WatchHub::Core::SendDue(Stream& stream, const ResponseBatch& empty) {
 }
 
 // Reads the previous records of a watcher's events. Returns false if this delivery has already read
-// max_previous_bytes. The watcher then gets its events in slices of history.
+// max_previous_bytes, or meets damage. The watcher then gets its events in slices of history.
 bool WatchHub::Core::ReadPrevious(const DueEvents::Watch& watch) {
   for (uint32_t e = watch.first_event; e != DueEvents::kNone; e = due_.event(e).next) {
     EncodedEvent& event = batch_[due_.event(e).position];
     if (event.has_read_previous() || event.event().is_create()) continue;
     if (previous_read_ > options_.max_previous_bytes) return false;
     previous_read_ += event.event().previous.size();
+    const storage::DamageProbe probe;
     PieceFor(*watch.watcher, event);
+    if (!probe.found()) continue;
+    event.ForgetPrevious();
+    return false;
   }
   return true;
 }

@@ -79,6 +79,17 @@ void WatchHub::Core::RecheckPermissions() {
   });
 }
 
+void WatchHub::Core::EndStreams() {
+  Post([](Core& core) {
+    while (!core.streams_.empty()) core.EndStream(core.streams_.begin()->first, Error::kOutOfService);
+  });
+}
+
+void WatchHub::Core::EndStream(uint64_t serial, Error error) {
+  streams_.at(serial).sink->Finish(absl::StatusCode::kUnavailable, ErrorText(error));
+  RemoveStream(serial);
+}
+
 void WatchHub::Core::Shutdown(absl::StatusCode code, std::string message) {
   Post([code, message = std::move(message)](Core& core) {
     if (std::exchange(core.shut_down_, true)) return;

@@ -161,7 +161,7 @@ void WatchHub::Core::SkipTo(int64_t revision) {
       if (next <= revision) SetState(watcher, Watcher::State::kBehind, next);
     }
   }
-  revision_ = std::max(revision_, revision);
+  revision_ = revision;  // lower only after wrong data were replaced
   CatchUp();
 }
 
@@ -236,6 +236,10 @@ void WatchHub::HoldHistory(bool hold) {
 
 void WatchHub::Shutdown(absl::StatusCode code, std::string_view message) {
   core_->Shutdown(code, std::string(message));
+}
+
+void WatchHub::EndStreams() {
+  core_->EndStreams();
 }
 
 WatchHub::Stats WatchHub::stats() const {

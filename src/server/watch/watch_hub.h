@@ -109,6 +109,8 @@ class WatchHub {
   void HoldHistory(bool hold);
   // Any thread. Finishes all streams with this status. Later calls do nothing.
   void Shutdown(absl::StatusCode code, std::string_view message);
+  // Any thread. Ends the present streams so that their clients resume them at another member.
+  void EndStreams();
 
   Stats stats() const;  // any thread
 

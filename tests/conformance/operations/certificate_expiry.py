@@ -7,6 +7,7 @@ import ssl
 import subprocess
 import sys
 import time
+import urllib.request
 
 from cryptography.hazmat.primitives import serialization
 
@@ -32,6 +33,11 @@ def days_left(member):
     samples = metrics.parse(member.get("/metrics", timeout=30))[METRIC].samples
     return {tuple(dict(labels)[key] for key in ("port", "use", "subject")): round((value - time.time()) / pki.DAY)
             for (_, labels), value in samples.items()}
+
+
+def problems(member):
+    with urllib.request.urlopen(member.client_url + "/v3/kvd/problems", b"{}", 30, context=member.cluster.context) as response:
+        return response.read().decode()
 
 
 def logged(member, text):
@@ -111,6 +117,7 @@ def rotation(args, directory):
         wait_until("the warnings", lambda: logged(member, '"a certificate') == expected, 20)
         assert of_clients() == {("own", "CN=leaf"): 10, ("trusted", "CN=ca"): 20, ("trusted", "CN=gone"): -1,
                                 ("trusted", "CN=early"): 99, ("trusted", "CN=fine"): 31}
+        assert str(cert) in problems(member) and str(trusted) in problems(member)
         assert not admits(new)
         replace(trusted, pki.bundle([old, new]))
         assert admits(old) and admits(new)
@@ -118,6 +125,7 @@ def rotation(args, directory):
         assert of_clients() == {("own", "CN=leaf"): 90, ("trusted", "CN=ca"): 20}
         replace(trusted, new.pem)
         assert not admits(old) and admits(new)
+        assert "certificate" not in problems(member)
         assert of_clients() == {("own", "CN=leaf"): 90, ("trusted", "CN=ca"): 900}
     testing.step("warnings and the metric follow the rotation of a CA")
 

@@ -58,7 +58,7 @@ def main():
             status, text, took = get(member, "/readyz")
             while status == 200 and took < 1 and time.monotonic() < deadline:
                 status, text, took = get(member, "/readyz")
-            assert status == 503 and "waiting for the applied index took too long" in text, (status, text)
+            assert status == 503 and "linearizable_read failed" in text, (status, text)
             assert took < APPLY_SECONDS - 2, took
             assert get(member, "/livez")[0] == 200
         testing.step(f"a state machine that does not answer: not ready after {took:.1f} s, and alive")

@@ -133,7 +133,7 @@ def backups_and_certificates(cluster, browser):
         member.start()
         member.wait_healthy()
         browser.open(f"{member.client_url}/ui/")
-        browser.await_text("needs attention", f"{cert} of m0 expires in 9 days", "valid for 9 days",
+        browser.await_text("needs attention", f"m0 has a certificate in {cert}", "valid for 9 days",
                            "Backups: the archive can restore the state of")
         member.stop()
         browser.await_text("This browser reaches no voting member.", "m0 no response")

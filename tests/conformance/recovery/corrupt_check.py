@@ -1,5 +1,5 @@
 """--corrupt-check-time and CompactHashCheck: no alarm under load with compactions; a member whose database was changed
-is named and ends, the others go on, and `kvctl member recover` brings it back."""
+is named and leaves, the others go on, and `kvctl member repair` brings it back."""
 import os
 import re
 import subprocess
@@ -10,7 +10,6 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.cluster import Cluster, wait_until
 from lib.load import Load
-from lib.members import recover
 
 INTERVAL = 1
 FLAGS = ("--self-repair=false", "--corrupt-check-time", f"{INTERVAL}s", "--feature-gates", "CompactHashCheck=true",
@@ -35,12 +34,10 @@ def no_false_alarm(cluster, load):
     assert "successfully checked hash on whole cluster" in log, "no comparison of compactions"
 
 
-def ends_fenced(member, seen):
+def is_fenced(member, seen):
     """`seen`: the length of the log before the member was started."""
-    assert member.ended(FOUND_WITHIN + 30) == 1, member.log_tail()
-    fatal = [line for line in member.log()[seen:].splitlines() if '"level":"fatal"' in line]
-    assert len(fatal) == 1 and "differ from those of the majority" in fatal[0], member.log_tail()
-    return fatal[0]
+    wait_until("the verdict", lambda: "differ from those of the majority" in member.log()[seen:], FOUND_WITHIN + 30)
+    assert member.alive() and not member.healthy(), member.log_tail()
 
 
 def main():
@@ -53,7 +50,6 @@ def main():
         testing.step(f"{QUIET_SECONDS} s of writes and compactions: no alarm")
 
         member = cluster.follower()
-        identity = cluster.member_ids()[member.name]
         member.stop()
         subprocess.run([change, member.data_dir, "the-right-value", "the-wrong-value"], check=True, capture_output=True)
         seen = len(member.log())
@@ -61,23 +57,23 @@ def main():
         member.wait_healthy()
         load.run()
         started = time.monotonic()
-        message = ends_fenced(member, seen)
+        is_fenced(member, seen)
         assert time.monotonic() - started < FOUND_WITHIN, "found too late"
         others = [m for m in cluster.members if m is not member]
         for other in others:
-            alarms = cluster.etcdctl("alarm", "list", endpoint=other).stdout
-            assert alarms.splitlines() == [f"memberID:{int(identity, 16)} alarm:CORRUPT "], alarms
+            assert cluster.etcdctl("alarm", "list", endpoint=other).stdout == ""
+            wait_until("a new leader", lambda m=other: m.status().get("leader") not in (None, member.status()["header"]["member_id"]), 30)
             cluster.etcdctl("put", "after", "1", endpoint=other)
             other.wait_healthy(5)
-        testing.step(f"{time.monotonic() - started:.1f} s after a changed value was served: {member.name} has ended")
+        testing.step(f"{time.monotonic() - started:.1f} s after a changed value was served: {member.name} has left")
+        member.stop()
         seen = len(member.log())
         member.start()
-        ends_fenced(member, seen)
+        is_fenced(member, seen)
         testing.step("it does not serve after a restart either")
 
-        command = re.search(r"`(kvctl [^`]*member recover[^`]*)`", message).group(1).split()
-        command[0] = os.path.join(args.bin_dir, "kvctl")
-        recover(cluster, member, command)
+        advice = cluster.kvctl("status", endpoint=member, check=False).stdout
+        cluster.kvctl(*re.search(r"`kvctl (member repair [^`]*)`", advice)[1].split())
         load.stop()
         cluster.wait_equal()
         assert cluster.etcdctl("alarm", "list").stdout == ""
@@ -85,7 +81,7 @@ def main():
         assert cluster.etcdctl("get", "k", "--print-value-only", endpoint=member).stdout.strip() == "the-right-value"
         time.sleep(2 * INTERVAL + 1)
         member.wait_healthy(1)
-        testing.step("kvctl member recover: it serves the data of the others, and the alarm is gone")
+        testing.step("kvctl member repair: it serves the data of the others")
 
 
 if __name__ == "__main__":

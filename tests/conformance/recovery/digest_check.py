@@ -1,7 +1,7 @@
 """The comparison of digests and the scrub.
 
-short  no false alarm for some seconds; a member with a changed value stops, and returns once its data agree or it has
-       repaired itself; two members that differ both serve and report it; the scrub finds damage in the log and in the
+short  no false alarm for some seconds; a member with a changed value goes out of service, and returns once its data agree or
+       the operator has repaired it; two members that differ both serve and report it; the scrub finds damage in the log and in the
        database; the alerts for all these
 long   no false alarm under load with compactions, leases, users, restarts and snapshots, for --seconds (3600)
 etcd   the same with a fourth member of etcd 3.7, which leads in every second round"""
@@ -155,15 +155,20 @@ def minority_stops(cluster, program):
             (folder / "repair").write_text(f"cause differs\ndatabase {(folder / 'rocksdb/ACTIVE').read_text()}\nfallbacks 0\n")
         seen = len(member.log())
         member.start()
-        assert member.ended(60) == 1 and "differ from those of the majority" in member.log()[seen:], member.log_tail()
-        assert cluster.etcdctl("alarm", "list", endpoint=other).stdout.split() == [f"memberID:{identity}", "alarm:CORRUPT"]
+        wait_until("the verdict", lambda at=seen: "differ from those of the majority" in member.log()[at:], 60)
+        wait_until("it leaves", lambda: metric(member, "kvd_server_out_of_service") == 1, 60)
+        wait_until("its fence", lambda: not member.healthy() and f"memberID:{identity} alarm:CORRUPT " in member.status()["errors"], 60)
+        cluster.etcdctl("endpoint", "health", endpoint=other)
         cluster.etcdctl("put", "after", "1", endpoint=other)
+        refused = cluster.kvctl("--command-timeout=2s", "get", "k", "--consistency=s", endpoint=member, check=False)
+        assert "out of service" in refused.stderr, refused
+        member.stop()
     assert "ready to serve client requests" in member.log() and "ready to serve client requests" not in member.log()[seen:]
-    testing.step("a member with a changed value stops, keeps its database, and does not serve after a restart")
+    testing.step("a member with a changed value leaves, keeps its database, and does not serve after a restart")
     change(program, member, "the-wrong-value", "the-right-value")
     member.start()
     member.wait_healthy()
-    wait_until("the fence ends", lambda: cluster.etcdctl("alarm", "list").stdout == "", 30)
+    wait_until("the fence ends", lambda: "revoking its fence" in member.log(), 30)
     testing.step("with the right value it serves again, and its fence ends")
 
 
@@ -185,11 +190,17 @@ def nobody_is_singled_out(cluster, program):
     expect_alerts(right, "KvdMembersDiffer")
     status = cluster.kvctl("status", check=False)
     assert status.returncode == 1 and "no majority agrees" in status.stdout, status
-    changed.stop()
-    change(program, changed, "the-wrong-value", "the-right-value")
-    changed.start()
+    diff = cluster.kvctl("member", "diff", check=False)
+    assert diff.returncode == 1 and diff.stdout.startswith(f'"k"\n  {changed.name}: value 1 '), diff
+    backup = os.path.join(cluster.directory, "disputed.db")
+    refused = cluster.kvctl("snapshot", "save", "--require-quorum", backup, endpoint=right, check=False)
+    assert refused.returncode != 0 and "different data" in refused.stderr, refused
+    assert "different data" in cluster.kvctl("snapshot", "save", backup, endpoint=right).stderr
+    cluster.kvctl("member", "repair", changed.name, "--from", right.name)
+    assert f"{changed.name} was copied from {right.name}" in cluster.kvctl("member", "diff", check=False).stdout
+    assert cluster.kvctl("get", "k", "--print-value-only", endpoint=changed).stdout == "the-right-value\n"
     wait_until("the dispute ends", lambda: metric(right, "kvd_digest_disputed") == 0, 60)
-    testing.step("two members that differ both serve, and report it")
+    testing.step("two members that differ both serve and report it, and one command repairs the one that it names")
 
 
 def flip_bit(path, offset):
@@ -216,17 +227,18 @@ def scrub_finds_damage(cluster):
     seen = len(member.log())
     for table in glob.glob(os.path.join(member.data_dir, "member", "rocksdb", "*", "*.sst")):
         flip_bit(table, 20)
-    wait_until("the scrub finds the table", lambda: metric(member, "kvd_database_damaged") == 1, 60)
+    wait_until("the scrub finds the table", lambda: metric(member, "kvd_self_repairs_total") == 1, 60)
     assert "checksum mismatch" in member.log()[seen:], member.log_tail()
     passes = metric(member, "kvd_scrub_passes_total")
     wait_until("the scrub continues", lambda: metric(member, "kvd_scrub_passes_total") > passes, 60)
-    testing.step("a member reports a damaged table and keeps running")
+    testing.step("a member finds a damaged table and repairs itself")
 
 
 def other_alerts(place):
     expect_alerts_of({"kvd_server_members_of_other_history": "1+0x180"}, place, "KvdMemberOfOtherHistory")
     expect_alerts_of({"kvd_scrub_log_damaged": "1+0x180"}, place, "KvdLogDamaged")
     expect_alerts_of({"kvd_database_damaged": "1+0x180"}, place, "KvdDatabaseDamaged")
+    expect_alerts_of({"kvd_server_out_of_service": "1+0x180"}, place, "KvdMemberOutOfService")
     expect_alerts_of({"kvd_scrub_damaged_log_segments_total": "0+0x170 1+0x10", "kvd_digest_missed_peers": "1+0x180",
                       "kvd_scrub_interval_seconds": "600+0x180", "kvd_scrub_last_complete_timestamp_seconds": "0+0x180"},
                      place, "KvdLogDamaged", "KvdMembersNotCompared", "KvdScrubOverdue")

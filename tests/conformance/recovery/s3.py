@@ -161,6 +161,7 @@ def large_base(programs):
         member.start()
         wait_until("a warning", lambda: "does not confirm the server-side encryption" in member.log(), WAIT)
         assert not store.keys("/base-") and metric(member, "kvd_backup_restorable") == 0
+        wait_until("the problem", lambda: "cannot be restored" in cluster.kvctl("status", check=False).stdout, WAIT)
     testing.step("a base in parts is not stored unless the store confirms its encryption")
 
 

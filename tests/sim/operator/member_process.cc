@@ -123,6 +123,7 @@ absl::Status MemberProcess::Start() {
   options.seed = random_.Split("node").Next();
   options.limits.snapshot_point_every = options.limits.trim_every = 5;
   options.limits.follower_grace = {};
+  options.scrub_rate = 0;  // a pause would block the simulation
   base::Executor& bulk = AddExecutor("bulk", kDiskLatency);
   const server::NodeExecutors executors{AddExecutor("consensus", kNoLatency),
                                         AddExecutor("log", kDiskLatency),
@@ -131,7 +132,8 @@ absl::Status MemberProcess::Start() {
                                         background,
                                         bulk,
                                         bulk,
-                                        bulk};
+                                        bulk,
+                                        &bulk};
   endpoint_ = std::make_shared<PeerEndpoint>(surroundings_.network, machine_,
                                              config_.advertise_peer_urls.front().ToString(), disk_.fs());
   node_ =
@@ -152,11 +154,12 @@ server::Node::Events MemberProcess::NodeEvents() {
     ready_ = true;
     world_.Note(absl::StrCat(config_.name, " is ready"));
   };
-  events.on_removed = [this] { Finish(End::Kind::kRemoved, absl::NotFoundError("the member was removed")); };
-  events.on_failed = [this](const std::string& why) {
+  events.on_end = [this](server::Node::End cause, const std::string& why) {
+    KVD_CHECK(cause != server::Node::End::kDiskFailed, "no disk fails while a member runs");
+    if (cause == server::Node::End::kRemoved)
+      return Finish(End::Kind::kRemoved, absl::NotFoundError("the member was removed"));
     Finish(End::Kind::kFailed, absl::FailedPreconditionError(why));
   };
-  events.on_fenced = [this] { Finish(End::Kind::kFailed, absl::DataLossError("the member is fenced")); };
   return events;
 }
 

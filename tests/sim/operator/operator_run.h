@@ -35,7 +35,7 @@
 //     the operator uses it only if the last restored cluster has written to the archive.
 //   - Until a difference is noticed, the member with the wrong database serves it. As a leader it would also put it
 //     into the archive, or into the snapshot for a member that lags. So this step has no other faults, and spares the
-//     writer of the archive. The fenced member gets `kvctl member recover`.
+//     writer of the archive. The fenced member gets `kvctl member repair`.
 //
 // Thread-compatible.
 #pragma once

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "operator/faults.h"
+#include "server/node/repair.h"
 #include "storage/store.h"
 
 namespace kvd::sim {
@@ -272,9 +273,16 @@ void Steps::Differ() {
   store.Flush();
   machine.care = {.suspect = true, .differs = true};
   if (random_.Chance(0.3)) machine.Kill();
-  if (!world_.RunUntil([&] { return machine.care.to_recover; }, kNoticeDifferenceWithin)) {
-    world_.verdict().Fail("difference", absl::StrCat(machine.name(), " goes on with other data"));
+  const auto has_left = [&] { return machine.node() != nullptr && machine.node()->differs(); };
+  if (!world_.RunUntil(has_left, kNoticeDifferenceWithin)) {
+    return world_.verdict().Fail("difference", absl::StrCat(machine.name(), " goes on with other data"));
   }
+  const auto is_repaired = [&] { return machine.node() != nullptr && !machine.node()->repair().wanted(); };
+  if (machine.node()->repair().Request(0) != server::Error::kOk ||
+      !world_.RunUntil(is_repaired, seconds(30))) {
+    return world_.verdict().Fail("difference", absl::StrCat(machine.name(), " is not repaired"));
+  }
+  machine.care = {};
 }
 
 }  // namespace kvd::sim

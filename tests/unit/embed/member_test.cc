@@ -539,7 +539,7 @@ Member::Options OneOfThree(const std::string& data_dir, size_t number, const Str
           .start_timeout = kPatient.timeout};
 }
 
-TEST(Restore, OfThreeMembers_MakesOneCluster) {
+TEST(Restore, OfThreeMembers_MakesOneCluster_WhichRepairsADamagedMember) {
   const Directory directory;
   const auto alone = Must(Member::Start({}));
   Must(alone->client().Put("k", "v"));
@@ -555,6 +555,13 @@ TEST(Restore, OfThreeMembers_MakesOneCluster) {
   std::vector<std::unique_ptr<Member>> members(3);
   for (size_t i = 0; i < 3; ++i) members[i] = Must(std::move(starting[i]));
   EXPECT_EQ(Must(members[0]->client().admin().ListMembers(false, kPatient)).size(), 3);
+  EXPECT_EQ(Text(Must(members[2]->client().List("", 0, kPatient))), "k=v");
+
+  // The log lacks the key, so the repair needs a copy.
+  ASSERT_TRUE(Eventually([&] { return std::filesystem::exists(directory / "2/member/peers"); }));
+  members[2].reset();
+  std::filesystem::resize_file(directory / "2/member/rocksdb/1/CURRENT", 3);
+  members[2] = Must(Member::Start(OneOfThree(directory / "2", 2, addresses)));
   EXPECT_EQ(Text(Must(members[2]->client().List("", 0, kPatient))), "k=v");
 
   members.resize(1);

@@ -309,7 +309,7 @@ TEST_F(KvutlTest, Check_FindsWhatIsDamaged) {
   const Outcome damaged = RunKvutl({"check", In("member1")});
   EXPECT_EQ(damaged.code, 1);
   EXPECT_THAT(damaged.err, HasSubstr("is damaged at offset"));
-  EXPECT_THAT(damaged.err, HasSubstr("--force-new-cluster")) << "the database is whole";
+  EXPECT_THAT(damaged.err, HasSubstr("kvutl salvage"));
   EXPECT_EQ(RunKvutl({"check", In("none")}).code, 1);
 }
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "storage/damage_probe.h"
+#include "storage/damage.h"
 #include "storage/stored_record.h"
 #include "storage_test_util.h"
 
@@ -32,8 +32,9 @@ class HistoryPassTest : public ::testing::Test {
 
   static std::optional<std::string> Read(HistoryPass& pass, const std::string& stored) {
     std::optional<std::string> read;
-    const bool found = pass.TryUse(stored, [&read](std::string_view record) { read = record; });
-    EXPECT_EQ(found, read.has_value());
+    const DamageProbe probe;
+    pass.Use(stored, [&read](std::string_view record) { read = record; });
+    EXPECT_NE(probe.found(), read.has_value());
     return read;
   }
 
@@ -79,22 +80,20 @@ TEST_F(HistoryPassTest, DeletedRecord_IsOnlyInTheSnapshot_AndNoOtherTakesItsPlac
 
 TEST_F(HistoryPassTest, DamagedRecord_IsReported) {
   DamageSecondRecord();
-  DamageProbe probe;
   HistoryPass pass(*engine_, nullptr);
   EXPECT_EQ(Read(pass, references_[0]), records_[0]);
-  EXPECT_EQ(probe.damage(), std::nullopt);
+  EXPECT_EQ(engine_->damage().error(), "");
   EXPECT_EQ(Read(pass, references_[1]), std::nullopt);
-  EXPECT_NE(probe.damage(), std::nullopt);
+  EXPECT_NE(engine_->damage().error(), "");
 }
 
 TEST_F(HistoryPassTest, SkippedRecord_IsNotRead) {
   DamageSecondRecord();
-  DamageProbe probe;
   HistoryPass pass(*engine_, nullptr);
   EXPECT_EQ(Read(pass, references_[0]), records_[0]);
   pass.Skip(references_[1]);
   EXPECT_EQ(Read(pass, references_[2]), records_[2]);
-  EXPECT_EQ(probe.damage(), std::nullopt);
+  EXPECT_EQ(engine_->damage().error(), "");
 }
 
 }  // namespace

@@ -96,8 +96,9 @@ TEST_F(IncompleteScanDeathTest, ReadsOfTheHistory_FirstMiddleOrLastRecordMissing
     EXPECT_DEATH(store_->HashKv(0), kIncomplete) << revision;
     EXPECT_DEATH(CatchUp(1, 1000), kIncomplete) << revision;
     EXPECT_DEATH(CatchUp(1, 1), kIncomplete) << revision;
-    EXPECT_DEATH(Compact(66), kIncomplete) << revision;
   }
+  Compact(66);
+  EXPECT_NE(store_->damage().find("hash of a compaction"), std::string::npos);
 }
 
 TEST_F(IncompleteScanDeathTest, ReadsAfterACompaction_CompactedLiveRecordMissing_Abort) {

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/copy_watch.h"
-#include "storage/damage_probe.h"
+#include "storage/damage.h"
 #include "storage/rocks_engine.h"
 #include "storage/rocks_peek.h"
 #include "storage_test_util.h"

@@ -164,6 +164,7 @@ class WriteLimits::Measure {
     std::string record;
     storage::KeyValueView old;
     const bool is_close = before > 0 && std::abs(bytes - before) <= kMostRecordBytes;
+    const storage::DamageProbe probe;  // a damaged value counts as empty
     if (is_close && store_.GetAt(put.key, 0, &record) && storage::DecodeKeyValue(record, &old))
       return std::max<int64_t>(std::ssize(put.value) - std::ssize(old.value), 0);
     return std::max<int64_t>(bytes - before, 0);
@@ -203,6 +204,7 @@ void WriteLimits::Reload(const std::string& key) {
   std::optional<WriteLimit> limit;
   std::string record;
   mvccpb::KeyValue kv;
+  const storage::DamageProbe probe;  // a damaged limit counts as a wrong one
   if (store_.RecordBytes(key) <= kLongestLimitRecord && store_.GetAt(key, 0, &record) &&
       kv.ParseFromString(record)) {
     limit = ParseLimit(key, kv.value());

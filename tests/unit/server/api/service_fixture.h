@@ -23,6 +23,8 @@ class ServiceTest : public ::testing::Test {
   explicit ServiceTest(const sim::SimCluster::Options& cluster = {.members = 1, .seed = kSeed})
       : cluster_(cluster) {
     EXPECT_TRUE(cluster_.WaitForLeader());
+    EXPECT_TRUE(
+        cluster_.RunUntil([this] { return cluster_.node(0).service().phase() == ServicePhase::kServing; }));
     services_.Register(methods_);
   }
   // Closes the open streams first, since a stream and its handler refer to each other until then.

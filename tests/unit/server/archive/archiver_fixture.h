@@ -31,6 +31,7 @@ class FakeLog final : public LogSource {
     return leads ? std::optional<raft::Term>(term) : std::nullopt;
   }
   bool has_leader() const override { return true; }
+  uint64_t differences() const override { return differences_seen; }
   WriterState State() const override { return state; }
   absl::StatusOr<Position> Applied() override {
     return Position{raft::Index(entries.size()), state.restored_to + static_cast<int64_t>(entries.size())};
@@ -82,6 +83,7 @@ class FakeLog final : public LogSource {
   std::optional<raft::Index> keep_after;
   int images = 0;
   int store_hashes = 0;
+  uint64_t differences_seen = 0;
   std::function<void()> while_reading;  // before each piece of an image
 };
 

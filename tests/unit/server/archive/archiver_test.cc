@@ -62,6 +62,17 @@ TEST_F(ArchiverTest, Leader_WritesABaseAndAllEntriesBehindIt) {
   EXPECT_EQ(member.log.keep_after, raft::Index(94));
 }
 
+TEST_F(ArchiverTest, MembersHaveDiffered_OneNewBaseFollows) {
+  Member member(*this, 1);
+  member.archiver.Start();
+  for (const uint64_t differences : {0, 0, 1, 1}) {
+    member.log.Write(5);
+    member.log.differences_seen = differences;
+    scheduler_.RunFor(minutes(1));
+    EXPECT_EQ(member.log.images, 1 + differences);
+  }
+}
+
 TEST_F(ArchiverTest, WithoutWrites_TheNewestMomentGoesOn) {
   Member member(*this, 1);
   member.log.Write(5);

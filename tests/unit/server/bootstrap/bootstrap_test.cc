@@ -574,11 +574,12 @@ TEST(HowToRecover, NamesTheOthersOrSaysThatThereAreNone) {
   const std::vector<Member> three = {{1, {"http://a:1"}, false, "m1", {"http://a:2"}},
                                      {2, {"http://b:1"}, false, "m2", {"http://b:2"}},
                                      {3, {"http://c:1"}, false, "m3", {"http://c:2"}}};
-  const std::string text = HowToRecover(config, three, 0, true);
+  const std::string text = HowToRecover(config, three, 0, true, false);
   EXPECT_THAT(text, HasSubstr("kvctl --endpoints=http://b:2,http://c:2 member recover m1 --data-dir=/data`"));
   EXPECT_THAT(text, HasSubstr("--force-new-cluster"));
-  EXPECT_THAT(HowToRecover(config, {}, 0, false), HasSubstr("restore a backup"));
-  EXPECT_THAT(HowToRecover(config, {three[0]}, 0, true), ::testing::Not(HasSubstr("member recover")));
+  EXPECT_THAT(HowToRecover(config, {}, 0, false, false), HasSubstr("restore a backup"));
+  EXPECT_THAT(HowToRecover(config, {three[0]}, 0, false, true), HasSubstr("kvutl salvage"));
+  EXPECT_THAT(HowToRecover(config, {three[0]}, 0, true, false), ::testing::Not(HasSubstr("member recover")));
 }
 
 }  // namespace

@@ -52,3 +52,6 @@ kvd_test(server_node_self_repair_test
   SOURCES self_repair_test.cc
   DEPS kvd_sim
   LABELS unit sim)
+kvd_test(server_node_files_test
+  SOURCES file_scrub_test.cc v2_guard_test.cc
+  DEPS kvd_server_node kvd_storage kvd_wal kvd_proto)

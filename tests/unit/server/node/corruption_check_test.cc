@@ -52,7 +52,11 @@ class CorruptionCheckTest : public ::testing::Test {
 
   std::vector<Alarm> Fences() {
     Node& node = cluster_.node(*cluster_.Leader());
-    return FenceAlarms(node.lessor(), *node.cluster().View());
+    std::vector<Alarm> fences;
+    for (const Member& member : node.cluster().View()->Members()) {
+      if (IsFenced(node.lessor(), member.id)) fences.push_back({member.id, AlarmType::kCorrupt});
+    }
+    return fences;
   }
   const Alarms& alarms() { return cluster_.node(*cluster_.Leader()).alarms(); }
 

@@ -165,6 +165,7 @@ TEST_F(LogEntries, AreThoseThatEtcdKnows) {
   ASSERT_TRUE(cluster_->BootJoined(3, cluster_->node(leader).cluster().View()->Members()).ok());
   ASSERT_TRUE(cluster_->RunUntil(
       [&] { return cluster_->node(3).own_membership().ready() && cluster_->Converged(); }));
+  cluster_->RunFor(seconds(1));  // for its acknowledgement
   result.reset();
   cluster_->node(leader).members().Promote(
       joining.id, [&result](Error error, const std::vector<Member>&) { result = error; });

@@ -513,10 +513,11 @@ TEST(NodeCluster, LeaderWithAStalledDisk_HandsOver) {
   SimCluster cluster({.members = 3, .seed = 37});
   ASSERT_TRUE(cluster.WaitForLeader());
   size_t old = *cluster.Leader();
-  EXPECT_FALSE(cluster.node(old).replica().log_stalled());
+  EXPECT_FALSE(cluster.node(old).replica().log_writer().waiting_for() > seconds(1));
   cluster.SetLogLatency(old, {.max = seconds(600), .stall_chance = 0, .max_stall = {}});
   auto put = cluster.Put((old + 1) % 3, "a", "1");
-  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.node(old).replica().log_stalled(); }, seconds(10)));
+  ASSERT_TRUE(cluster.RunUntil(
+      [&] { return cluster.node(old).replica().log_writer().waiting_for() > seconds(1); }, seconds(10)));
   ASSERT_TRUE(cluster.RunUntil([&] { return !cluster.node(old).replica().is_leader(); }, seconds(10)));
   ASSERT_TRUE(cluster.WaitForLeader());
   EXPECT_NE(*cluster.Leader(), old);
@@ -540,7 +541,7 @@ TEST(NodeCluster, AllDisksStalled_TheLeaderStays) {
   }
   auto put = cluster.Put(leader, "a", "1");
   cluster.RunFor(seconds(5));
-  EXPECT_TRUE(cluster.node(leader).replica().log_stalled());
+  EXPECT_TRUE(cluster.node(leader).replica().log_writer().waiting_for() > seconds(1));
   EXPECT_TRUE(cluster.node(leader).replica().is_leader());
   auto get = cluster.Get(leader, "a");
   ASSERT_TRUE(cluster.RunUntil([&] { return get->finished; }, seconds(5)));
@@ -568,7 +569,7 @@ TEST(NodeCluster, LeaderWithAFullDisk_HandsOver) {
     cluster.RunFor(milliseconds(50));
   }
   ASSERT_TRUE(cluster.RunUntil([&] { return !cluster.node(old).replica().is_leader(); }, seconds(10)));
-  EXPECT_FALSE(cluster.node(old).replica().log_stalled()) << "a restart would not help";
+  EXPECT_TRUE(cluster.node(old).replica().log_writer().is_full());
   for (int i = 0; i < 200; ++i) {
     cluster.RunFor(milliseconds(100));
     ASSERT_FALSE(cluster.node(old).replica().is_leader())

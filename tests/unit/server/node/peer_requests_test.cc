@@ -297,12 +297,15 @@ TEST_F(ReadReplicaTest, IsFenced_ClientsSeeNoAlarm) {
   cluster_.Kill(kReplica);
   cluster_.Propose(*cluster_.Leader(), RequestField::kLeaseGrant, FenceGrantRequest(cluster_.id(kReplica)));
   ASSERT_TRUE(cluster_.RunUntil([&] { return IsFenced(leader().lessor(), cluster_.id(kReplica)); }));
-  EXPECT_TRUE(FenceAlarms(leader().lessor(), *leader().cluster().View()).empty());
+  const auto alarms = cluster_.Propose(*cluster_.Leader(), RequestField::kAlarm, "");
+  ASSERT_TRUE(cluster_.RunUntil([&] { return alarms->finished; }));
+  EXPECT_EQ(alarms->outcome.error, Error::kOk);
+  EXPECT_TRUE(alarms->outcome.body.empty());
 }
 
 TEST_F(ReadReplicaTest, LacksTheApplyLevel_ExitsAndTheLevelStays) {
   std::string why;
-  cluster_.SetOnFailed([&why](size_t member, const std::string& text) {
+  cluster_.SetOnFailed([&why](size_t member, Node::End, const std::string& text) {
     EXPECT_EQ(member, kReplica);
     why = text;
   });

@@ -115,7 +115,7 @@ TEST_F(LogWriterTest, FullDisk_IsTriedAgainTwiceASecond_HoweverManyJobsWait) {
   writes = 0;
   scheduler_.RunFor(std::chrono::seconds(10));
   EXPECT_LE(writes, 21);
-  EXPECT_EQ(writer_->stalled_for(), base::Nanos(0)) << "a restart would not help";
+  EXPECT_TRUE(writer_->is_full());
   EXPECT_GE(writer_->waiting_for(), std::chrono::seconds(10));
   fs_.SetFaultHook(nullptr);
   scheduler_.RunFor(std::chrono::seconds(1));

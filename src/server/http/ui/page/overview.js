@@ -97,10 +97,11 @@ export class Overview {
     const members = await askMembers(this.list);
     const other = members.find((member) => member.metrics);
     if (!isListNew && other) failure = await healthFailure(other.url);
+    const { reports = [] } = await call("kvd/problems", {}, isListNew || !other ? {} : { member: other.url }).catch(() => ({}));
     if (signal.aborted) return;
     const here = members.find((member) => member.id === idText(this.list.header.member_id));
     document.title = `kvd: ${here?.name ?? "a member"} of cluster ${idText(this.list.header.cluster_id)}`;
-    this.showVerdict(judge(members, alarms, failure));
+    this.showVerdict(judge(members, alarms, reports, failure));
     this.cards.replaceChildren(...members.map(card));
     this.backup.textContent = backupText(members);
     this.plot(members);

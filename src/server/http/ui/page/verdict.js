@@ -1,12 +1,8 @@
 // Judges the cluster as `kvctl status` does: its state, each problem, and the next step.
-import { countText, durationText, idText } from "./dom.js";
+import { countText, idText } from "./dom.js";
 
 // A member that lacks more log entries is behind, and not only a message late.
 const MANY_ENTRIES = 5000;
-const QUOTA_WARNING = 0.8;
-// As the alerts of deploy/monitoring.
-const OLD_BACKUP_SECONDS = 300;
-const CERTIFICATE_WARNING_SECONDS = 30 * 86400;
 
 const problem = (what, command = null) => ({ what, command });
 
@@ -29,21 +25,9 @@ function* memberProblems(member) {
       : problem(`Member ${name} was added and has never started. Start it at ${member.peerURLs.join(",")}, or run:`, `kvctl member remove ${name}`);
   }
   if (member.entriesBehind > MANY_ENTRIES) yield problem(`${name} is ${countText(member.entriesBehind)} log entries behind.`);
-  if (member.figure("kvd_database_damaged") > 0) yield problem(`The database of ${name} has a damaged file. Its log says what to do.`);
-  if (member.figure("kvd_digest_disputed") > 0) {
-    yield problem(`${name} has other data than another member, and no majority agrees. See "Members with different data" in the recovery guide.`);
-  }
   if (member.figure("kvd_server_members_of_other_history") > 0) {
     yield problem(`${name} refuses members that have another history. To see which, run:`, "kvctl status");
   }
-  const used = member.figure("etcd_mvcc_db_total_size_in_bytes") / (member.figure("etcd_server_quota_backend_bytes") || Infinity);
-  if (used >= QUOTA_WARNING) {
-    yield problem(`The database of ${name} is ${Math.round(100 * used)} % full. Delete keys and compact the history, or raise --quota-backend-bytes.`);
-  }
-  // Both ports may use the same file.
-  const expiring = member.certificates.filter(({ seconds }) => seconds < CERTIFICATE_WARNING_SECONDS).map(({ file, seconds }) =>
-    `A certificate in ${file} of ${name} ${seconds > 0 ? `expires in ${durationText(seconds)}` : "has expired"}. Replace it.`);
-  for (const what of new Set(expiring)) yield problem(what);
 }
 
 // Null if no member that responds has --backup-to. Only the leader writes the archive, so its check decides.
@@ -57,22 +41,13 @@ export function backupState(members) {
   };
 }
 
-function* backupProblems(backup) {
-  if (backup === null) return;
-  if (!backup.isRestorable) {
-    yield problem("The newest state cannot be restored from the backup archive. The leader's log says why.");
-  } else if (backup.ageSeconds > OLD_BACKUP_SECONDS) {
-    yield problem(`The backup archive lacks the last ${durationText(backup.ageSeconds)}. The leader's log says why.`);
-  }
-}
-
-// `failure`: why the cluster's health check fails; null if it passes.
+// `reports`: what the members say of themselves. `failure`: why the cluster's health check fails; null if it passes.
 // Returns { state: "good", "warning" or "bad", summary, problems }.
-export function judge(members, alarms, failure) {
+export function judge(members, alarms, reports, failure) {
   const problems = [
     ...alarms.map((alarm) => alarmProblem(alarm, members)),
     ...members.flatMap((member) => [...memberProblems(member)]),
-    ...backupProblems(backupState(members)),
+    ...reports.flatMap((report) => report.problems ?? []).map(({ what, next }) => problem(`${what} ${next}`)),
   ];
   if (failure === null) {
     if (problems.length === 0) return { state: "good", summary: "The cluster is healthy.", problems };

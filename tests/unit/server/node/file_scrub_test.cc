@@ -1,5 +1,5 @@
 // The scrub with a real thread, database and log.
-#include "server/member/file_scrub.h"
+#include "server/node/file_scrub.h"
 
 #include <gtest/gtest.h>
 
@@ -53,7 +53,7 @@ class FileScrubTest : public ::testing::Test {
                      .wal_dir = dir_ + "/wal",
                      .interval = std::chrono::milliseconds(100),
                      .bytes_per_second = bytes_per_second},
-                    *store_, thread);
+                    *store_, base::PosixFileSystem(), thread);
     scrub.Start();
     for (int i = 0; i < 6000 && !done(Progress()); ++i)
       std::this_thread::sleep_for(std::chrono::milliseconds(10));

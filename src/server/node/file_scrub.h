@@ -1,7 +1,7 @@
 // The scrub: reads every file of the database and of the log once in each --scrub-interval, and verifies its
 // checksums. So damage is found before a client or a restart needs the data.
 //
-// The scrub reports a damaged file of the database, and continues with the next one. The next start repairs the
+// The scrub reports a damaged file of the database, and continues with the next one. repair.h replaces the
 // database. A running member does not read its log, but it cannot start with a damaged segment. So the scrub
 // reports the segment, and has it removed.
 //
@@ -24,7 +24,7 @@
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "base/thread_role.h"
-#include "server/member/scrub_progress.h"
+#include "server/node/scrub_progress.h"
 
 namespace kvd::storage {
 class Store;
@@ -44,13 +44,11 @@ class FileScrub {
     std::function<void(uint64_t sequence)> abandon_segment = nullptr;
   };
   // The scrub blocks `executor` while it reads a file, so nothing else may need it.
-  FileScrub(Options options, const storage::Store& store, base::Executor& executor);
+  FileScrub(Options options, storage::Store& store, base::FileSystem& fs, base::Executor& executor);
 
   void Start();
   // Makes the executor's running task end soon.
   void Stop();
-  // Whether the database still uses a file in which the scrub has found damage.
-  bool found_damage() const;
   void Collect(base::MetricSink& sink) const;
 
  private:
@@ -74,10 +72,10 @@ class FileScrub {
   bool Pace(size_t bytes);
 
   const Options options_;
-  const storage::Store& store_;
+  storage::Store& store_;
   base::Executor& executor_;
   const base::Nanos start_delay_;
-  base::FileSystem& fs_ = base::PosixFileSystem();
+  base::FileSystem& fs_;
 
   base::ThreadRole role_;
   ScrubProgress progress_ ABSL_GUARDED_BY(role_);
@@ -97,7 +95,6 @@ class FileScrub {
     uint64_t errors = 0;
     uint64_t damaged_segments = 0;
     bool log_damaged = false;
-    bool database_damaged = false;
   };
   Stats stats_ ABSL_GUARDED_BY(mutex_);
 };

@@ -1,4 +1,4 @@
-#include "server/member/file_scrub.h"
+#include "server/node/file_scrub.h"
 
 #include <algorithm>
 #include <chrono>
@@ -8,7 +8,7 @@
 
 #include "base/log.h"
 #include "base/uncached_file.h"
-#include "storage/damage_probe.h"
+#include "storage/damage.h"
 #include "storage/store.h"
 #include "wal/synced_mark.h"
 #include "wal/verify.h"
@@ -38,11 +38,12 @@ double ScrubSeconds(base::Nanos time) {
 
 }  // namespace
 
-FileScrub::FileScrub(Options options, const storage::Store& store, base::Executor& executor)
+FileScrub::FileScrub(Options options, storage::Store& store, base::FileSystem& fs, base::Executor& executor)
     : options_(std::move(options)),
       store_(store),
       executor_(executor),
       start_delay_(store.applied().index == 0 ? kScrubDelayOfNewMember : kScrubStartDelay),
+      fs_(fs),
       role_(executor) {}
 
 void FileScrub::Start() {
@@ -104,13 +105,7 @@ void FileScrub::PublishDamagedFiles() {
   if (absl::Status saved = WriteDamagedFiles(fs_, options_.member_dir, damaged_files_); !saved.ok()) {
     KVD_LOG(kWarn, "cannot save the list of damaged files", {"error", saved});
   }
-  base::MutexLock lock(mutex_);
-  stats_.database_damaged = !damaged_files_.empty();
-}
-
-bool FileScrub::found_damage() const {
-  base::MutexLock lock(mutex_);
-  return stats_.database_damaged;
+  if (damaged_files_.empty()) store_.ForgetDamage();
 }
 
 void FileScrub::BeginPassIfDue() {
@@ -180,7 +175,8 @@ absl::Status FileScrub::VerifyLogSegment(const std::string& path) {
   const auto pace = [this](size_t bytes) { return Pace(bytes); };
   const auto open = [this, &pace](const std::string& file) {
     const base::CopyWatch::Own own(options_.copies, file);
-    return base::OpenUncached(file, pace);
+    const bool has_page_cache = &fs_ == &base::PosixFileSystem();
+    return has_page_cache ? base::OpenUncached(file, pace) : fs_.Open(file, base::FileSystem::Mode::kRead);
   };
   const base::CopyWatch::Own own_mark(options_.copies, wal::kSyncedMarkName);
   const auto verify = [&] { return wal::VerifySegment(fs_, options_.wal_dir, name, open); };

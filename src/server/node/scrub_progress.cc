@@ -1,4 +1,4 @@
-#include "server/member/scrub_progress.h"
+#include "server/node/scrub_progress.h"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,4 +1,4 @@
-#include "server/member/v2_guard.h"
+#include "server/node/v2_guard.h"
 
 #include <chrono>
 #include <utility>

@@ -1,0 +1,252 @@
+#include "server/node/service_state.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "base/log.h"
+#include "base/mutant.h"
+#include "base/strings.h"
+#include "kvdpb/care.pb.h"
+#include "server/disk/log_membership.h"
+#include "server/node/node.h"
+#include "server/node/peer_paths.h"
+#include "server/node/repair.h"
+#include "server/node/silent_peers.h"
+#include "server/node/v2_guard.h"
+#include "server/replica/fence.h"
+#include "server/requests/log_entry.h"
+
+namespace kvd::server {
+namespace {
+
+// A member that reaches a quorum knows a leader well before so many election timeouts have passed.
+constexpr int kTimeoutsWithoutQuorum = 3;
+// A stalled leader hands over after an election timeout. Leaving fails running calls, so it waits this much longer.
+constexpr base::Nanos kBeforeLeaving = std::chrono::milliseconds(1500);
+
+// While authentication is off, users and roles decide nothing.
+bool ChangesPermissions(RequestField field, bool auth_enabled) {
+  switch (field) {
+    case RequestField::kAuthEnable:
+      return true;
+    case RequestField::kAuthDisable:
+    case RequestField::kAuthUserAdd:
+    case RequestField::kAuthUserDelete:
+    case RequestField::kAuthUserChangePassword:
+    case RequestField::kAuthUserGrantRole:
+    case RequestField::kAuthUserRevokeRole:
+    case RequestField::kAuthRoleAdd:
+    case RequestField::kAuthRoleDelete:
+    case RequestField::kAuthRoleGrantPermission:
+    case RequestField::kAuthRoleRevokePermission:
+      return auth_enabled;
+    default:
+      return false;
+  }
+}
+
+// The member may have enforced such an entry before a crash, without having saved its commit index.
+bool HasUnappliedAuthChange(const Node& node, const raft::MemoryLog& log) {
+  const raft::Index applied(node.replica().applier().applied_index());
+  const bool auth_enabled = node.auth().enabled();
+  for (const raft::Entry& entry : EntriesBetween(log, applied, log.LastIndex())) {
+    LogRequest request;
+    if (entry.type == raft::EntryType::kNormal && DecodeLogEntry(entry.data.view(), &request) &&
+        ChangesPermissions(request.field, auth_enabled)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace
+
+ServiceState::ServiceState(Node& node, PeerNetwork& network, V2Guard& v2_guard, base::Executor& consensus)
+    : node_(node),
+      network_(network),
+      v2_guard_(v2_guard),
+      consensus_(consensus),
+      election_(node.options().ElectionTimeout()) {}
+
+void ServiceState::Observe(std::function<void(ServicePhase)> on_change) {
+  const base::MutexLock lock(mutex_);
+  observers_.push_back(std::move(on_change));
+}
+
+void ServiceState::OnReady() {
+  ready_ = true;
+  Publish();
+}
+
+bool ServiceState::auth_in_doubt() const {
+  return phase() == ServicePhase::kWithoutQuorum ? unapplied_auth_.load() : !node_.own_membership().ready();
+}
+
+base::Nanos ServiceState::stalled_for() const {
+  const base::Nanos since = apply_waits_since_;
+  return std::max(since == base::Nanos(0) ? since : Now() - since,
+                  node_.replica().log_writer().waiting_for());
+}
+
+kvdpb::Report ServiceState::Describe() const {
+  kvdpb::Report report;
+  report.set_cluster_id(node_.cluster_id());
+  report.set_member_id(node_.member_id());
+  report.set_applied_index(node_.replica().applier().applied_index());
+  report.set_serves(phase() == ServicePhase::kServing);
+  if (withdrawn_ || stalled_for() > election_ / 2 || node_.replica().applier().halted() ||
+      node_.repair().running()) {
+    report.set_fitness(kvdpb::Report::UNABLE);
+  } else if (node_.differs()) {
+    report.set_fitness(kvdpb::Report::DIFFERS);
+  } else if (!report.serves() || node_.repair().wanted()) {
+    report.set_fitness(kvdpb::Report::FLAWED);
+  }
+  return report;
+}
+
+std::optional<kvdpb::Report> ServiceState::Decode(uint64_t member,
+                                                  const absl::StatusOr<PeerAnswer>& response) const {
+  kvdpb::Report report;
+  const bool valid = response.ok() && response->status == 200 && report.ParseFromString(response->body) &&
+                     report.cluster_id() == node_.cluster_id() && report.member_id() == member;
+  return valid ? std::optional(report) : std::nullopt;
+}
+
+void ServiceState::Check() {
+  const raft::Index applied = node_.replica().applier().applied_index();
+  const bool moved = std::exchange(applied_, applied) != applied;
+  if (applied >= node_.replica().driver().commit()) {
+    apply_waits_since_ = base::Nanos(0);
+  } else if (moved || apply_waits_since_.load() == base::Nanos(0)) {
+    apply_waits_since_ = Now();
+  }
+  const base::Nanos stalled = stalled_for();
+  const bool is_out = phase() == ServicePhase::kOutOfService;
+  const bool should_follow = node_.replica().is_leader() && (is_out || node_.repair().wanted());
+  if (is_out || should_follow || stalled > election_ / 2) AskVoters();
+  behind_ = ready_ && (is_out || stalled > election_ + kBeforeLeaving) && OthersAreAhead() &&
+            !KVD_MUTANT("stalled_member_serves");
+  if (should_follow || (node_.replica().is_leader() && stalled > election_ && OthersAreAhead()))
+    HandOver(Describe());
+  if (!ready_) CheckQuorum();
+  Publish();
+}
+
+void ServiceState::AskVoters() {
+  if (Now() < next_question_) return;
+  next_question_ = Now() + election_ / 4;
+  for (const Member& member : node_.cluster().View()->Members()) {
+    if (member.id == node_.member_id() || member.is_learner || std::exchange(voters_[member.id].asking, true))
+      continue;
+    network_.Ask(member.peer_urls, {"GET", std::string(peer_path::kState), {}, election_},
+                 [this, id = member.id](const absl::StatusOr<PeerAnswer>& response) {
+                   consensus_.Post([this, id, response] { OnResponse(id, response); });
+                 });
+  }
+}
+
+void ServiceState::OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response) {
+  Voter& voter = voters_[id];
+  voter.asking = false;
+  const base::Nanos valid_until = Now() + 2 * election_;
+  if (const std::optional<kvdpb::Report> report = Decode(id, response)) {
+    voter = {false, valid_until, report->applied_index(), report->fitness(), report->serves()};
+  } else if (response.ok() && response->status == 404) {
+    // etcd and kvd before 0.4 say nothing. They are taken to apply the committed entries that they have.
+    const RaftDriver::State raft = node_.replica().state();
+    voter = {false, valid_until, raft.commit, kvdpb::Report::FIT, true};
+    for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
+      if (lag.follower == id && lag.time > election_ / 2) voter.fitness = kvdpb::Report::UNABLE;
+    }
+  }
+}
+
+// Most of the other voters that serve must be ahead, and not stalled themselves. Once this member has left, a pause of
+// theirs does not bring it back.
+bool ServiceState::OthersAreAhead() const {
+  const bool is_out = phase() == ServicePhase::kOutOfService;
+  int serving = 0;
+  int ahead = 0;
+  for (const auto& [id, voter] : voters_) {
+    if (Now() >= voter.valid_until || !voter.serves) continue;
+    ++serving;
+    if (voter.applied > applied_ && (is_out || voter.fitness != kvdpb::Report::UNABLE)) ++ahead;
+  }
+  return 2 * ahead > serving || KVD_MUTANT("all_stalled_members_leave");
+}
+
+// Proposals wait during a transfer, so one that fails is not repeated at once.
+void ServiceState::HandOver(const kvdpb::Report& own) {
+  if (Now() < next_handover_ || KVD_MUTANT("sick_member_leads")) return;
+  std::optional<std::tuple<bool, int, uint64_t, uint64_t>> best;
+  for (const auto& [id, voter] : voters_) {
+    if (Now() >= voter.valid_until || voter.fitness >= own.fitness() || !network_.ActiveSince(id)) continue;
+    const std::tuple rank(id != last_successor_, -voter.fitness, voter.applied, id);
+    if (!best || rank > *best) best = rank;
+  }
+  if (!best) return;
+  last_successor_ = std::get<3>(*best);
+  next_handover_ = Now() + 2 * election_;
+  KVD_LOG(kWarn, "another member is fitter; giving up the leadership",
+          {"successor", base::HexId(last_successor_)},
+          {"fitness", kvdpb::Report::Fitness_Name(own.fitness())},
+          {"stalled-for-ms", stalled_for() / std::chrono::milliseconds(1)});
+  node_.replica().driver().TransferLeadership(last_successor_, [](raft::TransferResult) {});
+}
+
+// The member's data must be those of its cluster at some point in time, and the newest that it knows of.
+void ServiceState::CheckQuorum() {
+  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  if (node_.time_without_leader() < kTimeoutsWithoutQuorum * election_ ||
+      applied_ < node_.replica().driver().commit() || !HasRun(view->Find(view->local_id)) ||
+      !v2_guard_.HasAccepted() || IsFenced(node_.lessor(), view->local_id)) {
+    without_quorum_ = false;
+    return;
+  }
+  // Only a leader changes the log, and a leader ends this phase. So the log is read once for each phase.
+  if (without_quorum_) return;
+  node_.replica().driver().WithLog([this](const raft::MemoryLog& log) {
+    unapplied_auth_ = HasUnappliedAuthChange(node_, log);
+    without_quorum_ = true;
+    KVD_LOG(kWarn,
+            unapplied_auth_ ? "this member finds no quorum, and its log has a change of authentication, "
+                              "users or roles that is not "
+                              "known to be committed; it refuses logins, its status and backups. Start the "
+                              "other members, or stop "
+                              "this one and use --force-new-cluster or the offline `kvutl`"
+                            : "this member finds no quorum; it serves its status and backups only. A backup "
+                              "lacks the entries of "
+                              "the log that are not known to be committed",
+            {"commit-index", node_.replica().driver().commit()}, {"last-index", log.LastIndex()});
+    Publish();
+  });
+}
+
+void ServiceState::Publish() {
+  {
+    const base::MutexLock lock(mutex_);
+    const char* const cause = node_.repair().running()             ? "its database is being replaced"
+                              : node_.replica().applier().halted() ? "its database is damaged"
+                              : node_.differs()                    ? "it is fenced"
+                              : behind_ ? "its disk is stalled or full, and the others are ahead"
+                                        : nullptr;
+    const ServicePhase next = cause != nullptr  ? ServicePhase::kOutOfService
+                              : ready_          ? ServicePhase::kServing
+                              : without_quorum_ ? ServicePhase::kWithoutQuorum
+                                                : ServicePhase::kStarting;
+    const ServicePhase before = phase_.exchange(next);
+    if (before == next) return;
+    for (const auto& on_change : observers_) on_change(next);
+    node_.replica().driver().SetReluctant(cause != nullptr);
+    if (before == ServicePhase::kOutOfService) KVD_LOG(kInfo, "this member is back in service");
+    if (cause == nullptr) return;
+    KVD_LOG(kWarn, "this member is out of service; it keeps voting", {"cause", cause},
+            {"advice", "kvctl status"});
+  }
+  node_.watch_hub().EndStreams();
+  node_.replica().FailWaiting();
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,98 @@
+// Decides whether this member serves clients, and whether it should lead (decision 41). A member that cannot do its
+// work goes out of service: it hands the leadership over, campaigns last, and ends what its clients wait for. It keeps
+// voting and appending.
+//
+// A member that waits for its disk asks the other voters how far they are (peer_path::kState). It leaves only if they
+// get ahead. Nothing here uses the disk, or an executor that does.
+//
+// Thread-safety: Check on the consensus executor; the rest on any thread. Ownership: borrows everything; the executors
+// must have stopped before it is destroyed.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/mutex.h"
+#include "server/node/peer_network.h"
+#include "server/requests/service_phase.h"
+
+namespace kvdpb {
+class Report;
+}
+
+namespace kvd::server {
+
+class Node;
+class V2Guard;
+
+class ServiceState {
+ public:
+  ServiceState(Node& node, PeerNetwork& network, V2Guard& v2_guard, base::Executor& consensus);
+
+  // `on_change` gets each new phase, and must not block.
+  void Observe(std::function<void(ServicePhase)> on_change);
+  // To be called at each heartbeat.
+  void Check();
+  // The member has caught up after its start.
+  void OnReady();
+  // The member is about to stop.
+  void Withdraw() { withdrawn_ = true; }
+
+  ServicePhase phase() const { return phase_.load(std::memory_order_acquire); }
+  // Whether the member may have enforced other users and roles before its start than it knows now.
+  bool auth_in_doubt() const;
+  // How long the log or the database has had work without finishing any.
+  base::Nanos stalled_for() const;
+  // Without the problems.
+  kvdpb::Report Describe() const;
+  // Nothing unless this is the report of `member`.
+  std::optional<kvdpb::Report> Decode(uint64_t member, const absl::StatusOr<PeerAnswer>& response) const;
+
+ private:
+  struct Voter {
+    bool asking = false;
+    base::Nanos valid_until{0};
+    uint64_t applied = 0;
+    int fitness = 0;
+    bool serves = false;
+  };
+
+  void AskVoters();
+  void OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response);
+  bool OthersAreAhead() const;
+  void HandOver(const kvdpb::Report& own);
+  void CheckQuorum();
+  void Publish();
+  base::Nanos Now() const { return consensus_.clock().Monotonic(); }
+
+  Node& node_;
+  PeerNetwork& network_;
+  V2Guard& v2_guard_;
+  base::Executor& consensus_;
+  const base::Nanos election_;
+
+  // Consensus executor.
+  std::map<uint64_t, Voter> voters_;
+  raft::Index applied_ = 0;  // at the last Check
+  base::Nanos next_question_{0};
+  base::Nanos next_handover_{0};
+  uint64_t last_successor_ = 0;
+
+  std::atomic<base::Nanos> apply_waits_since_{};  // 0: it does not wait
+  std::atomic<bool> ready_{false};
+  std::atomic<bool> withdrawn_{false};
+  std::atomic<bool> behind_{false};
+  std::atomic<bool> without_quorum_{false};
+  std::atomic<bool> unapplied_auth_{false};
+  std::atomic<ServicePhase> phase_{ServicePhase::kStarting};
+  base::Mutex mutex_;  // orders the changes of the phase
+  std::vector<std::function<void(ServicePhase)>> observers_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace kvd::server

@@ -1,0 +1,63 @@
+// What happens when a database turns out to be damaged. The read gives an incomplete result: an iterator becomes
+// invalid, and Engine::Get finds nothing. Such a result must not reach a client, so the reader asks a probe:
+//
+//   const DamageProbe probe;
+//   store.Range(args, &result);
+//   if (probe.found()) return Error::kDamaged;
+//
+// Without a probe the process aborts. So a reader that does not check cannot return a wrong result. A cursor or an
+// image that has met damage must not be read further.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
+#include "base/mutex.h"
+
+namespace kvd::storage {
+
+// Belongs to the thread that has created it. Of nested probes, only the innermost one learns of damage.
+class DamageProbe {
+ public:
+  DamageProbe() : outer_(std::exchange(current_, this)) {}
+  ~DamageProbe() { current_ = outer_; }
+  DamageProbe(const DamageProbe&) = delete;
+  DamageProbe& operator=(const DamageProbe&) = delete;
+
+  bool found() const { return damage_.has_value(); }
+  // The first error.
+  const std::optional<std::string>& damage() const { return damage_; }
+  // The same as kDataLoss.
+  absl::Status status() const;
+  // Whether the innermost probe of this thread has found damage.
+  static bool Found() { return current_ != nullptr && current_->found(); }
+
+ private:
+  friend class Damage;
+  static inline thread_local const DamageProbe* current_ = nullptr;
+  const DamageProbe* const outer_;
+  mutable std::optional<std::string> damage_;
+};
+
+// The damage that is known of one database. Thread-safe.
+class Damage {
+ public:
+  // For work that no caller waits for. Only the first error is logged and kept.
+  void Note(std::string_view error);
+  // As Note, and tells the thread's probe.
+  void Report(std::string_view error);
+  // The damaged files are gone.
+  void Forget();
+  // Empty if none is known.
+  std::string error() const;
+
+ private:
+  mutable base::Mutex mutex_;
+  std::string error_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace kvd::storage

@@ -1,0 +1,288 @@
+#include "sickness.h"
+
+#include <algorithm>
+#include <array>
+#include <iostream>
+#include <numeric>
+
+#include "base/strings.h"
+#include "etcdserverpb/rpc.pb.h"
+#include "raft_checker.h"
+#include "server/node/repair.h"
+#include "sim_cluster.h"
+#include "verdict.h"
+
+namespace kvd::sim {
+namespace {
+
+class SickRun {
+  using Seconds = std::chrono::seconds;
+  enum Sickness {
+    kLogHangs,
+    kDiskHangs,
+    kDiskFull,
+    kDatabaseHangs,
+    kOldValueDamaged,
+    kLiveValueDamaged,
+    kDoesNotOpen,
+    kWrongMinority,
+    kWrongMajority,
+    kAllStall
+  };
+  static constexpr std::array kNames = {"the log hangs",
+                                        "the disk hangs",
+                                        "the disk is full",
+                                        "the database hangs",
+                                        "an old value is damaged",
+                                        "a live value is damaged",
+                                        "the database does not open",
+                                        "a minority is wrong",
+                                        "a majority is wrong",
+                                        "all members stall"};
+  enum Companion { kWell, kDown, kBehind, kReturnsAsAnotherDies };
+  static constexpr int64_t kLease = 7;
+  static constexpr base::Nanos kRound = std::chrono::milliseconds(250);
+
+ public:
+  SickRun(uint64_t seed, const RunOptions& options)
+      : options_(options),
+        random_(base::Random(seed).Split("sickness")),
+        sickness_(static_cast<Sickness>(random_.Below(kNames.size()))),
+        companion_(static_cast<Companion>(random_.Below(4))),
+        raft_(verdict_),
+        cluster_(Draw(seed)) {
+    cluster_.SetOnFailed(
+        [this](size_t, server::Node::End, const std::string& why) { verdict_.Fail("quorum", why); });
+  }
+
+  RunResult Run() {
+    Prepare();
+    if (!verdict_.failed()) FallSick();
+    Load(Seconds(sickness_ == kDiskFull ? 25 : 15));
+    Observe();
+    if (!verdict_.failed()) Cure();
+    RunResult result;
+    result.failed = verdict_.failed();
+    result.checker = verdict_.checker();
+    result.what = verdict_.what();
+    result.trace = cluster_.scheduler().TraceHash();
+    result.simulated = Now();
+    return result;
+  }
+
+ private:
+  bool is_damage() const { return sickness_ >= kOldValueDamaged && sickness_ <= kDoesNotOpen; }
+  bool is_wrong() const { return sickness_ == kWrongMinority || sickness_ == kWrongMajority; }
+  bool IsSick(size_t i) const { return std::count(sick_.begin(), sick_.end(), i) > 0; }
+  bool Serves(size_t i) {
+    return cluster_.alive(i) && cluster_.node(i).service().phase() == server::ServicePhase::kServing;
+  }
+  base::Nanos Now() { return cluster_.scheduler().clock().Monotonic(); }
+  void Expect(bool holds, const char* check, size_t member, const char* what) {
+    if (holds || verdict_.failed()) return;
+    verdict_.Fail(check,
+                  base::StrCat(kNames[sickness_], ": member ", member, " ", what, "; ", cluster_.Describe()));
+  }
+
+  SimCluster::Options Draw(uint64_t seed) {
+    // Without the absent member, the others must have working logs, or outvote the sick one.
+    const bool needs_five =
+        (sickness_ <= kDiskFull || is_wrong()) && companion_ != kWell && companion_ != kBehind;
+    SimCluster::Options options{.members = needs_five || random_.Chance(0.2) ? 5U : 3U, .seed = seed};
+    options.node.settings.corrupt_check_time = options.node.compact_hash_check_interval = {};
+    options.node.settings.digest_check_interval = Seconds(2);
+    options.node.settings.scrub_interval = Seconds(3);
+    options.node.settings.self_repair = sickness_ == kDoesNotOpen || random_.Chance(0.6);
+    options.node.settings.snapshot_count = 10;
+    options.flush_every_batches = random_.Between(1, 20);
+    options.wal_segment_bytes = 1 << 10;
+    options.max_wals = random_.Chance(0.8) ? 2 : 50;
+    options.log_latency.max = std::chrono::milliseconds(random_.Below(20));
+    options.other_latency.max = std::chrono::milliseconds(random_.Below(3));
+    options.checker = &raft_;
+    repairs_itself_ = options.node.settings.self_repair;
+    return options;
+  }
+
+  bool Await(base::Nanos limit, const std::function<bool()>& done) {
+    for (const base::Nanos end = Now() + limit; !done();) {
+      if (verdict_.failed() || Now() >= end || !cluster_.Step()) return false;
+    }
+    return true;
+  }
+  bool Succeeds(const std::shared_ptr<SimCluster::Result>& result) {
+    return Await(Seconds(1), [&] { return result->finished; }) && result->outcome.error == server::Error::kOk;
+  }
+  bool AllServe() {
+    return std::all_of(order_.begin(), order_.end(),
+                       [this](size_t i) { return Serves(i) && !cluster_.node(i).repair().wanted(); });
+  }
+
+  // Clients choose any member that takes calls.
+  void Load(base::Nanos time) {
+    for (const base::Nanos end = Now() + time; Now() < end && !verdict_.failed();
+         Await(kRound, [] { return false; })) {
+      for (const size_t i : sick_) {
+        if (!cluster_.alive(i)) cluster_.Restart(i);
+      }
+      const size_t i = random_.Below(cluster_.size());
+      if (!Serves(i)) continue;
+      writes_.push_back(cluster_.Put(i, base::StrCat("key", writes_.size()), std::string(100, 'v')));
+      cluster_.node(i).leases().Renew({kLease}, [](server::Error, const std::vector<int64_t>&) {});
+    }
+  }
+
+  void Prepare() {
+    order_.resize(cluster_.size());
+    std::iota(order_.begin(), order_.end(), 0);
+    etcdserverpb::LeaseGrantRequest grant;
+    grant.set_id(kLease);
+    grant.set_ttl(10);
+    const bool ready =
+        Await(Seconds(30), [this] { return AllServe(); }) &&
+        Succeeds(cluster_.Propose(0, server::RequestField::kLeaseGrant, grant.SerializeAsString())) &&
+        Succeeds(cluster_.Put(0, "setting", "old-value")) &&
+        Succeeds(cluster_.Put(0, "setting", "live-value"));
+    Expect(ready, "quorum", 0, "does not begin");
+    Load(Seconds(8));
+    Expect(Await(Seconds(5), [this] { return cluster_.MembersInStep().has_value(); }), "quorum", 0,
+           "does not settle");
+    // The sick members come first, and the companion last.
+    const size_t first = random_.Chance(0.4) ? cluster_.Leader().value_or(0) : random_.Below(order_.size());
+    std::rotate(order_.begin(), order_.begin() + static_cast<ptrdiff_t>(first), order_.end());
+    const bool two = companion_ == kWell && (is_damage() || order_.size() == 5) && random_.Chance(0.5);
+    sick_.assign(order_.begin(), order_.begin() + (two ? 2 : 1));
+    cluster_.SetSnapshotTime(std::chrono::milliseconds(random_.Below(random_.Chance(0.3) ? 20'000 : 1000)));
+    if (options_.log_events)
+      std::cout << kNames[sickness_] << ": " << sick_.size() << " of " << order_.size() << " from member "
+                << first << ", companion " << companion_ << "\n";
+  }
+
+  std::string OwnerAt(size_t i) const {
+    return IsSick(i) == (sickness_ == kWrongMinority) ? "wrong" : "right";
+  }
+  bool Has(size_t i, const std::string& key, const std::string& value) {
+    std::string record;
+    return cluster_.node(i).store().GetAt(key, 0, &record) && record.find(value) != std::string::npos;
+  }
+
+  void FallSick() {
+    for (const size_t i : order_) {
+      storage::Store& store = cluster_.node(i).store();
+      if (is_wrong()) {
+        storage::ApplyBatch batch = store.BeginApply();
+        batch.Put({.key = "owner", .value = OwnerAt(i)});
+        batch.Commit(store.applied());
+      }
+      store.Flush();
+    }
+    if (sickness_ == kAllStall) {
+      const bool log = random_.Chance(0.5);
+      for (const size_t i : order_) cluster_.Hang(i, log, !log);
+      return;
+    }
+    if (companion_ != kWell) cluster_.Kill(order_.back());
+    Load(Seconds(3));
+    for (const size_t i : sick_) Infect(i);
+    Load(std::chrono::milliseconds(random_.Below(3000)));
+    if (companion_ == kReturnsAsAnotherDies) cluster_.Kill(order_[1]);
+    if (companion_ == kBehind || companion_ == kReturnsAsAnotherDies) cluster_.Restart(order_.back());
+    if (is_damage() && companion_ == kWell) cluster_.CrashAtOp(sick_[0], random_.Between(1, 60), {});
+    Load(Seconds(2));
+    cluster_.CrashAtOp(sick_[0], 0, {});
+  }
+
+  void Infect(size_t i) {
+    cluster_.Hang(i, sickness_ <= kDiskHangs, sickness_ == kDiskHangs || sickness_ == kDatabaseHangs);
+    if (sickness_ == kDiskFull) cluster_.SetDiskRoom(i, 0);
+    if (is_damage()) cluster_.DamageValues(i, sickness_ == kLiveValueDamaged ? "live-value" : "old-value");
+    if (sickness_ == kDoesNotOpen || (is_wrong() && random_.Chance(0.3))) cluster_.Kill(i);
+    if (sickness_ != kLiveValueDamaged) return;
+    // A member that took the damaged value for an equal one would get other data.
+    etcdserverpb::TxnRequest txn;
+    etcdserverpb::Compare& compare = *txn.add_compare();
+    compare.set_key("setting");
+    compare.set_target(etcdserverpb::Compare::VALUE);
+    compare.set_value("another");
+    txn.add_success()->mutable_request_put()->set_key("never");
+    cluster_.Propose(i, server::RequestField::kTxn, txn.SerializeAsString());
+  }
+
+  void Observe() {
+    for (int round = 0; round < 8 && !verdict_.failed(); ++round, Load(kRound)) {
+      for (const size_t i : order_) {
+        if (cluster_.alive(i)) Check(i);
+      }
+    }
+  }
+
+  void Check(size_t i) {
+    server::Node& node = cluster_.node(i);
+    const bool damaged = is_damage() && IsSick(i);
+    Expect(damaged || node.repair().record().repairs == 0, "right copies", i, "has replaced its database");
+    Expect(!is_wrong() || Has(i, "owner", OwnerAt(i)), "right copies", i, "has lost its data");
+    if (sickness_ == kAllStall) return Expect(Serves(i), "out of the way", i, "has left");
+    if (!IsSick(i)) {
+      Expect(Succeeds(cluster_.Put(i, "probe", "v")), "quorum", i, "takes no write");
+      Expect(Serves(i), "out of the way", i, "is healthy, and has left");
+      Expect(node.lessor().Exists(kLease), "lease", i, "has lost the lease");
+    } else if (!damaged || node.repair().wanted()) {
+      Expect(!node.replica().is_leader(), "out of the way", i, "leads");
+      Expect(!Serves(i) || (damaged && !node.replica().applier().halted()), "out of the way", i, "serves");
+    }
+  }
+
+  void Recover(const std::function<bool()>& done) {
+    for (int i = 0; i < 120 && !done(); ++i) Load(Seconds(1));
+    Expect(done(), "recovery", sick_[0], "or another one does not return");
+  }
+
+  void Cure() {
+    cluster_.Heal();
+    cluster_.SetSnapshotTime({});
+    for (const size_t i : order_) {
+      cluster_.Hang(i, false, false);
+      if (!cluster_.alive(i)) cluster_.Restart(i);
+    }
+    for (const size_t i : order_) {
+      if (is_wrong() ? OwnerAt(i) == "right" : !is_damage() || !IsSick(i) || repairs_itself_) continue;
+      const uint64_t source = sickness_ == kWrongMajority ? cluster_.id(sick_[0]) : 0;
+      Expect(cluster_.node(i).repair().Request(source) == server::Error::kOk, "recovery", i,
+             "refuses a repair");
+      Recover([&] { return !cluster_.node(i).repair().wanted(); });
+    }
+    Load(Seconds(3));
+    Recover([this] { return AllServe(); });
+    if (verdict_.failed()) return;
+    Expect(Await(Seconds(3), [this] { return cluster_.MembersInStep().has_value(); }) && cluster_.Converged(),
+           "recovery", sick_[0], "or another one has other data");
+    for (const size_t i : order_) {
+      Expect(cluster_.node(i).lessor().Exists(kLease), "lease", i, "has lost the lease");
+      Expect(!is_wrong() || Has(i, "owner", "right"), "recovery", i, "has the wrong value");
+    }
+    for (size_t k = 0; k < writes_.size(); ++k) {
+      if (!writes_[k]->finished || writes_[k]->outcome.error != server::Error::kOk) continue;
+      Expect(Has(sick_[0], base::StrCat("key", k), "v"), "recovery", sick_[0], "lacks an acknowledged write");
+    }
+  }
+
+  const RunOptions options_;
+  base::Random random_;
+  const Sickness sickness_;
+  const Companion companion_;
+  bool repairs_itself_ = false;
+  Verdict verdict_;
+  RaftChecker raft_;
+  SimCluster cluster_;
+  std::vector<size_t> order_;
+  std::vector<size_t> sick_;
+  std::vector<std::shared_ptr<SimCluster::Result>> writes_;
+};
+
+}  // namespace
+
+RunResult RunWithSickness(uint64_t seed, const RunOptions& options) {
+  return std::make_unique<SickRun>(seed, options)->Run();
+}
+
+}  // namespace kvd::sim

@@ -1,0 +1,22 @@
+// One run in which members of a cluster of three or five get sick and stay so: a disk hangs or is full, a database is
+// damaged, or has wrong data. Another member may be down or behind meanwhile. The logs of a majority keep working,
+// unless all members stall. Checks, from some seconds after the last fault on:
+//
+//   quorum        each write at a healthy member succeeds within a second
+//   right copies  no database is replaced unless it is damaged, or the operator has named it
+//   out of the way  a sick member does not lead, and does not serve unless it can. A healthy one serves. If all stall, all serve
+//   lease         a lease that a client renews stays
+//   recovery      after the cure all members serve equal data, with every acknowledged write
+//
+// Thread-compatible.
+#pragma once
+
+#include <cstdint>
+
+#include "run.h"
+
+namespace kvd::sim {
+
+RunResult RunWithSickness(uint64_t seed, const RunOptions& options);
+
+}  // namespace kvd::sim

@@ -1,0 +1,190 @@
+// `kvutl salvage`: a backup of all that can be read from a damaged data directory.
+#include <fcntl.h>
+
+#include <cerrno>
+#include <cstdio>
+
+#include "absl/cleanup/cleanup.h"
+#include "base/executor.h"
+#include "base/file_system.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "command.h"
+#include "offline_member.h"
+#include "recovery/recovery.h"
+#include "server/disk/file_owner.h"
+#include "server/disk/log_membership.h"
+#include "server/disk/log_records.h"
+#include "server/disk/log_start.h"
+#include "server/disk/snapshot_file.h"
+#include "server/restore/restore_backup.h"
+#include "storage/rocks_engine.h"
+#include "storage/salvage.h"
+#include "wal/entry_run.h"
+
+namespace kvd::utl {
+namespace {
+
+class SalvageCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in DIR");
+    flags.Bool("restore", &restore_,
+               "for a cluster's only voter: also restore the backup in DIR, and keep the old data there");
+  }
+
+  Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
+    if (args.size() != 2)
+      return Fail(ctl::kExitBadArgs, "salvage needs the data directory and the name of the backup");
+    if (restore_ && !wal_dir_.empty())
+      return Fail(ctl::kExitBadArgs,
+                  "--restore does not work with --wal-dir; use `kvutl snapshot restore` afterwards");
+    disk_ = DiskOptionsFor(args[0], wal_dir_);
+    file_ = args[1];
+    kept_ = base::JoinPath(args[0], "before-salvage");
+    base::SetLogLevel(base::LogLevel::kFatal);
+    const absl::Status done = Salvage(streams.out);
+    base::SetLogLevel(base::LogLevel::kInfo);
+    return done.ok() ? Success() : FailedWith(done);
+  }
+
+ private:
+  absl::Status Salvage(std::ostream& out) {
+    const std::string scratch = file_ + ".part";
+    for (const std::string& path : {file_, scratch, restore_ ? kept_ : file_}) {
+      if (fs_.Exists(path).value_or(false))
+        return absl::AlreadyExistsError(path + " exists: move it away first");
+    }
+    const auto lock = server::LockLog(fs_, disk_.wal_dir);
+    if (absl::IsUnavailable(lock.status()))
+      return absl::UnavailableError("a member runs on the data directory: stop it first");
+    const absl::Cleanup clean = [&] { fs_.RemoveAll(scratch).IgnoreError(); };
+    if (absl::Status written = WriteBackup(scratch, out); !written.ok()) return written;
+    for (const std::string& loss : losses_) out << "Lost: " << loss << "\n";
+    out << (losses_.empty() ? "No current data are lost. " : "")
+        << "The backup has no old versions of keys.\n";
+    if (restore_) return Restore(out);
+    out << "Make a new data directory from it with `kvutl snapshot restore`.\n";
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<std::unique_ptr<storage::Engine>> CopyDatabase(const std::string& scratch) {
+    const absl::StatusOr<std::string> number =
+        base::ReadFile(fs_, base::JoinPath(disk_.backend_dir, "ACTIVE"));
+    if (!number.ok())
+      return absl::NotFoundError(base::StrCat("there is no database of kvd: ", number.status().message()));
+    storage::RocksOptions options;
+    options.create_if_missing = false;
+    options.on_trial = true;
+    const auto from = storage::OpenRocksEngine(base::JoinPath(disk_.backend_dir, *number), options);
+    if (!from.ok())
+      return absl::DataLossError(
+          base::StrCat("the database does not open, so only a backup can help: ", from.status().message()));
+    if (absl::Status made = fs_.CreateDirs(scratch); !made.ok()) return made;
+    // A full disk would make the engine wait for ever.
+    const uint64_t needed = 2 * (*from)->Sizes().disk_bytes + server::ReserveBytesOf(disk_);
+    if (fs_.FreeBytes(scratch).value_or(needed) < needed)
+      return absl::ResourceExhaustedError(
+          base::StrCat("the work needs ", needed >> 20, " MiB of disk space beside ", file_));
+    options.create_if_missing = true;
+    options.on_trial = false;
+    auto to = storage::OpenRocksEngine(base::JoinPath(scratch, "database"), options);
+    if (!to.ok()) return to;
+    absl::StatusOr<std::vector<std::string>> losses = storage::Salvage(**from, **to);
+    if (!losses.ok()) return losses.status();
+    losses_ = *std::move(losses);
+    return to;
+  }
+
+  // Also those that are not known to be committed, because they may have been acknowledged.
+  std::vector<raft::Entry> EntriesAfter(raft::Index applied) {
+    wal::EntryRun run =
+        wal::ReadEntryRun(fs_, disk_.wal_dir, applied + 1, raft::Index(UINT64_MAX), UINT64_MAX);
+    const bool has_gap = !run.entries.empty() && run.entries.front().index != applied + 1;
+    if (has_gap) run.entries.clear();
+    const raft::Index last = applied + run.entries.size();
+    // Only this knows whether the log ends too early.
+    const auto markers = wal::Wal::ReadSnapshotMarkers(fs_, disk_.wal_dir);
+    run.damage.Update(markers.status());
+    if (has_gap || (markers.ok() && !markers->empty() && markers->back().index > last))
+      run.damage = absl::DataLossError("the log does not continue the database");
+    if (!run.damage.ok())
+      losses_.push_back(base::StrCat("any writes after log index ", last, ": ", run.damage.message()));
+    return server::FromWal(std::vector<wal::Entry>(run.entries.begin(), run.entries.end()));
+  }
+
+  absl::Status WriteBackup(const std::string& scratch, std::ostream& out) {
+    base::ThreadExecutor apply("apply");
+    base::ThreadExecutor background("background");
+    auto engine = CopyDatabase(scratch);
+    if (!engine.ok()) return engine.status();
+    auto store = storage::Store::Open(*std::move(engine), background);
+    if (!store.ok()) return store.status();
+    std::vector<raft::Entry> entries = EntriesAfter(raft::Index((*store)->applied().index));
+    const auto write = [&](const storage::Store& state) {
+      if (state.applied().index == 0)
+        return absl::DataLossError("neither the database nor the log has any data");
+      members_ = server::MembersIn(state).members;
+      const std::string part = base::JoinPath(scratch, "backup");
+      absl::Status status = server::WriteSnapshotFile(*state.OpenImage(), fs_, part,
+                                                      server::Checksum::kAppended, GoOnUnlessInterrupted)
+                                .status();
+      const auto file = fs_.Open(part, base::FileSystem::Mode::kReadWrite);
+      status.Update(file.ok() ? (*file)->Sync() : file.status());
+      if (status.ok()) status = fs_.Rename(part, file_);
+      if (status.ok()) status = fs_.SyncDir(base::JoinPath(scratch, ".."));
+      if (status.ok())
+        out << "Wrote " << file_ << ": " << state.live_keys() << " keys at revision "
+            << state.current_revision() << ".\n";
+      return status;
+    };
+    return server::ApplyAndCompact(*std::move(store), std::move(entries), {apply, background}, write);
+  }
+
+  absl::Status Restore(std::ostream& out) {
+    std::erase_if(members_, [](const server::Member& member) { return member.is_learner; });
+    const server::DataVersion own =
+        server::ReadDataVersion(fs_, disk_.member_dir).value_or(std::nullopt).value_or(server::DataVersion());
+    if (members_.size() != 1 || members_[0].id != own.member_id) {
+      return absl::FailedPreconditionError(
+          "this member is not the only voter, so its directory stays. If the others are lost, use `kvutl "
+          "snapshot restore`");
+    }
+    members_[0].client_urls.clear();  // they would say that it has run in its new history
+    absl::Status status =
+        server::RestoreBackup({file_, kept_, "", std::nullopt}, {own.member_id, own.cluster_id, members_},
+                              GoOnUnlessInterrupted)
+            .status();
+    if (const auto owner = server::OtherOwnerOf(disk_.member_dir); owner && status.ok())
+      status = server::GiveTo(*owner, kept_);
+    if (!status.ok()) return status;
+    // In one step: a member that found no data would found an empty cluster.
+    const std::string other = base::JoinPath(kept_, "member");
+    if (renameat2(AT_FDCWD, other.c_str(), AT_FDCWD, disk_.member_dir.c_str(), RENAME_EXCHANGE) != 0) {
+      return absl::ErrnoToStatus(errno, base::StrCat("the restored data are in ", other,
+                                                     "; cannot exchange them with ", disk_.member_dir));
+    }
+    status = fs_.SyncDir(kept_);
+    status.Update(fs_.SyncDir(base::JoinPath(kept_, "..")));
+    if (status.ok()) out << "Restored it. Start the member as before. Its old data are in " << kept_ << ".\n";
+    return status;
+  }
+
+  base::FileSystem& fs_ = base::PosixFileSystem();
+  std::string wal_dir_;
+  bool restore_ = false;
+  server::DiskOptions disk_;
+  std::string file_;
+  std::string kept_;
+  std::vector<std::string> losses_;
+  std::vector<server::Member> members_;
+};
+
+}  // namespace
+
+std::vector<CommandEntry> SalvageCommands() {
+  return {{"salvage", "DIR FILE", "write a backup of all that can be read from a damaged data directory",
+           [] { return std::make_unique<SalvageCommand>(); }}};
+}
+
+}  // namespace kvd::utl
