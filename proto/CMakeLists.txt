@@ -12,6 +12,7 @@ set(KVD_PROTO_FILES
   etcdserverpb/rpc
   grpc/health/v1/health
   kvdpb/care
+  kvdpb/files
   kvdpb/usage
   membershippb/membership
   mvccpb/kv

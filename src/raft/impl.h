@@ -75,8 +75,8 @@ struct RaftCore::Impl {
   ProposeResult Propose(absl::Span<base::SharedBytes> payloads);
   ProposeResult ProposeChange(EntryType type, std::string data);
   // Leader only: appends entries, of which type and data are set. If a configuration change is not allowed
-  // now, an empty entry takes its place if `replace_refused`, otherwise all entries are refused.
-  ProposeResult AppendProposals(std::vector<Entry> entries, bool replace_refused);
+  // now, an empty entry takes its place if `forwarded`, otherwise all entries are refused.
+  ProposeResult AppendProposals(std::vector<Entry> entries, bool forwarded);
   ProposeResult ForwardProposals(std::vector<Entry> entries);
   ProposeResult Dropped(ProposeResult why) const;
   // Leader only: whether this configuration change may be appended now.

@@ -12,7 +12,7 @@
 
 namespace kvd::raft {
 
-// Holds the entries from FirstIndex() to LastIndex(). Earlier entries are compacted; of them only the term at
+// Holds the entries from FirstIndex() to LastIndex(). Earlier entries are compacted; of them at least the term at
 // FirstIndex() - 1 is known. An empty log has LastIndex() == FirstIndex() - 1.
 //
 // Rules for the driver:
@@ -25,11 +25,15 @@ class LogView {
   virtual ~LogView() = default;
   virtual Index FirstIndex() const = 0;
   virtual Index LastIndex() const = 0;
-  // The term of the entry at `index`; nullopt if the entry is compacted or does not exist.
+  // The term of the entry at `index`; nullopt if it is unknown, or the entry does not exist.
   virtual std::optional<Term> TermAt(Index index) const = 0;
   // Appends the entries from `low` to before `high` to *out. Stops when the next one would exceed `max_bytes`
   // (EntryBytes), but returns at least one. REQUIRES: FirstIndex() <= low <= high <= LastIndex() + 1.
   virtual void Entries(Index low, Index high, uint64_t max_bytes, std::vector<Entry>* out) const = 0;
+  // The same for compacted entries, if the term before `low` is known. Appends none until they have been read; the core
+  // asks again at each RaftCore::HasReady.
+  virtual void CompactedEntries(NodeId /*follower*/, Index /*low*/, uint64_t /*max_bytes*/,
+                                std::vector<Entry>* /*out*/) const {}
   // The snapshot for a follower that needs compacted entries. Its index is at least FirstIndex() - 1. nullopt
   // if there is none at the moment; the core then asks again later.
   virtual std::optional<SnapshotMeta> SnapshotToSend() const = 0;

@@ -1,5 +1,4 @@
-// The recent entries of the log in memory: the LogView of a running member. The log on disk is read only at
-// the start, into a MemoryLog.
+// The recent entries of the log in memory.
 //
 // Thread-safety: thread-compatible, used on the core's thread.
 #pragma once

@@ -34,7 +34,7 @@ ProposeResult Impl::ProposeChange(EntryType type, std::string data) {
   std::vector<Entry> entries(1);
   entries[0].type = type;
   entries[0].data = base::SharedBytes(std::move(data));
-  if (role_ == Role::kLeader) return AppendProposals(std::move(entries), /*replace_refused=*/false);
+  if (role_ == Role::kLeader) return AppendProposals(std::move(entries), /*forwarded=*/false);
   return ForwardProposals(std::move(entries));
 }
 
@@ -58,7 +58,7 @@ ProposeResult Impl::CheckConfChange(const Entry& entry) const {
   return Change(conf_, *change).ok() ? ProposeResult::kOk : ProposeResult::kConfChangeImpossible;
 }
 
-ProposeResult Impl::AppendProposals(std::vector<Entry> entries, bool replace_refused) {
+ProposeResult Impl::AppendProposals(std::vector<Entry> entries, bool forwarded) {
   if (entries.empty()) return ProposeResult::kOk;
   if (!IsMember(conf_, id_) || leaving_index_ != 0) return Dropped(ProposeResult::kNotMember);
   if (transferee_ != kNoNode) return Dropped(ProposeResult::kTransferring);
@@ -71,7 +71,7 @@ ProposeResult Impl::AppendProposals(std::vector<Entry> entries, bool replace_ref
       const ProposeResult verdict = pending == 0 ? CheckConfChange(e) : ProposeResult::kConfChangePending;
       if (verdict == ProposeResult::kOk) {
         pending = log_.LastIndex() + i + 1;
-      } else if (replace_refused) {
+      } else if (forwarded) {
         KVD_PROBE("raft/second configuration change replaced");
         Trace(trace::ConfChangeRefused{log_.LastIndex() + i + 1});
         e = Entry();
@@ -85,7 +85,9 @@ ProposeResult Impl::AppendProposals(std::vector<Entry> entries, bool replace_ref
   }
   // A proposal that is larger than the limit is accepted if nothing else is uncommitted. Empty entries are
   // always accepted, because a leader needs them to start its term and to leave a joint configuration.
-  if (bytes > 0 && uncommitted_bytes_ > 0 && uncommitted_bytes_ + bytes > config_.max_uncommitted_bytes) {
+  // A forwarded one may pass the limit, so that the leader's own cannot keep it waiting.
+  if (bytes > 0 && uncommitted_bytes_ > 0 &&
+      uncommitted_bytes_ + (forwarded ? 0 : bytes) > config_.max_uncommitted_bytes) {
     KVD_PROBE("raft/too much uncommitted");
     return Dropped(ProposeResult::kTooMuchUncommitted);
   }

@@ -179,7 +179,7 @@ bool Impl::CheckTerm(const Message& m) {
 StepResult Impl::StepLeader(Message& m) {
   switch (m.type) {
     case MessageType::kProp:
-      (void)AppendProposals(std::move(m.entries), /*replace_refused=*/true);
+      (void)AppendProposals(std::move(m.entries), /*forwarded=*/true);
       return StepResult::kOk;
     case MessageType::kReadIndex:
       if (m.entries.size() == 1) AddRead(m.from, std::string(m.entries[0].data.view()));
@@ -375,6 +375,9 @@ Index RaftCore::commit() const {
 }
 Index RaftCore::applied() const {
   return impl_->log_.applied();
+}
+bool RaftCore::TooMuchUncommitted() const {
+  return impl_->uncommitted_bytes_ > impl_->config_.max_uncommitted_bytes;
 }
 Index RaftCore::applicable() const {
   return impl_->log_.SnapshotPending() ? applied() : std::min(commit(), impl_->log_.StableIndex());

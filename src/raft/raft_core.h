@@ -261,6 +261,8 @@ class RaftCore {
   // Whether this leader refuses a configuration change only until it has applied more: the entries of earlier
   // terms, or a change that is committed.
   bool ConfChangeAwaitsApply() const;
+  // Whether a leader would drop a forwarded proposal because of Config::max_uncommitted_bytes.
+  bool TooMuchUncommitted() const;
   Term term() const;
   Index commit() const;
   Index applied() const;

@@ -69,7 +69,7 @@ void Impl::MaybeLeaveJoint() {
   std::vector<Entry> entries(1);
   entries[0].type = EntryType::kConfChangeV2;
   // If it is refused because of a leadership transfer, the next leader proposes it.
-  (void)AppendProposals(std::move(entries), /*replace_refused=*/false);
+  (void)AppendProposals(std::move(entries), /*forwarded=*/false);
 }
 
 }  // namespace kvd::raft

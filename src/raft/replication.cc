@@ -17,6 +17,8 @@ namespace {
 // A probe is repeated at each heartbeat until it is answered. On a slow link, copies of a large one would delay
 // that answer further and further.
 constexpr uint64_t kMaxProbeBytes = 4096;
+// Compacted entries take memory of their own while they are on their way.
+constexpr uint64_t kMaxCompactedInflightBytes = 8 << 20;
 }  // namespace
 
 Progress* Impl::Find(NodeId id) {
@@ -79,12 +81,20 @@ bool Impl::SendAppend(Progress& p) {
   // appends were lost.
   uint64_t bytes = 0;
   const bool probe = p.state != ProgressState::kReplicate;
+  const bool compacted = p.next < log_.FirstIndex();
   if ((probe || !p.inflights.Full()) && p.next <= log_.LastIndex()) {
     const uint64_t most = KVD_BUGGIFY("raft/append one entry") ? 1 : config_.max_message_bytes;
-    log_.Entries(p.next, log_.LastIndex() + 1, probe ? std::min(most, kMaxProbeBytes) : most, &m.entries);
+    if (!compacted) {
+      log_.Entries(p.next, log_.LastIndex() + 1, probe ? std::min(most, kMaxProbeBytes) : most, &m.entries);
+    } else if (!probe) {
+      if (p.inflights.bytes() < kMaxCompactedInflightBytes)
+        log_.view().CompactedEntries(p.id, p.next, most, &m.entries);
+      if (m.entries.empty() && !p.append_due) return false;
+    }
     for (const Entry& e : m.entries) bytes += EntryBytes(e);
   }
-  if (probe && bytes > 0 && (bytes > kMaxProbeBytes || KVD_BUGGIFY("raft/probe without entries"))) {
+  if (probe &&
+      (compacted || bytes > kMaxProbeBytes || (bytes > 0 && KVD_BUGGIFY("raft/probe without entries")))) {
     m.entries.clear();
     m.commit = 0;  // a follower may not answer an append that has only a new commit index
     p.SentEmptyProbe();

@@ -166,6 +166,7 @@ class BufferedEngine final : public Engine {
   }
   bool on_trial() const override { return inner_->on_trial(); }
   absl::Status EndTrial() override { return inner_->EndTrial(); }
+  absl::Status Checkpoint(const std::string& directory) override { return inner_->Checkpoint(directory); }
   std::vector<std::string> Files() override { return inner_->Files(); }
   absl::Status VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) override {
     return inner_->VerifyFile(path, pace);

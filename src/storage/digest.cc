@@ -19,6 +19,27 @@ namespace {
 // The limits of one call of HashLargeRecords.
 constexpr size_t kKeysPerHashSlice = 1024;
 constexpr size_t kBytesPerHashSlice = size_t{4} << 20;
+// Begins a position of the pass by key. One of the pass by revision is a key of the table kLarge.
+constexpr char kByKey = 0;
+
+// Reads the files in sequence, which also brings them into the page cache for the first lists. Returns the next position.
+std::string HashByRevision(StoreImpl& store, const std::string& from) {
+  const auto records = IterateLargeRecords(store.engine(), nullptr);
+  records->Seek(std::max(from, TableKey(Table::kLarge, {})));
+  for (size_t bytes = 0; records->Valid(); records->Next()) {
+    if (bytes >= kBytesPerHashSlice) return std::string(records->key());
+    bytes += records->value().size();
+    Revision revision;
+    bool tombstone = false;
+    KeyValueView kv;
+    if (!DecodeRevisionKey(records->key().substr(1), &revision, &tombstone) ||
+        !DecodeKeyValue(records->value(), &kv))
+      continue;
+    const uint32_t hash = HashOfRecord(records->value());
+    store.index().Change()->SetHash(kv.key, revision, hash);
+  }
+  return {kByKey};
+}
 
 }  // namespace
 
@@ -36,24 +57,24 @@ StoreDigest Store::Digest() const {
 
 bool Store::HashLargeRecords(std::string* resume) {
   const std::shared_ptr<StoreImpl> impl = Impl();
-  std::vector<std::pair<std::string, Revision>> wanted;
-  {
-    const auto index = impl->index().Read();
-    if (index->unhashed_keys() == 0) return true;
-    const std::string from = std::exchange(*resume, {});
-    index->WalkUnhashed(
-        from, kKeysPerHashSlice, kBytesPerHashSlice,
-        [&wanted](std::string_view key, const KeyVersion& version) {
-          wanted.emplace_back(key, version.revision());
-        },
-        resume);
+  if (impl->index().Read()->unhashed_keys() == 0) return true;
+  if (!resume->starts_with(kByKey)) {
+    *resume = damage().empty() ? HashByRevision(*impl, *resume) : std::string{kByKey};
+    return false;
   }
-  const auto records = IterateLargeRecords(impl->engine(), nullptr);
+  // What that pass has left is missing, or lies beyond damage.
+  std::vector<std::pair<std::string, Revision>> wanted;
+  impl->index().Read()->WalkUnhashed(
+      std::exchange(*resume, {}).substr(1), kKeysPerHashSlice, kBytesPerHashSlice,
+      [&wanted](std::string_view key, const KeyVersion& version) {
+        wanted.emplace_back(key, version.revision());
+      },
+      resume);
+  if (!resume->empty()) resume->insert(0, 1, kByKey);
   for (const auto& [key, revision] : wanted) {
-    const std::string place = LargeTableKey(revision);
-    records->Seek(place);
-    const bool found = records->Valid() && records->key() == place;
-    const uint32_t hash = found ? HashOfRecord(records->value()) : kNotHashed;
+    uint32_t hash = kNotHashed;
+    const bool found = impl->engine().GetOnce(
+        LargeTableKey(revision), [&](std::string_view record) { hash = HashOfRecord(record); }, nullptr);
     // A sweep may have removed a record that is no longer the latest one.
     if (impl->index().Change()->SetHash(key, revision, hash) && !found) {
       impl->engine().damage().Report("the large value of revision " + std::to_string(revision.main) +

@@ -149,6 +149,12 @@ class Engine {
     return absl::OkStatus();
   }
 
+  // Makes a new directory with the flushed state, which an engine of the same kind and version can open. Its files
+  // are verified, and never change. Damage is treated as by any other read. Errors: those of the file system.
+  virtual absl::Status Checkpoint(const std::string& /*directory*/) {
+    return absl::UnimplementedError("no files");
+  }
+
   virtual Damage& damage() { return damage_; }
 
  protected:

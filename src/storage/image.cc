@@ -65,6 +65,7 @@ class StoreImageImpl final : public StoreImage {
   int64_t compact_revision() const override { return state_.compact_revision; }
   const std::string& conf_state() const override { return conf_state_; }
 
+  void SetSizesOnly(bool sizes_only) override { sizes_only_ = sizes_only; }
   using StoreImage::ForEachRecord;
   void ForEachRecord(Visitor visit, const Position& after) override {
     for (const Bucket& bucket : kBuckets) {
@@ -131,7 +132,10 @@ class StoreImageImpl final : public StoreImage {
       const std::string_view key = it->key().substr(1);
       AddTo(read, bucket.table, key);
       bool go_on = true;
-      if (is_history) {
+      if (StoredRecord stored;
+          is_history && sizes_only_ && IsReference(it->value()) && DecodeStored(it->value(), &stored)) {
+        go_on = visit(key, std::string(stored.record_size, '\0'));
+      } else if (is_history) {
         records.Use(it->value(), [&](std::string_view record) { go_on = visit(key, record); });
       } else {
         go_on = visit(key, it->value());
@@ -178,6 +182,7 @@ class StoreImageImpl final : public StoreImage {
   std::unique_ptr<EngineSnapshot> snapshot_;
   MetaState state_;
   std::string conf_state_;
+  bool sizes_only_ = false;
   // What snapshot_ must have.
   Tally history_;
   TableCensus::Rows rows_;

@@ -23,6 +23,15 @@ using key_index_internal::MaskBelow;
 using key_index_internal::Node;
 using key_index_internal::SumOf;
 
+namespace {
+
+// In etcd's file, a record also has its revision as a key, and an element in its page.
+uint64_t StoredBytes(std::string_view key, const KeyVersion& version) {
+  return 17 + 16 + (version.tombstone ? key.size() + 3 : version.record_bytes);
+}
+
+}  // namespace
+
 struct KeyIndex::Tree {
   Node* root = new Leaf;
   int64_t keys = 0;
@@ -30,6 +39,7 @@ struct KeyIndex::Tree {
   uint64_t hash_sum = 0;
   int64_t unhashed = 0;
   size_t entry_bytes = 0;
+  uint64_t stored_bytes = 0;
   size_t node_bytes = sizeof(Leaf);
 
   // Used while loading:
@@ -206,6 +216,23 @@ struct KeyIndex::Tree {
     return true;
   }
 
+  // The same for entries < below (empty: all), descending.
+  template <typename Visit>
+  static bool VisitBelow(const Node* node, std::string_view below, const Visit& visit) {
+    if (node->leaf) {
+      const auto* leaf = static_cast<const Leaf*>(node);
+      for (int i = below.empty() ? leaf->n : leaf->LowerBound(below); i > 0; --i) {
+        if (!visit(leaf->entries[i - 1])) return false;
+      }
+      return true;
+    }
+    const auto* inner = static_cast<const Inner*>(node);
+    for (int i = below.empty() ? inner->n - 1 : inner->ChildFor(below); i >= 0; --i) {
+      if (!VisitBelow(inner->children[i], std::exchange(below, {}), visit)) return false;
+    }
+    return true;
+  }
+
   // Calls visit(entry) for entries of the interval until it has returned as much as `most` in all, or kStop. The result
   // is that of KeyIndex::Walk.
   static constexpr size_t kStop = SIZE_MAX;
@@ -271,6 +298,8 @@ struct KeyIndex::Tree {
         leaf->Insert(leaf->n, entries[k]);
         entry_bytes += entries[k]->bytes();
         CountHash(*entries[k], 1);
+        for (const KeyVersion& version : entries[k]->versions())
+          stored_bytes += StoredBytes(entries[k]->key(), version);
       }
       level.emplace_back(leaf, leaf->entries[0]->key());
     }
@@ -362,6 +391,7 @@ void KeyIndex::Clear() {
 }
 
 LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version, uint32_t hash) {
+  tree_->stored_bytes += StoredBytes(key, version);
   Tree::Path path = tree_->Descend(key);
   if (!path.found) {
     Entry* entry = Entry::Make(key);
@@ -462,6 +492,9 @@ int64_t KeyIndex::live_keys() const {
 int64_t KeyIndex::keys() const {
   return tree_->keys;
 }
+uint64_t KeyIndex::stored_bytes() const {
+  return tree_->stored_bytes;
+}
 size_t KeyIndex::memory_bytes() const {
   return tree_->entry_bytes + tree_->node_bytes;
 }
@@ -477,6 +510,23 @@ bool KeyIndex::Walk(const base::KeyInterval& interval, std::string_view resume, 
         return v == nullptr || v->tombstone || visit(entry->key(), *v) ? 1 : Tree::kStop;
       },
       resume_at);
+}
+
+bool KeyIndex::WalkBack(const base::KeyInterval& interval, int64_t revision, size_t max_keys,
+                        absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,
+                        std::string* below) const {
+  if (interval.empty()) return true;
+  std::string end = std::exchange(*below, {});
+  if (end.empty() && !interval.is_open())
+    end = interval.is_single() ? std::string(interval.start()) + '\0' : std::string(interval.end());
+  Tree::VisitBelow(tree_->root, end, [&](const Entry* entry) {
+    const KeyVersion* v = entry->At(revision);
+    if (entry->key() < interval.start() || (v != nullptr && !v->tombstone && !visit(entry->key(), *v)))
+      return false;
+    if (--max_keys == 0) below->assign(entry->key());
+    return max_keys > 0;
+  });
+  return below->empty();
 }
 
 bool KeyIndex::WalkVersions(
@@ -529,7 +579,7 @@ namespace {
 
 // Does what KeyIndex::Sweep describes, for one key.
 void SweepEntry(Entry* entry, int64_t compact_revision, absl::Span<const int64_t> pins,
-                std::vector<DeadVersion>* dead, bool* kept_for_pins) {
+                absl::FunctionRef<void(const KeyVersion&)> drop, bool* kept_for_pins) {
   KeyVersion* v = entry->data();
   const KeyVersion* newest = entry->At(compact_revision);
   if (newest == nullptr) return;
@@ -540,7 +590,7 @@ void SweepEntry(Entry* entry, int64_t compact_revision, absl::Span<const int64_t
     if (pin != pins.end() && *pin < v[i + 1].mod_main) {
       v[kept++] = v[i];
     } else {
-      dead->push_back({v[i].revision(), v[i].tombstone, v[i].large});
+      drop(v[i]);
     }
   }
   if (kept > 0) *kept_for_pins = true;
@@ -548,7 +598,7 @@ void SweepEntry(Entry* entry, int64_t compact_revision, absl::Span<const int64_t
   // older one stays while a version below it is kept.
   const int64_t hidden = compact_revision + (KVD_MUTANT("compaction_takes_last_delete") ? 1 : 0);
   if (v[base].tombstone && v[base].mod_main < hidden && kept == 0) {
-    dead->push_back({v[base].revision(), /*tombstone=*/true, /*large=*/false});
+    drop(v[base]);
     ++base;
   }
   if (kept == base) return;
@@ -574,7 +624,11 @@ bool KeyIndex::Sweep(int64_t compact_revision, absl::Span<const int64_t> pins, s
     ++looked;
     if (entry->count > 1 || !entry->live()) {
       tree_->entry_bytes -= entry->bytes();
-      SweepEntry(entry, compact_revision, pins, dead, kept_for_pins);
+      const auto drop = [&](const KeyVersion& version) {
+        dead->push_back({version.revision(), version.tombstone, version.large});
+        tree_->stored_bytes -= StoredBytes(entry->key(), version);
+      };
+      SweepEntry(entry, compact_revision, pins, drop, kept_for_pins);
       tree_->entry_bytes += entry->bytes();
       if (entry->count == 0) empty.push_back(entry->key());
     }

@@ -115,6 +115,11 @@ class KeyIndex {
   bool Walk(const base::KeyInterval& interval, std::string_view resume, int64_t revision, size_t max_keys,
             absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,
             std::string* resume_at) const;
+  // Like Walk, in descending order from the key before *below (empty: from the end of the interval). Sets *below for
+  // the next call.
+  bool WalkBack(const base::KeyInterval& interval, int64_t revision, size_t max_keys,
+                absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,
+                std::string* below) const;
   // Like Walk, but visits all keys, deleted ones too, each with all its versions. Stops behind the key with which it
   // has seen `max_versions`.
   bool WalkVersions(
@@ -154,6 +159,8 @@ class KeyIndex {
   // Makes the index empty, for another load.
   void Clear();
 
+  // What the records of all versions take in etcd's database file, without the unused parts of its pages.
+  uint64_t stored_bytes() const;
   // An estimate of the memory in use.
   size_t memory_bytes() const;
 

@@ -188,7 +188,8 @@ size_t LatestSource::Next(size_t max_keys, size_t max_size, std::string* out) {
       break;
     }
     // The view's pin protects large records, so they are read from the present state of the engine.
-    UseRecord(query_.store.engine(), iterator_->value(), nullptr, append);
+    UseRecord(query_.store.engine(), iterator_->value(), nullptr, append,
+              query_.keep_cached ? Caching::kKeep : Caching::kSkip);
   }
   if (read.records == 0) return 0;
   KeyValueView last;
@@ -328,6 +329,19 @@ CollectedSource::CollectedSource(const RangeQuery& query) : query_(query) {
   const RangeArgs& args = query.args;
   constexpr size_t kAll = std::numeric_limits<size_t>::max();
   const size_t limit = args.limit > 0 ? static_cast<size_t>(args.limit) : kAll;
+  if (args.sort_target == SortTarget::kKey && args.sort_order == SortOrder::kDescend) {
+    const auto take = [&](std::string_view key, const KeyVersion& version) {
+      if (!Passes(args, version)) return true;
+      more_ = keys_.size() == limit;
+      if (!more_) keys_.push_back({std::string(key), version, {}});
+      return !more_;
+    };
+    std::string below;
+    for (bool done = false; !done;)
+      done = query.store.index().Read()->WalkBack(query.interval, query.view.read_revision, kLoadedKeys, take,
+                                                  &below);
+    return;
+  }
   // As in etcd: without an order and without filters, only the first limit + 1 keys are sorted.
   const bool cut_before_sort = args.sort_order == SortOrder::kNone && !HasFilters(args);
   const size_t wanted = cut_before_sort && args.limit > 0 ? limit + 1 : kAll;
@@ -361,7 +375,6 @@ void CollectedSource::Sort(size_t keep) {
   const SortTarget target = query_.args.sort_target;
   switch (target) {
     case SortTarget::kKey:
-      if (query_.args.sort_order == SortOrder::kDescend) std::reverse(keys_.begin(), keys_.end());
       break;
     case SortTarget::kVersion:
     case SortTarget::kCreate:

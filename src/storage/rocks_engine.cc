@@ -9,6 +9,8 @@
 #include <rocksdb/sst_file_manager.h>
 #include <rocksdb/sst_partitioner.h>
 #include <rocksdb/table.h>
+#include <rocksdb/utilities/checkpoint.h>
+#include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
 
 #include <algorithm>
@@ -418,6 +420,16 @@ class RocksEngine : public Engine {
     sizes.disk_bytes += all_separate;
     return sizes;
   }
+  absl::Status Checkpoint(const std::string& directory) override {
+    rocksdb::Checkpoint* raw = nullptr;
+    rocksdb::Status status = rocksdb::Checkpoint::Create(db_.get(), &raw);
+    const std::unique_ptr<rocksdb::Checkpoint> checkpoint(raw);
+    if (status.ok()) status = checkpoint->CreateCheckpoint(directory, /*log_size_for_flush=*/UINT64_MAX);
+    if (!status.ok()) return absl::InternalError(status.ToString());
+    absl::Status verified = VerifyRocksCheckpoint(directory);
+    if (absl::IsDataLoss(verified)) damage().Report(std::string(verified.message()));
+    return verified;
+  }
   std::vector<std::string> Files() override { return LiveFiles().first; }
   absl::Status VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) override {
     // RocksDB may delete a file, or replace CURRENT, at any time. So only a file that is in use after the second
@@ -794,6 +806,10 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
 }
 
 }  // namespace
+
+std::string RocksVersion() {
+  return rocksdb::GetRocksVersionAsString(/*with_patch=*/false);
+}
 
 absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(const std::string& path,
                                                         const RocksOptions& options) {

@@ -48,6 +48,9 @@ struct RocksOptions {
   int max_open_files = -1;
 };
 
+// Such as "7.8". Patch releases do not change the files.
+std::string RocksVersion();
+
 // Opens the database in the directory `path`. At most one thread may write at a time.
 // Errors: kFailedPrecondition if another process has it open, kNotFound, kDataLoss, kInternal.
 absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(const std::string& path, const RocksOptions& options);

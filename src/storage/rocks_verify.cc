@@ -224,4 +224,20 @@ absl::Status VerifyRocksFile(const std::string& path, const RocksManifest& manif
   return is_manifest ? VerifyManifest(**file, manifest.bytes) : VerifyCurrent(**file, manifest.name);
 }
 
+absl::Status VerifyRocksCheckpoint(const std::string& directory) {
+  const auto names = base::PosixFileSystem().List(directory);
+  if (!names.ok()) return names.status();
+  for (const std::string& name : *names) {
+    if (!name.ends_with(".sst") && !name.ends_with(".blob")) continue;
+    const auto file =
+        base::PosixFileSystem().Open(base::JoinPath(directory, name), base::FileSystem::Mode::kRead);
+    const absl::StatusOr<uint64_t> size = file.ok() ? (*file)->Size() : file.status();
+    if (!size.ok()) return size.status();
+    absl::Status verified =
+        name.ends_with(".sst") ? VerifyTable(**file, *size) : VerifyBlobFile(**file, *size);
+    if (!verified.ok()) return verified;
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace kvd::storage

@@ -23,4 +23,7 @@ struct RocksManifest {
 // need them. Errors: kDataLoss for damage; kNotFound; kCancelled; others if the file cannot be opened.
 absl::Status VerifyRocksFile(const std::string& path, const RocksManifest& manifest, base::ReadPace pace);
 
+// Verifies the tables and blob files of a checkpoint, through the page cache.
+absl::Status VerifyRocksCheckpoint(const std::string& directory);
+
 }  // namespace kvd::storage

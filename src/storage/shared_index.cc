@@ -132,7 +132,10 @@ RangeCost SharedIndex::CostOf(const RangeArgs& args, bool with_bytes) const {
     }
   }
   RangeCost cost;
-  if (past || (!args.count_only && IsCollected(args))) cost.keys_before = live.keys;
+  const bool seeks = args.sort_target == SortTarget::kKey && args.limit > 0 && !HasFilters(args);
+  if (!args.count_only && IsCollected(args))
+    cost.keys_before = seeks ? std::min(live.keys, args.limit) : live.keys;
+  if (past) cost.keys_before = live.keys;
   if (args.count_only) return cost;
   const bool cut = args.limit > 0 && args.limit < live.keys;
   cost.keys_given = cut ? args.limit : live.keys;

@@ -135,6 +135,13 @@ absl::Status Store::VerifyFile(const std::string& path, absl::FunctionRef<bool(s
   return Impl()->engine().VerifyFile(path, pace);
 }
 
+absl::Status Store::Checkpoint(const std::string& directory) const {
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  const DamageProbe probe;
+  if (!impl->engine().TryFlush()) return absl::ResourceExhaustedError("the database cannot be flushed");
+  return impl->engine().Checkpoint(directory);
+}
+
 void Store::Flush() {
   std::shared_ptr<StoreImpl> impl = Impl();
   impl->engine().Flush();
@@ -158,20 +165,15 @@ int64_t Store::live_keys() const {
 }
 
 uint64_t Store::size_bytes() const {
+  constexpr uint64_t kEmptyFileBytes = 16 << 10;
+  constexpr uint64_t kLeaseBytes = 28;  // at least
   std::shared_ptr<StoreImpl> impl = Impl();
-  EngineSizes sizes = impl->engine().Sizes();
-  return sizes.disk_bytes + sizes.memory_bytes;
+  return kEmptyFileBytes + impl->index().Read()->stored_bytes() + kLeaseBytes * impl->table_census().leases();
 }
 
 uint64_t Store::unflushed_bytes() const {
   std::shared_ptr<StoreImpl> impl = Impl();
   return impl->engine().Sizes().memory_bytes;
-}
-
-uint64_t Store::size_in_use_bytes() const {
-  std::shared_ptr<StoreImpl> impl = Impl();
-  EngineSizes sizes = impl->engine().Sizes();
-  return std::min(sizes.live_bytes, sizes.disk_bytes) + sizes.memory_bytes;
 }
 
 EngineSizes Store::engine_sizes() const {

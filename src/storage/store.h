@@ -166,6 +166,8 @@ class StoreImage {
       absl::FunctionRef<bool(std::string_view bucket, std::string_view key, std::string_view value)>;
   virtual void ForEachRecord(Visitor visit, const Position& after) = 0;
   void ForEachRecord(Visitor visit) { ForEachRecord(visit, {}); }
+  // While this is set, large records are not read: zeros of their size stand for them.
+  virtual void SetSizesOnly(bool /*sizes_only*/) {}
 };
 
 // Fills an empty engine with the records of an etcd database. Store::Open can then open the engine. Records
@@ -356,6 +358,8 @@ class Store {
 
   // --- The store as a whole. ---
   std::unique_ptr<StoreImage> OpenImage() const;
+  // As Engine::Checkpoint, with all that was committed before. Errors: also kDataLoss and kResourceExhausted.
+  absl::Status Checkpoint(const std::string& directory) const;
   // A commit to the present contents fails instead of waiting for disk space.
   void StopWaiting();
   void Flush();     // returns when everything committed before is durable
@@ -364,10 +368,10 @@ class Store {
       const;                  // valid as long as the store; ReplaceWith keeps it, if both stores share it
   size_t open_reads() const;  // that hold old revisions
   int64_t live_keys() const;
-  uint64_t size_bytes() const;         // etcd's database size: files on disk and memtables
-  uint64_t unflushed_bytes() const;    // the memtables' part of it: about what a flush writes
-  uint64_t size_in_use_bytes() const;  // an estimate of the size after a full compaction of the engine
-  EngineSizes engine_sizes() const;    // the parts of these sizes
+  // The size for the quota: each retained record once, uncompressed. etcd needs no less for the same data.
+  uint64_t size_bytes() const;
+  uint64_t unflushed_bytes() const;  // about what a flush writes
+  EngineSizes engine_sizes() const;
   // etcd's Defragment: compacts the engine on `executor`. Returns at once; the compaction may take minutes.
   void HintCompaction(base::Executor& executor);
   // Collects deleted large values on `executor`, if they are more than a third of all large values and more

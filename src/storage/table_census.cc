@@ -51,6 +51,7 @@ void TableCensus::Publish() {
   changed_ = false;
   for (size_t i = 0; i < keys_.size(); ++i)
     published_.counts_[i] = keys_[i].numbers.size() + keys_[i].others.size();
+  leases_ = published_.Of(Table::kLease);
 }
 
 uint64_t TableCensus::Rows::Of(Table table) const {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -43,6 +44,8 @@ class TableCensus {
     std::array<uint64_t, kTables.size()> counts_ = {};
   };
   const Rows& rows() const { return published_; }
+  // The published number of leases. Any thread.
+  uint64_t leases() const { return leases_; }
 
  private:
   struct Keys {
@@ -52,6 +55,7 @@ class TableCensus {
 
   std::array<Keys, kTables.size()> keys_;
   Rows published_;
+  std::atomic<uint64_t> leases_{0};
   uint64_t lease_sum_ = 0;
   bool changed_ = false;
 };

@@ -1,6 +1,6 @@
 kvd_room(wal
   SOURCES
-    entry_run.cc
+    entry_index.cc
     record.cc
     scan.cc
     segment.cc

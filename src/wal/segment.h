@@ -1,6 +1,7 @@
 // A segment file of the log: its name, and a reader for its records.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -60,6 +61,8 @@ class SegmentReader {
                                                              uint32_t crc);
   static absl::StatusOr<std::unique_ptr<SegmentReader>> Open(std::unique_ptr<base::File> file, uint32_t crc);
 
+  // Before Next. The `crc` of Open is then that of the records before `offset`.
+  void SkipTo(uint64_t offset) { end_offset_ = std::min(offset, size_); }
   // Reads the next record. Its data is valid until the next call. Errors: those of reading the file.
   absl::StatusOr<Step> Next(Record* record);
   // Treats the last record as damage, because its content is invalid although its checksum is right.

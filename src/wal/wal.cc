@@ -12,6 +12,7 @@
 #include "base/mutant.h"
 #include "base/sites.h"
 #include "base/strings.h"
+#include "wal/entry_index.h"
 #include "wal/record.h"
 #include "wal/scan.h"
 #include "wal/segment.h"
@@ -62,7 +63,8 @@ class Wal::Impl {
   absl::Status Append(const HardState* state, absl::Span<const Entry> entries);
   absl::Status Sync();
   absl::Status SaveSnapshot(const SnapshotMarker& marker);
-  void ReleaseTo(Index index);
+  bool ReleaseTo(Index index, Index wanted);
+  EntryIndex& entries() { return entries_; }
   void Abandon(uint64_t sequence);
 
   Index last_index() const { return last_index_; }
@@ -126,6 +128,7 @@ class Wal::Impl {
   uint64_t first_intact_ = 0;     // segments with a lower sequence number are abandoned
   SegmentSource source_;
   base::LateRemover remover_;
+  EntryIndex entries_{fs_, dir_, options_.copies};
   std::unique_ptr<SyncedMarkWriter> mark_;
 
   std::unique_ptr<SegmentWriter> file_;  // the last segment
@@ -191,6 +194,7 @@ absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state
   head.AppendMetadata(metadata_);
   head.AppendSnapshotMarker(SnapshotMarker());
   for (const Entry& entry : entries) {
+    entries_.AddEntry(entry.index, entry.term, {{}, head.buffer().size(), head.crc()});
     head.AppendEntry(entry);
     last_index_ = entry.index;
   }
@@ -308,6 +312,7 @@ absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
   }
   if (absl::Status s = RewriteTail(*scan); !s.ok()) return s;
   if (absl::Status s = OpenTail(*scan); !s.ok()) return s;
+  if (!entries_.Load(0).ok()) entries_.Clear();
   encoder_ = RecordEncoder(scan->crc);
   metadata_ = contents->metadata;
   state_ = contents->hard_state;
@@ -379,6 +384,8 @@ absl::Status Wal::Impl::Append(const HardState* state, absl::Span<const Entry> e
   }
   if (state != nullptr || !entries.empty()) BeginWrite();
   for (const Entry& entry : entries) {
+    entries_.AddEntry(entry.index, entry.term,
+                      {segments_.back().name, offset_ + buffered_bytes(), encoder_.crc()});
     encoder_.AppendEntry(entry);
     last_index_ = entry.index;
   }
@@ -428,25 +435,36 @@ absl::Status Wal::Impl::SaveSnapshot(const SnapshotMarker& marker) {
   if (!failed_.ok()) return failed_;
   BeginWrite();
   encoder_.AppendSnapshotMarker(marker);
+  entries_.AddMarker(marker);
   if (last_index_ < marker.index) last_index_ = marker.index;
   return Sync();
 }
 
-void Wal::Impl::ReleaseTo(Index index) {
+bool Wal::Impl::ReleaseTo(Index index, Index wanted) {
   if (segments_.size() > 1 && segments_[1].name.first_index <= index)
     KVD_PROBE("wal/segment no longer needed");
   // Segment i holds nothing that is needed if segment i+1 starts at or before `index`.
   std::vector<std::string> released;
+  bool keeps_wanted = false;
+  const auto has_space = [&] {
+    return fs_.FreeBytes(dir_).value_or(0) + released.size() * options_.segment_bytes >=
+           options_.spare_bytes + (segments_.size() - options_.max_segments) * options_.segment_bytes;
+  };
   const bool has_abandoned = segments_.front().name.sequence < first_intact_;
   while (segments_.size() > 1 && segments_[1].name.first_index <= index) {
     const bool too_many = options_.max_segments > 0 && segments_.size() > options_.max_segments;
-    if (!too_many && segments_.front().name.sequence >= first_intact_) break;
+    if (segments_.front().name.sequence >= first_intact_) {
+      keeps_wanted = too_many && segments_[1].name.first_index > wanted && has_space();
+      if (!too_many || keeps_wanted) break;
+    }
     released.push_back(PathOf(segments_.front().name));
     segments_.pop_front();
   }
+  entries_.ForgetBefore(segments_.front().name.sequence);
   remover_.Remove(std::move(released));
   // A copy of the log with a damaged segment would not open, so the segment does not stay for one.
   if (has_abandoned && segments_.front().name.sequence >= first_intact_) remover_.RemoveSoon();
+  return keeps_wanted;
 }
 
 void Wal::Impl::Abandon(uint64_t sequence) {
@@ -514,9 +532,13 @@ absl::Status Wal::Sync() {
 absl::Status Wal::SaveSnapshot(const SnapshotMarker& marker) {
   return impl_->SaveSnapshot(marker);
 }
-void Wal::ReleaseTo(Index index) {
-  impl_->ReleaseTo(index);
+bool Wal::ReleaseTo(Index index, Index wanted) {
+  return impl_->ReleaseTo(index, wanted);
 }
+EntryIndex& Wal::entries() {
+  return impl_->entries();
+}
+
 void Wal::Abandon(uint64_t sequence) {
   impl_->Abandon(sequence);
 }

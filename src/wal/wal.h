@@ -60,6 +60,8 @@ namespace kvd::wal {
 using base::Index;
 using base::Term;
 
+class EntryIndex;
+
 // raftpb.Entry
 struct Entry {
   Index index = 0;
@@ -96,6 +98,7 @@ struct Options {
   // ReleaseTo removes segments that are no longer needed while there are more segments than this. 0: it
   // removes none.
   uint32_t max_segments = 5;
+  uint64_t spare_bytes = 0;  // of disk space that segments which are only wanted must leave free
   // Prepares new segments and removes old ones. Null: the thread that uses the Wal does it. The executor must
   // outlive the Wal; tasks that are still queued when the Wal is destroyed do nothing.
   base::Executor* background = nullptr;
@@ -187,7 +190,11 @@ class Wal {
   // Reports that entries up to `index` are no longer needed. Removes the oldest segments without other
   // entries while there are more than Options::max_segments. If that fails, it is logged and tried again at
   // the next call.
-  void ReleaseTo(Index index);
+  //
+  // Segments with entries from `wanted` on stay while as much disk space is free as they take. True if any does.
+  bool ReleaseTo(Index index, Index wanted = Index(UINT64_MAX));
+  // Any thread.
+  EntryIndex& entries();
 
   // Reports that the segment with this sequence number is damaged. If it is being written, the next Append starts a
   // new one. ReleaseTo removes it and all before it as soon as they are not needed, whatever Options::max_segments is.

@@ -35,7 +35,9 @@ add_test(NAME drill_self_repair_short COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRE
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 add_test(NAME drill_salvage COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/salvage.py
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(drill_self_repair_short drill_salvage PROPERTIES LABELS drill TIMEOUT 300)
+add_test(NAME drill_transfer COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/transfer.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_self_repair_short drill_salvage drill_transfer PROPERTIES LABELS drill TIMEOUT 300)
 foreach(seed 1 2)
   add_test(NAME drill_self_repair_long_${seed} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
     --seed ${seed} --rounds 50 --megabytes 1000 --within 30 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

@@ -38,7 +38,8 @@ def records(member):
 
 def destroy(paths, value, copies):
     """`copies`: a slice of the places that have the value. A latest record lies before its copy in the history."""
-    places = [(path, found.start()) for path in sorted(paths) for found in re.finditer(re.escape(value[1000:1016]), pathlib.Path(path).read_bytes())]
+    places = [(path, found.start()) for path in sorted(paths)
+              for found in re.finditer(re.escape(value[1000:1016]), pathlib.Path(path).read_bytes())]
     assert places[copies], "the value is in no file"
     for path, offset in places[copies]:
         with open(path, "r+b") as file:
@@ -92,7 +93,8 @@ def run(implementation, place):
                 for keys in (expected, found):
                     keys.pop(b64(b"key%03d" % number), None)
         else:
-            assert {"log": "Lost: any writes after", "latest record": "No current data are lost"}.get(place, 'Lost: the key "large"') in said, said
+            texts = {"log": "Lost: any writes after", "latest record": "No current data are lost"}
+            assert texts.get(place, 'Lost: the key "large"') in said, said
         assert found == expected, sorted(found.keys() ^ expected.keys())
         assert int(call(member, "lease/timetolive", ID=lease)["TTL"]) > 0
         step(f"damage in the {place}: {len(found)} keys are kept")

@@ -69,7 +69,8 @@ def forget_start_of_log(member):
 
 def kvutl(member, *args):
     program = os.path.join(os.path.dirname(member.cluster.implementation.binary), "kvutl")
-    return subprocess.run([program, *args], capture_output=True, text=True, timeout=PATIENCE, check=False, cwd=member.cluster.directory)
+    return subprocess.run([program, *args], capture_output=True, text=True, timeout=PATIENCE, check=False,
+                          cwd=member.cluster.directory)
 
 
 def check_alerts(directory):
@@ -195,7 +196,8 @@ class Drill:
         self.says(member, "self-repair waits", seen)
         said = self.cluster.kvctl("status", endpoint=member, check=False).stdout
         assert f"{member.name} has a damaged database" in said and repairs(member) == before, said
-        backup = self.cluster.kvctl("snapshot", "save", os.path.join(self.cluster.directory, "empty.db"), endpoint=member, check=False)
+        backup = self.cluster.kvctl("snapshot", "save", os.path.join(self.cluster.directory, "empty.db"),
+                                    endpoint=member, check=False)
         assert backup.returncode != 0, backup
         member.stop()
         assert table_files(member) == files, "the database was changed without a majority"
@@ -243,7 +245,8 @@ def single_member(implementation):
         member.extra_args = ["--scrub-interval=0"]
         member.start()
         reports_damage(member, 1)
-        for call in (("get", "large"), ("get", "", "--prefix"), ("get", "", "--prefix", "--sort-by=VALUE"), ("endpoint", "hashkv"),
+        for call in (("get", "large"), ("get", "", "--prefix"), ("get", "", "--prefix", "--sort-by=VALUE"),
+                     ("endpoint", "hashkv"),
                      ("snapshot", "save", os.path.join(cluster.directory, "backup.db"))):
             failed = cluster.kvctl("--command-timeout=1s", *call, check=False)
             assert failed.returncode != 0 and "damaged" in failed.stderr, failed

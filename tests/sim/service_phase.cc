@@ -240,7 +240,7 @@ bool ServicePhase::ReplaceOne() {
   const int snapshots = cluster_.snapshots_received(*slot);
   if (snapshots > 0) KVD_PROBE("services/member built from a snapshot");
   // A leader keeps the log behind a snapshot for a follower that it hears from.
-  if (swarm_.cluster.node.limits.follower_grace > seconds(5) && snapshots > 2) {
+  if (swarm_.cluster.node.settings.catch_up_time > seconds(5) && snapshots > 2) {
     verdict_.Fail("catch-up", absl::StrCat("a new member has needed ", snapshots, " snapshots"));
   }
   return !verdict_.failed();

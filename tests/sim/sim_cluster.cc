@@ -37,7 +37,7 @@ server::NodeOptions SimCluster::DefaultNode() {
   server::NodeOptions node;
   node.settings.snapshot_count = 200;
   node.settings.snapshot_catchup_entries = 100;
-  node.limits.follower_grace = base::Nanos(0);
+  node.settings.catch_up_time = base::Nanos(0);
   node.settings.corrupt_check_time = std::chrono::milliseconds(700);
   node.compact_hash_check_interval = std::chrono::milliseconds(500);
   return node;
@@ -108,11 +108,16 @@ server::DiskOptions SimCluster::DiskOf(size_t i) {
   disk.wal_segment_bytes = options_.wal_segment_bytes;
   disk.settings.max_wals = options_.max_wals;
   disk.list_cache_bytes = 32 << 10;  // small, so that records are evicted
+  disk.engine_format = (options_.seed + i) % 4 == 0 ? "other" : "model";
   disk.open_engine = [this, i](const std::string& path,
                                bool create) -> absl::StatusOr<std::unique_ptr<storage::Engine>> {
-    std::shared_ptr<storage::ModelDisk>& engine = members_[i].engines[path];
-    if (engine == nullptr || create) engine = storage::NewModelDisk();
-    std::unique_ptr<storage::Engine> opened = storage::OpenModelEngine(engine, options_.flush_every_batches);
+    // A received checkpoint may have the path of an earlier database.
+    base::FileSystem& fs = *members_[i].fs;
+    const std::string id = base::ReadFile(fs, path + "/ID").value_or("");
+    std::shared_ptr<storage::ModelDisk>& engine = members_[i].engines[path + "#" + id];
+    if (engine == nullptr || create) engine = storage::NewModelDisk(&fs, id.empty() ? "" : path);
+    std::unique_ptr<storage::Engine> opened =
+        storage::OpenModelEngine(engine, options_.flush_every_batches, &fs);
     if (options_.buffer_bytes > 0)
       opened = storage::BufferSmallBatches(std::move(opened), {.buffer_bytes = options_.buffer_bytes});
     return options_.wrap_engine ? options_.wrap_engine(i, std::move(opened)) : std::move(opened);

@@ -94,6 +94,12 @@ std::optional<base::Nanos> SimCluster::Network::ActiveSince(uint64_t id) const {
 void SimCluster::Network::Ask(std::vector<std::string> urls, server::PeerRequest request, Done done) {
   size_t to = 0;
   while (to < cluster_.members_.size() && cluster_.members_[to].peer_urls != urls) ++to;
+  // Messages and snapshots go by ID, so a member also has the URLs that a client has given it.
+  if (to == cluster_.members_.size()) {
+    for (const server::Member& member : cluster_.node(self_).cluster().View()->Members()) {
+      if (member.peer_urls == urls) to = cluster_.SlotOf(member.id).value_or(to);
+    }
+  }
   if (to == cluster_.members_.size()) return done(absl::UnavailableError("no such member"));
   uint64_t asker = cluster_.life(self_);
   // Delivers the answer or the error, if the asking process still runs.
@@ -140,12 +146,13 @@ void SimCluster::Network::TransferSnapshot(size_t to, SnapshotTransfer::Outgoing
       random.Chance(cluster_.loss_)) {
     return sender.OnSent(id, false);
   }
-  absl::StatusOr<std::string> bytes = ReadImage(std::move(file.image));
+  absl::StatusOr<std::string> bytes = ReadImage(file);
   if (!bytes.ok()) {
-    KVD_CHECK(!cluster_.node(self_).store().damage().empty(), "a snapshot of an intact store can be read");
+    KVD_CHECK(!cluster_.node(self_).store().damage().empty() || cluster_.members_[self_].dying,
+              "a snapshot of an intact store can be read");
     return sender.OnSent(id, false);
   }
-  if (cluster_.damage_snapshots_ > 0) {
+  if (cluster_.damage_snapshots_ > 0 && !bytes->empty()) {
     --cluster_.damage_snapshots_;
     // Half of the senders act as etcd's members, which send no checksum. Without one only a malformed file is
     // detected.
@@ -154,26 +161,26 @@ void SimCluster::Network::TransferSnapshot(size_t to, SnapshotTransfer::Outgoing
       for (int tries = 0; (*bytes)[at] == 0 && tries < 1000; ++tries) at = random.Below(bytes->size());
       (*bytes)[at] ^= 1;  // most of a small database is unused zeros
     } else {
-      file.message.context.clear();
+      if (!file.membership.empty()) file.message.context.clear();
       bytes->resize(bytes->size() / 2);
     }
   }
   SnapshotTransfer& receiver = cluster_.node(to).snapshots();
-  std::shared_ptr<const server::SnapshotFiles::Temporary> target = receiver.files().NewFile();
-  absl::Status written = base::WriteFileAtomically(*cluster_.members_[to].fs, target->path(), *bytes);
-  if (!written.ok()) return sender.OnSent(id, false);
+  SnapshotTransfer::Incoming incoming{std::move(file.message)};
+  const bool breaks = random.Chance(cluster_.loss_);
+  if (breaks) bytes->resize(random.Below(bytes->size() + 1));
+  if (!receiver.Write(incoming, *bytes).ok() || breaks) return sender.OnSent(id, false);
   uint64_t life = cluster_.life(self_);
   auto answered = std::make_shared<bool>(false);
   AwaitSnapshotAnswer(id, life, to, cluster_.life(to), answered);
-  receiver.Receive(std::move(file.message), std::move(target),
-                   [this, id, to, life, answered](const absl::Status& received) {
-                     *answered = true;
-                     if (received.ok()) ++cluster_.members_[to].snapshots_received;
-                     if (received.ok() && cluster_.on_snapshot_received_) cluster_.on_snapshot_received_(to);
-                     Later([this, id, life, ok = received.ok()] {
-                       if (Same(self_, life)) cluster_.node(self_).snapshots().OnSent(id, ok);
-                     });
-                   });
+  receiver.Receive(std::move(incoming), [this, id, to, life, answered](const absl::Status& received) {
+    *answered = true;
+    if (received.ok()) ++cluster_.members_[to].snapshots_received;
+    if (received.ok() && cluster_.on_snapshot_received_) cluster_.on_snapshot_received_(to);
+    Later([this, id, life, ok = received.ok()] {
+      if (Same(self_, life)) cluster_.node(self_).snapshots().OnSent(id, ok);
+    });
+  });
 }
 
 void SimCluster::Network::AwaitSnapshotAnswer(uint64_t id, uint64_t life, size_t to,

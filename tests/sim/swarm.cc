@@ -83,7 +83,8 @@ Swarm DrawSwarm(uint64_t seed) {
   limits.watch_backlog_bytes = draw.One(std::array<size_t, 3>{500, 64 << 20, 64 << 20});
   limits.lease_checkpoint_interval = milliseconds(500);
   Draw followers(seed ^ 0x666f6c6c6f77);
-  limits.follower_grace = seconds(followers.One(std::array<int, 4>{0, 0, 1, 30}));
+  c.node.settings.catch_up_time = seconds(followers.One(std::array<int, 4>{0, 0, 1, 30}));
+  limits.max_log_bytes = followers.One(std::array<uint64_t, 2>{4000, 64 << 20});
   Draw watches(seed ^ 0x77617463686573);
   limits.watch_previous_bytes = watches.One(std::array<size_t, 3>{0, 50, 4 << 20});
   c.flush_every_batches = draw.One(std::array<uint64_t, 4>{1, 5, 50, 1000});

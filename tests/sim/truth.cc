@@ -75,6 +75,7 @@ class WatchedEngine final : public storage::Engine {
     engine_->CompactRange(lower, upper);
   }
   void CollectGarbage(double share) override { engine_->CollectGarbage(share); }
+  absl::Status Checkpoint(const std::string& directory) override { return engine_->Checkpoint(directory); }
   void StopCompacting() override { engine_->StopCompacting(); }
   storage::EngineSizes Sizes() override { return engine_->Sizes(); }
 

@@ -21,7 +21,12 @@ class WatchClient::Sink final : public server::WatchSink, public std::enable_sha
     if (!reading_) ReadLater();
   }
   size_t queued_bytes() override { return queued_; }
-  void Finish(absl::StatusCode, std::string_view) override {}
+  void Finish(absl::StatusCode, std::string_view) override {
+    if (client_ != nullptr)
+      client_->cluster_.wire().Post([self = shared_from_this()] {
+        if (self->client_ != nullptr) self->client_->Reconnect();
+      });
+  }
 
  private:
   void ReadLater() {
@@ -106,7 +111,10 @@ void WatchClient::OnMessage(uint64_t generation, const std::string& bytes) {
   if (generation != generation_) return;
   etcdserverpb::WatchResponse response;
   if (!response.ParseFromString(bytes)) return Fail("a response that does not parse");
-  if (checker_.OnResponse(response) == WatchChecker::After::kGoOn) return;
+  if (checker_.OnResponse(response) != WatchChecker::After::kGoOn) Reconnect();
+}
+
+void WatchClient::Reconnect() {
   size_t member = member_;
   uint64_t life = cluster_.life(member);
   Stop();

@@ -45,6 +45,7 @@ class WatchClient {
 
  private:
   class Sink;
+  void Reconnect();
   void OnMessage(uint64_t generation, const std::string& bytes);
   void Fail(const std::string& what);
 

@@ -10,7 +10,9 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/crc32c.h"
 #include "base/mutex.h"
+#include "base/protobuf_wire.h"
 
 namespace kvd::storage {
 
@@ -23,6 +25,7 @@ class ModelDisk {
   using Cells = std::vector<Cell>;  // ascending by batch
   using Map = std::map<std::string, Cells, std::less<>>;
 
+  base::FileSystem* files = nullptr;
   base::Mutex mu;
   Map map ABSL_GUARDED_BY(mu);
   uint64_t bytes ABSL_GUARDED_BY(mu) = 0;    // of all keys and values in `map`
@@ -91,8 +94,19 @@ class ModelDisk {
   }
 };
 
-std::shared_ptr<ModelDisk> NewModelDisk() {
-  return std::make_shared<ModelDisk>();
+std::shared_ptr<ModelDisk> NewModelDisk(base::FileSystem* files, const std::string& checkpoint) {
+  auto disk = std::make_shared<ModelDisk>();
+  if (checkpoint.empty()) return disk;
+  base::MutexLock lock(disk->mu);
+  for (const std::string& name : files->List(checkpoint).value_or(std::vector<std::string>())) {
+    const std::string table =
+        name == "ID" ? "" : base::ReadFile(*files, checkpoint + "/" + name).value_or("");
+    for (base::FieldReader field(table); field.Next();) {
+      const std::string_view key = field.bytes();
+      if (field.Next()) disk->Set(key, std::string(field.bytes()));
+    }
+  }
+  return disk;
 }
 
 namespace {
@@ -227,6 +241,27 @@ class ModelEngine final : public Engine {
   void CompactRange(std::string_view, std::string_view) override {}
   void CollectGarbage(double) override {}
   void StopCompacting() override {}
+  absl::Status Checkpoint(const std::string& directory) override {
+    absl::Status status = VerifyFile("all", [](size_t) { return true; });
+    base::MutexLock lock(disk_->mu);
+    std::map<std::string, std::string> tables;
+    uint32_t id = 0;
+    for (const auto& [key, cells] : disk_->map) {
+      const std::string* value = ModelDisk::At(cells, disk_->flushed);
+      if (value == nullptr) continue;
+      for (const std::string* part : {&key, value}) {
+        std::string& table = tables[std::to_string(key[0])];
+        base::AppendLength(table, 1, part->size());
+        table += *part;
+        id = base::Crc32c(id, *part);
+      }
+    }
+    tables["ID"] = std::to_string(id);
+    status.Update(disk_->files->CreateDirs(directory));
+    for (const auto& [name, table] : tables)
+      status.Update(base::WriteFileAtomically(*disk_->files, base::JoinPath(directory, name), table));
+    return status;
+  }
   std::vector<std::string> Files() override { return {"all"}; }
   absl::Status VerifyFile(const std::string&, absl::FunctionRef<bool(size_t)>) override {
     base::MutexLock lock(disk_->mu);
@@ -244,7 +279,9 @@ class ModelEngine final : public Engine {
 
 }  // namespace
 
-std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches) {
+std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches,
+                                        base::FileSystem* files) {
+  disk->files = files;
   return std::make_unique<ModelEngine>(std::move(disk), flush_every_batches);
 }
 

@@ -4,17 +4,21 @@
 #include <cstdint>
 #include <memory>
 
+#include "base/file_system.h"
 #include "storage/engine.h"
 
 namespace kvd::storage {
 
 // What an engine in memory has stored. It outlives the engine, as files outlive a process.
 class ModelDisk;
-std::shared_ptr<ModelDisk> NewModelDisk();
+// `checkpoint`: a directory in `files` to begin with.
+std::shared_ptr<ModelDisk> NewModelDisk(base::FileSystem* files = nullptr,
+                                        const std::string& checkpoint = "");
 // Opens an engine in memory. Its state is that of the last flush, as after a crash of the engine before. Only
 // one engine at a time may use a disk. If `flush_every_batches` is not 0, the engine flushes itself after
-// each so many batches.
-std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches = 0);
+// each so many batches. Checkpoints need `files`.
+std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every_batches = 0,
+                                        base::FileSystem* files = nullptr);
 
 // From now on, values that contain `text` cannot be read from this disk.
 void DamageValues(ModelDisk& disk, std::string text);

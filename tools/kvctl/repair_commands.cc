@@ -11,6 +11,7 @@
 #include "cli/go_format.h"
 #include "cluster_facts.h"
 #include "command.h"
+#include "etcdserverpb/rpc.grpc.pb.h"
 #include "kvdpb/care.grpc.pb.h"
 #include "member_names.h"
 #include "server/requests/service_phase.h"

@@ -220,13 +220,13 @@ class DefragCommand final : public Command {
 
   void Compact(storage::Store& store) const {
     store.Flush();
-    const uint64_t before = store.size_bytes();
+    const uint64_t before = store.engine_sizes().disk_bytes;
     base::ThreadExecutor compacting("compacting");
     store.HintCompaction(compacting);
     base::Notification done;
     compacting.Post([&done] { done.Notify(); });
     done.WaitForNotification();
-    const uint64_t after = store.size_bytes();
+    const uint64_t after = store.engine_sizes().disk_bytes;
     KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_},
             {"size-before", ctl::HumanBytes(before)}, {"current-db-size-bytes", after},
             {"current-db-size", ctl::HumanBytes(after)});

@@ -16,10 +16,22 @@
 #include "server/disk/log_start.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_membership.h"
+#include "wal/entry_index.h"
 #include "wal/wal.h"
 
 namespace kvd::utl {
 namespace {
+
+// For followers that are a little behind. Never the first entry of all: a log that begins with a backup lacks its data.
+std::vector<wal::Entry> EntriesUpTo(const raft::SnapshotMeta& last, const server::DiskOptions& disk) {
+  if (last.index < 2) return {};
+  const raft::Index first =
+      last.index - std::min<uint64_t>(disk.settings.snapshot_catchup_entries, last.index - 2);
+  wal::EntryIndex log(base::PosixFileSystem(), disk.wal_dir);
+  log.Load(first).IgnoreError();
+  if (log.TermAt(last.index) != last.term) return {};
+  return log.ReadAll(std::max(first, log.first_index()), last.index);
+}
 
 // A file of etcd's member/snap: snappb.Snapshot{crc = 1, data = 2}, with a raftpb.Snapshot.
 absl::Status WriteSnapFile(const std::string& dir, const raft::SnapshotMeta& meta, std::string membership) {
@@ -50,8 +62,7 @@ absl::Status WriteLog(OfflineMember& member, const raft::SnapshotMeta& meta, con
         wal::Wal::Create(fs, dir, from.log->metadata, wal::Options());
     if (!wal.ok()) return wal.status();
     const server::DiskOptions& disk = member.options();
-    absl::Status written = (*wal)->Append(
-        &hard, server::EntriesUpTo(meta, disk.settings.snapshot_catchup_entries, fs, disk.wal_dir));
+    absl::Status written = (*wal)->Append(&hard, EntriesUpTo(meta, disk));
     if (written.ok() && meta.index > 0) {
       written = (*wal)->SaveSnapshot({meta.index, meta.term, server::EncodeConfState(meta.conf_state)});
     }

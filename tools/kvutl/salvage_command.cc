@@ -20,7 +20,7 @@
 #include "server/restore/restore_backup.h"
 #include "storage/rocks_engine.h"
 #include "storage/salvage.h"
-#include "wal/entry_run.h"
+#include "wal/entry_index.h"
 
 namespace kvd::utl {
 namespace {
@@ -98,19 +98,18 @@ class SalvageCommand final : public Command {
 
   // Also those that are not known to be committed, because they may have been acknowledged.
   std::vector<raft::Entry> EntriesAfter(raft::Index applied) {
-    wal::EntryRun run =
-        wal::ReadEntryRun(fs_, disk_.wal_dir, applied + 1, raft::Index(UINT64_MAX), UINT64_MAX);
-    const bool has_gap = !run.entries.empty() && run.entries.front().index != applied + 1;
-    if (has_gap) run.entries.clear();
-    const raft::Index last = applied + run.entries.size();
+    wal::EntryIndex log(fs_, disk_.wal_dir);
+    absl::Status damage = log.Load(applied + 1);
+    const std::vector<wal::Entry> entries = log.ReadAll(applied + 1, log.last_index());
+    const raft::Index last = applied + entries.size();
     // Only this knows whether the log ends too early.
     const auto markers = wal::Wal::ReadSnapshotMarkers(fs_, disk_.wal_dir);
-    run.damage.Update(markers.status());
-    if (has_gap || (markers.ok() && !markers->empty() && markers->back().index > last))
-      run.damage = absl::DataLossError("the log does not continue the database");
-    if (!run.damage.ok())
-      losses_.push_back(base::StrCat("any writes after log index ", last, ": ", run.damage.message()));
-    return server::FromWal(std::vector<wal::Entry>(run.entries.begin(), run.entries.end()));
+    damage.Update(markers.status());
+    if (last < log.last_index() || (markers.ok() && !markers->empty() && markers->back().index > last))
+      damage = absl::DataLossError("the log does not continue the database");
+    if (!damage.ok())
+      losses_.push_back(base::StrCat("any writes after log index ", last, ": ", damage.message()));
+    return server::FromWal(entries);
   }
 
   absl::Status WriteBackup(const std::string& scratch, std::ostream& out) {

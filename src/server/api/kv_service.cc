@@ -169,8 +169,10 @@ void KvService::Txn(net::UnaryCall call, RequestView request, const Caller& call
     return RunTxn(std::move(call), std::move(request), caller);
   }
   lists_.Post([this, call = std::move(call)] {
-    // The decoded operations take up to 60 times the size of the request.
-    if (RefuseForMemory(call, base::MemoryBudget::kMuchBytes)) return;
+    const std::optional<int64_t> ops = CountTxnOps(call.request(), max_txn_ops_);
+    if (!ops) return Fail(call, Error::kTooManyOps);
+    // Lists have spare capacity, and protobuf may have to decode the operations too.
+    if (RefuseForMemory(call, static_cast<size_t>(*ops) * 2 * sizeof(storage::TxnOp))) return;
     RequestView whole =
         RequestView::FromClient(RequestField::kTxn, call.request(), LimitsOfTxn(max_txn_ops_, INT64_MAX));
     if (whole.result() == Decoded::kMalformed) return FailMalformed(call);

@@ -55,8 +55,10 @@ void Logins::LogIn(const std::string& user, const std::string& password, net::Un
       same->second->calls.push_back(std::move(call));
       return;
     } else {
-      login = std::make_shared<Login>(Login{
-          .user = user, .password = password, .digest = digest, .peer = std::string(call.context().peer())});
+      login = std::make_shared<Login>(Login{.user = user,
+                                            .password = password.substr(0, kMaxPasswordBytes),
+                                            .digest = digest,
+                                            .peer = std::string(call.context().peer())});
       login->calls.push_back(std::move(call));
       under_way_.emplace(std::move(digest), login);
     }

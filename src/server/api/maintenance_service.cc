@@ -109,7 +109,7 @@ void MaintenanceService::Status(const net::UnaryCall& call, std::string_view, co
     status.add_errors(
         absl::StrCat("memberID:", alarm.member, " alarm:", base::ToAbsl(AlarmName(alarm.type)), " "));
   }
-  status.set_dbsizeinuse(static_cast<int64_t>(member->size_in_use_bytes));
+  status.set_dbsizeinuse(static_cast<int64_t>(member->size_bytes));
   status.set_islearner(member->is_learner);
   const std::shared_ptr<const ClusterView> view = gate_.cluster().View();
   if (view->version) status.set_storageversion(StorageVersion(*view->version).ToString());

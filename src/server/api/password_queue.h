@@ -1,10 +1,10 @@
-// The passwords that wait to be hashed or checked, on an executor of their own. Their number is bounded: at the
-// default cost the last one waits for about five seconds, and clients wait no longer. One host may have half of
-// the places, so that a flood of logins from there does not lock others out.
+// The passwords that wait to be hashed or checked, on an executor of their own. Hosts take turns, so that a flood of
+// logins from one does not lock others out. The limits on their number only bound the memory.
 //
 // Thread-safety: thread-safe. Ownership: borrows the executor.
 #pragma once
 
+#include <deque>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,32 +22,39 @@ class PasswordQueue {
 
   // Runs `work` later. False if too many wait already. `peer`: the address of the client, with its port.
   bool TryPost(std::string_view peer, base::Task work) {
-    std::string host(net::HostOfPeer(peer));
+    const std::string host(net::HostOfPeer(peer));
     {
       base::MutexLock lock(mutex_);
-      if (waiting_ >= kMostWaiting || waiting_of_[host] >= kMostOfOneHost) return false;
+      if (waiting_ >= 2 * kMostOfOneHost || waiting_of_[host].size() >= kMostOfOneHost) return false;
       ++waiting_;
-      ++waiting_of_[host];
+      if (waiting_of_[host].empty()) turns_.push_back(host);
+      waiting_of_[host].push_back(std::move(work));
     }
-    executor_.Post([this, host = std::move(host), work = std::move(work)]() mutable {
-      work();
-      base::MutexLock lock(mutex_);
-      --waiting_;
-      if (const auto of = waiting_of_.find(host); --of->second == 0) waiting_of_.erase(of);
-    });
+    executor_.Post([this] { TakeNext()(); });
     return true;
   }
 
   base::Clock& clock() const { return executor_.clock(); }
 
  private:
-  static constexpr int kMostWaiting = 100;
-  static constexpr int kMostOfOneHost = 50;
+  static constexpr size_t kMostOfOneHost = 5000;
+
+  base::Task TakeNext() {
+    base::MutexLock lock(mutex_);
+    const auto host = waiting_of_.find(turns_.front());
+    turns_.pop_front();
+    base::Task work = std::move(host->second.front());
+    host->second.pop_front();
+    --waiting_;
+    host->second.empty() ? waiting_of_.erase(host) : turns_.push_back(host->first);
+    return work;
+  }
 
   base::Executor& executor_;
   base::Mutex mutex_;
-  int waiting_ ABSL_GUARDED_BY(mutex_) = 0;
-  absl::flat_hash_map<std::string, int> waiting_of_ ABSL_GUARDED_BY(mutex_);  // by host
+  size_t waiting_ ABSL_GUARDED_BY(mutex_) = 0;
+  absl::flat_hash_map<std::string, std::deque<base::Task>> waiting_of_ ABSL_GUARDED_BY(mutex_);  // by host
+  std::deque<std::string> turns_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::server

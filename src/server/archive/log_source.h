@@ -53,7 +53,7 @@ class LogSource {
   // Entries from `first` to at most `last`, which is applied: at least one, and not many megabytes. Errors:
   // kOutOfRange if the log no longer has the first one.
   virtual absl::StatusOr<std::vector<raft::Entry>> Read(raft::Index first, raft::Index last) = 0;
-  // The log shall keep the entries behind `index`, as far as there is room in memory. Nothing: none of them.
+  // The log shall keep the entries behind `index`, as far as there is disk space. Nothing: none of them.
   virtual void KeepAfter(std::optional<raft::Index> index) = 0;
   // The hash of the changes above the revision `after`, up to `at`, which is applied. It begins later if a
   // compaction has removed some of them; nothing if none is left.

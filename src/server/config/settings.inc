@@ -39,7 +39,7 @@ KVD_SETTING("listen-client-http-urls", kMember, kActive, Urls, listen_client_htt
 KVD_SETTING("max-snapshots", kMember, kKept, uint64_t, max_snapshots, 5,
     "kvd keeps no snapshot files beside its database.")
 KVD_SETTING("max-wals", kMember, kActive, uint64_t, max_wals, 5,
-    "Log files to retain at most; 0: all.")
+    "Log files to retain if no member and no archive needs more; 0: all.")
 KVD_SETTING("memory-mlock", kMember, kKept, bool, memory_mlock, false,
     "etcd locks the memory map of its database; kvd has no such map.")
 KVD_SETTING("quota-backend-bytes", kMember, kActive, int64_t, quota_backend_bytes, 0,
@@ -318,7 +318,9 @@ KVD_SETTING("read-replica", kFeatures, kActive, bool, read_replica, false,
 KVD_SETTING("downgrade-check-time", kFeatures, kKept, Duration, downgrade_check_time, std::chrono::seconds(5),
     "kvd runs only as one version, so it has no downgrade to check.")
 KVD_SETTING("snapshot-catchup-entries", kFeatures, kActive, uint64_t, snapshot_catchup_entries, 5'000,
-    "Entries kept for a slow follower when the log is cut.")
+    "Applied entries that stay in memory for a slow follower.")
+KVD_SETTING("catch-up-time", kFeatures, kActive, Duration, catch_up_time, std::chrono::minutes(10),
+    "How long the log on disk is kept for an absent member; 0: members catch up from memory or a snapshot, as in etcd.")
 
 KVD_SETTING("force-new-cluster", kUnsafe, kActive, bool, force_new_cluster, false,
     "Make a cluster of this member alone, with its data; also where its log is lost.")

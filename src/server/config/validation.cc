@@ -131,6 +131,7 @@ void Validator::CheckIntervals() {
   }
   // Also refuses a number of seconds without a unit in the configuration file, which counts as nanoseconds.
   for (const auto& [flag, interval] : {std::pair("--digest-check-interval", config_.digest_check_interval),
+                                       std::pair("--catch-up-time", config_.catch_up_time),
                                        std::pair("--scrub-interval", config_.scrub_interval)}) {
     if (interval != Duration::zero() && interval < std::chrono::milliseconds(100)) {
       Wrong(flag, " must be 0 or at least 100ms (set to ", FormatDuration(interval), ")");

@@ -9,6 +9,7 @@ kvd_part(server disk
     file_owner.cc
     force_new_cluster.cc
     history_state.cc
+    incoming_files.cc
     inspection.cc
     log_membership.cc
     log_records.cc
@@ -16,6 +17,7 @@ kvd_part(server disk
     lost_log_marker.cc
     member_disk.cc
     new_files.cc
+    outgoing_files.cc
     received_snapshots.cc
     repair_record.cc
     restored_member.cc

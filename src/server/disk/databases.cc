@@ -9,6 +9,7 @@
 #include "base/copy_watch.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "server/disk/data_version.h"
 #include "storage/buffered_engine.h"
 #include "storage/rocks_engine.h"
 #include "storage/store.h"
@@ -81,9 +82,9 @@ std::string Databases::PathOf(std::string_view number) const {
   return base::JoinPath(options_.backend_dir, number);
 }
 
-absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std::string& number,
-                                                                       bool create) {
-  return OpenEngine(number, create, /*on_trial=*/false);
+std::string Databases::format() const {
+  return options_.open_engine ? options_.engine_format
+                              : absl::StrCat(kDataFormat, " rocksdb ", storage::RocksVersion());
 }
 
 absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std::string& number, bool create,

@@ -46,8 +46,12 @@ class Databases {
   // The number of the active database. Empty if FindActive has found none in ACTIVE.
   std::string active() const;
   std::string PathOf(std::string_view number) const;
+  // Members with the same format can open each other's files. Empty: none can.
+  std::string format() const;
+  static constexpr std::string_view kOutgoing = "outgoing";  // outgoing_files.h
 
-  absl::StatusOr<std::unique_ptr<storage::Engine>> OpenEngine(const std::string& number, bool create);
+  absl::StatusOr<std::unique_ptr<storage::Engine>> OpenEngine(const std::string& number, bool create,
+                                                              bool on_trial = false);
   absl::StatusOr<std::unique_ptr<storage::Store>> Open(const std::string& number);
   // Changes nothing on disk until Store::EndTrial.
   absl::StatusOr<std::unique_ptr<storage::Store>> OpenOnTrial(const std::string& number);
@@ -69,9 +73,6 @@ class Databases {
   absl::Status RemoveOthers(const std::set<std::string>& kept);
 
  private:
-  absl::StatusOr<std::unique_ptr<storage::Engine>> OpenEngine(const std::string& number, bool create,
-                                                              bool on_trial);
-
   const DiskOptions& options_;
   base::FileSystem& fs_;
   base::Executor& background_;

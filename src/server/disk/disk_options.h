@@ -43,6 +43,7 @@ struct DiskOptions {
   // Opens the engine in a directory, or makes a new one if `create`. Null: RocksDB.
   std::function<absl::StatusOr<std::unique_ptr<storage::Engine>>(const std::string& path, bool create)>
       open_engine;
+  std::string engine_format;  // with open_engine: Databases::format
 };
 
 // The disk space that a member keeps free, in bytes. It covers two log segments and one flush, so deletes and

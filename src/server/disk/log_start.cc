@@ -10,9 +10,7 @@
 #include "base/log.h"
 #include "base/sites.h"
 #include "base/strings.h"
-#include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
-#include "wal/entry_run.h"
 
 namespace kvd::server {
 
@@ -53,31 +51,6 @@ absl::Status LoadLog(const wal::Contents& contents, const wal::SnapshotMarker& f
                                             " was committed: entries are lost"));
   }
   return absl::OkStatus();
-}
-
-std::vector<wal::Entry> EntriesUpTo(const raft::SnapshotMeta& last, uint64_t count, base::FileSystem& fs,
-                                    const std::string& wal_dir) {
-  constexpr uint64_t kMostBytes = 16 << 20;
-  if (last.index < 2) return {};
-  const raft::Index first = last.index - std::min<uint64_t>(count, last.index - 2);
-  const wal::EntryRun run = wal::ReadEntryRun(fs, wal_dir, first, last.index, kMostBytes);
-  if (run.entries.empty() || run.entries.back().index != last.index || run.entries.back().term != last.term)
-    return {};
-  return {run.entries.begin(), run.entries.end()};
-}
-
-void LoadEarlierEntries(base::FileSystem& fs, const DiskOptions& options, MemberDisk::State& state) {
-  state.marker = state.log->FirstIndex() - 1;
-  std::vector<raft::Entry> entries =
-      FromWal(EntriesUpTo({state.marker, state.log->TermAt(state.marker).value_or(0), {}},
-                          options.settings.snapshot_catchup_entries, fs, options.wal_dir));
-  if (entries.size() < 2) return;
-  auto log =
-      std::make_unique<raft::MemoryLog>(raft::SnapshotMeta{entries.front().index, entries.front().term, {}});
-  entries.erase(entries.begin());
-  log->Append(entries);
-  log->Append(EntriesBetween(*state.log, state.marker, state.log->LastIndex()));
-  state.log = std::move(log);
 }
 
 wal::HardState AfterSkipTo(wal::HardState hard, const raft::SnapshotMeta& applied) {

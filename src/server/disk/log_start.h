@@ -29,13 +29,6 @@ std::optional<std::string> UnusedLog(base::FileSystem& fs, const DiskOptions& op
 absl::Status LoadLog(const wal::Contents& contents, const wal::SnapshotMarker& from, raft::Index applied,
                      const std::string& wal_dir, MemberDisk::State& state);
 
-// Up to `count` entries that end with `last`, for followers that are a little behind. Never the first entry of all, because
-// a log that begins with a backup lacks the backup's data. None if they cannot be read.
-std::vector<wal::Entry> EntriesUpTo(const raft::SnapshotMeta& last, uint64_t count, base::FileSystem& fs,
-                                    const std::string& wal_dir);
-// Puts those entries in front of the log of `state`.
-void LoadEarlierEntries(base::FileSystem& fs, const DiskOptions& options, MemberDisk::State& state);
-
 // The hard state of a log that skips to `applied`, which is beyond its end.
 wal::HardState AfterSkipTo(wal::HardState hard, const raft::SnapshotMeta& applied);
 // Writes that hard state and a marker, so that the log continues after `applied`.

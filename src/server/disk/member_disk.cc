@@ -99,6 +99,7 @@ wal::Options MemberDisk::LogOptions() const {
   wal::Options out;
   out.max_segments = static_cast<uint32_t>(options_.settings.max_wals);
   out.segment_bytes = options_.wal_segment_bytes;
+  out.spare_bytes = 4 * ReserveBytesOf(options_);
   out.no_fsync = options_.settings.unsafe_no_fsync;
   out.background = &background_;
   out.clock = &background_.clock();
@@ -253,7 +254,6 @@ absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
       options_.force_new_cluster ? AppendAsCommitted(std::move(forced_), state) : SaveVersion(state, version);
   if (!status.ok()) return status;
   if (!has_etcd_files()) RemoveLeftOver(/*keep_received=*/false);  // it would remove files of etcd
-  LoadEarlierEntries(fs_, options_, state);
   return state;
 }
 
@@ -410,6 +410,7 @@ absl::Status MemberDisk::MoveEtcdFilesAway() {
 
 void MemberDisk::RemoveLeftOver(bool keep_received) {
   absl::Status removed = snapshots_.RemoveLeftOver();
+  removed.Update(databases_.Remove(Databases::kOutgoing));
   removed.Update(received_.RemoveLeftOver(keep_received));
   if (!removed.ok()) KVD_LOG(kWarn, "left-over files were not removed", {"error", removed});
 }

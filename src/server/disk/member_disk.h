@@ -58,7 +58,6 @@ class MemberDisk {
     std::unique_ptr<wal::Wal> wal;
     std::unique_ptr<storage::Store> store;
     std::unique_ptr<raft::MemoryLog> log;
-    raft::Index marker = 0;  // the newest one of the log, which may begin earlier
     raft::HardState hard;
     raft::ConfState conf_state;           // at the index that the store has applied
     std::optional<HistoryState> history;  // nothing: the data are those of etcd or of an earlier version
@@ -142,6 +141,7 @@ class MemberDisk {
 
   const DiskOptions& options() const { return options_; }
   SnapshotFiles& snapshots() { return snapshots_; }
+  Databases& databases() { return databases_; }
   ReceivedSnapshots& received() { return received_; }
   base::FileSystem& file_system() { return fs_; }
   // For readers of the files of the log or the database, who are no copy. May be null.

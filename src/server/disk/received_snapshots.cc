@@ -39,21 +39,7 @@ std::string ReceivedSnapshots::RecordPath(const Received& received) const {
   return base::JoinPath(options_.backend_dir, RecordName(received.meta, received.number));
 }
 
-absl::Status ReceivedSnapshots::Fill(const std::string& path, Received& received, Check check,
-                                     ImportOptions options) {
-  options.applied = {received.meta.index, received.meta.term};
-  if (!received.meta.conf_state.voters.empty()) options.conf_state = received.meta.conf_state;
-  {
-    absl::StatusOr<std::unique_ptr<storage::Engine>> engine =
-        databases_.OpenEngine(received.number, /*create=*/true);
-    if (!engine.ok()) return engine.status();
-    // On a full disk the engine would wait for room, which this database itself takes.
-    auto has_room = [&] { return files_.CheckRoom((*engine)->Sizes().memory_bytes); };
-    const storage::DamageProbe probe;
-    absl::Status imported = ImportDatabase(fs_, path, **engine, options, has_room);
-    imported.Update(probe.status());
-    if (!imported.ok()) return imported;
-  }
+absl::Status ReceivedSnapshots::Accept(Received& received, Check check) {
   // Open it as the next start would.
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.Open(received.number);
   if (!store.ok()) return store.status();
@@ -62,12 +48,13 @@ absl::Status ReceivedSnapshots::Fill(const std::string& path, Received& received
   return base::WriteFileAtomically(fs_, RecordPath(received), received.number);
 }
 
-absl::StatusOr<ReceivedSnapshots::Received> ReceivedSnapshots::Build(const std::string& path,
-                                                                     const raft::SnapshotMeta& meta,
-                                                                     Check check, ImportOptions options) {
+absl::Status ReceivedSnapshots::Receive(const raft::SnapshotMeta& meta, Check check,
+                                        absl::FunctionRef<absl::Status(const std::string& number)> fill) {
   Received received{meta, databases_.NewNumber(), nullptr};
   if (absl::Status cleared = databases_.Remove(received.number); !cleared.ok()) return cleared;
-  if (absl::Status filled = Fill(path, received, check, std::move(options)); !filled.ok()) {
+  absl::Status filled = fill(received.number);
+  if (filled.ok()) filled = Accept(received, check);
+  if (!filled.ok()) {
     received.store.reset();
     if (absl::Status removed = databases_.Remove(received.number); !removed.ok()) {
       KVD_LOG(kWarn, "an unfinished database was not removed", {"path", databases_.PathOf(received.number)},
@@ -75,7 +62,8 @@ absl::StatusOr<ReceivedSnapshots::Received> ReceivedSnapshots::Build(const std::
     }
     return filled;
   }
-  return received;
+  Add(std::move(received));
+  return absl::OkStatus();
 }
 
 void ReceivedSnapshots::Add(Received received) {
@@ -85,10 +73,18 @@ void ReceivedSnapshots::Add(Received received) {
 
 absl::Status ReceivedSnapshots::Receive(const std::string& path, const raft::SnapshotMeta& meta, Check check,
                                         ImportOptions options) {
-  absl::StatusOr<Received> built = Build(path, meta, check, std::move(options));
-  if (!built.ok()) return built.status();
-  Add(*std::move(built));
-  return absl::OkStatus();
+  options.applied = {meta.index, meta.term};
+  if (!meta.conf_state.voters.empty()) options.conf_state = meta.conf_state;
+  return Receive(meta, check, [&](const std::string& number) {
+    const auto engine = databases_.OpenEngine(number, /*create=*/true);
+    if (!engine.ok()) return engine.status();
+    // On a full disk the engine would wait for room, which this database itself takes.
+    auto has_room = [&] { return files_.CheckRoom((*engine)->Sizes().memory_bytes); };
+    const storage::DamageProbe probe;
+    absl::Status imported = ImportDatabase(fs_, path, **engine, options, has_room);
+    imported.Update(probe.status());
+    return imported;
+  });
 }
 
 absl::StatusOr<ReceivedSnapshots::Activated> ReceivedSnapshots::Activate(const raft::SnapshotMeta& meta) {

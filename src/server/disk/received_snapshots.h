@@ -48,6 +48,10 @@ class ReceivedSnapshots {
   absl::Status Receive(const std::string& path, const raft::SnapshotMeta& meta, Check check,
                        ImportOptions options = {});
 
+  // The same for a database that `fill` makes under the given number.
+  absl::Status Receive(const raft::SnapshotMeta& meta, Check check,
+                       absl::FunctionRef<absl::Status(const std::string& number)> fill);
+
   struct Activated {
     std::unique_ptr<storage::Store> store;
     std::string replaced;  // the number of the old database, for Release
@@ -88,9 +92,7 @@ class ReceivedSnapshots {
   };
 
   std::string RecordPath(const Received& received) const;
-  absl::Status Fill(const std::string& path, Received& received, Check check, ImportOptions options);
-  absl::StatusOr<Received> Build(const std::string& path, const raft::SnapshotMeta& meta, Check check,
-                                 ImportOptions options);
+  absl::Status Accept(Received& received, Check check);
   void Add(Received received);
 
   const DiskOptions& options_;

@@ -1,5 +1,6 @@
 #include "server/disk/snapshot_files.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -28,7 +29,7 @@ SnapshotFiles::Temporary::Temporary(std::shared_ptr<Owner> owner, std::string pa
 SnapshotFiles::Temporary::~Temporary() {
   base::MutexLock lock(owner_->mutex);
   if (owner_->fs == nullptr) return;
-  absl::Status removed = owner_->fs->Remove(path_);
+  absl::Status removed = owner_->fs->RemoveAll(path_);
   if (!removed.ok() && !absl::IsNotFound(removed)) {
     KVD_LOG(kWarn, "a temporary snapshot file was not removed; the next start removes it", {"path", path_},
             {"error", removed});
@@ -69,15 +70,13 @@ absl::Status SnapshotFiles::RemoveLeftOver() {
   return absl::OkStatus();
 }
 
-absl::StatusOr<uint32_t> ChecksumOfFile(base::FileSystem& fs, const std::string& path) {
+absl::StatusOr<FileSum> SumOfFile(base::FileSystem& fs, const std::string& path, FileSum sum, uint64_t end) {
   absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(path, base::FileSystem::Mode::kRead);
   if (!file.ok()) return file.status();
-  uint32_t crc = 0;
-  std::string chunk;
-  for (uint64_t offset = 0;; offset += chunk.size()) {
-    if (absl::Status read = (*file)->ReadAt(offset, kChunkBytes, &chunk); !read.ok()) return read;
-    if (chunk.empty()) return crc;
-    crc = base::Crc32c(crc, chunk);
+  for (std::string chunk;; sum = {sum.bytes + chunk.size(), base::Crc32c(sum.crc32c, chunk)}) {
+    const size_t wanted = std::min<uint64_t>(kChunkBytes, end - sum.bytes);
+    if (absl::Status read = (*file)->ReadAt(sum.bytes, wanted, &chunk); !read.ok()) return read;
+    if (chunk.empty()) return sum;
   }
 }
 

@@ -41,6 +41,10 @@ class SnapshotFiles {
   ~SnapshotFiles();
 
   std::shared_ptr<const Temporary> NewFile();
+  // The same for a file or directory elsewhere, which RemoveLeftOver does not find.
+  std::shared_ptr<const Temporary> Own(const std::string& path) {
+    return std::make_shared<Temporary>(owner_, path);
+  }
   // kResourceExhausted if this many more bytes would not leave the reserve free.
   absl::Status CheckRoom(uint64_t bytes) const;
 
@@ -55,7 +59,14 @@ class SnapshotFiles {
   std::atomic<uint64_t> next_{1};
 };
 
-// The CRC-32C of the whole file.
-absl::StatusOr<uint32_t> ChecksumOfFile(base::FileSystem& fs, const std::string& path);
+// Of the first bytes of a file.
+struct FileSum {
+  uint64_t bytes = 0;
+  uint32_t crc32c = 0;
+  friend bool operator==(const FileSum&, const FileSum&) = default;
+};
+// Continues `sum` up to the offset `end`, or the end of the file.
+absl::StatusOr<FileSum> SumOfFile(base::FileSystem& fs, const std::string& path, FileSum sum = {},
+                                  uint64_t end = UINT64_MAX);
 
 }  // namespace kvd::server

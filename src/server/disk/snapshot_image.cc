@@ -10,8 +10,8 @@
 namespace kvd::server {
 namespace {
 
-// As many pages are made at once. Other work of the executor waits about a millisecond for them.
-constexpr size_t kFillBytes = 256 << 10;
+// As many pages are made at once. Other work of the executor waits a few milliseconds for them.
+constexpr size_t kFillBytes = 1 << 20;
 
 // Adds the records after `position` to `pages` until kFillBytes of pages are complete. Returns false after the
 // last record.
@@ -39,7 +39,7 @@ absl::StatusOr<bool> AddRecords(storage::StoreImage& records, storage::StoreImag
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<SnapshotImage>> SnapshotImage::Make(
-    std::unique_ptr<storage::StoreImage> records, GoOn go_on) {
+    std::unique_ptr<storage::StoreImage> records, GoOn go_on, bool with_checksum) {
   std::shared_ptr<SnapshotImage> image(new SnapshotImage(std::move(records)));
   base::MutexLock lock(image->mutex_);
   storage::StoreImage& source = *image->records_;
@@ -55,19 +55,22 @@ absl::StatusOr<std::shared_ptr<SnapshotImage>> SnapshotImage::Make(
   SnapshotRecords out(pages);
   storage::StoreImage::Position position;
   uint32_t crc = 0;
+  source.SetSizesOnly(!with_checksum);
   while (true) {
     const absl::StatusOr<bool> more = AddRecords(source, position, out, pages);
     if (!more.ok()) return more.status();
     if (!*more) pages.Finish();
     const std::string made = pages.Take();
-    crc = base::Crc32c(crc, made);
+    if (with_checksum) crc = base::Crc32c(crc, made);
     if (!*more) break;
     if (absl::Status stop = go_on(); !stop.ok()) return stop;
   }
   image->head_ = pages.Head();
   image->size_bytes_ = pages.size_bytes();
-  image->crc32c_ =
-      base::CombineCrc32c(base::Crc32c(0, image->head_), crc, image->size_bytes_ - image->head_.size());
+  source.SetSizesOnly(false);
+  if (with_checksum)
+    image->crc32c_ =
+        base::CombineCrc32c(base::Crc32c(0, image->head_), crc, image->size_bytes_ - image->head_.size());
   return image;
 }
 
@@ -94,6 +97,7 @@ absl::Status SnapshotImage::Reader::Fill() {
   base::MutexLock lock(image_->mutex_);
   if (image_->records_ == nullptr) return absl::CancelledError("the member ends");
   taken_ = 0;
+  bool is_whole = false;
   if (made_bytes_ == 0) {
     made_ = image_->head_;
   } else {
@@ -101,11 +105,10 @@ absl::Status SnapshotImage::Reader::Fill() {
     if (!more.ok()) return more.status();
     if (!*more) pages_.Finish();
     made_ = pages_.Take();
+    is_whole = !*more && pages_.Head() == image_->head_;
   }
   made_bytes_ += made_.size();
-  crc32c_ = base::Crc32c(crc32c_, made_);
-  const bool at_end = made_bytes_ >= image_->size_bytes_;
-  if (made_.empty() || made_bytes_ > image_->size_bytes_ || (at_end && crc32c_ != image_->crc32c_)) {
+  if (made_.empty() || is_whole != (made_bytes_ >= image_->size_bytes_)) {
     return absl::DataLossError("the store has given other records than before");
   }
   return absl::OkStatus();

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/base/thread_annotations.h"
@@ -24,14 +25,16 @@ namespace kvd::server {
 
 class SnapshotImage {
  public:
-  // Reads all records once, to learn the size and the checksum of the file. Calls `go_on` from time to time.
+  // Reads all records once, to learn the size of the file. Only a checksum needs the large values.
+  // Calls `go_on` from time to time.
   // Errors: kFailedPrecondition if the file format cannot hold a record; errors of `go_on`.
   static absl::StatusOr<std::shared_ptr<SnapshotImage>> Make(std::unique_ptr<storage::StoreImage> records,
-                                                             GoOn go_on = AlwaysGoOn);
+                                                             GoOn go_on = AlwaysGoOn,
+                                                             bool with_checksum = false);
 
   const raft::SnapshotMeta& meta() const { return meta_; }
   uint64_t size_bytes() const { return size_bytes_; }
-  uint32_t crc32c() const { return crc32c_; }  // of the whole file
+  std::optional<uint32_t> crc32c() const { return crc32c_; }  // of the whole file
   // The result of SnapshotMembership (snapshot_membership.h).
   const std::string& membership() const { return membership_; }
 
@@ -56,7 +59,6 @@ class SnapshotImage {
     std::string made_;                        // bytes of the file
     size_t taken_ = 0;                        // of `made_`
     uint64_t made_bytes_ = 0;                 // of the file so far
-    uint32_t crc32c_ = 0;
   };
 
  private:
@@ -64,7 +66,7 @@ class SnapshotImage {
 
   raft::SnapshotMeta meta_;
   uint64_t size_bytes_ = 0;
-  uint32_t crc32c_ = 0;
+  std::optional<uint32_t> crc32c_;
   std::string membership_;
   std::string head_;  // the first bytes of the file
   base::Mutex mutex_;

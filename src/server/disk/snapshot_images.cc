@@ -38,7 +38,8 @@ absl::StatusOr<std::shared_ptr<SnapshotImage>> SnapshotImages::GetNow(raft::Inde
   std::erase_if(made_for_clients_, is_unused);
   for (const std::weak_ptr<SnapshotImage>& known : images_) {
     std::shared_ptr<SnapshotImage> image = known.lock();
-    if (image == nullptr || image->meta().index < at_least) continue;
+    if (image == nullptr || image->meta().index < at_least || (whom == For::kMember && !image->crc32c()))
+      continue;
     KVD_PROBE("node/snapshot image shared");
     return image;
   }
@@ -49,7 +50,8 @@ absl::StatusOr<std::shared_ptr<SnapshotImage>> SnapshotImages::GetNow(raft::Inde
   }
   const base::Nanos begun = executor_.clock().Monotonic();
   const storage::DamageProbe probe;
-  absl::StatusOr<std::shared_ptr<SnapshotImage>> image = SnapshotImage::Make(store_.OpenImage(), go_on);
+  absl::StatusOr<std::shared_ptr<SnapshotImage>> image =
+      SnapshotImage::Make(store_.OpenImage(), go_on, whom == For::kMember);
   if (probe.found()) return probe.status();
   if (!image.ok()) return image.status();
   seconds_.Observe(executor_.clock().Monotonic() - begun);

@@ -74,7 +74,6 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   status.history = node_.history().id();
   status.is_learner = node_.own_membership().is_learner();
   status.size_bytes = node_.store().size_bytes();
-  status.size_in_use_bytes = node_.store().size_in_use_bytes();
   status.max_size_bytes = node_.space().max_db_size();
   status.alarms = node_.alarms().List(AlarmType::kNone);
   if (node_.differs()) status.alarms.push_back({node_.member_id(), AlarmType::kCorrupt});

@@ -40,7 +40,6 @@ struct MemberStatus {
   bool is_learner = false;
   // Of the database.
   uint64_t size_bytes = 0;
-  uint64_t size_in_use_bytes = 0;
   uint64_t max_size_bytes = 0;
   std::vector<Alarm> alarms;  // of the whole cluster
   // As in Leadership (node/leadership.h).

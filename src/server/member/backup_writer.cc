@@ -13,10 +13,12 @@
 #include "server/archive/archiver.h"
 #include "server/archive/recorded_hashes.h"
 #include "server/disk/backup_reader.h"
+#include "server/disk/log_records.h"
 #include "server/node/digest_check.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
 #include "storage/store.h"
+#include "wal/entry_index.h"
 
 namespace kvd::server {
 namespace {
@@ -97,7 +99,9 @@ class NodeLog final : public LogSource {
   absl::StatusOr<std::optional<raft::Term>> TermAt(raft::Index index) override {
     auto answer = std::make_shared<Answer<std::optional<raft::Term>>>();
     node_.replica().driver().WithLog(
-        [answer, index](const raft::MemoryLog& log) { answer->Set(log.TermAt(index)); });
+        [answer, index, &disk = node_.replica().log_writer().entries()](const raft::MemoryLog& log) {
+          answer->Set(index + 1 < log.FirstIndex() ? disk.TermAt(index) : log.TermAt(index));
+        });
     return answer->Wait(before_wait_);
   }
 
@@ -105,10 +109,12 @@ class NodeLog final : public LogSource {
     struct Found {
       absl::Status status;
       std::vector<raft::Entry> entries;
+      raft::Index in_memory;  // the first entry
     };
     auto answer = std::make_shared<Answer<Found>>();
     node_.replica().driver().WithLog([answer, first, last](const raft::MemoryLog& log) {
       Found found;
+      found.in_memory = log.FirstIndex();
       if (first < log.FirstIndex()) {
         found.status = absl::OutOfRangeError("the log begins later");
       } else if (last > log.LastIndex()) {
@@ -120,6 +126,11 @@ class NodeLog final : public LogSource {
     });
     absl::StatusOr<Found> found = answer->Wait(before_wait_);
     if (!found.ok()) return found.status();
+    if (absl::IsOutOfRange(found->status)) {
+      const auto stored =
+          node_.replica().log_writer().entries().Read(first, std::min(last, found->in_memory - 1));
+      if (stored.ok()) return FromWal(*stored);
+    }
     if (!found->status.ok()) return found->status;
     return std::move(found->entries);
   }

@@ -65,7 +65,9 @@ std::optional<uint64_t> LowestLimit(const std::string& root, const std::string& 
 
 std::optional<uint64_t> CgroupMemory(const std::string& root) {
   return LowestLimit(root, "memory", [](const std::string& directory, bool is_v2) {
-    return NumberIn(directory + (is_v2 ? "/memory.max" : "/memory.limit_in_bytes"));
+    const auto max = NumberIn(directory + (is_v2 ? "/memory.max" : "/memory.limit_in_bytes"));
+    const auto high = NumberIn(directory + "/memory.high");  // above it the kernel throttles the process
+    return high && (!max || high < max) ? high : max;
   });
 }
 

@@ -154,7 +154,7 @@ absl::Status MemberServer::Impl::Start() {
   link.member_id = state->member_id;
   link.cluster_id = state->cluster_id;
   link.tls = credentials.peer_tls;
-  peers = std::make_unique<PeerLink>(link, threads.peer_io.thread(0), fs, threads.files,
+  peers = std::make_unique<PeerLink>(link, threads.peer_io.thread(0), threads.files,
                                      [this]() -> PeerReceiver& { return *node; });
 
   KVD_LOG(kInfo, "starting kvd server", {"etcd-version", kEtcdVersion}, {"kvd-version", KvdVersion()},

@@ -59,7 +59,6 @@ MemoryShares ShareMemory(uint64_t limit) {
                       disk.list_cache_bytes,
                       disk.write_buffer_bytes,
                       node.max_log_bytes,
-                      node.max_catch_up_bytes,
                       node.max_watch_bytes,
                       PeerLink::Options().max_unidentified_bytes,
                       disk.latest_cache_bytes};
@@ -69,7 +68,6 @@ MemoryShares ShareMemory(uint64_t limit) {
   shares.latest_cache = std::clamp(limit / 32, kLeastLatestCache, shares.latest_cache);
   shares.write_buffer = std::min(shares.write_buffer, limit / 32);
   shares.log = std::min(shares.log, limit / 32);
-  shares.catch_up = std::min(shares.catch_up, limit / 8);
   shares.peer_bodies = std::min(shares.peer_bodies, limit / 32);
   shares.watches = limit / 4;
   return shares;

@@ -14,7 +14,6 @@ struct MemoryShares {
   uint64_t list_cache = 0;    // records of repeated lists
   uint64_t write_buffer = 0;  // a memtable; there are usually one or two, and up to four
   uint64_t log = 0;           // of the Raft log in memory, and of each queue of entries
-  uint64_t catch_up = 0;      // of the Raft log in memory, for a follower that receives a snapshot
   uint64_t watches = 0;       // of all clients, without the events
   uint64_t peer_bodies = 0;   // of requests on the peer port whose sender is unknown
   uint64_t latest_cache = 0;  // the latest records of keys, if they are long

@@ -64,9 +64,8 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.seed = base::SystemSeed();
   node.limits.max_uncommitted_bytes = memory.log;
   node.limits.max_apply_bytes = memory.log;
-  node.limits.max_pending_bytes = 2 * memory.log;
+  node.limits.max_pending_bytes = 3 * memory.log;
   node.limits.max_log_bytes = memory.log;
-  node.limits.max_catch_up_bytes = memory.catch_up;
   node.limits.watch_backlog_bytes = memory.log;
   node.memory = &requests;
   node.limits.max_watch_bytes = memory.watches;

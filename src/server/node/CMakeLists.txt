@@ -24,7 +24,6 @@ kvd_part(server node
     membership_changes.cc
     node.cc
     own_membership.cc
-    peer_io.cc
     peer_link.cc
     peer_requests.cc
     problems.cc

@@ -58,9 +58,9 @@ RaftDriver::Options DriverOptions(const NodeOptions& options) {
   driver.request_timeout = options.RequestTimeout();
   driver.catch_up_entries = options.settings.snapshot_catchup_entries;
   driver.trim_every = options.limits.trim_every;
-  driver.follower_grace = options.limits.follower_grace;
+  driver.catch_up_time = options.settings.catch_up_time;
   driver.max_log_bytes = options.limits.max_log_bytes;
-  driver.max_catch_up_bytes = options.limits.max_catch_up_bytes;
+  driver.max_held_bytes = 8 * options.limits.max_pending_bytes;  // all that so many other members accept
   driver.trace = options.trace;
   if (options.settings.initial_election_tick_advance) driver.advance_ticks = options.election_ticks - 1;
   return driver;
@@ -145,6 +145,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   store_->AddObserver(hub_->observer());
   store_->AddObserver(*limits_);
   store_->SetLeaseBinder(&lessor_.binder());
+  const raft::Index log_start = state.log->FirstIndex();
   HistoryKeeper::Options history{
       .state = state.history.value_or(HistoryState()),
       .committed = state.hard.commit,
@@ -185,7 +186,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       LogTrimmer::Options{
           .snapshot_point_every = options_.limits.snapshot_point_every,
           .checkpoint_every = std::min<uint64_t>(options_.settings.snapshot_count, kCheckpointEvery)},
-      *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), state.marker);
+      *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), log_start - 1);
   space_ =
       std::make_unique<SpaceGuard>(SpaceGuard::Options{.member_id = member_id_,
                                                        .quota_bytes = options_.settings.quota_backend_bytes,
@@ -199,7 +200,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   MakeLeadership();
   snapshots_ =
       std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners, snapshot_images_,
-                                         replica_->driver(), *access_, executors.bulk, executors.background);
+                                         replica_->driver(), *access_, network, executors);
   history_ = std::make_unique<HistoryKeeper>(
       std::move(history),
       HistoryKeeper::Events{.save = [&disk](const HistoryState& saved) { return disk.SaveHistory(saved); },
@@ -230,6 +231,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                                                       .members = *members_,
                                                                       .joins = *joins_,
                                                                       .repair = *repair_,
+                                                                      .snapshots = *snapshots_,
                                                                       .service = *service_,
                                                                       .problems = *problems_,
                                                                       .leases = *leases_,
@@ -356,10 +358,10 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   hooks.on_log_failure = [this](const absl::Status& status) {
     events_.on_end(End::kDiskFailed, status.ToString());
   };
-  return std::make_unique<Replica>(
-      std::move(options),
-      Replica::Executors{executors_.consensus, executors_.log, executors_.apply, executors_.background},
-      machine(), *wal_, std::move(state.log), *transport_, std::move(hooks));
+  return std::make_unique<Replica>(std::move(options),
+                                   Replica::Executors{executors_.consensus, executors_.log, executors_.apply,
+                                                      executors_.background, executors_.lists},
+                                   machine(), *wal_, std::move(state.log), *transport_, std::move(hooks));
 }
 
 absl::Status Node::Load() {
@@ -425,6 +427,7 @@ void Node::Housekeep() {
   replica_->ExpireRequests();
   space_->Check();
   repair_->Check();
+  snapshots_->RemoveAbandoned();
   executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });
   // The other parts would act on a state that is empty or half applied.
   if (replica_->applier().halted()) return;

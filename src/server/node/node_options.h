@@ -30,23 +30,20 @@ struct NodeExecutors {
   base::Executor& background;       // short periodic work and timers
   base::Executor& bulk;             // work that reads or writes the whole store, and takes long
   base::Executor& scans;            // hashes and snapshots, for which the whole store is read
-  base::Executor& lists;            // long lists, for clients and other members
+  base::Executor& lists;            // long lists, and old entries for followers
   base::Executor* scrub = nullptr;  // reads all files, and blocks meanwhile; null: no scrub
 };
 
 // Sizes that suit every process. The simulation draws other ones, so that rare cases become frequent.
 struct NodeLimits {
-  uint64_t snapshot_point_every = 500;  // entries applied between two snapshot points (log_trimmer.h)
-  uint64_t trim_every = 1000;           // entries applied between two trims of the log in memory
-  // A leader keeps the entries that a follower lacks in memory until it has not heard from it for this time.
-  base::Nanos follower_grace = std::chrono::seconds(30);
+  uint64_t snapshot_point_every = 500;        // entries applied between two snapshot points (log_trimmer.h)
+  uint64_t trim_every = 1000;                 // entries applied between two trims of the log in memory
   uint64_t max_message_bytes = 1 << 20;       // of entries in one append message
   size_t max_inflight_messages = 512;         // unacknowledged append messages to one follower
   uint64_t max_uncommitted_bytes = 64 << 20;  // the leader refuses proposals beyond it
   uint64_t max_apply_bytes = 64 << 20;        // of committed entries that are not applied yet
-  uint64_t max_pending_bytes = 128 << 20;     // of proposals that the consensus core has not taken yet
-  uint64_t max_log_bytes = 64 << 20;          // of the log in memory, and for a follower that receives a
-  uint64_t max_catch_up_bytes = 256 << 20;    // snapshot; see RaftDriver::Options
+  uint64_t max_pending_bytes = 192 << 20;     // of this member's proposals that have no outcome yet
+  uint64_t max_log_bytes = 64 << 20;          // of the log in memory
   base::Nanos lease_checkpoint_interval = std::chrono::minutes(5);
   size_t watch_queue_bytes = 4 << 20;     // of one stream; its watchers fall behind beyond it
   size_t watch_slice_events = 1000;       // read from history at a time

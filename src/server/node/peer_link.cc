@@ -5,7 +5,6 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "base/executor.h"
-#include "base/file_system.h"
 #include "base/log.h"
 #include "net/client/http_client.h"
 #include "net/io_thread.h"
@@ -13,7 +12,6 @@
 #include "net/peer/peer_transport.h"
 #include "net/tls/tls_context.h"
 #include "raftpb/raft.pb.h"
-#include "server/node/peer_io.h"
 #include "server/node/peer_paths.h"
 #include "server/node/raft_messages.h"
 #include "server/node/snapshot_transfer.h"
@@ -24,28 +22,89 @@ namespace {
 // Reads an image on the executor for file work.
 class ImageSource final : public net::SnapshotSource {
  public:
-  ImageSource(base::Executor& files, std::shared_ptr<SnapshotImage> image,
-              std::optional<base::Nanos> time_limit)
+  ImageSource(base::Executor& files, SnapshotTransfer::Outgoing snapshot)
       : files_(files),
-        deadline_(time_limit ? files.clock().Monotonic() + *time_limit : base::Nanos::max()),
-        reader_(std::make_unique<SnapshotImage::Reader>(std::move(image))) {}
+        deadline_(snapshot.time_limit ? files.clock().Monotonic() + *snapshot.time_limit
+                                      : base::Nanos::max()),
+        snapshot_(std::move(snapshot)) {}
   ~ImageSource() override {
-    files_.Post([reader = std::move(reader_)]() mutable { reader.reset(); });
+    files_.Post([snapshot = std::move(snapshot_)] {});
   }
 
   void Read(size_t max_bytes, ReadDone done) override {
     files_.Post([this, max_bytes, done = std::move(done)]() mutable {
       if (files_.clock().Monotonic() > deadline_)
         return done(absl::DeadlineExceededError("the receiver is too slow"));
-      done(reader_->Read(max_bytes));
+      done(snapshot_.read(max_bytes));
     });
   }
 
  private:
   base::Executor& files_;
   const base::Nanos deadline_;
-  std::unique_ptr<SnapshotImage::Reader> reader_;
+  SnapshotTransfer::Outgoing snapshot_;
 };
+
+// The transport destroys it only when no call is running.
+class TransferSink final : public net::SnapshotSink {
+ public:
+  TransferSink(base::Executor& files, SnapshotTransfer& snapshots, raft::Message message)
+      : files_(files), snapshots_(snapshots), incoming_{std::move(message)} {}
+  ~TransferSink() override {
+    files_.Post([incoming = std::move(incoming_)] {});
+  }
+
+  void Write(std::string bytes, WriteDone done) override {
+    files_.Post([this, bytes = std::move(bytes), done = std::move(done)]() mutable {
+      done(snapshots_.Write(incoming_, bytes));
+    });
+  }
+  void Finish(WriteDone done) override { snapshots_.Receive(std::move(incoming_), std::move(done)); }
+
+ private:
+  base::Executor& files_;
+  SnapshotTransfer& snapshots_;
+  SnapshotTransfer::Incoming incoming_;
+};
+
+net::PeerTransportOptions TransportOptionsOf(const PeerLink::Options& options) {
+  net::PeerTransportOptions out;
+  out.member_id = options.member_id;
+  out.cluster_id = options.cluster_id;
+  out.server_version = options.server_version;
+  out.peer_urls = options.peer_urls;
+  out.read_timeout = options.read_timeout;
+  out.write_timeout = options.write_timeout;
+  out.tls = options.tls;
+  out.check_client_address = options.check_client_address;
+  out.dial_timeout = options.dial_timeout;
+  out.listen = options.listen;
+  out.routes = options.routes;
+  out.max_connections = options.max_connections;
+  out.max_unidentified_bytes = options.max_unidentified_bytes;
+  out.max_identified_bytes = options.max_identified_bytes;
+  return out;
+}
+
+void AskInTurn(net::HttpClient& client, std::vector<std::string> urls, PeerRequest request,
+               PeerNetwork::Done done) {
+  if (urls.empty()) return done(absl::UnavailableError("the member has no URL that responds"));
+  net::PeerRequest call;
+  call.method = request.method;
+  call.path = request.path;
+  call.body = request.body;
+  net::HttpCallOptions options;
+  options.timeout = request.timeout;
+  const std::string url = urls.front();
+  urls.erase(urls.begin());
+  client.Call(url, call, options,
+              [&client, rest = std::move(urls), asked = std::move(request),
+               reply = std::move(done)](absl::StatusOr<net::PeerResponse> response) mutable {
+                if (response.ok()) return reply(PeerAnswer{response->status, std::move(response->body)});
+                if (rest.empty()) return reply(response.status());
+                AskInTurn(client, std::move(rest), std::move(asked), std::move(reply));
+              });
+}
 
 net::AppendStats::Append FiguresOfAppend(const raft::Message& message) {
   net::AppendStats::Append append{.term = message.term};
@@ -60,10 +119,9 @@ net::AppendStats::Append FiguresOfAppend(const raft::Message& message) {
 
 class PeerLink::Impl final : public net::PeerHandler {
  public:
-  Impl(const Options& options, net::IoThread& io, base::FileSystem& fs, base::Executor& files,
+  Impl(const Options& options, net::IoThread& io, base::Executor& files,
        std::function<PeerReceiver&()> receiver)
-      : fs_(fs),
-        files_(files),
+      : files_(files),
         receiver_(std::move(receiver)),
         tls_(options.tls),
         transport_(io, base::SystemClock(), TransportOptionsOf(options), *this) {
@@ -116,12 +174,7 @@ class PeerLink::Impl final : public net::PeerHandler {
     receiver_().OnMessages(std::move(converted));
   }
   absl::StatusOr<std::unique_ptr<net::SnapshotSink>> OnSnapshot(raftpb::Message&& message) override {
-    SnapshotTransfer& snapshots = receiver_().snapshots();
-    return NewSnapshotSink(
-        fs_, files_, snapshots.files(),
-        [&snapshots, snapshot = FromWire(std::move(message))](auto file, auto done) mutable {
-          snapshots.Receive(std::move(snapshot), std::move(file), std::move(done));
-        });
+    return std::make_unique<TransferSink>(files_, receiver_().snapshots(), FromWire(std::move(message)));
   }
   void OnUnreachable(uint64_t peer) override {
     appends_.OnUnreachable(peer);
@@ -178,26 +231,24 @@ class PeerLink::Impl final : public net::PeerHandler {
 
   void SendSnapshot(raft::Message message) {
     const uint64_t to = message.to;
-    receiver_().snapshots().Make(std::move(message), [this,
-                                                      to](absl::StatusOr<SnapshotTransfer::Outgoing> made) {
-      if (!made.ok()) {
-        KVD_LOG(kWarn, "no snapshot could be made for a member", {"to", base::HexId(to)},
-                {"error", made.status()});
-        receiver_().snapshots().OnSent(to, false);
-        return;
-      }
-      raftpb::Message wire;
-      ToWireSnapshot(made->message, &wire);
-      wire.mutable_snapshot()->set_data(made->image->membership());
-      KVD_LOG(kInfo, "sending database snapshot", {"snapshot-index", made->message.snapshot->meta.index},
-              {"remote-peer-id", base::HexId(to)}, {"bytes", made->image->size_bytes()});
-      const uint64_t size = made->image->size_bytes();
-      transport_.SendSnapshot(
-          to, wire, std::make_unique<ImageSource>(files_, std::move(made->image), made->time_limit), size);
-    });
+    receiver_().snapshots().Make(
+        std::move(message), [this, to](absl::StatusOr<SnapshotTransfer::Outgoing> made) {
+          if (!made.ok()) {
+            KVD_LOG(kWarn, "no snapshot could be made for a member", {"to", base::HexId(to)},
+                    {"error", made.status()});
+            receiver_().snapshots().OnSent(to, false);
+            return;
+          }
+          raftpb::Message wire;
+          ToWireSnapshot(made->message, &wire);
+          wire.mutable_snapshot()->set_data(made->membership);
+          KVD_LOG(kInfo, "sending database snapshot", {"snapshot-index", made->message.snapshot->meta.index},
+                  {"remote-peer-id", base::HexId(to)}, {"bytes", made->bytes});
+          const uint64_t size = made->bytes;
+          transport_.SendSnapshot(to, wire, std::make_unique<ImageSource>(files_, *std::move(made)), size);
+        });
   }
 
-  base::FileSystem& fs_;
   base::Executor& files_;
   const std::function<PeerReceiver&()> receiver_;
   const std::shared_ptr<const net::TlsContext> tls_;
@@ -205,9 +256,9 @@ class PeerLink::Impl final : public net::PeerHandler {
   net::PeerTransport transport_;
 };
 
-PeerLink::PeerLink(const Options& options, net::IoThread& io, base::FileSystem& fs, base::Executor& files,
+PeerLink::PeerLink(const Options& options, net::IoThread& io, base::Executor& files,
                    std::function<PeerReceiver&()> receiver)
-    : impl_(std::make_unique<Impl>(options, io, fs, files, std::move(receiver))) {}
+    : impl_(std::make_unique<Impl>(options, io, files, std::move(receiver))) {}
 PeerLink::~PeerLink() = default;
 
 absl::Status PeerLink::ListenUnix(const std::string& path, bool secure) {

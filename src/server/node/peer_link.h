@@ -17,7 +17,6 @@
 
 namespace kvd::base {
 class Executor;
-class FileSystem;
 }  // namespace kvd::base
 namespace kvd::net {
 class AppendStats;
@@ -50,7 +49,7 @@ class PeerLink final : public PeerNetwork {
 
   // `receiver` returns the node, which is made after the link. It is called only once the link listens or has
   // peers.
-  PeerLink(const Options& options, net::IoThread& io, base::FileSystem& fs, base::Executor& files,
+  PeerLink(const Options& options, net::IoThread& io, base::Executor& files,
            std::function<PeerReceiver&()> receiver);
   ~PeerLink() override;
 

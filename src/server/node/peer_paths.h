@@ -14,6 +14,7 @@ inline constexpr std::string_view kJoin = "/members/join";          // join_requ
 inline constexpr std::string_view kCopy = "/members/copy";          // repair.h
 inline constexpr std::string_view kState = "/members/state";        // service_state.h
 inline constexpr std::string_view kProblems = "/members/problems";  // problems.h
+inline constexpr std::string_view kFiles = "/members/files";        // snapshot_transfer.h
 inline constexpr std::string_view kHashKv = "/members/hashkv";
 inline constexpr std::string_view kDigest = "/members/digest";           // state_digest.h
 inline constexpr std::string_view kLeadership = "/members/leadership";   // leader_message.h
@@ -22,9 +23,21 @@ inline constexpr std::string_view kLeasesInternal = "/leases/internal";  // tell
 inline constexpr std::string_view kVersion = "/version";
 inline constexpr std::string_view kDowngradeEnabled = "/downgrade/enabled";
 
-inline constexpr std::string_view kAll[] = {
-    kMembers,          kPromote,          kJoin, kHashKv, kDigest,   kLeases,     kLeasesInternal,
-    kVersion,          kDowngradeEnabled, kCopy, kState,  kProblems, kLeadership, kJoinAsReplicaPath,
-    kBecomeReplicaPath};
+inline constexpr std::string_view kAll[] = {kMembers,
+                                            kPromote,
+                                            kJoin,
+                                            kHashKv,
+                                            kDigest,
+                                            kLeases,
+                                            kLeasesInternal,
+                                            kVersion,
+                                            kDowngradeEnabled,
+                                            kCopy,
+                                            kState,
+                                            kProblems,
+                                            kLeadership,
+                                            kJoinAsReplicaPath,
+                                            kBecomeReplicaPath,
+                                            kFiles};
 
 }  // namespace kvd::server::peer_path

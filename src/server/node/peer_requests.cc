@@ -17,6 +17,7 @@
 #include "server/node/problems.h"
 #include "server/node/repair.h"
 #include "server/node/service_state.h"
+#include "server/node/snapshot_transfer.h"
 
 namespace kvd::server {
 namespace {
@@ -38,6 +39,7 @@ std::optional<int64_t> HashRevision(std::string_view body) {
 void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respond) {
   const std::string_view path = request.path;
   if (path.starts_with(peer_path::kPromote)) return parts_.members.ServePromote(request, std::move(respond));
+  if (path == peer_path::kFiles) return parts_.snapshots.ServeFiles(std::move(respond));
   if (path == peer_path::kCopy) return respond(parts_.repair.Serve(request));
   if (path == peer_path::kJoin || path == kJoinAsReplicaPath)
     return parts_.joins.Serve(request, std::move(respond));

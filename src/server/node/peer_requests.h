@@ -30,6 +30,7 @@ class PeerRequests {
     MembershipChanges& members;
     JoinRequests& joins;
     Repair& repair;
+    SnapshotTransfer& snapshots;
     const ServiceState& service;
     const Problems& problems;
     LeaseKeeper& leases;

@@ -1,6 +1,7 @@
 #include "server/node/problems.h"
 
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -76,7 +77,8 @@ void Problems::OfData(const Add& add) const {
     add("has other data than the majority",
         base::StrCat("`kvctl member diff` shows the keys. If the majority is right: ", command, "."));
   } else if (digests.in_doubt || digests.disputed) {
-    add("has other data than another member, and no majority agrees",
+    add(digests.disputed ? "has other data than another member, and no majority agrees"
+                         : "differed from another member at the last comparison",
         "`kvctl member diff` shows the keys. Then: `kvctl member repair WRONG --from=RIGHT`.");
   }
 }
@@ -105,8 +107,16 @@ void Problems::OfDisk(const Add& add) const {
 }
 
 void Problems::OfPeers(const Add& add) const {
+  std::set<uint64_t> receivers;
+  for (const auto& [to, sent, bytes] : node_.snapshots().Sending()) {
+    receivers.insert(to);
+    add(base::StrCat("is sending a snapshot to ", NameOf(to), ": ", sent >> 20, " of ", bytes >> 20, " MiB"),
+        "Wait.");
+  }
   for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
-    if (lag.time <= kNoticeableWait || !network_.ActiveSince(lag.follower)) continue;
+    if (lag.time <= kNoticeableWait || receivers.contains(lag.follower) ||
+        !network_.ActiveSince(lag.follower))
+      continue;
     add(base::StrCat("has a slow peer: ", NameOf(lag.follower), " has acknowledged no entry for ",
                      InMilliseconds(lag.time)),
         "Check the disk of that member, and the network between them.");

@@ -208,7 +208,7 @@ PeerAnswer Repair::Serve(const PeerRequest& request) {
     return {503, "the transfer has failed; the logs of both members say why"};
   if (words[2] == "send" && DataAreInDoubt()) return {503, "the members have different data"};
   if (node_.service().Describe().fitness() == kvdpb::Report::UNABLE) return {503, "it applies no entries"};
-  node_.snapshots().SendCopy(member, network_);
+  node_.snapshots().SendCopy(member);
   return {kCopyUnderWay, ""};
 }
 

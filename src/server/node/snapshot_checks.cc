@@ -28,9 +28,9 @@ absl::Status CheckSnapshotFile(base::FileSystem& fs, const raft::Message& messag
   if (!message.context.starts_with(kChecksumPrefix) || KVD_MUTANT("damaged_snapshot_adopted")) {
     return absl::OkStatus();
   }
-  const absl::StatusOr<uint32_t> crc = ChecksumOfFile(fs, path);
+  const absl::StatusOr<FileSum> crc = SumOfFile(fs, path);
   if (!crc.ok()) return crc.status();
-  if (ChecksumContext(*crc) != message.context) {
+  if (ChecksumContext(crc->crc32c) != message.context) {
     return absl::DataLossError("the database was damaged on its way: its checksum does not match");
   }
   return absl::OkStatus();

@@ -1,9 +1,9 @@
 // Snapshots between members. A leader sends its whole database to a follower that needs entries which the
 // leader's log does not hold any more:
 //
-//   leader     the core asks for a snapshot -> Make opens an image of the store, an etcd database
-//              -> PeerLink sends the image -> OnSent tells the core the result
-//   follower   PeerLink writes the file -> Receive builds a new state machine from it and checks it
+//   leader     the core asks for a snapshot -> Make asks the follower what it takes (peer_path::kFiles), and opens the
+//              files of a checkpoint or an etcd database -> PeerLink sends that -> OnSent tells the core the result
+//   follower   Write stores the bytes -> Receive opens or builds a new state machine, and checks it
 //              -> the core takes the snapshot, the log records it -> Install replaces the state machine
 //
 // A *copy* is a snapshot for a repair (repair.h). Any voter can send one. Its message has the term 0, and no core sees it.
@@ -19,23 +19,27 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/executor.h"
+#include "base/file_system.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "raft/types.h"
 #include "server/disk/snapshot_files.h"
 #include "server/disk/snapshot_images.h"
 #include "server/node/cluster_access.h"
+#include "server/node/node_options.h"
 #include "server/replica/raft_driver.h"
 #include "server/replica/state_machine.h"
 
 namespace kvd::server {
 
+class IncomingFiles;
 class MemberDisk;
 
 class SnapshotTransfer {
@@ -43,23 +47,43 @@ class SnapshotTransfer {
   // `message` names the index and the members that the image really holds.
   struct Outgoing {
     raft::Message message;
-    std::shared_ptr<SnapshotImage> image;
+    uint64_t bytes = 0;
+    absl::AnyInvocable<absl::StatusOr<std::string>(size_t max_bytes)>
+        read;                     // uses the disk, also when it is destroyed
+    std::string membership = {};  // for etcd: SnapshotImage::membership
     // The transfer must fail after this time, because the image keeps old records in the sender's database.
     std::optional<base::Nanos> time_limit = std::nullopt;
   };
 
+  // A snapshot that arrives. Only the message is for callers. Its destruction uses the disk.
+  struct Incoming {
+    raft::Message message;
+    uint64_t transfer = 0;  // of IncomingFiles, or else:
+    std::shared_ptr<const SnapshotFiles::Temporary> target = nullptr;
+    std::unique_ptr<base::File> file = nullptr;
+    uint64_t bytes = 0;
+  };
+  struct Progress {
+    uint64_t to;
+    uint64_t sent;
+    uint64_t bytes;
+  };
+
   // `max_learners`: as for Cluster, to check a received database.
   SnapshotTransfer(MemberDisk& disk, const StateMachine& machine, int64_t max_learners,
-                   SnapshotImages& images, RaftDriver& driver, ClusterAccess& cluster, base::Executor& bulk,
-                   base::Executor& background);
+                   SnapshotImages& images, RaftDriver& driver, ClusterAccess& cluster, PeerNetwork& network,
+                   const NodeExecutors& executors);
+  ~SnapshotTransfer();
 
-  // Makes the image for a MsgSnap of the core. `done` runs on the executor of the images. It gets kAborted
+  // Makes the image for a MsgSnap of the core. `done` runs on any thread. It gets kAborted
   // if the image has entries of a later term than the message.
-  void Make(raft::Message message, absl::AnyInvocable<void(absl::StatusOr<Outgoing>)> done);
+  using Made = absl::AnyInvocable<void(absl::StatusOr<Outgoing>)>;
+  void Make(raft::Message message, Made done);
+  std::vector<Progress> Sending();
   // The follower has the snapshot, or the transfer has failed.
   void OnSent(uint64_t id, bool ok);
   // Sends a copy that is newer than all that was committed before the call. It is under way until OnSent.
-  void SendCopy(uint64_t to, RaftTransport& transport);
+  void SendCopy(uint64_t to);
   bool IsSendingCopy(uint64_t to);
   // Whether Receive takes copies.
   void ExpectCopy(bool expected) { expects_copy_ = expected; }
@@ -67,13 +91,15 @@ class SnapshotTransfer {
   uint64_t received_from() const { return received_from_; }
   raft::Index received_index() const { return received_index_; }
 
-  // Where the file of an arriving snapshot is written.
-  SnapshotFiles& files();
-  const SnapshotFiles& files() const;
-  // The file is complete. `done` gets OK once its database has proved good and the core has the message. An
+  // peer_path::kFiles.
+  void ServeFiles(PeerReceiver::Respond respond);
+  // Removes the files of a transfer that nobody continues. To be called from time to time.
+  void RemoveAbandoned();
+  // Stores the next bytes, on the caller's thread.
+  absl::Status Write(Incoming& incoming, std::string_view bytes);
+  // All bytes are written. `done` gets OK once its database has proved good and the core has the message. An
   // error makes the leader send another snapshot.
-  void Receive(raft::Message message, std::shared_ptr<const SnapshotFiles::Temporary> file,
-               absl::AnyInvocable<void(absl::Status)> done);
+  void Receive(Incoming incoming, absl::AnyInvocable<void(absl::Status)> done);
   // Replaces the state machine by a received snapshot. Apply executor. After an error the member cannot go
   // on. `keep`: as for ReceivedSnapshots::Release.
   absl::Status Install(const raft::Snapshot& snapshot, bool keep);
@@ -92,9 +118,15 @@ class SnapshotTransfer {
     raft::Index index = 0;  // of the newest image
     int failures = 0;       // in a row
     bool copying = false;
+    uint64_t sent = 0;
+    uint64_t bytes = 0;  // 0: none is under way
   };
 
-  absl::Status Build(const raft::Message& message, const std::string& path);
+  void AskForFiles(uint64_t to, PeerNetwork::Done done);
+  void MakeFor(const PeerAnswer& takes, raft::Message message, Made done);
+  absl::StatusOr<Outgoing> Announce(Outgoing outgoing, const raft::SnapshotMeta& meta);
+  absl::Status Begin(Incoming& incoming);
+  absl::Status Build(Incoming incoming);
   absl::Status Check(const raft::Message& message, const storage::Store& received) const;
 
   MemberDisk& disk_;
@@ -103,10 +135,15 @@ class SnapshotTransfer {
   SnapshotImages& images_;
   RaftDriver& driver_;
   ClusterAccess& cluster_;
+  PeerNetwork& network_;
+  base::Executor& scans_;
   base::Executor& bulk_;
   base::Executor& background_;
 
   Stats stats_;
+  const std::unique_ptr<IncomingFiles> incoming_;
+  std::atomic<base::Nanos> abandoned_at_;       // for incoming_
+  std::atomic<bool> files_have_failed_{false};  // they arrived, and did not open
   std::atomic<bool> expects_copy_{false};
   std::atomic<uint64_t> received_from_{0};
   std::atomic<raft::Index> received_index_{0};

@@ -145,9 +145,7 @@ void SpaceGuard::CheckQuota() {
   if (!own && options_.raises_alarm) {
     // As in etcd, a disarmed alarm returns only with the next write.
     if (db_size() > quota && store_.current_revision() != revision_under_alarm_) ProposeAlarm(true);
-  } else if (db_size() > quota - quota / kSparePart) {
-    Reclaim();
-  } else if (own && options_.clears_alarm) {
+  } else if (own && options_.clears_alarm && db_size() <= quota - quota / kSparePart) {
     KVD_LOG(kInfo, "the database is below its quota again", {"size", db_size()}, {"quota", quota});
     ProposeAlarm(false);
   }

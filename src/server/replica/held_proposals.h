@@ -1,6 +1,6 @@
 // Keeps the proposals that other members have forwarded to this one while the consensus core would drop them:
-// during a transfer of the leadership, and until the next leader is known. The core has never seen a held proposal,
-// so it takes effect once at most.
+// during a transfer of the leadership, until the next leader is known, and while too much is uncommitted. The core has
+// never seen a held proposal, so it takes effect once at most.
 //
 // Thread-safety: thread-compatible, used on the consensus executor.
 #pragma once
@@ -8,7 +8,6 @@
 #include <cstdint>
 #include <deque>
 #include <utility>
-#include <vector>
 
 #include "base/clock.h"
 #include "raft/types.h"
@@ -35,14 +34,12 @@ class HeldProposals {
     }
   }
 
-  // In the order of their arrival.
-  std::vector<raft::Message> TakeAll() {
-    std::vector<raft::Message> messages;
-    messages.reserve(held_.size());
-    for (Held& held : held_) messages.push_back(std::move(held.message));
-    held_.clear();
-    bytes_ = 0;
-    return messages;
+  // The oldest one. REQUIRES: !empty().
+  raft::Message Take() {
+    raft::Message message = std::move(held_.front().message);
+    held_.pop_front();
+    bytes_ -= BytesOf(message);
+    return message;
   }
 
   bool empty() const { return held_.empty(); }

@@ -195,11 +195,25 @@ void LogWriter::Checkpoint(raft::SnapshotMeta marker) {
     const base::Nanos begun = executor_.clock().Monotonic();
     if (Check(SaveMarker(marker)) == Outcome::kWritten) {
       checkpoints_.Observe(executor_.clock().Monotonic() - begun);
-      wal_.ReleaseTo(marker.index);
+      released_ = marker.index;
+      keeps_more_ = wal_.ReleaseTo(released_, keep_after_);
     } else {
       waiting_for_space_ = false;
     }
   });
+}
+
+void LogWriter::KeepAfter(raft::Index index) {
+  keep_after_ = index;
+  if (!keeps_more_.exchange(false)) return;
+  executor_.Post([this] {
+    log_role_.AssertHeld();
+    keeps_more_ = wal_.ReleaseTo(released_, keep_after_);
+  });
+}
+
+wal::EntryIndex& LogWriter::entries() {
+  return wal_.entries();
 }
 
 void LogWriter::Abandon(uint64_t sequence) {

@@ -26,8 +26,9 @@
 #include "server/replica/raft_transport.h"
 
 namespace kvd::wal {
+class EntryIndex;
 class Wal;
-}
+}  // namespace kvd::wal
 
 namespace kvd::server {
 
@@ -67,6 +68,10 @@ class LogWriter {
   void SaveCommit(raft::Index commit);
   // For an orderly stop: writes the last hard state and syncs. `done` runs on the log executor.
   void Finish(absl::AnyInvocable<void()> done);
+
+  // Keeps the entries after `index` on disk while there is disk space. To be called several times a second.
+  void KeepAfter(raft::Index index);
+  wal::EntryIndex& entries();
 
   // How long the oldest job has waited for its sync; 0 if none waits.
   base::Nanos waiting_for() const;
@@ -113,7 +118,10 @@ class LogWriter {
   raft::Index marked_ ABSL_GUARDED_BY(log_role_) =
       0;  // the highest index of a snapshot marker that this writer has written
 
-  base::Durations checkpoints_;  // written on the log executor
+  base::Durations checkpoints_;                          // written on the log executor
+  raft::Index released_ ABSL_GUARDED_BY(log_role_) = 0;  // the last checkpoint
+  std::atomic<raft::Index> keep_after_{0};
+  std::atomic<bool> keeps_more_{false};  // than this member needs
   std::atomic<bool> no_space_{false};
   std::atomic<bool> is_slow_{false};
   int slow_in_a_row_ ABSL_GUARDED_BY(log_role_) = 0;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <span>
@@ -42,9 +43,11 @@ class ProposalTable {
 
   // `field`: the kind of request, for durations().
   void Add(uint64_t id, base::Nanos now, ApplyCallback callback,
-           RequestField field = RequestField::kNoRequest) {
+           RequestField field = RequestField::kNoRequest, size_t bytes = 0) {
     base::MutexLock lock(mutex_);
-    waiters_.emplace(id, Waiter{.callback = std::move(callback), .field = field, .added = now});
+    bytes_ += bytes;
+    waiters_.emplace(id,
+                     Waiter{.callback = std::move(callback), .field = field, .bytes = bytes, .added = now});
     deadlines_.emplace_back(now + timeout_, id);
   }
 
@@ -88,7 +91,7 @@ class ProposalTable {
         if (it == waiters_.end()) continue;
         Measure(it->second, result, now);
         ready.emplace_back(std::move(it->second.callback), &result.outcome);
-        waiters_.erase(it);
+        Erase(it);
       }
       if (waiters_.empty()) deadlines_.clear();  // otherwise they take memory until they expire
     }
@@ -111,7 +114,7 @@ class ProposalTable {
         }
         durations_.Observe(it->second.field, false, now - it->second.added);
         late.push_back(std::move(it->second.callback));
-        waiters_.erase(it);
+        Erase(it);
       }
       failed_.Add(late.size());
     }
@@ -133,7 +136,7 @@ class ProposalTable {
       for (uint64_t id : ids) {
         auto it = waiters_.find(id);
         lost.push_back(std::move(it->second.callback));
-        waiters_.erase(it);
+        Erase(it);
       }
       failed_.Add(lost.size());
     }
@@ -150,11 +153,14 @@ class ProposalTable {
         if (auto it = waiters_.find(id); it != waiters_.end()) all.push_back(std::move(it->second.callback));
       }
       waiters_.clear();
+      bytes_ = 0;
       deadlines_.clear();
     }
     Fail(all, error);
   }
 
+  // Of the requests that wait.
+  size_t bytes() const { return bytes_; }
   size_t size() const {
     base::MutexLock lock(mutex_);
     return waiters_.size();
@@ -172,6 +178,7 @@ class ProposalTable {
     uint64_t term = 0;     // of the leader that got the request; 0: it waits for a leader
     bool applied = false;  // see SetApplied
     RequestField field = RequestField::kNoRequest;
+    size_t bytes = 0;
     base::Nanos added{0};
     base::Nanos given{0};  // to the leader; 0: not yet
   };
@@ -186,12 +193,16 @@ class ProposalTable {
     stages_.apply.Observe(now - result.committed);
   }
 
+  void Erase(absl::flat_hash_map<uint64_t, Waiter>::iterator it) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    bytes_ -= it->second.bytes;
+    waiters_.erase(it);
+  }
   ApplyCallback Take(uint64_t id) {
     base::MutexLock lock(mutex_);
     auto it = waiters_.find(id);
     if (it == waiters_.end()) return nullptr;
     ApplyCallback callback = std::move(it->second.callback);
-    waiters_.erase(it);
+    Erase(it);
     return callback;
   }
   static void Fail(std::vector<ApplyCallback>& callbacks, Error error) {
@@ -207,6 +218,7 @@ class ProposalTable {
   absl::flat_hash_map<uint64_t, Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
   std::deque<std::pair<base::Nanos, uint64_t>> deadlines_ ABSL_GUARDED_BY(mutex_);
   // Changed with the lock, and read without it.
+  std::atomic<size_t> bytes_{0};
   base::OwnedCounter failed_;
   Stages stages_;
   RequestDurations durations_;

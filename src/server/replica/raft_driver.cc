@@ -12,9 +12,11 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/sites.h"
+#include "raft/membership.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/proposal_table.h"
 #include "server/replica/replay_check.h"
+#include "wal/entry_index.h"
 
 namespace kvd::server {
 namespace {
@@ -53,9 +55,12 @@ RaftDriver::RaftDriver(const raft::Config& config, std::unique_ptr<raft::MemoryL
       on_state_change_(std::move(on_state_change)),
       consensus_role_(parts.consensus),
       log_(std::move(log)),
-      core_(std::make_unique<raft::RaftCore>(config, log_.get(), base::Random(seed), options.trace)),
+      stored_(
+          *log_, options.catch_up_time > base::Nanos(0) ? &writer_.entries() : nullptr, parts.reads,
+          [this](base::Task task) { Run([task = std::move(task)](raft::RaftCore&) mutable { task(); }); }),
+      core_(std::make_unique<raft::RaftCore>(config, &stored_, base::Random(seed), options.trace)),
       absent_voter_(*core_, *log_, options.tick * config.election_ticks),
-      held_(2 * options.tick * config.election_ticks, config.max_uncommitted_bytes),
+      held_(options.request_timeout, options.max_held_bytes),
       held_changes_(options.request_timeout, config.max_uncommitted_bytes),
       lost_log_(options.tick * config.election_ticks),
       inbox_(parts.consensus, [this] { ProcessInbox(); }) {
@@ -107,7 +112,6 @@ void RaftDriver::Run(Task task) {
 
 void RaftDriver::Propose(uint64_t id, base::SharedBytes data, std::optional<raft::Term> only_in) {
   const base::Nanos deadline = consensus_.clock().Monotonic() + options_.request_timeout;
-  pending_bytes_.fetch_add(data.size(), std::memory_order_relaxed);
   inbox_.Put(
       [&](Input& input) {
         input.proposals.push_back({id, std::move(data), deadline, only_in});
@@ -268,6 +272,8 @@ void RaftDriver::OnTick() {
   base::Nanos now = consensus_.clock().Monotonic();
   core_->Tick();
   UpdateFollowers(now);
+  writer_.KeepAfter(Unneeded(now));
+  if (std::exchange(applied_at_tick_, reported_applied_) != reported_applied_) applied_at_ = now;
   NoteLateHeartbeat(now);
   if (options_.on_tick) options_.on_tick();
   if (replacement_ != nullptr && !is_leader() && core_->applicable() >= replacement_->meta.index) {
@@ -308,16 +314,19 @@ void RaftDriver::ProcessInbox() {
     CampaignIfAlone();
     TrimLog();
   }
-  for (raft::Message& message : input.messages) StepMessage(std::move(message));
-  if (!held_.empty() && TakesProposals()) {
-    for (raft::Message& message : held_.TakeAll()) StepMessage(std::move(message));
+  for (raft::Message& message : input.messages) {
+    if (message.type == raft::MessageType::kProp && !(held_.empty() && TakesProposals())) {
+      held_.Add(std::move(message), consensus_.clock().Monotonic());
+    } else {
+      StepMessage(std::move(message));
+    }
   }
-  if (!held_changes_.empty() && !core_->ConfChangeAwaitsApply()) {
-    for (raft::Message& message : held_changes_.TakeAll()) StepMessage(std::move(message));
-  }
+  while (!held_changes_.empty() && TakesProposals() && !core_->ConfChangeAwaitsApply())
+    StepMessage(held_changes_.Take());
   for (Task& task : input.tasks) task(*core_);
   std::move(input.proposals.begin(), input.proposals.end(), std::back_inserter(pending_));
   ProposePending();
+  while (!held_.empty() && TakesProposals()) StepMessage(held_.Take());
   std::move(input.reads.begin(), input.reads.end(), std::back_inserter(reads_waiting_));
   StartRead();
   UpdateAbsentVoter();
@@ -345,18 +354,17 @@ void RaftDriver::SaveCommitIfIdle() {
 }
 
 bool RaftDriver::TakesProposals() const {
-  return core_->leader() != raft::kNoNode && core_->transferee() == raft::kNoNode;
+  return core_->leader() != raft::kNoNode && core_->transferee() == raft::kNoNode &&
+         !core_->TooMuchUncommitted();
 }
 
 void RaftDriver::StepMessage(raft::Message message) {
-  if (message.type == raft::MessageType::kProp && !TakesProposals()) {
-    return held_.Add(std::move(message), consensus_.clock().Monotonic());
-  }
   // The core would drop the change, and its sender would wait for its timeout. A change that competes with an
   // uncommitted one is not held, because its sender has checked it against a membership without that one.
   if (ProposesConfChange(message) && core_->ConfChangeAwaitsApply()) {
     return held_changes_.Add(std::move(message), consensus_.clock().Monotonic());
   }
+  if (message.type == raft::MessageType::kApp && OutrunsApplier(message)) return;
   if (!absent_voter_.OnMessage(message, consensus_.clock())) return;
   if (message.type == raft::MessageType::kTimeoutNow) transferred_term_ = message.term + 1;
   // Only the vote requests of a transfer have a context.
@@ -395,12 +403,10 @@ void RaftDriver::ProposePending() {
   if (pending_.empty()) return;
   const raft::Term term = core_->term();
   const bool leads = core_->role() == raft::Role::kLeader;
-  std::erase_if(pending_, [this, term, leads](const PendingProposal& p) {
+  std::erase_if(pending_, [term, leads](const PendingProposal& p) {
     if (KVD_MUTANT("revocation_outlives_term")) return false;
     if (p.only_in && *p.only_in != term) KVD_PROBE("node/revocation of an older term dropped");
-    if (!p.only_in || (leads && *p.only_in == term)) return false;
-    pending_bytes_.fetch_sub(p.data.size(), std::memory_order_relaxed);
-    return true;
+    return p.only_in && !(leads && *p.only_in == term);
   });
   size_t at = 0;
   absl::InlinedVector<base::SharedBytes, 8> chunk;
@@ -418,19 +424,11 @@ void RaftDriver::ProposePending() {
     proposals_.SetTerm(ids, term, consensus_.clock().Monotonic());
     at = end;
   }
-  if (at == 0) return;
-  size_t bytes = 0;
-  for (size_t i = 0; i < at; ++i) bytes += pending_[i].data.size();
-  pending_bytes_.fetch_sub(bytes, std::memory_order_relaxed);
   pending_.erase(pending_.begin(), pending_.begin() + static_cast<ptrdiff_t>(at));
 }
 
 void RaftDriver::DropExpired(base::Nanos now) {
-  std::erase_if(pending_, [this, now](const PendingProposal& p) {
-    if (p.deadline > now) return false;
-    pending_bytes_.fetch_sub(p.data.size(), std::memory_order_relaxed);
-    return true;
-  });
+  std::erase_if(pending_, [now](const PendingProposal& p) { return p.deadline <= now; });
   for (std::vector<Read>* reads : {&reads_waiting_, &reads_in_round_}) {
     std::vector<Read> late;
     auto keep = std::stable_partition(reads->begin(), reads->end(),
@@ -583,40 +581,37 @@ void RaftDriver::PublishWhetherAlone() {
   alone_from_.store(alone ? core_->last_index() : raft::Index(UINT64_MAX));
 }
 
-// Records when the leader last heard from each follower. The core's own flag, recent_active, is reset at
-// every check of the quorum.
+// A follower keeps the log for an absent voter too, because it may be the leader when that one returns.
 void RaftDriver::UpdateFollowers(base::Nanos now) {
-  if (core_->role() != raft::Role::kLeader) {
-    followers_.clear();
-    base::MutexLock lock(lags_mutex_);
-    lags_.clear();
-    return;
-  }
   const raft::Status status = core_->GetStatus();
-  std::erase_if(followers_, [&status](const auto& follower) {
-    return std::none_of(status.peers.begin(), status.peers.end(),
-                        [&](const raft::PeerStatus& peer) { return peer.id == follower.first; });
-  });
+  std::erase_if(followers_,
+                [&](const auto& follower) { return !raft::IsMember(status.conf_state, follower.first); });
+  const base::Nanos until = now + options_.catch_up_time;
+  std::vector<Lag> lags;
+  for (const raft::NodeId id : status.conf_state.voters) {
+    if (id == status.id || !status.peers.empty()) continue;
+    Follower& voter = followers_.try_emplace(id, Follower{0, until}).first->second;
+    voter = transport_.ActiveSince(id) ? Follower{status.applied, until}
+                                       : Follower{voter.needs_after, voter.needs_until};
+  }
   for (const raft::PeerStatus& peer : status.peers) {
     if (peer.id == status.id) continue;
-    const auto [follower, is_new] = followers_.try_emplace(peer.id);
-    // A new leader counts the time from its election.
-    if (peer.recent_active || is_new) follower->second.heard_from = now;
+    Follower& follower = followers_.try_emplace(peer.id, Follower{0, until}).first->second;
     // While entries come without a pause, a follower is always a little behind. What counts is that it gets ahead.
-    if (peer.match >= status.last_index) {
-      follower->second.behind_since = base::Nanos(0);
-    } else if (follower->second.behind_since == base::Nanos(0) || peer.match > follower->second.match) {
-      follower->second.behind_since = now;
+    if (peer.match >= status.last_index || peer.match > follower.match)
+      follower = {peer.match, until, peer.match};
+    if (peer.state == raft::ProgressState::kSnapshot) {
+      follower.needs_after =
+          KVD_MUTANT("log_trimmed_under_snapshot") ? raft::Index(UINT64_MAX) : peer.next - 1;
+      follower.needs_until = until;
     }
-    follower->second.match = peer.match;
+    const bool behind = peer.match < status.last_index;
+    if (behind && follower.behind_since == base::Nanos(0)) follower.behind_since = now;
+    lags.push_back(behind ? Lag{peer.id, status.last_index - peer.match, now - follower.behind_since}
+                          : Lag{peer.id});
   }
   base::MutexLock lock(lags_mutex_);
-  lags_.clear();
-  for (const auto& [id, follower] : followers_) {
-    const uint64_t entries = status.last_index > follower.match ? status.last_index - follower.match : 0;
-    const bool behind = follower.behind_since != base::Nanos(0);
-    lags_.push_back({id, entries, behind ? now - follower.behind_since : base::Nanos(0)});
-  }
+  lags_ = std::move(lags);
 }
 
 std::vector<RaftDriver::Lag> RaftDriver::Lags() const {
@@ -642,33 +637,25 @@ void RaftDriver::NoteLateHeartbeat(base::Nanos now) {
           {"late-so-far", stats_.late_heartbeats.value()});
 }
 
-raft::Index RaftDriver::UnneededByFollowers(const raft::Status& status) {
-  raft::Index unneeded = status.applied;
-  const base::Nanos now = consensus_.clock().Monotonic();
-  for (const raft::PeerStatus& peer : status.peers) {
-    if (peer.id == status.id) continue;
-    // A follower that has just joined or returned counts at once, not after the next tick.
-    const auto [known, is_new] = followers_.try_emplace(peer.id);
-    Follower& follower = known->second;
-    if (peer.recent_active || is_new) follower.heard_from = now;
-    if (peer.state == raft::ProgressState::kSnapshot) {
-      follower.needs_snapshot = true;
-    } else if (peer.state == raft::ProgressState::kReplicate &&
-               peer.match + options_.catch_up_entries / 2 >= status.last_index) {
-      follower.needs_snapshot = false;
-    }
-    if (now - follower.heard_from >= options_.follower_grace) continue;
-    if (follower.needs_snapshot && KVD_MUTANT("log_trimmed_under_snapshot")) continue;
-    // A follower that receives a snapshot, or has yet to acknowledge it, continues with the entry at `next`.
-    const raft::Index has = peer.match + 1 >= log_->FirstIndex() ? peer.match : peer.next - 1;
-    // Each follower is charged only for its share, so that one that is far behind costs no other one its entries.
-    const uint64_t entries = log_->LastIndex() + 1 - log_->FirstIndex();
-    const uint64_t lacking = has < log_->LastIndex() ? log_->LastIndex() - has : 0;
-    const uint64_t bytes = lacking >= entries ? log_->bytes() : log_->bytes() / entries * lacking;
-    if (bytes > (follower.needs_snapshot ? options_.max_catch_up_bytes : options_.max_log_bytes)) continue;
-    unneeded = std::min(unneeded, has);
+raft::Index RaftDriver::Unneeded(base::Nanos now) const {
+  const raft::Index first = std::min(log_->FirstIndex(), writer_.entries().first_index());
+  raft::Index unneeded(UINT64_MAX);
+  // 0: it is not known yet. Whoever has lost an entry has no use for the later ones. The archive asks for one to spare.
+  const auto keep_after = [&](raft::Index index) {
+    if (index < unneeded && (index == 0 || index + 2 >= first)) unneeded = index;
+  };
+  keep_after(keep_after_.load(std::memory_order_relaxed));
+  for (const auto& [id, follower] : followers_) {
+    if (now < follower.needs_until) keep_after(follower.needs_after);
   }
   return unneeded;
+}
+
+// Entries stay in memory until they are applied, and a leader can send gigabytes of old ones faster than that. It
+// repeats a dropped append. A member that applies nothing takes all, because the quorum may need it.
+bool RaftDriver::OutrunsApplier(const raft::Message& append) const {
+  return append.commit > append.index + append.entries.size() && log_->bytes() > 2 * options_.max_log_bytes &&
+         core_->commit() > reported_applied_ && last_tick_ - applied_at_ < options_.request_timeout / 2;
 }
 
 void RaftDriver::TrimLog() {
@@ -683,13 +670,13 @@ void RaftDriver::TrimLog() {
   // A single member has no follower that could catch up. A short log still spares a new member the snapshot.
   const bool large_and_alone = log_->bytes() > max_bytes_alone && core_->role() == raft::Role::kLeader &&
                                core_->GetStatus().peers.size() == 1;
-  const uint64_t keep = too_large || large_and_alone ? 0 : options_.catch_up_entries;
+  uint64_t keep = hard || large_and_alone ? 0 : options_.catch_up_entries;
+  if (too_large) keep = std::min<uint64_t>(keep, log_->size() / 2);
   if (reported_applied_ <= keep) return;
   raft::Index end = reported_applied_ - keep;
-  if (!hard && core_->role() == raft::Role::kLeader) {
-    end = std::min(end, UnneededByFollowers(core_->GetStatus()));
-  }
-  if (!too_large) end = std::min(end, keep_after_.load(std::memory_order_relaxed));
+  const base::Nanos now = consensus_.clock().Monotonic();
+  UpdateFollowers(now);
+  if (!too_large) end = std::min(end, Unneeded(now));
   // A snapshot must cover everything that is trimmed.
   std::optional<raft::SnapshotMeta> snapshot = log_->SnapshotToSend();
   if (!snapshot) return;

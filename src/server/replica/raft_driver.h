@@ -37,6 +37,7 @@
 #include "server/replica/inbox.h"
 #include "server/replica/lost_log_watch.h"
 #include "server/replica/raft_transport.h"
+#include "server/replica/stored_log.h"
 
 namespace kvd::server {
 
@@ -55,15 +56,14 @@ class RaftDriver {
     base::Nanos request_timeout = std::chrono::seconds(7);
     // Applied entries that the log in memory keeps for slow followers.
     uint64_t catch_up_entries = 5000;
-    // A log in memory of more bytes keeps only entries that no snapshot covers.
+    // A log in memory of more bytes is cut to half, whoever needs it.
     uint64_t max_log_bytes = 64 << 20;
-    // A leader also keeps the entries that a follower lacks, unless it has not heard from that follower for
-    // this time. The bound is max_log_bytes. It is max_catch_up_bytes while the follower receives a snapshot
-    // and until it has the entries that were written meanwhile; otherwise it would need another snapshot.
-    base::Nanos follower_grace = std::chrono::seconds(30);
-    uint64_t max_catch_up_bytes = 256 << 20;
+    // The log keeps the entries that a member lacks, unless that member has made no progress for this time. 0: none
+    // are sent from the disk.
+    base::Nanos catch_up_time = std::chrono::minutes(10);
     // Entries applied between two trims of the log in memory.
     uint64_t trim_every = 1000;
+    uint64_t max_held_bytes = 1 << 30;        // of forwarded proposals that wait for the core
     raft::TraceSink* trace = nullptr;         // receives the core's events; borrowed
     std::function<void()> on_tick = nullptr;  // on the consensus executor; may be empty
     // This member has lost entries that it had acknowledged to `leader` (lost_log_watch.h). Called at most
@@ -72,6 +72,7 @@ class RaftDriver {
   };
   struct Parts {
     base::Executor& consensus;
+    base::Executor& reads;  // of the log on disk
     LogWriter& writer;
     RaftTransport& transport;
     CommitSink& sink;
@@ -141,8 +142,6 @@ class RaftDriver {
   raft::Index commit() const { return commit_.load(std::memory_order_acquire); }
   // The latest term that is known to have begun with a transfer of the leadership.
   raft::Term transferred_term() const { return transferred_term_.load(std::memory_order_acquire); }
-  // Bytes of proposals that the core has not taken yet.
-  size_t pending_bytes() const { return pending_bytes_.load(std::memory_order_relaxed); }
   // When the leader was lost; nothing while there is one.
   std::optional<base::Nanos> no_leader_since() const;
   // Number of messages that a correct member does not send (raft::StepResult). They had no effect.
@@ -167,7 +166,7 @@ class RaftDriver {
   // --- For the archive (server/archive). ---
   // Reads the log in memory.
   void WithLog(absl::AnyInvocable<void(const raft::MemoryLog&)> read);
-  // Keeps the entries behind `index` in it, unless it is larger than max_log_bytes. UINT64_MAX: none of them.
+  // Keeps the entries after `index`, in memory or on disk. UINT64_MAX: none of them.
   void KeepLogAfter(raft::Index index) { keep_after_.store(index, std::memory_order_relaxed); }
 
  private:
@@ -212,9 +211,8 @@ class RaftDriver {
     std::vector<raft::Message> send;  // once everything up to this Ready is durable
   };
   struct Follower {
-    base::Nanos heard_from{0};
-    // It receives a snapshot, or lacks entries that were written meanwhile.
-    bool needs_snapshot = false;
+    raft::Index needs_after = 0;
+    base::Nanos needs_until{0};
     raft::Index match = 0;        // the last entry that it is known to have
     base::Nanos behind_since{0};  // 0: it has all entries
   };
@@ -243,8 +241,9 @@ class RaftDriver {
   void TrimLog() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void UpdateFollowers(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void NoteLateHeartbeat(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
-  // The last index up to which no follower needs the log any more.
-  raft::Index UnneededByFollowers(const raft::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  // The last index up to which neither another member nor the archive needs the log.
+  raft::Index Unneeded(base::Nanos now) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  bool OutrunsApplier(const raft::Message& append) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
 
   const Options options_;
   base::Executor& consensus_;
@@ -256,6 +255,7 @@ class RaftDriver {
 
   base::ThreadRole consensus_role_;
   std::unique_ptr<raft::MemoryLog> log_ ABSL_GUARDED_BY(consensus_role_);
+  StoredLog stored_;
   std::unique_ptr<raft::RaftCore> core_ ABSL_GUARDED_BY(consensus_role_);
   AbsentVoter absent_voter_;
   HeldProposals held_ ABSL_GUARDED_BY(consensus_role_);
@@ -275,7 +275,10 @@ class RaftDriver {
   raft::Index trimmed_at_ ABSL_GUARDED_BY(consensus_role_) = 0;        // reported_applied_ at the last trim
   uint64_t trimmed_bytes_ ABSL_GUARDED_BY(consensus_role_) = 0;        // of the log after the last trim
   std::map<raft::NodeId, Follower> followers_
-      ABSL_GUARDED_BY(consensus_role_);  // empty unless this member leads
+      ABSL_GUARDED_BY(consensus_role_);  // or those that would be, if this member led
+  base::Nanos applied_at_ ABSL_GUARDED_BY(consensus_role_){
+      0};  // the last tick that found more entries applied
+  raft::Index applied_at_tick_ ABSL_GUARDED_BY(consensus_role_) = 0;
   std::shared_ptr<const raft::Snapshot> replacement_ ABSL_GUARDED_BY(consensus_role_);  // of ReplaceState
   base::Nanos next_refusal_log_ ABSL_GUARDED_BY(consensus_role_){0};
   base::Nanos next_heartbeat_log_ ABSL_GUARDED_BY(consensus_role_){0};
@@ -299,7 +302,6 @@ class RaftDriver {
   // While the only member leads: an entry of its own term. Otherwise UINT64_MAX.
   std::atomic<raft::Index> alone_from_{raft::Index(UINT64_MAX)};
   std::atomic<raft::Index> keep_after_{raft::Index(UINT64_MAX)};
-  std::atomic<size_t> pending_bytes_{0};
   std::atomic<uint64_t> refused_messages_{0};
   std::atomic<int64_t> no_leader_since_{0};  // nanoseconds; -1 while there is a leader
 };

@@ -74,6 +74,7 @@ Replica::Replica(Options options, Executors executors, const StateMachine& machi
                 .on_halt = [this] { FailWaiting(); }}),
       driver_(options_.core, std::move(log), options_.seed,
               {.consensus = executors.consensus,
+               .reads = executors.reads,
                .writer = writer_,
                .transport = transport,
                .sink = applier_,
@@ -103,7 +104,7 @@ void Replica::Propose(const RequestView& request, const Caller& caller, ApplyCal
       options_.settings.features.priority_request && request.field() == RequestField::kLeaseRevoke;
   const uint64_t factor = has_priority ? 2 : 1;
   if (driver_.commit() > applier_.applied_index() + factor * kMaxApplyGap ||
-      driver_.pending_bytes() > factor * options_.max_pending_bytes || KVD_BUGGIFY("node/refuse early")) {
+      proposals_.bytes() > factor * options_.max_pending_bytes || KVD_BUGGIFY("node/refuse early")) {
     KVD_PROBE("node/too many requests");
     return done(Refused(Error::kTooManyRequests));
   }
@@ -126,7 +127,7 @@ void Replica::Submit(RequestField field, std::string_view request, const Caller&
   std::string data = EncodeLogEntry(id, field, request, caller);
   if (stopped()) return done(Refused(Error::kStopped));
   if (data.size() > options_.settings.max_request_bytes) return done(Refused(Error::kRequestTooLarge));
-  proposals_.Add(id, Now(), std::move(done), field);
+  proposals_.Add(id, Now(), std::move(done), field, data.size());
   driver_.Propose(id, base::SharedBytes(std::move(data)), only_in);
 }
 

@@ -48,6 +48,7 @@ class Replica {
     base::Executor& log;
     base::Executor& apply;
     base::Executor& background;
+    base::Executor& reads;  // of the log on disk
   };
   struct Options {
     raft::Config core;

@@ -1,5 +1,7 @@
 #include "server/requests/txn_codec.h"
 
+#include <algorithm>
+#include <array>
 #include <optional>
 #include <utility>
 #include <variant>
@@ -243,6 +245,33 @@ DecodedTxn DecodeTxn(std::string_view bytes, const TxnLimits& limits) {
   txn.result = PlainDecoder(limits, kMaxMessages).Decode(*txn.plain, &txn.args);
   KVD_CHECK(txn.result != Decoded::kMalformed, "protobuf writes plain bytes");
   return txn;
+}
+
+std::optional<int64_t> CountTxnOps(std::string_view bytes, int64_t max_ops, int64_t depth) {
+  const auto list_of = [](const FieldReader& field) {
+    return field.type() == WireType::kLength && field.field() <= TxnRequest::kFailureFieldNumber
+               ? field.field()
+               : 0;
+  };
+  std::array<int64_t, 4> sizes{};  // by field; 0: unknown ones
+  for (FieldReader field(bytes); field.Next();) ++sizes[list_of(field)];
+  max_ops -= std::max({sizes[1], sizes[2], sizes[3]});
+  if (max_ops < 0 || depth > kMaxTxnDepth) return std::nullopt;
+  int64_t total = sizes[1] + sizes[2] + sizes[3];
+  FieldReader field(bytes);
+  while (field.Next()) {
+    if (list_of(field) < TxnRequest::kSuccessFieldNumber) continue;
+    FieldReader request(field.bytes());
+    while (request.Next()) {
+      if (request.field() != RequestOp::kRequestTxnFieldNumber || request.type() != WireType::kLength)
+        continue;
+      const std::optional<int64_t> nested = CountTxnOps(request.bytes(), max_ops, depth + 1);
+      if (!nested) return std::nullopt;
+      total += *nested;
+    }
+    if (!request.ok()) total += static_cast<int64_t>(field.bytes().size() / kLeastFieldBytes);
+  }
+  return field.ok() ? total : static_cast<int64_t>(bytes.size() / kLeastFieldBytes);
 }
 
 bool ParseTxn(std::string_view bytes, TxnRequest* out) {

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -49,6 +50,10 @@ struct DecodedTxn {
 };
 // The bytes must outlive the result.
 DecodedTxn DecodeTxn(std::string_view bytes, const TxnLimits& limits = {});
+
+// The number of comparisons and operations, without decoding any; an upper bound for bytes that are not plain. Nothing
+// if they are too many for --max-txn-ops (CheckTxn), or nested too deeply.
+std::optional<int64_t> CountTxnOps(std::string_view bytes, int64_t max_ops, int64_t depth = 1);
 
 // Protobuf's parser. False for bytes that are no transaction, or one that is nested well beyond kMaxTxnDepth.
 bool ParseTxn(std::string_view bytes, etcdserverpb::TxnRequest* out);

@@ -13,7 +13,7 @@ namespace kvd::storage::image {
 namespace {
 
 constexpr uint64_t kPageSize = 4096;
-// Pages are not filled completely, so that later puts by etcd do not split each of them.
+// Branch pages are not filled completely, so that later puts by etcd do not split each of them.
 constexpr size_t kFullBytes = kPageSize * 9 / 10;
 constexpr uint64_t kFreelistId = 2;
 constexpr uint64_t kFirstDataId = 3;
@@ -56,7 +56,9 @@ class TreeBuilder {
 
   void Add(uint32_t flags, std::string_view key, std::string_view value) {
     const size_t more = kElementBytes + key.size() + value.size();
-    if (!leaf_.empty() && leaf_.bytes() + more > kFullBytes) EmitLeaf();
+    // A leaf takes further pages until at most a tenth of them is unused.
+    const size_t size = (leaf_.bytes() + kPageSize - 1) / kPageSize * kPageSize;
+    if (leaf_.bytes() + more > size && leaf_.bytes() >= size / 10 * 9) EmitLeaf();
     leaf_.AddLeaf(flags, key, value);
   }
   // Returns the number of the root page. The last call.
@@ -191,7 +193,9 @@ size_t ImagePages::ready_bytes() const {
   return impl_->ready().size();
 }
 std::string ImagePages::Take() {
-  return std::exchange(impl_->ready(), {});
+  std::string pages = std::exchange(impl_->ready(), {});
+  impl_->ready().reserve(pages.size() + pages.size() / 8);  // or it is copied as it grows
+  return pages;
 }
 std::string ImagePages::Head() const {
   return impl_->Head();

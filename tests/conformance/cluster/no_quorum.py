@@ -84,7 +84,7 @@ def status_and_backup(cluster, survivor):
         assert run("member", "list", "--consistency=s").stdout.count("started") == 3
         assert run("get", "last", "--consistency=s", "--print-value-only").stdout == "write\n"
         refused = run("put", "key", "value", check=False)
-        assert refused.returncode != 0 and (NO_LEADER if tool == cluster.kvctl else "Unavailable") in refused.stderr, refused.stderr
+        assert refused.returncode != 0 and (NO_LEADER if tool == cluster.kvctl else "Unavailable") in refused.stderr, refused
         run("--command-timeout=3s" if tool == cluster.kvctl else "--command-timeout=30s", "snapshot", "save", backup)
         with open(backup, "rb") as file:
             assert b"last" in file.read()

@@ -2,7 +2,6 @@
 import os
 import re
 import sys
-import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
@@ -10,22 +9,19 @@ from lib.cluster import Cluster, wait_until
 from lib.load import Load
 
 WRITES = 20_000
-# The leader keeps the log for a follower that was heard from within the last 30 seconds.
-GRACE = 33
 
 
 def main():
     args = testing.arguments(__doc__)
     program = testing.need_helper(args, "conformance_killload")
-    with Cluster(args.implementation, 3, ["--snapshot-count", "2000"]) as cluster, Load(program, cluster) as load:
+    flags = ["--snapshot-count", "2000", *(["--catch-up-time=0"] if args.implementation.name == "kvd" else [])]
+    with Cluster(args.implementation, 3, flags) as cluster, Load(program, cluster) as load:
         load.count(200)
         follower = cluster.follower()
         follower.kill()
-        away = time.monotonic()
         seen = len(follower.log())
         testing.step(f"{follower.name} is down")
         load.count(WRITES)
-        time.sleep(max(0.0, away + GRACE - time.monotonic()))
         load.count(WRITES // 2)  # the leader cuts its log as it applies
         testing.step(f"{WRITES + WRITES // 2} writes")
         follower.start()

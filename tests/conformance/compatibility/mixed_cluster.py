@@ -15,8 +15,6 @@ from lib.releases import RELEASES, program, released_etcd
 
 # More entries than a member keeps in its log for others.
 AWAY_WRITES = 8_000
-# A kvd leader keeps the log for a follower that was heard from within the last 30 seconds.
-GRACE = 33
 LOG_FLAGS = ("--snapshot-count", "1000")
 
 
@@ -59,7 +57,6 @@ def check_leases(cluster):
 def bring_back_by_snapshot(cluster, load, away):
     away.kill()
     seen = len(away.log())
-    time.sleep(GRACE)
     load.count(AWAY_WRITES)
     away.start()
     away.wait_healthy()
@@ -132,7 +129,7 @@ def main():
     for member in cluster.members[1:]:
         member.implementation = etcd
         member.extra_args = etcd_flags(args.release)
-    cluster.members[0].extra_args = etcd_flags("3.7")
+    cluster.members[0].extra_args = [*etcd_flags("3.7"), "--catch-up-time=0"]
     with cluster, Load(load_program, cluster) as load:
         load.count(200)
         kvd, etcd_leader, etcd_follower = cluster.members

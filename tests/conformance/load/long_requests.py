@@ -93,14 +93,14 @@ def passwords(member):
         client.call("/etcdserverpb.Lease/LeaseGrant", message((1, 2), (2, 77)))
         client.call(KV + "Put", message((1, b"leased"), (2, b"x"), (3, 77)))
         streams = [flood.send("/etcdserverpb.Auth/UserAdd", message((1, b"u%d" % i), (2, b"password")))
-                   for i in range(300)]
+                   for i in range(120)]
         start = time.monotonic()
         wait_until("the lease ends", lambda: b"leased" not in client.call(KV + "Range", message((1, b"leased"))), 15)
         lived = time.monotonic() - start
         results = [flood.finish(stream) for stream in streams]
         refused = sum(RESOURCE_EXHAUSTED in trailers for _, trailers in results)
-        assert 0 < refused < len(results), refused
-        testing.step(f"{len(results)} users at once, {refused} refused; a lease of 2 s ended after {lived:.1f} s")
+        assert refused == 0, refused
+        testing.step(f"{len(results)} users at once; a lease of 2 s ended after {lived:.1f} s")
 
 
 def hashes(member):

@@ -1,7 +1,7 @@
 """The comparison of digests and the scrub.
 
 short  no false alarm for some seconds; a member with a changed value goes out of service, and returns once its data agree or
-       the operator has repaired it; two members that differ both serve and report it; the scrub finds damage in the log and in the
+       the operator has repaired it; two members that differ both serve and report it; the scrub finds damage in the log and the
        database; the alerts for all these
 long   no false alarm under load with compactions, leases, users, restarts and snapshots, for --seconds (3600)
 etcd   the same with a fourth member of etcd 3.7, which leads in every second round"""
@@ -24,8 +24,6 @@ from lib.load import Load
 ALERTS = os.path.join(releases.ROOT, "deploy", "monitoring", "kvd-alerts.yml")
 LOG_FLAGS = ("--snapshot-count", "1000", "--snapshot-catchup-entries", "200")
 OFTEN = ["--digest-check-interval", "250ms", "--scrub-interval", "500ms", "--scrub-rate", "64MiB"]
-# A leader of kvd keeps the log for a follower that it has heard from within the last 30 seconds.
-GRACE = 33
 LARGE = "x" * 20_000
 
 
@@ -105,7 +103,6 @@ class Soak:
         seen = len(member.log())
         revision = cluster.leader().status()["header"]["revision"]
         if self.with_snapshots and number % 5 < 2:
-            time.sleep(GRACE)
             self.load.count(3000)
             self.load.run()
         # Keeps the size of the database within its quota.
@@ -157,7 +154,8 @@ def minority_stops(cluster, program):
         member.start()
         wait_until("the verdict", lambda at=seen: "differ from those of the majority" in member.log()[at:], 60)
         wait_until("it leaves", lambda: metric(member, "kvd_server_out_of_service") == 1, 60)
-        wait_until("its fence", lambda: not member.healthy() and f"memberID:{identity} alarm:CORRUPT " in member.status()["errors"], 60)
+        wait_until("its fence",
+                   lambda: not member.healthy() and f"memberID:{identity} alarm:CORRUPT " in member.status()["errors"], 60)
         cluster.etcdctl("endpoint", "health", endpoint=other)
         cluster.etcdctl("put", "after", "1", endpoint=other)
         refused = cluster.kvctl("--command-timeout=2s", "get", "k", "--consistency=s", endpoint=member, check=False)
@@ -257,7 +255,7 @@ def main():
     for number, member in enumerate(cluster.members[:3]):
         # Members with different election timeouts store different TTLs for a short lease.
         member.extra_args = [*(OFTEN if short else ["--scrub-interval", "20s"]), "--election-timeout", str(1000 + 500 * number),
-                             "--feature-gates", "LeaseCheckpoint=true"]
+                             "--feature-gates", "LeaseCheckpoint=true", "--catch-up-time=0"]
     if args.form == "etcd":
         cluster.members[3].implementation = releases.released_etcd("3.7")
     with cluster:

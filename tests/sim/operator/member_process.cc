@@ -122,7 +122,7 @@ absl::Status MemberProcess::Start() {
   server::NodeOptions options = server::NodeOptionsOf(config_, server::ShareMemory(0), memory_);
   options.seed = random_.Split("node").Next();
   options.limits.snapshot_point_every = options.limits.trim_every = 5;
-  options.limits.follower_grace = {};
+  options.settings.catch_up_time = {};
   options.scrub_rate = 0;  // a pause would block the simulation
   base::Executor& bulk = AddExecutor("bulk", kDiskLatency);
   const server::NodeExecutors executors{AddExecutor("consensus", kNoLatency),

@@ -189,16 +189,15 @@ void PeerEndpoint::TransferSnapshot(server::SnapshotTransfer::Outgoing snapshot)
   const Pointer to = Reach(id);
   if (to == nullptr) return report(false);
   CheckHistories(*to);
-  const absl::StatusOr<std::string> bytes = ReadImage(std::move(snapshot.image));
+  const absl::StatusOr<std::string> bytes = ReadImage(snapshot);
   KVD_CHECK(bytes.ok(), "a snapshot that was made can be read");
   server::SnapshotTransfer& receiver = to->node_->snapshots();
-  std::shared_ptr<const server::SnapshotFiles::Temporary> file = receiver.files().NewFile();
-  if (!base::WriteFileAtomically(to->fs_, file->path(), *bytes).ok()) return report(false);
+  server::SnapshotTransfer::Incoming incoming{std::move(snapshot.message)};
+  if (!receiver.Write(incoming, *bytes).ok()) return report(false);
   network_.world().Count(Occurrence::kSnapshot);
-  receiver.Receive(std::move(snapshot.message), std::move(file),
-                   [&network = network_, report](const absl::Status& received) {
-                     network.Later([report, ok = received.ok()] { report(ok); });
-                   });
+  receiver.Receive(std::move(incoming), [&network = network_, report](const absl::Status& received) {
+    network.Later([report, ok = received.ok()] { report(ok); });
+  });
 }
 
 }  // namespace kvd::sim

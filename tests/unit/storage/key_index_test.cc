@@ -298,5 +298,36 @@ TEST(KeyIndexTest, MemoryOfAKeyWithOneVersion_IsWithinItsBudget) {
   EXPECT_LE(index.memory_bytes() - key_bytes, 100u * kKeys);
 }
 
+TEST(KeyIndexWalkTest, WalkBack_ReversesWalk_AndASweepReturnsTheStoredBytes) {
+  KeyIndex index;
+  int64_t revision = 0;
+  for (const bool deletes : {false, true}) {
+    for (int i = 0; i < 9000; ++i)
+      index.Append(std::to_string(i * 7 % 9000),
+                   {.mod_main = ++revision, .record_bytes = 67, .tombstone = deletes});
+    EXPECT_EQ(index.stored_bytes() == 900'000, !deletes);
+  }
+  for (const std::string& end : {std::string(), std::string(1, '\0'), std::string("1"), std::string("777")}) {
+    for (const size_t step : {1, 100}) {
+      const auto interval = base::KeyInterval::FromRequest("21", end);
+      std::vector<std::string> keys;
+      const auto add = [&](std::string_view key, const KeyVersion&) {
+        return !keys.emplace_back(key).empty();
+      };
+      std::string resume;
+      index.Walk(interval, {}, 5000, SIZE_MAX, add, &resume);
+      const std::vector<std::string> expected(keys.rbegin(), keys.rend());
+      keys.clear();
+      for (int i = 0; i < 10'000 && !index.WalkBack(interval, 5000, step, add, &resume);) ++i;
+      EXPECT_EQ(keys, expected);
+    }
+  }
+  std::vector<DeadVersion> dead;
+  bool pinned = false;
+  std::string resume;
+  index.Sweep(revision + 1, {}, {}, SIZE_MAX, &dead, &pinned, &resume);
+  EXPECT_EQ(index.stored_bytes(), 0u);
+}
+
 }  // namespace
 }  // namespace kvd::storage

@@ -1352,7 +1352,7 @@ TEST(StoreGarbageTest, HintGarbage_FreesDeletedLargeValues_OnceTheyAreAThird) {
   EXPECT_GT(little.garbage_bytes, little.separate_bytes / 20);  // less than min_garbage_bytes: not collected
   EngineSizes much = forget(40, 400);
   EXPECT_LE(much.garbage_bytes, much.separate_bytes / 6);
-  EXPECT_LT(store->size_bytes(), 600'000u);
+  EXPECT_LT(store->engine_sizes().disk_bytes, 600'000u);
   EXPECT_EQ(store->live_keys(), 40);
   std::string record;
   for (int i = 0; i < 400; i += 10) EXPECT_TRUE(store->GetAt("k" + std::to_string(i), 0, &record)) << i;

@@ -3,7 +3,7 @@ kvd_test(wal_test
     record_test.cc
     segment_writer_test.cc
     verify_test.cc
-    wal_close_test.cc
+    entry_index_test.cc wal_close_test.cc
     wal_crash_test.cc
     wal_damage_test.cc
     wal_full_disk_test.cc

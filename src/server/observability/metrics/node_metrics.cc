@@ -173,7 +173,9 @@ void CollectStore(const Node& node, NodeSink sink) {
   sink.Gauge("etcd_mvcc_db_total_size_in_bytes",
              "Total size of the underlying database physically allocated in bytes.", node.space().db_size());
   sink.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes",
-             "Total size of the underlying database logically in use in bytes.", store.size_in_use_bytes());
+             "Total size of the underlying database logically in use in bytes.", node.space().db_size());
+  sink.Gauge("kvd_database_disk_bytes", "Bytes of the files of the database, with its garbage.",
+             store.engine_sizes().disk_bytes);
   sink.Gauge("etcd_mvcc_db_open_read_transactions", "Reads under way that hold old revisions.",
              store.open_reads());
   sink.Gauge("etcd_debugging_mvcc_current_revision", "The current revision of store.",

@@ -190,11 +190,9 @@ TEST_F(AuthenticationTest, ManyLoginsAtOnce_ShareTokensAndDoNotDelayOthers) {
   EXPECT_EQ(As(*tokens.begin(), "KV/Range", RangeOf("a")), "");
 }
 
-TEST_F(AuthenticationTest, ManyWrongPasswordsAtOnce_MostAreRefusedUnread) {
-  int failed = 0;
-  int refused = 0;
+TEST_F(AuthenticationTest, ManyWrongPasswordsAtOnce_WaitTheirTurn) {
   std::vector<std::shared_ptr<support::FakeUnaryCall>> logins;
-  for (int i = 0; i < 1000; ++i) {
+  for (int i = 0; i < 200; ++i) {
     pb::AuthenticateRequest request;
     request.set_name("ann");
     request.set_password("wrong-" + std::to_string(i));
@@ -202,11 +200,8 @@ TEST_F(AuthenticationTest, ManyWrongPasswordsAtOnce_MostAreRefusedUnread) {
   }
   for (const auto& login : logins) {
     ASSERT_TRUE(cluster_.RunUntil([&] { return login->finished(); }));
-    failed += login->error() == "etcdserver: authentication failed, invalid user ID or password" ? 1 : 0;
-    refused += login->error() == "etcdserver: too many requests" ? 1 : 0;
+    EXPECT_EQ(login->error(), "etcdserver: authentication failed, invalid user ID or password");
   }
-  EXPECT_EQ(failed + refused, 1000);
-  EXPECT_GT(refused, 500);
   EXPECT_NE(LogIn("ann", "ann-pw"), "");
 }
 
@@ -224,18 +219,19 @@ TEST_F(AuthenticationTest, ManyUsersAddedWithoutPermission_HashNoPassword) {
   EXPECT_EQ(As(root_, "Auth/UserAdd", user), "");
 }
 
-TEST(PasswordQueueTest, OneHostHasHalfOfThePlaces) {
+TEST(PasswordQueueTest, HostsTakeTurns) {
   base::SimScheduler scheduler(1);
   const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("passwords");
   PasswordQueue queue(*executor);
-  int done = 0;
-  const auto post = [&](std::string_view peer) { return queue.TryPost(peer, [&done] { ++done; }); };
-  for (int i = 0; i < 50; ++i) EXPECT_TRUE(post(i % 2 == 0 ? "10.0.0.1:1" : "10.0.0.1:2"));
+  std::string done;
+  const auto post = [&](std::string_view peer) {
+    return queue.TryPost(peer, [&done, peer] { done += peer[0]; });
+  };
+  for (int i = 0; i < 5000; ++i) EXPECT_TRUE(post(i % 2 == 0 ? "10.0.0.1:1" : "10.0.0.1:2"));
   EXPECT_FALSE(post("10.0.0.1:3"));
-  for (int i = 0; i < 50; ++i) EXPECT_TRUE(post("[::1]:1"));
-  EXPECT_FALSE(post("10.0.0.2:1"));
+  for (int i = 0; i < 2; ++i) EXPECT_TRUE(post("20.0.0.1:1"));
   scheduler.RunFor(std::chrono::seconds(1));
-  EXPECT_EQ(done, 100);
+  EXPECT_EQ(done, "1212" + std::string(4998, '1'));
   EXPECT_TRUE(post("10.0.0.1:3"));
 }
 

@@ -94,10 +94,13 @@ TEST_F(ShortOfMemory, LongListSortedByValue_IsRefused) {
 TEST_F(ShortOfMemory, TxnOfManyOperations_IsRefusedBeforeItIsDecoded) {
   pb::TxnRequest txn;
   for (int i = 0; i < 20'000; ++i) txn.add_success();
-  // With an unknown field, the operations cannot be counted without protobuf's parser.
-  ASSERT_TRUE(txn.mutable_success(0)->ParseFromString(std::string("\x78\x00", 2)));
-  EXPECT_EQ(ErrorWith(500'000, "KV/Txn", txn), "out of memory");
-  EXPECT_EQ(ErrorWith(4'000'000, "KV/Txn", txn), "etcdserver: too many operations in txn request");
+  ASSERT_TRUE(txn.mutable_success(0)->ParseFromString(std::string("\x78\x00", 2)));  // an unknown field
+  EXPECT_EQ(ErrorWith(500'000, "KV/Txn", txn), "etcdserver: too many operations in txn request");
+  // After an unknown group, only the size limits their number.
+  ASSERT_TRUE(txn.ParseFromString("KL"));
+  txn.add_compare()->set_key(std::string(40'000, 'k'));
+  EXPECT_EQ(ErrorWith(2'000'000, "KV/Txn", txn), "out of memory");
+  EXPECT_EQ(ErrorWith(40'000'000, "KV/Txn", txn), "");
 }
 
 TEST_F(KvServiceTest, Txn_ReadsAndWrites) {

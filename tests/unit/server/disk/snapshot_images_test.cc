@@ -79,13 +79,13 @@ TEST_F(SnapshotImagesTest, Readers_GetTheSameFile_WhateverIsWrittenMeanwhile) {
   base::Random random(7);
   for (int i = 0; i < 600; ++i) {
     // Some values have more than one page, and one has more than a reader makes at once.
-    const size_t bytes = i == 300 ? 1 << 20 : random.Below(random.Chance(0.1) ? 20'000 : 500);
+    const size_t bytes = i == 300 ? 2 << 20 : random.Below(random.Chance(0.1) ? 20'000 : 500);
     Put("key" + std::to_string(random.Below(200)), std::string(bytes, static_cast<char>('a' + i % 26)));
   }
   const std::string expected = Expected();
   const std::shared_ptr<SnapshotImage> image = MustGet();
   EXPECT_EQ(image->size_bytes(), expected.size());
-  EXPECT_EQ(image->crc32c(), base::Crc32c(0, expected));
+  EXPECT_EQ(MustGet(For::kMember)->crc32c(), base::Crc32c(0, expected));
 
   SnapshotImage::Reader first(image);
   SnapshotImage::Reader second(image);
@@ -100,12 +100,12 @@ TEST_F(SnapshotImagesTest, Readers_GetTheSameFile_WhateverIsWrittenMeanwhile) {
 }
 
 TEST_F(SnapshotImagesTest, RequestsForOneState_ShareAnImage) {
-  auto first = MustGet();
-  EXPECT_EQ(MustGet(For::kMember), first);
+  auto first = MustGet(For::kMember);
+  EXPECT_EQ(MustGet(), first);
 }
 
 TEST_F(SnapshotImagesTest, AfterAWrite_AClientGetsANewImage) {
-  auto old = MustGet();
+  auto old = MustGet(For::kMember);
   Put("second", "value");
   auto image = MustGet();
   EXPECT_NE(image, old);

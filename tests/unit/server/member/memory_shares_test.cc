@@ -31,7 +31,6 @@ TEST(MemoryShares, LargeLimit_PartsAreAsWithoutALimit) {
   EXPECT_EQ(large.block_cache, none.block_cache);
   EXPECT_EQ(large.write_buffer, none.write_buffer);
   EXPECT_EQ(large.log, none.log);
-  EXPECT_EQ(large.catch_up, none.catch_up);
   EXPECT_EQ(none.ForRequests(4096 * kMiB), UINT64_MAX);
 }
 
@@ -73,6 +72,8 @@ TEST_F(AvailableMemoryTest, Version2_Container_TopOfTheMount) {
   Write("/proc/self/cgroup", "0::/\n");
   Write("/sys/fs/cgroup/memory.max", "2147483648\n");
   EXPECT_EQ(AvailableMemory(root_), 2048 * kMiB);
+  Write("/sys/fs/cgroup/memory.high", "1073741824\n");
+  EXPECT_EQ(AvailableMemory(root_), 1024 * kMiB);
 }
 
 TEST_F(AvailableMemoryTest, Version1_HugeNumberIsNoLimit) {

@@ -484,7 +484,9 @@ TEST(NodeCluster, DamagedSnapshots_AreRefused_AndSentAgain) {
   // The received files and the old database are removed.
   cluster.RunFor(seconds(1));
   EXPECT_THAT(*cluster.fs(away).List("/data/member/snap"), ::testing::IsEmpty());
-  EXPECT_THAT(*cluster.fs(away).List("/data/member/rocksdb"), ::testing::ElementsAre("ACTIVE"));
+  EXPECT_THAT(
+      *cluster.fs(away).List("/data/member/rocksdb"),
+      ::testing::ElementsAre(*base::ReadFile(cluster.fs(away), "/data/member/rocksdb/ACTIVE"), "ACTIVE"));
 }
 
 // A received snapshot takes effect only once the log has recorded it. So after a crash the log of a member

@@ -132,6 +132,7 @@ TEST_F(SelfRepairTest, WrongRequests_ReplaceNothing) {
 TEST_F(SelfRepairTest, ClusterRestarts_MemberThatIsALittleBehindNeedsNoSnapshot) {
   SimCluster::Options options{.flush_every_batches = 1};
   options.node.settings.snapshot_count = 5;
+  options.node.settings.catch_up_time = seconds(60);
   cluster_ = std::make_unique<SimCluster>(options);
   cluster_->RunFor(seconds(5));
   leader_ = cluster_->Leader().value_or(0);

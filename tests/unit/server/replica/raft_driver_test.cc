@@ -29,7 +29,7 @@ class DriverMember final : public RaftTransport, public CommitSink {
         consensus_(scheduler.NewExecutor("consensus")),
         log_(scheduler.NewExecutor("log")),
         network_(scheduler.NewExecutor("network")) {
-    auto wal = wal::Wal::Create(fs_, kDir, "metadata", {});
+    auto wal = wal::Wal::Create(fs_, kDir, "metadata", {.segment_bytes = 20'000, .max_segments = 1});
     EXPECT_TRUE(wal.ok()) << wal.status();
     wal_ = *std::move(wal);
     writer_ = std::make_unique<LogWriter>(
@@ -39,17 +39,19 @@ class DriverMember final : public RaftTransport, public CommitSink {
             .on_failure = [](const absl::Status& status) { ADD_FAILURE() << status; }});
     raft::Config config;
     config.id = id;
+    config.max_uncommitted_bytes = 1'000'000;
     for (raft::NodeId voter = 1; voter <= voters; ++voter) config.conf_state.voters.push_back(voter);
     auto memory_log = std::make_unique<raft::MemoryLog>();
     memory_log_ = memory_log.get();
     driver_ = std::make_unique<RaftDriver>(
         config, std::move(memory_log), id,
-        RaftDriver::Parts{*consensus_, *writer_, /*transport=*/*this, /*sink=*/*this, proposals_}, options,
-        [this](const RaftDriver::State& state) { states_.push_back(state); });
+        RaftDriver::Parts{*consensus_, *log_, *writer_, /*transport=*/*this, /*sink=*/*this, proposals_},
+        options, [this](const RaftDriver::State& state) { states_.push_back(state); });
     driver_->Start();
   }
 
   RaftDriver& driver() { return *driver_; }
+  size_t log_files() { return fs_.List(kDir)->size(); }
   uint64_t log_bytes() const { return memory_log_->bytes(); }
   // Messages with a commit index that RaftDriver::commit() did not show yet.
   int told_too_early() const { return told_too_early_; }
@@ -87,7 +89,9 @@ class DriverMember final : public RaftTransport, public CommitSink {
       });
     }
   }
-  std::optional<base::Nanos> ActiveSince(raft::NodeId) const override { return std::nullopt; }
+  std::optional<base::Nanos> ActiveSince(raft::NodeId id) const override {
+    return all_[id - 1]->cut_ ? std::nullopt : std::optional(base::Nanos(1));
+  }
   // CommitSink
   void OnCommitted(std::vector<raft::Entry> entries) override {
     if (entries.back().index > driver_->commit()) ++told_too_early_;
@@ -96,6 +100,7 @@ class DriverMember final : public RaftTransport, public CommitSink {
     if (apply_paused_) return;
     driver_->OnApplied(committed_);
     driver_->SetSnapshotPoint({entries.back().index, entries.back().term, {.voters = {1, 2, 3}}});
+    if (committed_ % 100 == 0) writer_->Checkpoint({committed_, entries.back().term, {}});
   }
   void OnSnapshot(std::shared_ptr<const raft::Snapshot>) override {}
 
@@ -223,7 +228,8 @@ TEST_F(SnapshotUnderLoad, FollowerCatchesUpWithOneSnapshot) {
   RaftDriver::Options options;
   options.catch_up_entries = 50;
   options.trim_every = 10;
-  options.follower_grace = std::chrono::seconds(2);
+  options.catch_up_time = std::chrono::seconds(2);
+  options.max_log_bytes = 100'000;
   Start(options);
   follower().Isolate(true);
   Write(5000);
@@ -234,7 +240,7 @@ TEST_F(SnapshotUnderLoad, FollowerCatchesUpWithOneSnapshot) {
   EXPECT_GE(follower().driver().commit() + 100, leader().driver().commit());
 }
 
-// A follower that returns within follower_grace gets its entries from the log.
+// A follower that returns within catch_up_time gets its entries from the log.
 TEST_F(SnapshotUnderLoad, FollowerThatReturnsSoon_NeedsNoSnapshot) {
   RaftDriver::Options options;
   options.catch_up_entries = 50;
@@ -263,19 +269,33 @@ TEST_F(SnapshotUnderLoad, FollowerOfANewLeader_NeedsNoSnapshot) {
   EXPECT_EQ(follower().driver().commit(), leader().driver().commit());
 }
 
-// The entries that are kept for followers are bounded.
-TEST_F(SnapshotUnderLoad, MoreThanTheLogMayHold_IsCut) {
-  RaftDriver::Options options;
-  options.catch_up_entries = 50;
-  options.trim_every = 10;
-  options.max_log_bytes = 100'000;
-  Start(options);
-  follower().Isolate(true);
-  Write(5000);
-  follower().Isolate(false);
-  Write(2000);
-  EXPECT_EQ(leader().snapshots(), 1);
-  EXPECT_GE(follower().driver().commit() + 100, leader().driver().commit());
+TEST_F(SnapshotUnderLoad, MoreThanMemoryHolds_ComesFromTheDiskOfAnyLeader) {
+  Start({.catch_up_entries = 50, .max_log_bytes = 100'000, .trim_every = 10});
+  for (const raft::NodeId id : {1, 2}) {
+    DriverMember& sender = *members_[id - 1];
+    follower().Isolate(true);
+    Write(5000);
+    EXPECT_LT(sender.log_bytes(), 120'000u);
+    EXPECT_GT(sender.log_files(), 30u);
+    leader().driver().TransferLeadership(id, [](raft::TransferResult) {});
+    Write(100);
+    ASSERT_TRUE(sender.driver().is_leader());
+    follower().Isolate(false);
+    scheduler_.RunFor(std::chrono::seconds(10));
+    EXPECT_EQ(sender.snapshots(), 0);
+    EXPECT_EQ(follower().driver().commit(), sender.driver().commit());
+    EXPECT_LT(sender.log_files(), 8u);
+  }
+}
+
+TEST_F(SnapshotUnderLoad, ForwardedProposalsBeyondTheLimitOfTheLeader_Wait) {
+  Start({});
+  const raft::Index before = leader().driver().commit();
+  const raft::Entry entry{.data = base::SharedBytes(std::string(300'000, 'x'))};
+  leader().driver().Step(std::vector<raft::Message>(
+      20, {.type = raft::MessageType::kProp, .to = 1, .from = 3, .entries = {entry}}));
+  scheduler_.RunFor(std::chrono::seconds(2));
+  EXPECT_EQ(leader().driver().commit(), before + 20);
 }
 
 // A dead learner makes the log reach its limit, while a voter is only a little behind.

@@ -51,9 +51,10 @@ class ThreadedMember final : public RaftTransport {
     hooks.on_applied_term = [](raft::Term) {};
     hooks.on_applied = [](raft::Index, size_t) {};
     hooks.on_log_failure = [](const absl::Status& status) { ADD_FAILURE() << status; };
-    replica_ = std::make_unique<Replica>(options, Replica::Executors{consensus_, log_, apply_, background_},
-                                         StateMachine{*store_, lessor_, cluster_, alarms_, auth_}, *wal_,
-                                         std::make_unique<raft::MemoryLog>(), *this, std::move(hooks));
+    replica_ = std::make_unique<Replica>(
+        options, Replica::Executors{consensus_, log_, apply_, background_, background_},
+        StateMachine{*store_, lessor_, cluster_, alarms_, auth_}, *wal_, std::make_unique<raft::MemoryLog>(),
+        *this, std::move(hooks));
   }
 
   void Start() {

@@ -129,5 +129,16 @@ TEST(DecodeTxn, Limits_CountAllLevels) {
   EXPECT_EQ(DecodeTxn(with_unknown_field, {.list = 4}).result, Decoded::kTooManyOps);
 }
 
+TEST(CountTxnOpsTest, NestedTransactions_ShareTheLimit) {
+  TxnRequest txn;
+  for (int i = 0; i < 3; ++i) txn.add_compare();
+  TxnRequest& nested = *txn.add_failure()->mutable_request_txn();
+  for (int i = 0; i < 5; ++i) nested.add_success();
+  for (const std::string unknown : {"", "\x48\x01"}) {
+    EXPECT_EQ(CountTxnOps(unknown + txn.SerializeAsString(), 8), 9);
+    EXPECT_EQ(CountTxnOps(unknown + txn.SerializeAsString(), 7), std::nullopt);
+  }
+}
+
 }  // namespace
 }  // namespace kvd::server
