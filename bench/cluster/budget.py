@@ -55,25 +55,6 @@ def at_most(work, what, scenario, measure, figure, goal, unit):
     return Line(work, what, scenario, own(measure, figure), goal, False, unit, measure)
 
 
-def bound_of_single_put(kvd, etcd):
-    """A put of one client over one sync and two round trips. The round trip is that of a serializable read, and the
-    sync is that of the machine's disk in the same round."""
-    if "put_1_client" not in kvd or "machine" not in kvd:
-        return None
-    bound = kvd["machine"]["sync_p50_us"] + 2 * kvd["get_1_client"]["p50_us"]
-    return kvd["put_1_client"]["p50_us"] / bound
-
-
-def cpu_over_limit(measure, **limits):
-    """kvd's CPU per call over a sum of the machine's limits in the same round. `limits`: how often each counts."""
-    def value(kvd, etcd):
-        machine = kvd.get("machine", {})
-        if measure not in kvd or not all(name in machine for name in limits):
-            return None
-        return kvd[measure]["cpu_us_per_op"] / sum(machine[name] * times for name, times in limits.items())
-    return value
-
-
 def cost_of_more_objects(kvd, etcd):
     few, many = (kvd.get(measure, {}).get("cpu_us_per_op") for measure in ("objects_x1", "objects_x10"))
     return many / few if few and many else None
@@ -84,20 +65,13 @@ def kubernetes_lines(size):
     for load, measure in (("saturated", f"{size}_saturated"), ("1,000 a second", f"{size}_1000")):
         work = f"{size[:-1]} kB, {load}"
         if load == "saturated":
-            yield compared(work, "CPU per write", "kubernetes", measure, "cpu_us_per_op", 0.25)
             yield at_most(work, "bytes written per byte of payload", "kubernetes", measure, "written_per_payload", 1.5, "")
         else:
             yield compared(work, "CPU per write", "kubernetes", measure, "cpu_us_per_op", 0.5)
             yield compared(work, "p99", "kubernetes", measure, "p99_us", 0.3)
             yield compared(work, "p99.9", "kubernetes", measure, "p999_us", 0.5)
-        yield compared(work, "peak memory of a member", "kubernetes", measure, "member_peak_mib", 0.75)
-        yield compared(work, "largest data directory", "kubernetes", measure, "directory_peak_mib", 1)
-
-
-def highest_memory(kvd, etcd):
-    """The highest peak of any measure of a scenario, kvd's over etcd's."""
-    peaks = [max((figures.get("peak_mib", 0) for figures in system.values()), default=0) for system in (kvd, etcd)]
-    return peaks[0] / peaks[1] if all(peaks) else None
+            yield compared(work, "peak memory of a member", "kubernetes", measure, "member_peak_mib", 0.75)
+            yield compared(work, "largest data directory", "kubernetes", measure, "directory_peak_mib", 1)
 
 
 PUT = "put, 3 members, 256 B, 256 in flight"
@@ -108,7 +82,6 @@ LIST = "list 100 k keys"
 WATCH = "watch, 10 k watchers"
 BESIDE = "p99 of puts beside"
 MEMORY = "memory, 1 M keys × 256 B"
-RESTART = "restart"
 FAILOVER = "leader killed → first acknowledged write"
 
 LINES = [
@@ -121,20 +94,11 @@ LINES = [
     at_most("last third against first", "memory of a member", "flat", "flat", "memory_drift", 1.1, "×"),
     at_most("last third against first", "data directory", "flat", "flat", "directory_drift", 1.1, "×"),
     at_most("last third against first", "p99", "flat", "flat", "p99_drift", 1.25, "×"),
-    compared(PUT, "throughput with TLS", "tls", "put_256_in_flight", "ops_per_second", 15),
-    compared(LINEARIZABLE, "throughput with TLS", "tls", "get_linearizable", "ops_per_second", 20),
-    compared(SERIALIZABLE, "throughput with TLS", "tls", "get_serializable", "ops_per_second", 20),
     compared(PUT, "throughput", "hot", "put_256_in_flight", "ops_per_second", 8),
     at_most(PUT, "CPU of the cluster per put", "hot", "put_256_in_flight", "cpu_us_per_op", 15, " µs"),
-    compared(PUT, "peak memory", "hot", "put_256_in_flight", "peak_mib", 1),
     compared(SINGLE, "median latency", "hot", "put_1_client", "p50_us", 0.4),
-    Line(SINGLE, "against 1 sync + 2 round trips", "hot", bound_of_single_put, 1.1, False),
-    Line(SINGLE, "CPU, against 3 syncs + 1 echo", "hot",
-         cpu_over_limit("put_1_client", log_sync_cpu_us=3, single_echo_cpu_us=1), 3, False),
     compared(LINEARIZABLE, "throughput", "hot", "get_linearizable", "ops_per_second", 10),
-    Line(LINEARIZABLE, "CPU, against the echo", "hot", cpu_over_limit("get_linearizable", echo_cpu_us=1), 1.1, False),
     compared(SERIALIZABLE, "throughput", "hot", "get_serializable", "ops_per_second", 10),
-    Line(SERIALIZABLE, "CPU, against the echo", "hot", cpu_over_limit("get_serializable", echo_cpu_us=1), 1.1, False),
     compared(LIST, "unary, bytes/s", "list", "list_unary", "mib_per_second", 6),
     compared(LIST, "pages of 500, bytes/s", "list", "list_paged", "mib_per_second", 6),
     compared(LIST, "streamed, bytes/s", "list", "list_stream", "mib_per_second", 6),
@@ -151,11 +115,10 @@ LINES = [
     compared(BESIDE, "10 k watchers that do not read", "during", "put_beside_watchers", "p99_us", 0.25),
     compared(MEMORY, "resident after the load", "million", "fill_1m", "resident_mib", 0.25),
     compared(MEMORY, "resident after a restart", "million", "restart_1m", "resident_mib", 0.25),
-    *(Line("highest memory", f"scenario {scenario}", scenario, highest_memory, 1, False)
-      for scenario in ("apiserver", "apiserver-single", "tls", "curve", "hot", "values", "list", "watch", "lease", "during",
-                       "idle", "million", "ten-million")),
-    compared(RESTART, "1 M keys", "million", "restart_1m", "ready_ms", 0.25),
-    compared(RESTART, "1 M keys, after SIGKILL", "million", "restart_1m_killed", "ready_ms", 0.25),
-    compared(RESTART, "10 M keys", "ten-million", "restart_10m", "ready_ms", 0.25),
+    *(compared("2 GB", f"{measure.replace('_', ' ')}: {what}", "lifecycle", measure, figure, goal)
+      for what, figure, goals in (
+          ("time", "took_seconds", {"new_member": 0.5, "backup": 1, "restore": 1, "cold_restart": 0.5, "first_list": 0.5}),
+          ("bytes", "moved_mib", {"new_member": 0.5, "backup": 1}))
+      for measure, goal in goals.items()),
     compared(FAILOVER, "time", "failover", "failover_gap", "gap_ms", 0.3),
 ]

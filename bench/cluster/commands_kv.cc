@@ -87,11 +87,13 @@ Report RunFill(Options& options) {
   const auto value_bytes = static_cast<size_t>(options.Number("value", 256));
   const auto batch = static_cast<uint64_t>(std::max<int64_t>(1, options.Number("batch", 1)));
   const double series_seconds = options.Real("series", 0);
+  const auto events = static_cast<uint64_t>(options.Number("events", 0));
   RefuseUnknown(options);
 
   PutTraffic puts(setup.random, keys, KeyOrder::kSequential, value_bytes);
   TxnTraffic transactions(setup.random, keys, KeyOrder::kSequential, static_cast<int>(batch), value_bytes);
-  Traffic& traffic = batch == 1 ? static_cast<Traffic&>(puts) : transactions;
+  const auto objects = events > 0 ? std::make_unique<ObjectTraffic>(setup.random, keys, events) : nullptr;
+  Traffic& traffic = objects ? *objects : batch == 1 ? static_cast<Traffic&>(puts) : transactions;
   auto connections = setup.Connect(setup.connections);
   Load load(setup.loop, traffic,
             {.connections = &connections,
@@ -183,6 +185,7 @@ Report RunList(Options& options) {
   config.page = options.Number("page", 500);
   config.revision = options.Number("revision", 0);
   config.serializable = options.Switch("serializable");
+  const auto calls = static_cast<uint64_t>(options.Number("calls", 0));
   const std::string shape = options.Text("shape", "unary");
   RefuseUnknown(options);
   const std::optional<ListShape> parsed = ParseListShape(shape);
@@ -194,14 +197,17 @@ Report RunList(Options& options) {
 
   ListTraffic traffic(config);
   auto connections = setup.Connect(setup.connections);
-  Load load(
-      setup.loop, traffic,
-      {.connections = &connections, .streams = setup.streams, .rate = setup.rate, .servers = &setup.servers});
+  Load load(setup.loop, traffic,
+            {.connections = &connections,
+             .streams = setup.streams,
+             .rate = setup.rate,
+             .limit = calls == 0 ? UINT64_MAX : calls,
+             .servers = &setup.servers});
   load.Start();
-  if (setup.warmup > 0) load.Measure(setup.warmup);
+  if (setup.warmup > 0 && calls == 0) load.Measure(setup.warmup);
   setup.servers.ResetPeaks();
   traffic.Clear();
-  const Load::Window window = load.Measure(setup.seconds);
+  const Load::Window window = calls == 0 ? load.Measure(setup.seconds) : load.MeasureAll(0, nullptr);
   Report report;
   ReportWindow(window, &report);
   const auto bytes = static_cast<double>(traffic.bytes());

@@ -86,4 +86,18 @@ bool LeaseGrantTraffic::Accept(Slot& slot, std::string_view message) {
   return id && id->value == slot.number;
 }
 
+void ObjectTraffic::Prepare(Slot& slot) {
+  constexpr uint64_t kPrime = 2'654'435'761;
+  slot.path = &method::kTxn;
+  const std::string key = KeyOf(next_++ * kPrime % pods_);
+  Encoder transaction;
+  for (uint64_t i = 0; i <= events_; ++i) {
+    const std::string_view value = values_.Render(random_.Below(kSamples), static_cast<int64_t>(next_));
+    const std::string put = i == 0 ? PutMessage(key, value.substr(0, random_.Between(3000, 12'000)))
+                                   : PutMessage("/events" + key + std::to_string(i), value.substr(0, 600));
+    transaction.Bytes(2, Encoder().Bytes(2, put).str());
+  }
+  FrameInto(&slot.request(), transaction.str());
+}
+
 }  // namespace kvd::bench

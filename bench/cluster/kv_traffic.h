@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "load.h"
+#include "pod_values.h"
 #include "requests.h"
 #include "wire.h"
 
@@ -67,6 +68,24 @@ class TxnTraffic final : public Traffic {
   Encoder transaction_;
   uint64_t next_ = 0;
   int64_t last_revision_ = 0;
+};
+
+// Creates `pods` objects of 3 to 12 kB in scattered order. Each transaction has one of them, and `events` objects of 600
+// bytes under another prefix.
+class ObjectTraffic final : public Traffic {
+ public:
+  ObjectTraffic(base::Random random, uint64_t pods, uint64_t events)
+      : random_(random), pods_(pods), events_(events) {}
+  void Prepare(Slot& slot) override;
+  bool Accept(Slot&, std::string_view message) override { return HeaderRevision(message) > 0; }
+
+ private:
+  static constexpr uint64_t kSamples = 5000;
+  base::Random random_;
+  const uint64_t pods_;
+  const uint64_t events_;
+  PodValues values_{random_.Split("values"), kSamples, 12'100};
+  uint64_t next_ = 0;
 };
 
 class LeaseGrantTraffic final : public Traffic {

@@ -41,10 +41,11 @@ def factor(result: dict[str, Any], measure: str, figure: str) -> str:
 def headline(work: dict[str, Any]) -> str:
     text = (f"of 4 kB objects, watches and compactions, kvd makes "
             f"{factor(work, '4k_saturated', 'ops_per_second')} times as many writes a second as {work['versions']['etcd']}, "
-            f"with {factor(work, '4k_saturated', 'cpu_us_per_op')} times the CPU per write and "
-            f"{factor(work, '4k_saturated', 'member_peak_mib')} times the memory")
+            f"with {factor(work, '4k_saturated', 'cpu_us_per_op')} times the CPU per write")
     if not report.overloaded(work["rounds"], "4k_1000"):
-        text += f". At 1,000 writes a second, its p99 latency is {factor(work, '4k_1000', 'p99_us')} times etcd's"
+        text += (f". At 1,000 writes a second for both, it has {factor(work, '4k_1000', 'cpu_us_per_op')} times the CPU, "
+                 f"{factor(work, '4k_1000', 'p99_us')} times the p99 latency and "
+                 f"{factor(work, '4k_1000', 'member_peak_mib')} times the memory")
     return text
 
 

@@ -21,6 +21,7 @@ PREAMBLE = """\
 # kvd beside etcd
 
 Each figure is the median [least–greatest] of the rounds. **behind** marks a figure of kvd that is worse than etcd's.
+Memory and bytes are compared only at equal rates.
 A goal with × is kvd over etcd in the same round, unless its row says "against". CPU and memory are sums over the members,
 unless the column names a member. Compare figures only within a scenario. `bench/README.md` has the method.
 
@@ -35,8 +36,10 @@ HEADERS = {
     "written_bytes_per_op": "bytes written/op", "written_per_payload": "bytes written per byte of payload",
     "written_mib": "MiB written", "directory_peak_mib": "largest data directory, MiB", "disk_mib": "MiB on disk",
     "ready_ms": "ready after, ms", "gap_ms": "gap, ms", "ratio": "against no authentication",
+    "took_seconds": "time, s", "moved_mib": "MiB sent", "snapshots": "snapshots",
 }
 NOT_COMPARED = ("operations", "ratio")
+NEED_EQUAL_RATES = ("peak_mib", "member_peak_mib", "written_bytes_per_op", "written_per_payload", "directory_peak_mib")
 REPLACED_BY = {"peak_mib": "member_peak_mib", "written_bytes_per_op": "written_per_payload"}
 ONLY_IN = {"max_us": ("kubernetes", "slow-disk", "growth", "flat"), "resident_mib": ("idle", "million", "ten-million", "large"),
            **dict.fromkeys(("operations", "cpu_seconds", "written_mib"), ("control-plane",))}
@@ -100,6 +103,9 @@ def is_behind(rounds, measure, figure):
     """Whether kvd's median is worse than etcd's."""
     kvd, etcd = (figures(rounds, system, measure, figure) for system in ("kvd", "etcd"))
     if not kvd or not etcd or figure in NOT_COMPARED:
+        return False
+    rates = [statistics.median(figures(rounds, system, measure, "ops_per_second") or [0]) for system in ("kvd", "etcd")]
+    if figure in NEED_EQUAL_RATES and not math.isclose(*rates, rel_tol=0.05):
         return False
     kvd, etcd = statistics.median(kvd), statistics.median(etcd)
     # A fixed rate is the same for both, except for the calls at the ends of the window.
@@ -188,13 +194,13 @@ def table(sections):
     for name in SCENARIOS:
         text = sections.get(name)
         if text is None:
-            overview.append([name, "not measured", "–", "–"])
+            overview.append([name, "not measured", "–"])
             continue
         held = text.count("| holds |")
         goals = held + sum(text.count(f"| {said} |") for said in ("**does not hold**", "not measured", "not comparable"))
         overview.append([f"[{name}](#{name})", re.search(r"^\*\*(.*?)\.\*\* Commit", text, re.MULTILINE)[1],
-                         f"{held} of {goals}" if goals else "–", str(text.count(" behind** |"))])
-    return "\n".join([PREAMBLE, markdown(["scenario", "measured on", "goals that hold", "figures behind etcd"], overview),
+                         f"{held} of {goals}" if goals else "–"])
+    return "\n".join([PREAMBLE, markdown(["scenario", "measured on", "goals that hold"], overview),
                       *(sections[name] for name in SCENARIOS if name in sections)])
 
 

@@ -13,6 +13,7 @@ import urllib.request
 
 import control_plane_work
 import kubernetes_work
+import lifecycle
 from session import MIB, QUOTA, Failed, Session, show
 from lib.cluster import clean_environment, die_with_parent
 
@@ -319,13 +320,14 @@ SCENARIOS = {
                            fixed_rate_parts=[(size, load) for size in kubernetes_work.SIZES
                                              for load, rate in kubernetes_work.LOADS.items() if rate]),
     "control-plane": Scenario(control_plane, None, seconds=kubernetes_work.SECONDS),
+    "lifecycle": Scenario(lifecycle.lifecycle, 1, quota=LARGE_QUOTA),
+    "replacement": Scenario(lifecycle.replacement, 3, systems=("kvd",), quota=LARGE_QUOTA),
+    "hyperscale": Scenario(lifecycle.hyperscale, 1, systems=("kvd",), quota=LARGE_QUOTA),
     "slow-disk": Scenario(slow_disk, 3, tls=True, sync_delay_ms=120),
     "growth": Scenario(kubernetes_work.growth, 3, systems=("kvd",), tls=True, seconds=kubernetes_work.SECONDS,
                        parts=[(1,), (10,)]),
     "flat": Scenario(kubernetes_work.flat, 3, systems=("kvd",), tls=True, seconds=kubernetes_work.FLAT_SECONDS),
-    "apiserver": Scenario(apiserver, 3, tls=True),
     "apiserver-single": Scenario(apiserver, 1, systems=("kvd", "etcd", "kine")),
-    "tls": Scenario(hot, 3, tls=True),
     "curve": Scenario(curve, 3, tls=True),
     "hot": Scenario(hot, 3),
     "users": Scenario(users, 3),

@@ -135,15 +135,18 @@ def check_publishing(results: publish.Results) -> None:
 
         for figures in results["kubernetes"]["rounds"][0].values():
             figures["4k_saturated"] |= {"ops_per_second": 100, "cpu_us_per_op": 100}
-        results["kubernetes"]["rounds"][0]["etcd"]["4k_saturated"] |= {"ops_per_second": 200, "cpu_us_per_op": 500}
+            figures["4k_1000"] |= {"ops_per_second": 1000, "cpu_us_per_op": 100}
+        results["kubernetes"]["rounds"][0]["etcd"]["4k_1000"]["cpu_us_per_op"] = 500
+        results["kubernetes"]["rounds"][0]["etcd"]["4k_saturated"] |= {
+            "ops_per_second": 200, "cpu_us_per_op": 500, "member_peak_mib": 1}
         publish.publish(results, root)
         text = table.read_text()
         after = publish.sections_of(text)
         assert after == before | {name: report.section(result) for name, result in results.items()}
         assert all("not measured" not in after[name] and "kvd 9" in after[name] for name in results), text
         assert after["kubernetes"].count("behind") == 1 and "| **100 behind** |" in after["kubernetes"], text
-        assert "| 4 kB, saturated: CPU per write | 0.2× | ≤ 0.25× | holds |" in text
-        assert "| 1 kB, saturated: CPU per write | 1× | ≤ 0.25× | **does not hold** |" in text
+        assert "| 4 kB, 1,000 a second: CPU per write | 0.2× | ≤ 0.5× | holds |" in text
+        assert "| 1 kB, 1,000 a second: CPU per write | 1× | ≤ 0.5× | **does not hold** |" in text
         bars = table.with_name("plot.svg").read_text().count("<rect x=")
         assert bars == text.count("| holds |") + text.count("| **does not hold** |")
         assert "0.5 times as many writes a second as etcd 3, with 0.2 times the CPU" in " ".join(readme.read_text().split())
