@@ -97,7 +97,7 @@ format:
 # BENCH_FLAGS has further flags of bench/cluster/run.py.
 # Compares with the kvd of another commit: make bench SCENARIO=hot AGAINST=main PAIRS=10
 bench: $(BUILD)/build.ninja
-	cmake --build $(BUILD) -j $(JOBS) --target kvd kvbench echo_server
+	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl kvbench echo_server
 	scripts/install-deps.sh test
 ifdef AGAINST
 	/usr/bin/python3 bench/cluster/compare.py $(AGAINST) $(if $(SCENARIO),--scenario $(SCENARIO)) \

@@ -94,6 +94,7 @@ class SickRun {
     options.node.settings.scrub_interval = Seconds(3);
     options.node.settings.self_repair = sickness_ == kDoesNotOpen || random_.Chance(0.6);
     options.node.settings.snapshot_count = 10;
+    options.node.settings.catch_up_time = server::DefaultSettings().catch_up_time;
     options.flush_every_batches = random_.Between(1, 20);
     options.wal_segment_bytes = 1 << 10;
     options.max_wals = random_.Chance(0.8) ? 2 : 50;
@@ -124,6 +125,7 @@ class SickRun {
          Await(kRound, [] { return false; })) {
       for (const size_t i : sick_) {
         if (!cluster_.alive(i)) cluster_.Restart(i);
+        if (fills_disks_) cluster_.SetDiskRoom(i, 0);
       }
       const size_t i = random_.Below(cluster_.size());
       if (!Serves(i)) continue;
@@ -194,7 +196,7 @@ class SickRun {
 
   void Infect(size_t i) {
     cluster_.Hang(i, sickness_ <= kDiskHangs, sickness_ == kDiskHangs || sickness_ == kDatabaseHangs);
-    if (sickness_ == kDiskFull) cluster_.SetDiskRoom(i, 0);
+    fills_disks_ = sickness_ == kDiskFull;
     if (is_damage()) cluster_.DamageValues(i, sickness_ == kLiveValueDamaged ? "live-value" : "old-value");
     if (sickness_ == kDoesNotOpen || (is_wrong() && random_.Chance(0.3))) cluster_.Kill(i);
     if (sickness_ != kLiveValueDamaged) return;
@@ -238,6 +240,7 @@ class SickRun {
   }
 
   void Cure() {
+    fills_disks_ = false;
     cluster_.Heal();
     cluster_.SetSnapshotTime({});
     for (const size_t i : order_) {
@@ -271,6 +274,7 @@ class SickRun {
   const Sickness sickness_;
   const Companion companion_;
   bool repairs_itself_ = false;
+  bool fills_disks_ = false;  // again and again, or a member could live on the segments that it removes
   Verdict verdict_;
   RaftChecker raft_;
   SimCluster cluster_;
