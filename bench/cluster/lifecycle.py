@@ -133,7 +133,10 @@ def replacement(session: Session, scale: float) -> None:
     seconds = 20 + 80 * scale
     words = session.words("put", "--keys", pods, "--value", 10_000, "--rate", 1000, "--seconds", seconds, "--warmup", 0)
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as load, LinkedMember(cluster, "new", 40e6) as new:
-        members.remove(cluster, cluster.follower())
+        old = cluster.follower()
+        members.until_settled(cluster, "member", "remove", old.name)
+        old.kill()
+        cluster.members.remove(old)
         add_learner(session, new)
         with timed(session, "replacement") as figures:
             new.start()
