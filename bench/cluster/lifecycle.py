@@ -119,7 +119,7 @@ def hyperscale(session: Session, scale: float) -> None:
     Then 100,000 of them get 10,000 updates of 1 kB a second, with a watch and compactions."""
     (member,) = session.cluster.members
     pods = fill(session, 7.38 * scale, events=10)
-    session.keep("updates", kubernetes_work.updates(session, kubernetes_work.Work(1024, 10_000, 40 * scale, 1, 100_000, 15)))
+    session.keep("updates", kubernetes_work.updates(session, kubernetes_work.Work(1024, 10_000, 40 * scale, 1, pods // 9, 15)))
     join(session, member)
     member.stop(PATIENCE)
     start_cold(session, member, pods)
