@@ -1,7 +1,7 @@
 // Decides how much of the log this member keeps.
 //
 // In memory: up to the snapshot point, the position of a snapshot that a follower would get now. The driver
-// trims behind it, and a follower that needs older entries gets a snapshot instead. On disk: from the
+// trims behind it, and a follower that needs older entries gets them from the disk, or a snapshot. On disk: at least from the
 // checkpoint, the last entry whose effect the store has flushed. After a crash the member applies the log
 // again from there.
 //

@@ -93,7 +93,7 @@ class SnapshotTransfer {
 
   // peer_path::kFiles.
   void ServeFiles(PeerReceiver::Respond respond);
-  // Removes the files of a transfer that nobody continues. To be called from time to time.
+  // Removes the files of an interrupted transfer after ten minutes. To be called from time to time.
   void RemoveAbandoned();
   // Stores the next bytes, on the caller's thread.
   absl::Status Write(Incoming& incoming, std::string_view bytes);

@@ -640,7 +640,8 @@ void RaftDriver::NoteLateHeartbeat(base::Nanos now) {
 raft::Index RaftDriver::Unneeded(base::Nanos now) const {
   const raft::Index first = std::min(log_->FirstIndex(), writer_.entries().first_index());
   raft::Index unneeded(UINT64_MAX);
-  // 0: it is not known yet. Whoever has lost an entry has no use for the later ones. The archive asks for one to spare.
+  // Index 0 means that the position is unknown. A reader whose next entry is gone cannot use later entries.
+  // The archive asks for one entry more than it needs.
   const auto keep_after = [&](raft::Index index) {
     if (index < unneeded && (index == 0 || index + 2 >= first)) unneeded = index;
   };
