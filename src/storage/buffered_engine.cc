@@ -1,5 +1,6 @@
 #include "storage/buffered_engine.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -116,6 +117,15 @@ class BufferedEngine final : public Engine {
   bool GetOnce(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
                const EngineSnapshot* snapshot) override {
     return GetBuffered(key, use, snapshot) || inner_->GetOnce(key, use, WrittenOf(snapshot));
+  }
+  void GetMany(const std::vector<std::string>& keys, bool keep_cached,
+               absl::FunctionRef<void(size_t, std::string_view)> use) override {
+    const auto is_buffered = [this](const std::string& key) {
+      return GetBuffered(
+          key, [](auto) {}, nullptr);
+    };
+    if (std::any_of(keys.begin(), keys.end(), is_buffered)) return Engine::GetMany(keys, keep_cached, use);
+    inner_->GetMany(keys, keep_cached, use);
   }
   bool GetPersisted(std::string_view key, std::string* value) override {
     return inner_->GetPersisted(key, value);

@@ -103,6 +103,11 @@ class Engine {
                        const EngineSnapshot* snapshot) {
     return Get(key, use, snapshot);
   }
+  // Get or GetOnce for several keys of the present state, in any order. `use` gets the position in `keys`.
+  virtual void GetMany(const std::vector<std::string>& keys, bool /*keep_cached*/,
+                       absl::FunctionRef<void(size_t, std::string_view)> use) {
+    for (size_t i = 0; i < keys.size(); ++i) Get(keys[i], [&](std::string_view value) { use(i, value); });
+  }
   // The value that Get would find if the process crashed now and started again.
   virtual bool GetPersisted(std::string_view key, std::string* value) = 0;
 

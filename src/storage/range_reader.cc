@@ -177,20 +177,26 @@ bool LatestSource::Open() {
 size_t LatestSource::Next(size_t max_keys, size_t max_size, std::string* out) {
   Tally read;
   size_t last_bytes = 0;
-  const auto append = [out, &last_bytes, &read](std::string_view record) {
-    base::AppendBytesField(*out, kKvsField, record);
-    last_bytes = record.size();
-    read.Add(ModRevisionOf(record));
-  };
+  LargeRecordBatch large(query_.store.engine(), query_.keep_cached, *out);
   for (; read.records < max_keys && out->size() < max_size; iterator_->Next()) {
     if (!iterator_->Valid()) {
       FailIncompleteRead(query_.store.engine(), "list", read, {.records = max_keys});
       break;
     }
-    // The view's pin protects large records, so they are read from the present state of the engine.
-    UseRecord(query_.store.engine(), iterator_->value(), nullptr, append,
-              query_.keep_cached ? Caching::kKeep : Caching::kSkip);
+    const std::string_view stored = iterator_->value();
+    if (IsReference(stored)) {
+      StoredRecord record;
+      KVD_CHECK(DecodeStored(stored, &record), "a reference to a large record does not decode");
+      large.Append(kKvsField, record.revision(), record.record_size);
+      last_bytes = record.record_size;
+      read.Add(record.kv.mod_revision);
+    } else {
+      base::AppendBytesField(*out, kKvsField, stored);
+      last_bytes = stored.size();
+      read.Add(ModRevisionOf(stored));
+    }
   }
+  large.Read();
   if (read.records == 0) return 0;
   KeyValueView last;
   DecodeKeyValue(std::string_view(*out).substr(out->size() - last_bytes), &last);
@@ -258,6 +264,7 @@ std::string_view IndexSource::KeyAt(size_t i) const {
 
 size_t IndexSource::Next(size_t max_keys, size_t max_size, std::string* out) {
   size_t keys = 0;
+  LargeRecordBatch large(query_.store.engine(), query_.keep_cached, *out);
   while (keys < max_keys && out->size() < max_size) {
     if (next_ == versions_.size()) {
       LoadKeys(max_keys - keys);
@@ -265,19 +272,25 @@ size_t IndexSource::Next(size_t max_keys, size_t max_size, std::string* out) {
         ReserveFor(absl::MakeConstSpan(versions_).subspan(0, max_keys), max_size, out);
     }
     KVD_CHECK(next_ < versions_.size(), "the index has fewer keys than it counted");
-    const size_t appended = AppendSome(max_keys - keys, max_size, out);
+    const size_t appended = AppendSome(max_keys - keys, max_size, large, out);
     next_ += appended;
     keys += appended;
   }
+  large.Read();
   return keys;
 }
 
-size_t IndexSource::AppendSome(size_t max_keys, size_t max_size, std::string* out) {
+size_t IndexSource::AppendSome(size_t max_keys, size_t max_size, LargeRecordBatch& large, std::string* out) {
   const KeyVersion& version = versions_[next_];
   if (query_.args.keys_only) {
     AppendKv(KeyOnly(KeyAt(next_), version), out);
   } else if (!query_.view.use_list_cache) {
-    AppendRecord(KeyAt(next_), version, out);
+    if (version.large && version.record_bytes < KeyVersion::kLongRecord && !query_.interval.is_single() &&
+        query_.view.pending == nullptr) {
+      large.Append(kKvsField, version.revision(), version.record_bytes);
+    } else {
+      AppendRecord(KeyAt(next_), version, out);
+    }
   } else {
     ListCache& cache = query_.store.list_cache();
     const size_t found = cache.Append(absl::MakeConstSpan(versions_).subspan(next_, max_keys), max_size, out);

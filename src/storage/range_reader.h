@@ -26,6 +26,7 @@
 #include "storage/history_census.h"
 #include "storage/key_index.h"
 #include "storage/store.h"
+#include "storage/stored_record.h"
 #include "storage/view.h"
 
 namespace kvd::storage {
@@ -104,7 +105,7 @@ class IndexSource {
   void LoadKeys(size_t wanted);
   std::string_view KeyAt(size_t i) const;
   // Appends between one and `max_keys` of the loaded keys, and returns their number.
-  size_t AppendSome(size_t max_keys, size_t max_size, std::string* out);
+  size_t AppendSome(size_t max_keys, size_t max_size, LargeRecordBatch& large, std::string* out);
   void AppendRecord(std::string_view key, const KeyVersion& version, std::string* out);
   bool AppendLatest(std::string_view key, const KeyVersion& version, std::string* out);
 

@@ -342,6 +342,18 @@ class RocksEngine : public Engine {
                const EngineSnapshot* snapshot) override {
     return Read(key, use, snapshot, /*keep_cached=*/false);
   }
+  void GetMany(const std::vector<std::string>& keys, bool keep_cached,
+               absl::FunctionRef<void(size_t, std::string_view)> use) override {
+    rocksdb::ReadOptions read;
+    read.fill_cache = keep_cached;
+    const std::vector<rocksdb::Slice> slices(keys.begin(), keys.end());
+    std::vector<rocksdb::PinnableSlice> values(keys.size());
+    std::vector<rocksdb::Status> found(keys.size());
+    db_->MultiGet(read, db_->DefaultColumnFamily(), keys.size(), slices.data(), values.data(), found.data());
+    for (size_t i = 0; i < keys.size(); ++i) {
+      if (!found[i].IsNotFound() && Succeeded(damage(), "get", found[i])) use(i, ToView(values[i]));
+    }
+  }
   bool GetPersisted(std::string_view key, std::string* value) override {
     rocksdb::Status status = db_->Get(persisted_, ToSlice(key), value);
     return !status.IsNotFound() && Succeeded(damage(), "get persisted", status);
