@@ -1,5 +1,5 @@
 // The hash of a record, of which the digest of the keys is made (Store::Digest). Members compare digests, so a
-// change here needs a new kDigestVersion (server/node/state_digest.h).
+// change here needs a new kDigestVersion (server/node/integrity/state_digest.h).
 //
 // Thread-safety: pure functions.
 #pragma once

@@ -22,7 +22,7 @@
 #include "net/io_threads.h"
 #include "net/peer/peer_transport.h"
 #include "raftpb/raft.pb.h"
-#include "server/node/raft_messages.h"
+#include "server/node/peers/raft_messages.h"
 
 namespace {
 

@@ -12,7 +12,7 @@
 #include "net/http/http_wire.h"
 #include "net/peer/message_codec.h"
 #include "raftpb/raft.pb.h"
-#include "server/node/raft_messages.h"
+#include "server/node/peers/raft_messages.h"
 
 namespace {
 

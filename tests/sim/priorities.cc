@@ -8,7 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "server/node/leadership.h"
+#include "server/node/leadership/leadership.h"
 
 namespace kvd::sim {
 namespace {

@@ -8,7 +8,7 @@
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "raft_checker.h"
-#include "server/node/repair.h"
+#include "server/node/integrity/repair.h"
 #include "sim_cluster.h"
 #include "verdict.h"
 

@@ -72,7 +72,7 @@ class Announcer {
   virtual ~Announcer() = default;
   virtual void SetState(FounderState state) = 0;
   // The peer URLs of the running members of the cluster that have sent a Raft request or a notice
-  // (server/node/founder_notices.h) so far.
+  // (server/node/cluster/founder_notices.h) so far.
   virtual std::vector<std::string> Callers() const = 0;
 };
 

@@ -19,7 +19,7 @@ namespace {
 constexpr Duration kAsk = std::chrono::seconds(1);
 constexpr Duration kPause = std::chrono::milliseconds(500);
 // For so many pauses all founders must be without data, and no other member may connect. A running member
-// connects twice a second (node/founder_notices.h).
+// connects twice a second (node/cluster/founder_notices.h).
 constexpr int kQuietRounds = 4;
 
 class ClusterWait {

@@ -14,7 +14,7 @@
 #include "server/archive/recorded_hashes.h"
 #include "server/disk/backup_reader.h"
 #include "server/disk/log_records.h"
-#include "server/node/digest_check.h"
+#include "server/node/integrity/digest_check.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
 #include "storage/store.h"

@@ -6,8 +6,8 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "net/startup/blocking_loop.h"
-#include "server/node/member_hash.h"
-#include "server/node/peer_paths.h"
+#include "server/node/integrity/member_hash.h"
+#include "server/node/peers/peer_paths.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -7,7 +7,7 @@
 #include "server/disk/disk_options.h"
 #include "server/member/cgroup.h"
 #include "server/node/node_options.h"
-#include "server/node/peer_link.h"
+#include "server/node/peers/peer_link.h"
 
 namespace kvd::server {
 namespace {

@@ -12,7 +12,7 @@
 #include "server/member/descriptors.h"
 #include "server/member/memory_shares.h"
 #include "server/node/node.h"
-#include "server/node/peer_link.h"
+#include "server/node/peers/peer_link.h"
 
 namespace kvd::server {
 

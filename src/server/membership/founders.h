@@ -16,7 +16,7 @@ namespace kvd::server {
 
 struct ClusterView;  // server/membership/cluster.h
 
-// On the peer port of a founder without data: see server/node/founder_notices.h.
+// On the peer port of a founder without data: see server/node/cluster/founder_notices.h.
 inline constexpr std::string_view kFounderNoticePath = "/members/running";
 
 struct Founders {

@@ -8,7 +8,7 @@
 #include "base/mutant.h"
 #include "base/protobuf_wire.h"
 #include "base/sites.h"
-#include "server/node/peer_paths.h"
+#include "server/node/peers/peer_paths.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {

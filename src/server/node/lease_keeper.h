@@ -21,8 +21,8 @@
 #include "base/thread_role.h"
 #include "server/errors/error.h"
 #include "server/lease/lessor.h"
-#include "server/node/cluster_access.h"
-#include "server/node/peer_network.h"
+#include "server/node/peers/cluster_access.h"
+#include "server/node/peers/peer_network.h"
 
 namespace kvd::server {
 

@@ -8,10 +8,10 @@
 #include "base/strings.h"
 #include "base/utf8.h"
 #include "kvdpb/care.pb.h"
-#include "server/node/digest_check.h"
+#include "server/node/integrity/digest_check.h"
 #include "server/node/node.h"
-#include "server/node/peer_paths.h"
-#include "server/node/repair.h"
+#include "server/node/peers/peer_paths.h"
+#include "server/node/integrity/repair.h"
 
 namespace kvd::server {
 namespace {

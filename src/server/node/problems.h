@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/node/peer_network.h"
+#include "server/node/peers/peer_network.h"
 
 namespace kvdpb {
 class ProblemsResponse;

@@ -19,7 +19,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/mutex.h"
-#include "server/node/peer_network.h"
+#include "server/node/peers/peer_network.h"
 #include "server/requests/service_phase.h"
 
 namespace kvdpb {

@@ -14,7 +14,7 @@
 #include "server/disk/outgoing_files.h"
 #include "server/lease/lessor.h"
 #include "server/membership/read_replicas.h"
-#include "server/node/peer_paths.h"
+#include "server/node/peers/peer_paths.h"
 #include "server/node/snapshot_checks.h"
 #include "storage/store.h"
 

@@ -24,7 +24,7 @@
 #include "absl/base/thread_annotations.h"
 #include "base/executor.h"
 #include "base/thread_role.h"
-#include "server/node/cluster_access.h"
+#include "server/node/peers/cluster_access.h"
 #include "server/replica/alarms.h"
 
 namespace kvd::storage {

@@ -1,5 +1,5 @@
 // A log entry at which all members of kvd keep a view of their data for a full comparison
-// (server/node/full_comparison.h). The entry is a request for the list of alarms, whose member ID is the mark. So it
+// (server/node/integrity/full_comparison.h). The entry is a request for the list of alarms, whose member ID is the mark. So it
 // has no effect on any member, of whichever program or version.
 //
 // Thread-safety: pure functions.

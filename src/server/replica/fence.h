@@ -7,7 +7,7 @@
 // and apply the log from its beginning.
 //
 // A client of an etcd member can grant such a lease too, and a backup may have one. So a member verifies its fence
-// (server/node/fence_guard.h). A member with all comparisons turned off ignores it; the leader raises the alarm for
+// (server/node/integrity/fence_guard.h). A member with all comparisons turned off ignores it; the leader raises the alarm for
 // such a member.
 //
 // Thread-safety: functions of their arguments.

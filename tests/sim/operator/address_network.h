@@ -14,7 +14,7 @@
 
 #include "absl/status/statusor.h"
 #include "operator/world.h"
-#include "server/node/peer_network.h"
+#include "server/node/peers/peer_network.h"
 
 namespace kvd::sim {
 

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/membership/founders.h"
 #include "server/membership/read_replicas.h"
-#include "server/node/peer_paths.h"
+#include "server/node/peers/peer_paths.h"
 
 namespace kvd::sim {
 namespace {

@@ -7,7 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "operator/faults.h"
-#include "server/node/repair.h"
+#include "server/node/integrity/repair.h"
 #include "storage/store.h"
 
 namespace kvd::sim {

@@ -2,7 +2,7 @@
 
 #include <chrono>
 
-#include "server/node/digest_check.h"
+#include "server/node/integrity/digest_check.h"
 #include "server/node/node.h"
 
 namespace kvd::server {

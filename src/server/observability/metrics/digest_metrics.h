@@ -1,4 +1,4 @@
-// The metrics of the comparison of digests (server/node/digest_check.h).
+// The metrics of the comparison of digests (server/node/integrity/digest_check.h).
 //
 // Thread-safety: any thread.
 #pragma once

@@ -11,7 +11,7 @@
 #include "server/config/config.h"
 #include "server/gate/gate.h"
 #include "server/membership/read_replicas.h"
-#include "server/node/leadership.h"
+#include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"

@@ -7,7 +7,7 @@
 #include "base/metrics.h"
 #include "net/peer/peer_transport.h"
 #include "server/node/node.h"
-#include "server/node/peer_link.h"
+#include "server/node/peers/peer_link.h"
 
 namespace kvd::server {
 namespace {

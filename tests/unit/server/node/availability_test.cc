@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "server/membership/second_voter.h"
-#include "server/node/leadership.h"
-#include "server/node/peer_paths.h"
+#include "server/node/leadership/leadership.h"
+#include "server/node/peers/peer_paths.h"
 #include "server/replica/fence.h"
 #include "sim_cluster.h"
 

@@ -3,7 +3,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "raftpb/raft.pb.h"
 #include "server/errors/error.h"
-#include "server/node/raft_messages.h"
+#include "server/node/peers/raft_messages.h"
 #include "server/replica/alarms.h"
 #include "server/replica/proposal_table.h"
 

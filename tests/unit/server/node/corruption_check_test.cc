@@ -1,4 +1,4 @@
-#include "server/node/corruption_check.h"
+#include "server/node/integrity/corruption_check.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // The comparison of digests and the fence, in simulated clusters.
-#include "server/node/digest_check.h"
+#include "server/node/integrity/digest_check.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "server/node/peer_paths.h"
+#include "server/node/peers/peer_paths.h"
 #include "server/replica/batch_tables.h"
 #include "server/replica/fence.h"
 #include "sim_cluster.h"

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/cluster_access.h"
+#include "server/node/peers/cluster_access.h"
 
 namespace kvd::server {
 

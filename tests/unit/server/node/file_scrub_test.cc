@@ -1,5 +1,5 @@
 // The scrub with a real thread, database and log.
-#include "server/node/file_scrub.h"
+#include "server/node/integrity/file_scrub.h"
 
 #include <gtest/gtest.h>
 

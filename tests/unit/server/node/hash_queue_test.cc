@@ -1,4 +1,4 @@
-#include "server/node/hash_queue.h"
+#include "server/node/integrity/hash_queue.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // How whole members agree on their history and keep it. The operator's runs of the simulation and
 // tests/conformance/cluster/histories.py let members of different histories meet.
-#include "server/node/history_keeper.h"
+#include "server/node/cluster/history_keeper.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/member_hash.h"
+#include "server/node/integrity/member_hash.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/node/own_membership.h"
+#include "server/node/cluster/own_membership.h"
 
 #include <gtest/gtest.h>
 

@@ -13,8 +13,8 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "server/membership/member.h"
 #include "server/membership/read_replicas.h"
-#include "server/node/digest_check.h"
-#include "server/node/heartbeat_filter.h"
+#include "server/node/integrity/digest_check.h"
+#include "server/node/peers/heartbeat_filter.h"
 #include "server/replica/fence.h"
 #include "sim_cluster.h"
 

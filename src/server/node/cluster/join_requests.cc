@@ -1,0 +1,110 @@
+#include "server/node/cluster/join_requests.h"
+
+#include <utility>
+
+#include "base/log.h"
+#include "base/strings.h"
+#include "server/config/url.h"
+#include "server/membership/read_replicas.h"
+
+namespace kvd::server {
+namespace {
+
+// The URLs go into the log and into every snapshot, and the body is parsed on the thread of the peers' sockets.
+constexpr size_t kMaxJoinBodyBytes = 4096;
+
+PeerAnswer AnswerOf(Error error, const std::vector<Member>& members) {
+  if (error == Error::kOk) return {200, MembersToJson(members)};
+  if (error == Error::kMemberNotLearner) return {412, "it is a voter; start it without --read-replica"};
+  return {error == Error::kReadReplicasNotSupported ? 412 : 503, std::string(ErrorText(error))};
+}
+
+PeerAnswer NoMajorityAnswer(Error error) {
+  return {503, base::StrCat("it reaches no majority of the members (", ErrorText(error), ")")};
+}
+
+}  // namespace
+
+void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respond) {
+  if (request.method != "POST") return respond({405, "Method Not Allowed\n"});
+  if (founders_.members.empty()) {
+    return respond({403, "this member was not started with --initial-cluster-state=auto"});
+  }
+  if (request.body.size() > kMaxJoinBodyBytes) return respond({413, "the peer URLs are too long"});
+  absl::StatusOr<Member> sender = MemberFromJson(request.body);
+  const absl::StatusOr<Urls> urls =
+      sender.ok() ? ParseUrls(sender->peer_urls) : absl::StatusOr<Urls>(sender.status());
+  if (!urls.ok()) return respond({400, std::string(urls.status().message())});
+  sender->peer_urls = ToStrings(*urls);
+  sender->is_read_replica = request.path == kJoinAsReplicaPath;
+  // This member's view of the cluster may be out of date.
+  access_.LinearizableRead(
+      [this, joiner = *std::move(sender), respond = std::move(respond)](Error error) mutable {
+        if (error == Error::kOk) return Admit(joiner, std::move(respond));
+        respond(NoMajorityAnswer(error));
+      });
+}
+
+void JoinRequests::ServeBecomeReplica(const PeerRequest& request, PeerReceiver::Respond respond) {
+  if (request.method != "POST") return respond({405, "Method Not Allowed\n"});
+  if (request.body.size() > kMaxJoinBodyBytes) return respond({413, "the request is too long"});
+  const absl::StatusOr<Member> sender = MemberFromJson(request.body);
+  if (!sender.ok()) return respond({400, std::string(sender.status().message())});
+  access_.LinearizableRead([this, id = sender->id, respond = std::move(respond)](Error read) mutable {
+    if (read != Error::kOk) return respond(NoMajorityAnswer(read));
+    members_.MakeReadReplica(
+        id, [respond = std::move(respond)](Error error, const std::vector<Member>& members) mutable {
+          respond(AnswerOf(error, members));
+        });
+  });
+}
+
+void JoinRequests::Admit(const Member& sender, PeerReceiver::Respond respond) {
+  const std::shared_ptr<const ClusterView> view = cluster_.View();
+  const Member* known = FindByPeerUrls(*view, sender.peer_urls);
+  if (sender.is_read_replica && founders_.Lists(sender.peer_urls)) {
+    return respond(
+        {412, "its --initial-cluster lists this member as a voter; start it without --read-replica"});
+  }
+  if (known == nullptr) {
+    if (sender.is_read_replica) return Add(sender, std::move(respond));
+    // An earlier request may have removed the sender, and then failed to add it.
+    const bool has_place = founders_.Lists(sender.peer_urls) || view->removed.contains(sender.id);
+    const size_t unlisted = founders_.CountUnlisted(*view) + 1;
+    if (has_place || founders_.Outnumber(unlisted)) return Add(sender, std::move(respond));
+    return respond(
+        {412, base::StrCat(
+                  "its --initial-cluster lists ", founders_.members.size(), " of what would be ",
+                  founders_.members.size() + unlisted,
+                  " members. The listed members must be a majority, because they found a second cluster "
+                  "if all of them lose their data. Add the new member to --initial-cluster on all members, "
+                  "and restart them one at a time")});
+  }
+  if (const absl::Status fits = CheckRole(*known, sender.is_read_replica); !fits.ok()) {
+    return respond({412, std::string(fits.message())});
+  }
+  if (known->id == view->local_id || network_.ActiveSince(known->id)) {
+    return respond({409, "another member runs with these peer URLs"});
+  }
+  KVD_LOG(kWarn, "a member has lost its data; it is removed, and added again as a learner",
+          {"member-id", base::HexId(known->id)}, {"name", known->name});
+  members_.Remove(known->id, [this, sender, respond = std::move(respond)](
+                                 Error error, const std::vector<Member>&) mutable {
+    if (error != Error::kOk) return respond(AnswerOf(error, {}));
+    Add(sender, std::move(respond));
+  });
+}
+
+void JoinRequests::Add(const Member& sender, PeerReceiver::Respond respond) {
+  Member member;
+  member.id = members_.NewMemberId(sender.peer_urls);
+  member.peer_urls = sender.peer_urls;
+  member.is_learner = true;
+  member.is_read_replica = sender.is_read_replica;
+  members_.Add(member,
+               [respond = std::move(respond)](Error error, const std::vector<Member>& members) mutable {
+                 respond(AnswerOf(error, members));
+               });
+}
+
+}  // namespace kvd::server

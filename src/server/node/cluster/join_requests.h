@@ -1,0 +1,52 @@
+// Adds members that ask for it themselves: those that start with --initial-cluster-state=auto and have no data.
+// They send POST /members/join to the peer port, as {"id":…,"peerURLs":[…]}. The ID is the one that the cluster has
+// had for the sender, or 0. A read replica sends the same to kJoinAsReplicaPath.
+//
+// Thread-safety: Serve may be called from any thread. Ownership: borrows the parts, which must outlive the
+// requests under way.
+#pragma once
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/membership/cluster.h"
+#include "server/membership/founders.h"
+#include "server/node/peers/cluster_access.h"
+#include "server/node/cluster/membership_changes.h"
+#include "server/node/peers/peer_network.h"
+
+namespace kvd::server {
+
+class JoinRequests {
+ public:
+  // If `founders` is empty, every request is refused.
+  JoinRequests(Founders founders, const Cluster& cluster, const PeerNetwork& network, ClusterAccess& access,
+               MembershipChanges& members)
+      : founders_(std::move(founders)),
+        cluster_(cluster),
+        network_(network),
+        access_(access),
+        members_(members) {}
+
+  // Adds the sender as a learner with a new ID, and responds with all members. A member with the same peer URLs is
+  // removed first, because the sender may have voted under its ID. HTTP status 409: that member is connected, so it
+  // is another process. 412: with a further member the founders would be no majority, or the sender cannot have
+  // the role that it asks for. 503: try again.
+  void Serve(const PeerRequest& request, PeerReceiver::Respond respond);
+  // kBecomeReplicaPath: the learner with the ID in the body becomes a read replica. This needs no `auto`, because
+  // an operator has added the learner. The response is as above.
+  void ServeBecomeReplica(const PeerRequest& request, PeerReceiver::Respond respond);
+
+ private:
+  void Admit(const Member& sender, PeerReceiver::Respond respond);
+  void Add(const Member& sender, PeerReceiver::Respond respond);
+
+  const Founders founders_;
+  const Cluster& cluster_;
+  const PeerNetwork& network_;
+  ClusterAccess& access_;
+  MembershipChanges& members_;
+};
+
+}  // namespace kvd::server
