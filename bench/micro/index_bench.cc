@@ -5,7 +5,7 @@
 
 #include "base/random.h"
 #include "instructions.h"
-#include "storage/key_index.h"
+#include "storage/index/key_index.h"
 
 namespace kvd::storage {
 namespace {

@@ -1,49 +1,49 @@
 kvd_room(storage
   SOURCES
-    apply.cc
-    buffered_engine.cc
-    bulk_loader.cc
-    compaction_hash.cc
-    digest.cc
-    empty_engine.cc
-    damage.cc
-    hash.cc
-    history.cc
+    compaction/compaction_hash.cc
+    compaction/sweeper.cc
+    engine/buffered_engine.cc
+    engine/damage.cc
+    engine/empty_engine.cc
+    engine/rocks_cache_purger.cc
+    engine/rocks_engine.cc
+    engine/rocks_files.cc
+    engine/rocks_guards.cc
+    engine/rocks_peek.cc
+    engine/rocks_verify.cc
+    engine/rocks_writeback.cc
+    engine/trial_files.cc
     history_census.cc
     history_gaps.cc
     history_loader.cc
-    history_pass.cc
     image.cc
-    key_index.cc
-    latest_records.cc
-    latest_repair.cc
-    latest_table.cc
-    list_cache.cc
+    index/key_index.cc
+    index/shared_index.cc
     meta.cc
     open.cc
     published_state.cc
-    range.cc
-    range_reader.cc
+    reading/digest.cc
+    reading/hash.cc
+    reading/history.cc
+    reading/history_pass.cc
+    reading/list_cache.cc
+    reading/range.cc
+    reading/range_reader.cc
     records.cc
-    rocks_cache_purger.cc
-    rocks_engine.cc
-    rocks_files.cc
-    rocks_guards.cc
-    rocks_peek.cc
-    rocks_verify.cc
-    rocks_writeback.cc
     salvage.cc
-    shared_index.cc
     store.cc
     store_impl.cc
     stored_record.cc
-    sweeper.cc
     table_census.cc
-    trial_files.cc
-    txn.cc
-    txn_answer.cc
-    txn_compare.cc
-    writer.cc
+    writing/apply.cc
+    writing/bulk_loader.cc
+    writing/latest_records.cc
+    writing/latest_repair.cc
+    writing/latest_table.cc
+    writing/txn.cc
+    writing/txn_answer.cc
+    writing/txn_compare.cc
+    writing/writer.cc
   DEPS kvd_base absl::status absl::statusor absl::any_invocable absl::function_ref absl::span
   PRIVATE_DEPS kvd_rocksdb absl::flat_hash_map absl::flat_hash_set absl::hash absl::synchronization)
 

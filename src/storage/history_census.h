@@ -16,8 +16,8 @@
 
 #include "absl/types/span.h"
 #include "base/mutex.h"
-#include "storage/engine.h"
-#include "storage/key_index.h"
+#include "storage/engine/engine.h"
+#include "storage/index/key_index.h"
 
 namespace kvd::storage {
 

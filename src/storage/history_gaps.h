@@ -9,7 +9,7 @@
 
 #include <cstdint>
 
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/records.h"
 
 namespace kvd::storage {

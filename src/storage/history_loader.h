@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "base/executor.h"
-#include "storage/engine.h"
-#include "storage/key_index.h"
+#include "storage/engine/engine.h"
+#include "storage/index/key_index.h"
 
 namespace kvd::storage {
 

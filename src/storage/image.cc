@@ -8,7 +8,7 @@
 #include "base/crc32c.h"
 #include "base/mutant.h"
 #include "base/sites.h"
-#include "storage/history_pass.h"
+#include "storage/reading/history_pass.h"
 #include "storage/store_impl.h"
 
 namespace kvd::storage {

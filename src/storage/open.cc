@@ -11,9 +11,9 @@
 #include "base/sites.h"
 #include "storage/history_gaps.h"
 #include "storage/history_loader.h"
-#include "storage/latest_repair.h"
+#include "storage/writing/latest_repair.h"
 #include "storage/store_impl.h"
-#include "storage/sweeper.h"
+#include "storage/compaction/sweeper.h"
 
 namespace kvd::storage {
 namespace {

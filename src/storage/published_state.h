@@ -16,9 +16,9 @@
 #include "base/mutex.h"
 #include "storage/errors.h"
 #include "storage/meta.h"
-#include "storage/pins.h"
+#include "storage/reading/pins.h"
 #include "storage/store.h"
-#include "storage/view.h"
+#include "storage/reading/view.h"
 
 namespace kvd::storage {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 namespace kvd::storage {
 

@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 #include "storage/store_impl.h"
-#include "storage/sweeper.h"
-#include "storage/writer.h"
+#include "storage/compaction/sweeper.h"
+#include "storage/writing/writer.h"
 
 namespace kvd::storage {
 

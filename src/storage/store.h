@@ -29,13 +29,13 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/key_interval.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/event.h"
-#include "storage/latest_records.h"
+#include "storage/writing/latest_records.h"
 #include "storage/records.h"
 #include "storage/requests.h"
 #include "storage/stored_record.h"
-#include "storage/txn_args.h"
+#include "storage/writing/txn_args.h"
 
 namespace kvd::base {
 class Executor;

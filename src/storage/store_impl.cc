@@ -5,9 +5,9 @@
 
 #include "base/check.h"
 #include "base/sites.h"
-#include "storage/range_reader.h"
-#include "storage/sweeper.h"
-#include "storage/writer.h"
+#include "storage/reading/range_reader.h"
+#include "storage/compaction/sweeper.h"
+#include "storage/writing/writer.h"
 
 namespace kvd::storage {
 

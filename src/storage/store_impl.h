@@ -16,18 +16,18 @@
 
 #include "base/key_interval.h"
 #include "base/mutex.h"
-#include "storage/compaction_hash.h"
-#include "storage/engine.h"
+#include "storage/compaction/compaction_hash.h"
+#include "storage/engine/engine.h"
 #include "storage/history_census.h"
-#include "storage/latest_table.h"
-#include "storage/list_cache.h"
+#include "storage/writing/latest_table.h"
+#include "storage/reading/list_cache.h"
 #include "storage/published_state.h"
-#include "storage/shared_index.h"
+#include "storage/index/shared_index.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
 #include "storage/stored_record.h"
 #include "storage/table_census.h"
-#include "storage/view.h"
+#include "storage/reading/view.h"
 
 namespace kvd::storage {
 

@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/protobuf_wire.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 
 namespace kvd::storage {
 

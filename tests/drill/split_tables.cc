@@ -5,7 +5,7 @@
 // A megabyte of data then has what otherwise takes hundreds: a level with several files for each table.
 #include <iostream>
 
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 
 int main(int argc, char** argv) {
   if (argc != 2) return 2;

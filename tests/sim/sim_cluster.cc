@@ -11,7 +11,7 @@
 #include "server/disk/log_records.h"
 #include "server/membership/second_voter.h"
 #include "sim_network.h"
-#include "storage/buffered_engine.h"
+#include "storage/engine/buffered_engine.h"
 #include "support/model_engine.h"
 
 namespace kvd::sim {

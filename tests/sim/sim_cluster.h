@@ -28,7 +28,7 @@
 #include "member_executor.h"
 #include "raft/trace.h"
 #include "server/node/node.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/store.h"
 #include "support/mem_file_system.h"
 #include "support/model_engine.h"

@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "kv_model.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "verdict.h"
 
 namespace kvd::sim {

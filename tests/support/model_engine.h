@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "base/file_system.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 namespace kvd::storage {
 

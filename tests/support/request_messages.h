@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "etcdserverpb/rpc.pb.h"
-#include "storage/txn_args.h"
+#include "storage/writing/txn_args.h"
 
 namespace kvd::storage {
 

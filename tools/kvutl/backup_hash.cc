@@ -56,7 +56,7 @@ absl::StatusOr<int64_t> CompactRevision(const ImageReader& reader) {
 
 }  // namespace
 
-// The rules are those of Store::HashKv (storage/hash.cc).
+// The rules are those of Store::HashKv (storage/reading/hash.cc).
 absl::StatusOr<HashKv> HashOfHistory(const HistorySource& history, int64_t compact, int64_t revision,
                                      absl::FunctionRef<absl::Status()> go_on) {
   if (revision > 0 && revision < compact) {

@@ -18,7 +18,7 @@
 #include "server/disk/log_start.h"
 #include "server/disk/snapshot_file.h"
 #include "server/restore/restore_backup.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/salvage.h"
 #include "wal/entry_index.h"
 

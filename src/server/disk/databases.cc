@@ -10,8 +10,8 @@
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "server/disk/data_version.h"
-#include "storage/buffered_engine.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/buffered_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
 

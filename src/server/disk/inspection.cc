@@ -10,7 +10,7 @@
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
 #include "server/disk/repair_record.h"
-#include "storage/empty_engine.h"
+#include "storage/engine/empty_engine.h"
 
 namespace kvd::server {
 namespace {

@@ -20,7 +20,7 @@
 #include "server/membership/version.h"
 #include "server/requests/alarm.h"
 #include "storage/image/image_reader.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

@@ -16,7 +16,7 @@
 #include "server/errors/error.h"
 #include "server/watch/watch_stream.h"
 #include "storage/requests.h"
-#include "storage/txn_args.h"
+#include "storage/writing/txn_args.h"
 
 namespace kvd::storage {
 struct KeySpace;

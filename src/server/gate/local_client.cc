@@ -6,7 +6,7 @@
 
 #include "server/gate/gate.h"
 #include "server/requests/kv_requests.h"
-#include "storage/damage.h"
+#include "storage/engine/damage.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "server/errors/error.h"
-#include "storage/txn_args.h"
+#include "storage/writing/txn_args.h"
 
 namespace kvd::server {
 

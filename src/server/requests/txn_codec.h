@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "storage/txn_args.h"
+#include "storage/writing/txn_args.h"
 
 namespace etcdserverpb {
 class TxnRequest;

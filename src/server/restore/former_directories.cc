@@ -10,7 +10,7 @@
 #include "base/file_system.h"
 #include "server/disk/data_version.h"
 #include "server/membership/version.h"
-#include "storage/rocks_peek.h"
+#include "storage/engine/rocks_peek.h"
 #include "wal/wal.h"
 
 namespace kvd::server {

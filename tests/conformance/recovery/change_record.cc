@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "storage/records.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 
 using kvd::storage::Table;
 

@@ -11,7 +11,7 @@
 
 #include "base/random.h"
 #include "server/disk/restored_member.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "support/mem_file_system.h"
 #include "support/model_engine.h"
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "base/random.h"
-#include "storage/engine.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage_test_util.h"
 
 namespace kvd::storage {

@@ -1,4 +1,4 @@
-#include "storage/buffered_engine.h"
+#include "storage/engine/buffered_engine.h"
 
 #include <gtest/gtest.h>
 

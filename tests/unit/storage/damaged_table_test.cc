@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage_test_util.h"
 
 namespace kvd::storage {

@@ -1,4 +1,4 @@
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 #include <gtest/gtest.h>
 
@@ -11,7 +11,7 @@
 #include <string>
 
 #include "base/random.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage_test_util.h"
 #include "support/model_engine.h"
 

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <utility>
 
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 
 namespace kvd::storage {
 

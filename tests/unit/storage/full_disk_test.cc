@@ -18,8 +18,8 @@
 #include <thread>
 
 #include "base/executor.h"
-#include "storage/buffered_engine.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/buffered_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 
 namespace kvd::storage {

@@ -1,4 +1,4 @@
-#include "storage/history_pass.h"
+#include "storage/reading/history_pass.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "storage/damage.h"
+#include "storage/engine/damage.h"
 #include "storage/stored_record.h"
 #include "storage_test_util.h"
 

@@ -1,4 +1,4 @@
-#include "storage/key_index.h"
+#include "storage/index/key_index.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "storage/latest_records.h"
+#include "storage/writing/latest_records.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/meta.h"
 #include "storage/stored_record.h"
 

@@ -1,4 +1,4 @@
-#include "storage/list_cache.h"
+#include "storage/reading/list_cache.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "storage/rocks_guards.h"
+#include "storage/engine/rocks_guards.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage_test_util.h"
 
 namespace kvd::storage {

@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "base/copy_watch.h"
-#include "storage/damage.h"
-#include "storage/rocks_engine.h"
-#include "storage/rocks_peek.h"
+#include "storage/engine/damage.h"
+#include "storage/engine/rocks_engine.h"
+#include "storage/engine/rocks_peek.h"
 #include "storage_test_util.h"
 #include "support/sim_executor.h"
 

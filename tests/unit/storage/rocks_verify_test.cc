@@ -1,5 +1,5 @@
 // The verification of RocksDB's files, on real files.
-#include "storage/rocks_verify.h"
+#include "storage/engine/rocks_verify.h"
 
 #include <gtest/gtest.h>
 
@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage_test_util.h"
 
 namespace kvd::storage {

@@ -1,5 +1,5 @@
 // RocksDB writes a real table file. Only the time that a step of its writeback takes is simulated.
-#include "storage/rocks_writeback.h"
+#include "storage/engine/rocks_writeback.h"
 
 #include <gtest/gtest.h>
 #include <rocksdb/sst_file_writer.h>

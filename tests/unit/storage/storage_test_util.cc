@@ -7,8 +7,8 @@
 #include <map>
 
 #include "base/check.h"
-#include "storage/buffered_engine.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/buffered_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "support/model_engine.h"
 
 namespace kvd::storage {

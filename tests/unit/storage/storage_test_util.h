@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "support/model_engine.h"
 
 namespace kvd::storage {

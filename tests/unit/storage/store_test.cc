@@ -16,7 +16,7 @@
 #include "base/crc32c.h"
 #include "base/random.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/stored_record.h"
 #include "storage_test_util.h"
 #include "support/request_messages.h"

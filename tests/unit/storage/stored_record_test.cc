@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "support/model_engine.h"
 
 namespace kvd::storage {

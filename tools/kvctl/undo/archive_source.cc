@@ -12,7 +12,7 @@
 #include "server/archive/catalogue.h"
 #include "server/archive/histories.h"
 #include "server/archive/recovery_plan.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "undo/scratch.h"
 #include "undo/source.h"

@@ -10,7 +10,7 @@
 #include "server/membership/cluster.h"
 #include "server/replica/alarms.h"
 #include "server/replica/comparison_mark.h"
-#include "storage/damage.h"
+#include "storage/engine/damage.h"
 #include "storage/store.h"
 
 namespace kvd::server {

@@ -8,7 +8,7 @@
 
 #include "base/log.h"
 #include "base/uncached_file.h"
-#include "storage/damage.h"
+#include "storage/engine/damage.h"
 #include "storage/store.h"
 #include "wal/synced_mark.h"
 #include "wal/verify.h"

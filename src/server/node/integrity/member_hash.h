@@ -21,7 +21,7 @@ namespace kvd::server {
 struct MemberHash {
   uint32_t hash = 0;
   // The revision to which the member had compacted when it calculated the hash. Hashes at one revision are equal
-  // only if this is equal as well. For the hash of a compaction (storage/compaction_hash.h): the compaction before.
+  // only if this is equal as well. For the hash of a compaction (storage/compaction/compaction_hash.h): the compaction before.
   int64_t compact_revision = 0;
   int64_t hash_revision = 0;     // the last revision that the hash covers; 0: etcd 3.5, which does not say it
   int64_t current_revision = 0;  // of the member

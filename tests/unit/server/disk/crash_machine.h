@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "base/random.h"
 #include "server/disk/member_disk.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "support/mem_file_system.h"
 #include "support/model_engine.h"
 #include "support/sim_executor.h"

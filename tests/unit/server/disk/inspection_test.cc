@@ -16,7 +16,7 @@
 #include "server/disk/log_records.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_file.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

@@ -15,7 +15,7 @@
 #include "server/disk/log_records.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_file.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/store.h"
 #include "support/mem_file_system.h"
 #include "support/model_engine.h"

@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/snapshot_file.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/store.h"
 #include "support/mem_file_system.h"
 #include "support/model_engine.h"

@@ -13,7 +13,7 @@
 
 #include "base/executor.h"
 #include "base/random.h"
-#include "storage/engine.h"
+#include "storage/engine/engine.h"
 #include "storage/store.h"
 #include "support/model_engine.h"
 #include "support/sim_executor.h"

@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "base/random.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

@@ -13,7 +13,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "fake_cluster_access.h"
 #include "server/disk/member_disk.h"
-#include "storage/rocks_engine.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "support/mem_file_system.h"
 #include "support/model_engine.h"

@@ -1,0 +1,862 @@
+#include "storage/engine/rocks_engine.h"
+
+#include <rocksdb/cache.h>
+#include <rocksdb/db.h>
+#include <rocksdb/filter_policy.h>
+#include <rocksdb/listener.h>
+#include <rocksdb/rate_limiter.h>
+#include <rocksdb/slice_transform.h>
+#include <rocksdb/sst_file_manager.h>
+#include <rocksdb/sst_partitioner.h>
+#include <rocksdb/table.h>
+#include <rocksdb/utilities/checkpoint.h>
+#include <rocksdb/version.h>
+#include <rocksdb/write_batch.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cstdarg>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "base/check.h"
+#include "base/crc32c.h"
+#include "base/log.h"
+#include "base/mutex.h"
+#include "storage/writing/bulk_loader.h"
+#include "storage/engine/damage.h"
+#include "storage/records.h"
+#include "storage/engine/rocks_cache_purger.h"
+#include "storage/engine/rocks_files.h"
+#include "storage/engine/rocks_guards.h"
+#include "storage/engine/rocks_open.h"
+#include "storage/engine/rocks_verify.h"
+#include "storage/engine/rocks_writeback.h"
+#include "storage/engine/trial_files.h"
+
+namespace kvd::storage {
+namespace {
+
+rocksdb::Slice ToSlice(std::string_view s) {
+  return rocksdb::Slice(s.data(), s.size());
+}
+std::string_view ToView(const rocksdb::Slice& s) {
+  return std::string_view(s.data(), s.size());
+}
+
+bool Succeeded(Damage& damage, std::string_view operation, const rocksdb::Status& status) {
+  if (!status.ok()) damage.Report(std::string(operation) + ": " + status.ToString());
+  return status.ok();
+}
+
+// Sends RocksDB's warnings and errors to the member's log. RocksDB's own log file lies beside the data, and
+// could not be written if the disk fails.
+class EngineLogger final : public rocksdb::Logger {
+ public:
+  EngineLogger() : Logger(rocksdb::WARN_LEVEL) {}
+  using Logger::Logv;
+  void Logv(const char*, va_list) override {}  // messages without a level are details
+  void LogHeader(const char*, va_list) override {}
+  __attribute__((format(printf, 3, 0))) void Logv(const rocksdb::InfoLogLevel level, const char* format,
+                                                  va_list values) override {
+    if (level < GetInfoLogLevel() || level > rocksdb::FATAL_LEVEL) return;
+    char text[1024];
+    vsnprintf(text, sizeof text, format, values);
+    if (level == rocksdb::WARN_LEVEL) {
+      KVD_LOG(kWarn, "storage engine", {"message", std::string_view(text)});
+    } else {
+      KVD_LOG(kError, "storage engine", {"message", std::string_view(text)});
+    }
+  }
+};
+
+// CollectGarbage does not rewrite a blob file with a smaller share of garbage than this.
+constexpr double kMinGarbage = 0.05;
+
+// A new iterator reads ahead in each level and in each file of level 0, and holds these bytes. A scan that begins
+// within a table is a slice of a snapshot or of a hash, and uses few of them.
+constexpr size_t kTableReadaheadBytes = 1 << 20;
+constexpr size_t kSliceReadaheadBytes = 256 << 10;
+
+bool IsFull(const rocksdb::Status& status) {
+  return status.IsNoSpace();
+}
+
+// Handles errors of RocksDB's background work. All but a full disk are damage. If the disk is full,
+// RocksDB checks for room every few seconds, and then repeats the failed work. Until then it refuses writes,
+// unless only a compaction has failed.
+class DiskListener final : public rocksdb::EventListener {
+ public:
+  // `files`: where deleted files wait; null: nowhere.
+  explicit DiskListener(std::shared_ptr<RocksFiles> files) : files_(std::move(files)) {}
+
+  void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) override {
+    if (!IsFull(*status) || status->severity() >= rocksdb::Status::kFatalError) {
+      if (reason != rocksdb::BackgroundErrorReason::kCompaction || !status->IsCorruption())
+        return Fail(*status);
+      // The compaction has changed nothing. With the error, RocksDB would refuse all writes.
+      return damage_.Note("compaction: " + std::exchange(*status, rocksdb::Status::OK()).ToString());
+    }
+    if (files_ != nullptr) files_->MakeRoom();
+    if (full_.exchange(true)) return;
+    KVD_LOG(kError, "the disk of the database is full; going on from memory until there is space",
+            {"error", status->ToString()});
+  }
+  void OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo& info) override {
+    had_recovery_ = true;
+    if (!info.new_bg_error.ok()) return;
+    if (full_.exchange(false)) KVD_LOG(kInfo, "the disk of the database has space again");
+    recovered_.NotifyAll();
+  }
+  bool was_full() const { return full_; }
+  Damage& damage() { return damage_; }
+  // RocksDB refuses all further writes.
+  void Fail(const rocksdb::Status& status) {
+    damage_.Note("write: " + status.ToString());
+    failed_ = true;
+  }
+  bool failed() const { return failed_; }
+  // Returns when there may be room, at the latest after 100 ms.
+  void WaitForRoom() {
+    base::MutexLock lock(mutex_);
+    recovered_.WaitFor(mutex_, std::chrono::milliseconds(full_ ? 100 : 1));
+  }
+  // Call before the database is closed. After OnErrorRecoveryEnd, RocksDB 7.8 locks the database's mutex once
+  // more, in a thread that closing does not wait for. This gives that thread time to end.
+  void AwaitRecoveryThread() {
+    if (!had_recovery_) return;
+    base::CondVar never;
+    base::MutexLock lock(mutex_);
+    never.WaitFor(mutex_, std::chrono::milliseconds(200));
+  }
+
+ private:
+  const std::shared_ptr<RocksFiles> files_;
+  Damage damage_;
+  std::atomic<bool> failed_{false};
+  std::atomic<bool> full_{false};
+  std::atomic<bool> had_recovery_{false};
+  base::Mutex mutex_;  // for the wait only
+  base::CondVar recovered_;
+};
+
+class RocksBatch final : public WriteBatch {
+ public:
+  void Put(std::string_view key, std::string_view value) override {
+    KVD_CHECK(batch.Put(ToSlice(key), ToSlice(value)).ok(), "a batch has no size limit");
+  }
+  void Delete(std::string_view key) override {
+    KVD_CHECK(batch.Delete(ToSlice(key)).ok(), "a batch has no size limit");
+  }
+  void Clear() override { batch.Clear(); }
+  size_t count() const override { return static_cast<size_t>(batch.Count()); }
+
+  rocksdb::WriteBatch batch;
+};
+
+class RocksSnapshot final : public EngineSnapshot {
+ public:
+  explicit RocksSnapshot(rocksdb::DB* db) : snapshot(db->GetSnapshot()), db_(db) {}
+  ~RocksSnapshot() override { db_->ReleaseSnapshot(snapshot); }
+
+  const rocksdb::Snapshot* const snapshot;
+
+ private:
+  rocksdb::DB* const db_;
+};
+
+class RocksIterator final : public EngineIterator {
+ public:
+  RocksIterator(rocksdb::DB* db, Damage& damage, const IteratorOptions& options)
+      : damage_(damage),
+        lower_(options.lower),
+        upper_(options.upper),
+        lower_slice_(lower_),
+        upper_slice_(upper_) {
+    rocksdb::ReadOptions read;
+    read.iterate_lower_bound = &lower_slice_;
+    if (!upper_.empty()) read.iterate_upper_bound = &upper_slice_;
+    if (options.snapshot) read.snapshot = static_cast<const RocksSnapshot*>(options.snapshot)->snapshot;
+    read.fill_cache = options.keep_cached;
+    // kvd writes no range deletions. With their handling on, RocksDB before 8.7 skips the rest of a level without
+    // an error if it cannot read the first block of a file.
+    read.ignore_range_deletions = true;
+    if (!options.keep_cached && !options.short_scan) {
+      read.readahead_size = lower_.size() > sizeof(Table) ? kSliceReadaheadBytes : kTableReadaheadBytes;
+    }
+    it_.reset(db->NewIterator(read));
+    if (!options.seek_to_first) return;
+    it_->SeekToFirst();
+    CheckStatus();
+  }
+  bool Valid() const override { return it_->Valid(); }
+  void Next() override {
+    it_->Next();
+    CheckStatus();
+  }
+  void Seek(std::string_view key) override {
+    it_->Seek(ToSlice(key));
+    CheckStatus();
+  }
+  std::string_view key() const override { return ToView(it_->key()); }
+  std::string_view value() const override { return ToView(it_->value()); }
+
+ private:
+  void CheckStatus() {
+    if (!it_->Valid()) Succeeded(damage_, "iterate", it_->status());
+  }
+
+  Damage& damage_;
+  const std::string lower_;
+  const std::string upper_;
+  const rocksdb::Slice lower_slice_;
+  const rocksdb::Slice upper_slice_;
+  std::unique_ptr<rocksdb::Iterator> it_;
+};
+
+// Limits the rate of writes with low priority, which are compactions. RocksDB gives flushes a high priority,
+// and gives both a higher one once they delay client writes. Those are not limited.
+class CompactionLimiter final : public rocksdb::RateLimiter {
+ public:
+  explicit CompactionLimiter(uint64_t bytes_per_second)
+      : limiter_(rocksdb::NewGenericRateLimiter(static_cast<int64_t>(bytes_per_second), kRefillMicros)) {}
+  void SetBytesPerSecond(int64_t rate) override { limiter_->SetBytesPerSecond(rate); }
+  using RateLimiter::Request;
+  void Request(const int64_t bytes, const rocksdb::Env::IOPriority priority,
+               rocksdb::Statistics* statistics) override {
+    if (priority == rocksdb::Env::IO_LOW) {
+      WaitWhilePaused();
+      limiter_->Request(bytes, priority, statistics, OpType::kWrite);
+    }
+  }
+  int64_t GetSingleBurstBytes() const override { return limiter_->GetSingleBurstBytes(); }
+  int64_t GetTotalBytesThrough(const rocksdb::Env::IOPriority priority) const override {
+    return limiter_->GetTotalBytesThrough(priority);
+  }
+  int64_t GetTotalRequests(const rocksdb::Env::IOPriority priority) const override {
+    return limiter_->GetTotalRequests(priority);
+  }
+  int64_t GetBytesPerSecond() const override { return limiter_->GetBytesPerSecond(); }
+
+  // Stops a running compaction at its next write. RocksDB's own pause would wait for the compaction's end.
+  void Pause(bool paused) {
+    base::MutexLock lock(mutex_);
+    paused_ = paused;
+    resumed_.NotifyAll();
+  }
+
+ private:
+  // A sync of the log can have to wait for the bytes of one such period.
+  static constexpr int64_t kRefillMicros = 10'000;
+
+  void WaitWhilePaused() {
+    base::MutexLock lock(mutex_);
+    while (paused_) resumed_.Wait(mutex_);
+  }
+
+  const std::unique_ptr<rocksdb::RateLimiter> limiter_;
+  base::Mutex mutex_;
+  base::CondVar resumed_;
+  bool paused_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+// What is needed to open a database again at the end of its trial.
+struct RocksTrial {
+  std::string path;
+  RocksOptions options;
+  std::shared_ptr<TrialFiles> files;
+  rocksdb::SequenceNumber found = 0;  // the state on disk
+  std::vector<rocksdb::WriteBatch> writes;
+};
+
+// A RocksDB database, and what it uses.
+struct OpenedRocks {
+  std::unique_ptr<rocksdb::Env> env;
+  std::shared_ptr<DiskListener> disk;
+  std::unique_ptr<rocksdb::DB> db;
+  std::unique_ptr<RocksTrial> trial;  // null: the files are open for writing
+};
+
+absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOptions& options, bool for_loading);
+
+class RocksEngine : public Engine {
+ public:
+  explicit RocksEngine(OpenedRocks opened)
+      : env_(std::move(opened.env)),
+        disk_(std::move(opened.disk)),
+        db_(std::move(opened.db)),
+        trial_(std::move(opened.trial)) {
+    write_.disableWAL = true;
+    write_at_once_ = write_;
+    write_at_once_.no_slowdown = true;
+    persisted_.read_tier = rocksdb::kPersistedTier;
+    flush_.wait = true;
+    flush_.allow_write_stall = true;
+  }
+  ~RocksEngine() override {
+    if (trial_ != nullptr) return;
+    // So that the next start has no log entries to apply again.
+    rocksdb::Status status = db_->Flush(flush_);
+    if (status.ok()) AwaitFlushed();
+    disk_->AwaitRecoveryThread();
+    if (status.ok()) status = db_->Close();
+    if (!status.ok()) KVD_LOG(kError, "failed to close the storage engine", {"error", status.ToString()});
+  }
+
+  std::unique_ptr<WriteBatch> NewBatch() override { return std::make_unique<RocksBatch>(); }
+  void Write(WriteBatch& batch) override {
+    WaitUntil([&] { return TryWrite(batch); });
+  }
+  bool TryWrite(WriteBatch& batch) override {
+    rocksdb::WriteBatch* const changes = &static_cast<RocksBatch&>(batch).batch;
+    rocksdb::Status status = db_->Write(write_at_once_, changes);
+    if (status.IsIncomplete()) {
+      // RocksDB delays writes while flushes and compactions fall behind. It may only slow them down, which is
+      // accepted here, or stop them until one is done.
+      uint64_t stopped = 0;
+      db_->GetIntProperty(rocksdb::DB::Properties::kIsWriteStopped, &stopped);
+      if (stopped != 0) return false;
+      status = db_->Write(write_, changes);
+    }
+    if (!Wrote(status)) return false;
+    if (trial_ != nullptr) trial_->writes.push_back(*changes);
+    return true;
+  }
+  bool WaitForRoom() override {
+    disk_->WaitForRoom();
+    return !disk_->failed();
+  }
+  Damage& damage() override { return disk_->damage(); }
+  bool Get(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
+           const EngineSnapshot* snapshot) override {
+    return Read(key, use, snapshot, /*keep_cached=*/true);
+  }
+  bool GetOnce(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
+               const EngineSnapshot* snapshot) override {
+    return Read(key, use, snapshot, /*keep_cached=*/false);
+  }
+  void GetMany(const std::vector<std::string>& keys, bool keep_cached,
+               absl::FunctionRef<void(size_t, std::string_view)> use) override {
+    rocksdb::ReadOptions read;
+    read.fill_cache = keep_cached;
+    const std::vector<rocksdb::Slice> slices(keys.begin(), keys.end());
+    std::vector<rocksdb::PinnableSlice> values(keys.size());
+    std::vector<rocksdb::Status> found(keys.size());
+    db_->MultiGet(read, db_->DefaultColumnFamily(), keys.size(), slices.data(), values.data(), found.data());
+    for (size_t i = 0; i < keys.size(); ++i) {
+      if (!found[i].IsNotFound() && Succeeded(damage(), "get", found[i])) use(i, ToView(values[i]));
+    }
+  }
+  bool GetPersisted(std::string_view key, std::string* value) override {
+    rocksdb::Status status = db_->Get(persisted_, ToSlice(key), value);
+    return !status.IsNotFound() && Succeeded(damage(), "get persisted", status);
+  }
+  std::unique_ptr<EngineIterator> NewIterator(const IteratorOptions& options) override {
+    return std::make_unique<RocksIterator>(db_.get(), damage(), options);
+  }
+  std::unique_ptr<EngineSnapshot> TakeSnapshot() override {
+    return std::make_unique<RocksSnapshot>(db_.get());
+  }
+  void Flush() override {
+    WaitUntil([this] { return TryFlush(); });
+  }
+  bool TryFlush() override {
+    return !WaitsForDiskSpace() && Wrote(db_->Flush(flush_)) && AwaitFlushed(/*tries=*/20);
+  }
+  void CompactRange(std::string_view lower, std::string_view upper) override {
+    rocksdb::Slice from = ToSlice(lower), to = ToSlice(upper);
+    Compact(CompactOptions(), lower.empty() ? nullptr : &from, upper.empty() ? nullptr : &to);
+  }
+  void CollectGarbage(double share) override {
+    // Files with little garbage are not rewritten, since that would free almost nothing.
+    const double min_share = std::max(share / 2, kMinGarbage);
+    rocksdb::CompactRangeOptions options = CompactOptions();
+    options.blob_garbage_collection_policy = rocksdb::BlobGarbageCollectionPolicy::kForce;
+    options.blob_garbage_collection_age_cutoff = 1.0;
+    // Each round mostly leaves one file less. The limit ends the loop if an engine snapshot keeps the
+    // garbage.
+    for (size_t round = 0, limit = 0; round <= limit; ++round) {
+      rocksdb::ColumnFamilyMetaData meta;
+      db_->GetColumnFamilyMetaData(&meta);
+      if (round == 0) limit = 2 * meta.blob_files.size();
+      std::optional<KeySpan> span = MostGarbage(meta, share, min_share);
+      if (!span) return;
+      rocksdb::Slice from(span->first), to(span->second);
+      if (!Compact(options, &from, &to)) return;
+    }
+  }
+  bool on_trial() const override { return trial_ != nullptr; }
+  absl::Status EndTrial() override {
+    trial_->files->ReleaseLock();
+    trial_->options.on_trial = false;
+    absl::StatusOr<OpenedRocks> opened = OpenRocks(trial_->path, trial_->options, /*for_loading=*/false);
+    if (!opened.ok()) return opened.status();
+    if (opened->db->GetLatestSequenceNumber() != trial_->found) {
+      return absl::FailedPreconditionError(trial_->path + ": another process has changed the database");
+    }
+    db_ = std::move(opened->db);
+    disk_ = std::move(opened->disk);
+    env_ = std::move(opened->env);
+    const std::unique_ptr<RocksTrial> trial = std::move(trial_);
+    RocksBatch again;
+    for (rocksdb::WriteBatch& write : trial->writes) {
+      again.batch = std::move(write);
+      Write(again);
+    }
+    return absl::OkStatus();
+  }
+  rocksdb::DB& db() { return *db_; }
+  void StopCompacting() override { stop_compacting_.store(true, std::memory_order_release); }
+  void PauseCompactions(bool paused) override {
+    // MakeOptions sets no other kind of limiter.
+    const auto limiter = std::static_pointer_cast<CompactionLimiter>(db_->GetDBOptions().rate_limiter);
+    if (limiter != nullptr) limiter->Pause(paused);
+  }
+  EngineSizes Sizes() override {
+    EngineSizes sizes;
+    uint64_t all_separate = 0;
+    db_->GetIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize, &sizes.disk_bytes);
+    db_->GetIntProperty(rocksdb::DB::Properties::kTotalBlobFileSize, &all_separate);
+    db_->GetIntProperty(rocksdb::DB::Properties::kEstimateLiveDataSize, &sizes.live_bytes);
+    db_->GetIntProperty(rocksdb::DB::Properties::kLiveBlobFileSize, &sizes.separate_bytes);
+    db_->GetIntProperty(rocksdb::DB::Properties::kLiveBlobFileGarbageSize, &sizes.garbage_bytes);
+    db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &sizes.memory_bytes);
+    db_->GetIntProperty(rocksdb::DB::Properties::kBlockCacheUsage, &sizes.cache_bytes);
+    sizes.disk_bytes += all_separate;
+    return sizes;
+  }
+  absl::Status Checkpoint(const std::string& directory) override {
+    rocksdb::Checkpoint* raw = nullptr;
+    rocksdb::Status status = rocksdb::Checkpoint::Create(db_.get(), &raw);
+    const std::unique_ptr<rocksdb::Checkpoint> checkpoint(raw);
+    if (status.ok()) status = checkpoint->CreateCheckpoint(directory, /*log_size_for_flush=*/UINT64_MAX);
+    if (!status.ok()) return absl::InternalError(status.ToString());
+    absl::Status verified = VerifyRocksCheckpoint(directory);
+    if (absl::IsDataLoss(verified)) damage().Report(std::string(verified.message()));
+    return verified;
+  }
+  std::vector<std::string> Files() override { return LiveFiles().first; }
+  absl::Status VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) override {
+    // RocksDB may delete a file, or replace CURRENT, at any time. So only a file that is in use after the second
+    // failure is damaged.
+    absl::Status verified;
+    for (int failures = 0;; ++failures) {
+      const auto [files, manifest] = LiveFiles();
+      if (std::find(files.begin(), files.end(), path) == files.end()) return absl::OkStatus();
+      if (failures == 2) break;
+      verified = VerifyRocksFile(path, manifest, pace);
+      if (!absl::IsDataLoss(verified) && !absl::IsNotFound(verified)) return verified;
+    }
+    damage().Report(std::string(verified.message()));
+    return verified;
+  }
+
+ private:
+  using KeySpan = std::pair<std::string, std::string>;  // both inclusive
+
+  bool Wrote(const rocksdb::Status& status) {
+    if (!status.ok() && !IsFull(status)) disk_->Fail(status);
+    return status.ok();
+  }
+
+  bool Read(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
+            const EngineSnapshot* snapshot, bool keep_cached) {
+    rocksdb::ReadOptions read;
+    read.fill_cache = keep_cached;
+    if (snapshot) read.snapshot = static_cast<const RocksSnapshot*>(snapshot)->snapshot;
+    rocksdb::PinnableSlice value;
+    rocksdb::Status status = db_->Get(read, db_->DefaultColumnFamily(), ToSlice(key), &value);
+    if (status.IsNotFound() || !Succeeded(damage(), "get", status)) return false;
+    use(ToView(value));
+    return true;
+  }
+
+  std::pair<std::vector<std::string>, RocksManifest> LiveFiles() {
+    std::vector<std::string> files;
+    RocksManifest manifest;
+    Succeeded(damage(), "list files", db_->GetLiveFiles(files, &manifest.bytes, /*flush_memtable=*/false));
+    for (std::string& file : files) {
+      if (file.starts_with("/MANIFEST-")) manifest.name = file.substr(1);
+      file.insert(0, db_->GetName());
+    }
+    return {std::move(files), std::move(manifest)};
+  }
+
+  rocksdb::CompactRangeOptions CompactOptions() {
+    rocksdb::CompactRangeOptions options;
+    options.exclusive_manual_compaction = false;
+    options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+    options.canceled = &stop_compacting_;
+    return options;
+  }
+  // False if the compaction was stopped, or had no room.
+  bool Compact(const rocksdb::CompactRangeOptions& options, const rocksdb::Slice* from,
+               const rocksdb::Slice* to) {
+    if (stop_compacting_.load(std::memory_order_acquire)) return false;
+    rocksdb::Status status = db_->CompactRange(options, from, to);
+    // IsCompactionTooLarge: an earlier compaction found no room, and RocksDB expects that this one would not
+    // either.
+    const bool no_room = IsFull(status) || status.IsCompactionTooLarge();
+    if (!status.ok() && !status.IsIncomplete() && !no_room) damage().Note("compaction: " + status.ToString());
+    return status.ok();
+  }
+  // Chooses what CollectGarbage rewrites next: the key range of the table file that refers to the blob file
+  // with the highest share of garbage. Nothing if garbage is at most `share` of all blobs, or if no blob file
+  // has at least `min_share`. Ignores level 0, whose files span all keys and are soon compacted anyway.
+  static std::optional<KeySpan> MostGarbage(const rocksdb::ColumnFamilyMetaData& meta, double share,
+                                            double min_share) {
+    std::map<uint64_t, const rocksdb::SstFileMetaData*> keys;  // by the first blob file that they refer to
+    for (const rocksdb::LevelMetaData& level : meta.levels) {
+      if (level.level == 0) continue;
+      for (const rocksdb::SstFileMetaData& file : level.files) {
+        if (file.oldest_blob_file_number != 0) keys[file.oldest_blob_file_number] = &file;
+      }
+    }
+    uint64_t bytes = 0, garbage = 0;
+    const rocksdb::SstFileMetaData* most = nullptr;
+    double most_share = min_share;
+    for (const rocksdb::BlobMetaData& values : meta.blob_files) {
+      bytes += values.total_blob_bytes;
+      garbage += values.garbage_blob_bytes;
+      const double part =
+          static_cast<double>(values.garbage_blob_bytes) / static_cast<double>(values.total_blob_bytes + 1);
+      // The blobs of one table file lie in consecutive blob files.
+      auto after = keys.upper_bound(values.blob_file_number);
+      if (after == keys.begin() || part < most_share) continue;
+      most = std::prev(after)->second;
+      most_share = part;
+    }
+    const bool enough = static_cast<double>(garbage) > share * static_cast<double>(bytes);
+    if (!enough || !most) return std::nullopt;
+    return KeySpan(most->smallestkey, most->largestkey);
+  }
+
+  // RocksDB 11 resumes after a full disk only when no flush is scheduled, and each call of Flush schedules one. An
+  // empty write shows the error without that effect.
+  bool WaitsForDiskSpace() {
+    rocksdb::WriteBatch empty;
+    return disk_->was_full() && IsFull(db_->Write(write_at_once_, &empty));
+  }
+
+  // Waits until all memtables are flushed, because after a full disk Flush of RocksDB 7.8 returns too early,
+  // when the flush is only scheduled. False if they are not flushed after `tries` waits.
+  bool AwaitFlushed(int tries = 1000) {
+    for (int i = 0; i < tries; ++i) {
+      uint64_t unflushed = 0;
+      db_->GetIntProperty(rocksdb::DB::Properties::kNumImmutableMemTable, &unflushed);
+      if (unflushed == 0) return true;
+      disk_->WaitForRoom();
+    }
+    return false;
+  }
+
+  std::unique_ptr<rocksdb::Env> env_;
+  std::shared_ptr<DiskListener> disk_;
+  std::unique_ptr<rocksdb::DB> db_;
+  std::unique_ptr<RocksTrial> trial_;  // null: the files are open for writing
+  rocksdb::WriteOptions write_;
+  rocksdb::WriteOptions write_at_once_;
+  rocksdb::ReadOptions persisted_;
+  rocksdb::FlushOptions flush_;
+  std::atomic<bool> stop_compacting_{false};
+};
+
+// Passes the records of the two largest tables to a BulkLoader at once, and collects the others. REQUIRES:
+// the changes are those of a StoreBuilder.
+class LoadBatch final : public WriteBatch {
+ public:
+  explicit LoadBatch(BulkLoader& loader) : loader_(loader) {}
+  void Put(std::string_view key, std::string_view value) override {
+    ++count_;
+    if (key[0] == static_cast<char>(Table::kRevision)) {
+      loader_.PutNext(key, value);
+    } else if (key[0] == static_cast<char>(Table::kLatest)) {
+      loader_.Put(key, value);
+    } else {
+      others.Put(key, value);
+    }
+  }
+  void Delete(std::string_view key) override {
+    ++count_;
+    loader_.Delete(key);  // a StoreBuilder deletes latest records only
+  }
+  void Clear() override {
+    count_ = 0;
+    others.Clear();
+  }
+  size_t count() const override { return count_; }
+
+  RocksBatch others;
+
+ private:
+  BulkLoader& loader_;
+  size_t count_ = 0;
+};
+
+class LoadingEngine final : public RocksEngine {
+ public:
+  LoadingEngine(OpenedRocks opened, const std::string& path, uint64_t run_bytes, base::Executor& sorting,
+                base::Executor& syncing)
+      : RocksEngine(std::move(opened)), loader_(this->db(), path, sorting, syncing, run_bytes) {}
+
+  std::unique_ptr<WriteBatch> NewBatch() override { return std::make_unique<LoadBatch>(loader_); }
+  bool TryWrite(WriteBatch& batch) override {
+    return RocksEngine::TryWrite(static_cast<LoadBatch&>(batch).others);
+  }
+  void Flush() override {
+    Succeeded(damage(), "load", loader_.Finish());
+    RocksEngine::Flush();
+  }
+  EngineSizes Sizes() override {
+    EngineSizes sizes = RocksEngine::Sizes();
+    sizes.memory_bytes += loader_.memory_bytes();
+    return sizes;
+  }
+
+ private:
+  BulkLoader loader_;
+};
+
+// Decides where compactions start a new table file:
+//  - between two tables, so that whole files of the history can be moved or deleted;
+//  - in the table kLarge after 256 KB of keys. Such a file refers to some thousand large values, so
+//    CollectGarbage can rewrite them in small steps. A file of normal size would refer to many gigabytes.
+class Partitioner final : public rocksdb::SstPartitioner {
+ public:
+  const char* Name() const override { return "kvd.Partitioner"; }
+  rocksdb::PartitionerResult ShouldPartition(const rocksdb::PartitionerRequest& request) override {
+    const rocksdb::Slice& last = *request.prev_user_key;
+    const rocksdb::Slice& next = *request.current_user_key;
+    const bool ends = last.empty() || next.empty() || last[0] != next[0] ||
+                      (next[0] == kLargeTable && request.current_output_file_size >= kLargeKeysBytes);
+    return ends ? rocksdb::kRequired : rocksdb::kNotRequired;
+  }
+  bool CanDoTrivialMove(const rocksdb::Slice& smallest, const rocksdb::Slice& largest) override {
+    return !smallest.empty() && !largest.empty() && smallest[0] == largest[0];
+  }
+
+ private:
+  static constexpr char kLargeTable = static_cast<char>(Table::kLarge);
+  static constexpr uint64_t kLargeKeysBytes = 256 << 10;
+};
+
+class PartitionerFactory final : public rocksdb::SstPartitionerFactory {
+ public:
+  const char* Name() const override { return "kvd.PartitionerFactory"; }
+  std::unique_ptr<rocksdb::SstPartitioner> CreatePartitioner(
+      const rocksdb::SstPartitioner::Context&) const override {
+    return std::make_unique<Partitioner>();
+  }
+};
+
+rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::shared_ptr<DiskListener> disk) {
+  rocksdb::Options o;
+  o.env = env;
+  o.create_if_missing = in.create_if_missing;
+  o.paranoid_checks = true;
+  o.listeners.push_back(std::move(disk));
+  // Checks for room after the disk was full.
+  o.sst_file_manager.reset(rocksdb::NewSstFileManager(env));
+
+  // There is only one writer thread, and the Raft log replaces RocksDB's.
+  o.allow_concurrent_memtable_write = false;
+  o.enable_pipelined_write = false;
+  o.avoid_flush_during_shutdown = in.on_trial;
+  o.disable_auto_compactions = in.on_trial;
+  o.write_buffer_size = in.write_buffer_bytes;
+  o.max_write_buffer_number = in.max_write_buffers;
+  o.min_write_buffer_number_to_merge = 1;
+  // The keys of the history ascend. With the position of a table's last key as a hint, an insertion needs no
+  // search. Before RocksDB 9.2 the hint and DeleteRange together corrupt the memtable, so kvd must not use that.
+  o.memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewFixedPrefixTransform(1));
+
+  // One flush and one compaction at a time. With more, RocksDB 7.8 can reorder or lose flushes after an error,
+  // and can stall writes or its rate limiter for good (decision 23).
+  o.max_background_jobs = 2;
+  o.max_subcompactions = 1;
+  o.compaction_style = rocksdb::kCompactionStyleLevel;
+  o.level_compaction_dynamic_level_bytes = true;
+  o.max_bytes_for_level_base = in.level_base_bytes;
+  o.target_file_size_base = in.target_file_bytes;
+  // Each level-0 file spans all tables, so a compaction of level 0 rewrites most of a small database. Fewer
+  // compactions are cheaper. Large files start one earlier, when together they have level_base_bytes.
+  o.level0_file_num_compaction_trigger = 16;
+  o.level0_slowdown_writes_trigger = 28;
+  o.level0_stop_writes_trigger = 44;
+  o.sst_partitioner_factory = std::make_shared<PartitionerFactory>();
+  // Also flushes: LZ4 takes less CPU time than the kernel takes to write the bytes that it saves.
+  o.compression = rocksdb::kLZ4Compression;
+  // RocksDB's automatic garbage collection stays off: it rewrites the oldest blobs, with garbage or not.
+  // CollectGarbage chooses better.
+  o.enable_blob_files = true;
+  o.min_blob_size = in.separate_value_bytes;
+  o.blob_file_size = in.target_file_bytes;
+  o.blob_compression_type = rocksdb::kLZ4Compression;
+  o.blob_compaction_readahead_size = 1 << 20;
+  if (in.compaction_bytes_per_second > 0) {
+    o.rate_limiter = std::make_shared<CompactionLimiter>(in.compaction_bytes_per_second);
+  }
+  o.max_manifest_file_size = in.manifest_bytes;
+#if ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR >= 1009
+  o.max_manifest_space_amp_pct = 0;  // so that the limit means the same in all versions
+#endif
+  o.bytes_per_sync = 1 << 20;
+  // RocksDB would allocate 70 MB for each file, and free what it has not used. That delays the syncs of the log.
+  o.allow_fallocate = false;
+  o.info_log = std::make_shared<EngineLogger>();
+
+  rocksdb::BlockBasedTableOptions table;
+  table.format_version = 5;
+  table.block_size = 16 << 10;
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
+  table.block_cache = rocksdb::NewLRUCache(in.block_cache_bytes, /*num_shard_bits=*/-1);
+  o.blob_cache = table.block_cache;
+  o.listeners.push_back(std::make_shared<RocksCachePurger>(table.block_cache));
+  table.cache_index_and_filter_blocks = true;
+  table.pin_l0_filter_and_index_blocks_in_cache = true;
+  o.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  return o;
+}
+
+absl::Status OpenError(const std::string& path, const rocksdb::Status& status) {
+  std::string text = path + ": " + status.ToString();
+  // RocksDB has one code for a failed read, a missing permission and too many open files.
+  const bool unreadable = status.IsPathNotFound() || text.ends_with(": Input/output error");
+  if (status.IsCorruption() || unreadable) return absl::DataLossError(text);
+  if (status.IsInvalidArgument()) return absl::NotFoundError(text);
+  if (status.IsIOError() && text.find("/LOCK: ") != std::string::npos)
+    return absl::FailedPreconditionError(text);
+  return absl::InternalError(text);
+}
+
+size_t CountFiles(const std::string& directory) {
+  std::error_code error;
+  size_t count = 0;
+  for (std::filesystem::directory_iterator it(directory, error), end; !error && it != end;
+       it.increment(error))
+    ++count;
+  return count;
+}
+
+// Whether each file of large values is as long as the database expects. RocksDB checks only the tables when it opens
+// them.
+bool HasAllValues(rocksdb::DB& db) {
+  rocksdb::ColumnFamilyMetaData meta;
+  db.GetColumnFamilyMetaData(&meta);
+  return std::all_of(meta.blob_files.begin(), meta.blob_files.end(), [](const rocksdb::BlobMetaData& file) {
+    std::error_code error;
+    const uintmax_t size = std::filesystem::file_size(file.blob_file_path + "/" + file.blob_file_name, error);
+    return !error && size == file.blob_file_size;
+  });
+}
+
+// Opens the newest state of which all files are there and complete. RocksDB removes the files that are newer.
+rocksdb::Status OpenEarlierState(const rocksdb::Options& options, const std::string& path, rocksdb::DB** db) {
+  rocksdb::Options recovery = options;
+  recovery.best_efforts_recovery = true;
+  recovery.disable_auto_compactions = true;
+  rocksdb::Status status = OpenRocksDatabase(recovery, path, db);
+  if (!status.ok()) return status;
+  // If the recovery has tried a second manifest, RocksDB before 10.10 keeps tables open that point to freed
+  // memory. The recovery has written a new manifest, so a normal open finds the same state.
+  delete *db;
+  return OpenRocksDatabase(options, path, db);
+}
+
+absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOptions& options,
+                                      bool for_loading) {
+  // RocksDB would create the directory too, but logs an error first.
+  if (std::error_code ignored; options.create_if_missing) std::filesystem::create_directory(path, ignored);
+  rocksdb::DB* raw = nullptr;
+  std::shared_ptr<RocksFiles> files;
+  std::shared_ptr<rocksdb::FileSystem> file_system = rocksdb::FileSystem::Default();
+  std::unique_ptr<RocksTrial> trial;
+  if (options.on_trial) {
+    trial =
+        std::make_unique<RocksTrial>(RocksTrial{path, options, std::make_shared<TrialFiles>(path), 0, {}});
+    file_system = trial->files;
+  } else if (options.background != nullptr && options.copies != nullptr && !for_loading) {
+    file_system = files = std::make_shared<RocksFiles>(*options.background, options.copies);
+  }
+  if (!for_loading) file_system = std::make_shared<RocksWriteback>(file_system, base::SystemClock());
+  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(std::make_shared<RocksGuards>(file_system));
+  auto disk = std::make_shared<DiskListener>(files);
+  rocksdb::Options rocks = MakeOptions(options, env.get(), disk);
+  if (!for_loading) RocksWriteback::SetSteps(rocks);
+  // If RocksDB opens a database without a limit of open files, reads of these files skip the lookup in its
+  // table cache. So if there are far fewer files than the limit, the limit is set after opening.
+  const bool limited = options.max_open_files >= 0;
+  const bool limit_later = limited && CountFiles(path) <= static_cast<size_t>(options.max_open_files) / 2;
+  rocks.max_open_files = limited && !limit_later ? options.max_open_files : -1;
+  rocks.verify_sst_unique_id_in_manifest =
+      !for_loading;  // new files have no ID before they are in the manifest
+  rocksdb::Status status = OpenRocksDatabase(rocks, path, &raw);
+  if (options.is_copy && (!status.ok() || !HasAllValues(*raw))) {
+    KVD_LOG(kInfo, "the database was copied while it was in use; opening the state from before the copy",
+            {"path", path}, {"missing", status.ToString()});
+    if (status.ok()) delete raw;
+    status = OpenEarlierState(rocks, path, &raw);
+  }
+  if (!status.ok()) return OpenError(path, status);
+  if (limit_later) {
+    status = raw->SetDBOptions({{"max_open_files", std::to_string(options.max_open_files)}});
+    if (!status.ok()) {
+      delete raw;
+      return OpenError(path, status);
+    }
+  }
+  if (files != nullptr) files->Watch(path);
+  if (trial != nullptr) trial->found = raw->GetLatestSequenceNumber();
+  return OpenedRocks{std::move(env), std::move(disk), std::unique_ptr<rocksdb::DB>(raw), std::move(trial)};
+}
+
+}  // namespace
+
+std::string RocksVersion() {
+  return rocksdb::GetRocksVersionAsString(/*with_patch=*/false);
+}
+
+absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(const std::string& path,
+                                                        const RocksOptions& options) {
+  absl::StatusOr<OpenedRocks> opened = OpenRocks(path, options, /*for_loading=*/false);
+  if (!opened.ok()) return opened.status();
+  return std::make_unique<RocksEngine>(*std::move(opened));
+}
+
+absl::StatusOr<std::unique_ptr<Engine>> CreateRocksEngineForLoading(const std::string& path,
+                                                                    const RocksOptions& options,
+                                                                    base::Executor& sorting,
+                                                                    base::Executor& syncing) {
+  absl::StatusOr<OpenedRocks> opened = OpenRocks(path, options, /*for_loading=*/true);
+  if (!opened.ok()) return opened.status();
+  return std::make_unique<LoadingEngine>(*std::move(opened), path, options.load_run_bytes, sorting, syncing);
+}
+
+}  // namespace kvd::storage
+
+// RocksDB's checksums of large values. Debian builds RocksDB for processors without an instruction for CRC-32C. In a
+// backup of large values its checksums took more time than any other function of the member. These are all functions of
+// RocksDB's crc32c.cc, so the linker does not take that file from the archive. This file has them because it is always
+// linked.
+namespace rocksdb::crc32c {
+
+uint32_t Extend(uint32_t crc, const char* data, size_t n) {
+  return kvd::base::Crc32c(crc, {data, n});
+}
+
+uint32_t Crc32cCombine(uint32_t a, uint32_t b, size_t b_bytes) {
+  return kvd::base::CombineCrc32c(a, b, b_bytes);
+}
+
+std::string IsFastCrc32Supported() {
+  return "by kvd";
+}
+
+}  // namespace rocksdb::crc32c

@@ -1,0 +1,95 @@
+#include "storage/engine/rocks_guards.h"
+
+#include <cerrno>
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+namespace kvd::storage {
+namespace {
+
+// RocksDB keeps only the text of an error number.
+rocksdb::IOStatus QuotaAsNoSpace(rocksdb::IOStatus status) {
+  if (!status.IsIOError() || !status.ToString().ends_with(std::generic_category().message(EDQUOT)))
+    return status;
+  rocksdb::IOStatus full = rocksdb::IOStatus::NoSpace(status.getState());
+  full.SetRetryable(true);
+  return full;
+}
+
+// Has the calls that RocksDB makes without direct I/O and without checksum handoff.
+class QuotaFile final : public rocksdb::FSWritableFileOwnerWrapper {
+ public:
+  using FSWritableFileOwnerWrapper::Append;
+  using FSWritableFileOwnerWrapper::FSWritableFileOwnerWrapper;
+
+  rocksdb::IOStatus Append(const rocksdb::Slice& data, const rocksdb::IOOptions& options,
+                           rocksdb::IODebugContext* debug) override {
+    return QuotaAsNoSpace(FSWritableFileOwnerWrapper::Append(data, options, debug));
+  }
+  rocksdb::IOStatus RangeSync(uint64_t offset, uint64_t bytes, const rocksdb::IOOptions& options,
+                              rocksdb::IODebugContext* debug) override {
+    return QuotaAsNoSpace(FSWritableFileOwnerWrapper::RangeSync(offset, bytes, options, debug));
+  }
+  rocksdb::IOStatus Sync(const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
+    return QuotaAsNoSpace(FSWritableFileOwnerWrapper::Sync(options, debug));
+  }
+  rocksdb::IOStatus Close(const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
+    return QuotaAsNoSpace(FSWritableFileOwnerWrapper::Close(options, debug));
+  }
+};
+
+class FixedSizeFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
+ public:
+  FixedSizeFile(std::unique_ptr<rocksdb::FSRandomAccessFile> file, std::string path, uint64_t size)
+      : FSRandomAccessFileOwnerWrapper(std::move(file)), path_(std::move(path)), size_(size) {}
+
+  rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options,
+                         rocksdb::Slice* result, char* scratch,
+                         rocksdb::IODebugContext* debug) const override {
+    rocksdb::IOStatus read =
+        FSRandomAccessFileOwnerWrapper::Read(offset, bytes, options, result, scratch, debug);
+    if (!read.ok() || result->size() == bytes || offset + result->size() >= size_) return read;
+    *result = {};
+    return rocksdb::IOStatus::Corruption(path_, "the file was truncated while it was open");
+  }
+
+ private:
+  const std::string path_;
+  const uint64_t size_;
+};
+
+}  // namespace
+
+rocksdb::IOStatus RocksGuards::NewRandomAccessFile(const std::string& path,
+                                                   const rocksdb::FileOptions& options,
+                                                   std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
+                                                   rocksdb::IODebugContext* debug) {
+  uint64_t size = 0;
+  rocksdb::IOStatus opened = target()->NewRandomAccessFile(path, options, file, debug);
+  if (opened.ok()) opened = target()->GetFileSize(path, {}, &size, debug);
+  if (opened.ok()) *file = std::make_unique<FixedSizeFile>(std::move(*file), path, size);
+  return opened;
+}
+
+rocksdb::IOStatus RocksGuards::DeleteFile(const std::string& path, const rocksdb::IOOptions& options,
+                                          rocksdb::IODebugContext* debug) {
+  const std::filesystem::path file(path);
+  if (const std::string name = file.filename(); name.starts_with("MANIFEST-")) {
+    std::string current;
+    rocksdb::IOStatus read = rocksdb::ReadFileToString(target(), file.parent_path() / "CURRENT", &current);
+    if (!read.ok()) return read;
+    if (current == name + "\n") return rocksdb::IOStatus::OK();
+  }
+  return target()->DeleteFile(path, options, debug);
+}
+
+rocksdb::IOStatus RocksGuards::NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
+                                               std::unique_ptr<rocksdb::FSWritableFile>* file,
+                                               rocksdb::IODebugContext* debug) {
+  rocksdb::IOStatus opened = target()->NewWritableFile(path, options, file, debug);
+  if (opened.ok()) *file = std::make_unique<QuotaFile>(std::move(*file));
+  return QuotaAsNoSpace(std::move(opened));
+}
+
+}  // namespace kvd::storage
