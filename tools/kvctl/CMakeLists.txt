@@ -1,82 +1,82 @@
 # The client. Everything but main is a library, so that tests reach it; its headers are included by their names.
 add_library(kvctl_lib STATIC
-  access.cc
-  alarm_commands.cc
-  auth_commands.cc
-  backup_commands.cc
-  backup_source.cc
-  check_commands.cc
   client.cc
-  cluster_facts.cc
-  cluster_report.cc
   command.cc
-  completion_command.cc
+  commands/access.cc
+  commands/alarm_commands.cc
+  commands/auth_commands.cc
+  commands/backup_commands.cc
+  commands/backup_source.cc
+  commands/check_commands.cc
+  commands/completion_command.cc
+  commands/downgrade_commands.cc
+  commands/endpoint_commands.cc
+  commands/interval_words.cc
+  commands/kv_commands.cc
+  commands/kv_requests.cc
+  commands/lease_commands.cc
+  commands/limit_commands.cc
+  commands/line_parser.cc
+  commands/lock_commands.cc
+  commands/mirror_command.cc
+  commands/old_commands.cc
+  commands/quorum_check.cc
+  commands/role_commands.cc
+  commands/snapshot_commands.cc
+  commands/txn_command.cc
+  commands/user_commands.cc
+  commands/version_command.cc
+  commands/watch_command.cc
   connection_options.cc
-  data_aside.cc
-  downgrade_commands.cc
-  endpoint_commands.cc
-  etcd_starts.cc
-  fields_printer.cc
-  go_json.cc
   hints.cc
-  interval_words.cc
-  json_printer.cc
-  kv_commands.cc
-  kv_requests.cc
-  leader_commands.cc
-  leader_facts.cc
-  learner.cc
-  leave_command.cc
-  lease_commands.cc
   lease_session.cc
-  limit_commands.cc
-  line_parser.cc
-  load_report.cc
-  lock_commands.cc
   manual.cc
-  member_changes.cc
-  member_commands.cc
-  member_history.cc
-  member_names.cc
-  member_page.cc
-  member_role.cc
-  member_walks.cc
-  migrate_command.cc
-  migrate_lock.cc
-  migrate_observer.cc
-  migrate_plan.cc
-  migrate_record.cc
-  migrate_settings.cc
-  migrate_v2.cc
-  mirror_command.cc
-  old_commands.cc
+  members/data_aside.cc
+  members/leader_commands.cc
+  members/learner.cc
+  members/leave_command.cc
+  members/member_changes.cc
+  members/member_commands.cc
+  members/member_history.cc
+  members/member_names.cc
+  members/member_role.cc
+  members/member_walks.cc
+  members/repair_commands.cc
+  members/stateful_set.cc
+  migrate/etcd_starts.cc
+  migrate/migrate_command.cc
+  migrate/migrate_lock.cc
+  migrate/migrate_observer.cc
+  migrate/migrate_plan.cc
+  migrate/migrate_record.cc
+  migrate/migrate_settings.cc
+  migrate/migrate_v2.cc
   options.cc
-  other_printers.cc
+  output/fields_printer.cc
+  output/go_json.cc
+  output/json_printer.cc
+  output/other_printers.cc
+  output/printer.cc
+  output/simple_printer.cc
   password_prompt.cc
-  printer.cc
-  quorum_check.cc
-  repair_commands.cc
-  role_commands.cc
-  simple_printer.cc
-  snapshot_commands.cc
-  space_report.cc
   srv_lookup.cc
-  stateful_set.cc
-  status_command.cc
-  support_bundle_command.cc
-  top_command.cc
-  txn_command.cc
-  usage_command.cc
-  user_commands.cc
-  version_command.cc
-  watch_command.cc
+  status/cluster_facts.cc
+  status/cluster_report.cc
+  status/leader_facts.cc
+  status/load_report.cc
+  status/member_page.cc
+  status/space_report.cc
+  status/status_command.cc
+  status/support_bundle_command.cc
+  status/top_command.cc
+  status/usage_command.cc
   watch_stream.cc)
 # Readable values, `history` and `undo`.
 target_sources(kvctl_lib PRIVATE
   kubernetes/exact_json.cc
   kubernetes/keys.cc
   kubernetes/object.cc
-  tree.cc
+  output/tree.cc
   undo/archive_source.cc
   undo/deletion.cc
   undo/deletion_series.cc
@@ -94,7 +94,7 @@ target_sources(kvctl_lib PRIVATE
   undo/selection.cc
   undo/source_flags.cc
   undo/undo_command.cc
-  yaml_printer.cc)
+  output/yaml_printer.cc)
 target_link_libraries(kvctl_lib PRIVATE kvd_recovery kvd_server_replica kvd_storage)
 target_include_directories(kvctl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(kvctl_lib PRIVATE KVD_VERSION="${PROJECT_VERSION}")

@@ -7,7 +7,7 @@
 #include "base/strings.h"
 #include "connection_options.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
-#include "member_history.h"
+#include "members/member_history.h"
 #include "net/status_code.h"
 #include "server/errors/error.h"
 #include "server/requests/service_phase.h"

@@ -13,7 +13,7 @@
 #include "exit.h"
 #include "flag_set.h"
 #include "options.h"
-#include "printer.h"
+#include "output/printer.h"
 
 namespace kvd::ctl {
 

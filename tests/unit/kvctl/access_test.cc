@@ -1,4 +1,4 @@
-#include "access.h"
+#include "commands/access.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "cluster_report.h"
+#include "status/cluster_report.h"
 
 #include <gmock/gmock.h>
 

@@ -7,7 +7,7 @@
 #include <sstream>
 #include <utility>
 
-#include "member_names.h"
+#include "members/member_names.h"
 
 namespace kvd::ctl {
 namespace {

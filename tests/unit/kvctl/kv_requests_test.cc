@@ -1,4 +1,4 @@
-#include "kv_requests.h"
+#include "commands/kv_requests.h"
 
 #include <gtest/gtest.h>
 

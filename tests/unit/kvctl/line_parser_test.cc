@@ -1,4 +1,4 @@
-#include "line_parser.h"
+#include "commands/line_parser.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

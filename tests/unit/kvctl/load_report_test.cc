@@ -1,4 +1,4 @@
-#include "load_report.h"
+#include "status/load_report.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

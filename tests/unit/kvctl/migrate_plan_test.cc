@@ -1,4 +1,4 @@
-#include "migrate_plan.h"
+#include "migrate/migrate_plan.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "migrate_record.h"
+#include "migrate/migrate_record.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

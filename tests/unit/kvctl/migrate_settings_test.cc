@@ -1,4 +1,4 @@
-#include "migrate_settings.h"
+#include "migrate/migrate_settings.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

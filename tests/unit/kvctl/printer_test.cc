@@ -1,4 +1,4 @@
-#include "printer.h"
+#include "output/printer.h"
 
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>

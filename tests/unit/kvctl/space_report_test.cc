@@ -1,4 +1,4 @@
-#include "space_report.h"
+#include "status/space_report.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "stateful_set.h"
+#include "members/stateful_set.h"
 
 #include "gtest/gtest.h"
 

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string_view>
 
-#include "tree.h"
+#include "output/tree.h"
 
 namespace kvd::ctl::k8s {
 

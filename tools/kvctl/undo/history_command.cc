@@ -11,7 +11,7 @@
 #include "command.h"
 #include "go_format.h"
 #include "kubernetes/object.h"
-#include "tree.h"
+#include "output/tree.h"
 #include "undo/line_diff.h"
 #include "undo/source_flags.h"
 

@@ -10,7 +10,7 @@
 
 #include "base/strings.h"
 #include "kubernetes/object.h"
-#include "tree.h"
+#include "output/tree.h"
 
 namespace kvd::ctl::undo {
 namespace {

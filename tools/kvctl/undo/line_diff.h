@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "tree.h"
+#include "output/tree.h"
 
 namespace kvd::ctl::undo {
 

@@ -2,7 +2,7 @@
 
 #include "base/strings.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
-#include "member_history.h"
+#include "members/member_history.h"
 
 namespace kvd::ctl::undo {
 

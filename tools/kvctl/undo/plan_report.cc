@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "tree.h"
+#include "output/tree.h"
 
 namespace kvd::ctl::undo {
 namespace {

@@ -6,7 +6,7 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "kubernetes/keys.h"
-#include "tree.h"
+#include "output/tree.h"
 
 namespace kvd::ctl::undo {
 namespace {

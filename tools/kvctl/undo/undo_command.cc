@@ -12,7 +12,7 @@
 #include "command.h"
 #include "progress.h"
 #include "recovery/point_in_time.h"
-#include "tree.h"
+#include "output/tree.h"
 #include "undo/deletion.h"
 #include "undo/plan.h"
 #include "undo/plan_report.h"

@@ -1,0 +1,195 @@
+// user add, delete, get, list, passwd, grant-role, revoke-role.
+#include <sstream>
+
+#include "commands/auth_call.h"
+#include "base/strings.h"
+#include "password_prompt.h"
+
+namespace kvd::ctl {
+namespace {
+
+using etcdserverpb::Auth;
+
+// Asks for a new password; with --interactive=false it is the first word of a line from stdin.
+Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, std::string* password) {
+  if (interactive) return AskNewPassword(session.in(), session.out(), user, password);
+  std::string line;
+  std::getline(session.in(), line);
+  std::istringstream words(line);
+  words >> *password;
+  if (std::string more; words >> more) {
+    session.err()
+        << "Warning: the password ends at its first blank; the rest of the line is ignored. Without "
+           "--interactive=false a password can have blanks.\n";
+  }
+  if (password->starts_with("\xEF\xBB\xBF")) {
+    session.err()
+        << "Warning: the input begins with a byte order mark, which becomes a part of the password.\n";
+  }
+  return Success();
+}
+
+class UserAddCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.Bool("interactive", &interactive_, "ask for the password; false: read it from stdin");
+    flags.String("new-user-password", &password_, "password of the new user");
+    flags.Bool("no-password", &no_password_, "a user who is known by a certificate only");
+  }
+
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 1) return Fail(kExitBadArgs, "user add command requires user name as its argument");
+    etcdserverpb::AuthUserAddRequest request;
+    request.set_name(args[0]);
+    if (no_password_) {
+      request.mutable_options()->set_no_password(true);
+      if (!password_.empty())
+        session.err() << "Warning: --new-user-password is ignored because of --no-password.\n";
+    } else if (Exit exit = SetPassword(session, &request); !exit.ok()) {
+      return exit;
+    }
+    return ChangeAuth(session, &Auth::Stub::UserAdd, request,
+                      base::StrCat("User ", request.name(), " created"));
+  }
+
+ private:
+  // The argument may be NAME:PASSWORD.
+  Exit SetPassword(Session& session, etcdserverpb::AuthUserAddRequest* request) const {
+    const std::string name = request->name();
+    const size_t colon = name.find(':');
+    if (!password_.empty()) {
+      request->set_password(password_);
+      return Success();
+    }
+    if (colon == std::string::npos) {
+      return ReadNewPassword(session, interactive_, name, request->mutable_password());
+    }
+    if (colon == 0) return Fail(kExitBadArgs, "empty user name is not allowed");
+    request->set_name(name.substr(0, colon));
+    request->set_password(name.substr(colon + 1));
+    return Success();
+  }
+
+  bool interactive_ = true;
+  std::string password_;
+  bool no_password_ = false;
+};
+
+class UserDeleteCommand final : public Command {
+ public:
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 1) return Fail(kExitBadArgs, "user delete command requires user name as its argument");
+    etcdserverpb::AuthUserDeleteRequest request;
+    request.set_name(args[0]);
+    return ChangeAuth(session, &Auth::Stub::UserDelete, request, base::StrCat("User ", args[0], " deleted"));
+  }
+};
+
+class UserGetCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.Bool("detail", &detail_, "show the permissions of the user's roles");
+  }
+
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 1) return Fail(kExitBadArgs, "user get command requires user name as its argument");
+    etcdserverpb::AuthUserGetRequest request;
+    request.set_name(args[0]);
+    etcdserverpb::AuthUserGetResponse response;
+    const grpc::Status status = session.client().Call(&Auth::Stub::UserGet, request, &response, Retry::kRead);
+    if (!status.ok()) return FailedCall(status);
+    if (!detail_) return session.printer().UserGet(args[0], response);
+    session.out() << "User: " << args[0] << "\n";
+    for (const std::string& name : response.roles()) {
+      session.out() << "\n";
+      etcdserverpb::AuthRoleGetRequest role_request;
+      role_request.set_role(name);
+      etcdserverpb::AuthRoleGetResponse role;
+      const grpc::Status got = session.client().Call(&Auth::Stub::RoleGet, role_request, &role, Retry::kRead);
+      if (!got.ok()) return FailedCall(got);
+      if (Exit exit = session.printer().RoleGet(name, role); !exit.ok()) return exit;
+    }
+    return Success();
+  }
+
+ private:
+  bool detail_ = false;
+};
+
+class UserListCommand final : public Command {
+ public:
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (!args.empty()) return Fail(kExitBadArgs, "user list command requires no arguments");
+    etcdserverpb::AuthUserListResponse response;
+    const grpc::Status status = session.client().Call(
+        &Auth::Stub::UserList, etcdserverpb::AuthUserListRequest(), &response, Retry::kRead);
+    return status.ok() ? session.printer().UserList(response) : FailedCall(status);
+  }
+};
+
+class UserPasswdCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.Bool("interactive", &interactive_, "ask for the password; false: read it from stdin");
+  }
+
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 1) return Fail(kExitBadArgs, "user passwd command requires user name as its argument");
+    etcdserverpb::AuthUserChangePasswordRequest request;
+    request.set_name(args[0]);
+    if (Exit exit = ReadNewPassword(session, interactive_, args[0], request.mutable_password()); !exit.ok()) {
+      return exit;
+    }
+    return ChangeAuth(session, &Auth::Stub::UserChangePassword, request, "Password updated");
+  }
+
+ private:
+  bool interactive_ = true;
+};
+
+class UserGrantRoleCommand final : public Command {
+ public:
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 2) {
+      return Fail(kExitBadArgs, "user grant command requires user name and role name as its argument");
+    }
+    etcdserverpb::AuthUserGrantRoleRequest request;
+    request.set_user(args[0]);
+    request.set_role(args[1]);
+    return ChangeAuth(session, &Auth::Stub::UserGrantRole, request,
+                      base::StrCat("Role ", args[1], " is granted to user ", args[0]));
+  }
+};
+
+class UserRevokeRoleCommand final : public Command {
+ public:
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 2) {
+      return Fail(kExitBadArgs, "user revoke-role requires user name and role name as its argument");
+    }
+    etcdserverpb::AuthUserRevokeRoleRequest request;
+    request.set_name(args[0]);
+    request.set_role(args[1]);
+    return ChangeAuth(session, &Auth::Stub::UserRevokeRole, request,
+                      base::StrCat("Role ", args[1], " is revoked from user ", args[0]));
+  }
+};
+
+}  // namespace
+
+std::vector<CommandEntry> UserCommands() {
+  return {
+      {"user add", "NAME[:PASSWORD]", "add a user", [] { return std::make_unique<UserAddCommand>(); }},
+      {"user delete", "NAME", "delete a user", [] { return std::make_unique<UserDeleteCommand>(); }},
+      {"user get", "NAME", "show the roles of a user", [] { return std::make_unique<UserGetCommand>(); }},
+      {"user grant-role", "NAME ROLE", "give a role to a user",
+       [] { return std::make_unique<UserGrantRoleCommand>(); }},
+      {"user list", "", "show the names of the users", [] { return std::make_unique<UserListCommand>(); }},
+      {"user passwd", "NAME", "change the password of a user",
+       [] { return std::make_unique<UserPasswdCommand>(); }},
+      {"user revoke-role", "NAME ROLE", "take a role from a user",
+       [] { return std::make_unique<UserRevokeRoleCommand>(); }},
+  };
+}
+
+}  // namespace kvd::ctl

@@ -1,0 +1,302 @@
+// member replace, recover: changes in several steps. An interruption after any step is safe.
+#include <filesystem>
+#include <optional>
+#include <system_error>
+
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/time/clock.h"
+#include "base/strings.h"
+#include "command.h"
+#include "members/data_aside.h"
+#include "etcdserverpb/rpc.grpc.pb.h"
+#include "go_format.h"
+#include "members/member_changes.h"
+#include "members/member_names.h"
+#include "members/member_role.h"
+
+namespace kvd::ctl {
+namespace {
+
+using etcdserverpb::Member;
+using etcdserverpb::MemberListResponse;
+
+// What both commands tell the operator.
+class Walk {
+ public:
+  explicit Walk(Session& session) : session_(session), changes_(session.client()) {}
+
+  MemberChanges& changes() { return changes_; }
+  std::ostream& Say() { return session_.out() << "[" << ++step_ << "] "; }
+  std::ostream& Note() { return session_.out() << "    "; }
+  void Flush() { session_.out().flush(); }
+
+  // The new member gets the role of the old one.
+  void SetReadReplica(bool read_replica) { read_replica_ = read_replica; }
+  grpc::Status Add(const std::vector<std::string>& urls, uint64_t* id) {
+    return changes_.AddLearner(urls, id, read_replica_);
+  }
+  const char* role() const { return read_replica_ ? "a read replica" : "a learner"; }
+  const char* duty() const { return read_replica_ ? "serves" : "votes"; }
+
+  // Waits until the new member has started and caught up with the leader, and makes a learner a voter.
+  Exit Finish(uint64_t id, const std::vector<std::string>& urls, absl::Time deadline) {
+    if (read_replica_) return changes_.AwaitStart(urls, deadline);
+    const Exit promoted = changes_.Promote(id, deadline, [this](const std::string& reason) {
+      Note() << "waiting: " << reason << "\n";
+      Flush();
+    });
+    // A member that was added as a voter needs no promotion, and may not have started.
+    return promoted.ok() ? changes_.AwaitStart(urls, deadline) : promoted;
+  }
+
+  // Prints how to start the member `id`.
+  void ShowStart(const MemberListResponse& list, uint64_t id, const std::string& name,
+                 const std::vector<std::string>& urls) {
+    session_.out() << "    ETCD_NAME=" << Quote(name) << "\n    ETCD_INITIAL_CLUSTER="
+                   << Quote(MemberChanges::InitialCluster(list.members(), id, name))
+                   << "\n    ETCD_INITIAL_ADVERTISE_PEER_URLS=" << Quote(absl::StrJoin(urls, ","))
+                   << "\n    ETCD_INITIAL_CLUSTER_STATE=\"existing\"\n";
+    if (read_replica_) session_.out() << "    ETCD_READ_REPLICA=\"true\"\n";
+    Flush();
+  }
+
+ private:
+  Session& session_;
+  MemberChanges changes_;
+  int step_ = 0;
+  bool read_replica_ = false;
+};
+
+std::vector<std::string> SplitUrls(const std::string& text) {
+  return absl::StrSplit(text, ',', absl::SkipEmpty());
+}
+
+std::optional<std::string> RespondingUrl(Session& session, const Member& member) {
+  for (const std::string& url : member.clienturls()) {
+    etcdserverpb::StatusResponse state;
+    if (session.client().Probe(url, &state).ok() && state.header().member_id() == member.id()) return url;
+  }
+  return std::nullopt;
+}
+
+// Replaces an old member, which may be dead, by a new one. The cluster never has fewer running voters than before:
+// the new member is added as a learner, and the old one is removed when the new one is a voter.
+class ReplaceCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.String("peer-urls", &peer_urls_, "peer URLs of the new member, separated by commas");
+    flags.String("name", &name_,
+                 "name of the new member, for the settings shown; default: that of the old one");
+    flags.Duration("wait", &wait_, "how long to wait until the new member has caught up");
+  }
+
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 1) return Fail(kExitBadArgs, "member replace needs the name or ID of the old member");
+    const std::vector<std::string> urls = SplitUrls(peer_urls_);
+    if (urls.empty()) return Fail(kExitBadArgs, "member peer urls not provided");
+    Walk walk(session);
+    MemberListResponse list;
+    if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
+    // After an interruption the new member may run under the name of the old one.
+    const Member* added = MemberChanges::FindByUrls(list, urls);
+    const Member* old = nullptr;
+    if (Exit exit = FindMember(list, args[0], &old, added); !exit.ok()) return exit;
+    if (old == nullptr) return Fail(kExitError, NoSuchMemberText(list, args[0]));
+    if (added == old) return Fail(kExitBadArgs, "the old member has these peer URLs; use `member recover`");
+    if (added != nullptr && IsReadReplica(*added) != IsReadReplica(*old)) {
+      return Fail(kExitBadArgs, base::StrCat("member ", Hex(added->id()), " has these peer URLs; it is a ",
+                                             RoleName(*added), ", and the old member is a ", RoleName(*old)));
+    }
+    walk.SetReadReplica(IsReadReplica(*old));
+    const uint64_t old_id = old->id();
+    uint64_t new_id = added == nullptr ? 0 : added->id();
+    const std::string name = name_.empty() ? old->name() : name_;
+
+    // Only an interrupted run leaves a voter at these URLs, and that one has the new name.
+    if (added != nullptr && !added->islearner() && (name.empty() || added->name() != name)) {
+      return Fail(kExitBadArgs, base::StrCat("the voter ", Hex(new_id), " (", added->name(),
+                                             ") has these peer URLs. If it is ",
+                                             "the new member and runs, use `member remove` for the old one"));
+    }
+
+    // After an interruption, the next run continues here.
+    bool is_removed = false;
+    if (new_id == 0) {
+      grpc::Status status = walk.Add(urls, &new_id);
+      // As etcd does, a cluster of three refuses even a learner while one voter is down.
+      if (IsUnhealthyCluster(status) && !old->islearner() && !RespondingUrl(session, *old)) {
+        if (status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
+        is_removed = true;
+        walk.Say() << "member " << Hex(old_id)
+                   << " is down, and is removed first. After an interruption, go on with "
+                   << "`kvctl member recover " << name << " --peer-urls=" << peer_urls_ << "`\n";
+        walk.Flush();
+        status = walk.Add(urls, &new_id);
+      }
+      if (status.ok()) status = walk.changes().List(&list);
+      if (!status.ok()) return FailedCall(status);
+    }
+    walk.Say() << "member " << Hex(new_id) << " is added as " << walk.role()
+               << "; start it now, with an empty data "
+               << "directory, as:\n";
+    walk.ShowStart(list, new_id, name, urls);
+    if (Exit exit = walk.Finish(new_id, urls, absl::Now() + wait_); !exit.ok()) return exit;
+    walk.Say() << "member " << Hex(new_id) << " has caught up and " << walk.duty() << "\n";
+    walk.Flush();
+    if (is_removed) return Success();
+    if (grpc::Status status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
+    walk.Say() << "member " << Hex(old_id) << " is removed\n";
+    return Success();
+  }
+
+ private:
+  std::string peer_urls_, name_;
+  absl::Duration wait_ = absl::Minutes(10);
+};
+
+// Recovers a member whose data are lost or damaged. It keeps its name and URLs and gets a new ID, because
+// with the old one it could vote twice.
+class RecoverCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.String("peer-urls", &peer_urls_, "the member's peer URLs; default: those it has");
+    flags.String("data-dir", &data_dir_, "on the member's machine: its data directory, to be moved aside");
+    flags.String("wal-dir", &wal_dir_, "the member's --wal-dir, if it has one; its log is moved aside too");
+    flags.Bool("read-replica", &read_replica_,
+               "for a member that is not listed any more: add it as a read replica");
+    flags.Duration("wait", &wait_, "how long to wait until the member has caught up");
+  }
+
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 1) return Fail(kExitBadArgs, "member recover needs the name or ID of the member");
+    if (data_dir_.empty() && !wal_dir_.empty()) return Fail(kExitBadArgs, "--wal-dir needs --data-dir");
+    if (const absl::Status checked = CheckIsNoParentOfMembers(data_dir_); !checked.ok())
+      return Fail(kExitError, std::string(checked.message()));
+    Walk walk(session);
+    MemberListResponse list;
+    if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
+    std::vector<std::string> urls = SplitUrls(peer_urls_);
+    const Member* member = nullptr;
+    if (Exit exit = FindMember(list, args[0], &member); !exit.ok()) return exit;
+    if (member == nullptr && !urls.empty()) member = MemberChanges::FindByUrls(list, urls);
+    if (Exit exit = ChooseRole(walk, member); !exit.ok()) return exit;
+    std::string name = args[0];
+    std::optional<uint64_t> id;
+    const std::optional<std::string> runs_at =
+        member != nullptr ? RespondingUrl(session, *member) : std::nullopt;
+    // Every machine has the same path, so on the wrong machine it is that of a healthy member.
+    const bool in_use = !data_dir_.empty() && IsInUse(data_dir_, wal_dir_);
+    const bool is_starting = member != nullptr && member->name().empty();
+    if (in_use && !runs_at && !is_starting) {
+      return Fail(kExitError,
+                  base::StrCat("a member runs on ", data_dir_, ". If it is ", name,
+                               ", stop it first; otherwise run this command on the machine of ", name));
+    }
+    if (member != nullptr) {
+      if (!member->name().empty()) name = member->name();
+      if (urls.empty()) urls.assign(member->peerurls().begin(), member->peerurls().end());
+      if (Exit exit = RemoveOld(walk, *member, runs_at, &id); !exit.ok()) return exit;
+    } else if (urls.empty()) {
+      return Fail(kExitBadArgs,
+                  base::StrCat("there is no member ", Quote(args[0]),
+                               "; give its --peer-urls to add it, and --read-replica if it was one"));
+    }
+    // After an interruption, the directory may be that of the new learner.
+    if (!runs_at && !in_use) {
+      if (Exit exit = MoveAside(walk); !exit.ok()) return exit;
+    }
+    if (!id.has_value()) {
+      if (grpc::Status status = walk.Add(urls, &id.emplace()); !status.ok()) return FailedCall(status);
+      walk.Say() << "member " << Hex(*id) << " (" << name << ") is added as " << walk.role() << "\n";
+    }
+    if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
+    walk.Say() << "start " << name << " now, with an empty data directory, as:\n";
+    walk.ShowStart(list, *id, name, urls);
+    if (Exit exit = walk.Finish(*id, urls, absl::Now() + wait_); !exit.ok()) return exit;
+    walk.Say() << "member " << Hex(*id) << " (" << name << ") has caught up and " << walk.duty() << "\n";
+    return Success();
+  }
+
+ private:
+  // `member` is null if an interrupted run has removed it.
+  Exit ChooseRole(Walk& walk, const Member* member) const {
+    if (member == nullptr) {
+      walk.SetReadReplica(read_replica_);
+      return read_replica_ ? walk.changes().CheckKnowsReadReplicas() : Success();
+    }
+    if (read_replica_ && !IsReadReplica(*member)) {
+      return Fail(kExitBadArgs, base::StrCat("member ", Hex(member->id()), " is a ", RoleName(*member),
+                                             "; omit --read-replica"));
+    }
+    walk.SetReadReplica(IsReadReplica(*member));
+    return Success();
+  }
+
+  // Removes the old member. If it is a learner that an earlier run has added, keeps it and sets *keep to its
+  // ID.
+  static Exit RemoveOld(Walk& walk, const Member& member, const std::optional<std::string>& runs_at,
+                        std::optional<uint64_t>* keep) {
+    // A learner that has stopped cannot start again under its ID without its data.
+    const bool keeps = (member.islearner() && !IsReadReplica(member) && runs_at) || member.name().empty();
+    if (!keeps && runs_at) {
+      return Fail(kExitError, base::StrCat("member ", Hex(member.id()), " (", member.name(),
+                                           ") is running and responds at ", *runs_at, "; stop it first"));
+    }
+    // The alarm would outlive the member's data, and under it every member may refuse writes.
+    bool had_alarm = false;
+    if (grpc::Status status = walk.changes().ClearCorrupt(member.id(), &had_alarm); !status.ok())
+      return FailedCall(status);
+    if (had_alarm) {
+      walk.Say() << "the alarm CORRUPT of member " << Hex(member.id()) << " is disarmed\n";
+      walk.Flush();
+    }
+    if (keeps) {
+      *keep = member.id();
+      return Success();
+    }
+    if (grpc::Status status = walk.changes().Remove(member.id()); !status.ok()) return FailedCall(status);
+    walk.Say() << "member " << Hex(member.id()) << " (" << member.name() << ") is removed\n";
+    walk.Flush();
+    return Success();
+  }
+
+  // The old data are moved and not deleted, because the operator may need them.
+  Exit MoveAside(Walk& walk) const {
+    std::error_code ignored;
+    const bool has_log = !data_dir_.empty() && std::filesystem::exists(data_dir_ + "/member/wal", ignored);
+    if (data_dir_.empty()) {
+      walk.Say() << "move its data directory aside, on its own machine: mv DATA-DIR DATA-DIR.broken\n";
+    } else if (Exit exit = Report(walk, MoveDataAside(data_dir_)); !exit.ok()) {
+      return exit;
+    }
+    if (!wal_dir_.empty()) return Report(walk, MoveLogAside(wal_dir_));
+    if (!has_log) walk.Note() << "if it has a --wal-dir, move the files in that directory aside too\n";
+    walk.Flush();
+    return Success();
+  }
+
+  static Exit Report(Walk& walk, const absl::StatusOr<std::string>& moved) {
+    if (!moved.ok()) return Fail(kExitIo, std::string(moved.status().message()));
+    if (!moved->empty()) walk.Say() << *moved << "\n";
+    walk.Flush();
+    return Success();
+  }
+
+  std::string peer_urls_, data_dir_, wal_dir_;
+  bool read_replica_ = false;
+  absl::Duration wait_ = absl::Minutes(10);
+};
+
+}  // namespace
+
+std::vector<CommandEntry> MemberWalkCommands() {
+  return {
+      {"member recover", "MEMBER", "bring a member back that has lost its data: remove, add, catch up, vote",
+       [] { return std::make_unique<RecoverCommand>(); }},
+      {"member replace", "MEMBER", "put a new member in the place of an old one: add, catch up, vote, remove",
+       [] { return std::make_unique<ReplaceCommand>(); }},
+  };
+}
+
+}  // namespace kvd::ctl

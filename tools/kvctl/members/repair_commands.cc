@@ -1,0 +1,201 @@
+// `member diff` and `member repair`: for members whose data differ.
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+
+#include "absl/time/clock.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "cli/go_format.h"
+#include "status/cluster_facts.h"
+#include "command.h"
+#include "etcdserverpb/rpc.grpc.pb.h"
+#include "kvdpb/care.grpc.pb.h"
+#include "members/member_names.h"
+#include "server/requests/service_phase.h"
+
+namespace kvd::ctl {
+namespace {
+
+// The keys of one member at one revision, page by page.
+struct StoredKeys {
+  const MemberFacts* member = nullptr;
+  std::deque<mvccpb::KeyValue> page = {};
+  std::optional<std::string> next = std::string(1, '\0');  // nothing after the last page
+
+  Exit Fill(Session& session, int64_t revision) {
+    if (!page.empty() || !next) return Success();
+    constexpr int kKeysPerRead = 200;
+    etcdserverpb::RangeRequest request;
+    request.set_key(*next);
+    request.set_range_end(std::string(1, '\0'));
+    request.set_limit(kKeysPerRead);
+    request.set_revision(revision);
+    request.set_serializable(true);
+    etcdserverpb::RangeResponse response;
+    const absl::Time deadline = absl::Now() + session.options().command_timeout;
+    const grpc::Status read = session.client().WithLogin([&](grpc::ClientContext& context) {
+      const auto channel = session.client().Reach(member->endpoint, deadline);
+      if (!channel.ok()) return ToGrpc(channel.status());
+      context.set_deadline(absl::ToChronoTime(deadline));
+      context.AddMetadata(server::kAsStoredKey, "true");
+      return etcdserverpb::KV::Stub(*channel).Range(&context, request, &response);
+    });
+    if (!read.ok())
+      return Fail(kExitError,
+                  base::StrCat("cannot read the keys of ", NameOf(*member), ": ", ErrorText(read)));
+    page.assign(response.kvs().begin(), response.kvs().end());
+    next = response.more() && !page.empty() ? std::optional(page.back().key() + '\0') : std::nullopt;
+    return Success();
+  }
+};
+
+// Takes the key from the members that have it. Prints it, and returns true, if they differ. Values may be secret.
+bool CompareKey(const std::string& key, std::vector<StoredKeys>& members, std::ostream& out) {
+  std::vector<std::string> values;
+  std::map<std::string, std::string> holders;  // by version
+  for (StoredKeys& keys : members) {
+    std::string version = "missing";
+    if (!keys.page.empty() && keys.page.front().key() == key) {
+      const mvccpb::KeyValue& kv = keys.page.front();
+      const auto number = std::find(values.begin(), values.end(), kv.value()) - values.begin();
+      if (number == std::ssize(values)) values.push_back(kv.value());
+      version = base::StrCat("value ", number + 1, " (", kv.value().size(), " bytes), created ",
+                             kv.create_revision(), ", modified ", kv.mod_revision(), ", version ",
+                             kv.version(), ", lease ", base::HexId(static_cast<uint64_t>(kv.lease())));
+      keys.page.pop_front();
+    }
+    std::string& names = holders[version];
+    base::StrAppend(&names, names.empty() ? "" : ", ", NameOf(*keys.member));
+  }
+  if (holders.size() == 1) return false;
+  out << Quote(key) << "\n";
+  for (const auto& [version, names] : holders) out << "  " << names << ": " << version << "\n";
+  return true;
+}
+
+void PrintCopies(const ClusterFacts& facts, std::ostream& out) {
+  std::map<uint64_t, std::string> names;
+  for (const MemberFacts& member : facts.members) names[member.id] = NameOf(member);
+  for (const auto& [id, report] : facts.reports) {
+    const uint64_t source = report.copied_from();
+    if (source == 0) continue;
+    out << "The database of " << names[id] << " was copied from "
+        << (names.contains(source) ? names[source] : base::HexId(source)) << " at log index "
+        << report.copied_at_index() << ", with any errors that it had then.\n";
+  }
+}
+
+class MemberDiffCommand final : public Command {
+ public:
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (!args.empty()) return Fail(kExitBadArgs, "member diff takes no arguments");
+    ClusterFacts facts;
+    if (Exit exit = AskCluster(session, &facts); !exit.ok()) return exit;
+    std::vector<StoredKeys> members;
+    int64_t revision = INT64_MAX;
+    for (const MemberFacts& member : facts.members) {
+      if (!member.status || member.status->header().member_id() != member.id) {
+        session.out() << NameOf(member) << " does not respond, and is not compared.\n";
+        continue;
+      }
+      members.push_back({&member});
+      revision = std::min(revision, member.status->header().revision());
+    }
+    if (members.empty()) return Fail(kExitError, "no member responds at its client URL");
+    int64_t different = 0;
+    while (true) {
+      std::optional<std::string> first;
+      for (StoredKeys& keys : members) {
+        if (Exit exit = keys.Fill(session, revision); !exit.ok()) return exit;
+        if (!keys.page.empty() && (!first || keys.page.front().key() < *first))
+          first = keys.page.front().key();
+      }
+      if (!first) break;
+      different += CompareKey(*first, members, session.out()) ? 1 : 0;
+    }
+    session.out() << "Keys that differ at revision " << revision << ": " << different << "\n";
+    const bool by_digests = std::any_of(facts.reports.begin(), facts.reports.end(),
+                                        [](const auto& report) { return report.second.members_differ(); });
+    if (by_digests && different == 0)
+      session.out()
+          << "The digests differ all the same. The members' logs name the part, such as leases or users.\n";
+    PrintCopies(facts, session.out());
+    return different == 0 && !by_digests && members.size() == facts.members.size() ? Success()
+                                                                                   : Fail(kExitError, "");
+  }
+};
+
+class MemberRepairCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.String("from", &from_,
+                 "the voter whose database is copied; by default one that agrees with the majority");
+    flags.Duration("wait", &wait_, "how long to wait for the repair");
+  }
+
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (args.size() != 1) return Fail(kExitBadArgs, "member repair needs the name or ID of the member");
+    uint64_t id = 0;
+    uint64_t source = 0;
+    ClusterFacts facts;
+    Exit exit = FindMemberId(session.client(), args[0], &id);
+    if (exit.ok() && !from_.empty()) exit = FindMemberId(session.client(), from_, &source);
+    if (exit.ok()) exit = AskCluster(session, &facts);
+    if (!exit.ok()) return exit;
+    const auto member =
+        std::find_if(facts.members.begin(), facts.members.end(), [id](const MemberFacts& known) {
+          return known.status && known.id == id && known.status->header().member_id() == id;
+        });
+    if (member == facts.members.end() || !facts.reports.contains(id)) {
+      return Fail(
+          kExitError,
+          args[0] + " does not respond, or is no kvd since 0.4. Start it, or use `kvctl member recover`");
+    }
+    kvdpb::RepairRequest request;
+    request.set_source(source);
+    kvdpb::RepairResponse response;
+    const grpc::Status asked =
+        session.client().CallEndpoint(member->endpoint, &kvdpb::Care::Stub::Repair, request, &response);
+    if (asked.error_code() == grpc::StatusCode::NOT_FOUND)
+      return Fail(kExitError, "the copy must come from another voting member");
+    return asked.ok() ? Await(session, *member, response.repairs()) : Fail(kExitError, ErrorText(asked));
+  }
+
+ private:
+  Exit Await(Session& session, const MemberFacts& member, uint64_t earlier_repairs) const {
+    constexpr absl::Duration kPoll = absl::Milliseconds(250);
+    std::set<std::string> said;
+    for (const absl::Time end = absl::Now() + wait_; absl::Now() < end; absl::SleepFor(kPoll)) {
+      const kvdpb::ProblemsResponse all = AskProblems(session.client(), member.endpoint);
+      if (all.reports().empty()) continue;
+      if (all.reports(0).repairs() > earlier_repairs && all.reports(0).serves()) {
+        session.out() << NameOf(member) << " has a new database, and serves.\n";
+        return Success();
+      }
+      for (const kvdpb::Problem& problem : all.reports(0).problems()) {
+        if (said.insert(problem.what()).second) session.out() << problem.what() << "\n" << std::flush;
+      }
+    }
+    return Fail(kExitError,
+                "the repair is not finished. The member keeps trying until it restarts; see `kvctl status`");
+  }
+
+  std::string from_;
+  absl::Duration wait_ = absl::Minutes(10);
+};
+
+}  // namespace
+
+std::vector<CommandEntry> RepairCommands() {
+  return {
+      {"member diff", "", "show the keys that differ between members, and whose database is a copy",
+       [] { return std::make_unique<MemberDiffCommand>(); }},
+      {"member repair", "MEMBER", "replace the database of a running member by a copy of another one",
+       [] { return std::make_unique<MemberRepairCommand>(); }},
+  };
+}
+
+}  // namespace kvd::ctl

@@ -1,0 +1,18 @@
+// Asks the members of a cluster for what cluster_report.h judges.
+//
+// Thread-compatible.
+#pragma once
+
+#include "status/cluster_report.h"
+#include "command.h"
+
+namespace kvd::ctl {
+
+// Members that do not answer are in the result, with the reason. Errors: 2 if no endpoint says who the
+// members are.
+Exit AskCluster(Session& session, ClusterFacts* facts);
+
+// The reports that one member collects, its own first. None if it does not respond, or is no kvd since 0.4.
+kvdpb::ProblemsResponse AskProblems(Client& client, const std::string& endpoint);
+
+}  // namespace kvd::ctl

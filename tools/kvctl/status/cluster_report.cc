@@ -1,0 +1,296 @@
+#include "status/cluster_report.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "base/log.h"
+#include "go_format.h"
+
+namespace kvd::ctl {
+namespace {
+
+// A member that lacks more log entries is behind, and not only a message late.
+constexpr uint64_t kManyEntries = 5000;
+constexpr double kQuotaWarning = 0.8;
+
+class Judgement {
+ public:
+  explicit Judgement(const ClusterFacts& facts) : facts_(facts) {
+    for (const MemberFacts& member : facts.members) {
+      if (member.is_learner) continue;
+      ++voters_;
+      if (member.status) ++answering_voters_;
+    }
+  }
+
+  ClusterReport Make() {
+    CheckHistories();
+    CheckService();
+    CheckAlarms();
+    CheckMembers();
+    CheckSpace();
+    CheckVersions();
+    Summarize();
+    return std::move(report_);
+  }
+
+ private:
+  using State = ClusterReport::State;
+
+  void Add(State state, std::string what, std::string next) {
+    report_.state = std::max(report_.state, state);
+    report_.problems.push_back({std::move(what), std::move(next)});
+  }
+
+  // Such members refuse one another. Clients that reach both get different data.
+  void CheckHistories() {
+    std::map<uint64_t, std::vector<std::string>> names;
+    for (const MemberFacts& member : facts_.members) {
+      if (member.history != 0) names[member.history].push_back(NameOf(member));
+    }
+    if (names.size() <= 1) return;
+    std::vector<std::string> groups;
+    groups.reserve(names.size());
+    for (const auto& [history, members] : names) {
+      groups.push_back(absl::StrCat(base::HexId(history), " (", absl::StrJoin(members, ", "), ")"));
+    }
+    Add(State::kDown,
+        absl::StrCat("The members are of different histories, and have different data: ",
+                     absl::StrJoin(groups, ", "), "."),
+        "Only some of them were restored, or started with --force-new-cluster. Stop those with the wrong "
+        "data, "
+        "then `kvctl member recover NAME` for each.");
+  }
+
+  void CheckService() {
+    if (2 * answering_voters_ <= voters_) {
+      Add(State::kDown,
+          absl::StrCat("Only ", answering_voters_, " of ", voters_,
+                       " voting members respond, and a majority is needed to write."),
+          "Start the others; each has its data. If a majority is lost for ever, see --force-new-cluster in "
+          "docs/recovery.md.");
+    } else if (!facts_.read_error.empty()) {
+      Add(State::kDown,
+          absl::StrCat("The members respond, but not to a read that needs a majority: ", facts_.read_error),
+          "Look at the members' logs: they name the peers that they cannot reach.");
+    }
+  }
+
+  void CheckAlarms() {
+    for (const etcdserverpb::AlarmMember& alarm : facts_.alarms) {
+      const std::string from = base::HexId(alarm.memberid());
+      if (alarm.alarm() == etcdserverpb::CORRUPT) {
+        CheckCorrupt(alarm.memberid());
+      } else if (alarm.alarm() == etcdserverpb::NOSPACE) {
+        Add(State::kDown,
+            absl::StrCat("The database of member ", from, " is full: the cluster takes no writes."),
+            "Delete keys, then `kvctl compaction REVISION`; or restart the members with a larger "
+            "--quota-backend-bytes.");
+      }
+    }
+  }
+
+  // A member of kvd 0.3 ends when its data differ, and the others go on. A member of etcd runs on, and all
+  // members refuse writes.
+  void CheckCorrupt(uint64_t id) {
+    if (id == 0) {
+      return Add(State::kDown,
+                 "The members have different data, and no majority agrees: the cluster takes no writes.",
+                 "See \"Members with different data\" in docs/recovery.md.");
+    }
+    const auto member = std::find_if(facts_.members.begin(), facts_.members.end(),
+                                     [id](const MemberFacts& facts) { return facts.id == id; });
+    const std::string recover = absl::StrCat("`kvctl member recover ", base::HexId(id), "`.");
+    const std::string what =
+        absl::StrCat("Member ", base::HexId(id), " has other data than the majority (alarm CORRUPT)");
+    if (member != facts_.members.end() && member->status) {
+      Add(State::kDown, absl::StrCat(what, ": the cluster takes no writes."),
+          absl::StrCat("Stop this member, then ", recover));
+    } else {
+      Add(State::kNeedsAttention, absl::StrCat(what, " and has stopped."), absl::StrCat("Run ", recover));
+    }
+  }
+
+  void CheckMembers() {
+    uint64_t newest = 0;
+    for (const MemberFacts& member : facts_.members) {
+      if (member.status) newest = std::max<uint64_t>(newest, member.status->raftindex());
+    }
+    for (const MemberFacts& member : facts_.members) {
+      const std::string name = NameOf(member);
+      if (const auto own = facts_.reports.find(member.id); own != facts_.reports.end()) {
+        for (const kvdpb::Problem& problem : own->second.problems())
+          Add(State::kNeedsAttention, problem.what(), problem.next());
+      }
+      if (!member.status) {
+        CheckSilent(member);
+        continue;
+      }
+      if (const uint64_t other = member.status->header().member_id(); other != 0 && other != member.id) {
+        Add(State::kNeedsAttention,
+            absl::StrCat("The state of ", name, " is unknown: member ", base::HexId(other), " responds at ",
+                         member.endpoint, "."),
+            "Give each member its own --advertise-client-urls.");
+        continue;
+      }
+      CheckMetrics(member);
+      if (member.status->leader() == 0) {
+        Add(State::kNeedsAttention, absl::StrCat(name, " knows no leader."),
+            "Its log says which members it cannot reach.");
+      }
+      const uint64_t applied = member.status->raftappliedindex();
+      if (applied + kManyEntries < newest) {
+        Add(State::kNeedsAttention, absl::StrCat(name, " is ", newest - applied, " log entries behind."),
+            "If the number does not fall, look for a slow disk or errors in its log.");
+      }
+      if (member.is_learner && !member.is_read_replica) {
+        Add(State::kNeedsAttention, absl::StrCat(name, " is a learner: it has no vote yet."),
+            absl::StrCat("When it has caught up: `kvctl member promote ", base::HexId(member.id), "`."));
+      }
+    }
+  }
+
+  void CheckMetrics(const MemberFacts& member) {
+    const std::string name = NameOf(member);
+    const bool reports = facts_.reports.contains(member.id);
+    if (member.is_disputed && !reports) {
+      Add(State::kNeedsAttention,
+          absl::StrCat(name, " has other data than another member, and no majority agrees."),
+          "See \"Members with different data\" in docs/recovery.md.");
+    }
+    if (member.is_damaged && !reports) {
+      Add(State::kNeedsAttention, absl::StrCat("The database of ", name, " has a damaged file."),
+          "Its log says what to do.");
+    }
+    for (const MemberFacts& peer : facts_.members) {
+      if (std::find(member.unreached.begin(), member.unreached.end(), peer.id) == member.unreached.end())
+        continue;
+      Add(State::kNeedsAttention,
+          absl::StrCat(name, " cannot reach ", NameOf(peer), " at ", absl::StrJoin(peer.peer_urls, ","), "."),
+          "Check the network, or correct the URL with `kvctl member update`.");
+    }
+  }
+
+  void CheckSilent(const MemberFacts& member) {
+    const std::string name = NameOf(member);
+    if (member.name.empty()) {
+      return Add(State::kNeedsAttention, absl::StrCat("Member ", name, " was added and has never started."),
+                 absl::StrCat("Start it at ", absl::StrJoin(member.peer_urls, ","),
+                              ", or `kvctl member remove ", name, "`."));
+    }
+    if (member.is_read_replica) {
+      return Add(State::kNeedsAttention,
+                 absl::StrCat("The read replica ", name, " at ", member.endpoint,
+                              " does not respond: ", member.error),
+                 absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ", name, "`."));
+    }
+    Add(State::kNeedsAttention,
+        absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error),
+        absl::StrCat(
+            "Start it. If it exits again, its log says why. If its machine is lost: `kvctl member replace ",
+            name, " --peer-urls=URL-OF-THE-NEW-ONE`."));
+  }
+
+  void CheckSpace() {
+    for (const MemberFacts& member : facts_.members) {
+      if (!member.status || member.status->dbsizequota() <= 0 || facts_.reports.contains(member.id)) continue;
+      const double used =
+          static_cast<double>(member.status->dbsize()) / static_cast<double>(member.status->dbsizequota());
+      if (used < kQuotaWarning || !facts_.alarms.empty()) continue;
+      Add(State::kNeedsAttention,
+          absl::StrFormat("The database of %s is %.0f %% full (%s of %s).", NameOf(member), 100 * used,
+                          HumanBytes(static_cast<uint64_t>(member.status->dbsize())),
+                          HumanBytes(static_cast<uint64_t>(member.status->dbsizequota()))),
+          "Delete keys and compact the history, or raise --quota-backend-bytes, before writes are refused.");
+    }
+  }
+
+  void CheckVersions() {
+    std::set<std::string> versions, releases;
+    for (const MemberFacts& member : facts_.members) {
+      if (member.status) versions.insert(member.status->version());
+      if (member.program.starts_with("kvd")) releases.insert(member.program);
+    }
+    if (versions.size() <= 1 && releases.size() <= 1) return;
+    // A rolling upgrade of kvd waits for the exit code 0 before it stops the next member.
+    Add(versions.size() > 1 ? State::kNeedsAttention : State::kWell,
+        absl::StrCat("The members run different versions: ",
+                     absl::StrJoin(versions.size() > 1 ? versions : releases, ", "), "."),
+        "Finish the upgrade.");
+  }
+
+  void Summarize() {
+    switch (report_.state) {
+      case State::kWell:
+        report_.summary = "The cluster is healthy.";
+        break;
+      case State::kNeedsAttention:
+        report_.summary = "The cluster works, but needs attention.";
+        break;
+      case State::kDown:
+        report_.summary = "The cluster does not serve all requests.";
+        break;
+    }
+  }
+
+  const ClusterFacts& facts_;
+  size_t voters_ = 0;
+  size_t answering_voters_ = 0;
+  ClusterReport report_;
+};
+
+std::string RoleOf(const MemberFacts& member) {
+  if (!member.status) return "no response";
+  if (member.is_read_replica) return "read replica";
+  if (member.is_learner) return "learner";
+  return member.status->leader() == member.id ? "leader" : "follower";
+}
+
+void PrintColumns(const std::vector<std::vector<std::string>>& rows, std::ostream& out) {
+  std::vector<size_t> widths(rows.front().size());
+  for (const std::vector<std::string>& row : rows) {
+    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  for (const std::vector<std::string>& row : rows) {
+    std::string line;
+    for (size_t i = 0; i < row.size(); ++i) {
+      absl::StrAppend(&line, "  ", row[i], std::string(widths[i] - row[i].size(), ' '));
+    }
+    out << absl::StripTrailingAsciiWhitespace(line) << "\n";
+  }
+}
+
+}  // namespace
+
+std::string NameOf(const MemberFacts& member) {
+  return member.name.empty() ? base::HexId(member.id) : member.name;
+}
+
+ClusterReport Judge(const ClusterFacts& facts) {
+  return Judgement(facts).Make();
+}
+
+void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream& out) {
+  out << report.summary << "\n\n";
+  // Scripts take the history from the end of a line.
+  std::vector<std::vector<std::string>> rows = {
+      {"name", "endpoint", "role", "version", "data", "revision", "program", "ID", "history"}};
+  for (const MemberFacts& member : facts.members) {
+    const bool answers = member.status.has_value();
+    rows.push_back({NameOf(member), member.endpoint, RoleOf(member), answers ? member.status->version() : "",
+                    answers ? HumanBytes(static_cast<uint64_t>(member.status->dbsize())) : "",
+                    answers ? std::to_string(member.status->header().revision()) : "", member.program,
+                    base::HexId(member.id), member.history == 0 ? "" : base::HexId(member.history)});
+  }
+  PrintColumns(rows, out);
+  for (const ClusterReport::Problem& problem : report.problems) {
+    out << "\n" << problem.what << "\n  " << problem.next << "\n";
+  }
+}
+
+}  // namespace kvd::ctl

@@ -1,0 +1,42 @@
+#include "status/status_command.h"
+
+#include <string>
+#include <vector>
+
+#include "status/cluster_facts.h"
+#include "status/leader_facts.h"
+
+namespace kvd::ctl {
+namespace {
+
+// Beside 0 for a cluster that is well.
+constexpr int kExitNeedsAttention = 1;
+constexpr int kExitDown = 2;
+
+class ClusterStatusCommand final : public Command {
+ public:
+  Exit Run(Session& session, const std::vector<std::string>&) override {
+    ClusterFacts facts;
+    if (Exit exit = AskCluster(session, &facts); !exit.ok()) return exit;
+    const ClusterReport report = Judge(facts);
+    Print(facts, report, session.out());
+    session.out() << DescribePriorities(facts);
+    switch (report.state) {
+      case ClusterReport::State::kWell:
+        return Success();
+      case ClusterReport::State::kNeedsAttention:
+        return Fail(kExitNeedsAttention, "");
+      case ClusterReport::State::kDown:
+        break;
+    }
+    return Fail(kExitDown, "");
+  }
+};
+
+}  // namespace
+
+std::unique_ptr<Command> MakeStatusCommand() {
+  return std::make_unique<ClusterStatusCommand>();
+}
+
+}  // namespace kvd::ctl
