@@ -13,8 +13,8 @@
 #include "base/check.h"
 #include "base/executor.h"
 #include "base/random.h"
-#include "storage/index/key_index.h"
 #include "storage/engine/rocks_engine.h"
+#include "storage/index/key_index.h"
 #include "storage/store.h"
 
 namespace kvd::storage {

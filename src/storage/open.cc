@@ -9,11 +9,11 @@
 #include "base/executor.h"
 #include "base/log.h"
 #include "base/sites.h"
+#include "storage/compaction/sweeper.h"
 #include "storage/history_gaps.h"
 #include "storage/history_loader.h"
-#include "storage/writing/latest_repair.h"
 #include "storage/store_impl.h"
-#include "storage/compaction/sweeper.h"
+#include "storage/writing/latest_repair.h"
 
 namespace kvd::storage {
 namespace {

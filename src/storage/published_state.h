@@ -17,8 +17,8 @@
 #include "storage/errors.h"
 #include "storage/meta.h"
 #include "storage/reading/pins.h"
-#include "storage/store.h"
 #include "storage/reading/view.h"
+#include "storage/store.h"
 
 namespace kvd::storage {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/check.h"
-#include "storage/store_impl.h"
 #include "storage/compaction/sweeper.h"
+#include "storage/store_impl.h"
 #include "storage/writing/writer.h"
 
 namespace kvd::storage {

@@ -31,10 +31,10 @@
 #include "base/key_interval.h"
 #include "storage/engine/engine.h"
 #include "storage/event.h"
-#include "storage/writing/latest_records.h"
 #include "storage/records.h"
 #include "storage/requests.h"
 #include "storage/stored_record.h"
+#include "storage/writing/latest_records.h"
 #include "storage/writing/txn_args.h"
 
 namespace kvd::base {

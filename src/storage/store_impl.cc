@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "base/sites.h"
-#include "storage/reading/range_reader.h"
 #include "storage/compaction/sweeper.h"
+#include "storage/reading/range_reader.h"
 #include "storage/writing/writer.h"
 
 namespace kvd::storage {

@@ -19,15 +19,15 @@
 #include "storage/compaction/compaction_hash.h"
 #include "storage/engine/engine.h"
 #include "storage/history_census.h"
-#include "storage/writing/latest_table.h"
-#include "storage/reading/list_cache.h"
-#include "storage/published_state.h"
 #include "storage/index/shared_index.h"
+#include "storage/published_state.h"
+#include "storage/reading/list_cache.h"
+#include "storage/reading/view.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
 #include "storage/stored_record.h"
 #include "storage/table_census.h"
-#include "storage/reading/view.h"
+#include "storage/writing/latest_table.h"
 
 namespace kvd::storage {
 

@@ -20,9 +20,9 @@
 #include "server/archive/recovery_plan.h"
 #include "server/archive/restored_revision.h"
 #include "server/archive/target.h"
-#include "server/disk/restored_member.h"
-#include "server/disk/staged_directory.h"
 #include "server/restore/repeated_revisions.h"
+#include "server/restore/restored_member.h"
+#include "server/restore/staged_directory.h"
 
 namespace kvd::utl {
 namespace {

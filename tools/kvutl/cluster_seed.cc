@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/disk/staged_directory.h"
+#include "server/restore/staged_directory.h"
 
 namespace kvd::utl {
 namespace {

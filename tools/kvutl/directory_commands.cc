@@ -17,10 +17,10 @@
 #include "server/bootstrap/recovery.h"
 #include "server/config/config.h"
 #include "server/disk/data_version.h"
-#include "server/disk/file_owner.h"
 #include "server/disk/repair_record.h"
-#include "server/disk/staged_directory.h"
 #include "server/membership/version.h"
+#include "server/restore/file_owner.h"
+#include "server/restore/staged_directory.h"
 
 namespace kvd::utl {
 namespace {

@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/disk/etcd_directory.h"
-#include "server/disk/file_owner.h"
+#include "server/restore/file_owner.h"
 #include "storage/image/image_reader.h"
 #include "storage/image/image_writer.h"
 

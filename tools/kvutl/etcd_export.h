@@ -8,7 +8,7 @@
 #include "absl/status/status.h"
 #include "offline_member.h"
 #include "server/disk/snapshot_file.h"
-#include "server/disk/staged_directory.h"
+#include "server/restore/staged_directory.h"
 
 namespace kvd::utl {
 

@@ -8,7 +8,7 @@
 #include "absl/status/statusor.h"
 #include "command.h"
 #include "server/config/config.h"
-#include "server/disk/restored_member.h"
+#include "server/restore/restored_member.h"
 
 namespace kvd::utl {
 

@@ -6,8 +6,8 @@
 #include "base/log.h"
 #include "new_member.h"
 #include "progress.h"
-#include "server/disk/restored_member.h"
 #include "server/restore/restore_backup.h"
+#include "server/restore/restored_member.h"
 
 namespace kvd::utl {
 namespace {

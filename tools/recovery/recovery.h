@@ -1,6 +1,6 @@
 // Builds the state of an earlier moment from an archive (server/archive): opens the base as the database of a
 // member, and applies the entries behind it with the code of a running member (replica/applier.h). The result is
-// a backup, which disk/restored_member.h turns into a new member.
+// a backup, which restore/restored_member.h turns into a new member.
 //
 // Thread-safety: a function of its arguments. It takes long.
 #pragma once
@@ -13,8 +13,8 @@
 #include "server/archive/recorded_hashes.h"
 #include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
-#include "server/disk/restored_member.h"
 #include "server/disk/snapshot_file.h"
+#include "server/restore/restored_member.h"
 
 namespace kvd::base {
 class Executor;

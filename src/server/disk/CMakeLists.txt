@@ -6,7 +6,6 @@ kvd_part(server disk
     database_import.cc
     databases.cc
     etcd_directory.cc
-    file_owner.cc
     force_new_cluster.cc
     history_state.cc
     incoming_files.cc
@@ -20,14 +19,12 @@ kvd_part(server disk
     outgoing_files.cc
     received_snapshots.cc
     repair_record.cc
-    restored_member.cc
     snapshot_file.cc
     snapshot_files.cc
     snapshot_image.cc
     snapshot_images.cc
     snapshot_membership.cc
     snapshot_records.cc
-    staged_directory.cc
     v2_keys.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_wal kvd_server_membership absl::status absl::statusor
     absl::function_ref absl::synchronization

@@ -7,10 +7,10 @@
 #include "base/strings.h"
 #include "server/gate/gate.h"
 #include "server/node/integrity/digest_check.h"
+#include "server/node/integrity/repair.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
-#include "server/node/integrity/repair.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

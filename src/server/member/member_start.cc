@@ -13,11 +13,11 @@
 #include "server/config/start_checks.h"
 #include "server/disk/lost_log_marker.h"
 #include "server/disk/repair_record.h"
-#include "server/disk/staged_directory.h"
 #include "server/member/forced_alarms.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
 #include "server/node/snapshot_checks.h"
+#include "server/restore/staged_directory.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

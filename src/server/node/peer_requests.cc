@@ -12,10 +12,10 @@
 #include "kvdpb/care.pb.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/integrity/digest_recorder.h"
+#include "server/node/integrity/repair.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/node/problems.h"
-#include "server/node/integrity/repair.h"
 #include "server/node/service_state.h"
 #include "server/node/snapshot_transfer.h"
 

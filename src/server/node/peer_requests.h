@@ -5,10 +5,10 @@
 
 #include "server/membership/cluster.h"
 #include "server/node/cluster/cluster_version.h"
-#include "server/node/integrity/hash_queue.h"
 #include "server/node/cluster/join_requests.h"
-#include "server/node/lease_keeper.h"
 #include "server/node/cluster/membership_changes.h"
+#include "server/node/integrity/hash_queue.h"
+#include "server/node/lease_keeper.h"
 #include "server/node/peers/peer_network.h"
 #include "server/watch/watch_hub.h"
 

@@ -9,9 +9,9 @@
 #include "base/utf8.h"
 #include "kvdpb/care.pb.h"
 #include "server/node/integrity/digest_check.h"
+#include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
-#include "server/node/integrity/repair.h"
 
 namespace kvd::server {
 namespace {

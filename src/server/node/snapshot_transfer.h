@@ -32,8 +32,8 @@
 #include "raft/types.h"
 #include "server/disk/snapshot_files.h"
 #include "server/disk/snapshot_images.h"
-#include "server/node/peers/cluster_access.h"
 #include "server/node/node_options.h"
+#include "server/node/peers/cluster_access.h"
 #include "server/replica/raft_driver.h"
 #include "server/replica/state_machine.h"
 

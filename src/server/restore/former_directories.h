@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/disk/restored_member.h"
+#include "server/restore/restored_member.h"
 
 namespace kvd::server {
 

@@ -12,7 +12,7 @@
 
 #include "absl/status/status.h"
 #include "server/archive/restored_revision.h"
-#include "server/disk/restored_member.h"
+#include "server/restore/restored_member.h"
 
 namespace kvd::server {
 

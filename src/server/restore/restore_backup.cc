@@ -11,8 +11,8 @@
 #include "base/strings.h"
 #include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/disk/staged_directory.h"
 #include "server/restore/repeated_revisions.h"
+#include "server/restore/staged_directory.h"
 #include "storage/image/image_reader.h"
 
 namespace kvd::server {

@@ -9,7 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/config/config.h"
-#include "server/disk/restored_member.h"
+#include "server/restore/restored_member.h"
 
 namespace kvd::server {
 

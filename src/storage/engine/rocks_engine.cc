@@ -30,9 +30,7 @@
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "base/mutex.h"
-#include "storage/writing/bulk_loader.h"
 #include "storage/engine/damage.h"
-#include "storage/records.h"
 #include "storage/engine/rocks_cache_purger.h"
 #include "storage/engine/rocks_files.h"
 #include "storage/engine/rocks_guards.h"
@@ -40,6 +38,8 @@
 #include "storage/engine/rocks_verify.h"
 #include "storage/engine/rocks_writeback.h"
 #include "storage/engine/trial_files.h"
+#include "storage/records.h"
+#include "storage/writing/bulk_loader.h"
 
 namespace kvd::storage {
 namespace {

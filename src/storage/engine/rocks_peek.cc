@@ -5,8 +5,8 @@
 
 #include <memory>
 
-#include "storage/records.h"
 #include "storage/engine/rocks_open.h"
+#include "storage/records.h"
 
 namespace kvd::storage {
 namespace {

@@ -19,8 +19,8 @@
 #include "base/mutex.h"
 #include "storage/event.h"
 #include "storage/index/key_index.h"
-#include "storage/store.h"
 #include "storage/reading/view.h"
+#include "storage/store.h"
 
 namespace kvd::storage {
 

@@ -25,9 +25,9 @@
 #include "base/key_interval.h"
 #include "storage/history_census.h"
 #include "storage/index/key_index.h"
+#include "storage/reading/view.h"
 #include "storage/store.h"
 #include "storage/stored_record.h"
-#include "storage/reading/view.h"
 
 namespace kvd::storage {
 

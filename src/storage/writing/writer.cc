@@ -6,8 +6,8 @@
 #include "base/mutant.h"
 #include "base/protobuf_wire.h"
 #include "base/sites.h"
-#include "storage/reading/range_reader.h"
 #include "storage/compaction/sweeper.h"
+#include "storage/reading/range_reader.h"
 
 namespace kvd::storage {
 namespace {

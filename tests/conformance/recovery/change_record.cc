@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "storage/records.h"
 #include "storage/engine/rocks_engine.h"
+#include "storage/records.h"
 
 using kvd::storage::Table;
 

@@ -10,7 +10,7 @@
 #include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/disk/member_disk.h"
-#include "server/disk/restored_member.h"
+#include "server/restore/restored_member.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

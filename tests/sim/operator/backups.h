@@ -11,7 +11,7 @@
 
 #include "operator/fleet.h"
 #include "server/archive/recovery_plan.h"
-#include "server/disk/staged_directory.h"
+#include "server/restore/staged_directory.h"
 #include "support/mem_file_system.h"
 
 namespace kvd::sim {

@@ -7,8 +7,8 @@
 
 #include "base/executor.h"
 #include "base/random.h"
-#include "storage/records.h"
 #include "storage/engine/rocks_engine.h"
+#include "storage/records.h"
 #include "storage/store.h"
 #include "support/model_engine.h"
 

@@ -1,7 +1,7 @@
 // auth enable, disable, status, can.
+#include "base/strings.h"
 #include "commands/access.h"
 #include "commands/auth_call.h"
-#include "base/strings.h"
 #include "commands/interval_words.h"
 
 namespace kvd::ctl {

@@ -9,8 +9,8 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/strings.h"
-#include "members/member_history.h"
 #include "commands/quorum_check.h"
+#include "members/member_history.h"
 
 namespace kvd::ctl {
 namespace {

@@ -15,8 +15,8 @@
 #include "base/strings.h"
 #include "command.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
-#include "status/member_page.h"
 #include "progress.h"
+#include "status/member_page.h"
 
 namespace kvd::ctl {
 namespace {

@@ -2,9 +2,9 @@
 #include "absl/time/clock.h"
 #include "base/strings.h"
 #include "command.h"
+#include "commands/kv_requests.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
-#include "commands/kv_requests.h"
 #include "stream_calls.h"
 
 namespace kvd::ctl {

@@ -3,8 +3,8 @@
 #include "absl/time/clock.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
 #include "commands/kv_requests.h"
+#include "etcdserverpb/rpc.grpc.pb.h"
 #include "lease_session.h"
 
 namespace kvd::ctl {

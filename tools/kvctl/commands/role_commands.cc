@@ -1,7 +1,7 @@
 // role add, delete, get, list, grant-permission, revoke-permission.
 #include "absl/strings/ascii.h"
-#include "commands/auth_call.h"
 #include "base/strings.h"
+#include "commands/auth_call.h"
 #include "commands/interval_words.h"
 
 namespace kvd::ctl {

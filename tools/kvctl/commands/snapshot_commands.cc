@@ -5,12 +5,12 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/time/clock.h"
-#include "commands/backup_source.h"
 #include "base/file_system.h"
 #include "base/strings.h"
-#include "status/cluster_facts.h"
 #include "command.h"
+#include "commands/backup_source.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
+#include "status/cluster_facts.h"
 #include "storage/image/image_reader.h"
 
 namespace kvd::ctl {

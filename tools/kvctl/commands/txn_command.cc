@@ -3,10 +3,10 @@
 #include "absl/strings/ascii.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
-#include "hints.h"
 #include "commands/kv_requests.h"
 #include "commands/line_parser.h"
+#include "etcdserverpb/rpc.grpc.pb.h"
+#include "hints.h"
 
 namespace kvd::ctl {
 namespace {

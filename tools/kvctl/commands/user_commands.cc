@@ -1,8 +1,8 @@
 // user add, delete, get, list, passwd, grant-role, revoke-role.
 #include <sstream>
 
-#include "commands/auth_call.h"
 #include "base/strings.h"
+#include "commands/auth_call.h"
 #include "password_prompt.h"
 
 namespace kvd::ctl {

@@ -9,8 +9,8 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "command.h"
-#include "go_format.h"
 #include "commands/line_parser.h"
+#include "go_format.h"
 #include "watch_stream.h"
 
 namespace kvd::ctl {

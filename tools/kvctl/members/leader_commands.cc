@@ -9,8 +9,8 @@
 #include "commands/endpoint_command.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
-#include "status/leader_facts.h"
 #include "members/member_names.h"
+#include "status/leader_facts.h"
 
 namespace kvd::ctl {
 namespace {

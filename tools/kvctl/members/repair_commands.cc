@@ -9,12 +9,12 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "cli/go_format.h"
-#include "status/cluster_facts.h"
 #include "command.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "kvdpb/care.grpc.pb.h"
 #include "members/member_names.h"
 #include "server/requests/service_phase.h"
+#include "status/cluster_facts.h"
 
 namespace kvd::ctl {
 namespace {

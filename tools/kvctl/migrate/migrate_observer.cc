@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "absl/time/clock.h"
-#include "commands/access.h"
 #include "base/strings.h"
+#include "commands/access.h"
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "go_format.h"
 #include "grpc/health/v1/health.grpc.pb.h"

@@ -5,8 +5,8 @@
 
 #include "base/json.h"
 #include "base/strings.h"
-#include "status/member_page.h"
 #include "server/membership/v2_store.h"
+#include "status/member_page.h"
 
 namespace kvd::ctl {
 namespace {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "commands/access.h"
 #include "backup_facts.h"
+#include "commands/access.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "exit.h"
 

@@ -2,8 +2,8 @@
 #include "absl/strings/str_join.h"
 #include "base/key_interval.h"
 #include "base/strings.h"
-#include "go_format.h"
 #include "commands/interval_words.h"
+#include "go_format.h"
 #include "members/member_role.h"
 #include "output/printer_formats.h"
 

@@ -13,8 +13,8 @@
 #include "etcdserverpb/rpc.grpc.pb.h"
 #include "kvdpb/care.grpc.pb.h"
 #include "members/member_history.h"
-#include "status/member_page.h"
 #include "members/member_role.h"
+#include "status/member_page.h"
 
 namespace kvd::ctl {
 namespace {

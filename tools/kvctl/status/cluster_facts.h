@@ -3,8 +3,8 @@
 // Thread-compatible.
 #pragma once
 
-#include "status/cluster_report.h"
 #include "command.h"
+#include "status/cluster_report.h"
 
 namespace kvd::ctl {
 

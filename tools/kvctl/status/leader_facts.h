@@ -7,8 +7,8 @@
 #include <string>
 
 #include "absl/time/time.h"
-#include "status/cluster_report.h"
 #include "etcdserverpb/rpc.pb.h"
+#include "status/cluster_report.h"
 
 namespace kvd::ctl {
 

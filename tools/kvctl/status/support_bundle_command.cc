@@ -13,10 +13,10 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "base/strings.h"
-#include "status/cluster_facts.h"
 #include "command.h"
 #include "go_format.h"
 #include "google/protobuf/text_format.h"
+#include "status/cluster_facts.h"
 #include "status/member_page.h"
 
 namespace kvd::ctl {

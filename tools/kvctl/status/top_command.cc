@@ -9,11 +9,11 @@
 
 #include "absl/time/clock.h"
 #include "base/strings.h"
-#include "status/cluster_facts.h"
 #include "command.h"
 #include "kvdpb/usage.grpc.pb.h"
-#include "status/load_report.h"
 #include "output/report_rows.h"
+#include "status/cluster_facts.h"
+#include "status/load_report.h"
 
 namespace kvd::ctl {
 namespace {

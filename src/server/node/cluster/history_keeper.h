@@ -22,8 +22,8 @@
 #include "base/thread_role.h"
 #include "server/membership/cluster.h"
 #include "server/membership/history.h"
-#include "server/node/peers/cluster_access.h"
 #include "server/node/cluster/silent_peers.h"
+#include "server/node/peers/cluster_access.h"
 
 namespace kvd::raft {
 class MemoryLog;

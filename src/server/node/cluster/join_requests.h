@@ -12,8 +12,8 @@
 
 #include "server/membership/cluster.h"
 #include "server/membership/founders.h"
-#include "server/node/peers/cluster_access.h"
 #include "server/node/cluster/membership_changes.h"
+#include "server/node/peers/cluster_access.h"
 #include "server/node/peers/peer_network.h"
 
 namespace kvd::server {

@@ -13,8 +13,8 @@
 #include "base/strings.h"
 #include "server/membership/read_replicas.h"
 #include "server/membership/second_voter.h"
-#include "server/node/peers/peer_paths.h"
 #include "server/node/cluster/read_replica_support.h"
+#include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {
 namespace {

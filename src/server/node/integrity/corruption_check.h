@@ -24,10 +24,10 @@
 #include "base/executor.h"
 #include "base/thread_role.h"
 #include "server/membership/cluster.h"
-#include "server/node/peers/cluster_access.h"
 #include "server/node/integrity/hash_queue.h"
 #include "server/node/integrity/member_hash.h"
 #include "server/node/integrity/state_digest.h"
+#include "server/node/peers/cluster_access.h"
 
 namespace kvd::storage {
 class Store;

@@ -22,10 +22,10 @@
 #include "base/mutex.h"
 #include "base/thread_role.h"
 #include "server/membership/cluster.h"
-#include "server/node/peers/cluster_access.h"
 #include "server/node/integrity/digest_recorder.h"
 #include "server/node/integrity/fence_guard.h"
 #include "server/node/integrity/full_comparison.h"
+#include "server/node/peers/cluster_access.h"
 
 namespace kvd::server {
 

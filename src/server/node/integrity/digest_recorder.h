@@ -26,8 +26,8 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/thread_role.h"
-#include "server/node/peers/peer_network.h"
 #include "server/node/integrity/state_digest.h"
+#include "server/node/peers/peer_network.h"
 #include "server/replica/state_machine.h"
 
 namespace kvd::server {

@@ -17,8 +17,8 @@
 #include "base/executor.h"
 #include "base/thread_role.h"
 #include "server/membership/cluster.h"
-#include "server/node/peers/cluster_access.h"
 #include "server/node/integrity/state_digest.h"
+#include "server/node/peers/cluster_access.h"
 
 namespace kvd::server {
 

@@ -18,10 +18,10 @@
 #include "base/executor.h"
 #include "base/thread_role.h"
 #include "server/membership/cluster.h"
-#include "server/node/peers/cluster_access.h"
 #include "server/node/leadership/leader_message.h"
-#include "server/node/peers/peer_network.h"
 #include "server/node/leadership/transfer_backoff.h"
+#include "server/node/peers/cluster_access.h"
+#include "server/node/peers/peer_network.h"
 #include "server/replica/replica.h"
 
 namespace kvd::server {

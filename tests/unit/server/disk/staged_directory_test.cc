@@ -1,5 +1,5 @@
 // A new data directory is complete or refused, whatever fails, crashes or runs at the same time.
-#include "server/disk/staged_directory.h"
+#include "server/restore/staged_directory.h"
 
 #include <gtest/gtest.h>
 

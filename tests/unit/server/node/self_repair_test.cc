@@ -2,8 +2,8 @@
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
-#include "server/node/peers/peer_paths.h"
 #include "server/node/integrity/repair.h"
+#include "server/node/peers/peer_paths.h"
 #include "sim_cluster.h"
 
 namespace kvd::server {

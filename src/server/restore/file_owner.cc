@@ -1,4 +1,4 @@
-#include "server/disk/file_owner.h"
+#include "server/restore/file_owner.h"
 
 #include <sys/stat.h>
 #include <unistd.h>

@@ -1,4 +1,4 @@
-#include "server/disk/restored_member.h"
+#include "server/restore/restored_member.h"
 
 #include <algorithm>
 #include <memory>
@@ -15,12 +15,12 @@
 #include "server/disk/databases.h"
 #include "server/disk/log_records.h"
 #include "server/disk/member_disk.h"
-#include "server/disk/staged_directory.h"
 #include "server/lease/lease_record.h"
 #include "server/membership/version.h"
 #include "server/requests/alarm.h"
-#include "storage/image/image_reader.h"
+#include "server/restore/staged_directory.h"
 #include "storage/engine/rocks_engine.h"
+#include "storage/image/image_reader.h"
 #include "storage/store.h"
 #include "wal/wal.h"
 

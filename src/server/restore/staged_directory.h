@@ -16,7 +16,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "server/disk/file_owner.h"
+#include "server/restore/file_owner.h"
 
 namespace kvd::base {
 class FileLock;

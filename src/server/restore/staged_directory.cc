@@ -1,4 +1,4 @@
-#include "server/disk/staged_directory.h"
+#include "server/restore/staged_directory.h"
 
 #include <algorithm>
 #include <filesystem>
