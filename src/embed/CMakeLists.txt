@@ -1,40 +1,16 @@
 # libkvd: kvd as a library. Nothing but the names in include/kvd is visible from outside.
 kvd_include_link(embed)
-add_library(kvd_embed SHARED c.cc
-  activity.cc
-  admin.cc
-  call_executor.cc
-  claim.cc
-  client.cc
-  codec.cc
-  connection.cc
-  dialer.cc
-  follower.cc
-  keys.cc
-  lease_keeper.cc
-  leases.cc
+add_library(kvd_embed SHARED c/c.cc
   local_transport.cc
   log.cc
-  login.cc
   member.cc
   member_config.cc
   member_events.cc
-  mirror.cc
-  observer.cc
   process_exit.cc
-  remote_transport.cc
-  snapshot.cc
   temporary_directory.cc
-  transact.cc
-  transport.cc
-  values.cc
-  waits.cc
-  watch_stream.cc
-  watcher.cc
-  worker.cc
   write_thread.cc)
 kvd_compile_together(kvd_embed hidden)
-target_sources(kvd_embed PRIVATE c_admin.cc c_arguments.cc c_call.cc c_client.cc c_member.cc c_response.cc)
+target_sources(kvd_embed PRIVATE c/c_admin.cc c/c_arguments.cc c/c_call.cc c/c_client.cc c/c_member.cc c/c_response.cc)
 add_library(kvd::kvd ALIAS kvd_embed)
 set_target_properties(kvd_embed PROPERTIES OUTPUT_NAME kvd EXPORT_NAME kvd
   CXX_VISIBILITY_PRESET hidden KVD_ROCKSDB_SHARED ON)
@@ -42,7 +18,7 @@ target_compile_features(kvd_embed INTERFACE cxx_std_20)
 target_include_directories(kvd_embed
   PUBLIC $<BUILD_INTERFACE:${kvd_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>
   PRIVATE ${kvd_BINARY_DIR}/rooms/embed)
-target_link_libraries(kvd_embed PRIVATE kvd_warnings kvd_base kvd_channel kvd_net kvd_proto kvd_server_config
+target_link_libraries(kvd_embed PRIVATE kvd_warnings kvd_base kvd_client kvd_net kvd_proto kvd_server_config
   kvd_server_disk kvd_server_member kvd_server_restore kvd_storage_image gRPC::grpc++ absl::cleanup
   absl::status absl::statusor absl::synchronization)
 # Name lookups and starts run on detached threads, so the library stays loaded after dlclose.

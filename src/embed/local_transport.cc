@@ -12,7 +12,7 @@
 
 #include "base/check.h"
 #include "base/lent_thread.h"
-#include "embed/call_executor.h"
+#include "client/call_executor.h"
 #include "net/call_observer.h"
 #include "net/grpc_call.h"
 #include "net/grpc_wire.h"

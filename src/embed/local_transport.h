@@ -8,8 +8,8 @@
 #include <shared_mutex>
 
 #include "base/executor.h"
-#include "embed/transport.h"
-#include "embed/waits.h"
+#include "client/transport.h"
+#include "client/waits.h"
 #include "embed/write_thread.h"
 
 namespace kvd::net {

@@ -7,7 +7,7 @@
 
 #include "base/log.h"
 #include "base/log_handler.h"
-#include "embed/connection.h"
+#include "client/connection.h"
 #include "kvd/log.h"
 #include "server/member/run_member.h"
 

@@ -18,7 +18,7 @@
 #include "absl/synchronization/mutex.h"
 #include "base/fatal_line.h"
 #include "base/log.h"
-#include "embed/client.h"
+#include "client/client.h"
 #include "embed/local_transport.h"
 #include "embed/member_config.h"
 #include "embed/member_events.h"

@@ -11,7 +11,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "embed/connection.h"
+#include "client/connection.h"
 #include "embed/log.h"
 #include "server/config/url.h"
 #include "server/disk/repair_record.h"

@@ -12,9 +12,9 @@
 #include <string>
 #include <utility>
 
-#include "embed/connection.h"
-#include "embed/waits.h"
-#include "embed/worker.h"
+#include "client/connection.h"
+#include "client/waits.h"
+#include "client/worker.h"
 #include "kvd/status.h"
 
 namespace kvd::embed {

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/lent_thread.h"
-#include "embed/waits.h"
+#include "client/waits.h"
 
 namespace kvd::embed {
 namespace {

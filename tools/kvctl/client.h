@@ -23,7 +23,7 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "base/mutex.h"
-#include "channel/connector.h"
+#include "client/channel/connector.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "options.h"
 

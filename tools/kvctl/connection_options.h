@@ -1,4 +1,4 @@
-// Translates between kvctl's flags and src/channel.
+// Translates between kvctl's flags and src/client/channel.
 //
 // Thread-safety: functions of their arguments, the files that these name, and the environment.
 #pragma once
@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "channel/connector.h"
+#include "client/channel/connector.h"
 #include "options.h"
 
 namespace kvd::ctl {

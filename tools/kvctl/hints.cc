@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_split.h"
 #include "base/strings.h"
-#include "channel/endpoint.h"
+#include "client/channel/endpoint.h"
 #include "connection_options.h"
 
 namespace kvd::ctl {

@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <iostream>
 
-#include "channel/process_settings.h"
+#include "client/channel/process_settings.h"
 #include "command.h"
 
 int main(int argc, char** argv) {

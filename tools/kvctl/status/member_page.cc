@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/strings.h"
-#include "channel/endpoint.h"
+#include "client/channel/endpoint.h"
 #include "connection_options.h"
 #include "net/startup/blocking_loop.h"
 #include "net/tls/tls_context.h"

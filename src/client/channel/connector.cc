@@ -1,0 +1,239 @@
+#include "client/channel/connector.h"
+
+#include <grpcpp/grpcpp.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <limits>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/strings/match.h"
+#include "absl/time/clock.h"
+#include "base/mutex.h"
+#include "base/strings.h"
+#include "client/channel/addresses.h"
+#include "client/channel/diagnosis.h"
+#include "client/channel/route.h"
+
+namespace kvd::channel {
+namespace {
+
+constexpr absl::Duration kNextAddress = absl::Milliseconds(250);
+constexpr absl::Duration kFirstBackoff = absl::Milliseconds(50);
+constexpr absl::Duration kLongestBackoff = absl::Seconds(1);
+// gRPC can wait for only one channel at a time, and not for a stop.
+constexpr absl::Duration kWaitSlice = absl::Milliseconds(20);
+constexpr absl::Duration kShortestKeepalive = absl::Seconds(10);
+constexpr absl::Duration kDiagnosisAfterFailure = absl::Seconds(2);
+constexpr absl::Duration kDiagnosisAfterSilence = absl::Milliseconds(300);
+
+int ClampToInt(int64_t value) {
+  return static_cast<int>(std::clamp<int64_t>(value, 0, std::numeric_limits<int>::max()));
+}
+
+int InMilliseconds(absl::Duration duration) {
+  return ClampToInt(absl::ToInt64Milliseconds(duration));
+}
+
+grpc::ChannelArguments ArgumentsFor(const Route& route, const Options& options) {
+  grpc::ChannelArguments arguments;
+  arguments.SetMaxReceiveMessageSize(options.max_receive_bytes > 0 ? ClampToInt(options.max_receive_bytes)
+                                                                   : -1);
+  arguments.SetMaxSendMessageSize(options.max_send_bytes > 0 ? ClampToInt(options.max_send_bytes) : -1);
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS,
+                   InMilliseconds(std::max(options.keepalive_time, kShortestKeepalive)));
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, InMilliseconds(options.keepalive_timeout));
+  arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);  // a quiet watch needs pings most
+  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, InMilliseconds(2 * kFirstBackoff));
+  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, InMilliseconds(kLongestBackoff));
+  // A connection that was verified for other credentials is never shared.
+  arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, route.server.Authority());
+  // gRPC would apply its own rules for no_proxy even to a proxy that it is given. So the channel goes to the
+  // proxy's address, with the arguments that make gRPC ask for a tunnel.
+  arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+  if (route.proxy) arguments.SetString("grpc.http_connect_server", route.server.Authority());
+  if (!route.proxy_authorization.empty()) {
+    arguments.SetString("grpc.http_connect_headers", "Proxy-Authorization:" + route.proxy_authorization);
+  }
+  return arguments;
+}
+
+// Go's gRPC chooses the proxy as for an https URL, and speaks to it without TLS whatever its scheme is. A value
+// that names no HTTP proxy is ignored.
+void ChooseProxy(net::ProxySettings settings, Route* route) {
+  if (absl::StartsWithIgnoreCase(settings.https_proxy, "https://")) settings.https_proxy.erase(4, 1);
+  net::HttpUrl url;
+  url.scheme = "https";
+  url.host = route->server.host;
+  url.port = route->server.port;
+  url.socket_path = route->server.socket_path;
+  const absl::StatusOr<std::optional<net::HttpProxy>> proxy = net::ProxyFor(url, settings);
+  if (!proxy.ok() || !proxy->has_value()) return;
+  Endpoint hop;
+  hop.host = (*proxy)->url.host;
+  hop.port = (*proxy)->url.port;
+  route->proxy = std::move(hop);
+  route->proxy_authorization = (*proxy)->authorization;
+}
+
+bool AllowsPlain(PlainToo where, const Endpoint& server) {
+  if (server.tls != Endpoint::Tls::kAsConfigured) return false;
+  return where == PlainToo::kAnywhere || (where == PlainToo::kAtSockets && !server.socket_path.empty());
+}
+
+class RacingConnector final : public Connector {
+ public:
+  RacingConnector(Route route, const Options& options)
+      : route_(std::move(route)),
+        arguments_(ArgumentsFor(route_, options)),
+        plain_(route_.tls == nullptr || AllowsPlain(options.plain_too, route_.server)) {}
+
+  std::shared_ptr<grpc::Channel> Connect(absl::Time deadline, const std::stop_token& stop) override {
+    while (true) {
+      const Progress progress = Advance();
+      if (progress.state == GRPC_CHANNEL_READY) return progress.channel;
+      const absl::Time now = absl::Now();
+      if (progress.state == GRPC_CHANNEL_SHUTDOWN || now >= deadline || stop.stop_requested()) return nullptr;
+      const absl::Time until = std::min(deadline, now + kWaitSlice);
+      if (progress.channel != nullptr) {
+        progress.channel->WaitForStateChange(progress.state, absl::ToChronoTime(until));
+      } else if (progress.lookup.has_value()) {
+        progress.lookup->Wait(until);
+      }
+    }
+  }
+
+  Fault WhyNot() override {
+    std::optional<Addresses> addresses;
+    absl::Duration limit;
+    {
+      base::MutexLock lock(mutex_);
+      addresses = addresses_;
+      limit = has_failed_ ? kDiagnosisAfterFailure : kDiagnosisAfterSilence;
+    }
+    const std::string prefix = route_.proxy ? "the proxy of HTTPS_PROXY: " : "";
+    if (!addresses.has_value()) {
+      return {.text =
+                  base::StrCat(prefix, "lookup ", route_.FirstHop().host, ": no name server has responded")};
+    }
+    if (!addresses->ok()) return {.text = base::StrCat(prefix, addresses->status().message())};
+    return Diagnose(route_, **addresses, limit);
+  }
+
+ private:
+  // READY: `channel` is connected. SHUTDOWN: the attempt has failed. Otherwise what to wait for.
+  struct Progress {
+    grpc_connectivity_state state = GRPC_CHANNEL_SHUTDOWN;
+    std::shared_ptr<grpc::Channel> channel = nullptr;
+    std::optional<AddressLookup> lookup = std::nullopt;
+  };
+
+  Progress Advance() {
+    base::MutexLock lock(mutex_);
+    if (chosen_ != nullptr && chosen_->GetState(false) == GRPC_CHANNEL_READY) {
+      return {.state = GRPC_CHANNEL_READY, .channel = chosen_};
+    }
+    chosen_ = nullptr;
+    if (racing_.empty()) {
+      if (absl::Now() < next_attempt_) return {};
+      if (!lookup_.has_value()) lookup_.emplace(route_.FirstHop());
+      if (!lookup_->Wait(absl::InfinitePast())) return {.state = GRPC_CHANNEL_CONNECTING, .lookup = lookup_};
+      addresses_ = lookup_->Get();
+      lookup_.reset();
+    }
+    Progress progress = addresses_->ok() ? Race(**addresses_) : Progress();
+    if (progress.state == GRPC_CHANNEL_READY) {
+      chosen_ = progress.channel;
+      has_failed_ = false;
+      backoff_ = kFirstBackoff;
+    } else if (progress.state == GRPC_CHANNEL_SHUTDOWN) {
+      has_failed_ = true;
+      next_attempt_ = absl::Now() + backoff_;
+      backoff_ = std::min(backoff_ * 1.5, kLongestBackoff);
+    } else {
+      return progress;
+    }
+    racing_.clear();
+    return progress;
+  }
+
+  // Adds a channel if all others have failed or are slow.
+  Progress Race(const std::vector<Address>& addresses) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (transports_.empty()) {
+      if (plain_) transports_.push_back(grpc::InsecureChannelCredentials());
+      if (route_.tls != nullptr) transports_.push_back(route_.tls->ForGrpc());
+    }
+    Progress progress;
+    for (const std::shared_ptr<grpc::Channel>& channel : racing_) {
+      const grpc_connectivity_state state = channel->GetState(true);
+      if (state == GRPC_CHANNEL_READY) return {.state = state, .channel = channel};
+      if (state != GRPC_CHANNEL_TRANSIENT_FAILURE) progress = {.state = state, .channel = channel};
+    }
+    const size_t next = racing_.size();
+    const bool waits = progress.channel != nullptr && absl::Now() < next_address_;
+    if (waits || next == addresses.size() * transports_.size()) return progress;
+    racing_.push_back(grpc::CreateCustomChannel(addresses[next / transports_.size()].target,
+                                                transports_[next % transports_.size()], arguments_));
+    next_address_ = absl::Now() + kNextAddress;
+    (void)racing_.back()->GetState(true);
+    return {.state = GRPC_CHANNEL_IDLE, .channel = racing_.back()};
+  }
+
+  const Route route_;
+  const grpc::ChannelArguments arguments_;
+  const bool plain_;
+
+  base::Mutex mutex_;
+  // Tried in turn at each address. Made by the first attempt, because that starts gRPC's threads.
+  std::vector<std::shared_ptr<grpc::ChannelCredentials>> transports_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<grpc::Channel> chosen_ ABSL_GUARDED_BY(mutex_);
+  std::optional<AddressLookup> lookup_ ABSL_GUARDED_BY(mutex_);  // while it runs
+  std::optional<Addresses> addresses_ ABSL_GUARDED_BY(mutex_);   // of the last lookup that has ended
+  std::vector<std::shared_ptr<grpc::Channel>> racing_ ABSL_GUARDED_BY(mutex_);
+  absl::Time next_address_ ABSL_GUARDED_BY(mutex_);
+  absl::Time next_attempt_ ABSL_GUARDED_BY(mutex_) = absl::InfinitePast();
+  absl::Duration backoff_ ABSL_GUARDED_BY(mutex_) = kFirstBackoff;
+  bool has_failed_ ABSL_GUARDED_BY(mutex_) = false;  // an attempt since the last connection
+};
+
+std::string Variable(const char* name, const char* other_name) {
+  for (const char* one : {name, other_name}) {
+    const char* value = std::getenv(one);
+    if (value != nullptr && *value != '\0') return value;
+  }
+  return "";
+}
+
+}  // namespace
+
+net::ProxySettings ProxyFromEnvironment() {
+  net::ProxySettings settings;
+  settings.https_proxy = Variable("HTTPS_PROXY", "https_proxy");
+  settings.no_proxy = Variable("NO_PROXY", "no_proxy");
+  return settings;
+}
+
+absl::StatusOr<std::unique_ptr<Connector>> Connector::Create(std::string_view endpoint,
+                                                             const Options& options) {
+  absl::StatusOr<Endpoint> server = ParseEndpoint(endpoint);
+  if (!server.ok()) {
+    return absl::InvalidArgumentError(
+        base::StrCat("invalid endpoint \"", endpoint, "\": ", server.status().message()));
+  }
+  Route route;
+  route.server = *std::move(server);
+  if (route.server.UsesTls(options.credentials.tls)) {
+    absl::StatusOr<std::shared_ptr<const TlsSetup>> tls = TlsSetup::Create(options.credentials, route.server);
+    if (!tls.ok()) return tls.status();
+    route.tls = *std::move(tls);
+  }
+  ChooseProxy(options.proxy, &route);
+  return std::make_unique<RacingConnector>(std::move(route), options);
+}
+
+}  // namespace kvd::channel

@@ -1,0 +1,230 @@
+#include "client/client.h"
+
+#include <chrono>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/call_executor.h"
+#include "client/recipes.h"
+#include "client/remote_transport.h"
+
+namespace kvd {
+namespace embed {
+namespace {
+
+class PlainWatch final : public Watch {
+ public:
+  explicit PlainWatch(std::unique_ptr<Watcher> watcher) : watcher_(std::move(watcher)) {}
+
+  Result<std::vector<Event>> Next(std::chrono::milliseconds timeout) override {
+    Result<Changes> changes = watcher_->Next({.timeout = timeout});
+    if (!changes.ok()) return changes.status();
+    std::vector<Event> events;
+    events.reserve(changes->events.size());
+    for (Change& change : changes->events) events.push_back({change.is_delete, std::move(change.kv)});
+    return events;
+  }
+  void Cancel() override { watcher_->Cancel(); }
+
+ private:
+  const std::unique_ptr<Watcher> watcher_;
+};
+
+template <typename Base, typename Derived>
+Result<std::unique_ptr<Base>> AsBase(Result<std::unique_ptr<Derived>> made) {
+  if (!made.ok()) return made.status();
+  return std::unique_ptr<Base>(*std::move(made));
+}
+
+Result<int64_t> CountOf(const Result<Erased>& erased) {
+  if (!erased.ok()) return erased.status();
+  return erased->count;
+}
+
+}  // namespace
+
+ClientImpl::~ClientImpl() {
+  Close();
+  connection_->Release();
+}
+
+Result<int64_t> ClientImpl::Put(std::string_view key, std::string_view value, int64_t lease,
+                                const CallOptions& options) {
+  const BlockingWrite blocking(options);
+  return calls_.Put(key, value, lease, options).Get();
+}
+
+Result<std::optional<KeyValue>> ClientImpl::Get(std::string_view key, int64_t revision,
+                                                const CallOptions& options) {
+  return calls_.Get(key, revision, options).Get();
+}
+
+Result<std::vector<KeyValue>> ClientImpl::List(std::string_view prefix, int64_t limit,
+                                               const CallOptions& options) {
+  Result<Page> page = Read(KeyRange::Prefix(prefix), {.limit = limit}, options);
+  if (!page.ok()) return page.status();
+  return std::move(page->kvs);
+}
+
+Result<int64_t> ClientImpl::Delete(std::string_view key, const CallOptions& options) {
+  return CountOf(Erase(key, {}, options));
+}
+
+Result<int64_t> ClientImpl::DeletePrefix(std::string_view prefix, const CallOptions& options) {
+  return CountOf(Erase(KeyRange::Prefix(prefix), {}, options));
+}
+
+Result<Outcome> ClientImpl::Commit(const Transaction& transaction, const CallOptions& options) {
+  Result<TxnResult> done = Execute({{transaction.conditions.begin(), transaction.conditions.end()},
+                                    {transaction.then.begin(), transaction.then.end()},
+                                    {transaction.otherwise.begin(), transaction.otherwise.end()}},
+                                   options);
+  if (!done.ok()) return done.status();
+  Outcome outcome{done->conditions_held, done->revision, {}};
+  for (OpResult& result : done->results) {
+    if (auto* page = std::get_if<Page>(&result.response))
+      outcome.read.push_back(page->kvs.empty() ? std::nullopt : std::optional(std::move(page->kvs.front())));
+  }
+  return outcome;
+}
+
+Result<std::unique_ptr<Watch>> ClientImpl::StartWatch(const KeyRange& keys, int64_t from_revision) {
+  Result<std::unique_ptr<Watcher>> watcher = WatchRange(keys, {.from_revision = from_revision});
+  if (!connection_->closed().ok()) return connection_->Aborted();
+  // It has been tried until the timeout, and that is the code which these functions have for it.
+  if (watcher.status().code() == Code::kUnavailable)
+    return Status(Code::kDeadlineExceeded, watcher.status().message());
+  if (!watcher.ok()) return watcher.status();
+  return std::unique_ptr<Watch>(std::make_unique<PlainWatch>(*std::move(watcher)));
+}
+
+Result<std::unique_ptr<Watch>> ClientImpl::WatchKey(std::string_view key, int64_t from_revision) {
+  return StartWatch(key, from_revision);
+}
+
+Result<std::unique_ptr<Watch>> ClientImpl::WatchPrefix(std::string_view prefix, int64_t from_revision) {
+  return StartWatch(KeyRange::Prefix(prefix), from_revision);
+}
+
+Result<std::unique_ptr<Lease>> ClientImpl::Grant(std::chrono::seconds ttl, const CallOptions& options) {
+  return AsBase<Lease>(OpenPatientSession(connection_, ttl, options).Get());
+}
+
+Result<std::unique_ptr<Ownership>> ClientImpl::Lock(std::string_view name, const CallOptions& options) {
+  return Campaign(name, "", options);
+}
+
+Result<std::unique_ptr<Ownership>> ClientImpl::Campaign(std::string_view election, std::string_view value,
+                                                        const CallOptions& options) {
+  return AsBase<Ownership>(MakePatientClaim(connection_, election, value, options).Get());
+}
+
+Result<std::optional<std::string>> ClientImpl::Leader(std::string_view election, const CallOptions& options) {
+  Result<std::optional<KeyValue>> leader = LeaderOf(election, options);
+  if (!leader.ok()) return leader.status();
+  return leader->has_value() ? std::optional(std::move((*leader)->value)) : std::nullopt;
+}
+
+}  // namespace embed
+
+Result<std::unique_ptr<Client>> Client::Connect(Options options) {
+  Result<std::vector<embed::Endpoint>> endpoints = embed::EndpointsOf(options);
+  if (!endpoints.ok()) return endpoints.status();
+  const auto make_transport = [&endpoints](base::Executor& loop, embed::Waits& waits) {
+    return embed::MakeRemoteTransport(*std::move(endpoints), loop, waits);
+  };
+  return std::unique_ptr<Client>(std::make_unique<embed::ClientImpl>(std::make_shared<embed::Connection>(
+      make_transport, std::move(options.user), std::move(options.password))));
+}
+
+void Client::Close() {
+  if (const auto connection = LibraryConnection())
+    connection->Close({Code::kUnavailable, embed::kClientStopped});
+}
+
+Result<Page> Client::Read(const KeyRange& keys, const ReadOptions& read, const CallOptions& options) {
+  return async().Read(keys, read, options).Get();
+}
+
+Result<int64_t> Client::Count(const KeyRange& keys, const CallOptions& options) {
+  return async().Count(keys, options).Get();
+}
+
+Cursor Client::Scan(const KeyRange& keys, const ReadOptions& read, const CallOptions& options) {
+  return async().Scan(keys, read, options);
+}
+
+Result<Written> Client::Write(std::string_view key, std::string_view value, const WriteOptions& write,
+                              const CallOptions& options) {
+  const embed::BlockingWrite blocking(options);
+  return async().Write(key, value, write, options).Get();
+}
+
+Result<Erased> Client::Erase(const KeyRange& keys, const EraseOptions& erase, const CallOptions& options) {
+  const embed::BlockingWrite blocking(options);
+  return async().Erase(keys, erase, options).Get();
+}
+
+Result<TxnResult> Client::Execute(const Txn& txn, const CallOptions& options) {
+  const embed::BlockingWrite blocking(options);
+  return async().Execute(txn, options).Get();
+}
+
+Result<std::unique_ptr<Watcher>> Client::WatchRange(const KeyRange& keys, const WatchOptions& watch,
+                                                    const CallOptions& options) {
+  return async().WatchRange(keys, watch, options).Get();
+}
+
+Result<std::unique_ptr<Mirror>> Client::OpenMirror(const KeyRange& keys, MirrorOptions mirror,
+                                                   const CallOptions& options) {
+  return async().OpenMirror(keys, std::move(mirror), options).Get();
+}
+
+Result<LeaseInfo> Client::GrantLease(std::chrono::seconds ttl, int64_t id, const CallOptions& options) {
+  return async().GrantLease(ttl, id, options).Get();
+}
+
+Result<LeaseInfo> Client::RenewLease(int64_t id, const CallOptions& options) {
+  return async().RenewLease(id, options).Get();
+}
+
+Status Client::RevokeLease(int64_t id, const CallOptions& options) {
+  return async().RevokeLease(id, options).Get();
+}
+
+Result<LeaseInfo> Client::DescribeLease(int64_t id, const CallOptions& options) {
+  return async().DescribeLease(id, options).Get();
+}
+
+Result<std::vector<int64_t>> Client::ListLeases(const CallOptions& options) {
+  return async().ListLeases(options).Get();
+}
+
+Result<std::unique_ptr<Session>> Client::OpenSession(std::chrono::seconds ttl, const CallOptions& options) {
+  return async().OpenSession(ttl, options).Get();
+}
+
+Result<std::unique_ptr<Session>> Client::ResumeSession(int64_t id, const CallOptions& options) {
+  return async().ResumeSession(id, options).Get();
+}
+
+Result<std::unique_ptr<Claim>> Client::Acquire(std::string_view name, const ClaimOptions& claim,
+                                               const CallOptions& options) {
+  return async().Acquire(name, claim, options).Get();
+}
+
+Result<std::unique_ptr<Claim>> Client::Elect(std::string_view election, std::string_view value,
+                                             const ClaimOptions& claim, const CallOptions& options) {
+  return async().Elect(election, value, claim, options).Get();
+}
+
+Result<std::optional<KeyValue>> Client::LeaderOf(std::string_view election, const CallOptions& options) {
+  return async().LeaderOf(election, options).Get();
+}
+
+Result<std::unique_ptr<Observer>> Client::Observe(std::string_view election, const CallOptions& options) {
+  return async().Observe(election, options).Get();
+}
+
+}  // namespace kvd

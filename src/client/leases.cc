@@ -1,0 +1,160 @@
+// The calls of AsyncClient for leases, and kvd::Session.
+#include <chrono>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "client/activity.h"
+#include "client/codec.h"
+#include "client/lease_keeper.h"
+#include "client/recipes.h"
+#include "kvd/async_client.h"
+
+namespace kvd {
+namespace embed {
+namespace {
+
+class SessionImpl final : public Session {
+ public:
+  explicit SessionImpl(std::shared_ptr<LeaseKeeper> keeper) : keeper_(std::move(keeper)) {}
+  ~SessionImpl() override { keeper_->RevokeAndWait(); }
+
+  int64_t id() const override { return keeper_->id(); }
+  bool is_alive() const override { return keeper_->is_alive(); }
+  std::chrono::seconds ttl() const override { return keeper_->ttl(); }
+  Future<Status> Ended() override { return keeper_->Ended(); }
+  Future<Status> RevokeAsync(const CallOptions& options) override { return keeper_->Revoke(options); }
+  void Detach() override { keeper_->Detach(); }
+
+ private:
+  const std::shared_ptr<LeaseKeeper> keeper_;
+};
+
+// For the loop.
+std::unique_ptr<Session> SessionFor(const std::shared_ptr<Connection>& connection, const Term& term,
+                                    bool is_patient) {
+  std::shared_ptr<LeaseKeeper> keeper = LeaseKeeper::Start(connection, term);
+  if (!is_patient) keeper->EndInDoubt();
+  return std::make_unique<SessionImpl>(std::move(keeper));
+}
+
+Future<Result<std::unique_ptr<Session>>> GrantSession(const std::shared_ptr<Connection>& connection,
+                                                      std::chrono::seconds ttl, bool is_patient,
+                                                      const CallOptions& options) {
+  const auto promise = connection->Begin<Result<std::unique_ptr<Session>>>();
+  auto future = promise.future();
+  connection->Step<pb::LeaseGrantResponse>(
+      kGrant, EncodeGrant(ttl, 0), Limit::Of(options),
+      [connection, promise, is_patient, asked = Now()](const Result<pb::LeaseGrantResponse>& granted) {
+        if (!granted.ok()) return promise.Set(granted.status());
+        promise.Set(
+            SessionFor(connection, {granted->id(), std::chrono::seconds(granted->ttl()), asked}, is_patient));
+      });
+  return future;
+}
+
+// One renewal as a call. `Convert` makes its result on the loop.
+template <typename T>
+class Renewing final : public Activity {
+ public:
+  using Convert = T (*)(const std::shared_ptr<Connection>&, const Term&);
+
+  Renewing(std::shared_ptr<Connection> shared, int64_t id, Convert convert)
+      : Activity(std::move(shared)), id_(id), convert_(convert) {}
+  Future<Result<T>> future() const { return result_.future(); }
+
+ private:
+  void Begin() override {
+    constexpr std::chrono::seconds kPatience{2};
+    renewal_ = std::make_unique<Renewal>(*connection_, id_, kPatience, [this](const Result<Term>& term) {
+      if (term.ok()) result_.Set(convert_(connection_, *term));
+      End(term.status());
+    });
+  }
+  void OnEnd(const Status& why) override {
+    renewal_ = nullptr;
+    result_.Set(connection_->Explain(why));
+  }
+
+  const int64_t id_;
+  const Convert convert_;
+  StartPromise<Result<T>> result_{*connection_};
+  std::unique_ptr<Renewal> renewal_;
+};
+
+}  // namespace
+
+Future<Result<std::unique_ptr<Session>>> OpenPatientSession(const std::shared_ptr<Connection>& connection,
+                                                            std::chrono::seconds ttl,
+                                                            const CallOptions& options) {
+  return GrantSession(connection, ttl, /*is_patient=*/true, options);
+}
+
+}  // namespace embed
+
+namespace pb = etcdserverpb;
+
+Future<Result<LeaseInfo>> AsyncClient::GrantLease(std::chrono::seconds ttl, int64_t id,
+                                                  const CallOptions& options) const {
+  return connection_->Ask<pb::LeaseGrantResponse>(embed::kGrant, embed::EncodeGrant(ttl, id), options,
+                                                  [](pb::LeaseGrantResponse& response) -> Result<LeaseInfo> {
+                                                    const std::chrono::seconds granted(response.ttl());
+                                                    return LeaseInfo{response.id(), granted, granted};
+                                                  });
+}
+
+Future<Result<LeaseInfo>> AsyncClient::RenewLease(int64_t id, const CallOptions& options) const {
+  return embed::LaunchNew<embed::Renewing<LeaseInfo>>(
+      options, connection_, id, [](const std::shared_ptr<embed::Connection>&, const embed::Term& term) {
+        return LeaseInfo{term.id, term.ttl, term.ttl};
+      });
+}
+
+Future<Status> AsyncClient::RevokeLease(int64_t id, const CallOptions& options) const {
+  pb::LeaseRevokeRequest request;
+  request.set_id(id);
+  return connection_->Ask<pb::LeaseRevokeResponse>(
+      {"/etcdserverpb.Lease/LeaseRevoke", embed::Method::Kind::kWrite}, request.SerializeAsString(), options,
+      [](pb::LeaseRevokeResponse&) { return Status(); });
+}
+
+Future<Result<LeaseInfo>> AsyncClient::DescribeLease(int64_t id, const CallOptions& options) const {
+  pb::LeaseTimeToLiveRequest request;
+  request.set_id(id);
+  request.set_keys(true);
+  return connection_->Ask<pb::LeaseTimeToLiveResponse>(
+      {"/etcdserverpb.Lease/LeaseTimeToLive", embed::Method::Kind::kRepeatable}, request.SerializeAsString(),
+      options, [](pb::LeaseTimeToLiveResponse& response) -> Result<LeaseInfo> {
+        if (response.ttl() < 0) return embed::LeaseNotFound();
+        return LeaseInfo{response.id(),
+                         std::chrono::seconds(response.grantedttl()),
+                         std::chrono::seconds(response.ttl()),
+                         {response.keys().begin(), response.keys().end()}};
+      });
+}
+
+Future<Result<std::vector<int64_t>>> AsyncClient::ListLeases(const CallOptions& options) const {
+  return connection_->Ask<pb::LeaseLeasesResponse>(
+      {"/etcdserverpb.Lease/LeaseLeases", embed::Method::Kind::kRepeatable}, "", options,
+      [](pb::LeaseLeasesResponse& response) -> Result<std::vector<int64_t>> {
+        std::vector<int64_t> ids;
+        for (const pb::LeaseStatus& lease : response.leases()) ids.push_back(lease.id());
+        return ids;
+      });
+}
+
+Future<Result<std::unique_ptr<Session>>> AsyncClient::OpenSession(std::chrono::seconds ttl,
+                                                                  const CallOptions& options) const {
+  return embed::GrantSession(connection_, ttl, /*is_patient=*/false, options);
+}
+
+Future<Result<std::unique_ptr<Session>>> AsyncClient::ResumeSession(int64_t id,
+                                                                    const CallOptions& options) const {
+  return embed::LaunchNew<embed::Renewing<std::unique_ptr<Session>>>(
+      options, connection_, id,
+      [](const std::shared_ptr<embed::Connection>& connection, const embed::Term& term) {
+        return embed::SessionFor(connection, term, /*is_patient=*/false);
+      });
+}
+
+}  // namespace kvd

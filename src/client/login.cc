@@ -1,0 +1,76 @@
+#include "client/login.h"
+
+#include <memory>
+#include <string_view>
+#include <utility>
+
+#include "etcdserverpb/rpc.pb.h"
+
+namespace kvd::embed {
+
+Login::Login(std::string user, std::string password, Transport& transport, base::Executor& loop, Waits& waits)
+    : user_(std::move(user)),
+      password_(std::move(password)),
+      transport_(transport),
+      loop_(loop),
+      waits_(waits) {}
+
+std::optional<std::string> Login::Known() const {
+  if (!has_user()) return std::string();
+  const std::lock_guard lock(mutex_);
+  return token_;
+}
+
+void Login::WithToken(const Limit& limit, Done done) {
+  if (std::optional<std::string> token = Known()) return done(*std::move(token));
+  if (is_under_way_) {
+    waiting_.emplace_back([this, limit, done, wait = waits_.Begin(limit, done)] {
+      if (wait->End()) WithToken(limit, done);
+    });
+    return;
+  }
+  is_under_way_ = true;
+  etcdserverpb::AuthenticateRequest request;
+  request.set_name(user_);
+  request.set_password(password_);
+  transport_.Unary({{"/etcdserverpb.Auth/Authenticate", Method::Kind::kRepeatable},
+                    std::make_shared<const std::string>(request.SerializeAsString()),
+                    limit},
+                   [this, first = std::move(done)](const Status& status, const std::string& response) {
+                     loop_.Post([this, first, status, response] { OnResponse(status, response, first); });
+                   });
+}
+
+void Login::OnResponse(const Status& status, const std::string& response, const Done& done) {
+  Result<std::string> token = status;
+  if (status.message() == "etcdserver: authentication is not enabled") {
+    token = std::string();
+  } else if (etcdserverpb::AuthenticateResponse parsed; status.ok() && parsed.ParseFromString(response)) {
+    token = parsed.token();
+  } else if (status.ok()) {
+    token = Status(Code::kInternal, "the response to a login cannot be read");
+  }
+  if (token.ok()) {
+    const std::lock_guard lock(mutex_);
+    token_ = *token;
+  }
+  is_under_way_ = false;
+  done(token);
+  // After a failure the next one tries, within its own limit.
+  for (base::Task& waiter : std::exchange(waiting_, {})) waiter();
+}
+
+bool Login::Expires(const std::string& token, const Status& error) {
+  if (!has_user() || error.ok()) return false;
+  const auto says = [&error](std::string_view text) {
+    return error.message().find(text) != std::string::npos;
+  };
+  const bool expired = token.empty() ? says("user name is empty") || says("permission denied")
+                                     : error.code() == Code::kUnauthenticated || says("invalid auth token") ||
+                                           says("revision of auth store is old");
+  const std::lock_guard lock(mutex_);
+  if (expired && token_ == token) token_.reset();
+  return expired;
+}
+
+}  // namespace kvd::embed

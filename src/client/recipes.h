@@ -1,0 +1,24 @@
+// The forms of sessions and claims that Client::Grant, Lock and Campaign use. Such a lease is renewed also
+// after it may have expired, and is alive again if it has not.
+//
+// Thread-safety: thread-safe.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string_view>
+
+#include "client/connection.h"
+#include "kvd/lease.h"
+
+namespace kvd::embed {
+
+Future<Result<std::unique_ptr<Session>>> OpenPatientSession(const std::shared_ptr<Connection>& connection,
+                                                            std::chrono::seconds ttl,
+                                                            const CallOptions& options);
+Future<Result<std::unique_ptr<Claim>>> MakePatientClaim(const std::shared_ptr<Connection>& connection,
+                                                        std::string_view name, std::string_view value,
+                                                        const CallOptions& options,
+                                                        const ClaimOptions& claim = {});
+
+}  // namespace kvd::embed

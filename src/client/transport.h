@@ -1,0 +1,87 @@
+// How a client reaches the services of a member: by calls within the process, or over the network. Nothing
+// blocks.
+//
+// Threads: Unary may be called from any thread. Everything else is for the client's loop (connection.h),
+// except Refuse and Stop.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "absl/functional/any_invocable.h"
+#include "client/waits.h"
+#include "kvd/status.h"
+
+namespace kvd::embed {
+
+struct Method {
+  enum class Kind {
+    kRepeatable,  // a second call does no harm
+    kStale,       // the same, and a member without a leader may respond
+    kWrite,
+  };
+  const char* name;  // "/package.Service/Method", a string literal
+  Kind kind;
+};
+
+struct Request {
+  Method method;
+  std::shared_ptr<const std::string> message;
+  Limit limit;
+  std::string token = {};  // empty: none
+};
+
+// Runs once, on any thread, perhaps before the call has returned. It must not block or begin another call.
+using Reply = absl::AnyInvocable<void(Status status, std::string response)>;
+
+struct StreamRequest {
+  const char* method;
+  std::string first_message;
+  bool is_only_message = false;
+  // The member ends the stream when it has no leader. Remote streams always ask for that.
+  bool needs_leader = false;
+  std::string token = {};
+};
+
+// They never run within a function of the stream, and may destroy it.
+struct StreamEvents {
+  std::function<void(std::string message)> on_message;
+  std::function<void(const Status& why)> on_end;  // OK: the member has finished the stream
+};
+
+class Stream {
+ public:
+  virtual ~Stream() = default;  // ends the stream; no event follows
+  // REQUIRES: a message has arrived.
+  virtual void Write(std::string message) = 0;
+  // While it is paused the stream delivers at most one message, and the member holds the others back.
+  virtual void SetPaused(bool paused) = 0;
+  // The member has not responded in time: later calls go to another one.
+  virtual void AvoidMember() {}
+};
+
+class Transport {
+ public:
+  virtual ~Transport() = default;
+  virtual void Unary(Request request, Reply reply) = 0;
+  virtual std::unique_ptr<Stream> Open(StreamRequest request, StreamEvents events) = 0;
+  // Changes whenever calls begin to go to another member.
+  virtual uint64_t route() const { return 0; }
+  // kUnavailable with the cause while no member can be reached.
+  virtual Status Reachability() const { return {}; }
+  // The two steps of closing: before the waits are aborted, and after the loop has stopped.
+  virtual void Refuse(const Status&) {}
+  virtual void Stop() {}
+};
+
+// Whether a member gives this error only to a request that it has not proposed, and another member may serve
+// it.
+bool IsRefusal(const Status& status);
+// The result of a request that has reached a member, or may have. Sets Status::outcome_unknown.
+Status AfterSending(Method method, Status status);
+// Whether the same request may succeed later, or at another member.
+bool IsTransient(const Status& status);
+
+}  // namespace kvd::embed

@@ -1,0 +1,99 @@
+// The C functions that start members and connect clients, and those for the whole process.
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "embed/c/c_arguments.h"
+#include "embed/c/c_call.h"
+#include "embed/c/c_handles.h"
+
+using kvd::embed::CArguments;
+using kvd::embed::FromC;
+using kvd::embed::ToC;
+
+const char* kvd_version(void) {
+  return KVD_VERSION_STRING;
+}
+
+kvd_call* kvd_start_member(const kvd_member_options* options, int64_t timeout_ms) {
+  CArguments arguments;
+  kvd::Member::Options member = arguments.MemberOptions(options);
+  return arguments.Begin(timeout_ms, [&](const kvd::CallOptions& call) {
+    member.start_timeout = call.timeout;
+    member.stop = call.stop;
+    return kvd::Member::StartAsync(std::move(member));
+  });
+}
+
+kvd_call* kvd_restore(const char* snapshot, const kvd_member_options* options, int64_t bump_revision,
+                      int skip_hash_check, int64_t timeout_ms) {
+  CArguments arguments;
+  kvd::Member::Options member = arguments.MemberOptions(options);
+  if (!arguments.status().ok()) return kvd::embed::EndedCall(arguments.status());
+  auto* call = new kvd_call;
+  member.start_timeout = kvd::embed::TimeoutFromC(timeout_ms);
+  member.stop = call->stop.get_token();
+  kvd::RestoreOptions restore{.skip_hash_check = skip_hash_check != 0};
+  if (bump_revision != -1) restore.bump_revision = bump_revision;
+  std::thread([ending = call->ending, path = FromC(snapshot), target = std::move(member), restore] {
+    ending->Finish(kvd::Member::Restore(path, target, restore));
+  }).detach();
+  return call;
+}
+
+int kvd_open_client(const kvd_client_options* options, kvd_client** client) {
+  const kvd_client_options given = options != nullptr ? *options : kvd_client_options{};
+  auto connected = kvd::Client::Connect({.endpoints = FromC(given.endpoints, given.endpoint_count),
+                                         .user = FromC(given.user),
+                                         .password = FromC(given.password),
+                                         .authority = FromC(given.ca_pem),
+                                         .certificate = FromC(given.certificate_pem),
+                                         .key = FromC(given.key_pem),
+                                         .ca_file = FromC(given.tls.ca),
+                                         .certificate_file = FromC(given.tls.certificate),
+                                         .key_file = FromC(given.tls.key)});
+  if (!connected.ok()) return kvd::embed::ReportToC(connected.status());
+  kvd::Client* raw = connected->get();
+  *client = new kvd_client{raw, *std::move(connected)};
+  return KVD_OK;
+}
+
+void kvd_close_client(kvd_client* client) {
+  client->client->Close();
+}
+
+void kvd_set_log_level(int level) {
+  kvd::SetLogLevel(static_cast<kvd::LogLevel>(std::clamp<int>(level, KVD_LOG_DEBUG, KVD_LOG_FATAL)));
+}
+
+void kvd_set_log_handler(void (*handler)(int level, kvd_bytes message, kvd_bytes json, void* context),
+                         void* context) {
+  if (handler == nullptr) return kvd::SetLogHandler(nullptr);
+  kvd::SetLogHandler([handler, context](const kvd::LogRecord& record) {
+    handler(static_cast<int>(record.level), ToC(record.message), ToC(record.json), context);
+  });
+}
+
+void kvd_set_log_socket(int fd) {
+  kvd::SetLogHandler([fd](const kvd::LogRecord& record) {
+    std::string_view line = record.json;
+    if (line.ends_with('\n')) line.remove_suffix(1);
+    // The process ends after a fatal line, before the other side can read it.
+    if (record.level != kvd::LogLevel::kFatal &&
+        send(fd, line.data(), line.size(), MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) {
+      return;
+    }
+    std::fprintf(stderr, "%.*s\n", static_cast<int>(line.size()), line.data());
+  });
+}
+
+void kvd_on_fatal_error(void (*handler)(const char* what, void* context), void* context) {
+  if (handler == nullptr) return kvd::Member::OnFatalError(nullptr);
+  kvd::Member::OnFatalError([handler, context](const std::string& what) { handler(what.c_str(), context); });
+}
