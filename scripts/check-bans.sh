@@ -24,8 +24,10 @@ ban '\bstd::j?thread([^:a-zA-Z_]|$)|\bpthread_create\b|\bstd::async\b' \
   'src/base/executor\.cc|src/base/log\.cc|src/net/io_thread|src/net/dns/host_lookup\.cc|src/client/|src/embed/' 'post to a base::Executor' src
 ban '\bstd::random_device\b|\bs?rand\(\)|\bstd::mt19937|\babsl::BitGen\b|\bgetrandom\(' \
   'src/base/random\.cc' 'draw from the base::Random that was given' src
-ban '(system|steady|high_resolution)_clock::now|\bclock_gettime\(|\bgettimeofday\(|[^_a-zA-Z]time\((nullptr|NULL|0)\)|\babsl::Now\(' \
-  'src/base/clock\.cc|src/client/|src/embed/' 'ask the base::Clock that was given' src
+ban '(system|high_resolution)_clock\b|\bclock_gettime\(|\bgettimeofday\(|[^_a-zA-Z]time\((nullptr|NULL|0)\)|\babsl::(Now|ToChronoTime)\(' \
+  'src/base/clock\.cc' 'the monotonic clock for durations, and base::Clock::Wall for labels' src tools
+ban 'steady_clock::now|\bSteadyNow\(' 'src/base/steady_time\.h|src/client/|src/embed/' 'ask the base::Clock that was given' src
+ban '(==|!=|find\(|_with\(|Contains\(.*,) ?"etcdserver: ' 'src/server/errors/' 'server::ErrorFromText' src tools
 ban 'sleep_(for|until)\(|\bu?sleep\(|\bnanosleep\(|\babsl::SleepFor\(' 'src/client/|src/embed/' 'base::Executor::PostAfter' src
 ban '\bgetenv\(' 'src/server/config/sd_notify\.cc|src/net/tls/system_cas\.cc|src/client/channel/connector\.cc|tools/' 'settings come through server/config' src tools
 ban '\bunordered_(map|set)<|\b(flat|node)_hash_(map|set)<' - 'ordered containers: a walk must not depend on a hash' src/raft

@@ -14,6 +14,7 @@ add_library(kvd_client OBJECT
   lease_keeper.cc
   leases.cc
   login.cc
+  messages.cc
   mirror.cc
   observer.cc
   remote_transport.cc

@@ -30,7 +30,7 @@ class Steps {
   template <typename Response, typename Done>
   void Ask(Method method, std::string message, Done done, std::chrono::milliseconds timeout = kPatience) {
     const std::stop_token stop = Renew();
-    connection_.Step<Response>(method, std::move(message), {embed::After(timeout), stop},
+    connection_.Step<Response>(method, std::move(message), {embed::After(timeout), stop, /*one_round=*/true},
                                [stop, next = std::move(done)](Result<Response> response) {
                                  if (!stop.stop_requested()) next(std::move(response));
                                });

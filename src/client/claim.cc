@@ -71,28 +71,32 @@ class Claiming final : public Activity {
   using Started = Result<std::unique_ptr<Claim>>;
 
   Claiming(std::shared_ptr<Connection> shared, std::string_view name, std::string_view value,
-           const ClaimOptions& options, bool is_patient)
+           const ClaimOptions& options, bool is_patient, std::optional<Term> lease = std::nullopt)
       : Activity(std::move(shared)),
         prefix_(std::string(name) + "/"),
         value_(value),
         options_(options),
-        is_patient_(is_patient) {}
+        is_patient_(is_patient),
+        lease_(std::move(lease)) {}
 
   Future<Started> future() const { return started_.future(); }
 
  private:
   // A lease whose response is lost gets no key, and expires.
   void Begin() override {
-    steps_.Ask<pb::LeaseGrantResponse>(
-        kGrant, EncodeGrant(options_.ttl, 0),
-        [this, asked = Now()](const Result<pb::LeaseGrantResponse>& granted) {
-          if (!granted.ok()) return Retry(granted.status(), &Claiming::Begin);
-          keeper_ =
-              LeaseKeeper::Start(connection_, {granted->id(), std::chrono::seconds(granted->ttl()), asked},
+    if (lease_) return Keep(*lease_);
+    steps_.Ask<pb::LeaseGrantResponse>(kGrant, EncodeGrant(options_.ttl, 0),
+                                       [this, asked = Now()](const Result<pb::LeaseGrantResponse>& granted) {
+                                         if (!granted.ok()) return Retry(granted.status(), &Claiming::Begin);
+                                         Keep({granted->id(), std::chrono::seconds(granted->ttl()), asked});
+                                       });
+  }
+
+  void Keep(const Term& term) {
+    keeper_ = LeaseKeeper::Start(connection_, term,
                                  [self = Self<Claiming>()](const Status& why) { self->End(why); });
-          key_ = prefix_ + base::HexId(static_cast<uint64_t>(granted->id()));
-          Enter();
-        });
+    key_ = prefix_ + base::HexId(static_cast<uint64_t>(term.id));
+    Enter();
   }
 
   void Enter() {
@@ -195,6 +199,7 @@ class Claiming final : public Activity {
   const std::string value_;
   const ClaimOptions options_;
   const bool is_patient_;
+  const std::optional<Term> lease_;  // that the caller has granted
   StartPromise<Started> started_{*connection_};
   Steps steps_{*connection_};
   std::shared_ptr<LeaseKeeper> keeper_;
@@ -211,9 +216,9 @@ class Claiming final : public Activity {
 
 Future<Result<std::unique_ptr<Claim>>> MakePatientClaim(const std::shared_ptr<Connection>& connection,
                                                         std::string_view name, std::string_view value,
-                                                        const CallOptions& options,
-                                                        const ClaimOptions& claim) {
-  return LaunchNew<Claiming>(options, connection, name, value, claim, /*is_patient=*/true);
+                                                        const CallOptions& options, const ClaimOptions& claim,
+                                                        const std::optional<Term>& lease) {
+  return LaunchNew<Claiming>(options, connection, name, value, claim, /*is_patient=*/true, lease);
 }
 
 }  // namespace embed

@@ -5,7 +5,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/strings.h"
 #include "client/call_executor.h"
+#include "client/channel/endpoint.h"
 #include "client/recipes.h"
 #include "client/remote_transport.h"
 
@@ -129,11 +131,24 @@ Result<std::optional<std::string>> ClientImpl::Leader(std::string_view election,
 }  // namespace embed
 
 Result<std::unique_ptr<Client>> Client::Connect(Options options) {
-  Result<std::vector<embed::Endpoint>> endpoints = embed::EndpointsOf(options);
-  if (!endpoints.ok()) return endpoints.status();
-  const auto make_transport = [&endpoints](base::Executor& loop, embed::Waits& waits) {
-    return embed::MakeRemoteTransport(*std::move(endpoints), loop, waits);
-  };
+  channel::Options settings{.proxy = channel::ProxyFromEnvironment()};
+  channel::Credentials& tls = settings.credentials;
+  for (const auto& [pem, text, option, file] :
+       {std::tuple(&tls.ca, options.authority, "ca_file", options.ca_file),
+        std::tuple(&tls.certificate, options.certificate, "certificate_file", options.certificate_file),
+        std::tuple(&tls.key, options.key, "key_file", options.key_file)}) {
+    pem->text = text;
+    if (const absl::Status read = pem->Read(option, file); !read.ok())
+      return Status(Code::kInvalidArgument, base::StrCat(option, ": ", read.message()));
+  }
+  tls.tls = !tls.ca.text.empty() || !options.certificate_file.empty() || !options.key_file.empty();
+  const auto endpoints =
+      std::make_shared<embed::Endpoints>(channel::SplitEndpoints(options.endpoints), settings);
+  if (endpoints->listed().empty()) return Status(Code::kInvalidArgument, "there is no endpoint");
+  for (const std::string& endpoint : endpoints->listed()) {
+    if (const absl::Status usable = endpoints->Check(endpoint); !usable.ok()) return embed::FromAbsl(usable);
+  }
+  const auto make_transport = std::bind_front(embed::MakeRemoteTransport, embed::RemoteOptions{endpoints});
   return std::unique_ptr<Client>(std::make_unique<embed::ClientImpl>(std::make_shared<embed::Connection>(
       make_transport, std::move(options.user), std::move(options.password))));
 }

@@ -32,10 +32,13 @@ std::shared_ptr<Connection> Connection::OrUnimplemented(std::shared_ptr<Connecti
 }
 
 void Connection::Call(Method method, std::string message, Limit limit, Reply reply) {
+  Call({method, std::make_shared<const std::string>(std::move(message)), std::move(limit)}, std::move(reply));
+}
+
+void Connection::Call(Request request, Reply reply) {
   // Begin may have reported this error already, while the transport still takes calls.
   if (Status why = closed(); !why.ok()) return reply(std::move(why), "");
-  Send({method, std::make_shared<const std::string>(std::move(message)), std::move(limit)}, 0,
-       std::move(reply));
+  Send(std::move(request), 0, std::move(reply));
 }
 
 void Connection::Send(Request request, int repeats, Reply reply) {
@@ -46,7 +49,8 @@ void Connection::Send(Request request, int repeats, Reply reply) {
   loop_.Post([this, request, repeats, shared = std::make_shared<Reply>(std::move(reply))] {
     login_.WithToken(request.limit, [this, request, repeats, shared](const Result<std::string>& token) {
       if (!token.ok()) return (*shared)(token.status(), "");
-      SendWithToken({request.method, request.message, request.limit, *token}, repeats, std::move(*shared));
+      SendWithToken({request.method, request.message, request.limit, *token, request.endpoint, request.flag},
+                    repeats, std::move(*shared));
     });
   });
 }
@@ -58,7 +62,7 @@ void Connection::SendWithToken(Request request, int repeats, Reply reply) {
   Reply checked = [this, request, repeats, is_read, done = std::move(reply)](Status status,
                                                                              std::string response) mutable {
     const bool again = login_.Expires(request.token, status) ||
-                       (is_read && status.message() == "etcdserver: leader changed");
+                       (is_read && !status.ok() && ErrorOf(status) == Error::kLeaderChanged);
     if (!again) return done(std::move(status), std::move(response));
     loop_.Post([this, request, repeats, next = std::move(done)]() mutable {
       Send(request, repeats + 1, std::move(next));
@@ -71,7 +75,7 @@ Status Connection::Explain(const Status& why, const Status& last_attempt) const 
   if (why.code() != Code::kDeadlineExceeded) return why;
   // A member that refuses has been reached, also if the client is turning to the next one just now.
   if (IsRefusal(last_attempt)) return last_attempt;
-  if (Status reachability = transport_->Reachability(); !reachability.ok()) return reachability;
+  if (Status reachability = transport_->Reachability(""); !reachability.ok()) return reachability;
   return last_attempt.ok() ? why : last_attempt;
 }
 
@@ -97,7 +101,7 @@ void Connection::Close(const Status& why) {
 LoginStream::LoginStream(Connection& connection, StreamRequest request, StreamEvents events)
     : connection_(connection), request_(std::move(request)), events_(std::move(events)) {
   // In a task, because no event may come before the constructor has returned.
-  connection.loop().Post([this, &connection, limit = Limit::Of({.stop = stop_.get_token()})] {
+  connection.loop().Post([this, &connection, limit = Limit{.stop = stop_.get_token(), .one_round = true}] {
     if (limit.stop.stop_requested() || !connection.closed().ok()) return;
     connection.login().WithToken(limit, [this, limit](const Result<std::string>& token) {
       if (!limit.stop.stop_requested()) OnToken(token);

@@ -55,6 +55,7 @@ class Connection {
   }
   // Logs in where it is needed.
   void Call(Method method, std::string message, Limit limit, Reply reply);
+  void Call(Request request, Reply reply);
   // A call of the API with one request. `convert` makes its result from the Response, as a Reply may.
   template <typename Response, typename Convert>
   auto Ask(Method method, std::string message, const CallOptions& options, Convert convert) {

@@ -1,7 +1,7 @@
 // Chooses the member that a remote client uses, and connects to it. When a member fails, the next one is
 // tried.
 //
-// Threads: for the client's loop, except Create and Stop. Connecting blocks, so it has a thread of its own.
+// Threads: for the client's loop, except Stop. Connecting blocks, so it has a thread of its own.
 // Ownership: borrows the loop, which must have stopped before Stop.
 #pragma once
 
@@ -15,33 +15,24 @@
 #include <vector>
 
 #include "base/executor.h"
+#include "client/endpoints.h"
 #include "client/waits.h"
 #include "client/worker.h"
 #include "kvd/client.h"
 
-namespace grpc {
-class Channel;
-}
-namespace kvd::channel {
-class Connector;
-}
-
 namespace kvd::embed {
 
-struct Endpoint {
-  std::string text;  // as the program has written it
-  std::shared_ptr<channel::Connector> connector;
-};
-
-// Reads the files of `options`, and does not connect. Errors: kInvalidArgument.
-Result<std::vector<Endpoint>> EndpointsOf(const Client::Options& options);
+inline constexpr std::chrono::milliseconds kRoundPause{50};  // after each member has failed
 
 class Dialer {
  public:
   using Connected = std::function<void(const std::shared_ptr<grpc::Channel>& channel, uint64_t route)>;
 
-  Dialer(std::vector<Endpoint> endpoints, base::Executor& loop)
-      : endpoints_(std::move(endpoints)), loop_(loop), faults_(endpoints_.size()) {}
+  Dialer(RemoteOptions options, std::vector<std::string> endpoints, base::Executor& loop)
+      : options_(std::move(options)),
+        endpoints_(std::move(endpoints)),
+        loop_(loop),
+        faults_(endpoints_.size()) {}
 
   // `connected` runs as soon as there is a connection, perhaps at once. Returns a ticket for Forget.
   uint64_t WhenConnected(Connected connected);
@@ -50,6 +41,9 @@ class Dialer {
   void Avoid(uint64_t failed);
   uint64_t route() const { return route_; }
   size_t size() const { return endpoints_.size(); }
+  bool requires_leader() const { return options_.requires_leader; }
+  // Each endpoint has failed since the last connection.
+  bool has_failed() const { return failures_ >= size(); }
   // As Transport::Reachability.
   Status Reachability() const;
   void Stop();
@@ -59,7 +53,8 @@ class Dialer {
   void OnDialed(uint64_t dialed, std::shared_ptr<grpc::Channel> connected);
   void Diagnose();
 
-  std::vector<Endpoint> endpoints_;  // only Stop changes it
+  RemoteOptions options_;  // only Stop changes it
+  const std::vector<std::string> endpoints_;
   base::Executor& loop_;
   const std::shared_ptr<Worker> dialing_ = std::make_shared<Worker>("kvd-connect");
   const std::shared_ptr<Worker> diagnosing_ = std::make_shared<Worker>("kvd-diagnose");

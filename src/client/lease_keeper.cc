@@ -25,10 +25,6 @@ std::string EncodeGrant(std::chrono::seconds ttl, int64_t id) {
   return request.SerializeAsString();
 }
 
-Status LeaseNotFound() {
-  return {Code::kNotFound, "etcdserver: requested lease not found"};
-}
-
 void Revoke(Connection& connection, int64_t id, const Limit& limit, std::function<void(const Status&)> done) {
   pb::LeaseRevokeRequest request;
   request.set_id(id);
@@ -60,16 +56,17 @@ void Renewal::Send() {
 void Renewal::OnMessage(const std::string& message) {
   pb::LeaseKeepAliveResponse response;
   if (!response.ParseFromString(message)) return OnEnd({Code::kInternal, "a response cannot be read"});
-  if (response.ttl() <= 0) return OnEnd(LeaseNotFound());
+  if (response.ttl() <= 0) return OnEnd(StatusOf(Error::kLeaseNotFound));
   stream_ = nullptr;
   steps_.Clear();
-  Report(done_, Term{id_, std::chrono::seconds(response.ttl()), asked_});
+  Report(done_, Term{id_, std::chrono::seconds(response.ttl()), asked_, message});
 }
 
 void Renewal::OnEnd(const Status& why) {
   stream_ = nullptr;
   steps_.Clear();
   if (!why.ok() && !IsTransient(why)) return Report(done_, why);
+  trouble_ = why;
   steps_.After(kRetryPause, [this] { Send(); });
 }
 

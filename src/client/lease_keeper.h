@@ -22,8 +22,6 @@ namespace kvd::embed {
 inline constexpr Method kGrant{"/etcdserverpb.Lease/LeaseGrant", Method::Kind::kWrite};
 
 std::string EncodeGrant(std::chrono::seconds ttl, int64_t id);
-// The error of a member for a lease that has ended.
-Status LeaseNotFound();
 // Ends a lease, at another member if need be. One that has ended already is no error.
 void Revoke(Connection& connection, int64_t id, const Limit& limit, std::function<void(const Status&)> done);
 
@@ -31,7 +29,8 @@ void Revoke(Connection& connection, int64_t id, const Limit& limit, std::functio
 struct Term {
   int64_t id = 0;
   std::chrono::seconds ttl{0};
-  Time asked;  // when the request was sent: the lease lasts at least `ttl` from then on
+  Time asked;                 // when the request was sent: the lease lasts at least `ttl` from then on
+  std::string response = {};  // of a renewal
 };
 
 // Tries until a member has renewed the lease. For the client's loop; `done` may destroy this object.
@@ -42,6 +41,8 @@ class Renewal {
 
   // After `patience` the next member is tried.
   Renewal(Connection& connection, int64_t id, std::chrono::milliseconds patience, Done done);
+  // The error of the last attempt.
+  const Status& trouble() const { return trouble_; }
 
  private:
   void Send();
@@ -53,6 +54,7 @@ class Renewal {
   const std::chrono::milliseconds patience_;
   const Done done_;
   Time asked_;
+  Status trouble_;
   Steps steps_{connection_};
   std::unique_ptr<LoginStream> stream_;
 };
@@ -110,5 +112,9 @@ class LeaseKeeper final : public Activity {
   Steps doubt_{*connection_};
   std::unique_ptr<Renewal> renewal_;
 };
+
+// A Renewal as a call. Thread-safe.
+Future<Result<Term>> RenewOnce(const std::shared_ptr<Connection>& connection, int64_t id,
+                               const CallOptions& options);
 
 }  // namespace kvd::embed

@@ -72,8 +72,8 @@ class Renewing final : public Activity {
     });
   }
   void OnEnd(const Status& why) override {
+    result_.Set(connection_->Explain(why, renewal_ != nullptr ? renewal_->trouble() : Status()));
     renewal_ = nullptr;
-    result_.Set(connection_->Explain(why));
   }
 
   const int64_t id_;
@@ -83,6 +83,12 @@ class Renewing final : public Activity {
 };
 
 }  // namespace
+
+Future<Result<Term>> RenewOnce(const std::shared_ptr<Connection>& connection, int64_t id,
+                               const CallOptions& options) {
+  return LaunchNew<Renewing<Term>>(options, connection, id,
+                                   [](const std::shared_ptr<Connection>&, const Term& term) { return term; });
+}
 
 Future<Result<std::unique_ptr<Session>>> OpenPatientSession(const std::shared_ptr<Connection>& connection,
                                                             std::chrono::seconds ttl,
@@ -125,7 +131,7 @@ Future<Result<LeaseInfo>> AsyncClient::DescribeLease(int64_t id, const CallOptio
   return connection_->Ask<pb::LeaseTimeToLiveResponse>(
       {"/etcdserverpb.Lease/LeaseTimeToLive", embed::Method::Kind::kRepeatable}, request.SerializeAsString(),
       options, [](pb::LeaseTimeToLiveResponse& response) -> Result<LeaseInfo> {
-        if (response.ttl() < 0) return embed::LeaseNotFound();
+        if (response.ttl() < 0) return embed::StatusOf(embed::Error::kLeaseNotFound);
         return LeaseInfo{response.id(),
                          std::chrono::seconds(response.grantedttl()),
                          std::chrono::seconds(response.ttl()),

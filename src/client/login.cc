@@ -16,7 +16,7 @@ Login::Login(std::string user, std::string password, Transport& transport, base:
       waits_(waits) {}
 
 std::optional<std::string> Login::Known() const {
-  if (!has_user()) return std::string();
+  if (!has_user()) return given_token_;
   const std::lock_guard lock(mutex_);
   return token_;
 }
@@ -43,7 +43,7 @@ void Login::WithToken(const Limit& limit, Done done) {
 
 void Login::OnResponse(const Status& status, const std::string& response, const Done& done) {
   Result<std::string> token = status;
-  if (status.message() == "etcdserver: authentication is not enabled") {
+  if (ErrorOf(status) == Error::kAuthNotEnabled) {
     token = std::string();
   } else if (etcdserverpb::AuthenticateResponse parsed; status.ok() && parsed.ParseFromString(response)) {
     token = parsed.token();
@@ -62,12 +62,12 @@ void Login::OnResponse(const Status& status, const std::string& response, const 
 
 bool Login::Expires(const std::string& token, const Status& error) {
   if (!has_user() || error.ok()) return false;
-  const auto says = [&error](std::string_view text) {
-    return error.message().find(text) != std::string::npos;
-  };
-  const bool expired = token.empty() ? says("user name is empty") || says("permission denied")
-                                     : error.code() == Code::kUnauthenticated || says("invalid auth token") ||
-                                           says("revision of auth store is old");
+  const Error kind = ErrorOf(error);
+  // Without a token: authentication may have been enabled since the login.
+  const bool expired = token.empty()
+                           ? kind == Error::kUserEmpty || kind == Error::kPermissionDenied
+                           : error.code() == Code::kUnauthenticated || kind == Error::kInvalidAuthToken ||
+                                 kind == Error::kAuthOldRevision;
   const std::lock_guard lock(mutex_);
   if (expired && token_ == token) token_.reset();
   return expired;

@@ -24,6 +24,8 @@ class Login {
   Login(std::string user, std::string password, Transport& transport, base::Executor& loop, Waits& waits);
 
   bool has_user() const { return !user_.empty(); }
+  // For a client without a user, before its first call.
+  void SetToken(std::string token) { given_token_ = std::move(token); }
   // Nothing: a login is needed.
   std::optional<std::string> Known() const;
   // `done` runs on the loop, perhaps at once.
@@ -37,6 +39,7 @@ class Login {
 
   const std::string user_;
   const std::string password_;
+  std::string given_token_;
   Transport& transport_;
   base::Executor& loop_;
   Waits& waits_;

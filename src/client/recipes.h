@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "client/connection.h"
+#include "client/lease_keeper.h"
 #include "kvd/lease.h"
 
 namespace kvd::embed {
@@ -19,6 +20,7 @@ Future<Result<std::unique_ptr<Session>>> OpenPatientSession(const std::shared_pt
 Future<Result<std::unique_ptr<Claim>>> MakePatientClaim(const std::shared_ptr<Connection>& connection,
                                                         std::string_view name, std::string_view value,
                                                         const CallOptions& options,
-                                                        const ClaimOptions& claim = {});
+                                                        const ClaimOptions& claim = {},
+                                                        const std::optional<Term>& lease = std::nullopt);
 
 }  // namespace kvd::embed

@@ -72,8 +72,12 @@ class Completions {
 
 class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
  public:
-  RemoteCall(Dialer& dialer, Completions& completions, Request request, Reply reply)
-      : dialer_(dialer), completions_(completions), request_(std::move(request)), reply_(std::move(reply)) {}
+  RemoteCall(Dialer& dialer, Completions& completions, base::Executor& loop, Request request, Reply reply)
+      : dialer_(dialer),
+        completions_(completions),
+        loop_(loop),
+        request_(std::move(request)),
+        reply_(std::move(reply)) {}
 
   void Start(Waits& waits, const Status& refusal) {
     if (Status refused = refusal.ok() ? request_.limit.Check() : refusal; !refused.ok())
@@ -91,16 +95,18 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
     grpc::Status status;
   };
 
-  void Connect() { ticket_ = dialer_.WhenConnected(std::bind_front(&RemoteCall::Send, shared_from_this())); }
+  void Connect() {
+    if (reply_ != nullptr)
+      ticket_ = dialer_.WhenConnected(std::bind_front(&RemoteCall::Send, shared_from_this()));
+  }
   void Send(const std::shared_ptr<grpc::Channel>& channel, uint64_t route) {
     sent_ = std::make_unique<Exchange>();
     sent_->route = route;
-    if (request_.limit.deadline != Time::max()) {
-      sent_->context.set_deadline(
-          std::chrono::system_clock::now() +
-          std::chrono::duration_cast<std::chrono::microseconds>(request_.limit.deadline - Now()));
-    }
-    AddMetadata(request_.token, request_.method.kind != Method::Kind::kStale, &sent_->context);
+    if (request_.limit.deadline != Time::max())
+      sent_->context.set_deadline(channel::GrpcDeadline(request_.limit.deadline - Now()));
+    AddMetadata(request_.token, dialer_.requires_leader() && request_.method.kind != Method::Kind::kStale,
+                &sent_->context);
+    if (request_.flag != nullptr) sent_->context.AddMetadata(request_.flag, "true");
     sent_->reader = grpc::GenericStub(channel).PrepareUnaryCall(
         &sent_->context, request_.method.name, ToBuffer(*request_.message), completions_.queue());
     sent_->reader->StartCall();
@@ -113,21 +119,45 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
     if (done->status.ok()) return End({}, ToString(done->response));
     Status status = ToStatus(done->status);
     if (IsTransient(status)) dialer_.Avoid(done->route);
-    const bool is_lost = status.code() == Code::kUnavailable || status.code() == Code::kCancelled;
-    const bool may_repeat = IsRefusal(status) || (is_lost && request_.method.kind != Method::Kind::kWrite);
-    if (may_repeat && ++repeats_ <= dialer_.size()) return Connect();
-    End(AfterSending(request_.method, std::move(status)), "");
+    if (!MayRepeat(status)) return EndAfterSending(status);
+    last_ = std::move(status);
+    if (++repeats_ % dialer_.size() != 0) return Connect();
+    loop_.PostAfter(kRoundPause, std::bind_front(&RemoteCall::Connect, shared_from_this()));
   }
+
+  bool MayRepeat(const Status& status) const {
+    // A certificate needs no new token.
+    if (ErrorOf(status) == Error::kAuthOldRevision) return request_.token.empty() && repeats_ == 0;
+    if (!request_.endpoint.empty()) return false;
+    const bool is_lost = status.code() == Code::kUnavailable || status.code() == Code::kCancelled;
+    if (!IsRefusal(status) && (!is_lost || request_.method.kind == Method::Kind::kWrite)) return false;
+    // Waiting does not change the role of a member.
+    if (request_.limit.one_round || (IsRefusal(status) && !SaysNoLeader(status)))
+      return repeats_ < dialer_.size();
+    // A write that is under way at the deadline would have an unknown outcome.
+    return repeats_ + 1 < dialer_.size() || Now() + 4 * kRoundPause < request_.limit.deadline;
+  }
+
   void Abort(const Status& why) {
     const bool is_late = why.code() == Code::kDeadlineExceeded;
     if (sent_ == nullptr) {
       dialer_.Forget(ticket_);
-      return End(is_late && !dialer_.Reachability().ok() ? dialer_.Reachability() : why, "");
+      const Status cause = last_.ok() || dialer_.has_failed() ? dialer_.Reachability() : last_;
+      return End(is_late && !cause.ok() ? cause : why, "");
     }
     if (is_late) dialer_.Avoid(sent_->route);
     sent_->context.TryCancel();
-    End(AfterSending(request_.method, why), "");
+    EndAfterSending(why);
   }
+
+  // The last attempt of a read may have had too little time to get the same error as the one before.
+  void EndAfterSending(const Status& why) {
+    const bool is_late_read =
+        why.code() == Code::kDeadlineExceeded && request_.method.kind != Method::Kind::kWrite;
+    End(is_late_read && server::IsErrorOfMember(last_.message()) ? last_ : AfterSending(request_.method, why),
+        "");
+  }
+
   void End(Status status, std::string response) {
     wait_->End();
     std::exchange(reply_, nullptr)(std::move(status), std::move(response));
@@ -135,12 +165,14 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
 
   Dialer& dialer_;
   Completions& completions_;
+  base::Executor& loop_;
   const Request request_;
   Reply reply_;  // null once the call has ended
   std::shared_ptr<Wait> wait_;
   uint64_t ticket_ = 0;
   std::unique_ptr<Exchange> sent_;  // null while the call waits for a connection
   size_t repeats_ = 0;
+  Status last_;  // of the attempt before
 };
 
 // Has at most one read and one write under way, as gRPC demands.
@@ -178,7 +210,7 @@ class RemoteStream : public std::enable_shared_from_this<RemoteStream> {
   }
   void Open(const std::shared_ptr<grpc::Channel>& channel, uint64_t route) {
     route_ = route;
-    AddMetadata(request_.token, /*needs_leader=*/true, &context_);
+    AddMetadata(request_.token, request_.needs_leader || dialer_.requires_leader(), &context_);
     call_ = grpc::GenericStub(channel).PrepareCall(&context_, request_.method, completions_.queue());
     call_->StartCall(Then(&RemoteStream::OnOpen));
   }
@@ -253,42 +285,58 @@ class RemoteStreamHandle final : public Stream {
 
 class RemoteTransport final : public Transport {
  public:
-  RemoteTransport(std::vector<Endpoint> endpoints, base::Executor& loop, Waits& waits)
-      : loop_(loop), waits_(waits), dialer_(std::move(endpoints), loop), completions_(loop) {}
+  RemoteTransport(RemoteOptions options, base::Executor& loop, Waits& waits)
+      : options_(std::move(options)),
+        loop_(loop),
+        waits_(waits),
+        dialer_(options_, options_.endpoints->listed(), loop),
+        completions_(loop) {}
 
   void Unary(Request request, Reply reply) override {
-    auto call = std::make_shared<RemoteCall>(dialer_, completions_, std::move(request), std::move(reply));
-    loop_.Post([this, call] { call->Start(waits_, refusal_); });
+    loop_.Post([this, call = std::move(request), done = std::move(reply)]() mutable {
+      Dialer& dialer = DialerOf(call.endpoint);
+      std::make_shared<RemoteCall>(dialer, completions_, loop_, std::move(call), std::move(done))
+          ->Start(waits_, refusal_);
+    });
   }
   std::unique_ptr<Stream> Open(StreamRequest request, StreamEvents events) override {
-    auto stream =
-        std::make_shared<RemoteStream>(dialer_, completions_, std::move(request), std::move(events));
+    Dialer& dialer = DialerOf(request.endpoint);
+    auto stream = std::make_shared<RemoteStream>(dialer, completions_, std::move(request), std::move(events));
     stream->Start();
     return std::make_unique<RemoteStreamHandle>(std::move(stream));
   }
   uint64_t route() const override { return dialer_.route(); }
-  Status Reachability() const override { return dialer_.Reachability(); }
+  Status Reachability(const std::string& endpoint) override { return DialerOf(endpoint).Reachability(); }
   void Refuse(const Status& why) override {
     loop_.Post([this, why] { refusal_ = why; });
   }
   void Stop() override {
     dialer_.Stop();
+    for (auto& [endpoint, dialer] : single_) dialer.Stop();
+    options_.endpoints = nullptr;
     completions_.Stop();
   }
 
  private:
+  Dialer& DialerOf(const std::string& endpoint) {
+    if (endpoint.empty()) return dialer_;
+    return single_.try_emplace(endpoint, options_, std::vector{endpoint}, loop_).first->second;
+  }
+
+  RemoteOptions options_;
   base::Executor& loop_;
   Waits& waits_;
   Dialer dialer_;
+  std::map<std::string, Dialer> single_;
   Completions completions_;
   Status refusal_;
 };
 
 }  // namespace
 
-std::unique_ptr<Transport> MakeRemoteTransport(std::vector<Endpoint> endpoints, base::Executor& loop,
+std::unique_ptr<Transport> MakeRemoteTransport(const RemoteOptions& options, base::Executor& loop,
                                                Waits& waits) {
-  return std::make_unique<RemoteTransport>(std::move(endpoints), loop, waits);
+  return std::make_unique<RemoteTransport>(options, loop, waits);
 }
 
 }  // namespace kvd::embed

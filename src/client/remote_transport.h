@@ -13,7 +13,7 @@
 
 namespace kvd::embed {
 
-std::unique_ptr<Transport> MakeRemoteTransport(std::vector<Endpoint> endpoints, base::Executor& loop,
+std::unique_ptr<Transport> MakeRemoteTransport(const RemoteOptions& options, base::Executor& loop,
                                                Waits& waits);
 
 }  // namespace kvd::embed

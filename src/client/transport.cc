@@ -14,11 +14,11 @@ bool MayFollowEffect(const Status& status) {
     case Code::kDataLoss:
       return true;
     case Code::kUnavailable:
-      return !IsRefusal(status) && status.message() != "etcdserver: unhealthy cluster";
+      return !IsRefusal(status) && ErrorOf(status) != Error::kUnhealthy;
     case Code::kResourceExhausted:
       // etcd applies the write that exceeds its quota, and a response can be too large for the memory.
-      return status.message().ends_with("database space exceeded") ||
-             status.message().find("memory") != std::string::npos;
+      return ErrorOf(status) == Error::kNoSpace || ErrorOf(status) == Error::kResponseTooLong ||
+             server::IsMemoryError(status.message());
     default:
       return false;
   }
@@ -26,10 +26,13 @@ bool MayFollowEffect(const Status& status) {
 
 }  // namespace
 
+bool SaysNoLeader(const Status& status) {
+  return ErrorOf(status) == Error::kNoLeader || ErrorOf(status) == Error::kOutOfService;
+}
+
 bool IsRefusal(const Status& status) {
-  const std::string& text = status.message();
-  return text == "etcdserver: no leader" || text == server::ErrorText(server::Error::kOutOfService) ||
-         text == "etcdserver: not leader" || text == "etcdserver: rpc not supported for learner";
+  return SaysNoLeader(status) || ErrorOf(status) == Error::kNotLeader ||
+         ErrorOf(status) == Error::kNotSupportedForLearner;
 }
 
 Status AfterSending(Method method, Status status) {

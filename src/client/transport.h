@@ -13,6 +13,7 @@
 #include "absl/functional/any_invocable.h"
 #include "client/waits.h"
 #include "kvd/status.h"
+#include "server/errors/error.h"
 
 namespace kvd::embed {
 
@@ -31,6 +32,9 @@ struct Request {
   std::shared_ptr<const std::string> message;
   Limit limit;
   std::string token = {};  // empty: none
+  // Only for remote members.
+  std::string endpoint = {};   // the call goes there, and is not repeated; empty: to any member
+  const char* flag = nullptr;  // a key of metadata, which gets the value "true"
 };
 
 // Runs once, on any thread, perhaps before the call has returned. It must not block or begin another call.
@@ -40,9 +44,10 @@ struct StreamRequest {
   const char* method;
   std::string first_message;
   bool is_only_message = false;
-  // The member ends the stream when it has no leader. Remote streams always ask for that.
+  // The member ends the stream when it has no leader. See also RemoteOptions::requires_leader.
   bool needs_leader = false;
   std::string token = {};
+  std::string endpoint = {};  // as in Request
 };
 
 // They never run within a function of the stream, and may destroy it.
@@ -69,13 +74,23 @@ class Transport {
   virtual std::unique_ptr<Stream> Open(StreamRequest request, StreamEvents events) = 0;
   // Changes whenever calls begin to go to another member.
   virtual uint64_t route() const { return 0; }
-  // kUnavailable with the cause while no member can be reached.
-  virtual Status Reachability() const { return {}; }
+  // kUnavailable with the cause while no member can be reached. `endpoint`: as in Request.
+  virtual Status Reachability(const std::string& /*endpoint*/) { return {}; }
   // The two steps of closing: before the waits are aborted, and after the loop has stopped.
   virtual void Refuse(const Status&) {}
   virtual void Stop() {}
 };
 
+using server::Error;
+inline Error ErrorOf(const Status& status) {
+  return server::ErrorFromText(status.message());
+}
+inline Status StatusOf(Error error) {
+  return {static_cast<Code>(server::ErrorCode(error)), std::string(server::ErrorText(error))};
+}
+
+// Whether the member has refused the call because it knows no leader, or is out of service.
+bool SaysNoLeader(const Status& status);
 // Whether a member gives this error only to a request that it has not proposed, and another member may serve
 // it.
 bool IsRefusal(const Status& status);

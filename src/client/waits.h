@@ -39,6 +39,7 @@ struct Limit {
 
   Time deadline = Time::max();
   std::stop_token stop = {};
+  bool one_round = false;  // a call tries each member once, because its caller repeats it
 };
 
 class Wait;

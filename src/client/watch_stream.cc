@@ -11,9 +11,12 @@ namespace {
 
 // A member gives only a text.
 Status RefusalOfWatch(const std::string& reason) {
-  const auto says = [&reason](std::string_view text) { return reason.find(text) != std::string::npos; };
-  if (says("permission") || says("auth") || says("user name")) return {Code::kPermissionDenied, reason};
-  if (says("memory") || says("too many")) return {Code::kResourceExhausted, reason};
+  const Error error = server::ErrorFromText(reason);
+  if (error == Error::kPermissionDenied || error == Error::kUserEmpty || error == Error::kInvalidAuthToken ||
+      error == Error::kAuthOldRevision)
+    return {Code::kPermissionDenied, reason};
+  if (error == Error::kTooManyRequests || server::IsMemoryError(reason))
+    return {Code::kResourceExhausted, reason};
   return {Code::kInvalidArgument, reason};
 }
 
@@ -91,6 +94,7 @@ void WatchStream::OnMessage(const std::string& message) {
     if (revision < highest_) return CheckHistory();
     return Report(events_.on_link, Status());
   }
+  events_.on_message(message);
   Changes changes;
   changes.events.reserve(static_cast<size_t>(response.events_size()));
   for (mvccpb::Event& event : *response.mutable_events()) {
@@ -120,10 +124,11 @@ void WatchStream::CheckHistory() {
 }
 
 void WatchStream::OnCancelled(const pb::WatchResponse& response) {
-  if (response.compact_revision() != 0) return Fail(Status::Compacted(response.compact_revision()));
-  const Status refused = RefusalOfWatch(response.cancel_reason());
-  if (stream_->LoginExpires(refused)) return OnLost({Code::kUnavailable, refused.message()});
-  Fail(refused);
+  const Status why = response.compact_revision() != 0 ? Status::Compacted(response.compact_revision())
+                                                      : RefusalOfWatch(response.cancel_reason());
+  if (stream_->LoginExpires(why)) return OnLost({Code::kUnavailable, why.message()});
+  events_.on_message(response.SerializeAsString());
+  Fail(why);
 }
 
 void WatchStream::OnLost(const Status& why) {

@@ -30,6 +30,8 @@ class WatchStream {
     // Also all reports of progress. `bytes`: about their size in memory.
     std::function<void(Changes changes, size_t bytes)> on_changes;
     std::function<void(const Status& why)> on_end;
+    // The WatchResponse of the next on_changes or on_end. It must not destroy the watch.
+    std::function<void(const std::string& message)> on_message = [](const std::string&) {};
   };
 
   // `needs_leader`: see StreamRequest.
@@ -41,6 +43,10 @@ class WatchStream {
   void SetPaused(bool paused);
   // While this is set, the member is asked again and again: it ignores the request of a watch that is behind.
   void WantProgress(bool wanted);
+  // False for a report of progress that the program has not asked for. Any such report ends WantProgress.
+  bool IsWanted(const Changes& changes) {
+    return !changes.events.empty() || std::exchange(wants_progress_, false) || options_.progress;
+  }
 
  private:
   void Open();

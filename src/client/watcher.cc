@@ -22,10 +22,7 @@ class Watching final : public Activity {
   // These two are for any thread.
   Mailbox<Changes>& mailbox() const { return *mailbox_; }
   void RequestProgress() {
-    Post([this] {
-      owes_progress_ = true;
-      stream_->WantProgress(true);
-    });
+    Post([this] { stream_->WantProgress(true); });
   }
 
  private:
@@ -38,10 +35,7 @@ class Watching final : public Activity {
   }
   void OnLink(const Status& link);
   void OnChanges(Changes changes, size_t bytes) {
-    if (changes.events.empty()) {
-      stream_->WantProgress(false);
-      if (!std::exchange(owes_progress_, false) && !options_.progress) return;
-    }
+    if (!stream_->IsWanted(changes)) return;
     if (!mailbox_->Push(std::move(changes), bytes)) stream_->SetPaused(true);
   }
   void OnEnd(const Status& why) override {
@@ -57,7 +51,6 @@ class Watching final : public Activity {
       *connection_, [this] { Post([this] { stream_->SetPaused(false); }); });
   std::unique_ptr<WatchStream> stream_;
   Status link_;
-  bool owes_progress_ = false;
 };
 
 class WatcherImpl final : public Watcher {

@@ -1,5 +1,8 @@
 #include "embed/log.h"
 
+#include <grpc/support/log.h>
+#include <grpcpp/grpcpp.h>
+
 #include <mutex>
 #include <optional>
 #include <string>
@@ -68,6 +71,11 @@ void SetLogHandler(std::function<void(const LogRecord&)> handler) {
   const std::lock_guard lock(log.handler_mutex);
   log.handler.swap(handler);
   base::SetLogHandler(log.handler ? &CallLogHandler : nullptr);
+#if !defined(GRPC_CPP_VERSION_MINOR) || GRPC_CPP_VERSION_MINOR < 65  // later versions log through Abseil
+  // gRPC writes each failed handshake to stderr. The error of the call has the cause.
+  const gpr_log_func pass_on = [](gpr_log_func_args* line) { KVD_LOG(kDebug, line->message); };
+  gpr_set_log_function(log.handler ? pass_on : nullptr);
+#endif
 }
 
 Status embed::SetUpLog(const server::ParseResult& settings) {

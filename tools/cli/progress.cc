@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "go_format.h"
 
@@ -19,7 +20,7 @@ Progress::Progress(std::ostream* terminal, std::string what, uint64_t total_byte
     : terminal_(terminal),
       what_(std::move(what)),
       total_bytes_(total_bytes),
-      start_(absl::Now()),
+      start_(base::SteadyNow()),
       shown_(start_) {}
 
 Progress::~Progress() {
@@ -29,7 +30,7 @@ Progress::~Progress() {
 void Progress::Advance(uint64_t bytes) {
   done_ += bytes;
   if (terminal_ == nullptr) return;
-  const absl::Time now = absl::Now();
+  const absl::Time now = base::SteadyNow();
   if (now - shown_ >= kBetween) Show(now);
 }
 

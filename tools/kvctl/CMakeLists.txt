@@ -29,7 +29,6 @@ add_library(kvctl_lib STATIC
   commands/watch_command.cc
   connection_options.cc
   hints.cc
-  lease_session.cc
   manual.cc
   members/data_aside.cc
   members/leader_commands.cc
@@ -59,6 +58,7 @@ add_library(kvctl_lib STATIC
   output/printer.cc
   output/simple_printer.cc
   password_prompt.cc
+  process.cc
   srv_lookup.cc
   status/cluster_facts.cc
   status/cluster_report.cc
@@ -69,8 +69,7 @@ add_library(kvctl_lib STATIC
   status/status_command.cc
   status/support_bundle_command.cc
   status/top_command.cc
-  status/usage_command.cc
-  watch_stream.cc)
+  status/usage_command.cc)
 # Readable values, `history` and `undo`.
 target_sources(kvctl_lib PRIVATE
   kubernetes/exact_json.cc
@@ -99,13 +98,13 @@ target_link_libraries(kvctl_lib PRIVATE kvd_recovery kvd_server_replica kvd_stor
 target_include_directories(kvctl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(kvctl_lib PRIVATE KVD_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvctl_lib
-  PUBLIC kvd_client_channel kvd_cli kvd_proto kvd_proto_grpc absl::status absl::statusor absl::strings absl::time absl::synchronization
+  PUBLIC kvd_client kvd_cli kvd_proto absl::status absl::statusor absl::strings absl::time absl::synchronization
   PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_server_errors kvd_server_membership
           kvd_storage_image absl::str_format Threads::Threads)
-kvd_compile_together(kvctl_lib grpc)
+kvd_compile_together(kvctl_lib proto)
 kvd_optimize_less(kvctl_lib)
 
 add_executable(kvctl main.cc)
 target_link_libraries(kvctl PRIVATE kvd_warnings kvctl_lib)
-kvd_precompiled(grpc kvctl)
+kvd_precompiled(proto kvctl)
 kvd_program(kvctl)

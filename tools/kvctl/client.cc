@@ -2,29 +2,25 @@
 
 #include <algorithm>
 #include <future>
-#include <utility>
+#include <set>
 
+#include "absl/strings/str_join.h"
+#include "base/check.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
+#include "client/channel/endpoint.h"
+#include "client/lease_keeper.h"
+#include "client/messages.h"
+#include "client/remote_transport.h"
 #include "connection_options.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
 #include "members/member_history.h"
 #include "net/status_code.h"
-#include "server/errors/error.h"
-#include "server/requests/service_phase.h"
 #include "srv_lookup.h"
 
 namespace kvd::ctl {
 namespace {
 
-constexpr absl::Duration kRetryPause = absl::Milliseconds(25);
-// After this time the next endpoint is tried. The attempt at the slow one goes on.
-constexpr absl::Duration kNextEndpoint = absl::Milliseconds(500);
-constexpr std::string_view kBadToken = "etcdserver: invalid auth token";
-constexpr std::string_view kOldAuthRevision = "etcdserver: revision of auth store is old";
-constexpr std::string_view kNoUser = "etcdserver: user name is empty";
-constexpr std::string_view kNotEnabled = "etcdserver: authentication is not enabled";
 constexpr std::string_view kDeadlineExceeded = "context deadline exceeded";
-constexpr char kTokenKey[] = "token";  // in a call's metadata
 
 // A password in an endpoint has no effect, and messages show endpoints.
 void HidePassword(std::string& endpoint) {
@@ -34,6 +30,47 @@ void HidePassword(std::string& endpoint) {
   const size_t colon = endpoint.find(':', start);
   const size_t at = endpoint.rfind('@', endpoint.find_first_of("/?#", start));
   if (at != std::string::npos && colon < at) endpoint.replace(colon + 1, at - colon - 1, "xxxxx");
+}
+
+embed::Limit LimitOf(absl::Duration timeout) {
+  return {embed::After(absl::ToChronoMilliseconds(timeout))};
+}
+
+const char* MethodName(const Client::Message& request, const Client::Message& response) {
+  static std::mutex mutex;
+  static auto* const names = new std::set<std::string>;
+  const google::protobuf::FileDescriptor& file = *request.GetDescriptor()->file();
+  for (int service = 0; service < file.service_count(); ++service) {
+    for (int i = 0; i < file.service(service)->method_count(); ++i) {
+      const google::protobuf::MethodDescriptor& method = *file.service(service)->method(i);
+      if (method.input_type() != request.GetDescriptor() || method.output_type() != response.GetDescriptor())
+        continue;
+      const std::lock_guard lock(mutex);
+      return names->insert(base::StrCat("/", method.service()->full_name(), "/", method.name()))
+          .first->c_str();
+    }
+  }
+  KVD_CHECK(false, "a method has these messages");
+  return "";
+}
+
+embed::Request CallOf(const Client::Message& request, const Client::Message& response, Retry retry,
+                      absl::Duration timeout) {
+  using Kind = embed::Method::Kind;
+  return {{MethodName(request, response), retry == Retry::kRead ? Kind::kRepeatable : Kind::kWrite},
+          std::make_shared<const std::string>(request.SerializeAsString()),
+          LimitOf(timeout)};
+}
+
+Status ParseResponse(const std::string& bytes, Client::Message* response) {
+  return response->ParseFromString(bytes) ? Status() : Status(Code::kInternal, "the response cannot be read");
+}
+
+// The caller waits for the promise, so `response` stays valid.
+embed::Reply ReplyTo(const embed::Promise<Status>& done, Client::Message* response) {
+  return [done, response](const Status& status, const std::string& bytes) {
+    done.Set(status.ok() ? ParseResponse(bytes, response) : status);
+  };
 }
 
 }  // namespace
@@ -51,217 +88,181 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Create(const GlobalOptions& opti
   if (endpoints.empty()) return absl::InvalidArgumentError("no available endpoints");
   absl::StatusOr<channel::Options> connection = ConnectionOptions(options);
   if (!connection.ok()) return connection.status();
-  std::unique_ptr<Client> client(new Client(options, std::move(endpoints), *std::move(connection)));
+  const auto members = std::make_shared<embed::Endpoints>(endpoints, *std::move(connection));
   // One usable endpoint is enough.
-  for (const std::string& endpoint : client->endpoints_) {
-    if (client->LinkTo(endpoint).ok()) return client;
+  for (const std::string& endpoint : endpoints) {
+    if (members->Check(endpoint).ok()) return std::unique_ptr<Client>(new Client(options, members));
   }
-  return client->LinkTo(client->endpoints_.front()).status();
+  return members->Check(endpoints.front());
 }
 
-const Client::Link& Client::LinkTo(const std::string& endpoint) {
-  base::MutexLock lock(mutex_);
-  auto link = links_.find(endpoint);
-  if (link == links_.end())
-    link = links_.emplace(endpoint, channel::Connector::Create(endpoint, connection_)).first;
-  return link->second;
+Client::~Client() {
+  if (connection_ == nullptr) return;
+  connection_->Close({Code::kUnavailable, embed::kClientStopped});
+  connection_->Release();
 }
 
-std::shared_ptr<grpc::Channel> Client::TryEndpoint(const std::string& endpoint, absl::Time deadline) {
-  const Link& link = LinkTo(endpoint);
-  return link.ok() ? (*link)->Connect(deadline) : nullptr;
+const std::vector<std::string>& Client::endpoints() const {
+  return endpoints_->listed();
 }
 
-std::string Client::WhyUnreachable(const std::string& endpoint) {
-  const Link& link = LinkTo(endpoint);
-  return link.ok() ? WithAdvice((*link)->WhyNot(), options_) : std::string(link.status().message());
+const std::shared_ptr<embed::Connection>& Client::connection() {
+  std::call_once(connected_, [this] {
+    const absl::Duration share = options_.command_timeout / static_cast<int64_t>(endpoints().size());
+    const embed::RemoteOptions remote{.endpoints = endpoints_,
+                                      .turn = std::clamp(std::min(options_.dial_timeout, share),
+                                                         absl::Milliseconds(25), absl::Milliseconds(500)),
+                                      .requires_leader = false,
+                                      .diagnoses = false};
+    const auto [user, password] = options_.Login();
+    const bool logs_in = options_.auth_jwt_token.empty() && !password.empty();
+    connection_ = std::make_shared<embed::Connection>(std::bind_front(embed::MakeRemoteTransport, remote),
+                                                      logs_in ? user : "", password);
+    connection_->login().SetToken(options_.auth_jwt_token);
+  });
+  return connection_;
 }
 
-absl::StatusOr<std::shared_ptr<grpc::Channel>> Client::ReachOnce(const std::string& endpoint,
-                                                                 absl::Time deadline) {
-  if (std::shared_ptr<grpc::Channel> channel = TryEndpoint(endpoint, deadline)) return channel;
-  return absl::UnavailableError(WhyUnreachable(endpoint));
-}
-
-absl::StatusOr<std::shared_ptr<grpc::Channel>> Client::Reach(const std::string& endpoint,
-                                                             absl::Time deadline) {
-  while (LinkTo(endpoint).ok()) {
-    if (std::shared_ptr<grpc::Channel> channel = TryEndpoint(endpoint, deadline)) return channel;
-    if (absl::Now() >= deadline) break;
-    absl::SleepFor(kRetryPause);
+Status Client::Explained(const Status& status, const std::string& endpoint) {
+  if (const base::MutexLock lock(mutex_); !status.ok()) last_error_ = status;
+  if (status.message() != embed::kUnreachable) return status;
+  std::vector<std::shared_future<std::string>> causes;
+  for (const std::string& one : endpoint.empty() ? endpoints() : std::vector{endpoint}) {
+    causes.emplace_back(std::async(std::launch::async, [&, one] {
+      return (endpoint.empty() ? one + ": " : "") + WithAdvice(endpoints_->WhyNot(one), options_);
+    }));
   }
-  return absl::DeadlineExceededError(base::StrCat(kDeadlineExceeded, " (", WhyUnreachable(endpoint), ")"));
+  const auto append = [](std::string* to, const auto& cause) { *to += cause.get(); };
+  return {Code::kDeadlineExceeded,
+          base::StrCat(kDeadlineExceeded, " (", absl::StrJoin(causes, "; ", append), ")")};
 }
 
-void Client::Skip() {
-  current_ = (current_ + 1) % endpoints_.size();
-}
-
-std::shared_ptr<grpc::Channel> Client::TryEndpoints(absl::Time deadline) {
-  const absl::Duration share = (deadline - absl::Now()) / static_cast<int64_t>(endpoints_.size());
-  const absl::Duration turn = std::min({kNextEndpoint, options_.dial_timeout, share});
-  while (true) {
-    for (size_t i = 0; i < endpoints_.size(); ++i) {
-      const absl::Time limit = std::min(deadline, absl::Now() + std::max(turn, kRetryPause));
-      if (std::shared_ptr<grpc::Channel> channel = TryEndpoint(endpoints_[current_], limit)) return channel;
-      Skip();
-    }
-    if (absl::Now() >= deadline) return nullptr;
-    absl::SleepFor(kRetryPause);
-  }
-}
-
-absl::StatusOr<std::shared_ptr<grpc::Channel>> Client::Connect(absl::Time deadline) {
-  if (std::shared_ptr<grpc::Channel> channel = TryEndpoints(deadline)) return channel;
-  std::vector<std::future<std::string>> reasons;
-  reasons.reserve(endpoints_.size());
-  for (const std::string& endpoint : endpoints_) {
-    reasons.push_back(std::async(std::launch::async, [this, &endpoint] { return WhyUnreachable(endpoint); }));
-  }
-  std::string error = base::StrCat(kDeadlineExceeded, " (");
-  for (size_t i = 0; i < endpoints_.size(); ++i) {
-    base::StrAppend(&error, endpoints_[i], ": ", reasons[i].get(), i + 1 < endpoints_.size() ? "; " : ")");
-  }
-  if (NeedsLogin()) login_error_ = error;
-  return absl::DeadlineExceededError(error);
-}
-
-bool SaysNoLeader(const grpc::Status& status) {
-  return status.error_message() == "etcdserver: no leader" ||
-         status.error_message() == server::ErrorText(server::Error::kOutOfService);
-}
-
-grpc::Status Client::Repeat(Retry retry, absl::Time deadline, Attempt attempt) {
-  size_t without_leader = 0;
-  grpc::Status previous;
-  while (true) {
-    const absl::StatusOr<std::shared_ptr<grpc::Channel>> channel = Connect(deadline);
-    if (!channel.ok()) return ToGrpc(channel.status());
-    // A login within the attempt may move on too, so Skip could pass over the endpoint that works.
-    const size_t next = (current_ + 1) % endpoints_.size();
-    grpc::Status status = attempt(*channel);
-    // The last attempt of a read may have had too little time to get the same error.
-    const bool late = status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED;
-    if (retry == Retry::kRead && late && previous.error_message().starts_with("etcdserver: "))
-      return previous;
-    previous = status;
-    // A member says this only of a request that has had no effect, so a write can go to the next endpoint.
-    if (retry != Retry::kRead && SaysNoLeader(status) && ++without_leader < endpoints_.size()) {
-      current_ = next;
-      continue;
-    }
-    if (status.error_code() != grpc::StatusCode::UNAVAILABLE || retry != Retry::kRead ||
-        absl::Now() + kRetryPause >= deadline) {
-      return status;
-    }
-    current_ = next;
-    absl::SleepFor(kRetryPause);
-  }
-}
-
-bool Client::NeedsLogin() const {
-  const auto [user, password] = options_.Login();
-  return !token_.has_value() && options_.auth_jwt_token.empty() && !user.empty() && !password.empty();
-}
-
-grpc::Status Client::LogIn() {
-  if (!NeedsLogin()) return grpc::Status::OK;
-  const auto [user, password] = options_.Login();
-  etcdserverpb::AuthenticateRequest request;
-  request.set_name(user);
-  request.set_password(password);
-  etcdserverpb::AuthenticateResponse response;
+Status Client::LogIn() {
+  if (connection()->login().Known()) return {};
   // Users of etcdctl raise --dial-timeout for a slow login.
   const bool raised =
       options_.dial_timeout > std::max(options_.command_timeout, GlobalOptions().dial_timeout);
-  const absl::Time deadline = absl::Now() + (raised ? options_.dial_timeout : options_.command_timeout);
-  grpc::Status status = Repeat(Retry::kRead, deadline, [&](const std::shared_ptr<grpc::Channel>& channel) {
-    grpc::ClientContext context;
-    context.set_deadline(absl::ToChronoTime(deadline));
-    context.AddMetadata(server::kFailsOverKey, "true");
-    return etcdserverpb::Auth::Stub(channel).Authenticate(&context, request, &response);
+  const auto done = connection_->Begin<Status>();
+  connection_->loop().Post([this, done, raised] {
+    connection_->login().WithToken(LimitOf(raised ? options_.dial_timeout : options_.command_timeout),
+                                   [done](const Result<std::string>& token) { done.Set(token.status()); });
   });
-  // A cluster without authentication accepts requests without a token.
-  if (status.error_message() == kNotEnabled) status = grpc::Status::OK;
-  login_error_ = status.ok() ? "" : ErrorText(status);
-  if (status.ok()) token_ = response.token();
-  return status;
+  const Status status = Explained(done.future().Get());
+  const base::MutexLock lock(mutex_);
+  return login_error_ = status;
 }
 
-grpc::Status Client::Prepare(grpc::ClientContext& context) {
-  context.AddMetadata(server::kFailsOverKey, "true");
-  if (!options_.auth_jwt_token.empty()) {
-    context.AddMetadata(kTokenKey, options_.auth_jwt_token);
-    return grpc::Status::OK;
+Status Client::Send(const embed::Request& call, Message* response) {
+  const auto done = connection()->Begin<Status>();
+  connection_->Call(call, ReplyTo(done, response));
+  return Explained(done.future().Get(), call.endpoint);
+}
+
+Status Client::Call(const Message& request, Message* response, Retry retry) {
+  if (Status login = LogIn(); !login.ok()) return login;
+  return Send(CallOf(request, *response, retry, options_.command_timeout), response);
+}
+
+Status Client::CallEndpoint(const std::string& endpoint, const Message& request, Message* response,
+                            std::optional<absl::Duration> timeout, const char* flag) {
+  if (Status login = LogIn(); !login.ok()) return login;
+  if (const absl::Status usable = endpoints_->Check(endpoint); !usable.ok())
+    return {Code::kDeadlineExceeded, base::StrCat(kDeadlineExceeded, " (", usable.message(), ")")};
+  embed::Request call = CallOf(request, *response, Retry::kWrite, timeout.value_or(options_.command_timeout));
+  call.endpoint = endpoint;
+  call.flag = flag;
+  return Send(call, response);
+}
+
+Status Client::Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response) {
+  if (Status login = LogIn(); !login.ok()) return login;
+  if (endpoints_->Connect(endpoint, base::SteadyNow() + options_.dial_timeout) == nullptr)
+    return {Code::kUnavailable, WithAdvice(endpoints_->WhyNot(endpoint), options_)};
+  return CallEndpoint(endpoint, StatusRequestWithHistory(), response, options_.dial_timeout);
+}
+
+Status Client::Stream(const std::string& endpoint, const Message& request, Message* response,
+                      absl::Duration timeout, absl::FunctionRef<bool()> use) {
+  if (Status login = LogIn(); !login.ok()) return login;
+  const auto messages =
+      embed::Messages::OfCall(connection(),
+                              {.method = MethodName(request, *response),
+                               .first_message = request.SerializeAsString(),
+                               .is_only_message = true,
+                               .endpoint = endpoint},
+                              absl::ToChronoMilliseconds(options_.command_timeout), LimitOf(timeout));
+  return Read(*messages, response, use);
+}
+
+std::shared_ptr<embed::Messages> Client::Watch(const KeyRange& keys, const WatchOptions& watch) {
+  return embed::Messages::OfWatch(connection(), keys, watch,
+                                  absl::ToChronoMilliseconds(options_.command_timeout));
+}
+
+Status Client::Read(embed::Messages& messages, Message* response, absl::FunctionRef<bool()> use,
+                    absl::Duration silence) {
+  Status status;
+  for (bool more = true; more;) {
+    const Result<std::string> next = messages.Next({absl::ToChronoMilliseconds(silence)});
+    status = next.ok() ? ParseResponse(*next, response) : next.status();
+    more = next.ok() && status.ok() && use();
   }
-  grpc::Status status = LogIn();
-  if (status.ok() && token_.has_value() && !token_->empty()) context.AddMetadata(kTokenKey, *token_);
-  return status;
+  messages.PostEnd({});
+  return Explained(status);
 }
 
-bool Client::ForgetToken(std::string_view error) {
-  if (!options_.auth_jwt_token.empty()) return false;
-  // The identity may be a certificate, which needs no token. The call then succeeds when it is repeated.
-  const bool old_revision = error.ends_with(kOldAuthRevision);
-  // "User name is empty" comes if authentication was enabled after the login.
-  const bool bad_token = error.ends_with(kBadToken) || error.ends_with(kNoUser);
-  if (!old_revision && !(bad_token && token_.has_value())) return false;
-  token_.reset();
-  return true;
+Status Client::RenewLease(int64_t id, absl::Duration timeout,
+                          etcdserverpb::LeaseKeepAliveResponse* response) {
+  const Result<embed::Term> term =
+      embed::RenewOnce(connection(), id, {absl::ToChronoMilliseconds(timeout)}).Get();
+  return term.ok() ? ParseResponse(term->response, response) : Explained(term.status());
 }
 
-grpc::Status Client::WithLogin(absl::FunctionRef<grpc::Status(grpc::ClientContext&)> call) {
-  for (bool repeated = false;; repeated = true) {
-    grpc::ClientContext context;
-    if (grpc::Status status = Prepare(context); !status.ok()) return status;
-    grpc::Status status = call(context);
-    if (status.ok() || repeated || !ForgetToken(status.error_message())) return status;
-  }
+Status Client::AskStatus(absl::Duration timeout, etcdserverpb::StatusResponse* response) {
+  embed::Request call = CallOf(etcdserverpb::StatusRequest(), *response, Retry::kRead, timeout);
+  call.limit.one_round = true;
+  call.token = connection()->login().Known().value_or("");
+  const auto done = connection_->Begin<Status>();
+  connection_->transport().Unary(call, ReplyTo(done, response));
+  return done.future().Get();
 }
 
-grpc::Status Client::Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response) {
-  const etcdserverpb::StatusRequest request = StatusRequestWithHistory();
-  return WithLogin([&](grpc::ClientContext& context) {
-    const absl::Time deadline = absl::Now() + options_.dial_timeout;
-    const absl::StatusOr<std::shared_ptr<grpc::Channel>> channel = ReachOnce(endpoint, deadline);
-    if (!channel.ok())
-      return grpc::Status(grpc::StatusCode::UNAVAILABLE, std::string(channel.status().message()));
-    context.set_deadline(absl::ToChronoTime(deadline));
-    return etcdserverpb::Maintenance::Stub(*channel).Status(&context, request, response);
-  });
-}
-
-std::optional<uint64_t> Client::AskForLeader(absl::Duration limit) {
-  const absl::Time deadline = absl::Now() + limit;
-  const std::shared_ptr<grpc::Channel> channel = TryEndpoint(endpoints_[current_], deadline);
-  grpc::ClientContext context;
-  if (channel == nullptr || (!NeedsLogin() && !Prepare(context).ok())) return std::nullopt;
-  context.set_deadline(absl::ToChronoTime(deadline));
+Status Client::Reach(absl::Duration timeout) {
   etcdserverpb::StatusResponse response;
-  if (!etcdserverpb::Maintenance::Stub(channel).Status(&context, {}, &response).ok()) return std::nullopt;
-  return response.leader();
+  const Status status = AskStatus(timeout, &response);
+  return status.message() == embed::kUnreachable ? Explained(status) : Status();
 }
 
-grpc::Status ToGrpc(const absl::Status& unconnected) {
-  return {grpc::StatusCode::DEADLINE_EXCEEDED, std::string(unconnected.message())};
+std::optional<uint64_t> Client::AskForLeader(absl::Duration timeout) {
+  etcdserverpb::StatusResponse response;
+  return AskStatus(timeout, &response).ok() ? std::optional(response.leader()) : std::nullopt;
 }
 
-std::string ConnectionError(const grpc::Status& status) {
-  return status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED ? "no response" : status.error_message();
+Status Client::login_error() const {
+  const base::MutexLock lock(mutex_);
+  return login_error_;
 }
 
-std::string ErrorText(const grpc::Status& status) {
-  std::string text = status.error_message();
-  if (text.starts_with("etcdserver: ")) return text;
-  if (status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED) {
+Status Client::last_error() const {
+  const base::MutexLock lock(mutex_);
+  return last_error_;
+}
+
+std::string ConnectionError(const Status& status) {
+  return status.code() == Code::kDeadlineExceeded ? "no response" : status.message();
+}
+
+std::string ErrorText(const Status& status) {
+  const std::string& text = status.message();
+  if (server::IsErrorOfMember(text)) return text;
+  if (status.code() == Code::kDeadlineExceeded)
     return text.starts_with(kDeadlineExceeded) ? text : std::string(kDeadlineExceeded);
-  }
-  return base::StrCat("rpc error: code = ", net::CodeName(static_cast<net::StatusCode>(status.error_code())),
+  return base::StrCat("rpc error: code = ", net::CodeName(static_cast<net::StatusCode>(status.code())),
                       " desc = ", text);
 }
 
-bool IsOverloaded(const grpc::Status& status) {
-  return ErrorText(status) == "etcdserver: too many requests";
+bool IsOverloaded(const Status& status) {
+  return ErrorOf(status) == Error::kTooManyRequests;
 }
 
 }  // namespace kvd::ctl

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/strings.h"
+#include "client/channel/connector.h"
 #include "help_text.h"
 #include "hints.h"
 #include "password_prompt.h"
@@ -36,8 +37,8 @@ Exit RunInSession(Command& command, Session& session, const std::vector<std::str
   if (Exit exit = session.Open(); !exit.ok()) return exit;
   Exit exit = command.Run(session, args);
   if (exit.ok()) return exit;
-  const std::string& login_error = session.login_error();
-  if (!login_error.empty() && !command.shows_login_error()) exit = Fail(kExitBadConnection, login_error);
+  const Status login_error = session.login_error();
+  if (!login_error.ok() && !command.shows_login_error()) exit = FailedCall(login_error, kExitBadConnection);
   return session.Explain(std::move(exit));
 }
 
@@ -60,7 +61,9 @@ Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, 
   WarnOfIgnoredVariables(env, flags, streams.err);
   if (options.debug) {
     for (const std::string& endpoint : options.endpoints) streams.err << "endpoint: " << endpoint << "\n";
-    setenv("GRPC_VERBOSITY", "DEBUG", 1);
+    // gRPC would log the password of the proxy.
+    if (channel::ProxyFromEnvironment().https_proxy.find('@') == std::string::npos)
+      setenv("GRPC_VERBOSITY", "DEBUG", 1);
   }
   Session session(options, env, streams);
   Exit exit = RunInSession(*command, session, *args);
@@ -95,7 +98,7 @@ Exit Session::Explain(Exit exit) {
 }
 
 Exit Session::LogIn() {
-  const grpc::Status status = client().LogIn();
+  const Status status = client().LogIn();
   return status.ok() ? Success() : FailedCall(status, kExitBadConnection);
 }
 
@@ -103,7 +106,7 @@ std::unique_ptr<Printer> Session::MakePrinterWith(PrintOptions options) {
   return MakePrinter(options_.write_out, options, streams_.out);
 }
 
-Exit FailedCall(const grpc::Status& status, int code) {
+Exit FailedCall(const Status& status, int code) {
   return Fail(code, ErrorText(status));
 }
 

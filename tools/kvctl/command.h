@@ -45,7 +45,7 @@ class Session {
   Client& client();
   // For commands that make clients of their own, or ask each endpoint. Errors: kExitBadConnection.
   Exit LogIn();
-  const std::string& login_error() const { return client_->login_error(); }
+  Status login_error() const { return client_->login_error(); }
   // Adds a line with the cause, if `exit` is a timeout.
   Exit Explain(Exit exit);
   Printer& printer() { return *printer_; }
@@ -119,6 +119,6 @@ extern const Program kKvctl;
 int RunCommandLine(const std::vector<std::string>& args, const Environment& env, Streams streams);
 
 // The exit code and message for a failed call.
-Exit FailedCall(const grpc::Status& status, int code = kExitError);
+Exit FailedCall(const Status& status, int code = kExitError);
 
 }  // namespace kvd::ctl

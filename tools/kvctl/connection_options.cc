@@ -2,8 +2,6 @@
 
 #include <cerrno>
 #include <cstdlib>
-#include <fstream>
-#include <sstream>
 #include <system_error>
 
 #include "absl/strings/ascii.h"
@@ -13,28 +11,11 @@
 namespace kvd::ctl {
 namespace {
 
-// The file may be a pipe, as in --key <(command). An empty text would mean that there is no such file.
-absl::Status ReadPem(const std::string& path, const std::string& flag, std::string* text,
-                     std::string* label) {
-  if (path.empty()) return absl::OkStatus();
-  *label = base::StrCat(flag, " ", path);
-  errno = 0;
-  std::ifstream file(path, std::ios::binary);
-  std::ostringstream contents;
-  if (file && contents << file.rdbuf()) {
-    *text = contents.str();
-    return absl::OkStatus();
-  }
-  if (errno == 0) return absl::InvalidArgumentError(base::StrCat(*label, " is empty"));
-  return absl::InvalidArgumentError(
-      base::StrCat("open ", path, ": ", absl::AsciiStrToLower(std::generic_category().message(errno))));
-}
-
 absl::Status ReadCredentials(const GlobalOptions& options, channel::Credentials* to) {
   const std::string& flag = options.flag_prefix;
-  absl::Status status = ReadPem(options.cert, flag + "cert", &to->certificate, &to->certificate_label);
-  status.Update(ReadPem(options.key, flag + "key", &to->key, &to->key_label));
-  status.Update(ReadPem(options.cacert, flag + "cacert", &to->ca, &to->ca_label));
+  absl::Status status = to->certificate.Read(flag + "cert", options.cert);
+  status.Update(to->key.Read(flag + "key", options.key));
+  status.Update(to->ca.Read(flag + "cacert", options.cacert));
   if (!status.ok()) return status;
   if (options.cert.empty() != options.key.empty()) {
     return absl::InvalidArgumentError(base::StrCat(
@@ -43,7 +24,7 @@ absl::Status ReadCredentials(const GlobalOptions& options, channel::Credentials*
   constexpr char kGrpcRoots[] = "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH";
   const char* roots = std::getenv(kGrpcRoots);
   if (roots != nullptr && options.cacert.empty()) {
-    ReadPem(roots, kGrpcRoots, &to->more_system_cas, &to->ca_label).IgnoreError();  // as gRPC does
+    to->more_system_cas.Read(kGrpcRoots, roots).IgnoreError();  // as gRPC does
   }
   return absl::OkStatus();
 }

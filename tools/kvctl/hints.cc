@@ -57,12 +57,11 @@ void WarnOfPlainText(const GlobalOptions& options, const std::vector<std::string
 std::string WhyTimedOut(Client& client, std::string_view error) {
   constexpr char kNoLeader[] =
       "The member has no leader: most members are down or cut off. See `kvctl status`.";
-  if (error.starts_with("failed to ") && error.ends_with(')')) error.remove_suffix(1);  // the lease commands
-  if (error.ends_with("etcdserver: no leader")) return kNoLeader;
-  if (!error.ends_with("context deadline exceeded") &&
-      error.find("etcdserver: request timed out") == std::string_view::npos) {
-    return "";
-  }
+  const Status last = client.last_error();
+  if (error.find(ErrorText(last)) == std::string_view::npos)
+    return "";  // the command has failed for another cause
+  if (ErrorOf(last) == Error::kNoLeader) return kNoLeader;
+  if (last.code() != Code::kDeadlineExceeded && !server::IsTimeout(ErrorOf(last))) return "";
   const std::optional<uint64_t> leader = client.AskForLeader(absl::Seconds(1));
   if (leader == 0U) return kNoLeader;
   return base::StrCat(leader.has_value() ? "The member has a leader, but the request took too long."

@@ -6,6 +6,7 @@
 
 #include "client/channel/process_settings.h"
 #include "command.h"
+#include "process.h"
 
 int main(int argc, char** argv) {
   std::ios::sync_with_stdio(false);
@@ -17,6 +18,7 @@ int main(int argc, char** argv) {
   // Hides gRPC's own log lines.
   setenv("GRPC_VERBOSITY", "NONE", 0);
   kvd::channel::AdjustProcessToGo();
+  kvd::ctl::ExitOnSignalsAsFirstProcess();
   const bool terminal = isatty(STDERR_FILENO) == 1;
   return kvd::ctl::RunCommandLine(args, env,
                                   {std::cin, std::cout, std::cerr, terminal ? &std::cerr : nullptr});

@@ -5,6 +5,7 @@
 #include "absl/time/clock.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
 #include "server/membership/version.h"
@@ -59,7 +60,8 @@ absl::StatusOr<std::unique_ptr<OfflineMember>> OfflineMember::Open(const std::st
   options.may_drop_v2_data = !needs.log;
   std::unique_ptr<OfflineMember> member(new OfflineMember(std::move(options)));
   const QuietLog quiet;
-  const absl::Time end = timeout == absl::ZeroDuration() ? absl::InfiniteFuture() : absl::Now() + timeout;
+  const absl::Time end =
+      timeout == absl::ZeroDuration() ? absl::InfiniteFuture() : base::SteadyNow() + timeout;
   while (true) {
     absl::StatusOr<server::MemberDisk::Contents> contents = member->disk_.Read(/*salvage=*/!needs.startable);
     if (contents.ok()) {
@@ -71,7 +73,7 @@ absl::StatusOr<std::unique_ptr<OfflineMember>> OfflineMember::Open(const std::st
       return member;
     }
     if (!absl::IsUnavailable(contents.status())) return contents.status();
-    if (absl::Now() >= end) {
+    if (base::SteadyNow() >= end) {
       return absl::UnavailableError(base::StrCat("a member runs on ", data_dir, ": stop it first"));
     }
     if (absl::Status go_on = GoOnUnlessInterrupted(); !go_on.ok()) return go_on;

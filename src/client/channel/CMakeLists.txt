@@ -3,6 +3,7 @@ kvd_part(client channel
   SOURCES
     addresses.cc
     connector.cc
+    credentials.cc
     diagnosis.cc
     endpoint.cc
     probe_connection.cc

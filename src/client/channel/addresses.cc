@@ -12,6 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "net/client/proxy.h"
 
@@ -70,16 +71,16 @@ AddressLookup::AddressLookup(Endpoint endpoint) : endpoint_(std::move(endpoint))
   names_ = net::HostLookup::Start(net::HostLookup::Kind::kAddressesOfName, endpoint_.host,
                                   net::NameOrigin::kSettings);
   if (names_.ok() && (*names_)->has_earlier_result()) {
-    use_earlier_result_ = absl::Now() + absl::FromChrono(net::HostLookup::kPatience);
+    use_earlier_result_ = base::SteadyNow() + absl::FromChrono(net::HostLookup::kPatience);
   }
 }
 
 bool AddressLookup::Wait(absl::Time deadline) const {
   if (!names_.ok() || *names_ == nullptr) return true;
-  const absl::Duration left = std::min(deadline, use_earlier_result_) - absl::Now();
+  const absl::Duration left = std::min(deadline, use_earlier_result_) - base::SteadyNow();
   const timespec limit = absl::ToTimespec(std::max(left, absl::ZeroDuration()));
   pollfd ended = {.fd = (*names_)->fd(), .events = POLLIN, .revents = 0};
-  return ppoll(&ended, 1, &limit, nullptr) > 0 || absl::Now() >= use_earlier_result_;
+  return ppoll(&ended, 1, &limit, nullptr) > 0 || base::SteadyNow() >= use_earlier_result_;
 }
 
 Addresses AddressLookup::Get() const {

@@ -14,6 +14,7 @@
 #include "absl/strings/match.h"
 #include "absl/time/clock.h"
 #include "base/mutex.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "client/channel/addresses.h"
 #include "client/channel/diagnosis.h"
@@ -91,17 +92,20 @@ class RacingConnector final : public Connector {
   RacingConnector(Route route, const Options& options)
       : route_(std::move(route)),
         arguments_(ArgumentsFor(route_, options)),
-        plain_(route_.tls == nullptr || AllowsPlain(options.plain_too, route_.server)) {}
+        plain_(route_.tls == nullptr || AllowsPlain(options.plain_too, route_.server)),
+        credentials_(options.credentials),
+        tls_(route_.tls) {}
 
   std::shared_ptr<grpc::Channel> Connect(absl::Time deadline, const std::stop_token& stop) override {
     while (true) {
       const Progress progress = Advance();
       if (progress.state == GRPC_CHANNEL_READY) return progress.channel;
-      const absl::Time now = absl::Now();
+      const absl::Time now = base::SteadyNow();
       if (progress.state == GRPC_CHANNEL_SHUTDOWN || now >= deadline || stop.stop_requested()) return nullptr;
       const absl::Time until = std::min(deadline, now + kWaitSlice);
       if (progress.channel != nullptr) {
-        progress.channel->WaitForStateChange(progress.state, absl::ToChronoTime(until));
+        progress.channel->WaitForStateChange(progress.state,
+                                             GrpcDeadline(absl::ToChronoNanoseconds(until - now)));
       } else if (progress.lookup.has_value()) {
         progress.lookup->Wait(until);
       }
@@ -111,9 +115,11 @@ class RacingConnector final : public Connector {
   Fault WhyNot() override {
     std::optional<Addresses> addresses;
     absl::Duration limit;
+    Route route = route_;
     {
       base::MutexLock lock(mutex_);
       addresses = addresses_;
+      route.tls = tls_;
       limit = has_failed_ ? kDiagnosisAfterFailure : kDiagnosisAfterSilence;
     }
     const std::string prefix = route_.proxy ? "the proxy of HTTPS_PROXY: " : "";
@@ -122,7 +128,7 @@ class RacingConnector final : public Connector {
                   base::StrCat(prefix, "lookup ", route_.FirstHop().host, ": no name server has responded")};
     }
     if (!addresses->ok()) return {.text = base::StrCat(prefix, addresses->status().message())};
-    return Diagnose(route_, **addresses, limit);
+    return Diagnose(route, **addresses, limit);
   }
 
  private:
@@ -140,11 +146,12 @@ class RacingConnector final : public Connector {
     }
     chosen_ = nullptr;
     if (racing_.empty()) {
-      if (absl::Now() < next_attempt_) return {};
+      if (base::SteadyNow() < next_attempt_) return {};
       if (!lookup_.has_value()) lookup_.emplace(route_.FirstHop());
       if (!lookup_->Wait(absl::InfinitePast())) return {.state = GRPC_CHANNEL_CONNECTING, .lookup = lookup_};
       addresses_ = lookup_->Get();
       lookup_.reset();
+      RereadCredentials();
     }
     Progress progress = addresses_->ok() ? Race(**addresses_) : Progress();
     if (progress.state == GRPC_CHANNEL_READY) {
@@ -153,7 +160,7 @@ class RacingConnector final : public Connector {
       backoff_ = kFirstBackoff;
     } else if (progress.state == GRPC_CHANNEL_SHUTDOWN) {
       has_failed_ = true;
-      next_attempt_ = absl::Now() + backoff_;
+      next_attempt_ = base::SteadyNow() + backoff_;
       backoff_ = std::min(backoff_ * 1.5, kLongestBackoff);
     } else {
       return progress;
@@ -162,11 +169,21 @@ class RacingConnector final : public Connector {
     return progress;
   }
 
+  // During a renewal the files may not match one another. The former credentials then stay in use.
+  void RereadCredentials() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    bool changed = false;
+    for (Pem* pem : {&credentials_.ca, &credentials_.certificate, &credentials_.key})
+      changed |= pem->Reread();
+    if (!changed || tls_ == nullptr) return;
+    tls_ = TlsSetup::Create(credentials_, route_.server).value_or(tls_);
+    transports_.clear();
+  }
+
   // Adds a channel if all others have failed or are slow.
   Progress Race(const std::vector<Address>& addresses) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (transports_.empty()) {
       if (plain_) transports_.push_back(grpc::InsecureChannelCredentials());
-      if (route_.tls != nullptr) transports_.push_back(route_.tls->ForGrpc());
+      if (tls_ != nullptr) transports_.push_back(tls_->ForGrpc());
     }
     Progress progress;
     for (const std::shared_ptr<grpc::Channel>& channel : racing_) {
@@ -175,11 +192,11 @@ class RacingConnector final : public Connector {
       if (state != GRPC_CHANNEL_TRANSIENT_FAILURE) progress = {.state = state, .channel = channel};
     }
     const size_t next = racing_.size();
-    const bool waits = progress.channel != nullptr && absl::Now() < next_address_;
+    const bool waits = progress.channel != nullptr && base::SteadyNow() < next_address_;
     if (waits || next == addresses.size() * transports_.size()) return progress;
     racing_.push_back(grpc::CreateCustomChannel(addresses[next / transports_.size()].target,
                                                 transports_[next % transports_.size()], arguments_));
-    next_address_ = absl::Now() + kNextAddress;
+    next_address_ = base::SteadyNow() + kNextAddress;
     (void)racing_.back()->GetState(true);
     return {.state = GRPC_CHANNEL_IDLE, .channel = racing_.back()};
   }
@@ -189,6 +206,8 @@ class RacingConnector final : public Connector {
   const bool plain_;
 
   base::Mutex mutex_;
+  Credentials credentials_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<const TlsSetup> tls_ ABSL_GUARDED_BY(mutex_);
   // Tried in turn at each address. Made by the first attempt, because that starts gRPC's threads.
   std::vector<std::shared_ptr<grpc::ChannelCredentials>> transports_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<grpc::Channel> chosen_ ABSL_GUARDED_BY(mutex_);
@@ -210,6 +229,10 @@ std::string Variable(const char* name, const char* other_name) {
 }
 
 }  // namespace
+
+gpr_timespec GrpcDeadline(std::chrono::nanoseconds from_now) {
+  return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_nanos(from_now.count(), GPR_TIMESPAN));
+}
 
 net::ProxySettings ProxyFromEnvironment() {
   net::ProxySettings settings;

@@ -7,6 +7,9 @@
 // Thread-safety: thread-safe. Ownership: a channel may outlive its Connector.
 #pragma once
 
+#include <grpc/support/time.h>
+
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <stop_token>
@@ -42,6 +45,10 @@ struct Options {
 // HTTPS_PROXY and NO_PROXY of this process, or their forms in lower case.
 net::ProxySettings ProxyFromEnvironment();
 
+// On the monotonic clock. gRPC's overloads for std::chrono take the wall clock.
+gpr_timespec GrpcDeadline(std::chrono::nanoseconds from_now);
+
+// Deadlines are times of base::SteadyNow. Each attempt reads the PEM files again.
 class Connector {
  public:
   // Does not connect, and starts no thread. Errors: kInvalidArgument; the text names the endpoint, or the label of the PEM text that

@@ -6,6 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "client/channel/probe_connection.h"
 
@@ -59,7 +60,7 @@ class Examination {
   Fault WithoutTls(ProbeConnection& connection) const {
     const std::string response = connection.Ask(kHttp2Greeting);
     if (IsSettingsFrame(response)) return {.text = kNoFaultFound};
-    ProbeConnection secure(absl::Now() + step_);
+    ProbeConnection secure(base::SteadyNow() + step_);
     if (secure.Open(route_, address_).ok()) secure.StartTls(route_, "h2").IgnoreError();
     if (secure.spoke_tls()) return {Kind::kWantsTls, "this port wants TLS"};
     const Http http = AskHttp(/*tls=*/false);
@@ -72,7 +73,7 @@ class Examination {
 
   // Only the peer port of a member, of etcd too, names its cluster at this path.
   Http AskHttp(bool tls) const {
-    ProbeConnection connection(absl::Now() + step_);
+    ProbeConnection connection(base::SteadyNow() + step_);
     if (!connection.Open(route_, address_).ok()) return Http::kNone;
     if (tls && !connection.StartTls(route_, "http/1.1").ok()) return Http::kNone;
     const std::string head = connection.Ask(base::StrCat(
@@ -110,7 +111,7 @@ Fault Diagnose(const Route& route, const std::vector<Address>& addresses, absl::
   absl::Status first_error;
   for (const Address& address : addresses) {
     // All addresses together get one step to accept.
-    ProbeConnection reachable(absl::Now() + step / static_cast<int64_t>(addresses.size()));
+    ProbeConnection reachable(base::SteadyNow() + step / static_cast<int64_t>(addresses.size()));
     const absl::Status opened = reachable.Open(route, address);
     first_error.Update(opened);
     if (!opened.ok()) continue;

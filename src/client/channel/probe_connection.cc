@@ -10,6 +10,7 @@
 #include <system_error>
 
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "client/channel/diagnosis.h"
 #include "net/client/proxy.h"
@@ -34,7 +35,7 @@ ProbeConnection::~ProbeConnection() {
 bool ProbeConnection::Wait(short events) {
   pollfd wanted = {.fd = fd_, .events = events, .revents = 0};
   while (true) {
-    const int64_t left = absl::ToInt64Milliseconds(deadline_ - absl::Now());
+    const int64_t left = absl::ToInt64Milliseconds(deadline_ - base::SteadyNow());
     const int ready = poll(&wanted, 1, static_cast<int>(std::max<int64_t>(left, 0)));
     if (ready < 0 && errno == EINTR) continue;
     timed_out_ = ready == 0;
@@ -48,7 +49,7 @@ void ProbeConnection::Send(std::string_view bytes) {
 }
 
 std::string ProbeConnection::Receive() {
-  if (absl::Now() > deadline_) timed_out_ = true;
+  if (base::SteadyNow() > deadline_) timed_out_ = true;
   if (timed_out_ || !Wait(POLLIN)) return "";
   std::string bytes(kProbeReadBytes, '\0');
   bytes.resize(static_cast<size_t>(std::max<ssize_t>(recv(fd_, bytes.data(), bytes.size(), 0), 0)));

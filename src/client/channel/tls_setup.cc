@@ -65,13 +65,13 @@ absl::StatusOr<std::shared_ptr<const TlsSetup>> TlsSetup::Create(const Credentia
                                                                  const Endpoint& server) {
   std::shared_ptr<TlsSetup> setup(new TlsSetup());
   setup->skip_verify_ = credentials.skip_verify;
-  if (credentials.ca.empty()) setup->more_system_cas_ = credentials.more_system_cas;
-  if (!credentials.ca.empty() && !credentials.skip_verify) {
-    absl::StatusOr<std::string> ca = net::CheckCaBundle({credentials.ca_label, credentials.ca});
+  if (credentials.ca.text.empty()) setup->more_system_cas_ = credentials.more_system_cas.text;
+  if (!credentials.ca.text.empty() && !credentials.skip_verify) {
+    absl::StatusOr<std::string> ca = net::CheckCaBundle({credentials.ca.label, credentials.ca.text});
     if (!ca.ok()) return ca.status();
     setup->ca_ = *std::move(ca);
   }
-  if (!credentials.certificate.empty() || !credentials.key.empty()) {
+  if (!credentials.certificate.text.empty() || !credentials.key.text.empty()) {
     if (absl::Status status = setup->SetIdentity(credentials); !status.ok()) return status;
   }
   if (!server.host.empty()) setup->names_.push_back(server.host);
@@ -81,8 +81,9 @@ absl::StatusOr<std::shared_ptr<const TlsSetup>> TlsSetup::Create(const Credentia
 }
 
 absl::Status TlsSetup::SetIdentity(const Credentials& credentials) {
-  absl::StatusOr<net::PemKeyPair> pair = net::CheckKeyPair(
-      {credentials.certificate_label, credentials.certificate}, {credentials.key_label, credentials.key});
+  absl::StatusOr<net::PemKeyPair> pair =
+      net::CheckKeyPair({credentials.certificate.label, credentials.certificate.text},
+                        {credentials.key.label, credentials.key.text});
   if (!pair.ok()) return pair.status();
   certificate_ = std::move(pair->chain);
   key_ = std::move(pair->key);
@@ -93,7 +94,7 @@ absl::Status TlsSetup::SetIdentity(const Credentials& credentials) {
   const absl::Status usable = ssl ? UseIdentity(ssl.get()) : absl::InternalError("OpenSSL has no TLS");
   if (usable.ok()) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      base::StrCat(credentials.certificate_label, " cannot be used: ", usable.message()));
+      base::StrCat(credentials.certificate.label, " cannot be used: ", usable.message()));
 }
 
 absl::Status TlsSetup::UseIdentity(SSL* ssl) const {

@@ -41,13 +41,8 @@ void FailRecipe(const net::UnaryCall& call, std::string_view text) {
 
 std::string_view EndOf(const WatchResponse& response) {
   if (!response.canceled() || response.compact_revision() != 0) return {};
-  std::string_view reason = response.cancel_reason();
-  if (reason.empty()) return ErrorText(Error::kWatchCanceled);
-  // An error of a permission has its gRPC code before the text: "rpc error: code = ... desc = ...".
-  constexpr std::string_view kBeforeText = " desc = ";
-  const size_t text = reason.starts_with("rpc error: ") ? reason.find(kBeforeText) : std::string_view::npos;
-  if (text != std::string_view::npos) reason.remove_prefix(text + kBeforeText.size());
-  return reason;
+  if (response.cancel_reason().empty()) return ErrorText(Error::kWatchCanceled);
+  return WithoutRpcCode(response.cancel_reason());
 }
 
 void Recipe::FindLease(int64_t lease, absl::AnyInvocable<void(Error, int64_t)> done) {

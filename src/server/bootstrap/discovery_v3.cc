@@ -9,6 +9,7 @@
 #include "net/startup/grpc_connection.h"
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/member_network.h"
+#include "server/errors/error.h"
 
 namespace kvd::server {
 namespace {
@@ -111,7 +112,7 @@ absl::Status V3Discovery::LogIn() {
                                    config_.request_timeout);
   if (!answer.ok()) {
     // As in etcd's client, no token is needed if authentication is off.
-    if (absl::StrContains(answer.status().message(), "authentication is not enabled"))
+    if (ErrorFromText(base::FromAbsl(answer.status().message())) == Error::kAuthNotEnabled)
       return absl::OkStatus();
     return Failed(answer.status());
   }

@@ -150,10 +150,34 @@ std::string_view ErrorText(Error error) {
 }
 
 Error ErrorFromText(std::string_view text) {
+  text = WithoutRpcCode(text);
+  if (text.ends_with('\n')) text.remove_suffix(1);  // a body of HTTP
   for (const Row& row : kRows) {
     if (row.text == text) return row.error;
   }
+  // etcd's peer port leaves the prefix out, version 0.1 adds a reason, and gRPC has a size limit of its own.
+  if (text == "mvcc: required revision is a future revision") return Error::kFutureRevision;
+  if (text.starts_with(ErrorText(Error::kLearnerNotReady))) return Error::kLearnerNotReady;
+  if (text.find("larger than max") != std::string_view::npos) return Error::kRequestTooLarge;
   return Error::kInternal;
+}
+
+std::string_view WithoutRpcCode(std::string_view text) {
+  constexpr std::string_view kBeforeText = " desc = ";
+  const size_t at = text.starts_with("rpc error: ") ? text.find(kBeforeText) : std::string_view::npos;
+  return at == std::string_view::npos ? text : text.substr(at + kBeforeText.size());
+}
+
+bool IsErrorOfMember(std::string_view text) {
+  return text.starts_with("etcdserver: ");
+}
+
+bool IsMemoryError(std::string_view text) {
+  return text.find("memory") != std::string_view::npos;
+}
+
+bool IsTimeout(Error error) {
+  return error >= Error::kTimeout && error <= Error::kTimeoutWaitAppliedIndex;
 }
 
 Error ToError(storage::StoreError error) {

@@ -108,8 +108,16 @@ enum class [[nodiscard]] Error : uint8_t{
 int ErrorCode(Error error);
 // The text without a trailing period, "" for kOk.
 std::string_view ErrorText(Error error);
-// The error with this text, as another member sends it; kInternal if there is none.
+// The error with this text, as a member sends it; kInternal if there is none. The protocol has no other way to tell
+// most errors apart, so this file is the one place that compares their texts.
 Error ErrorFromText(std::string_view text);
+// Removes "rpc error: code = ... desc = ", which the reason of a cancelled watch can begin with.
+std::string_view WithoutRpcCode(std::string_view text);
+// Whether a member has written the text, and not the gRPC library.
+bool IsErrorOfMember(std::string_view text);
+// Whether --memory-limit is the cause. These texts have figures.
+bool IsMemoryError(std::string_view text);
+bool IsTimeout(Error error);
 Error ToError(storage::StoreError error);
 
 // A value, or the reason why there is none.

@@ -65,7 +65,7 @@ def requests(cluster):
         cluster.wait_line(event="watch", request={"key": "app/", "range_end": "app0"}, code="OK")
         watch.terminate()
     cluster.wait_line(event="end", method="/etcdserverpb.Watch/Watch", code="Canceled")
-    cluster.kvctl("lock", "mutex", "true")
+    subprocess.run(["curl", "-sf", f"{cluster.members[0].client_url}/v3/lock/lock", "-d", '{"name": "bXV0ZXg="}'], check=True)
     assert cluster.wait_line(method="/v3lockpb.Lock/Lock")["request"]["name"] == "mutex"
 
 

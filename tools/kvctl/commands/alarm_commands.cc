@@ -1,19 +1,18 @@
 // alarm list and disarm.
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
 namespace {
 
 using etcdserverpb::AlarmRequest;
 using etcdserverpb::AlarmResponse;
-using etcdserverpb::Maintenance;
 
-grpc::Status ListAlarms(Client& client, AlarmResponse* response) {
+Status ListAlarms(Client& client, AlarmResponse* response) {
   AlarmRequest request;
   request.set_action(AlarmRequest::GET);
-  return client.Call(&Maintenance::Stub::Alarm, request, response, Retry::kRead);
+  return client.Call(request, response, Retry::kRead);
 }
 
 class AlarmListCommand final : public Command {
@@ -21,7 +20,7 @@ class AlarmListCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "alarm list command accepts no arguments");
     AlarmResponse response;
-    const grpc::Status status = ListAlarms(session.client(), &response);
+    const Status status = ListAlarms(session.client(), &response);
     return status.ok() ? session.printer().Alarm(response) : FailedCall(status);
   }
 };
@@ -32,7 +31,7 @@ class AlarmDisarmCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "alarm disarm command accepts no arguments");
     AlarmResponse raised, disarmed;
-    grpc::Status status = ListAlarms(session.client(), &raised);
+    Status status = ListAlarms(session.client(), &raised);
     for (const auto& alarm : raised.alarms()) {
       if (!status.ok()) break;
       AlarmRequest request;
@@ -40,7 +39,7 @@ class AlarmDisarmCommand final : public Command {
       request.set_memberid(alarm.memberid());
       request.set_alarm(alarm.alarm());
       AlarmResponse response;
-      status = session.client().Call(&Maintenance::Stub::Alarm, request, &response, Retry::kWrite);
+      status = session.client().Call(request, &response, Retry::kWrite);
       disarmed.mutable_alarms()->MergeFrom(response.alarms());
     }
     return status.ok() ? session.printer().Alarm(disarmed) : FailedCall(status);

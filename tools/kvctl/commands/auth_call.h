@@ -4,18 +4,15 @@
 #include <string_view>
 
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
 
 // Makes the call and prints the response; in the format "simple" the text `done`.
-template <typename Request, typename Response>
-Exit ChangeAuth(Session& session,
-                grpc::Status (etcdserverpb::Auth::Stub::*method)(grpc::ClientContext*, const Request&,
-                                                                 Response*),
-                const Request& request, std::string_view done) {
+template <typename Response, typename Request>
+Exit ChangeAuth(Session& session, const Request& request, std::string_view done) {
   Response response;
-  const grpc::Status status = session.client().Call(method, request, &response, Retry::kWrite);
+  const Status status = session.client().Call(request, &response, Retry::kWrite);
   return status.ok() ? session.printer().Changed(response, response.header(), done) : FailedCall(status);
 }
 

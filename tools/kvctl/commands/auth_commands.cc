@@ -8,41 +8,36 @@ namespace kvd::ctl {
 namespace {
 
 using authpb::Permission;
-using etcdserverpb::Auth;
 
 constexpr char kRoot[] = "root";  // the user and the role that administer
-constexpr std::string_view kRootLacksRole = "etcdserver: root user does not have root role";
-constexpr std::string_view kRoleExists = "etcdserver: role name already exists";
-constexpr std::string_view kUserExists = "etcdserver: user name already exists";
-constexpr std::string_view kLoginFailed = "etcdserver: authentication failed, invalid user ID or password";
 
 // Gives the role "root" to the user "root", without which authentication cannot be enabled.
-grpc::Status GrantRoot(Client& client) {
+Status GrantRoot(Client& client) {
   etcdserverpb::AuthRoleAddRequest add;
   add.set_name(kRoot);
   etcdserverpb::AuthRoleAddResponse added;
-  grpc::Status status = client.Call(&Auth::Stub::RoleAdd, add, &added, Retry::kWrite);
-  if (!status.ok() && status.error_message() != kRoleExists) return status;
+  Status status = client.Call(add, &added, Retry::kWrite);
+  if (!status.ok() && ErrorOf(status) != Error::kRoleAlreadyExists) return status;
   etcdserverpb::AuthUserGrantRoleRequest grant;
   grant.set_user(kRoot);
   grant.set_role(kRoot);
   etcdserverpb::AuthUserGrantRoleResponse granted;
-  return client.Call(&Auth::Stub::UserGrantRole, grant, &granted, Retry::kWrite);
+  return client.Call(grant, &granted, Retry::kWrite);
 }
 
 // Afterwards the user "root" exists with this password. Several clients may do this at the same time.
-grpc::Status PutRoot(Client& client, const std::string& password) {
+Status PutRoot(Client& client, const std::string& password) {
   etcdserverpb::AuthUserAddRequest add;
   add.set_name(kRoot);
   add.set_password(password);
   etcdserverpb::AuthUserAddResponse added;
-  grpc::Status status = client.Call(&Auth::Stub::UserAdd, add, &added, Retry::kWrite);
-  if (status.error_message() != kUserExists) return status;
+  Status status = client.Call(add, &added, Retry::kWrite);
+  if (ErrorOf(status) != Error::kUserAlreadyExists) return status;
   etcdserverpb::AuthUserChangePasswordRequest change;
   change.set_name(kRoot);
   change.set_password(password);
   etcdserverpb::AuthUserChangePasswordResponse changed;
-  return client.Call(&Auth::Stub::UserChangePassword, change, &changed, Retry::kWrite);
+  return client.Call(change, &changed, Retry::kWrite);
 }
 
 // For --create-root. Changes nothing if authentication is on already.
@@ -52,10 +47,9 @@ Exit PrepareRoot(Session& session, bool* enabled) {
     return Fail(kExitBadArgs, "--create-root needs --user=root and a password");
   }
   etcdserverpb::AuthStatusResponse response;
-  grpc::Status status = session.client().Call(&Auth::Stub::AuthStatus, etcdserverpb::AuthStatusRequest(),
-                                              &response, Retry::kRead);
+  Status status = session.client().Call(etcdserverpb::AuthStatusRequest(), &response, Retry::kRead);
   // Only a cluster with authentication checks a password.
-  if (status.error_message() == kLoginFailed) {
+  if (ErrorOf(status) == Error::kAuthFailed) {
     session.err() << "Warning: authentication is on already, and root has another password.\n";
     *enabled = true;
     return Success();
@@ -80,8 +74,8 @@ class AuthEnableCommand final : public Command {
     if (create_root_) {
       if (Exit prepared = PrepareRoot(session, &enabled); !prepared.ok()) return prepared;
     }
-    grpc::Status status = enabled ? grpc::Status::OK : Enable(session.client());
-    if (status.error_message() == kRootLacksRole) {
+    Status status = enabled ? Status() : Enable(session.client());
+    if (ErrorOf(status) == Error::kRootRoleNotExist) {
       status = GrantRoot(session.client());
       if (status.ok()) status = Enable(session.client());
     }
@@ -91,9 +85,9 @@ class AuthEnableCommand final : public Command {
   }
 
  private:
-  static grpc::Status Enable(Client& client) {
+  static Status Enable(Client& client) {
     etcdserverpb::AuthEnableResponse response;
-    return client.Call(&Auth::Stub::AuthEnable, etcdserverpb::AuthEnableRequest(), &response, Retry::kWrite);
+    return client.Call(etcdserverpb::AuthEnableRequest(), &response, Retry::kWrite);
   }
 
   bool create_root_ = false;
@@ -104,8 +98,7 @@ class AuthDisableCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "auth disable command does not accept any arguments");
     etcdserverpb::AuthDisableResponse response;
-    const grpc::Status status = session.client().Call(
-        &Auth::Stub::AuthDisable, etcdserverpb::AuthDisableRequest(), &response, Retry::kWrite);
+    const Status status = session.client().Call(etcdserverpb::AuthDisableRequest(), &response, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     session.out() << "Authentication Disabled\n";
     return Success();
@@ -117,8 +110,7 @@ class AuthStatusCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "auth status command does not accept any arguments");
     etcdserverpb::AuthStatusResponse response;
-    const grpc::Status status = session.client().Call(
-        &Auth::Stub::AuthStatus, etcdserverpb::AuthStatusRequest(), &response, Retry::kRead);
+    const Status status = session.client().Call(etcdserverpb::AuthStatusRequest(), &response, Retry::kRead);
     return status.ok() ? session.printer().AuthStatus(response) : FailedCall(status);
   }
 };
@@ -145,7 +137,7 @@ class AuthCanCommand final : public Command {
       return exit;
     if (args[1] == "put" && !range_end.empty()) return Fail(kExitBadArgs, "a put has a single key");
     std::vector<AccessAnswer::Grant> grants;
-    if (grpc::Status status = ListGrants(session.client(), args[0], &grants); !status.ok()) {
+    if (Status status = ListGrants(session.client(), args[0], &grants); !status.ok()) {
       return FailedCall(status);
     }
     FindGrants(grants, key, range_end, &answer);
@@ -161,12 +153,12 @@ class AuthCanCommand final : public Command {
     return permission;
   }
 
-  static grpc::Status ListGrants(Client& client, const std::string& name,
-                                 std::vector<AccessAnswer::Grant>* grants) {
+  static Status ListGrants(Client& client, const std::string& name,
+                           std::vector<AccessAnswer::Grant>* grants) {
     etcdserverpb::AuthUserGetRequest user_request;
     user_request.set_name(name);
     etcdserverpb::AuthUserGetResponse user;
-    grpc::Status status = client.Call(&Auth::Stub::UserGet, user_request, &user, Retry::kRead);
+    Status status = client.Call(user_request, &user, Retry::kRead);
     for (const std::string& role_name : user.roles()) {
       if (!status.ok()) break;
       if (role_name == kRoot) {  // has every permission, also those that it does not list
@@ -176,7 +168,7 @@ class AuthCanCommand final : public Command {
       etcdserverpb::AuthRoleGetRequest role_request;
       role_request.set_role(role_name);
       etcdserverpb::AuthRoleGetResponse role;
-      status = client.Call(&Auth::Stub::RoleGet, role_request, &role, Retry::kRead);
+      status = client.Call(role_request, &role, Retry::kRead);
       for (const Permission& permission : role.perm()) grants->push_back({role_name, permission});
     }
     return status;

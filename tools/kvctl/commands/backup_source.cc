@@ -29,11 +29,10 @@ bool HasCorruptAlarm(const etcdserverpb::StatusResponse& status) {
 }
 
 // A member that is cut off accepts the connection, and lets the login time out.
-grpc::Status LogInAnywhere(Client& client) {
+Status LogInAnywhere(Client& client) {
   for (size_t left = client.endpoints().size() - 1;; --left) {
-    grpc::Status login = client.LogIn();
-    if (left == 0 || login.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED) return login;
-    client.Skip();
+    Status login = client.LogIn();
+    if (left == 0 || login.code() != Code::kDeadlineExceeded) return login;
   }
 }
 
@@ -44,7 +43,7 @@ absl::StatusOr<std::vector<BackupCandidate>> UsableEndpoints(Client& client) {
   std::set<uint64_t> clusters, histories;
   for (const std::string& endpoint : client.endpoints()) {
     BackupCandidate candidate{{endpoint, {}}};
-    const grpc::Status asked = client.Probe(endpoint, &candidate.status);
+    const Status asked = client.Probe(endpoint, &candidate.status);
     if (!asked.ok() || HasCorruptAlarm(candidate.status)) {
       reasons.push_back(base::StrCat(endpoint, ": ", asked.ok() ? "alarm CORRUPT" : ConnectionError(asked)));
       continue;
@@ -73,10 +72,9 @@ absl::StatusOr<std::vector<BackupCandidate>> UsableEndpoints(Client& client) {
 
 absl::StatusOr<BackupSource> ChooseBackupSource(Client& client, const GlobalOptions& options,
                                                 absl::Duration limit) {
-  if (const auto reached = client.Connect(absl::Now() + options.command_timeout); !reached.ok()) {
-    return reached.status();
-  }
-  if (const grpc::Status login = LogInAnywhere(client); !login.ok())
+  if (const Status reached = client.Reach(options.command_timeout); !reached.ok())
+    return absl::UnavailableError(reached.message());
+  if (const Status login = LogInAnywhere(client); !login.ok())
     return absl::UnavailableError(ErrorText(login));
   if (client.endpoints().size() == 1) {
     const std::string& endpoint = client.endpoints().front();

@@ -12,16 +12,15 @@
 #include "base/key_interval.h"
 #include "base/mutex.h"
 #include "base/random.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "progress.h"
 #include "status/member_page.h"
 
 namespace kvd::ctl {
 namespace {
-
-using etcdserverpb::KV;
 
 // The loads of etcdctl, so that results can be compared.
 struct CheckLoad {
@@ -48,7 +47,7 @@ struct Results {
   double sum = 0, squares = 0, slowest = 0;  // seconds
   std::map<std::string, int64_t> errors;
 
-  void Add(const grpc::Status& status, double seconds) {
+  void Add(const Status& status, double seconds) {
     if (!status.ok()) {
       ++errors[ErrorText(status)];
       return;
@@ -76,18 +75,18 @@ struct Results {
 class Schedule {
  public:
   // `per_second`: 0 for as many as possible.
-  Schedule(int64_t puts, int per_second) : puts_(puts), per_second_(per_second), start_(absl::Now()) {}
+  Schedule(int64_t puts, int per_second) : puts_(puts), per_second_(per_second), start_(base::SteadyNow()) {}
 
   // Waits until the next put is due. False after the last one.
   bool Next() {
     const int64_t number = next_.fetch_add(1, std::memory_order_relaxed);
     if (number >= puts_) return false;
     if (per_second_ > 0) {
-      absl::SleepFor(start_ + absl::Seconds(static_cast<double>(number) / per_second_) - absl::Now());
+      absl::SleepFor(start_ + absl::Seconds(static_cast<double>(number) / per_second_) - base::SteadyNow());
     }
     return true;
   }
-  absl::Duration elapsed() const { return absl::Now() - start_; }
+  absl::Duration elapsed() const { return base::SteadyNow() - start_; }
 
  private:
   const int64_t puts_;
@@ -124,7 +123,7 @@ class LoadCommand : public Command {
     request.set_range_end(base::PrefixRangeEnd(prefix_));
     request.set_limit(1);
     etcdserverpb::RangeResponse response;
-    const grpc::Status status = session.client().Call(&KV::Stub::Range, request, &response, Retry::kRead);
+    const Status status = session.client().Call(request, &response, Retry::kRead);
     if (!status.ok()) return FailedCall(status);
     if (response.kvs_size() == 0) return Success();
     return Fail(kExitInvalidInput,
@@ -132,18 +131,24 @@ class LoadCommand : public Command {
                              "' first"));
   }
 
-  // Puts random keys from `clients` connections.
+  // Puts random keys from `clients` threads.
   Results Write(Session& session, int clients, Schedule& schedule, size_t key_bytes, size_t value_bytes,
                 Progress& progress) {
     base::Mutex mutex;
     Results all;
+    constexpr int kMaxConnections = 50;  // each has threads of its own
+    std::vector<std::unique_ptr<Client>> owned;
+    std::vector<Client*> connections = {&session.client()};
+    for (int i = 1; i < std::min(clients, kMaxConnections); ++i) {
+      if (owned.emplace_back(Client::Create(session.options()).value_or(nullptr)))
+        connections.push_back(owned.back().get());
+    }
     std::vector<std::thread> threads;
     threads.reserve(static_cast<size_t>(clients));
     for (int i = 0; i < clients; ++i) {
       threads.emplace_back([&, i] {
-        const absl::StatusOr<std::unique_ptr<Client>> client = Client::Create(session.options());
-        if (!client.ok()) return;  // the session's own client was made from the same options
-        base::Random random(static_cast<uint64_t>(absl::ToUnixNanos(absl::Now())) + static_cast<uint64_t>(i));
+        base::Random random(static_cast<uint64_t>(absl::ToUnixNanos(base::SteadyNow())) +
+                            static_cast<uint64_t>(i));
         etcdserverpb::PutRequest request;
         request.set_value(std::string(value_bytes, '\0'));
         Results own;
@@ -152,9 +157,10 @@ class LoadCommand : public Command {
           key.resize(key_bytes);
           request.set_key(prefix_ + key);
           etcdserverpb::PutResponse response;
-          const absl::Time start = absl::Now();
-          const grpc::Status status = (*client)->Call(&KV::Stub::Put, request, &response, Retry::kWrite);
-          own.Add(status, absl::ToDoubleSeconds(absl::Now() - start));
+          const absl::Time start = base::SteadyNow();
+          const Status status = connections[static_cast<size_t>(i) % connections.size()]->Call(
+              request, &response, Retry::kWrite);
+          own.Add(status, absl::ToDoubleSeconds(base::SteadyNow() - start));
           base::MutexLock lock(mutex);
           progress.Advance(key_bytes + value_bytes);
         }
@@ -172,8 +178,8 @@ class LoadCommand : public Command {
     request.set_range_end(base::PrefixRangeEnd(prefix_));
     etcdserverpb::DeleteRangeResponse response;
     const std::vector<std::string>& endpoints = session.client().endpoints();
-    const grpc::Status status = session.client().CallEndpoint(endpoints.front(), &KV::Stub::DeleteRange,
-                                                              request, &response, kCleanupTimeout);
+    const Status status = session.client().CallEndpoint(
+        endpoints.front(), request, &response, std::max(kCleanupTimeout, session.options().command_timeout));
     if (!status.ok()) {
       session.out() << "FAIL: Cleanup failed during key deletion: ERROR(" << ErrorText(status) << ")\n";
       return;
@@ -182,16 +188,16 @@ class LoadCommand : public Command {
       etcdserverpb::CompactionRequest compaction;
       compaction.set_revision(response.header().revision());
       etcdserverpb::CompactionResponse done;
-      const grpc::Status compacted = session.client().CallEndpoint(endpoints.front(), &KV::Stub::Compact,
-                                                                   compaction, &done, kCleanupTimeout);
+      const Status compacted = session.client().CallEndpoint(
+          endpoints.front(), compaction, &done, std::max(kCleanupTimeout, session.options().command_timeout));
       session.out() << (compacted.ok() ? "Compacted with revision " : "FAIL: cannot compact revision ")
                     << compaction.revision() << "\n";
     }
     for (size_t i = 0; auto_defrag_ && i < endpoints.size(); ++i) {
       etcdserverpb::DefragmentResponse done;
-      const grpc::Status defragmented =
-          session.client().CallEndpoint(endpoints[i], &etcdserverpb::Maintenance::Stub::Defragment,
-                                        etcdserverpb::DefragmentRequest(), &done, absl::Minutes(10));
+      const Status defragmented =
+          session.client().CallEndpoint(endpoints[i], etcdserverpb::DefragmentRequest(), &done,
+                                        std::max(absl::Minutes(10), session.options().command_timeout));
       session.out() << (defragmented.ok() ? "Defragmented " : "FAIL: cannot defragment ") << endpoints[i]
                     << "\n";
     }

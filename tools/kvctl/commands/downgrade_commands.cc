@@ -1,13 +1,12 @@
 // downgrade validate, enable, cancel.
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
 namespace {
 
 using etcdserverpb::DowngradeRequest;
-using etcdserverpb::Maintenance;
 
 class DowngradeCommand final : public Command {
  public:
@@ -23,8 +22,7 @@ class DowngradeCommand final : public Command {
       request.set_version(args[0]);
     }
     etcdserverpb::DowngradeResponse response;
-    const grpc::Status status =
-        session.client().Call(&Maintenance::Stub::Downgrade, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     return session.printer().Changed(
         response, response.header(),

@@ -5,17 +5,15 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
 #include "commands/endpoint_command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "status/status_command.h"
 
 namespace kvd::ctl {
 namespace {
-
-using etcdserverpb::KV;
-using etcdserverpb::Maintenance;
 
 // Checks that each endpoint answers a linearizable read and has no alarm. All endpoints are asked at the same
 // time.
@@ -49,32 +47,25 @@ class HealthCommand final : public EndpointCommand {
     return list;
   }
 
-  static EndpointHealth Read(Client& client, const std::string& endpoint, grpc::ClientContext& context,
-                             absl::Duration timeout) {
-    const absl::Time start = absl::Now();
-    const auto channel = client.Reach(endpoint, start + timeout);
-    if (!channel.ok()) return {endpoint, false, absl::Now() - start, std::string(channel.status().message())};
-    context.set_deadline(absl::ToChronoTime(start + timeout));
+  static EndpointHealth Read(Client& client, const std::string& endpoint, absl::Duration timeout) {
+    const absl::Time start = base::SteadyNow();
     etcdserverpb::RangeRequest request;
     request.set_key("health");
     etcdserverpb::RangeResponse response;
-    const grpc::Status status = KV::Stub(*channel).Range(&context, request, &response);
+    const Status status = client.CallEndpoint(endpoint, request, &response, timeout);
     // Permission denied also proves that a quorum has answered.
-    const bool healthy = status.ok() || status.error_code() == grpc::StatusCode::PERMISSION_DENIED;
-    return {endpoint, healthy, absl::Now() - start, healthy ? "" : ErrorText(status)};
+    const bool healthy = status.ok() || status.code() == Code::kPermissionDenied;
+    return {endpoint, healthy, base::SteadyNow() - start, healthy ? "" : ErrorText(status)};
   }
 
   // The fastest first.
   static std::vector<EndpointHealth> Probe(Client& client, absl::Duration timeout,
                                            const std::vector<std::string>& endpoints) {
-    if (const grpc::Status login = client.LogIn(); !login.ok())
-      return AllUnhealthy(endpoints, ErrorText(login));
+    if (const Status login = client.LogIn(); !login.ok()) return AllUnhealthy(endpoints, ErrorText(login));
     std::vector<EndpointHealth> list(endpoints.size());
-    std::vector<grpc::ClientContext> contexts(endpoints.size());
     std::vector<std::thread> threads;
     for (size_t i = 0; i < endpoints.size(); ++i) {
-      (void)client.Prepare(contexts[i]);  // has a token
-      threads.emplace_back([&, i] { list[i] = Read(client, endpoints[i], contexts[i], timeout); });
+      threads.emplace_back([&, i] { list[i] = Read(client, endpoints[i], timeout); });
     }
     for (std::thread& thread : threads) thread.join();
     std::stable_sort(list.begin(), list.end(),
@@ -86,9 +77,8 @@ class HealthCommand final : public EndpointCommand {
     etcdserverpb::AlarmRequest request;
     request.set_action(etcdserverpb::AlarmRequest::GET);
     etcdserverpb::AlarmResponse response;
-    const grpc::Status status =
-        client.CallEndpoint(health->endpoint, &Maintenance::Stub::Alarm, request, &response);
-    if (status.error_code() == grpc::StatusCode::PERMISSION_DENIED) return;
+    const Status status = client.CallEndpoint(health->endpoint, request, &response);
+    if (status.code() == Code::kPermissionDenied) return;
     if (!status.ok()) {
       health->error = "Unable to fetch the alarm list";
     } else if (response.alarms_size() > 0) {
@@ -110,8 +100,8 @@ class StatusCommand final : public EndpointCommand {
     Exit result = Success();
     for (const std::string& endpoint : endpoints) {
       EndpointStatus entry{endpoint, {}};
-      const grpc::Status status = session.client().CallEndpoint(
-          endpoint, &Maintenance::Stub::Status, etcdserverpb::StatusRequest(), &entry.response);
+      const Status status =
+          session.client().CallEndpoint(endpoint, etcdserverpb::StatusRequest(), &entry.response);
       if (status.ok()) {
         list.push_back(std::move(entry));
         continue;
@@ -141,8 +131,7 @@ class HashKvCommand final : public EndpointCommand {
     Exit result = Success();
     for (const std::string& endpoint : endpoints) {
       EndpointHashKv entry{endpoint, {}};
-      const grpc::Status status =
-          session.client().CallEndpoint(endpoint, &Maintenance::Stub::HashKV, request, &entry.response);
+      const Status status = session.client().CallEndpoint(endpoint, request, &entry.response);
       if (status.ok()) {
         list.push_back(std::move(entry));
         continue;
@@ -174,8 +163,7 @@ Exit EndpointCommand::Endpoints(Session& session, std::vector<std::string>* endp
     return Success();
   }
   etcdserverpb::MemberListResponse response;
-  const grpc::Status status = session.client().Call(
-      &etcdserverpb::Cluster::Stub::MemberList, etcdserverpb::MemberListRequest(), &response, Retry::kRead);
+  const Status status = session.client().Call(etcdserverpb::MemberListRequest(), &response, Retry::kRead);
   if (!status.ok()) {
     return Fail(kExitError,
                 base::StrCat("failed to fetch endpoints from etcd cluster member list: ", ErrorText(status)));

@@ -3,14 +3,11 @@
 #include "base/strings.h"
 #include "command.h"
 #include "commands/kv_requests.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
-#include "stream_calls.h"
 
 namespace kvd::ctl {
 namespace {
-
-using etcdserverpb::KV;
 
 class PutCommand final : public Command {
  public:
@@ -20,7 +17,7 @@ class PutCommand final : public Command {
     etcdserverpb::PutRequest request;
     if (Exit exit = words_.Build(args, session.in(), &request); !exit.ok()) return exit;
     etcdserverpb::PutResponse response;
-    const grpc::Status status = session.client().Call(&KV::Stub::Put, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     return status.ok() ? session.printer().Put(response) : FailedCall(status);
   }
 
@@ -40,9 +37,9 @@ class GetCommand final : public Command {
     etcdserverpb::RangeRequest request;
     if (Exit exit = words_.Build(args, &request); !exit.ok()) return exit;
     etcdserverpb::RangeResponse response;
-    const grpc::Status status =
+    const Status status =
         words_.stream() ? Stream(session.client(), session.options().command_timeout, request, &response)
-                        : session.client().Call(&KV::Stub::Range, request, &response, Retry::kRead);
+                        : session.client().Call(request, &response, Retry::kRead);
     if (!status.ok()) return FailedCall(status);
     if (words_.count_only() && session.options().write_out != "fields") {
       return Fail(kExitBadArgs, "--count-only is only for `--write-out=fields`");
@@ -57,17 +54,12 @@ class GetCommand final : public Command {
   }
 
  private:
-  static grpc::Status Stream(Client& client, absl::Duration timeout,
-                             const etcdserverpb::RangeRequest& request,
-                             etcdserverpb::RangeResponse* response) {
-    const absl::Time deadline = absl::Now() + timeout;
-    return CallWhereLeaderIsKnown(client, deadline, [&](const auto& channel, grpc::ClientContext& context) {
-      context.set_deadline(absl::ToChronoTime(deadline));
-      response->Clear();  // the call may be repeated with a new token
-      const auto reader = KV::NewStub(channel)->RangeStream(&context, request);
-      etcdserverpb::RangeStreamResponse chunk;
-      while (reader->Read(&chunk)) response->MergeFrom(chunk.range_response());
-      return reader->Finish();
+  static Status Stream(Client& client, absl::Duration timeout, const etcdserverpb::RangeRequest& request,
+                       etcdserverpb::RangeResponse* response) {
+    etcdserverpb::RangeStreamResponse chunk;
+    return client.Stream("", request, &chunk, timeout, [&] {
+      response->MergeFrom(chunk.range_response());
+      return true;
     });
   }
 
@@ -89,8 +81,7 @@ class DelCommand final : public Command {
       absl::SleepFor(absl::Seconds(2));
     }
     etcdserverpb::DeleteRangeResponse response;
-    const grpc::Status status =
-        session.client().Call(&KV::Stub::DeleteRange, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     return status.ok() ? session.printer().Del(response) : FailedCall(status);
   }
 
@@ -112,7 +103,7 @@ class CompactionCommand final : public Command {
     request.set_revision(*revision);
     request.set_physical(physical_);
     etcdserverpb::CompactionResponse response;
-    const grpc::Status status = session.client().Call(&KV::Stub::Compact, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     session.out() << "compacted revision " << *revision << "\n";
     return Success();

@@ -1,16 +1,14 @@
 // lease grant, revoke, timetolive, list, keep-alive.
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
 #include "commands/kv_requests.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
-#include "lease_session.h"
+#include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
 namespace {
-
-using etcdserverpb::Lease;
 
 class GrantCommand final : public Command {
  public:
@@ -21,8 +19,7 @@ class GrantCommand final : public Command {
     etcdserverpb::LeaseGrantRequest request;
     request.set_ttl(*ttl);
     etcdserverpb::LeaseGrantResponse response;
-    const grpc::Status status =
-        session.client().Call(&Lease::Stub::LeaseGrant, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (!status.ok())
       return Fail(kExitError, base::StrCat("failed to grant lease (", ErrorText(status), ")"));
     return session.printer().Grant(response);
@@ -38,8 +35,7 @@ class RevokeCommand final : public Command {
     etcdserverpb::LeaseRevokeRequest request;
     request.set_id(id);
     etcdserverpb::LeaseRevokeResponse response;
-    const grpc::Status status =
-        session.client().Call(&Lease::Stub::LeaseRevoke, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (!status.ok())
       return Fail(kExitError, base::StrCat("failed to revoke lease (", ErrorText(status), ")"));
     return session.printer().Revoke(id, response);
@@ -58,8 +54,7 @@ class TimeToLiveCommand final : public Command {
     request.set_id(id);
     request.set_keys(keys_);
     etcdserverpb::LeaseTimeToLiveResponse response;
-    const grpc::Status status =
-        session.client().Call(&Lease::Stub::LeaseTimeToLive, request, &response, Retry::kRead);
+    const Status status = session.client().Call(request, &response, Retry::kRead);
     if (!status.ok()) return FailedCall(status, kExitBadConnection);
     return session.printer().TimeToLive(response, keys_);
   }
@@ -72,8 +67,7 @@ class LeaseListCommand final : public Command {
  public:
   Exit Run(Session& session, const std::vector<std::string>&) override {
     etcdserverpb::LeaseLeasesResponse response;
-    const grpc::Status status = session.client().Call(
-        &Lease::Stub::LeaseLeases, etcdserverpb::LeaseLeasesRequest(), &response, Retry::kRead);
+    const Status status = session.client().Call(etcdserverpb::LeaseLeasesRequest(), &response, Retry::kRead);
     if (!status.ok()) return FailedCall(status, kExitBadConnection);
     return session.printer().Leases(response);
   }
@@ -93,27 +87,25 @@ class KeepAliveCommand final : public Command {
  private:
   static Exit Once(Session& session, int64_t id) {
     etcdserverpb::LeaseKeepAliveResponse response;
-    const grpc::Status status =
-        RenewLease(session.client(), absl::Now() + session.options().command_timeout, id, &response);
+    const Status status = session.client().RenewLease(id, session.options().command_timeout, &response);
     if (!status.ok()) return FailedCall(status, kExitBadConnection);
-    if (response.ttl() <= 0) return Fail(kExitBadConnection, "etcdserver: requested lease not found");
     return session.printer().KeepAlive(response);
   }
 
   // Ends when the lease is gone, or when no renewal has succeeded for its whole TTL.
   static Exit Forever(Session& session, int64_t id) {
-    absl::Time expiry = absl::Now() + session.options().command_timeout;
-    while (absl::Now() < expiry) {
+    absl::Time expiry = base::SteadyNow() + session.options().command_timeout;
+    while (base::SteadyNow() < expiry) {
       etcdserverpb::LeaseKeepAliveResponse response;
-      const grpc::Status status = RenewLease(session.client(), expiry, id, &response);
+      const Status status = session.client().RenewLease(id, expiry - base::SteadyNow(), &response);
+      if (status.code() == Code::kNotFound) break;
       if (!status.ok()) {
         absl::SleepFor(absl::Milliseconds(500));
         continue;
       }
-      if (response.ttl() <= 0) break;
       if (Exit exit = session.printer().KeepAlive(response); !exit.ok()) return exit;
       session.out().flush();
-      expiry = absl::Now() + absl::Seconds(response.ttl());
+      expiry = base::SteadyNow() + absl::Seconds(response.ttl());
       absl::SleepFor(absl::Seconds(response.ttl()) / 3);
     }
     if (session.options().write_out == "simple") {

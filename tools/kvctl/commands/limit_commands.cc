@@ -11,9 +11,9 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
-#include "kvdpb/usage.grpc.pb.h"
+#include "kvdpb/usage.pb.h"
 #include "server/replica/limits/write_limit.h"
 
 namespace kvd::ctl {
@@ -33,11 +33,11 @@ std::string ReadSubject(const std::vector<std::string>& args, WriteLimit* limit)
 }
 
 // Reads the records below one of WriteLimit::kKeys.
-grpc::Status ReadLimits(Session& session, std::string_view keys, etcdserverpb::RangeResponse* answer) {
+Status ReadLimits(Session& session, std::string_view keys, etcdserverpb::RangeResponse* answer) {
   etcdserverpb::RangeRequest request;
   request.set_key(std::string(keys));
   request.set_range_end(base::PrefixRangeEnd(keys));
-  return session.client().Call(&etcdserverpb::KV::Stub::Range, request, answer, Retry::kRead);
+  return session.client().Call(request, answer, Retry::kRead);
 }
 
 // Stored limits are not in force on a member of etcd, nor for users while nobody logs in.
@@ -46,14 +46,12 @@ void WarnIfNotInForce(Session& session, bool for_users) {
   request.set_prefix(std::string(WriteLimit::kUserKeys));
   request.set_most(1);
   kvdpb::SpaceResponse space;
-  if (session.client().Call(&kvdpb::Usage::Stub::Space, request, &space, Retry::kRead).error_code() ==
-      grpc::StatusCode::UNIMPLEMENTED) {
+  if (session.client().Call(request, &space, Retry::kRead).code() == Code::kUnimplemented) {
     session.err() << "Warning: this member runs etcd, which does not enforce limits.\n";
   }
   if (!for_users) return;
   etcdserverpb::AuthStatusResponse auth;
-  const grpc::Status status = session.client().Call(&etcdserverpb::Auth::Stub::AuthStatus,
-                                                    etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
+  const Status status = session.client().Call(etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
   if (status.ok() && !auth.enabled()) {
     session.err() << "Warning: limits for users are not in force until authentication is enabled.\n";
   }
@@ -108,7 +106,7 @@ class LimitSetCommand final : public Command {
       put.set_key(KeyOf(limit_));
       put.set_value(ValueOf(limit_));
       etcdserverpb::RangeResponse stored;
-      grpc::Status status = ReadLimits(session, keys, &stored);
+      Status status = ReadLimits(session, keys, &stored);
       if (status.ok()) {
         if (IsOneTooMany(stored)) {
           return Fail(kExitError, base::StrCat("too many limits: there can be ", WriteLimit::kMostLimits,
@@ -121,11 +119,11 @@ class LimitSetCommand final : public Command {
         compare.set_target(etcdserverpb::Compare::CREATE);
         compare.set_result(etcdserverpb::Compare::LESS);
         compare.set_create_revision(stored.header().revision() + 1);
-      } else if (status.error_code() != grpc::StatusCode::PERMISSION_DENIED) {
+      } else if (status.code() != Code::kPermissionDenied) {
         return FailedCall(status);  // a user may write a limit without the permission to read all of them
       }
       etcdserverpb::TxnResponse response;
-      status = session.client().Call(&etcdserverpb::KV::Stub::Txn, txn, &response, Retry::kWrite);
+      status = session.client().Call(txn, &response, Retry::kWrite);
       if (!status.ok()) return FailedCall(status);
       if (response.succeeded()) return Success();
     }
@@ -156,8 +154,7 @@ class LimitRemoveCommand final : public Command {
     etcdserverpb::DeleteRangeRequest request;
     request.set_key(KeyOf(limit_));
     etcdserverpb::DeleteRangeResponse answer;
-    const grpc::Status status =
-        session.client().Call(&etcdserverpb::KV::Stub::DeleteRange, request, &answer, Retry::kWrite);
+    const Status status = session.client().Call(request, &answer, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     if (answer.deleted() == 0) return Fail(kExitError, "there is no such limit");
     session.out() << "OK\n";
@@ -173,7 +170,7 @@ class LimitListCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "limit list takes no arguments");
     etcdserverpb::RangeResponse prefixes, users;
-    grpc::Status status = ReadLimits(session, WriteLimit::kPrefixKeys, &prefixes);
+    Status status = ReadLimits(session, WriteLimit::kPrefixKeys, &prefixes);
     if (status.ok()) status = ReadLimits(session, WriteLimit::kUserKeys, &users);
     if (!status.ok()) return FailedCall(status);
     ListPrefixes(session, prefixes);
@@ -215,8 +212,7 @@ class LimitListCommand final : public Command {
     request.set_prefix(prefix);
     request.set_most(1);
     kvdpb::SpaceResponse space;
-    const grpc::Status status =
-        session.client().Call(&kvdpb::Usage::Stub::Space, request, &space, Retry::kRead);
+    const Status status = session.client().Call(request, &space, Retry::kRead);
     return status.ok() ? HumanBytes(static_cast<uint64_t>(space.total().bytes())) : "?";
   }
 };

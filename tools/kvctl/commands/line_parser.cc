@@ -99,7 +99,10 @@ absl::StatusOr<Compare> ParseCompare(std::string_view line, std::string_view* su
     compare.set_value(*value);
     return compare;
   }
-  const absl::StatusOr<int64_t> number = ParseGoInt(*value, 10);
+  // `lease grant` prints 16 hexadecimal digits, and JSON has the ID as a decimal number.
+  absl::StatusOr<int64_t> number = ParseGoInt(*value, 10);
+  if (target == "lease" && (!number.ok() || value->size() == 16) && ParseGoInt(*value, 16).ok())
+    number = ParseGoInt(*value, 16);
   if (target == "ver" || target == "version") {
     compare.set_target(Compare::VERSION);
     compare.set_version(number.value_or(0));

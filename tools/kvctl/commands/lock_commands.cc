@@ -1,74 +1,70 @@
 // lock, elect.
 #include <sys/wait.h>
-#include <unistd.h>
-
-#include <cstdlib>
-#include <thread>
 
 #include "absl/time/clock.h"
 #include "base/strings.h"
+#include "client/recipes.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
-#include "lease_session.h"
-#include "stream_calls.h"
-#include "v3electionpb/v3election.grpc.pb.h"
-#include "v3lockpb/v3lock.grpc.pb.h"
+#include "kvd/async_client.h"
+#include "process.h"
 
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::KV;
-using v3electionpb::Election;
-using v3lockpb::Lock;
+constexpr std::chrono::milliseconds kLookForSignal{100};
 
-constexpr absl::Duration kStep = absl::Milliseconds(100);
-
-// A call without a deadline that a signal, or the loss of the lease, cancels.
-template <typename F>
-grpc::Status Blocking(Session& session, StopSignals& signals, const LeaseSession* lease, F call) {
-  const absl::Time deadline = absl::Now() + session.options().command_timeout;
-  const auto cancellable = [&](const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context) {
-    grpc::Status result;
-    std::atomic<bool> done{false};
-    std::thread caller([&] {
-      result = call(channel, context);
-      done.store(true, std::memory_order_release);
-    });
-    while (!done.load(std::memory_order_acquire)) {
-      if (signals.Wait(kStep) || (lease != nullptr && lease->expired())) context.TryCancel();
-    }
-    caller.join();
-    return result;
-  };
-  grpc::Status status = CallWhereLeaderIsKnown(session.client(), deadline, cancellable);
-  if (status.error_code() == grpc::StatusCode::CANCELLED)
-    return {grpc::StatusCode::CANCELLED, "context canceled"};
-  return status;
-}
-
-std::string Reason(const grpc::Status& status) {
-  return status.error_code() == grpc::StatusCode::CANCELLED ? "context canceled" : ErrorText(status);
-}
-
-// Prints the key of the lock or election. `gone`: the error text if it does not exist.
-Exit ShowKey(Session& session, const std::string& key, const std::string& gone) {
-  etcdserverpb::RangeRequest request;
-  request.set_key(key);
-  etcdserverpb::RangeResponse response;
-  const grpc::Status status = session.client().Call(&KV::Stub::Range, request, &response, Retry::kRead);
-  if (!status.ok()) return FailedCall(status);
-  if (response.kvs_size() == 0) return Fail(kExitError, gone);
-  Exit exit = session.printer().Get(response);
-  session.out().flush();
-  return exit;
-}
-
-// True when a signal has come, false when the lease is lost.
-bool WaitForEnd(StopSignals& signals, const LeaseSession& lease) {
-  while (!lease.expired()) {
-    if (signals.Wait(kStep)) return true;
+// Waits for the lock or the leadership, or for a signal.
+Exit Acquire(Session& session, const std::string& name, const std::string& value, int64_t ttl,
+             std::unique_ptr<Claim>* claim) {
+  if (Exit exit = session.LogIn(); !exit.ok()) return exit;
+  CatchStopSignals();
+  // Unlike the wait, the grant has --command-timeout.
+  etcdserverpb::LeaseGrantRequest request;
+  request.set_ttl(ttl);
+  etcdserverpb::LeaseGrantResponse lease;
+  const embed::Time asked = embed::Now();
+  if (const Status status = session.client().Call(request, &lease, Retry::kRead); !status.ok())
+    return FailedCall(status);
+  std::stop_source stop;
+  auto turn =
+      embed::MakePatientClaim(session.client().connection(), name, value, {kForever, stop.get_token()}, {},
+                              embed::Term{lease.id(), std::chrono::seconds(lease.ttl()), asked});
+  while (!turn.Wait(kLookForSignal)) {
+    if (WasStopped()) stop.request_stop();
   }
-  return false;
+  Result<std::unique_ptr<Claim>> acquired = turn.Get();
+  if (stop.stop_requested()) return Fail(kExitError, "context canceled");
+  if (!acquired.ok()) return FailedCall(acquired.status());
+  *claim = *std::move(acquired);
+  return Success();
+}
+
+// `lost`: the error text if the key of the claim has been deleted.
+Exit ReadClaim(Session& session, const Claim& claim, const std::string& lost,
+               etcdserverpb::RangeResponse* found) {
+  etcdserverpb::RangeRequest request;
+  request.set_key(claim.key());
+  if (const Status status = session.client().Call(request, found, Retry::kRead); !status.ok())
+    return FailedCall(status);
+  return !found->kvs().empty() && found->kvs(0).create_revision() == claim.revision()
+             ? Success()
+             : Fail(kExitError, lost);
+}
+
+Exit Release(Session& session, Claim& claim) {
+  const Status status = claim.Release({absl::ToChronoMilliseconds(session.options().command_timeout)});
+  return status.ok() ? Success() : FailedCall(status);
+}
+
+// Prints the key, and keeps it until a signal comes.
+Exit Hold(Session& session, Claim& claim, const etcdserverpb::RangeResponse& key, const std::string& lost) {
+  if (Exit shown = session.printer().Get(key); !shown.ok()) return shown;
+  session.out().flush();
+  while (!WasStopped()) {
+    if (!claim.is_held()) return Fail(kExitError, lost);
+    absl::SleepFor(absl::FromChrono(kLookForSignal));
+  }
+  return Release(session, claim);
 }
 
 class LockCommand final : public Command {
@@ -81,60 +77,23 @@ class LockCommand final : public Command {
     if (args.empty()) {
       return Fail(kExitBadArgs, "lock takes a lock name argument and an optional command to execute");
     }
-    if (Exit exit = session.LogIn(); !exit.ok()) return exit;
-    StopSignals signals;
-    const auto lease = LeaseSession::Open(session.options(), ttl_);
-    if (!lease.ok()) return Fail(kExitError, std::string(lease.status().message()));
-    v3lockpb::LockRequest request;
-    request.set_name(args[0]);
-    request.set_lease((*lease)->id());
-    v3lockpb::LockResponse held;
-    const grpc::Status status =
-        Blocking(session, signals, lease->get(), [&](const auto& channel, grpc::ClientContext& context) {
-          return Lock::NewStub(channel)->Lock(&context, request, &held);
-        });
-    if (!status.ok()) return Fail(kExitError, Reason(status));
-    if (args.size() > 1) {
-      Exit ran = RunHolding({args.begin() + 1, args.end()}, held);
-      Exit unlocked = Unlock(session, held.key());
-      return ran.ok() ? unlocked : ran;
-    }
-    if (Exit shown = ShowKey(session, held.key(), "lock lost on init"); !shown.ok()) return shown;
-    if (!WaitForEnd(signals, **lease)) return Fail(kExitError, "session expired");
-    return Unlock(session, held.key());
-  }
-
- private:
-  static Exit Unlock(Session& session, const std::string& key) {
-    v3lockpb::UnlockRequest request;
-    request.set_key(key);
-    v3lockpb::UnlockResponse response;
-    const grpc::Status status = session.client().Call(&Lock::Stub::Unlock, request, &response, Retry::kWrite);
-    return status.ok() ? Success() : FailedCall(status);
-  }
-
-  static Exit RunHolding(const std::vector<std::string>& words, const v3lockpb::LockResponse& held) {
-    std::vector<char*> argv;
-    argv.reserve(words.size() + 1);
-    for (const std::string& word : words) argv.push_back(const_cast<char*>(word.c_str()));
-    argv.push_back(nullptr);
-    const std::string revision = base::StrCat(held.header().revision());
-    const pid_t child = fork();
-    if (child == 0) {
-      StopSignals::Restore();
-      setenv("ETCD_LOCK_KEY", held.key().c_str(), 1);
-      setenv("ETCD_LOCK_REV", revision.c_str(), 1);
-      execvp(argv[0], argv.data());
-      _exit(127);
-    }
-    int status = 0;
-    if (child < 0 || waitpid(child, &status, 0) != child)
-      return Fail(kExitError, "the command was not started");
-    if (status == 0) return Success();
+    std::unique_ptr<Claim> lock;
+    etcdserverpb::RangeResponse key;
+    if (Exit exit = Acquire(session, args[0], "", ttl_, &lock); !exit.ok()) return exit;
+    if (Exit exit = ReadClaim(session, *lock, "lock lost on init", &key); !exit.ok()) return exit;
+    if (args.size() == 1) return Hold(session, *lock, key, "session expired");
+    const int status =
+        RunChild({args.begin() + 1, args.end()},
+                 {{"ETCD_LOCK_KEY", lock->key()}, {"ETCD_LOCK_REV", base::StrCat(key.header().revision())}});
+    Exit unlocked = ReadClaim(session, *lock, "the lock was lost while the command ran", &key);
+    if (unlocked.ok()) unlocked = Release(session, *lock);
+    if (status == 0) return unlocked;
+    if (!unlocked.ok()) session.err() << "Warning: " << unlocked.message << "\n";
     if (WIFSIGNALED(status)) return Fail(kExitError, base::StrCat("signal: ", WTERMSIG(status)));
     return Fail(WEXITSTATUS(status), base::StrCat("exit status ", WEXITSTATUS(status)));
   }
 
+ private:
   int64_t ttl_ = 10;
 };
 
@@ -157,51 +116,39 @@ class ElectCommand final : public Command {
 
  private:
   static Exit Observe(Session& session, const std::string& name) {
-    StopSignals signals;
-    v3electionpb::LeaderRequest request;
-    request.set_name(name);
-    const grpc::Status status =
-        Blocking(session, signals, nullptr, [&](const auto& channel, grpc::ClientContext& context) {
-          const auto stream = Election::NewStub(channel)->Observe(&context, request);
-          for (v3electionpb::LeaderResponse leader; stream->Read(&leader);) {
-            etcdserverpb::RangeResponse shown;
-            *shown.mutable_header() = leader.header();
-            *shown.add_kvs() = leader.kv();
-            if (!session.printer().Get(shown).ok()) context.TryCancel();
-            session.out().flush();
-          }
-          return stream->Finish();
-        });
-    // A signal is the normal end of this command.
-    if (status.error_code() == grpc::StatusCode::CANCELLED) return Success();
-    return Fail(kExitError, "elect: observer lost");
+    if (Exit exit = session.LogIn(); !exit.ok()) return exit;
+    CatchStopSignals();
+    const auto observer = AsyncClient(session.client().connection())
+                              .Observe(name, {absl::ToChronoMilliseconds(session.options().command_timeout)})
+                              .Get();
+    while (observer.ok() && !WasStopped()) {
+      const Result<std::optional<KeyValue>> next = (*observer)->Next({kLookForSignal});
+      if (next.status().code() == Code::kDeadlineExceeded) continue;
+      if (!next.ok()) break;
+      const std::optional<KeyValue>& leader = *next;
+      if (!leader) continue;
+      // Some formats print the header of a response.
+      etcdserverpb::RangeRequest request;
+      request.set_key(leader->key);
+      request.set_revision(leader->mod_revision);
+      etcdserverpb::RangeResponse shown;
+      Status read = session.client().Call(request, &shown, Retry::kRead);
+      request.clear_revision();
+      if (read.is_compacted()) read = session.client().Call(request, &shown, Retry::kRead);
+      shown.clear_count();
+      if (!read.ok() || !session.printer().Get(shown).ok()) break;
+      session.out().flush();
+    }
+    return WasStopped() ? Success() : Fail(kExitError, "elect: observer lost");
   }
 
   Exit Campaign(Session& session, const std::string& name, const std::string& value) const {
-    if (Exit exit = session.LogIn(); !exit.ok()) return exit;
-    StopSignals signals;
-    const auto lease = LeaseSession::Open(session.options(), ttl_);
-    if (!lease.ok()) return Fail(kExitError, std::string(lease.status().message()));
-    v3electionpb::CampaignRequest request;
-    request.set_name(name);
-    request.set_lease((*lease)->id());
-    request.set_value(value);
-    v3electionpb::CampaignResponse elected;
-    const grpc::Status status =
-        Blocking(session, signals, lease->get(), [&](const auto& channel, grpc::ClientContext& context) {
-          return Election::NewStub(channel)->Campaign(&context, request, &elected);
-        });
-    if (!status.ok()) return Fail(kExitError, Reason(status));
-    if (Exit shown = ShowKey(session, elected.leader().key(), "elect: session expired"); !shown.ok()) {
-      return shown;
-    }
-    if (!WaitForEnd(signals, **lease)) return Fail(kExitError, "elect: session expired");
-    v3electionpb::ResignRequest resign;
-    *resign.mutable_leader() = elected.leader();
-    v3electionpb::ResignResponse resigned;
-    const grpc::Status done =
-        session.client().Call(&Election::Stub::Resign, resign, &resigned, Retry::kWrite);
-    return done.ok() ? Success() : FailedCall(done);
+    constexpr char kLost[] = "elect: session expired";
+    std::unique_ptr<Claim> leadership;
+    etcdserverpb::RangeResponse key;
+    if (Exit exit = Acquire(session, name, value, ttl_, &leadership); !exit.ok()) return exit;
+    if (Exit exit = ReadClaim(session, *leadership, kLost, &key); !exit.ok()) return exit;
+    return Hold(session, *leadership, key, kLost);
   }
 
   bool listen_ = false;

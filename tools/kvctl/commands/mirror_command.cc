@@ -9,24 +9,20 @@
 #include "base/notification.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "password_prompt.h"
-#include "watch_stream.h"
 
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::KV;
 using etcdserverpb::RangeRequest;
 using etcdserverpb::RangeResponse;
-using etcdserverpb::WatchCreateRequest;
 using etcdserverpb::WatchResponse;
 
 constexpr int64_t kPageKeys = 1000;
 constexpr size_t kTxnBytes = size_t{1} << 20;  // members take requests of up to 1.5 MiB by default
 constexpr base::Nanos kReportEvery = std::chrono::seconds(30);
 constexpr absl::Duration kRetryEvery = absl::Seconds(1);
-constexpr char kGoneRevision[] = "etcdserver: mvcc: required revision has been compacted";
 
 // Prints how many keys were written every 30 seconds, as etcdctl does.
 class Reporter {
@@ -58,29 +54,28 @@ class Destination {
   Destination(Client& client, Session& session, Reporter& reporter, size_t max_ops)
       : client_(client), session_(session), reporter_(reporter), max_ops_(max_ops) {}
 
-  grpc::Status Put(std::string key, const std::string& value) {
-    if (grpc::Status status = MakeRoom(key.size() + value.size()); !status.ok()) return status;
+  Status Put(std::string key, const std::string& value) {
+    if (Status status = MakeRoom(key.size() + value.size()); !status.ok()) return status;
     etcdserverpb::PutRequest& put = *txn_.add_success()->mutable_request_put();
     put.set_key(std::move(key));
     put.set_value(value);
-    return grpc::Status::OK;
+    return {};
   }
-  grpc::Status Delete(std::string key) {
-    if (grpc::Status status = MakeRoom(key.size()); !status.ok()) return status;
+  Status Delete(std::string key) {
+    if (Status status = MakeRoom(key.size()); !status.ok()) return status;
     txn_.add_success()->mutable_request_delete_range()->set_key(std::move(key));
-    return grpc::Status::OK;
+    return {};
   }
-  grpc::Status Commit() {
-    if (txn_.success_size() == 0) return grpc::Status::OK;
-    grpc::Status status;
+  Status Commit() {
+    if (txn_.success_size() == 0) return {};
+    Status status;
     for (bool told = false;; told = true) {
       etcdserverpb::TxnResponse response;
-      status = client_.Call(&KV::Stub::Txn, txn_, &response, Retry::kWrite);
-      const grpc::StatusCode code = status.error_code();
-      if (code != grpc::StatusCode::UNAVAILABLE && code != grpc::StatusCode::DEADLINE_EXCEEDED) break;
+      status = client_.Call(txn_, &response, Retry::kWrite);
+      const Code code = status.code();
+      if (code != Code::kUnavailable && code != Code::kDeadlineExceeded) break;
       if (!told)
         session_.err() << "the destination does not respond (" << ErrorText(status) << "): trying again\n";
-      client_.Skip();
       absl::SleepFor(kRetryEvery);
     }
     if (status.ok()) reporter_.Add(txn_.success_size());
@@ -90,13 +85,13 @@ class Destination {
   }
 
  private:
-  grpc::Status MakeRoom(size_t bytes) {
+  Status MakeRoom(size_t bytes) {
     const bool full = static_cast<size_t>(txn_.success_size()) >= max_ops_ || bytes_ + bytes > kTxnBytes;
     if (full) {
-      if (grpc::Status status = Commit(); !status.ok()) return status;
+      if (Status status = Commit(); !status.ok()) return status;
     }
     bytes_ += bytes;
-    return grpc::Status::OK;
+    return {};
   }
 
   Client& client_;
@@ -141,7 +136,7 @@ class MirrorCommand final : public Command {
     Destination destination(**client, session, reporter, max_txn_ops_);
     int64_t next = revision_;
     if (next <= 1) {
-      if (grpc::Status status = CopyAll(session.client(), destination, &next); !status.ok()) {
+      if (Status status = CopyAll(session.client(), destination, &next); !status.ok()) {
         return FailedCall(status);
       }
     }
@@ -169,19 +164,19 @@ class MirrorCommand final : public Command {
   }
 
   // Copies the keys as they are at one revision. *next becomes the revision after it.
-  grpc::Status CopyAll(Client& source, Destination& destination, int64_t* next) const {
+  Status CopyAll(Client& source, Destination& destination, int64_t* next) const {
     RangeRequest request;
     request.set_key(prefix_.empty() ? std::string(1, '\0') : prefix_);
     request.set_range_end(base::PrefixRangeEnd(prefix_));
     request.set_limit(kPageKeys);
     while (true) {
       RangeResponse page;
-      if (grpc::Status status = source.Call(&KV::Stub::Range, request, &page, Retry::kRead); !status.ok()) {
+      if (Status status = source.Call(request, &page, Retry::kRead); !status.ok()) {
         return status;
       }
       if (request.revision() == 0) request.set_revision(page.header().revision());
       for (const mvccpb::KeyValue& kv : page.kvs()) {
-        if (grpc::Status status = destination.Put(Renamed(kv.key()), kv.value()); !status.ok()) return status;
+        if (Status status = destination.Put(Renamed(kv.key()), kv.value()); !status.ok()) return status;
       }
       if (!page.more()) break;
       request.set_key(page.kvs(page.kvs_size() - 1).key() + '\0');
@@ -191,30 +186,23 @@ class MirrorCommand final : public Command {
   }
 
   // Returns why it cannot go on.
-  grpc::Status Follow(Session& session, Destination& destination, int64_t next) const {
-    WatchCreateRequest request;
-    request.set_key(prefix_.empty() ? std::string(1, '\0') : prefix_);
-    request.set_range_end(base::PrefixRangeEnd(prefix_));
-    request.set_start_revision(next);
-    grpc::Status failed;
-    WatchStream stream(session.client(), session.options().command_timeout,
-                       [&](size_t, const WatchResponse& response) {
-                         failed = Apply(response, destination);
-                         return failed.ok();
-                       });
-    stream.Add(request);
-    const grpc::Status ended = stream.Run();
+  Status Follow(Session& session, Destination& destination, int64_t next) const {
+    Status failed;
+    WatchResponse response;
+    const auto watch = session.client().Watch(KeyRange::Prefix(prefix_), {.from_revision = next});
+    const Status ended = session.client().Read(*watch, &response,
+                                               [&] { return (failed = Apply(response, destination)).ok(); });
     if (!failed.ok()) return failed;
-    return ended.ok() ? grpc::Status(grpc::StatusCode::CANCELLED, "the watch has ended") : ended;
+    return ended.ok() ? Status(Code::kCancelled, "the watch has ended") : ended;
   }
 
   // The changes of one revision become one transaction, unless they are more than --max-txn-ops.
-  grpc::Status Apply(const WatchResponse& response, Destination& destination) const {
-    if (response.compact_revision() != 0) return {grpc::StatusCode::OUT_OF_RANGE, kGoneRevision};
-    if (response.canceled()) return {grpc::StatusCode::CANCELLED, response.cancel_reason()};
+  Status Apply(const WatchResponse& response, Destination& destination) const {
+    if (response.compact_revision() != 0) return embed::StatusOf(Error::kCompacted);
+    if (response.canceled()) return {Code::kCancelled, response.cancel_reason()};
     int64_t revision = 0;
     for (const mvccpb::Event& event : response.events()) {
-      grpc::Status status;
+      Status status;
       if (revision != 0 && event.kv().mod_revision() != revision) status = destination.Commit();
       revision = event.kv().mod_revision();
       if (!status.ok()) return status;

@@ -5,12 +5,10 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
 namespace {
-
-using etcdserverpb::KV;
 
 // set KEY VALUE, and mk KEY VALUE, which fails if the key exists. Both print the value.
 class SetCommand final : public Command {
@@ -30,7 +28,7 @@ class SetCommand final : public Command {
     put.set_key(args[0]);
     put.set_value(args[1]);
     etcdserverpb::TxnResponse response;
-    const grpc::Status status = session.client().Call(&KV::Stub::Txn, txn, &response, Retry::kWrite);
+    const Status status = session.client().Call(txn, &response, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     if (!response.succeeded())
       return Fail(kExitBadFeature, base::StrCat("Key already exists (", args[0], ")"));
@@ -59,7 +57,7 @@ class RmCommand final : public Command {
       del.set_range_end(base::PrefixRangeEnd(below));
     }
     etcdserverpb::TxnResponse response;
-    const grpc::Status status = session.client().Call(&KV::Stub::Txn, txn, &response, Retry::kWrite);
+    const Status status = session.client().Call(txn, &response, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     int64_t deleted = 0;
     for (const etcdserverpb::ResponseOp& op : response.responses())
@@ -89,7 +87,7 @@ class LsCommand final : public Command {
     request.set_limit(kPageKeys);
     while (true) {
       etcdserverpb::RangeResponse page;
-      const grpc::Status status = session.client().Call(&KV::Stub::Range, request, &page, Retry::kRead);
+      const Status status = session.client().Call(request, &page, Retry::kRead);
       if (!status.ok()) return FailedCall(status);
       if (page.kvs_size() == 0) return Success();
       request.set_revision(page.header().revision());
@@ -116,8 +114,7 @@ class ClusterHealthCommand final : public Command {
  public:
   Exit Run(Session& session, const std::vector<std::string>&) override {
     etcdserverpb::MemberListResponse members;
-    const grpc::Status status = session.client().Call(
-        &etcdserverpb::Cluster::Stub::MemberList, etcdserverpb::MemberListRequest(), &members, Retry::kRead);
+    const Status status = session.client().Call(etcdserverpb::MemberListRequest(), &members, Retry::kRead);
     if (!status.ok()) return FailedCall(status);
     int healthy = 0;
     for (const etcdserverpb::Member& member : members.members()) {
@@ -129,9 +126,8 @@ class ClusterHealthCommand final : public Command {
       etcdserverpb::RangeRequest request;
       request.set_key("health");
       etcdserverpb::RangeResponse response;
-      const grpc::Status answer =
-          session.client().CallEndpoint(member.clienturls(0), &KV::Stub::Range, request, &response);
-      const bool well = answer.ok() || answer.error_code() == grpc::StatusCode::PERMISSION_DENIED;
+      const Status answer = session.client().CallEndpoint(member.clienturls(0), request, &response);
+      const bool well = answer.ok() || answer.code() == Code::kPermissionDenied;
       healthy += well ? 1 : 0;
       session.out() << "member " << id
                     << (well ? " is healthy: got healthy result from " : " is unhealthy: got no result from ")

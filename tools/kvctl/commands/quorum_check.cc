@@ -3,8 +3,9 @@
 #include <string>
 
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "status/member_page.h"
 
 namespace kvd::ctl {
@@ -14,7 +15,7 @@ constexpr absl::Duration kNextQuorumCheck = absl::Milliseconds(100);
 
 // A learner refuses linearizable reads of clients, but makes one for this health check.
 absl::Status ReadOnLearner(GlobalOptions options, const std::string& endpoint, absl::Time deadline) {
-  options.command_timeout = deadline - absl::Now();
+  options.command_timeout = deadline - base::SteadyNow();
   const absl::Status read = ReadPage(options, endpoint, "/readyz/linearizable_read").status();
   if (read.ok()) return absl::OkStatus();
   return absl::UnavailableError(
@@ -25,29 +26,22 @@ absl::Status ReadOnLearner(GlobalOptions options, const std::string& endpoint, a
 
 absl::Status ConfirmQuorum(Client& client, const GlobalOptions& options, const std::string& endpoint,
                            absl::Duration limit) {
-  const absl::Time deadline = absl::Now() + limit;
-  const auto channel = client.Reach(endpoint, deadline);
-  if (!channel.ok()) return absl::UnavailableError(channel.status().message());
+  const absl::Time deadline = base::SteadyNow() + limit;
   etcdserverpb::RangeRequest request;
   request.set_key("health");
   request.set_count_only(true);
   while (true) {
-    const grpc::Status read = client.WithLogin([&](grpc::ClientContext& context) {
-      context.set_deadline(absl::ToChronoTime(deadline));
-      etcdserverpb::RangeResponse response;
-      return etcdserverpb::KV::Stub(*channel).Range(&context, request, &response);
-    });
-    const std::string error = ErrorText(read);
+    etcdserverpb::RangeResponse response;
+    const Status read = client.CallEndpoint(endpoint, request, &response, deadline - base::SteadyNow());
     // A member checks the permission after it has caught up.
-    if (read.ok() || error == "etcdserver: permission denied") return absl::OkStatus();
-    absl::Status result = absl::UnavailableError(error);
-    if (error == "etcdserver: rpc not supported for learner") {
+    if (read.ok() || ErrorOf(read) == Error::kPermissionDenied) return absl::OkStatus();
+    absl::Status result = absl::UnavailableError(ErrorText(read));
+    if (ErrorOf(read) == Error::kNotSupportedForLearner) {
       result = ReadOnLearner(options, endpoint, deadline);
-    } else if (read.error_code() != grpc::StatusCode::UNAVAILABLE && !IsOverloaded(read) &&
-               read.error_code() != grpc::StatusCode::UNKNOWN) {
+    } else if (read.code() != Code::kUnavailable && !IsOverloaded(read) && read.code() != Code::kUnknown) {
       return result;
     }
-    if (result.ok() || absl::Now() + kNextQuorumCheck >= deadline) return result;
+    if (result.ok() || base::SteadyNow() + kNextQuorumCheck >= deadline) return result;
     absl::SleepFor(kNextQuorumCheck);
   }
 }

@@ -7,15 +7,14 @@
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::Auth;
-
 class RoleAddCommand final : public Command {
  public:
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (args.size() != 1) return Fail(kExitBadArgs, "role add command requires role name as its argument");
     etcdserverpb::AuthRoleAddRequest request;
     request.set_name(args[0]);
-    return ChangeAuth(session, &Auth::Stub::RoleAdd, request, base::StrCat("Role ", args[0], " created"));
+    return ChangeAuth<etcdserverpb::AuthRoleAddResponse>(session, request,
+                                                         base::StrCat("Role ", args[0], " created"));
   }
 };
 
@@ -25,7 +24,8 @@ class RoleDeleteCommand final : public Command {
     if (args.size() != 1) return Fail(kExitBadArgs, "role delete command requires role name as its argument");
     etcdserverpb::AuthRoleDeleteRequest request;
     request.set_role(args[0]);
-    return ChangeAuth(session, &Auth::Stub::RoleDelete, request, base::StrCat("Role ", args[0], " deleted"));
+    return ChangeAuth<etcdserverpb::AuthRoleDeleteResponse>(session, request,
+                                                            base::StrCat("Role ", args[0], " deleted"));
   }
 };
 
@@ -36,7 +36,7 @@ class RoleGetCommand final : public Command {
     etcdserverpb::AuthRoleGetRequest request;
     request.set_role(args[0]);
     etcdserverpb::AuthRoleGetResponse response;
-    const grpc::Status status = session.client().Call(&Auth::Stub::RoleGet, request, &response, Retry::kRead);
+    const Status status = session.client().Call(request, &response, Retry::kRead);
     return status.ok() ? session.printer().RoleGet(args[0], response) : FailedCall(status);
   }
 };
@@ -46,8 +46,7 @@ class RoleListCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "role list command requires no arguments");
     etcdserverpb::AuthRoleListResponse response;
-    const grpc::Status status = session.client().Call(
-        &Auth::Stub::RoleList, etcdserverpb::AuthRoleListRequest(), &response, Retry::kRead);
+    const Status status = session.client().Call(etcdserverpb::AuthRoleListRequest(), &response, Retry::kRead);
     return status.ok() ? session.printer().RoleList(response) : FailedCall(status);
   }
 };
@@ -74,8 +73,8 @@ class GrantPermissionCommand final : public Command {
         !exit.ok()) {
       return exit;
     }
-    return ChangeAuth(session, &Auth::Stub::RoleGrantPermission, request,
-                      base::StrCat("Role ", args[0], " updated"));
+    return ChangeAuth<etcdserverpb::AuthRoleGrantPermissionResponse>(
+        session, request, base::StrCat("Role ", args[0], " updated"));
   }
 
  private:
@@ -101,8 +100,8 @@ class RevokePermissionCommand final : public Command {
     const std::string keys = request.range_end().empty()
                                  ? base::StrCat("key ", args[1])
                                  : base::StrCat("range ", IntervalText(args[1], request.range_end()));
-    return ChangeAuth(session, &Auth::Stub::RoleRevokePermission, request,
-                      base::StrCat("Permission of ", keys, " is revoked from role ", args[0]));
+    return ChangeAuth<etcdserverpb::AuthRoleRevokePermissionResponse>(
+        session, request, base::StrCat("Permission of ", keys, " is revoked from role ", args[0]));
   }
 
  private:

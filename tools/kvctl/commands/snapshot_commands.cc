@@ -9,7 +9,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "commands/backup_source.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "status/cluster_facts.h"
 #include "storage/image/image_reader.h"
 
@@ -17,7 +17,6 @@ namespace kvd::ctl {
 namespace {
 
 using base::FileSystem;
-using etcdserverpb::Maintenance;
 namespace image = storage::image;
 
 // The backup is written to a temporary name and then renamed, so that a file with the final name is always
@@ -92,27 +91,21 @@ class SaveCommand final : public Command {
   absl::Status Receive(Session& session, const std::string& endpoint, FileSystem& fs, const std::string& path,
                        std::string* version) {
     // A backup has no deadline unless the user sets one.
-    const bool limited = flags_->Changed("command-timeout");
-    const auto channel = session.client().Reach(endpoint, absl::Now() + session.options().command_timeout);
-    if (!channel.ok()) return channel.status();
-    const absl::Time deadline =
-        limited ? absl::Now() + session.options().command_timeout : absl::InfiniteFuture();
+    const absl::Duration timeout =
+        flags_->Changed("command-timeout") ? session.options().command_timeout : absl::InfiniteDuration();
     absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(path, FileSystem::Mode::kCreate);
     if (!file.ok()) return file.status();
     if (absl::Status status = (*file)->Truncate(0); !status.ok()) return status;
     uint64_t offset = 0;
     absl::Status written;
-    const grpc::Status status = session.client().WithLogin([&](grpc::ClientContext& context) {
-      if (limited) context.set_deadline(absl::ToChronoTime(deadline));
-      const auto stream = Maintenance::NewStub(*channel)->Snapshot(&context, etcdserverpb::SnapshotRequest());
-      for (etcdserverpb::SnapshotResponse piece; written.ok() && stream->Read(&piece);) {
-        if (!piece.version().empty()) *version = piece.version();
-        written = (*file)->WriteAt(offset, piece.blob());
-        offset += piece.blob().size();
-      }
-      if (!written.ok()) context.TryCancel();
-      return stream->Finish();
-    });
+    etcdserverpb::SnapshotResponse piece;
+    const Status status =
+        session.client().Stream(endpoint, etcdserverpb::SnapshotRequest(), &piece, timeout, [&] {
+          if (!piece.version().empty()) *version = piece.version();
+          written = (*file)->WriteAt(offset, piece.blob());
+          offset += piece.blob().size();
+          return written.ok();
+        });
     if (!written.ok()) return written;
     if (!status.ok()) return absl::UnavailableError(ErrorText(status));
     if (absl::Status synced = (*file)->Sync(); !synced.ok()) return synced;

@@ -5,7 +5,7 @@
 #include "command.h"
 #include "commands/kv_requests.h"
 #include "commands/line_parser.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "hints.h"
 
 namespace kvd::ctl {
@@ -68,8 +68,8 @@ class TxnCommand final : public Command {
     TxnRequest request;
     if (Exit exit = Read(session, &request); !exit.ok()) return exit;
     etcdserverpb::TxnResponse response;
-    const grpc::Status status = session.client().Call(&etcdserverpb::KV::Stub::Txn, request, &response,
-                                                      ReadOnly(request) ? Retry::kRead : Retry::kWrite);
+    const Status status =
+        session.client().Call(request, &response, ReadOnly(request) ? Retry::kRead : Retry::kWrite);
     return status.ok() ? session.printer().Txn(response) : FailedCall(status);
   }
 

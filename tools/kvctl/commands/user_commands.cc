@@ -8,8 +8,6 @@
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::Auth;
-
 // Asks for a new password; with --interactive=false it is the first word of a line from stdin.
 Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, std::string* password) {
   if (interactive) return AskNewPassword(session.in(), session.out(), user, password);
@@ -48,8 +46,8 @@ class UserAddCommand final : public Command {
     } else if (Exit exit = SetPassword(session, &request); !exit.ok()) {
       return exit;
     }
-    return ChangeAuth(session, &Auth::Stub::UserAdd, request,
-                      base::StrCat("User ", request.name(), " created"));
+    return ChangeAuth<etcdserverpb::AuthUserAddResponse>(session, request,
+                                                         base::StrCat("User ", request.name(), " created"));
   }
 
  private:
@@ -81,7 +79,8 @@ class UserDeleteCommand final : public Command {
     if (args.size() != 1) return Fail(kExitBadArgs, "user delete command requires user name as its argument");
     etcdserverpb::AuthUserDeleteRequest request;
     request.set_name(args[0]);
-    return ChangeAuth(session, &Auth::Stub::UserDelete, request, base::StrCat("User ", args[0], " deleted"));
+    return ChangeAuth<etcdserverpb::AuthUserDeleteResponse>(session, request,
+                                                            base::StrCat("User ", args[0], " deleted"));
   }
 };
 
@@ -96,7 +95,7 @@ class UserGetCommand final : public Command {
     etcdserverpb::AuthUserGetRequest request;
     request.set_name(args[0]);
     etcdserverpb::AuthUserGetResponse response;
-    const grpc::Status status = session.client().Call(&Auth::Stub::UserGet, request, &response, Retry::kRead);
+    const Status status = session.client().Call(request, &response, Retry::kRead);
     if (!status.ok()) return FailedCall(status);
     if (!detail_) return session.printer().UserGet(args[0], response);
     session.out() << "User: " << args[0] << "\n";
@@ -105,7 +104,7 @@ class UserGetCommand final : public Command {
       etcdserverpb::AuthRoleGetRequest role_request;
       role_request.set_role(name);
       etcdserverpb::AuthRoleGetResponse role;
-      const grpc::Status got = session.client().Call(&Auth::Stub::RoleGet, role_request, &role, Retry::kRead);
+      const Status got = session.client().Call(role_request, &role, Retry::kRead);
       if (!got.ok()) return FailedCall(got);
       if (Exit exit = session.printer().RoleGet(name, role); !exit.ok()) return exit;
     }
@@ -121,8 +120,7 @@ class UserListCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "user list command requires no arguments");
     etcdserverpb::AuthUserListResponse response;
-    const grpc::Status status = session.client().Call(
-        &Auth::Stub::UserList, etcdserverpb::AuthUserListRequest(), &response, Retry::kRead);
+    const Status status = session.client().Call(etcdserverpb::AuthUserListRequest(), &response, Retry::kRead);
     return status.ok() ? session.printer().UserList(response) : FailedCall(status);
   }
 };
@@ -140,7 +138,7 @@ class UserPasswdCommand final : public Command {
     if (Exit exit = ReadNewPassword(session, interactive_, args[0], request.mutable_password()); !exit.ok()) {
       return exit;
     }
-    return ChangeAuth(session, &Auth::Stub::UserChangePassword, request, "Password updated");
+    return ChangeAuth<etcdserverpb::AuthUserChangePasswordResponse>(session, request, "Password updated");
   }
 
  private:
@@ -156,8 +154,8 @@ class UserGrantRoleCommand final : public Command {
     etcdserverpb::AuthUserGrantRoleRequest request;
     request.set_user(args[0]);
     request.set_role(args[1]);
-    return ChangeAuth(session, &Auth::Stub::UserGrantRole, request,
-                      base::StrCat("Role ", args[1], " is granted to user ", args[0]));
+    return ChangeAuth<etcdserverpb::AuthUserGrantRoleResponse>(
+        session, request, base::StrCat("Role ", args[1], " is granted to user ", args[0]));
   }
 };
 
@@ -170,8 +168,8 @@ class UserRevokeRoleCommand final : public Command {
     etcdserverpb::AuthUserRevokeRoleRequest request;
     request.set_name(args[0]);
     request.set_role(args[1]);
-    return ChangeAuth(session, &Auth::Stub::UserRevokeRole, request,
-                      base::StrCat("Role ", args[1], " is revoked from user ", args[0]));
+    return ChangeAuth<etcdserverpb::AuthUserRevokeRoleResponse>(
+        session, request, base::StrCat("Role ", args[1], " is revoked from user ", args[0]));
   }
 };
 

@@ -8,16 +8,22 @@
 #include "absl/strings/str_join.h"
 #include "base/key_interval.h"
 #include "base/strings.h"
+#include "client/messages.h"
 #include "command.h"
 #include "commands/line_parser.h"
 #include "go_format.h"
-#include "watch_stream.h"
+#include "process.h"
 
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::WatchCreateRequest;
 using etcdserverpb::WatchResponse;
+
+struct WatchOrder {
+  KeyRange keys = "";
+  WatchOptions options = {};
+  std::vector<std::string> command = {};  // runs for each event
+};
 
 // The words and flags of one watcher.
 class WatchWords {
@@ -32,12 +38,12 @@ class WatchWords {
 
   // `args`: the result of Parse; `dash`: args_before_dash(). The key can also come from the environment.
   Exit Build(const std::vector<std::string>& args, std::optional<size_t> dash, const Environment& env,
-             WatchCreateRequest* request, std::vector<std::string>* exec) const {
+             WatchOrder* order) const {
     const std::string env_key = FromEnv(env, "WATCH_KEY"), env_end = FromEnv(env, "WATCH_RANGE_END");
     std::vector<std::string> keys(args.begin(),
                                   args.begin() + static_cast<ptrdiff_t>(dash.value_or(args.size())));
-    exec->assign(args.begin() + static_cast<ptrdiff_t>(keys.size()), args.end());
-    if (dash.has_value() && exec->empty()) {
+    order->command.assign(args.begin() + static_cast<ptrdiff_t>(keys.size()), args.end());
+    if (dash.has_value() && order->command.empty()) {
       return Fail(kExitBadArgs, "bad number of arguments (found separator --, but no commands)");
     }
     if (!env_key.empty()) {
@@ -53,12 +59,9 @@ class WatchWords {
     if (keys.size() == 2 && prefix_) {
       return Fail(kExitBadArgs, "`range_end` and `--prefix` are mutually exclusive");
     }
-    request->set_key(keys[0]);
-    if (keys.size() == 2) request->set_range_end(keys[1]);
-    if (prefix_) request->set_range_end(base::PrefixRangeEnd(keys[0]));
-    request->set_start_revision(revision_);
-    request->set_prev_kv(prev_kv_);
-    request->set_progress_notify(progress_notify_);
+    keys.resize(2);
+    order->keys = KeyRange::Raw(keys[0], prefix_ ? base::PrefixRangeEnd(keys[0]) : keys[1]);
+    order->options = {.from_revision = revision_, .previous = prev_kv_, .progress = progress_notify_};
     return Success();
   }
 
@@ -76,32 +79,20 @@ class WatchWords {
 
 // Why a watcher was cancelled.
 std::string CancelReason(const WatchResponse& response) {
-  if (response.compact_revision() != 0) return "etcdserver: mvcc: required revision has been compacted";
+  if (response.compact_revision() != 0) return std::string(server::ErrorText(Error::kCompacted));
   if (!response.cancel_reason().empty()) return response.cancel_reason();
-  return "etcdserver: mvcc: required revision is a future revision";
+  return std::string(server::ErrorText(Error::kFutureRevision));
 }
 
 // Runs a command for one event, which it gets in environment variables. False if the command fails.
 bool RunForEvent(const std::vector<std::string>& command, int64_t revision, const mvccpb::Event& event,
                  std::ostream& err) {
-  std::vector<char*> words;
-  words.reserve(command.size() + 1);
-  for (const std::string& word : command) words.push_back(const_cast<char*>(word.c_str()));
-  words.push_back(nullptr);
-  const std::string type = Quote(event.type() == mvccpb::Event::PUT ? "PUT" : "DELETE");
-  const std::string key = Quote(event.kv().key()), value = Quote(event.kv().value());
-  const std::string revision_text = base::StrCat(revision);
-  const pid_t child = fork();
-  if (child == 0) {
-    setenv("ETCD_WATCH_REVISION", revision_text.c_str(), 1);
-    setenv("ETCD_WATCH_EVENT_TYPE", type.c_str(), 1);
-    setenv("ETCD_WATCH_KEY", key.c_str(), 1);
-    setenv("ETCD_WATCH_VALUE", value.c_str(), 1);
-    execvp(words[0], words.data());
-    _exit(127);
-  }
-  int status = 0;
-  if (child > 0 && waitpid(child, &status, 0) == child && status == 0) return true;
+  const int status = RunChild(
+      command, {{"ETCD_WATCH_REVISION", base::StrCat(revision)},
+                {"ETCD_WATCH_EVENT_TYPE", Quote(event.type() == mvccpb::Event::PUT ? "PUT" : "DELETE")},
+                {"ETCD_WATCH_KEY", Quote(event.kv().key())},
+                {"ETCD_WATCH_VALUE", Quote(event.kv().value())}});
+  if (status == 0) return true;
   const std::string reason = status == 127 << 8 ? "executable file not found in $PATH"
                                                 : base::StrCat("exit status ", WEXITSTATUS(status));
   err << "command ["
@@ -120,34 +111,22 @@ class WatchCommand final : public Command {
   }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
-    WatchCreateRequest request;
+    WatchOrder order;
     if (!interactive_) {
-      Exit exit =
-          words_.Build(args, flags_->args_before_dash(), session.env(), &request, &exec_.emplace_back());
-      if (!exit.ok()) return exit;
+      if (Exit exit = words_.Build(args, flags_->args_before_dash(), session.env(), &order); !exit.ok())
+        return exit;
     }
     if (Exit exit = session.LogIn(); !exit.ok()) return exit;
-    WatchStream stream(session.client(), session.options().command_timeout,
-                       [&](size_t watcher, const WatchResponse& response) {
-                         return Show(session, exec_[watcher], response);
-                       });
-    return interactive_ ? Interactive(session, stream) : Single(session, stream, request);
-  }
-
- private:
-  Exit Single(Session& session, WatchStream& stream, const WatchCreateRequest& request) {
-    stream.Add(request);
-    const grpc::Status status = stream.Run();
+    if (interactive_) return Interactive(session);
+    const Status status = Follow(session, *session.client().Watch(order.keys, order.options), order);
     if (command_failed_) return Fail(kExitError, "");
-    if (status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED)
-      return FailedCall(status, kExitBadConnection);
-    if (!status.ok()) session.err() << "watch was canceled (" << ErrorText(status) << ")\n";
+    if (status.code() == Code::kDeadlineExceeded) return FailedCall(status, kExitBadConnection);
     return Fail(kExitInterrupted, "watch is canceled by the server");
   }
 
-  // This thread reads lines from stdin while another one reads the stream.
-  Exit Interactive(Session& session, WatchStream& stream) {
-    std::thread server;
+ private:
+  // This thread reads lines from stdin, and each watch has a thread that prints.
+  Exit Interactive(Session& session) {
     Exit exit = Success();
     std::string line;
     while (exit.ok() && std::getline(session.in(), line) && !session.in().eof()) {
@@ -155,45 +134,46 @@ class WatchCommand final : public Command {
       if (words.empty()) {
         session.err() << "Invalid command: " << line << " (watch and progress supported)\n";
       } else if (words[0] == "progress") {
-        stream.RequestProgress();
+        for (const auto& [watch, thread] : watches_) watch->RequestProgress();
       } else if (words[0] == "watch") {
-        exit = AddLine(session, stream, words);
-        if (exit.ok() && !server.joinable()) server = std::thread([&] { Serve(session, stream); });
+        exit = AddLine(session, words);
       } else {
         session.err() << "Invalid command " << line << " (only support watch)\n";
       }
     }
-    stream.Stop();
-    if (server.joinable()) server.join();
+    for (auto& [watch, thread] : watches_) {
+      watch->PostEnd({});
+      thread.join();
+    }
     return exit.ok() ? Fail(kExitInvalidInput, "error reading watch request line: EOF") : exit;
   }
 
-  Exit AddLine(Session& session, WatchStream& stream, const std::vector<std::string>& words) {
+  Exit AddLine(Session& session, const std::vector<std::string>& words) {
     WatchWords line_words;
     FlagSet flags;
     line_words.DefineFlags(flags);
     const auto args = flags.Parse(absl::MakeConstSpan(words).subspan(1));
     if (!args.ok()) return Fail(kExitBadArgs, std::string(args.status().message()));
-    WatchCreateRequest request;
-    std::vector<std::string> exec;
-    if (Exit exit = line_words.Build(*args, flags.args_before_dash(), session.env(), &request, &exec);
-        !exit.ok()) {
+    WatchOrder order;
+    if (Exit exit = line_words.Build(*args, flags.args_before_dash(), session.env(), &order); !exit.ok())
       return exit;
-    }
-    {
-      base::MutexLock lock(mutex_);
-      exec_.push_back(std::move(exec));
-    }
-    stream.Add(request);
+    const std::shared_ptr<embed::Messages> watch = session.client().Watch(order.keys, order.options);
+    watches_.emplace_back(watch, [this, &session, watch, order] { (void)Follow(session, *watch, order); });
     return Success();
   }
 
-  static void Serve(Session& session, WatchStream& stream) {
-    const grpc::Status status = stream.Run();
-    if (!status.ok()) session.err() << "watch was canceled (" << ErrorText(status) << ")\n";
+  Status Follow(Session& session, embed::Messages& watch, const WatchOrder& order) {
+    WatchResponse response;
+    Status status = session.client().Read(
+        watch, &response, [&] { return Show(session, order.command, response) && !response.canceled(); });
+    const base::MutexLock lock(output_);
+    if (!status.ok() && (interactive_ || status.code() != Code::kDeadlineExceeded))
+      session.err() << "watch was canceled (" << ErrorText(status) << ")\n";
+    return status;
   }
 
   bool Show(Session& session, const std::vector<std::string>& command, const WatchResponse& response) {
+    const base::MutexLock lock(output_);
     const bool progress = response.events_size() == 0 && !response.canceled() && !response.created() &&
                           response.compact_revision() == 0 && response.header().revision() != 0;
     if (response.canceled()) session.err() << "watch was canceled (" << CancelReason(response) << ")\n";
@@ -216,8 +196,8 @@ class WatchCommand final : public Command {
   FlagSet* flags_ = nullptr;
   bool interactive_ = false;
   WatchWords words_;
-  base::Mutex mutex_;
-  std::vector<std::vector<std::string>> exec_;  // by the watcher's number
+  base::Mutex output_;
+  std::vector<std::pair<std::shared_ptr<embed::Messages>, std::thread>> watches_;
   bool command_failed_ = false;
 };
 

@@ -3,7 +3,7 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "client.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl::k8s {
 namespace {
@@ -43,9 +43,8 @@ class RootSearch {
     request.set_keys_only(true);
     request.set_serializable(true);
     etcdserverpb::RangeResponse response;
-    const grpc::Status status =
-        client_.Call(&etcdserverpb::KV::Stub::Range, request, &response, Retry::kRead);
-    if (!status.ok() && status.error_code() != grpc::StatusCode::PERMISSION_DENIED) reads_left_ = 0;
+    const Status status = client_.Call(request, &response, Retry::kRead);
+    if (!status.ok() && status.code() != Code::kPermissionDenied) reads_left_ = 0;
     if (!status.ok() || response.kvs().empty()) return std::nullopt;
     return response.kvs(0).key();
   }

@@ -4,18 +4,17 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
 #include "commands/endpoint_command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "members/member_names.h"
 #include "status/leader_facts.h"
 
 namespace kvd::ctl {
 namespace {
-
-using etcdserverpb::Maintenance;
 
 class MoveLeaderCommand final : public Command {
  public:
@@ -26,8 +25,7 @@ class MoveLeaderCommand final : public Command {
     const std::vector<std::string>& endpoints = session.client().endpoints();
     for (const std::string& endpoint : endpoints) {
       etcdserverpb::StatusResponse state;
-      const grpc::Status status = session.client().CallEndpoint(endpoint, &Maintenance::Stub::Status,
-                                                                etcdserverpb::StatusRequest(), &state);
+      const Status status = session.client().CallEndpoint(endpoint, etcdserverpb::StatusRequest(), &state);
       if (!status.ok()) return FailedCall(status);
       if (state.header().member_id() == state.leader())
         return Move(session, endpoint, state.leader(), target);
@@ -41,8 +39,7 @@ class MoveLeaderCommand final : public Command {
     etcdserverpb::MoveLeaderRequest request = MoveLeaderRequestWithHold();
     request.set_targetid(to);
     etcdserverpb::MoveLeaderResponse response;
-    const grpc::Status status =
-        session.client().CallEndpoint(endpoint, &Maintenance::Stub::MoveLeader, request, &response);
+    const Status status = session.client().CallEndpoint(endpoint, request, &response);
     if (!status.ok()) return FailedCall(status);
     const std::optional<absl::Duration> hold = TakeHold(&response);
     Exit printed = session.printer().MoveLeader(from, to, response);
@@ -66,11 +63,11 @@ class DefragCommand final : public EndpointCommand {
     if (Exit exit = Endpoints(session, &endpoints); !exit.ok()) return exit;
     Exit result = Success();
     for (const std::string& endpoint : endpoints) {
-      const absl::Time start = absl::Now();
+      const absl::Time start = base::SteadyNow();
       etcdserverpb::DefragmentResponse response;
-      const grpc::Status status = session.client().CallEndpoint(endpoint, &Maintenance::Stub::Defragment,
-                                                                etcdserverpb::DefragmentRequest(), &response);
-      const std::string took = GoDuration(absl::Now() - start);
+      const Status status =
+          session.client().CallEndpoint(endpoint, etcdserverpb::DefragmentRequest(), &response);
+      const std::string took = GoDuration(base::SteadyNow() - start);
       if (status.ok()) {
         session.out() << "Finished defragmenting etcd member[" << endpoint << "]. took " << took << "\n";
         continue;

@@ -6,9 +6,10 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "base/log.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "members/member_changes.h"
 #include "members/member_names.h"
 #include "members/stateful_set.h"
@@ -22,8 +23,7 @@ constexpr absl::Duration kLeaversPause = absl::Milliseconds(250);
 // The member that all endpoints belong to.
 Exit FindMemberOfEndpoints(Client& client, etcdserverpb::ResponseHeader* member) {
   etcdserverpb::StatusResponse response;
-  const grpc::Status status = client.Call(&etcdserverpb::Maintenance::Stub::Status,
-                                          etcdserverpb::StatusRequest(), &response, Retry::kRead);
+  const Status status = client.Call(etcdserverpb::StatusRequest(), &response, Retry::kRead);
   if (!status.ok()) return FailedCall(status);
   *member = response.header();
   if (client.endpoints().size() == 1) return Success();
@@ -51,7 +51,7 @@ Exit FindMemberOfPod(Client& client, const StatefulSetPod& pod, etcdserverpb::Re
     return FindMemberOfEndpoints(client, member);
   }
   etcdserverpb::MemberListResponse list;
-  if (const grpc::Status status = MemberChanges(client).List(&list); !status.ok()) return FailedCall(status);
+  if (const Status status = MemberChanges(client).List(&list); !status.ok()) return FailedCall(status);
   *member = list.header();
   int matches = 0;
   for (const etcdserverpb::Member& listed : list.members()) {
@@ -71,8 +71,8 @@ void AwaitSurplusMembers(Client& client, const StatefulSetPod& pod) {
   const auto is_surplus = [&pod](const etcdserverpb::Member& member) {
     return pod.IsSurplusMember(member.name());
   };
-  const absl::Time deadline = absl::Now() + kAwaitLeavers;
-  while (pod.replicas > 0 && absl::Now() < deadline) {
+  const absl::Time deadline = base::SteadyNow() + kAwaitLeavers;
+  while (pod.replicas > 0 && base::SteadyNow() < deadline) {
     etcdserverpb::MemberListResponse list;
     if (!MemberChanges(client).List(&list).ok()) return;
     if (std::none_of(list.members().begin(), list.members().end(), is_surplus)) return;
@@ -115,7 +115,7 @@ class LeaveCommand final : public Command {
       if (Exit exit = CheckIsLeaving(session.client(), which, id); !exit.ok()) return exit;
     }
     MemberChanges changes(session.client());
-    if (const grpc::Status status = changes.Remove(id); !status.ok()) return FailedCall(status);
+    if (const Status status = changes.Remove(id); !status.ok()) return FailedCall(status);
     session.out() << "Member " << base::HexId(id) << " has left the cluster "
                   << base::HexId(leaving.cluster_id()) << "\n";
     return Success();

@@ -5,9 +5,10 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "members/learner.h"
 #include "members/member_role.h"
@@ -15,8 +16,6 @@
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::Cluster;
-using etcdserverpb::Maintenance;
 using etcdserverpb::Member;
 using etcdserverpb::MemberListResponse;
 
@@ -25,27 +24,21 @@ constexpr absl::Duration kRepeat = absl::Milliseconds(500);
 // before.
 constexpr absl::Duration kSettle = absl::Seconds(15);
 
-template <typename Stub, typename Request, typename Response>
-grpc::Status UntilSettled(Client& client,
-                          grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),
-                          const Request& request, Response* response) {
-  const absl::Time deadline = absl::Now() + kSettle;
+template <typename Request, typename Response>
+Status UntilSettled(Client& client, const Request& request, Response* response) {
+  const absl::Time deadline = base::SteadyNow() + kSettle;
   while (true) {
-    grpc::Status status = client.Call(method, request, response, Retry::kWrite);
-    const bool settling = IsUnhealthyCluster(status) || IsOverloaded(status);
-    if (status.ok() || !settling || absl::Now() >= deadline) return status;
+    Status status = client.Call(request, response, Retry::kWrite);
+    const bool settling = ErrorOf(status) == Error::kUnhealthy || IsOverloaded(status);
+    if (status.ok() || !settling || base::SteadyNow() >= deadline) return status;
     absl::SleepFor(kRepeat);
   }
 }
 
 }  // namespace
 
-bool IsUnhealthyCluster(const grpc::Status& status) {
-  return ErrorText(status) == "etcdserver: unhealthy cluster";
-}
-
-grpc::Status MemberChanges::List(MemberListResponse* response) {
-  return client_.Call(&Cluster::Stub::MemberList, MemberListRequestWithRoles(true), response, Retry::kRead);
+Status MemberChanges::List(MemberListResponse* response) {
+  return client_.Call(MemberListRequestWithRoles(true), response, Retry::kRead);
 }
 
 const Member* MemberChanges::FindByUrls(const MemberListResponse& list,
@@ -59,43 +52,42 @@ const Member* MemberChanges::FindByUrls(const MemberListResponse& list,
 }
 
 // After a timeout the member may have been added all the same. The list of members shows it.
-grpc::Status MemberChanges::AddLearner(const std::vector<std::string>& urls, uint64_t* id,
-                                       bool as_read_replica) {
+Status MemberChanges::AddLearner(const std::vector<std::string>& urls, uint64_t* id, bool as_read_replica) {
   etcdserverpb::MemberAddRequest request;
   for (const std::string& url : urls) request.add_peerurls(url);
   request.set_islearner(true);
   if (as_read_replica) AskForReadReplica(&request);
-  const absl::Time deadline = absl::Now() + kSettle;
+  const absl::Time deadline = base::SteadyNow() + kSettle;
   while (true) {
     etcdserverpb::MemberAddResponse response;
-    grpc::Status status = UntilSettled(client_, &Cluster::Stub::MemberAdd, request, &response);
+    Status status = UntilSettled(client_, request, &response);
     *id = response.member().id();
-    if (status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED || absl::Now() >= deadline) return status;
+    if (status.code() != Code::kDeadlineExceeded || base::SteadyNow() >= deadline) return status;
     MemberListResponse list;
     if (!List(&list).ok()) continue;
     const Member* added = FindByUrls(list, urls);
     if (added == nullptr || !added->islearner() || !added->name().empty()) continue;
     *id = added->id();
-    return grpc::Status::OK;
+    return {};
   }
 }
 
-grpc::Status MemberChanges::Remove(uint64_t id) {
+Status MemberChanges::Remove(uint64_t id) {
   etcdserverpb::MemberRemoveRequest request;
   request.set_id(id);
-  const absl::Time deadline = absl::Now() + kSettle;
+  const absl::Time deadline = base::SteadyNow() + kSettle;
   for (bool repeated = false;; repeated = true) {
     etcdserverpb::MemberRemoveResponse response;
-    grpc::Status status = UntilSettled(client_, &Cluster::Stub::MemberRemove, request, &response);
+    Status status = UntilSettled(client_, request, &response);
     // A request that has timed out may have removed the member all the same.
-    if (repeated && status.error_code() == grpc::StatusCode::NOT_FOUND) return grpc::Status::OK;
-    if (status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED || absl::Now() >= deadline) return status;
+    if (repeated && status.code() == Code::kNotFound) return {};
+    if (status.code() != Code::kDeadlineExceeded || base::SteadyNow() >= deadline) return status;
   }
 }
 
 Exit MemberChanges::CheckKnowsReadReplicas() {
   MemberListResponse list;
-  if (const grpc::Status status = List(&list); !status.ok()) return FailedCall(status);
+  if (const Status status = List(&list); !status.ok()) return FailedCall(status);
   if (KnowsRoles(list)) return Success();
   return Fail(kExitError,
               "the member at the endpoint does not support read replicas; upgrade all members first");
@@ -106,20 +98,20 @@ Exit MemberChanges::AwaitStart(const std::vector<std::string>& urls, absl::Time 
     MemberListResponse list;
     const Member* member = List(&list).ok() ? FindByUrls(list, urls) : nullptr;
     if (member != nullptr && !member->name().empty()) return Success();
-    if (absl::Now() >= deadline) {
+    if (base::SteadyNow() >= deadline) {
       return Fail(kExitError, "the new member did not catch up in time; run the command again to go on");
     }
     absl::SleepFor(kRepeat);
   }
 }
 
-grpc::Status MemberChanges::ClearCorrupt(uint64_t id, bool* had_alarm) {
+Status MemberChanges::ClearCorrupt(uint64_t id, bool* had_alarm) {
   etcdserverpb::AlarmRequest request;
   request.set_action(etcdserverpb::AlarmRequest::DEACTIVATE);
   request.set_alarm(etcdserverpb::CORRUPT);
   request.set_memberid(id);
   etcdserverpb::AlarmResponse response;
-  grpc::Status status = client_.Call(&Maintenance::Stub::Alarm, request, &response, Retry::kWrite);
+  Status status = client_.Call(request, &response, Retry::kWrite);
   *had_alarm = response.alarms_size() > 0;
   return status;
 }
@@ -129,11 +121,10 @@ Exit MemberChanges::TryPromote(uint64_t id, std::string* waiting) {
   etcdserverpb::MemberPromoteRequest request;
   request.set_id(id);
   etcdserverpb::MemberPromoteResponse response;
-  const grpc::Status status = client_.Call(&Cluster::Stub::MemberPromote, request, &response, Retry::kWrite);
+  const Status status = client_.Call(request, &response, Retry::kWrite);
   // With --auto-promote-learners the leader may have promoted it already.
-  if (status.ok() || ErrorText(status) == "etcdserver: can only promote a learner member") return Success();
-  if (status.error_code() == grpc::StatusCode::NOT_FOUND ||
-      ErrorText(status) == "etcdserver: a read replica cannot be promoted") {
+  if (status.ok() || ErrorOf(status) == Error::kMemberNotLearner) return Success();
+  if (status.code() == Code::kNotFound || ErrorOf(status) == Error::kMemberIsReadReplica) {
     return FailedCall(status);
   }
   *waiting = PromotionError(client_, id, status);
@@ -143,13 +134,13 @@ Exit MemberChanges::TryPromote(uint64_t id, std::string* waiting) {
 Exit MemberChanges::Promote(uint64_t id, absl::Time deadline,
                             absl::FunctionRef<void(const std::string&)> say) {
   std::string last;
-  const absl::Time known_by = absl::Now() + kSettle;
+  const absl::Time known_by = base::SteadyNow() + kSettle;
   while (true) {
     std::string waiting;
     Exit exit = TryPromote(id, &waiting);
     if (exit.ok() && waiting.empty()) return exit;
     // The leader may not have applied the addition yet, although another member has.
-    const absl::Time now = absl::Now();
+    const absl::Time now = base::SteadyNow();
     if (!exit.ok() && now >= known_by) return exit;
     if (!exit.ok()) waiting = exit.message;
     if (waiting != last) say(waiting);

@@ -15,23 +15,20 @@
 
 namespace kvd::ctl {
 
-// Whether a change was refused because too few voters are connected.
-bool IsUnhealthyCluster(const grpc::Status& status);
-
 class MemberChanges {
  public:
   explicit MemberChanges(Client& client) : client_(client) {}
 
   // The members with their roles, as a majority knows them.
-  grpc::Status List(etcdserverpb::MemberListResponse* response);
+  Status List(etcdserverpb::MemberListResponse* response);
   // The member that has one of these peer URLs; null if there is none.
   static const etcdserverpb::Member* FindByUrls(const etcdserverpb::MemberListResponse& list,
                                                 const std::vector<std::string>& urls);
 
   // Add and remove repeat the request for up to 15 s while the cluster refuses it because members have only
   // just connected.
-  grpc::Status AddLearner(const std::vector<std::string>& urls, uint64_t* id, bool as_read_replica = false);
-  grpc::Status Remove(uint64_t id);
+  Status AddLearner(const std::vector<std::string>& urls, uint64_t* id, bool as_read_replica = false);
+  Status Remove(uint64_t id);
 
   // Fails if the endpoint would add a plain learner in place of a read replica.
   Exit CheckKnowsReadReplicas();
@@ -39,7 +36,7 @@ class MemberChanges {
   Exit AwaitStart(const std::vector<std::string>& urls, absl::Time deadline);
 
   // Clears the alarm CORRUPT of a member, and says whether it had one.
-  grpc::Status ClearCorrupt(uint64_t id, bool* had_alarm);
+  Status ClearCorrupt(uint64_t id, bool* had_alarm);
 
   // Makes a learner a voter, if it has caught up with the leader. Otherwise *waiting says what it lacks.
   // Errors: those after which waiting does not help.

@@ -3,7 +3,7 @@
 #include "absl/strings/str_split.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "members/learner.h"
 #include "members/member_changes.h"
@@ -13,8 +13,6 @@
 
 namespace kvd::ctl {
 namespace {
-
-using etcdserverpb::Cluster;
 
 // Like etcd's clients, checks the URLs before the request.
 template <typename Request>
@@ -68,8 +66,7 @@ class AddCommand final : public Command {
       AskForReadReplica(&request);
     }
     etcdserverpb::MemberAddResponse response;
-    const grpc::Status status =
-        session.client().Call(&Cluster::Stub::MemberAdd, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     if (Exit exit = session.printer().MemberAdd(response); !exit.ok()) return exit;
     if (session.options().write_out == "simple") ShowSettings(session, args[0], response);
@@ -101,8 +98,7 @@ class RemoveCommand final : public Command {
     etcdserverpb::MemberRemoveRequest request;
     request.set_id(id);
     etcdserverpb::MemberRemoveResponse response;
-    const grpc::Status status =
-        session.client().Call(&Cluster::Stub::MemberRemove, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     return status.ok() ? session.printer().MemberRemove(id, response) : FailedCall(status);
   }
 };
@@ -121,8 +117,7 @@ class UpdateCommand final : public Command {
     if (Exit exit = FindMemberId(session.client(), args[0], &id); !exit.ok()) return exit;
     request.set_id(id);
     etcdserverpb::MemberUpdateResponse response;
-    const grpc::Status status =
-        session.client().Call(&Cluster::Stub::MemberUpdate, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     return status.ok() ? session.printer().MemberUpdate(id, response) : FailedCall(status);
   }
 
@@ -138,8 +133,7 @@ class PromoteCommand final : public Command {
     etcdserverpb::MemberPromoteRequest request;
     request.set_id(id);
     etcdserverpb::MemberPromoteResponse response;
-    const grpc::Status status =
-        session.client().Call(&Cluster::Stub::MemberPromote, request, &response, Retry::kWrite);
+    const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (status.ok()) return session.printer().MemberPromote(id, response);
     return Fail(kExitError, PromotionError(session.client(), id, status));
   }
@@ -158,11 +152,11 @@ class MemberListCommand final : public Command {
     }
     etcdserverpb::MemberListRequest request = MemberListRequestWithRoles(consistency_ == "l");
     etcdserverpb::MemberListResponse response;
-    grpc::Status status = session.client().Call(&Cluster::Stub::MemberList, request, &response, Retry::kRead);
+    Status status = session.client().Call(request, &response, Retry::kRead);
     if (SaysNoLeader(status) && !flags_->Changed("consistency")) {
       session.err() << "Warning: the member has no quorum; its list of members may be out of date\n";
       request.set_linearizable(false);
-      status = session.client().Call(&Cluster::Stub::MemberList, request, &response, Retry::kRead);
+      status = session.client().Call(request, &response, Retry::kRead);
     }
     // Without read replicas, also -w protobuf prints what etcdctl prints.
     if (!HasReadReplicas(response)) response.DiscardUnknownFields();

@@ -5,7 +5,7 @@
 #include "absl/strings/str_join.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 
 namespace kvd::ctl {
@@ -52,10 +52,9 @@ Exit FindMemberId(Client& client, const std::string& which, uint64_t* id) {
   for (const bool linearizable : {false, true}) {
     request.set_linearizable(linearizable);
     etcdserverpb::MemberListResponse newer;
-    const grpc::Status status =
-        client.Call(&etcdserverpb::Cluster::Stub::MemberList, request, &newer, Retry::kRead);
+    const Status status = client.Call(request, &newer, Retry::kRead);
     if (!status.ok() && linearizable) break;
-    if (!status.ok() && (!number.ok() || status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED)) {
+    if (!status.ok() && (!number.ok() || status.code() == Code::kDeadlineExceeded)) {
       return FailedCall(status);
     }
     list.Swap(&newer);

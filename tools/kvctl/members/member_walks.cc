@@ -6,9 +6,10 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "members/data_aside.h"
 #include "members/member_changes.h"
@@ -33,7 +34,7 @@ class Walk {
 
   // The new member gets the role of the old one.
   void SetReadReplica(bool read_replica) { read_replica_ = read_replica; }
-  grpc::Status Add(const std::vector<std::string>& urls, uint64_t* id) {
+  Status Add(const std::vector<std::string>& urls, uint64_t* id) {
     return changes_.AddLearner(urls, id, read_replica_);
   }
   const char* role() const { return read_replica_ ? "a read replica" : "a learner"; }
@@ -97,7 +98,7 @@ class ReplaceCommand final : public Command {
     if (urls.empty()) return Fail(kExitBadArgs, "member peer urls not provided");
     Walk walk(session);
     MemberListResponse list;
-    if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
+    if (Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
     // After an interruption the new member may run under the name of the old one.
     const Member* added = MemberChanges::FindByUrls(list, urls);
     const Member* old = nullptr;
@@ -123,9 +124,9 @@ class ReplaceCommand final : public Command {
     // After an interruption, the next run continues here.
     bool is_removed = false;
     if (new_id == 0) {
-      grpc::Status status = walk.Add(urls, &new_id);
+      Status status = walk.Add(urls, &new_id);
       // As etcd does, a cluster of three refuses even a learner while one voter is down.
-      if (IsUnhealthyCluster(status) && !old->islearner() && !RespondingUrl(session, *old)) {
+      if (ErrorOf(status) == Error::kUnhealthy && !old->islearner() && !RespondingUrl(session, *old)) {
         if (status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
         is_removed = true;
         walk.Say() << "member " << Hex(old_id)
@@ -141,11 +142,11 @@ class ReplaceCommand final : public Command {
                << "; start it now, with an empty data "
                << "directory, as:\n";
     walk.ShowStart(list, new_id, name, urls);
-    if (Exit exit = walk.Finish(new_id, urls, absl::Now() + wait_); !exit.ok()) return exit;
+    if (Exit exit = walk.Finish(new_id, urls, base::SteadyNow() + wait_); !exit.ok()) return exit;
     walk.Say() << "member " << Hex(new_id) << " has caught up and " << walk.duty() << "\n";
     walk.Flush();
     if (is_removed) return Success();
-    if (grpc::Status status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
+    if (Status status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
     walk.Say() << "member " << Hex(old_id) << " is removed\n";
     return Success();
   }
@@ -175,7 +176,7 @@ class RecoverCommand final : public Command {
       return Fail(kExitError, std::string(checked.message()));
     Walk walk(session);
     MemberListResponse list;
-    if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
+    if (Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
     std::vector<std::string> urls = SplitUrls(peer_urls_);
     const Member* member = nullptr;
     if (Exit exit = FindMember(list, args[0], &member); !exit.ok()) return exit;
@@ -207,13 +208,13 @@ class RecoverCommand final : public Command {
       if (Exit exit = MoveAside(walk); !exit.ok()) return exit;
     }
     if (!id.has_value()) {
-      if (grpc::Status status = walk.Add(urls, &id.emplace()); !status.ok()) return FailedCall(status);
+      if (Status status = walk.Add(urls, &id.emplace()); !status.ok()) return FailedCall(status);
       walk.Say() << "member " << Hex(*id) << " (" << name << ") is added as " << walk.role() << "\n";
     }
-    if (grpc::Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
+    if (Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
     walk.Say() << "start " << name << " now, with an empty data directory, as:\n";
     walk.ShowStart(list, *id, name, urls);
-    if (Exit exit = walk.Finish(*id, urls, absl::Now() + wait_); !exit.ok()) return exit;
+    if (Exit exit = walk.Finish(*id, urls, base::SteadyNow() + wait_); !exit.ok()) return exit;
     walk.Say() << "member " << Hex(*id) << " (" << name << ") has caught up and " << walk.duty() << "\n";
     return Success();
   }
@@ -245,7 +246,7 @@ class RecoverCommand final : public Command {
     }
     // The alarm would outlive the member's data, and under it every member may refuse writes.
     bool had_alarm = false;
-    if (grpc::Status status = walk.changes().ClearCorrupt(member.id(), &had_alarm); !status.ok())
+    if (Status status = walk.changes().ClearCorrupt(member.id(), &had_alarm); !status.ok())
       return FailedCall(status);
     if (had_alarm) {
       walk.Say() << "the alarm CORRUPT of member " << Hex(member.id()) << " is disarmed\n";
@@ -255,7 +256,7 @@ class RecoverCommand final : public Command {
       *keep = member.id();
       return Success();
     }
-    if (grpc::Status status = walk.changes().Remove(member.id()); !status.ok()) return FailedCall(status);
+    if (Status status = walk.changes().Remove(member.id()); !status.ok()) return FailedCall(status);
     walk.Say() << "member " << Hex(member.id()) << " (" << member.name() << ") is removed\n";
     walk.Flush();
     return Success();

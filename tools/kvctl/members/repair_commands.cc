@@ -7,11 +7,12 @@
 
 #include "absl/time/clock.h"
 #include "base/log.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "cli/go_format.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
-#include "kvdpb/care.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
+#include "kvdpb/care.pb.h"
 #include "members/member_names.h"
 #include "server/requests/service_phase.h"
 #include "status/cluster_facts.h"
@@ -35,14 +36,8 @@ struct StoredKeys {
     request.set_revision(revision);
     request.set_serializable(true);
     etcdserverpb::RangeResponse response;
-    const absl::Time deadline = absl::Now() + session.options().command_timeout;
-    const grpc::Status read = session.client().WithLogin([&](grpc::ClientContext& context) {
-      const auto channel = session.client().Reach(member->endpoint, deadline);
-      if (!channel.ok()) return ToGrpc(channel.status());
-      context.set_deadline(absl::ToChronoTime(deadline));
-      context.AddMetadata(server::kAsStoredKey, "true");
-      return etcdserverpb::KV::Stub(*channel).Range(&context, request, &response);
-    });
+    const Status read = session.client().CallEndpoint(member->endpoint, request, &response, std::nullopt,
+                                                      server::kAsStoredKey);
     if (!read.ok())
       return Fail(kExitError,
                   base::StrCat("cannot read the keys of ", NameOf(*member), ": ", ErrorText(read)));
@@ -157,9 +152,8 @@ class MemberRepairCommand final : public Command {
     kvdpb::RepairRequest request;
     request.set_source(source);
     kvdpb::RepairResponse response;
-    const grpc::Status asked =
-        session.client().CallEndpoint(member->endpoint, &kvdpb::Care::Stub::Repair, request, &response);
-    if (asked.error_code() == grpc::StatusCode::NOT_FOUND)
+    const Status asked = session.client().CallEndpoint(member->endpoint, request, &response);
+    if (asked.code() == Code::kNotFound)
       return Fail(kExitError, "the copy must come from another voting member");
     return asked.ok() ? Await(session, *member, response.repairs()) : Fail(kExitError, ErrorText(asked));
   }
@@ -168,7 +162,7 @@ class MemberRepairCommand final : public Command {
   Exit Await(Session& session, const MemberFacts& member, uint64_t earlier_repairs) const {
     constexpr absl::Duration kPoll = absl::Milliseconds(250);
     std::set<std::string> said;
-    for (const absl::Time end = absl::Now() + wait_; absl::Now() < end; absl::SleepFor(kPoll)) {
+    for (const absl::Time end = base::SteadyNow() + wait_; base::SteadyNow() < end; absl::SleepFor(kPoll)) {
       const kvdpb::ProblemsResponse all = AskProblems(session.client(), member.endpoint);
       if (all.reports().empty()) continue;
       if (all.reports(0).repairs() > earlier_repairs && all.reports(0).serves()) {

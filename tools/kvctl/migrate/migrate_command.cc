@@ -9,9 +9,10 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
 #include "members/member_changes.h"
 #include "migrate/migrate_lock.h"
@@ -19,6 +20,7 @@
 #include "migrate/migrate_plan.h"
 #include "migrate/migrate_settings.h"
 #include "migrate/migrate_v2.h"
+#include "process.h"
 #include "server/config/config.h"
 #include "server/config/url.h"
 #include "server/lease/lease_record.h"
@@ -28,9 +30,6 @@
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::KV;
-using etcdserverpb::Lease;
-using etcdserverpb::Maintenance;
 using Kind = MigrateStep::Kind;
 
 constexpr absl::Duration kNextLook = absl::Milliseconds(500);
@@ -126,7 +125,7 @@ class Migration {
   Exit Wait(const std::string& reason) {
     SayWaiting(reason);
     waited_ = true;
-    const absl::Time now = absl::Now();
+    const absl::Time now = base::SteadyNow();
     if (!waits_since_.has_value()) waits_since_ = now;
     if (now - *waits_since_ >= kPatience) return Fail(kExitError, reason);
     absl::SleepFor(kNextLook);
@@ -242,7 +241,7 @@ class Migration {
     if (step.kind == Kind::kDone || step.kind == Kind::kStop || step.kind == Kind::kWait)
       return Do(state, step);
     MigrateLock::Verdict verdict{};
-    if (const grpc::Status status = lock_.Hold(&verdict); !status.ok()) return Settled(status);
+    if (const Status status = lock_.Hold(&verdict); !status.ok()) return Settled(status);
     if (verdict == MigrateLock::Verdict::kRefused) return Fail(kExitError, lock_.refusal());
     return verdict == MigrateLock::Verdict::kGoOn ? Do(state, step) : Success();
   }
@@ -314,7 +313,7 @@ class Migration {
     put.set_key(std::string(kReplacementKey));
     put.set_value(ReplacementToJson(replacement));
     etcdserverpb::TxnResponse response;
-    return Change(&KV::Stub::Txn, request, &response);
+    return Change(request, &response);
   }
 
   // Leaves a record that another run has written since the last look.
@@ -327,18 +326,17 @@ class Migration {
     compare.set_mod_revision(observer_.record_revision());
     request.add_success()->mutable_request_delete_range()->set_key(std::string(kReplacementKey));
     etcdserverpb::TxnResponse response;
-    return Change(&KV::Stub::Txn, request, &response);
+    return Change(request, &response);
   }
 
   // A call that may be made twice. If it fails, the next look at the cluster tells whether it had an effect.
-  template <typename Stub, typename Request, typename Response>
-  Exit Change(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),
-              const Request& request, Response* response) {
-    return Settled(observer_.client().Call(method, request, response, Retry::kRead));
+  template <typename Request, typename Response>
+  Exit Change(const Request& request, Response* response) {
+    return Settled(observer_.client().Call(request, response, Retry::kRead));
   }
-  Exit Settled(const grpc::Status& status) {
-    const bool may_pass = status.error_code() == grpc::StatusCode::UNAVAILABLE ||
-                          status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED || IsOverloaded(status);
+  Exit Settled(const Status& status) {
+    const bool may_pass = status.code() == Code::kUnavailable || status.code() == Code::kDeadlineExceeded ||
+                          IsOverloaded(status);
     if (status.ok()) return Success();
     return may_pass ? Wait(ErrorText(status)) : FailedCall(status);
   }
@@ -347,8 +345,7 @@ class Migration {
     etcdserverpb::MoveLeaderRequest request;
     request.set_targetid(to);
     etcdserverpb::MoveLeaderResponse response;
-    const grpc::Status status = observer_.client().CallEndpoint(
-        state.Find(from)->endpoint, &Maintenance::Stub::MoveLeader, request, &response);
+    const Status status = observer_.client().CallEndpoint(state.Find(from)->endpoint, request, &response);
     if (!status.ok()) return Wait(base::StrCat("the leadership has not moved: ", ErrorText(status)));
     Say(base::StrCat("    ", state.Find(to)->listed.name(), " leads"));
     return Success();
@@ -372,18 +369,18 @@ class Migration {
     request.set_action(action);
     request.set_version(state.version);
     etcdserverpb::DowngradeResponse response;
-    return Settled(
-        observer_.client().CallEndpoint(endpoint, &Maintenance::Stub::Downgrade, request, &response));
+    return Settled(observer_.client().CallEndpoint(endpoint, request, &response));
   }
 
   // Has the old member stopped, once, and then waits until it does not answer any more.
   Exit StopOld(const MigrateState& state) {
     const etcdserverpb::Member& old = state.replacement->old;
     if (!deadline_.has_value()) {
-      deadline_ = absl::Now() + options_.wait;
+      deadline_ = base::SteadyNow() + options_.wait;
       if (Exit exit = AskToStop(state, old); !exit.ok()) return exit;
     }
-    for (const absl::Time start = absl::Now(); absl::Now() - start < kQuiet; absl::SleepFor(kNextLook)) {
+    for (const absl::Time start = base::SteadyNow(); base::SteadyNow() - start < kQuiet;
+         absl::SleepFor(kNextLook)) {
       if (observer_.Answers(old.clienturls())) {
         return WaitForNew(base::StrCat(old.name(), " still responds at ", Joined(old.clienturls())));
       }
@@ -413,7 +410,7 @@ class Migration {
 
   Exit Remove(const MigrateState& state, uint64_t id) {
     if (stopped_.count(state.replacement->old.name()) == 0) return StopOld(state);
-    if (grpc::Status status = changes().Remove(id); !status.ok()) return Settled(status);
+    if (Status status = changes().Remove(id); !status.ok()) return Settled(status);
     Say(base::StrCat("    ", state.replacement->old.name(), " is removed; the cluster runs on ",
                      state.members.size() - 1, " members"));
     return Success();
@@ -425,7 +422,7 @@ class Migration {
       return Fail(kExitError, base::StrCat(name, " was started as ", ProgramName(state.Find(id)->program),
                                            ", not as ", ProgramName(options_.to)));
     }
-    if (grpc::Status status = changes().Remove(id); !status.ok()) return Settled(status);
+    if (Status status = changes().Remove(id); !status.ok()) return Settled(status);
     Say(base::StrCat("    ", name, " had been added for another program, and is added again"));
     dropped_ = true;
     return Success();
@@ -442,7 +439,7 @@ class Migration {
       if (Exit exit = Remember(turned, false); !exit.ok()) return exit;
     }
     uint64_t id = 0;
-    const grpc::Status status = changes().AddLearner({old.peerurls().begin(), old.peerurls().end()}, &id);
+    const Status status = changes().AddLearner({old.peerurls().begin(), old.peerurls().end()}, &id);
     if (!status.ok()) return Settled(status);
     Say(base::StrCat("    ", old.name(), " is added again, as a learner"));
     return Success();
@@ -454,7 +451,7 @@ class Migration {
     if (!started_.insert(old.name()).second) {
       return WaitForNew(base::StrCat(old.name(), " ", state.Find(id)->problem));
     }
-    deadline_ = absl::Now() + options_.wait;
+    deadline_ = base::SteadyNow() + options_.wait;
     if (options_.run.empty()) {
       ShowStart(state, old);
       return Success();
@@ -472,8 +469,8 @@ class Migration {
 
   Exit WaitForNew(const std::string& reason) {
     SayWaiting(reason);
-    if (!deadline_.has_value()) deadline_ = absl::Now() + options_.wait;
-    if (absl::Now() >= *deadline_) return Fail(kExitError, reason);
+    if (!deadline_.has_value()) deadline_ = base::SteadyNow() + options_.wait;
+    if (base::SteadyNow() >= *deadline_) return Fail(kExitError, reason);
     absl::SleepFor(kNextLook);
     return Success();
   }
@@ -490,16 +487,7 @@ class Migration {
         {"MIGRATE_CLIENT_URLS", Joined(old.clienturls())},
         {"MIGRATE_FLAGS", absl::StrJoin(flags, " ")}};
     Say(base::StrCat("    the command of --run is to ", what, " ", old.name()));
-    const pid_t child = fork();
-    if (child == 0) {
-      for (const auto& [name, value] : variables) setenv(name.c_str(), value.c_str(), 1);
-      execl("/bin/sh", "sh", "-c", options_.run.c_str(), nullptr);
-      _exit(127);
-    }
-    int status = 0;
-    if (child < 0 || waitpid(child, &status, 0) != child) {
-      return Fail(kExitError, "the command of --run was not started");
-    }
+    const int status = RunChild({"/bin/sh", "-c", options_.run}, variables);
     if (status == 0) return Success();
     return Fail(kExitError, WIFSIGNALED(status)
                                 ? base::StrCat("the command of --run was killed by signal ", WTERMSIG(status))
@@ -523,15 +511,13 @@ class Migration {
   Exit DropReservedLeases() {
     if (options_.dry_run) return Success();
     etcdserverpb::LeaseLeasesResponse leases;
-    if (Exit exit = Change(&Lease::Stub::LeaseLeases, etcdserverpb::LeaseLeasesRequest(), &leases);
-        !exit.ok())
-      return exit;
+    if (Exit exit = Change(etcdserverpb::LeaseLeasesRequest(), &leases); !exit.ok()) return exit;
     for (const etcdserverpb::LeaseStatus& lease : leases.leases()) {
       if (!server::IsReservedLease(lease.id())) continue;
       etcdserverpb::LeaseRevokeRequest request;
       request.set_id(lease.id());
       etcdserverpb::LeaseRevokeResponse response;
-      if (Exit exit = Change(&Lease::Stub::LeaseRevoke, request, &response); !exit.ok()) return exit;
+      if (Exit exit = Change(request, &response); !exit.ok()) return exit;
     }
     return Success();
   }
@@ -539,7 +525,7 @@ class Migration {
   // Adds to an error what it means for the cluster, and the ways on and back.
   Exit Stopped(const Exit& exit, const MigrateState& before) {
     std::string other;
-    const grpc::Status asked = lock_.FindOtherRun(&other);
+    const Status asked = lock_.FindOtherRun(&other);
     // What another run does next is not known, so any advice could be wrong.
     if (!other.empty()) return Fail(exit.code, exit.message == other ? other : exit.message + "\n" + other);
     // A step can take hours, and the cluster may have changed since `before`.

@@ -9,21 +9,18 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
-#include "lease_session.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "output/tree.h"
 
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::KV;
-using etcdserverpb::Lease;
-
 constexpr int64_t kLockSeconds = 10;
 constexpr std::chrono::milliseconds kRenewLockEvery(500);
-// Short enough to try several members within the lease.
-constexpr absl::Duration kLockRenewalTimeout = absl::Seconds(2);
+// Long enough to leave a member that hangs.
+constexpr absl::Duration kLockRenewalTimeout = absl::Seconds(3);
 constexpr absl::Duration kNextLookAtLock = absl::Milliseconds(250);
 constexpr absl::Duration kLongestWaitForLock = absl::Minutes(1);
 constexpr int kReleaseAttempts = 20;
@@ -62,27 +59,26 @@ MigrateLock::~MigrateLock() {
   etcdserverpb::LeaseRevokeResponse response;
   // If the revocation fails, the lease expires by itself.
   for (int attempt = 0; attempt < kReleaseAttempts; ++attempt) {
-    if (!IsOverloaded(observer_.client().Call(&Lease::Stub::LeaseRevoke, request, &response, Retry::kRead)))
-      return;
+    if (!IsOverloaded(observer_.client().Call(request, &response, Retry::kRead))) return;
     absl::SleepFor(kNextLookAtLock);
   }
 }
 
-grpc::Status MigrateLock::Read(etcdserverpb::RangeResponse* found) {
+Status MigrateLock::Read(etcdserverpb::RangeResponse* found) {
   etcdserverpb::RangeRequest request;
   request.set_key(std::string(kMigrateLockKey));
-  return observer_.client().Call(&KV::Stub::Range, request, found, Retry::kRead);
+  return observer_.client().Call(request, found, Retry::kRead);
 }
 
 bool MigrateLock::IsOwn(const etcdserverpb::RangeResponse& found) const {
   return !found.kvs().empty() && lease_ != 0 && found.kvs(0).lease() == lease_;
 }
 
-grpc::Status MigrateLock::FindOtherRun(std::string* reason) {
+Status MigrateLock::FindOtherRun(std::string* reason) {
   *reason = refusal_;
-  if (!reason->empty()) return grpc::Status::OK;
+  if (!reason->empty()) return {};
   etcdserverpb::RangeResponse found;
-  grpc::Status status = Read(&found);
+  Status status = Read(&found);
   if (!status.ok() || IsOwn(found)) return status;
   if (held_) {
     *reason = LockIsLost();
@@ -94,9 +90,9 @@ grpc::Status MigrateLock::FindOtherRun(std::string* reason) {
   return status;
 }
 
-grpc::Status MigrateLock::Hold(Verdict* verdict) {
+Status MigrateLock::Hold(Verdict* verdict) {
   etcdserverpb::RangeResponse found;
-  grpc::Status status = Read(&found);
+  Status status = Read(&found);
   if (!status.ok()) return status;
   *verdict = Verdict::kLookAgain;
   if (IsOwn(found)) {
@@ -109,14 +105,14 @@ grpc::Status MigrateLock::Hold(Verdict* verdict) {
   } else {
     status = Take();
     // A member that is missing must be able to return. No run begins with a further one during an alarm.
-    if (ErrorText(status) == "etcdserver: mvcc: database space exceeded") {
+    if (ErrorOf(status) == Error::kNoSpace) {
       if (!said_no_space_) {
         out_ << "    the cluster has no space for the lock; take care that no other `kvctl migrate` runs"
              << std::endl;
       }
       said_no_space_ = true;
       *verdict = Verdict::kGoOn;
-      return grpc::Status::OK;
+      return {};
     }
   }
   if (!refusal_.empty()) *verdict = Verdict::kRefused;
@@ -124,13 +120,13 @@ grpc::Status MigrateLock::Hold(Verdict* verdict) {
 }
 
 // The response may be lost, so it is ignored. The next Hold reads which run has the lock.
-grpc::Status MigrateLock::Take() {
+Status MigrateLock::Take() {
   Client& client = observer_.client();
   if (lease_ == 0) {
     etcdserverpb::LeaseGrantRequest request;
     request.set_ttl(kLockSeconds);
     etcdserverpb::LeaseGrantResponse granted;
-    grpc::Status status = client.Call(&Lease::Stub::LeaseGrant, request, &granted, Retry::kRead);
+    Status status = client.Call(request, &granted, Retry::kRead);
     if (!status.ok()) return status;
     lease_ = granted.id();
     FollowObserver();
@@ -146,14 +142,14 @@ grpc::Status MigrateLock::Take() {
   put.set_value(DescribeThisRun());
   put.set_lease(lease_);
   etcdserverpb::TxnResponse response;
-  grpc::Status status = client.Call(&KV::Stub::Txn, request, &response, Retry::kRead);
-  if (status.error_code() != grpc::StatusCode::NOT_FOUND) return status;
+  Status status = client.Call(request, &response, Retry::kRead);
+  if (status.code() != Code::kNotFound) return status;
   lease_ = 0;  // it has expired already
-  return grpc::Status::OK;
+  return {};
 }
 
 // The holder is alive if the end of its lease moves. A new leader moves the end too.
-grpc::Status MigrateLock::AwaitEnd(const mvccpb::KeyValue& lock) {
+Status MigrateLock::AwaitEnd(const mvccpb::KeyValue& lock) {
   etcdserverpb::LeaseTimeToLiveRequest request;
   request.set_id(lock.lease());
   uint64_t term = 0;
@@ -164,30 +160,29 @@ grpc::Status MigrateLock::AwaitEnd(const mvccpb::KeyValue& lock) {
          << ") has the lock; if it was killed, the lock ends in about " << kLockSeconds << " seconds"
          << std::endl;
   }
-  for (const absl::Time limit = absl::Now() + kLongestWaitForLock;
-       lock.lease() != 0 && absl::Now() < limit;) {
+  for (const absl::Time limit = base::SteadyNow() + kLongestWaitForLock;
+       lock.lease() != 0 && base::SteadyNow() < limit;) {
     absl::SleepFor(kNextLookAtLock);
-    const absl::Time asked = absl::Now();
+    const absl::Time asked = base::SteadyNow();
     etcdserverpb::LeaseTimeToLiveResponse left;
-    grpc::Status status =
-        observer_.client().Call(&Lease::Stub::LeaseTimeToLive, request, &left, Retry::kRead);
-    if (status.error_code() == grpc::StatusCode::NOT_FOUND) return grpc::Status::OK;
+    Status status = observer_.client().Call(request, &left, Retry::kRead);
+    if (status.code() == Code::kNotFound) return {};
     if (!status.ok() || left.ttl() < 0) return status;
     if (std::exchange(term, left.header().raft_term()) != left.header().raft_term()) {
       latest_end = absl::InfiniteFuture();
     }
     // The time to live is in whole seconds.
-    latest_end = std::min(latest_end, absl::Now() + absl::Seconds(left.ttl()) + absl::Seconds(1));
+    latest_end = std::min(latest_end, base::SteadyNow() + absl::Seconds(left.ttl()) + absl::Seconds(1));
     moved = left.ttl() > 0 && asked + absl::Seconds(left.ttl()) > latest_end ? moved + 1 : 0;
     // Twice, because the first response after an election may still have the old term.
     if (moved == 2) {
       refusal_ = base::StrCat("another `kvctl migrate` is running (", HolderOfLock(lock),
                               "). Let it finish, or end it and call this command again");
-      return grpc::Status::OK;
+      return {};
     }
   }
   refusal_ = LockDoesNotEnd();
-  return grpc::Status::OK;
+  return {};
 }
 
 void MigrateLock::FollowObserver() {
@@ -195,7 +190,7 @@ void MigrateLock::FollowObserver() {
   endpoints_ = observer_.client().endpoints();
 }
 
-// Unlike a LeaseSession, it changes its endpoints, and does not give up: a lease outlasts a time without a leader.
+// Unlike a kvd::Session, it changes its endpoints, and does not give up: a lease outlasts a time without a leader.
 void MigrateLock::Renew() {
   GlobalOptions options = options_;
   options.discovery_srv.clear();
@@ -213,7 +208,7 @@ void MigrateLock::Renew() {
     }
     if (client == nullptr) continue;
     etcdserverpb::LeaseKeepAliveResponse response;
-    (void)RenewLease(*client, absl::Now() + kLockRenewalTimeout, lease_, &response);
+    (void)client->RenewLease(lease_, kLockRenewalTimeout, &response);
   }
 }
 

@@ -38,22 +38,22 @@ class MigrateLock {
   // Takes the lock, or confirms that this run still has it. Waits for the lease of a run that has ended. The alarm
   // NOSPACE prevents a new lock. The verdict then is kGoOn, unless another run has the lock. Returns the status of
   // an RPC that fails. Hold can be repeated after an error.
-  grpc::Status Hold(Verdict* verdict);
+  Status Hold(Verdict* verdict);
   // For the operator; empty before the verdict kRefused.
   const std::string& refusal() const { return refusal_; }
 
   // Takes no lock. *reason says that another run has the lock, or that this one has lost it; otherwise it is empty.
-  grpc::Status FindOtherRun(std::string* reason);
+  Status FindOtherRun(std::string* reason);
 
   // Call it after each Observe, so that the renewals avoid the member that is replaced.
   void FollowObserver();
 
  private:
-  grpc::Status Read(etcdserverpb::RangeResponse* found);
+  Status Read(etcdserverpb::RangeResponse* found);
   bool IsOwn(const etcdserverpb::RangeResponse& found) const;
-  grpc::Status Take();
+  Status Take();
   // Returns when the lease has ended, or sets the refusal.
-  grpc::Status AwaitEnd(const mvccpb::KeyValue& lock);
+  Status AwaitEnd(const mvccpb::KeyValue& lock);
   void Renew();
 
   const GlobalOptions& options_;

@@ -5,11 +5,12 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "commands/access.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
-#include "grpc/health/v1/health.grpc.pb.h"
+#include "grpc/health/v1/health.pb.h"
 #include "members/member_changes.h"
 #include "members/member_history.h"
 #include "migrate/migrate_record.h"
@@ -18,10 +19,6 @@
 namespace kvd::ctl {
 namespace {
 
-using etcdserverpb::KV;
-using etcdserverpb::Maintenance;
-using grpc::health::v1::Health;
-
 constexpr absl::Duration kNextComparison = absl::Seconds(1);
 constexpr absl::Duration kCatchUp = absl::Milliseconds(50);
 // A hash of all data reads all data.
@@ -29,29 +26,21 @@ constexpr absl::Duration kHashTimeout = absl::Minutes(10);
 // Hashes differ during a compaction, which may end on the members at different times.
 constexpr int kDifferences = 10;
 constexpr absl::Duration kCompareTimeout = absl::Minutes(30);
-constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
-constexpr std::string_view kFutureRevision = "etcdserver: mvcc: required revision is a future revision";
 
-absl::Status NoAnswer(const grpc::Status& status) {
+absl::Status NoAnswer(const Status& status) {
   return absl::UnavailableError(ErrorText(status));
 }
 
 // Only kvd knows a service of this name. Members of etcd refuse the call.
 ServerProgram AskProgram(Client& client, const std::string& url) {
-  const absl::Time deadline = absl::Now() + absl::Seconds(5);
-  const absl::StatusOr<std::shared_ptr<grpc::Channel>> channel = client.ReachOnce(url, deadline);
-  if (!channel.ok()) return ServerProgram::kUnknown;
-  grpc::ClientContext context;
-  context.set_deadline(absl::ToChronoTime(deadline));
   grpc::health::v1::HealthCheckRequest request;
   request.set_service(std::string(server::kKvdHealthService));
   grpc::health::v1::HealthCheckResponse response;
-  const grpc::Status status = Health::Stub(*channel).Check(&context, request, &response);
+  const Status status = client.CallEndpoint(url, request, &response, absl::Seconds(5));
   if (status.ok()) return ServerProgram::kKvd;
-  const bool answered = status.error_code() != grpc::StatusCode::UNAVAILABLE ||
-                        status.error_message().starts_with("etcdserver: ");
-  return answered && status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED ? ServerProgram::kEtcd
-                                                                                : ServerProgram::kUnknown;
+  const bool answered = status.code() != Code::kUnavailable || server::IsErrorOfMember(status.message());
+  return answered && status.code() != Code::kDeadlineExceeded ? ServerProgram::kEtcd
+                                                              : ServerProgram::kUnknown;
 }
 
 etcdserverpb::RangeRequest HealthKey() {
@@ -81,7 +70,7 @@ absl::StatusOr<std::unique_ptr<MigrateObserver>> MigrateObserver::Create(const G
 absl::StatusOr<MigrateState> MigrateObserver::Observe() {
   MigrateState state;
   etcdserverpb::MemberListResponse list;
-  if (grpc::Status status = ListMembers(&list); !status.ok()) return NoAnswer(status);
+  if (Status status = MemberChanges(client()).List(&list); !status.ok()) return NoAnswer(status);
   for (const etcdserverpb::Member& listed : list.members()) state.members.emplace_back().listed = listed;
   if (absl::Status status = ReadReplacement(&state); !status.ok()) return status;
   if (absl::Status status = ReadAlarms(&state); !status.ok()) return status;
@@ -104,22 +93,11 @@ absl::StatusOr<MigrateState> MigrateObserver::Observe() {
   return state;
 }
 
-// The first endpoint may be a learner, which does not serve this call.
-grpc::Status MigrateObserver::ListMembers(etcdserverpb::MemberListResponse* list) {
-  grpc::Status status;
-  for (size_t i = 0; i < client().endpoints().size(); ++i) {
-    status = MemberChanges(client()).List(list);
-    if (ErrorText(status) != "etcdserver: rpc not supported for learner") break;
-    client().Skip();
-  }
-  return status;
-}
-
 absl::Status MigrateObserver::ReadReplacement(MigrateState* state) {
   etcdserverpb::RangeRequest request;
   request.set_key(std::string(kReplacementKey));
   etcdserverpb::RangeResponse response;
-  const grpc::Status status = client().Call(&KV::Stub::Range, request, &response, Retry::kRead);
+  const Status status = client().Call(request, &response, Retry::kRead);
   if (!status.ok()) return NoAnswer(status);
   if (response.kvs_size() == 0) return absl::OkStatus();
   absl::StatusOr<Replacement> replacement = ReplacementFromJson(response.kvs(0).value());
@@ -162,14 +140,12 @@ absl::Status MigrateObserver::CheckReplacement(MigrateState* state) {
 }
 
 absl::StatusOr<std::string> MigrateObserver::FindOtherWriter() {
-  using etcdserverpb::Auth;
   etcdserverpb::AuthStatusResponse auth;
-  grpc::Status status =
-      client().Call(&Auth::Stub::AuthStatus, etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
+  Status status = client().Call(etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
   if (!status.ok()) return NoAnswer(status);
   if (!auth.enabled()) return "";
   etcdserverpb::AuthRoleListResponse roles;
-  status = client().Call(&Auth::Stub::RoleList, etcdserverpb::AuthRoleListRequest(), &roles, Retry::kRead);
+  status = client().Call(etcdserverpb::AuthRoleListRequest(), &roles, Retry::kRead);
   if (!status.ok()) return NoAnswer(status);
   std::vector<AccessAnswer::Grant> grants;
   for (const std::string& role : roles.roles()) {
@@ -177,7 +153,7 @@ absl::StatusOr<std::string> MigrateObserver::FindOtherWriter() {
     etcdserverpb::AuthRoleGetRequest request;
     request.set_role(role);
     etcdserverpb::AuthRoleGetResponse response;
-    status = client().Call(&Auth::Stub::RoleGet, request, &response, Retry::kRead);
+    status = client().Call(request, &response, Retry::kRead);
     if (!status.ok()) return NoAnswer(status);
     for (const authpb::Permission& permission : response.perm()) grants.push_back({role, permission});
   }
@@ -191,7 +167,7 @@ absl::Status MigrateObserver::ReadAlarms(MigrateState* state) {
   etcdserverpb::AlarmRequest request;
   request.set_action(etcdserverpb::AlarmRequest::GET);
   etcdserverpb::AlarmResponse response;
-  const grpc::Status status = client().Call(&Maintenance::Stub::Alarm, request, &response, Retry::kRead);
+  const Status status = client().Call(request, &response, Retry::kRead);
   if (!status.ok()) return NoAnswer(status);
   for (const auto& alarm : response.alarms()) {
     state->alarms.push_back(
@@ -201,7 +177,7 @@ absl::Status MigrateObserver::ReadAlarms(MigrateState* state) {
 }
 
 // The replaced member stops, and comes back as a learner, which refuses most calls. The leader comes first: a
-// leader of etcd that authenticates refuses a promotion that a member of kvd passes on.
+// leader of etcd that authenticates refuses a promotion that kvd 0.3 passes on.
 absl::Status MigrateObserver::LeaveReplacedMember(const MigrateState& state) {
   std::vector<std::string> endpoints;
   const MigrateMember* successor = state.Successor();
@@ -226,7 +202,7 @@ void MigrateObserver::Ask(const std::vector<std::string>& urls, MigrateMember* m
   std::string reached;
   member->problem = "has not started";
   for (const std::string& url : urls) {
-    const grpc::Status answer = client().Probe(url, &status);
+    const Status answer = client().Probe(url, &status);
     if (answer.ok() && status.header().member_id() == member->listed.id()) {
       reached = url;
       break;
@@ -262,31 +238,30 @@ void MigrateObserver::Ask(const std::vector<std::string>& urls, MigrateMember* m
   if (status.downgradeinfo().enabled()) state->downgrade_target = status.downgradeinfo().targetversion();
   if (member->listed.islearner()) return;
   etcdserverpb::RangeResponse value;
-  const grpc::Status read = client().CallEndpoint(reached, &KV::Stub::Range, HealthKey(), &value);
+  const Status read = client().CallEndpoint(reached, HealthKey(), &value);
   if (!read.ok()) member->problem = base::StrCat("does not serve reads: ", ErrorText(read));
 }
 
 bool MigrateObserver::Answers(const google::protobuf::RepeatedPtrField<std::string>& urls) {
   return std::any_of(urls.begin(), urls.end(), [&](const std::string& url) {
     etcdserverpb::StatusResponse response;
-    const grpc::Status status = client().Probe(url, &response);
+    const Status status = client().Probe(url, &response);
     // A machine that is off does not refuse the connection.
-    return (status.error_code() != grpc::StatusCode::UNAVAILABLE &&
-            status.error_code() != grpc::StatusCode::DEADLINE_EXCEEDED) ||
-           status.error_message().starts_with("etcdserver: ");
+    return (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded) ||
+           server::IsErrorOfMember(status.message());
   });
 }
 
 absl::StatusOr<MigrateObserver::Comparison> MigrateObserver::CompareData(const MigrateState& state) {
   Comparison result;
-  const absl::Time deadline = absl::Now() + kCompareTimeout;
+  const absl::Time deadline = base::SteadyNow() + kCompareTimeout;
   for (int differences = 0;;) {
     const absl::StatusOr<Hashes> hashes = CompareOnce(state, deadline, &result);
     if (!hashes.ok()) return hashes.status();
     if (*hashes == Hashes::kEqual) result.difference.clear();
     if (*hashes == Hashes::kDifferent) ++differences;
     if (*hashes == Hashes::kEqual || differences == kDifferences) return result;
-    if (absl::Now() >= deadline)
+    if (base::SteadyNow() >= deadline)
       return absl::DeadlineExceededError("the members' data could not be compared");
     absl::SleepFor(kNextComparison);
   }
@@ -296,7 +271,7 @@ absl::StatusOr<MigrateObserver::Hashes> MigrateObserver::CompareOnce(const Migra
                                                                      absl::Time deadline,
                                                                      Comparison* result) {
   etcdserverpb::RangeResponse now;
-  grpc::Status status = client().Call(&KV::Stub::Range, HealthKey(), &now, Retry::kRead);
+  Status status = client().Call(HealthKey(), &now, Retry::kRead);
   if (!status.ok()) return NoAnswer(status);
   result->revision = now.header().revision();
   result->difference.clear();
@@ -309,11 +284,11 @@ absl::StatusOr<MigrateObserver::Hashes> MigrateObserver::CompareOnce(const Migra
     std::string error;
     do {
       if (!error.empty()) absl::SleepFor(kCatchUp);
-      status = client().CallEndpoint(member.endpoint, &Maintenance::Stub::HashKV, request, &response,
-                                     kHashTimeout);
+      status = client().CallEndpoint(member.endpoint, request, &response,
+                                     std::max(kHashTimeout, link_->options.command_timeout));
       error = status.ok() ? "" : ErrorText(status);
-    } while (error == kFutureRevision && absl::Now() < deadline);
-    if (error == kCompacted) return Hashes::kAgain;
+    } while (ErrorOf(status) == Error::kFutureRevision && base::SteadyNow() < deadline);
+    if (ErrorOf(status) == Error::kCompacted) return Hashes::kAgain;
     if (!status.ok()) {
       return absl::UnavailableError(base::StrCat(member.listed.name(), " gives no hash: ", error));
     }

@@ -57,7 +57,6 @@ class MigrateObserver {
   explicit MigrateObserver(std::unique_ptr<Link> link) : link_(std::move(link)) {}
   static absl::StatusOr<std::unique_ptr<Link>> Connect(const GlobalOptions& options);
 
-  grpc::Status ListMembers(etcdserverpb::MemberListResponse* list);
   // Asks the member itself, and completes *member with the answers.
   void Ask(const std::vector<std::string>& urls, MigrateMember* member, MigrateState* state);
   absl::Status ReadReplacement(MigrateState* state);

@@ -127,7 +127,6 @@ class FieldsPrinter final : public PartialPrinter {
       Number("Leader", status.leader());
       Bool("IsLearner", status.islearner());
       Number("RaftIndex", status.raftindex());
-      Number("RaftTerm", status.raftterm());
       Number("RaftAppliedIndex", status.raftappliedindex());
       Plain("Errors", base::StrCat("[", absl::StrJoin(status.errors(), " "), "]"));
       Quoted("Endpoint", entry.endpoint);

@@ -10,8 +10,8 @@
 #include "absl/time/clock.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
-#include "kvdpb/care.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
+#include "kvdpb/care.pb.h"
 #include "members/member_history.h"
 #include "members/member_role.h"
 #include "status/member_page.h"
@@ -27,8 +27,7 @@ constexpr int kMostPauses = 6;
 Exit FindMembers(Client& client, ClusterFacts* facts) {
   const etcdserverpb::MemberListRequest request = MemberListRequestWithRoles(false);
   etcdserverpb::MemberListResponse response;
-  const grpc::Status status =
-      client.Call(&etcdserverpb::Cluster::Stub::MemberList, request, &response, Retry::kRead);
+  const Status status = client.Call(request, &response, Retry::kRead);
   if (!status.ok()) {
     return Fail(kExitNoMember, "no endpoint says who the members are: " + ErrorText(status) +
                                    "\nAre --endpoints right, and do members run there?");
@@ -59,7 +58,7 @@ std::string ProgramIn(const std::string& metrics) {
 void AskMember(Client& client, MemberFacts* member) {
   if (member->endpoint.empty()) return;
   etcdserverpb::StatusResponse response;
-  const grpc::Status status = client.Probe(member->endpoint, &response);
+  const Status status = client.Probe(member->endpoint, &response);
   if (status.ok()) {
     member->history = HistoryIn(response);
     member->status = std::move(response);
@@ -107,20 +106,19 @@ void ReadTogether(Client& client, ClusterFacts* facts) {
         return member.status && !member.is_learner && facts->reports.contains(member.id) &&
                facts->reports.at(member.id).serves();
       });
-  const auto call = [&](auto method, const auto& request, auto* response) {
-    return serving == facts->members.end()
-               ? client.Call(method, request, response, Retry::kRead)
-               : client.CallEndpoint(serving->endpoint, method, request, response);
+  const auto call = [&](const auto& request, auto* response) {
+    return serving == facts->members.end() ? client.Call(request, response, Retry::kRead)
+                                           : client.CallEndpoint(serving->endpoint, request, response);
   };
-  const grpc::Status status = call(&etcdserverpb::KV::Stub::Range, read, &answer);
+  const Status status = call(read, &answer);
   // Permission denied also proves that a majority has answered.
-  if (!status.ok() && status.error_code() != grpc::StatusCode::PERMISSION_DENIED) {
+  if (!status.ok() && status.code() != Code::kPermissionDenied) {
     facts->read_error = ErrorText(status);
   }
   etcdserverpb::AlarmRequest request;
   request.set_action(etcdserverpb::AlarmRequest::GET);
   etcdserverpb::AlarmResponse alarms;
-  if (call(&etcdserverpb::Maintenance::Stub::Alarm, request, &alarms).ok()) {
+  if (call(request, &alarms).ok()) {
     facts->alarms = {alarms.alarms().begin(), alarms.alarms().end()};
   }
 }
@@ -129,8 +127,7 @@ void ReadTogether(Client& client, ClusterFacts* facts) {
 
 kvdpb::ProblemsResponse AskProblems(Client& client, const std::string& endpoint) {
   kvdpb::ProblemsResponse response;
-  const grpc::Status status =
-      client.CallEndpoint(endpoint, &kvdpb::Care::Stub::Problems, kvdpb::ProblemsRequest(), &response);
+  const Status status = client.CallEndpoint(endpoint, kvdpb::ProblemsRequest(), &response);
   return status.ok() ? response : kvdpb::ProblemsResponse();
 }
 

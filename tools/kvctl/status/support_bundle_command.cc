@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "base/clock.h"
 #include "base/strings.h"
 #include "command.h"
 #include "go_format.h"
@@ -33,7 +34,7 @@ class SupportBundleCommand final : public Command {
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "support-bundle takes no arguments");
-    const absl::Time now = absl::Now();
+    const absl::Time now = absl::FromUnixNanos(base::SystemClock().Wall().count());
     if (output_.empty()) {
       output_ =
           base::StrCat("kvd-support-", absl::FormatTime("%Y%m%dT%H%M%SZ", now, absl::UTCTimeZone()), ".txt");

@@ -10,7 +10,7 @@
 #include "absl/time/clock.h"
 #include "base/strings.h"
 #include "command.h"
-#include "kvdpb/usage.grpc.pb.h"
+#include "kvdpb/usage.pb.h"
 #include "output/report_rows.h"
 #include "status/cluster_facts.h"
 #include "status/load_report.h"
@@ -50,20 +50,19 @@ class TopCommand final : public Command {
   Exit Ask(Session& session, const ClusterFacts& cluster, std::string* text) {
     std::vector<kvdpb::TopResponse> answers;
     Node missing = Node::List("missing");
-    grpc::Status last;
+    Status last;
     for (const MemberFacts& member : cluster.members) {
       if (member.endpoint.empty()) continue;
       kvdpb::TopResponse answer;
-      const grpc::Status status =
-          member.status ? session.client().CallEndpoint(member.endpoint, &kvdpb::Usage::Stub::Top,
-                                                        kvdpb::TopRequest(), &answer)
-                        : grpc::Status(grpc::StatusCode::UNAVAILABLE, member.error);
+      const Status status = member.status
+                                ? session.client().CallEndpoint(member.endpoint, kvdpb::TopRequest(), &answer)
+                                : Status(Code::kUnavailable, member.error);
       if (status.ok()) {
         answers.push_back(std::move(answer));
         continue;
       }
       last = status;
-      const bool is_etcd = status.error_code() == grpc::StatusCode::UNIMPLEMENTED;
+      const bool is_etcd = status.code() == Code::kUnimplemented;
       missing.Add(Node::Map(
           "", {Node::Text("member", NameOf(member)),
                Node::Text("error", is_etcd ? "this member does not measure it" : ErrorText(status))}));

@@ -10,7 +10,7 @@
 
 #include "command.h"
 #include "kubernetes/keys.h"
-#include "kvdpb/usage.grpc.pb.h"
+#include "kvdpb/usage.pb.h"
 #include "output/report_rows.h"
 #include "status/space_report.h"
 
@@ -23,8 +23,8 @@ Exit AskSpace(Client& client, const std::string& prefix, uint32_t most, kvdpb::S
   kvdpb::SpaceRequest request;
   request.set_prefix(prefix);
   request.set_most(most);
-  const grpc::Status status = client.Call(&kvdpb::Usage::Stub::Space, request, space, Retry::kRead);
-  if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
+  const Status status = client.Call(request, space, Retry::kRead);
+  if (status.code() == Code::kUnimplemented) {
     return Fail(kExitError, "this member does not measure it: it is etcd, or an older kvd");
   }
   return status.ok() ? Success() : FailedCall(status);

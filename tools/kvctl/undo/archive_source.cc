@@ -7,6 +7,7 @@
 #include "absl/time/clock.h"
 #include "base/executor.h"
 #include "base/log.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "recovery/recovery.h"
 #include "server/archive/catalogue.h"
@@ -28,7 +29,7 @@ constexpr WallTime kLongestWaitMs = 120'000;
 constexpr WallTime kShortestPauseMs = 200;
 
 WallTime WallNow() {
-  return absl::ToUnixMillis(absl::Now());
+  return server::archive::ToWallTime(base::SystemClock().Wall());
 }
 
 // A replay reads little, so its database needs less memory than that of a member.
@@ -274,7 +275,8 @@ class ArchiveSource final : public Source {
     const WallTime patience = std::min(interval + kWriterDelayMs, kLongestWaitMs);
     if (!last.newest || WallNow() - last.newest->time > interval + patience) return absl::OkStatus();
     context_.err << "waiting for the cluster to archive its last writes" << std::endl;
-    for (const WallTime limit = WallNow() + patience; WallNow() < limit && !is_reached(End());) {
+    for (const absl::Time limit = base::SteadyNow() + absl::Milliseconds(patience);
+         base::SteadyNow() < limit && !is_reached(End());) {
       absl::SleepFor(absl::Milliseconds(std::max(kShortestPauseMs, patience / 50)));
       if (absl::Status listed = List(); !listed.ok()) return listed;
     }

@@ -1,14 +1,14 @@
 #include "undo/live_cluster.h"
 
 #include "base/strings.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "members/member_history.h"
 
 namespace kvd::ctl::undo {
 
-absl::Status StatusOfCall(const grpc::Status& status) {
+absl::Status StatusOfCall(const Status& status) {
   if (status.ok()) return absl::OkStatus();
-  return {static_cast<absl::StatusCode>(status.error_code()), ErrorText(status)};
+  return {static_cast<absl::StatusCode>(status.code()), ErrorText(status)};
 }
 
 absl::StatusOr<LiveCluster> LiveCluster::Ask(Client& client, const Selection& selection) {
@@ -17,8 +17,7 @@ absl::StatusOr<LiveCluster> LiveCluster::Ask(Client& client, const Selection& se
   count.set_range_end(selection.range_end());
   count.set_count_only(true);
   etcdserverpb::RangeResponse counted;
-  const absl::Status read =
-      StatusOfCall(client.Call(&etcdserverpb::KV::Stub::Range, count, &counted, Retry::kRead));
+  const absl::Status read = StatusOfCall(client.Call(count, &counted, Retry::kRead));
   if (absl::IsPermissionDenied(read)) {
     const Selection needed = selection.is_namespace() ? Selection::Prefix(selection.key()) : selection;
     return absl::PermissionDeniedError(
@@ -29,8 +28,7 @@ absl::StatusOr<LiveCluster> LiveCluster::Ask(Client& client, const Selection& se
   cluster.id_ = counted.header().cluster_id();
   cluster.revision_ = counted.header().revision();
   etcdserverpb::StatusResponse status;
-  const absl::Status asked = StatusOfCall(client.Call(&etcdserverpb::Maintenance::Stub::Status,
-                                                      StatusRequestWithHistory(), &status, Retry::kRead));
+  const absl::Status asked = StatusOfCall(client.Call(StatusRequestWithHistory(), &status, Retry::kRead));
   // Some versions of etcd tell their status only to root.
   if (!asked.ok() && !absl::IsPermissionDenied(asked)) return asked;
   cluster.history_ = HistoryIn(status);
@@ -41,15 +39,14 @@ absl::StatusOr<LiveCluster> LiveCluster::Ask(Client& client, const Selection& se
 absl::Status LiveCluster::Read(const Selection& selection, int64_t at_revision,
                                absl::FunctionRef<void(const Change&)> visit) const {
   const auto read = [this](const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse* response) {
-    return StatusOfCall(client_->Call(&etcdserverpb::KV::Stub::Range, request, response, Retry::kRead));
+    return StatusOfCall(client_->Call(request, response, Retry::kRead));
   };
   return selection.Read(read, at_revision, visit);
 }
 
 absl::StatusOr<std::set<uint64_t>> LiveCluster::MemberIds() const {
   etcdserverpb::MemberListResponse response;
-  const grpc::Status status = client_->Call(&etcdserverpb::Cluster::Stub::MemberList,
-                                            etcdserverpb::MemberListRequest(), &response, Retry::kRead);
+  const Status status = client_->Call(etcdserverpb::MemberListRequest(), &response, Retry::kRead);
   if (!status.ok()) return StatusOfCall(status);
   std::set<uint64_t> ids;
   for (const etcdserverpb::Member& member : response.members()) ids.insert(member.id());
@@ -60,9 +57,8 @@ absl::StatusOr<bool> LiveCluster::HasLease(int64_t lease) const {
   etcdserverpb::LeaseTimeToLiveRequest request;
   request.set_id(lease);
   etcdserverpb::LeaseTimeToLiveResponse response;
-  const grpc::Status status =
-      client_->Call(&etcdserverpb::Lease::Stub::LeaseTimeToLive, request, &response, Retry::kRead);
-  if (status.error_code() == grpc::StatusCode::NOT_FOUND) return false;
+  const Status status = client_->Call(request, &response, Retry::kRead);
+  if (status.code() == Code::kNotFound) return false;
   if (!status.ok()) return StatusOfCall(status);
   return response.ttl() >= 0;
 }

@@ -15,7 +15,7 @@
 
 namespace kvd::ctl::undo {
 
-absl::Status StatusOfCall(const grpc::Status& status);
+absl::Status StatusOfCall(const Status& status);
 
 class LiveCluster {
  public:

@@ -1,22 +1,17 @@
 // The history that the cluster still has: a read at an old revision, and a watch from there on.
 #include <algorithm>
-#include <atomic>
 #include <chrono>
-#include <thread>
 
 #include "absl/time/clock.h"
-#include "base/notification.h"
 #include "base/strings.h"
+#include "client/messages.h"
 #include "server/membership/version.h"
 #include "undo/source.h"
-#include "watch_stream.h"
 
 namespace kvd::ctl::undo {
 namespace {
 
-// A member responds to a progress request only once the watcher has caught up. So the request is repeated.
-constexpr std::chrono::milliseconds kAskProgressEvery(50);
-constexpr int kMostSilentRequests = 2400;
+constexpr absl::Duration kLongestSilence = absl::Minutes(2);
 // Each attempt fails only if a compaction overtakes it.
 constexpr int kMostAttempts = 6;
 
@@ -90,41 +85,27 @@ class LiveSource final : public Source {
 
   // Adds the changes after a revision. Sets *compacted to the compact revision if they are gone.
   absl::Status Watch(int64_t after, Journal& journal, int64_t* compacted) const {
-    absl::Status result = absl::DeadlineExceededError("the member has stopped sending its history");
-    std::atomic<int> silent_requests{0};
-    WatchStream stream(
-        cluster_.client(), absl::Seconds(10), [&](size_t, const etcdserverpb::WatchResponse& response) {
-          silent_requests = 0;
-          *compacted = response.compact_revision();
-          if (response.canceled() || *compacted != 0) {
-            result = *compacted != 0 ? absl::OkStatus() : absl::AbortedError(response.cancel_reason());
-            return false;
-          }
-          int64_t reached = response.events().empty() ? response.header().revision() : 0;
-          for (const mvccpb::Event& event : response.events()) {
-            reached = event.kv().mod_revision();
-            if (reached <= cluster_.revision() && selection_.Contains(event.kv().key()))
-              journal.Add(ChangeOf(event.kv()));
-          }
-          if (reached < cluster_.revision()) return true;
-          result = absl::OkStatus();
-          return false;
-        });
-    etcdserverpb::WatchCreateRequest request;
-    request.set_key(selection_.key());
-    request.set_range_end(selection_.range_end());
-    request.set_start_revision(after + 1);
-    stream.Add(request);
-    base::Notification ended;
-    std::thread asking([&] {
-      while (!ended.WaitForNotificationWithTimeout(kAskProgressEvery)) {
-        if (++silent_requests > kMostSilentRequests) return stream.Stop();
-        stream.RequestProgress();
+    absl::Status result;
+    const auto watch = cluster_.client().Watch(KeyRange::Raw(selection_.key(), selection_.range_end()),
+                                               {.from_revision = after + 1});
+    watch->RequestProgress();
+    etcdserverpb::WatchResponse response;
+    const auto add = [&] {
+      *compacted = response.compact_revision();
+      if (response.canceled() || *compacted != 0) {
+        result = *compacted != 0 ? absl::OkStatus() : absl::AbortedError(response.cancel_reason());
+        return false;
       }
-    });
-    const grpc::Status status = stream.Run();
-    ended.Notify();
-    asking.join();
+      int64_t reached = response.events().empty() ? response.header().revision() : 0;
+      for (const mvccpb::Event& event : response.events()) {
+        reached = event.kv().mod_revision();
+        if (reached <= cluster_.revision() && selection_.Contains(event.kv().key()))
+          journal.Add(ChangeOf(event.kv()));
+      }
+      if (response.events().empty()) watch->RequestProgress();
+      return reached < cluster_.revision();
+    };
+    const Status status = cluster_.client().Read(*watch, &response, add, kLongestSilence);
     return status.ok() ? result : StatusOfCall(status);
   }
 

@@ -9,8 +9,9 @@
 
 #include "absl/time/clock.h"
 #include "absl/types/span.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.grpc.pb.h"
+#include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl::undo {
 namespace {
@@ -28,18 +29,18 @@ constexpr size_t kRequestSpareBytes = 1024;
 constexpr absl::Duration kRepeatFor = absl::Seconds(60);
 constexpr absl::Duration kRepeatAfter = absl::Milliseconds(100);
 
-bool Says(const absl::Status& status, std::string_view text) {
-  return base::FromAbsl(status.message()).find(text) != std::string_view::npos;
+bool Says(const absl::Status& status, Error error) {
+  return server::ErrorFromText(base::FromAbsl(status.message())) == error;
 }
 
 bool IsTooLarge(const absl::Status& status) {
-  return Says(status, "too many operations") || Says(status, "request is too large") ||
-         Says(status, "larger than max");
+  return Says(status, Error::kTooManyOps) || Says(status, Error::kRequestTooLarge);
 }
 
 bool MayPass(const absl::Status& status) {
   return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
-         Says(status, "too many requests") || Says(status, "per second") || Says(status, "request timed out");
+         Says(status, Error::kTooManyRequests) || Says(status, Error::kTooManyWrites) ||
+         Says(status, Error::kUserWritesTooMuch);
 }
 
 size_t BytesOfItem(const Item& item) {
@@ -87,7 +88,7 @@ class Batches {
   }
 
   void Shrink(Batch refused, const absl::Status& refusal) {
-    if (Says(refusal, "too many operations")) {
+    if (Says(refusal, Error::kTooManyOps)) {
       most_keys_ = refused.size() / 2;
       return;
     }
@@ -102,11 +103,9 @@ class Batches {
 };
 
 absl::Status SendTxn(Client& client, const TxnRequest& request, TxnResponse* response) {
-  for (const absl::Time limit = absl::Now() + kRepeatFor;;) {
-    absl::Status status =
-        StatusOfCall(client.Call(&etcdserverpb::KV::Stub::Txn, request, response, Retry::kWrite));
-    if (!MayPass(status) || absl::Now() > limit) return status;
-    client.Skip();
+  for (const absl::Time limit = base::SteadyNow() + kRepeatFor;;) {
+    absl::Status status = StatusOfCall(client.Call(request, response, Retry::kWrite));
+    if (!MayPass(status) || base::SteadyNow() > limit) return status;
     absl::SleepFor(kRepeatAfter);
   }
 }
@@ -132,7 +131,7 @@ class BatchWriter {
                    [](const Item* item) { return item->writes(); });
       if (items.empty()) return absl::OkStatus();
       absl::Status sent = Send(items);
-      if (!Says(sent, "lease not found")) return sent;
+      if (!Says(sent, Error::kLeaseNotFound)) return sent;
       const absl::StatusOr<bool> found = DropLostLeases(items);
       if (!found.ok()) return found.status();
       if (!*found) return sent;
@@ -201,8 +200,7 @@ class BatchWriter {
 // A member checks the permissions of both branches of a transaction. These puts are in one that is never taken.
 absl::Status CheckPermissions(const LiveCluster& cluster, Plan& plan) {
   etcdserverpb::AuthStatusResponse auth;
-  const grpc::Status asked = cluster.client().Call(&etcdserverpb::Auth::Stub::AuthStatus,
-                                                   etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
+  const Status asked = cluster.client().Call(etcdserverpb::AuthStatusRequest(), &auth, Retry::kRead);
   if (asked.ok() && !auth.enabled()) return absl::OkStatus();
   const auto send = [&](Batch batch) {
     TxnRequest request;

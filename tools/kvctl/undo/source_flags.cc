@@ -69,7 +69,7 @@ Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, N
   if (works_offline) {
     if (other_cluster_) {
       client = nullptr;
-    } else if (!client->Connect(absl::Now() + session.options().dial_timeout).ok()) {
+    } else if (!client->Reach(session.options().dial_timeout).ok()) {
       warn_offline("no member responds");
       client = nullptr;
     }

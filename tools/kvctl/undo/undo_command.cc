@@ -8,6 +8,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/time/clock.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
 #include "output/tree.h"
@@ -191,12 +192,12 @@ class UndoCommand final : public Command {
     if (Exit failed = Recheck(session, plan); !failed.ok()) return failed;
     Progress progress(session.terminal(), "writing", bytes);
     size_t done = 0;
-    absl::Time shown = absl::Now();
+    absl::Time shown = base::SteadyNow();
     const absl::Status written = WritePlan(cluster, options_, plan, [&](size_t more_keys, size_t more_bytes) {
       done += more_keys;
       progress.Advance(more_bytes);
-      if (session.terminal() != nullptr || absl::Now() - shown < kProgressLineEvery) return;
-      shown = absl::Now();
+      if (session.terminal() != nullptr || base::SteadyNow() - shown < kProgressLineEvery) return;
+      shown = base::SteadyNow();
       session.err() << "writing: " << done << " of " << keys << " keys" << std::endl;
     });
     if (written.ok()) return Success();

@@ -302,11 +302,7 @@ void MembershipChanges::Promote(uint64_t id, Callback done) {
                        if (absl::IsNotFound(answer.status())) return done(Error::kNoLeader, {});
                        if (!answer.ok()) return done(Error::kTimeout, {});
                        if (answer->status == 200) return done(Error::kOk, members_.View()->Members());
-                       std::string_view text = answer->body;
-                       while (!text.empty() && text.back() == '\n') text.remove_suffix(1);
-                       // A leader of version 0.1 puts the reason behind the text.
-                       const std::string_view not_ready = ErrorText(Error::kLearnerNotReady);
-                       done(text.starts_with(not_ready) ? Error::kLearnerNotReady : ErrorFromText(text), {});
+                       done(ErrorFromText(answer->body), {});
                      });
 }
 

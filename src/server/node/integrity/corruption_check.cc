@@ -118,7 +118,7 @@ void CorruptionCheck::AskMember(const RoundPtr& round, size_t at, int64_t revisi
 void CorruptionCheck::OnAnswer(const RoundPtr& round, size_t at, const absl::StatusOr<PeerAnswer>& answer,
                                int64_t revision, int tries_left) {
   background_role_.AssertHeld();
-  if (answer.ok() && answer->status != 200 && absl::StrContains(answer->body, "future revision")) {
+  if (answer.ok() && answer->status != 200 && ErrorFromText(answer->body) == Error::kFutureRevision) {
     if (tries_left > 0) {
       parts_.background.PostAfter(kBehindPause, [this, round, at, revision, tries_left] {
         AskMember(round, at, revision, tries_left - 1);
