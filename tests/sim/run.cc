@@ -133,7 +133,7 @@ class OneRun {
     for (size_t i = 0; i < cluster_->size(); ++i) {
       if (!cluster_->alive(i)) continue;
       server::Node& node = cluster_->node(i);
-      const server::DigestCheck::Stats digests = node.digest_check().stats();
+      const server::DigestCheck::Stats digests = node.integrity().stats();
       if (digests.differences > 0 || digests.disputed ||
           node.alarms().IsRaised(server::AlarmType::kCorrupt) ||
           server::IsFenced(node.lessor(), node.member_id()) || !node.store().damage().empty()) {

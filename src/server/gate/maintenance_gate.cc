@@ -37,7 +37,7 @@ MemberHealth MaintenanceGate::Health() const {
   health.is_leader = node_.replica().is_leader();
   health.is_learner = node_.own_membership().is_learner() && !node_.role().enabled();
   health.no_space = node_.has_no_space();
-  health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt) || node_.differs();
+  health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt) || node_.trust() == Trust::kDiffers;
   health.stalled_for = node_.service().stalled_for();
   if (!node_.replica().log_writer().is_full() &&
       node_.replica().log_writer().waiting_for() > gate_.election_timeout()) {
@@ -76,7 +76,7 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   status.size_bytes = node_.store().size_bytes();
   status.max_size_bytes = node_.space().max_db_size();
   status.alarms = node_.alarms().List(AlarmType::kNone);
-  if (node_.differs()) status.alarms.push_back({node_.member_id(), AlarmType::kCorrupt});
+  if (node_.trust() == Trust::kDiffers) status.alarms.push_back({node_.member_id(), AlarmType::kCorrupt});
   const Leadership::State leadership = node_.leadership().state();
   status.leader_priority = node_.leadership().priority();
   status.leader_problem = leadership.problem;
@@ -114,7 +114,7 @@ Error MaintenanceGate::HashAll(const Caller& caller, absl::AnyInvocable<bool()> 
 Error MaintenanceGate::Snapshot(const Caller& caller, absl::AnyInvocable<bool()> is_open,
                                 SnapshotImages::Done done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
-  if (node_.differs() || node_.digest_check().stats().differing_peers > 0)
+  if (node_.trust() != Trust::kTrusted)
     KVD_LOG(kWarn, "a client takes a backup while the members have different data");
   // The image holds everything that the client may have seen on this member before its request.
   const raft::Index at_least(node_.store().applied().index);

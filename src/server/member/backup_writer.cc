@@ -70,7 +70,7 @@ class NodeLog final : public LogSource {
 
   bool has_leader() const override { return node_.replica().driver().state().leader != raft::kNoNode; }
 
-  uint64_t differences() const override { return node_.digest_check().stats().changes; }
+  uint64_t differences() const override { return node_.integrity().stats().changes; }
   archive::WriterState State() const override {
     archive::WriterState state;
     state.history = node_.history().id();

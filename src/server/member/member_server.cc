@@ -96,7 +96,7 @@ absl::Status MemberServer::Impl::ListenForPeers() {
 }
 
 void MemberServer::Impl::CollectRepairMetrics(base::MetricSink& sink) const {
-  if (node->scrub() != nullptr) node->scrub()->Collect(sink);
+  if (node->integrity().scrub() != nullptr) node->integrity().scrub()->Collect(sink);
   const RepairRecord record = node->repair().record();
   sink.Counter("kvd_self_repairs_total",
                "How often this member has replaced its database in a repair. Survives restarts.",

@@ -16,6 +16,7 @@ kvd_part(server node
     integrity/file_scrub.cc
     integrity/full_comparison.cc
     integrity/hash_queue.cc
+    integrity/integrity.cc
     integrity/member_hash.cc
     integrity/repair.cc
     integrity/scrub_progress.cc

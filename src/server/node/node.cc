@@ -8,12 +8,6 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "server/disk/lost_log_marker.h"
-#include "server/node/integrity/digest_check.h"
-#include "server/node/integrity/digest_recorder.h"
-#include "server/node/integrity/fence_guard.h"
-#include "server/node/integrity/file_scrub.h"
-#include "server/node/integrity/full_comparison.h"
-#include "server/node/integrity/repair.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/peers/heartbeat_filter.h"
 #include "server/node/peers/leader_calls.h"
@@ -155,9 +149,6 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
           disk.has_etcd_files() || disk.file_system()
                                        .Exists(base::JoinPath(disk.options().member_dir, "etcd-before"))
                                        .value_or(false)};
-  digests_ = std::make_unique<DigestRecorder>(
-      options_.settings.digest_check_interval > base::Nanos(0) && !KVD_MUTANT("no_digest_comparison"),
-      machine(), executors.apply, executors.scans);
   transport_ =
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
   replica_ = MakeReplica(disk, state);
@@ -196,7 +187,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                    [this] { log_trimmer_->CheckpointSoon(); });
   version_ = std::make_unique<ClusterVersion>(options_.apply_level, cluster_, lessor_, *access_,
                                               executors.background);
-  MakeDataChecks(disk);
+  integrity_ = std::make_unique<Integrity>(options_, executors_, machine(), disk, hashes_, *access_,
+                                           std::bind_front(&Node::AbandonLogSegment, this));
   MakeLeadership();
   snapshots_ =
       std::make_unique<SnapshotTransfer>(disk, machine(), options_.settings.max_learners, snapshot_images_,
@@ -227,7 +219,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   peer_requests_ = std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
                                                                       .cluster = cluster_,
                                                                       .hashes = hashes_,
-                                                                      .digests = *digests_,
+                                                                      .digests = integrity_->digests(),
                                                                       .members = *members_,
                                                                       .joins = *joins_,
                                                                       .repair = *repair_,
@@ -237,59 +229,18 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                                                       .leases = *leases_,
                                                                       .leadership = *leadership_,
                                                                       .version = *version_,
-                                                                      .can_fence = fence_->enabled()});
+                                                                      .can_fence = integrity_->can_fence()});
 }
 
 Node::~Node() = default;
-
-void Node::MakeDataChecks(MemberDisk& disk) {
-  if (executors_.scrub != nullptr && options_.settings.scrub_interval > base::Nanos(0)) {
-    scrub_ = std::make_unique<FileScrub>(
-        FileScrub::Options{.member_dir = disk.options().member_dir,
-                           .wal_dir = disk.options().wal_dir,
-                           .interval = options_.settings.scrub_interval,
-                           .bytes_per_second = options_.scrub_rate,
-                           .copies = disk.copies(),
-                           .abandon_segment = [this](uint64_t sequence) { AbandonLogSegment(sequence); }},
-        *store_, disk.file_system(), *executors_.scrub);
-  }
-  corruption_ = std::make_unique<CorruptionCheck>(
-      CorruptionCheck::Options{.interval = options_.settings.corrupt_check_time,
-                               .compaction_interval = options_.compact_hash_check_interval},
-      CorruptionCheck::Parts{.store = *store_,
-                             .members = cluster_,
-                             .alarms = alarms_,
-                             .hashes = hashes_,
-                             .cluster = *access_,
-                             .background = executors_.background});
-  full_comparison_ = std::make_unique<FullComparison>(cluster_, *digests_, *access_, executors_.background,
-                                                      options_.seed ^ member_id_);
-  FenceGuard::Options fence;
-  if (digests_->enabled()) {
-    fence.by_digests = [this](FullComparison::Done done) { full_comparison_->Run(std::move(done)); };
-  }
-  if (digests_->enabled() || corruption_->compares_data()) {
-    fence.by_hashes = [this](FullComparison::Done done) { corruption_->Verify(std::move(done)); };
-  }
-  fence_ = std::make_unique<FenceGuard>(std::move(fence), cluster_, lessor_, *access_, executors_.apply,
-                                        executors_.background);
-  digest_check_ = std::make_unique<DigestCheck>(options_.settings.digest_check_interval,
-                                                DigestCheck::Parts{.members = cluster_,
-                                                                   .recorder = *digests_,
-                                                                   .full = *full_comparison_,
-                                                                   .fence = *fence_,
-                                                                   .cluster = *access_,
-                                                                   .apply = executors_.apply,
-                                                                   .background = executors_.background});
-}
 
 void Node::MakeLeadership() {
   LeaderHealth health;
   health.is_ready = [this] { return own_membership_->ready(); };
   health.disk_is_full = [this] { return space_->disk_nearly_full(); };
   health.data_in_doubt = [this] {
-    return differs() || IsFenced(lessor_, member_id_) || alarms_.IsRaised(AlarmType::kCorrupt) ||
-           digest_check_->stats().differing_peers > 0 || repair_->wanted();
+    return trust() != Trust::kTrusted || IsFenced(lessor_, member_id_) ||
+           alarms_.IsRaised(AlarmType::kCorrupt) || repair_->wanted();
   };
   leadership_ = std::make_unique<Leadership>(
       options_.settings, options_.ElectionTimeout(), std::move(health),
@@ -339,11 +290,11 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   };
   hooks.on_applied_term = [this](raft::Term term) { leases_->OnAppliedTerm(term); };
   hooks.on_applied = [this](raft::Index index, size_t bytes) {
-    digests_->Record(index);
+    integrity_->digests().Record(index);
     log_trimmer_->OnApplied(index, bytes);
   };
-  hooks.on_stride = [this](raft::Index index) { digests_->Record(index); };
-  hooks.on_mark = [this](uint64_t mark) { digests_->OnMark(mark); };
+  hooks.on_stride = [this](raft::Index index) { integrity_->digests().Record(index); };
+  hooks.on_mark = [this](uint64_t mark) { integrity_->digests().OnMark(mark); };
   hooks.on_user_write = [this](std::string_view user, int64_t revision) {
     limits_->OnUserWrite(user, revision);
   };
@@ -377,7 +328,7 @@ void Node::Start() {
     replica_->Start();
   });
   executors_.background.Post([this] { Housekeep(); });
-  if (scrub_ != nullptr) scrub_->Start();
+  integrity_->Start();
 }
 
 void Node::HandOver(base::Nanos limit) {
@@ -396,7 +347,7 @@ void Node::HandOver(base::Nanos limit) {
 }
 
 void Node::Stop() {
-  if (scrub_ != nullptr) scrub_->Stop();
+  integrity_->Stop();
   replica_->Stop();
   hub_->Shutdown(absl::StatusCode::kUnavailable, ErrorText(Error::kStopped));
   lessor_.Demote();
@@ -438,11 +389,9 @@ void Node::Housekeep() {
   if (!role_->enabled()) version_->CheckLeader();
   members_->PromoteLearners();
   founder_notices_->Send();
-  fence_->Check();
-  digest_check_->Check();
+  integrity_->Check();
   leadership_->Check();
   members_->CheckSecondVoter();
-  corruption_->Check();
   space_->RemoveUnusedFiles();
 }
 
@@ -465,25 +414,21 @@ bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
   v2_guard_->OnSnapshot(snapshot.data.view());
   const bool repairs = repair_->wanted();
   const absl::Status installed =
-      snapshots_->Install(snapshot, /*keep=*/repairs || differs() || digest_check_->stats().in_doubt);
+      snapshots_->Install(snapshot, /*keep=*/repairs || trust() >= Trust::kInDoubt);
   if (!installed.ok()) {
     events_.on_end(End::kDiskFailed, installed.ToString());
     return false;
   }
-  digests_->OnSnapshot();
   own_membership_->OnSnapshot();
   repair_->OnInstalled(snapshot.meta.index, repairs);
-  executors_.background.Post([this] {
-    full_comparison_->Abandon();
-    if (differs()) fence_->Unfence();
-  });
+  integrity_->OnSnapshot();
   return true;
 }
 
 void Node::OnCaughtUp() {
   if (absl::Status v2 = v2_guard_->CheckCaughtUp(*cluster_.View()); !v2.ok())
     return events_.on_end(End::kUnfit, std::string(v2.message()));
-  fence_->Admit([this] {
+  integrity_->Admit([this] {
     service_->OnReady();
     events_.on_ready();
   });
@@ -491,10 +436,6 @@ void Node::OnCaughtUp() {
 
 std::function<void(std::string)> Node::EndWith(End cause) const {
   return std::bind_front(events_.on_end, cause);
-}
-
-bool Node::differs() const {
-  return fence_->differs();
 }
 
 base::Nanos Node::time_without_leader() const {

@@ -11,10 +11,7 @@
 //   limits()          limits for the keys with a prefix, and for the writes of a user
 //   version()         version and apply level of the cluster
 //   history()         the identity of the cluster's history
-//   digest_check()    compares the digests of the members
-//   CorruptionCheck   compares their hashes, as etcd does
-//   FenceGuard        knows whether this member has other data than the majority
-//   FileScrub         verifies the checksums of all files
+//   integrity()       whether its data can be trusted
 //   repair()          replaces a damaged database
 //   service()         whether the member serves clients and should lead
 //   problems()        what is wrong with it
@@ -51,8 +48,8 @@
 #include "server/node/cluster/membership_changes.h"
 #include "server/node/cluster/own_membership.h"
 #include "server/node/cluster/read_replica_role.h"
-#include "server/node/integrity/corruption_check.h"
 #include "server/node/integrity/hash_queue.h"
+#include "server/node/integrity/integrity.h"
 #include "server/node/lease_keeper.h"
 #include "server/node/log_trimmer.h"
 #include "server/node/node_options.h"
@@ -69,11 +66,6 @@
 
 namespace kvd::server {
 
-class DigestCheck;
-class DigestRecorder;
-class FenceGuard;
-class FullComparison;
-class FileScrub;
 class Leadership;
 class V2Guard;
 
@@ -138,13 +130,11 @@ class Node final : public PeerReceiver, public HeaderSource {
   const Cluster& cluster() const { return cluster_; }
   const Alarms& alarms() const { return alarms_; }
   const AuthStore& auth() const { return auth_; }
-  const DigestCheck& digest_check() const { return *digest_check_; }
+  const Integrity& integrity() const { return *integrity_; }
+  Trust trust() const { return integrity_->trust(); }
   Repair& repair() const { return *repair_; }
   ServiceState& service() const { return *service_; }
   Problems& problems() const { return *problems_; }
-  const FileScrub* scrub() const { return scrub_.get(); }  // null: there is none
-  // As FenceGuard::differs.
-  bool differs() const;
   // How long this member has known no leader; 0 while it knows one.
   base::Nanos time_without_leader() const;
   HashQueue& hashes() { return hashes_; }
@@ -190,7 +180,6 @@ class Node final : public PeerReceiver, public HeaderSource {
   StateMachine machine() { return {*store_, lessor_, cluster_, alarms_, auth_}; }
   std::unique_ptr<WatchHub> MakeHub();
   std::unique_ptr<Replica> MakeReplica(MemberDisk& disk, MemberDisk::State& state);
-  void MakeDataChecks(MemberDisk& disk);
   void MakeLeadership();
   void OnStateChange(const RaftDriver::State& state, bool new_leader);
   bool InstallSnapshot(const raft::Snapshot& snapshot);
@@ -215,7 +204,6 @@ class Node final : public PeerReceiver, public HeaderSource {
   Lessor lessor_;
   std::unique_ptr<WatchHub> hub_;
   std::unique_ptr<WriteLimits> limits_;
-  std::unique_ptr<DigestRecorder> digests_;
   std::unique_ptr<RaftTransport> transport_;
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<Access> access_;
@@ -227,16 +215,12 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<LogTrimmer> log_trimmer_;
   std::unique_ptr<SpaceGuard> space_;
   std::unique_ptr<ClusterVersion> version_;
-  std::unique_ptr<CorruptionCheck> corruption_;
-  std::unique_ptr<FullComparison> full_comparison_;
-  std::unique_ptr<FenceGuard> fence_;
-  std::unique_ptr<DigestCheck> digest_check_;
+  std::unique_ptr<Integrity> integrity_;
   std::unique_ptr<Leadership> leadership_;
   std::unique_ptr<SnapshotTransfer> snapshots_;
   std::unique_ptr<HistoryKeeper> history_;
   std::unique_ptr<OwnMembership> own_membership_;
   std::unique_ptr<V2Guard> v2_guard_;
-  std::unique_ptr<FileScrub> scrub_;
   std::unique_ptr<Repair> repair_;
   std::unique_ptr<ServiceState> service_;
   std::unique_ptr<Problems> problems_;

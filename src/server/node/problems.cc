@@ -38,7 +38,7 @@ kvdpb::Report Problems::Own() const {
   report.set_copied_from(record.copied_from);
   report.set_copied_at_index(record.copied_at);
   report.set_repairs(record.repairs);
-  report.set_members_differ(node_.differs() || node_.digest_check().stats().differing_peers > 0);
+  report.set_members_differ(node_.trust() != Trust::kTrusted);
   // A path need not be UTF-8.
   const auto valid = [](const std::string& text) {
     return base::IsUtf8(text) ? text : absl::CHexEscape(text);
@@ -72,8 +72,8 @@ void Problems::OfData(const Add& add) const {
   } else if (const std::string obstacle = repair.obstacle(); repair.wanted() && !obstacle.empty()) {
     add("waits for a repair: " + obstacle, "It tries again by itself.");
   }
-  const DigestCheck::Stats digests = node_.digest_check().stats();
-  if (node_.differs()) {
+  const DigestCheck::Stats digests = node_.integrity().stats();
+  if (node_.trust() == Trust::kDiffers) {
     add("has other data than the majority",
         base::StrCat("`kvctl member diff` shows the keys. If the majority is right: ", command, "."));
   } else if (digests.in_doubt || digests.disputed) {

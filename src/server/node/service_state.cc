@@ -98,7 +98,7 @@ kvdpb::Report ServiceState::Describe() const {
   if (withdrawn_ || stalled_for() > election_ / 2 || node_.replica().applier().halted() ||
       node_.repair().running()) {
     report.set_fitness(kvdpb::Report::UNABLE);
-  } else if (node_.differs()) {
+  } else if (node_.trust() == Trust::kDiffers) {
     report.set_fitness(kvdpb::Report::DIFFERS);
   } else if (!report.serves() || node_.repair().wanted()) {
     report.set_fitness(kvdpb::Report::FLAWED);
@@ -229,7 +229,7 @@ void ServiceState::Publish() {
     const base::MutexLock lock(mutex_);
     const char* const cause = node_.repair().running()             ? "its database is being replaced"
                               : node_.replica().applier().halted() ? "its database is damaged"
-                              : node_.differs()                    ? "it is fenced"
+                              : node_.trust() == Trust::kDiffers   ? "it is fenced"
                               : behind_ ? "its disk is stalled or full, and the others are ahead"
                                         : nullptr;
     const ServicePhase next = cause != nullptr  ? ServicePhase::kOutOfService

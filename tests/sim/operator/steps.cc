@@ -273,7 +273,9 @@ void Steps::Differ() {
   store.Flush();
   machine.care = {.suspect = true, .differs = true};
   if (random_.Chance(0.3)) machine.Kill();
-  const auto has_left = [&] { return machine.node() != nullptr && machine.node()->differs(); };
+  const auto has_left = [&] {
+    return machine.node() != nullptr && machine.node()->trust() == server::Trust::kDiffers;
+  };
   if (!world_.RunUntil(has_left, kNoticeDifferenceWithin)) {
     return world_.verdict().Fail("difference", absl::StrCat(machine.name(), " goes on with other data"));
   }

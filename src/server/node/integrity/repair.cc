@@ -45,7 +45,8 @@ std::string Repair::damage() const {
 }
 
 bool Repair::wanted() const {
-  if (!damage().empty() || (KVD_MUTANT("outvoted_member_is_replaced") && node_.differs())) return true;
+  if (!damage().empty() || (KVD_MUTANT("outvoted_member_is_replaced") && node_.trust() == Trust::kDiffers))
+    return true;
   const base::MutexLock lock(mutex_);
   return requested_.has_value();
 }
@@ -61,8 +62,7 @@ RepairRecord Repair::record() const {
 }
 
 bool Repair::DataAreInDoubt() const {
-  return (node_.differs() || node_.digest_check().stats().in_doubt) &&
-         !KVD_MUTANT("outvoted_member_is_replaced");
+  return node_.trust() >= Trust::kInDoubt && !KVD_MUTANT("outvoted_member_is_replaced");
 }
 
 Error Repair::Request(uint64_t source) {

@@ -9,7 +9,7 @@ namespace kvd::server {
 
 void CollectDigestMetrics(const Node& node, base::MetricSink& sink) {
   if (node.options().settings.digest_check_interval <= base::Nanos(0)) return;
-  const DigestCheck::Stats stats = node.digest_check().stats();
+  const DigestCheck::Stats stats = node.integrity().stats();
   sink.Counter("kvd_digest_comparisons_total",
                "Comparisons of this member's digest with that of another member.",
                static_cast<double>(stats.comparisons));

@@ -98,7 +98,7 @@ class DigestCheckTest : public ::testing::Test {
     }
     return fenced;
   }
-  DigestCheck::Stats Stats(size_t member) { return cluster_->node(member).digest_check().stats(); }
+  DigestCheck::Stats Stats(size_t member) { return cluster_->node(member).integrity().stats(); }
 
   std::unique_ptr<SimCluster> cluster_;
   size_t leader_ = 0;

@@ -289,8 +289,8 @@ TEST_F(ReadReplicaTest, IsDown_VotersStillAgreeOnLevelAndDigests) {
   ASSERT_EQ(revoked->outcome.error, Error::kOk);
   cluster_.RunFor(seconds(20));
   EXPECT_EQ(leader().version().apply_level(), kNewestApplyLevel);
-  EXPECT_EQ(leader().digest_check().stats().compared_peers, 2u);
-  EXPECT_EQ(leader().digest_check().stats().missed_peers, 0u);
+  EXPECT_EQ(leader().integrity().stats().compared_peers, 2u);
+  EXPECT_EQ(leader().integrity().stats().missed_peers, 0u);
 }
 
 TEST_F(ReadReplicaTest, IsFenced_ClientsSeeNoAlarm) {
