@@ -1,5 +1,5 @@
 # kvd_proto: the messages, headers as "etcdserverpb/rpc.pb.h".
-# kvd_proto_grpc: the gRPC C++ stubs, headers as "etcdserverpb/rpc.grpc.pb.h", for clients and tests only: the
+# kvd_proto_grpc: the gRPC C++ stubs, headers as "etcdserverpb/rpc.grpc.pb.h", for tests and benchmarks only: the
 # server does not link the gRPC library.
 set(KVD_PROTO_OUT ${CMAKE_CURRENT_BINARY_DIR}/gen)
 file(MAKE_DIRECTORY ${KVD_PROTO_OUT})
@@ -13,6 +13,8 @@ set(KVD_PROTO_FILES
   grpc/health/v1/health
   kvdpb/care
   kvdpb/files
+  kvdpb/peers
+  kvdpb/trace
   kvdpb/usage
   membershippb/membership
   mvccpb/kv
@@ -23,8 +25,6 @@ set(KVD_PROTO_FILES
 set(KVD_PROTO_SERVICES
   etcdserverpb/rpc
   grpc/health/v1/health
-  kvdpb/care
-  kvdpb/usage
   v3electionpb/v3election
   v3lockpb/v3lock)
 

@@ -4,19 +4,13 @@
 
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
+#include "kvdpb/peers.pb.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr std::array<std::string_view, StateDigest::kParts> kDigestPartNames = {
     "revision", "compact-revision", "keys", "leases", "auth", "alarms", "members"};
-
-// The messages are in protobuf's wire format. A digest is its index and its parts, as packed varints.
-constexpr uint32_t kDigestVersionField = 1;
-constexpr uint32_t kDigestMarkField = 2;
-constexpr uint32_t kDigestClusterField = 2;
-constexpr uint32_t kDigestMemberField = 3;
-constexpr uint32_t kDigestListField = 4;
 
 bool ReadStateDigest(std::string_view bytes, StateDigest* digest) {
   if (!base::ReadVarint(&bytes, &digest->index)) return false;
@@ -47,59 +41,42 @@ std::optional<std::pair<StateDigest, StateDigest>> NewestCommonDigests(
 }
 
 std::string EncodeDigestRequest(const DigestRequest& request) {
-  std::string bytes;
-  base::AppendUint64Field(bytes, kDigestVersionField, request.version);
-  base::AppendUint64Field(bytes, kDigestMarkField, request.mark);
-  return bytes;
+  kvdpb::DigestRequest body;
+  body.set_version(request.version);
+  body.set_mark(request.mark);
+  return body.SerializeAsString();
 }
 
 std::optional<DigestRequest> DecodeDigestRequest(std::string_view bytes) {
-  DigestRequest request{.version = 0};
-  base::FieldReader fields(bytes);
-  while (fields.Next()) {
-    if (fields.type() != base::WireType::kVarint) continue;
-    if (fields.field() == kDigestVersionField) request.version = fields.varint();
-    if (fields.field() == kDigestMarkField) request.mark = fields.varint();
-  }
-  if (!fields.ok() || request.version == 0) return std::nullopt;
-  return request;
+  kvdpb::DigestRequest body;
+  if (!body.ParseFromString(std::string(bytes)) || body.version() == 0) return std::nullopt;
+  return DigestRequest{body.version(), body.mark()};
 }
 
 std::string EncodeDigestResponse(const DigestResponse& response) {
-  std::string bytes;
-  base::AppendUint64Field(bytes, kDigestVersionField, kDigestVersion);
-  base::AppendUint64Field(bytes, kDigestClusterField, response.cluster_id);
-  base::AppendUint64Field(bytes, kDigestMemberField, response.member_id);
-  std::string packed;
+  kvdpb::DigestResponse body;
+  body.set_version(kDigestVersion);
+  body.set_cluster_id(response.cluster_id);
+  body.set_member_id(response.member_id);
   for (const StateDigest& digest : response.digests) {
-    packed.clear();
+    std::string& packed = *body.add_digests();
     base::AppendVarint(packed, digest.index);
     for (const uint64_t part : digest.parts) base::AppendVarint(packed, part);
-    base::AppendBytesField(bytes, kDigestListField, packed);
   }
-  return bytes;
+  return body.SerializeAsString();
 }
 
 std::optional<std::vector<StateDigest>> DecodeDigestResponse(std::string_view bytes, uint64_t cluster_id,
                                                              uint64_t member_id) {
-  uint64_t version = 0;
-  DigestResponse response;
-  base::FieldReader fields(bytes);
-  while (fields.Next()) {
-    if (fields.type() == base::WireType::kVarint) {
-      if (fields.field() == kDigestVersionField) version = fields.varint();
-      if (fields.field() == kDigestClusterField) response.cluster_id = fields.varint();
-      if (fields.field() == kDigestMemberField) response.member_id = fields.varint();
-    } else if (fields.type() == base::WireType::kLength && fields.field() == kDigestListField &&
-               !ReadStateDigest(fields.bytes(), &response.digests.emplace_back())) {
-      return std::nullopt;
-    }
-  }
-  if (!fields.ok() || version != kDigestVersion || response.cluster_id != cluster_id ||
-      response.member_id != member_id) {
+  kvdpb::DigestResponse body;
+  if (!body.ParseFromString(std::string(bytes)) || body.version() != kDigestVersion ||
+      body.cluster_id() != cluster_id || body.member_id() != member_id)
     return std::nullopt;
+  std::vector<StateDigest> digests;
+  for (const std::string& packed : body.digests()) {
+    if (!ReadStateDigest(packed, &digests.emplace_back())) return std::nullopt;
   }
-  return response.digests;
+  return digests;
 }
 
 Standing StandingOf(uint64_t self, const std::vector<ComparedMember>& members) {

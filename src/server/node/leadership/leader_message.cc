@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "base/protobuf_wire.h"
+#include "kvdpb/peers.pb.h"
 #include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {
@@ -12,23 +12,6 @@ namespace {
 constexpr size_t kMaxLeaderMessageBytes = 4096;
 // Keeps sums of times far from an overflow.
 constexpr base::Nanos kLongestInMessage = std::chrono::hours(24 * 365 * 10);
-
-// All are varints; times are in nanoseconds. Unknown fields are skipped.
-namespace leader_field {
-enum : uint32_t {
-  kKind = 1,
-  kCluster,
-  kFrom,
-  kTerm,
-  kApplied,
-  kPriority,
-  kFitFor,
-  kReaches,
-  kTransfers,
-  kDebt,
-  kHold
-};
-}  // namespace leader_field
 
 base::Nanos TimeInMessage(uint64_t nanoseconds) {
   return base::Nanos(static_cast<int64_t>(std::min<uint64_t>(nanoseconds, kLongestInMessage.count())));
@@ -41,69 +24,37 @@ PeerRequest LeaderRequest(const LeaderMessage& message, base::Nanos timeout) {
 }
 
 std::string EncodeLeaderMessage(const LeaderMessage& message) {
-  std::string body;
-  base::AppendUint64Field(body, leader_field::kKind, static_cast<uint64_t>(message.kind));
-  base::AppendUint64Field(body, leader_field::kCluster, message.cluster_id);
-  base::AppendUint64Field(body, leader_field::kFrom, message.from);
-  base::AppendUint64Field(body, leader_field::kTerm, message.term);
-  base::AppendUint64Field(body, leader_field::kApplied, message.applied);
-  base::AppendUint64Field(body, leader_field::kPriority, message.priority);
-  base::AppendInt64Field(body, leader_field::kFitFor, message.fit_for.count());
-  for (const uint64_t voter : message.reaches) base::AppendUint64Field(body, leader_field::kReaches, voter);
-  base::AppendUint64Field(body, leader_field::kTransfers, message.transfers);
-  base::AppendInt64Field(body, leader_field::kDebt, message.debt.count());
-  base::AppendInt64Field(body, leader_field::kHold, message.hold.count());
-  return body;
+  kvdpb::LeaderMessage body;
+  body.set_kind(static_cast<uint64_t>(message.kind));
+  body.set_cluster_id(message.cluster_id);
+  body.set_from(message.from);
+  body.set_term(message.term);
+  body.set_applied(message.applied);
+  body.set_priority(message.priority);
+  body.set_transfers(message.transfers);
+  body.set_fit_for(static_cast<uint64_t>(message.fit_for.count()));
+  body.set_debt(static_cast<uint64_t>(message.debt.count()));
+  body.set_hold(static_cast<uint64_t>(message.hold.count()));
+  for (const uint64_t voter : message.reaches) body.add_reaches(voter);
+  return body.SerializeAsString();
 }
 
 std::optional<LeaderMessage> DecodeLeaderMessage(std::string_view body, uint64_t cluster_id) {
-  if (body.size() > kMaxLeaderMessageBytes) return std::nullopt;
-  LeaderMessage message;
-  base::FieldReader reader(body);
-  while (reader.Next()) {
-    if (reader.type() != base::WireType::kVarint) continue;
-    const uint64_t value = reader.varint();
-    switch (reader.field()) {
-      case leader_field::kKind:
-        if (value > static_cast<uint64_t>(LeaderMessage::Kind::kHold)) return std::nullopt;
-        message.kind = static_cast<LeaderMessage::Kind>(value);
-        break;
-      case leader_field::kCluster:
-        message.cluster_id = value;
-        break;
-      case leader_field::kFrom:
-        message.from = value;
-        break;
-      case leader_field::kTerm:
-        message.term = value;
-        break;
-      case leader_field::kApplied:
-        message.applied = value;
-        break;
-      case leader_field::kPriority:
-        message.priority = value;
-        break;
-      case leader_field::kFitFor:
-        message.fit_for = TimeInMessage(value);
-        break;
-      case leader_field::kReaches:
-        message.reaches.push_back(value);
-        break;
-      case leader_field::kTransfers:
-        message.transfers = value;
-        break;
-      case leader_field::kDebt:
-        message.debt = TimeInMessage(value);
-        break;
-      case leader_field::kHold:
-        message.hold = TimeInMessage(value);
-        break;
-      default:
-        break;
-    }
-  }
-  if (!reader.ok() || message.cluster_id != cluster_id) return std::nullopt;
-  return message;
+  kvdpb::LeaderMessage read;
+  if (body.size() > kMaxLeaderMessageBytes || !read.ParseFromString(std::string(body)) ||
+      read.cluster_id() != cluster_id || read.kind() > static_cast<uint64_t>(LeaderMessage::Kind::kHold))
+    return std::nullopt;
+  return LeaderMessage{.kind = static_cast<LeaderMessage::Kind>(read.kind()),
+                       .cluster_id = cluster_id,
+                       .from = read.from(),
+                       .term = read.term(),
+                       .applied = read.applied(),
+                       .priority = read.priority(),
+                       .fit_for = TimeInMessage(read.fit_for()),
+                       .reaches = {read.reaches().begin(), read.reaches().end()},
+                       .transfers = read.transfers(),
+                       .debt = TimeInMessage(read.debt()),
+                       .hold = TimeInMessage(read.hold())};
 }
 
 std::optional<LeaderMessage> LeaderResponse(const absl::StatusOr<PeerAnswer>& response, uint64_t cluster_id,

@@ -4,39 +4,19 @@
 
 #include "base/bytes.h"
 #include "base/hex.h"
-#include "base/protobuf_wire.h"
+#include "kvdpb/trace.pb.h"
 #include "net/grpc_call.h"
 
 namespace kvd::server {
 namespace {
 
-using base::AppendBytesField;
-using base::AppendVarintField;
-
 constexpr int kKindServer = 2;
 constexpr int kStatusError = 2;
 
-void AppendFixed64Field(std::string& out, uint32_t field, uint64_t value) {
-  base::AppendTag(out, field, base::WireType::kFixed64);
-  char bytes[sizeof value];
-  base::StoreLittleEndian64(bytes, value);
-  out.append(bytes, sizeof bytes);
-}
-
-// KeyValue{key=1, value=2}, AnyValue{string_value=1, int_value=3}
-void AppendAttribute(std::string& out, uint32_t field, std::string_view key, std::string_view value) {
-  std::string any, pair;
-  AppendBytesField(any, 1, value);
-  AppendBytesField(pair, 1, key);
-  AppendBytesField(pair, 2, any);
-  AppendBytesField(out, field, pair);
-}
-void AppendAttribute(std::string& out, uint32_t field, std::string_view key, int64_t value) {
-  std::string any, pair;
-  AppendVarintField(any, 3, static_cast<uint64_t>(value));
-  AppendBytesField(pair, 1, key);
-  AppendBytesField(pair, 2, any);
-  AppendBytesField(out, field, pair);
+kvdpb::Attribute::Value& AddAttribute(auto& message, const char* key) {
+  kvdpb::Attribute& attribute = *message.add_attributes();
+  attribute.set_key(key);
+  return *attribute.mutable_value();
 }
 
 bool IsHex(std::string_view text) {
@@ -93,46 +73,36 @@ std::optional<SpanContext> ParseTraceParent(std::string_view header) {
   return context;
 }
 
-// Span{trace_id=1, span_id=2, parent_span_id=4, name=5, kind=6, start=7, end=8, attributes=9, status=15}
 std::string EncodeSpan(const ServerSpan& span) {
-  constexpr uint32_t kAttributes = 9;
-  const std::string_view name = span.method.substr(1);
+  const std::string name(span.method.substr(1));
   const size_t slash = name.find('/');
-  std::string out;
-  AppendBytesField(out, 1, span.context.trace_id);
-  AppendBytesField(out, 2, span.context.span_id);
-  if (!span.parent_span_id.empty()) AppendBytesField(out, 4, span.parent_span_id);
-  AppendBytesField(out, 5, name);
-  AppendVarintField(out, 6, kKindServer);
-  AppendFixed64Field(out, 7, static_cast<uint64_t>(span.start_ns));
-  AppendFixed64Field(out, 8, static_cast<uint64_t>(span.end_ns));
-  AppendAttribute(out, kAttributes, "rpc.system", "grpc");
-  AppendAttribute(out, kAttributes, "rpc.service", name.substr(0, slash));
-  AppendAttribute(out, kAttributes, "rpc.method", name.substr(slash + 1));
-  AppendAttribute(out, kAttributes, "rpc.grpc.status_code", span.status);
-  AppendAttribute(out, kAttributes, "client.address", net::HostOfPeer(span.peer));
-  if (IsServerError(span.status)) {
-    std::string status;
-    AppendVarintField(status, 3, kStatusError);
-    AppendBytesField(out, 15, status);
-  }
-  return out;
+  kvdpb::Span out;
+  out.set_trace_id(span.context.trace_id);
+  out.set_span_id(span.context.span_id);
+  out.set_parent_span_id(std::string(span.parent_span_id));
+  out.set_name(name);
+  out.set_kind(kKindServer);
+  out.set_start_ns(span.start_ns);
+  out.set_end_ns(span.end_ns);
+  AddAttribute(out, "rpc.system").set_text("grpc");
+  AddAttribute(out, "rpc.service").set_text(name.substr(0, slash));
+  AddAttribute(out, "rpc.method").set_text(name.substr(slash + 1));
+  AddAttribute(out, "rpc.grpc.status_code").set_number(span.status);
+  AddAttribute(out, "client.address").set_text(std::string(net::HostOfPeer(span.peer)));
+  if (IsServerError(span.status)) out.mutable_status()->set_code(kStatusError);
+  return out.SerializeAsString();
 }
 
-// ExportTraceServiceRequest{resource_spans=1}, ResourceSpans{resource=1, scope_spans=2}, Resource{attributes=1},
-// ScopeSpans{scope=1, spans=2}, InstrumentationScope{name=1}
 std::string EncodeExport(std::string_view service_name, std::string_view instance_id,
                          const std::vector<std::string>& spans) {
-  std::string resource, scope, scope_spans, resource_spans, request;
-  AppendAttribute(resource, 1, "service.name", service_name);
-  if (!instance_id.empty()) AppendAttribute(resource, 1, "service.instance.id", instance_id);
-  AppendBytesField(scope, 1, "kvd");
-  AppendBytesField(scope_spans, 1, scope);
-  for (const std::string& span : spans) AppendBytesField(scope_spans, 2, span);
-  AppendBytesField(resource_spans, 1, resource);
-  AppendBytesField(resource_spans, 2, scope_spans);
-  AppendBytesField(request, 1, resource_spans);
-  return request;
+  kvdpb::TraceExport request;
+  auto& resource = *request.mutable_resource_spans()->mutable_resource();
+  AddAttribute(resource, "service.name").set_text(std::string(service_name));
+  if (!instance_id.empty()) AddAttribute(resource, "service.instance.id").set_text(std::string(instance_id));
+  auto& scope = *request.mutable_resource_spans()->mutable_scope_spans();
+  scope.mutable_scope()->set_name("kvd");
+  for (const std::string& span : spans) scope.add_spans(span);
+  return request.SerializeAsString();
 }
 
 }  // namespace kvd::server
