@@ -20,6 +20,7 @@ kvd_room(base
     removed_file.cc
     rotating_file.cc
     uncached_file.cc
+    url_parts.cc
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::flat_hash_set absl::span
     nlohmann_json::nlohmann_json Threads::Threads
   PRIVATE_DEPS absl::synchronization absl::flat_hash_map absl::time kvd_spdlog ZLIB::ZLIB)

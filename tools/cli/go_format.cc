@@ -5,6 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
+#include "base/json_text.h"
 #include "base/strings.h"
 
 namespace kvd::ctl {
@@ -183,25 +184,8 @@ absl::StatusOr<std::string> Unquote(std::string_view quoted) {
 }
 
 std::string JsonString(std::string_view text) {
-  std::string out = "\"";
-  while (!text.empty()) {
-    const Rune rune = DecodeRune(text);
-    const std::string_view bytes = text.substr(0, rune.length);
-    text.remove_prefix(rune.length);
-    if (!rune.valid) {
-      base::StrAppend(&out, "\\ufffd");
-    } else if (rune.value == '"' || rune.value == '\\') {
-      base::StrAppend(&out, "\\", bytes);
-    } else if (rune.value == '\n' || rune.value == '\r' || rune.value == '\t') {
-      base::StrAppend(&out, ShortEscape(rune.value));
-    } else if (rune.value < ' ' || rune.value == '<' || rune.value == '>' || rune.value == '&' ||
-               rune.value == 0x2028 || rune.value == 0x2029) {
-      absl::StrAppendFormat(&out, "\\u%04x", static_cast<uint32_t>(rune.value));
-    } else {
-      base::StrAppend(&out, bytes);
-    }
-  }
-  out.push_back('"');
+  std::string out;
+  base::AppendJsonString(out, text, {.html = true});
   return out;
 }
 

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "client/channel/endpoint.h"
 #include "client/lease_keeper.h"
 #include "client/messages.h"
@@ -24,12 +25,10 @@ constexpr std::string_view kDeadlineExceeded = "context deadline exceeded";
 
 // A password in an endpoint has no effect, and messages show endpoints.
 void HidePassword(std::string& endpoint) {
-  if (endpoint.starts_with("unix")) return;
-  const size_t scheme = endpoint.find("://");
-  const size_t start = scheme == std::string::npos ? 0 : scheme + 3;
-  const size_t colon = endpoint.find(':', start);
-  const size_t at = endpoint.rfind('@', endpoint.find_first_of("/?#", start));
-  if (at != std::string::npos && colon < at) endpoint.replace(colon + 1, at - colon - 1, "xxxxx");
+  const std::string_view user = base::UrlParts(endpoint).user.value_or("");
+  const size_t colon = user.find(':');
+  if (!endpoint.starts_with("unix") && colon != std::string::npos)
+    endpoint.replace(endpoint.find(user) + colon + 1, user.size() - colon - 1, "xxxxx");
 }
 
 embed::Limit LimitOf(absl::Duration timeout) {

@@ -10,6 +10,7 @@
 #include "absl/strings/numbers.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "net/client/dial.h"
 #include "net/dns/dns_client.h"
 #include "net/dns/host_lookup.h"
@@ -98,22 +99,11 @@ net::HttpUrl Endpoint::Url(std::string scheme) const {
 }
 
 absl::StatusOr<Endpoint> ParseEndpoint(std::string_view text) {
-  std::string_view address = text;
-  if (const size_t scheme = address.find("://"); scheme != std::string_view::npos) {
-    address.remove_prefix(scheme + 3);
-    address = address.substr(0, address.find('/'));
-  }
-  const size_t colon = address.rfind(':');
-  std::string_view host = address.substr(0, colon);
-  const bool bracketed = host.starts_with('[') && host.ends_with(']');
-  if (bracketed) host = host.substr(1, host.size() - 2);
-  uint32_t port = 0;
-  if (colon == std::string_view::npos ||
-      host.find_first_of(bracketed ? "[]" : "[]:") != std::string_view::npos ||
-      !absl::SimpleAtoi(base::ToAbsl(address.substr(colon + 1)), &port) || port > UINT16_MAX) {
+  const base::UrlParts url(text);
+  if (!url.port) {
     return absl::InvalidArgumentError(base::StrCat("\"", text, "\" is not host:port"));
   }
-  return Endpoint{.host = net::DecodeZone(host), .port = static_cast<uint16_t>(port)};
+  return Endpoint{.host = net::DecodeZone(url.host), .port = *url.port};
 }
 
 absl::Status CheckEndpoint(const Endpoint& endpoint, const Endpoint& own) {

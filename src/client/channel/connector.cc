@@ -13,6 +13,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/match.h"
 #include "absl/time/clock.h"
+#include "base/backoff.h"
 #include "base/mutex.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
@@ -24,8 +25,7 @@ namespace kvd::channel {
 namespace {
 
 constexpr absl::Duration kNextAddress = absl::Milliseconds(250);
-constexpr absl::Duration kFirstBackoff = absl::Milliseconds(50);
-constexpr absl::Duration kLongestBackoff = absl::Seconds(1);
+constexpr base::Backoff kReconnect{std::chrono::milliseconds(25), std::chrono::milliseconds(500)};
 // gRPC can wait for only one channel at a time, and not for a stop.
 constexpr absl::Duration kWaitSlice = absl::Milliseconds(20);
 constexpr absl::Duration kShortestKeepalive = absl::Seconds(10);
@@ -49,8 +49,8 @@ grpc::ChannelArguments ArgumentsFor(const Route& route, const Options& options) 
                    InMilliseconds(std::max(options.keepalive_time, kShortestKeepalive)));
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, InMilliseconds(options.keepalive_timeout));
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);  // a quiet watch needs pings most
-  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, InMilliseconds(2 * kFirstBackoff));
-  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, InMilliseconds(kLongestBackoff));
+  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
+  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
   // A connection that was verified for other credentials is never shared.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, route.server.Authority());
@@ -120,7 +120,7 @@ class RacingConnector final : public Connector {
       base::MutexLock lock(mutex_);
       addresses = addresses_;
       route.tls = tls_;
-      limit = has_failed_ ? kDiagnosisAfterFailure : kDiagnosisAfterSilence;
+      limit = failures_ > 0 ? kDiagnosisAfterFailure : kDiagnosisAfterSilence;
     }
     const std::string prefix = route_.proxy ? "the proxy of HTTPS_PROXY: " : "";
     if (!addresses.has_value()) {
@@ -156,12 +156,9 @@ class RacingConnector final : public Connector {
     Progress progress = addresses_->ok() ? Race(**addresses_) : Progress();
     if (progress.state == GRPC_CHANNEL_READY) {
       chosen_ = progress.channel;
-      has_failed_ = false;
-      backoff_ = kFirstBackoff;
+      failures_ = 0;
     } else if (progress.state == GRPC_CHANNEL_SHUTDOWN) {
-      has_failed_ = true;
-      next_attempt_ = base::SteadyNow() + backoff_;
-      backoff_ = std::min(backoff_ * 1.5, kLongestBackoff);
+      next_attempt_ = base::SteadyNow() + absl::FromChrono(kReconnect.Nth(failures_++));
     } else {
       return progress;
     }
@@ -216,8 +213,7 @@ class RacingConnector final : public Connector {
   std::vector<std::shared_ptr<grpc::Channel>> racing_ ABSL_GUARDED_BY(mutex_);
   absl::Time next_address_ ABSL_GUARDED_BY(mutex_);
   absl::Time next_attempt_ ABSL_GUARDED_BY(mutex_) = absl::InfinitePast();
-  absl::Duration backoff_ ABSL_GUARDED_BY(mutex_) = kFirstBackoff;
-  bool has_failed_ ABSL_GUARDED_BY(mutex_) = false;  // an attempt since the last connection
+  int failures_ ABSL_GUARDED_BY(mutex_) = 0;  // since the last connection
 };
 
 std::string Variable(const char* name, const char* other_name) {

@@ -57,7 +57,7 @@ class Connector {
   virtual ~Connector() = default;
 
   // A channel that is connected; at once if there is one. Null if the attempt fails, and without another attempt
-  // for up to a second after that. Also null at the deadline or after a stop; the next call then continues the
+  // for up to half a second after that. Also null at the deadline or after a stop; the next call then continues the
   // attempt.
   virtual std::shared_ptr<grpc::Channel> Connect(absl::Time deadline, const std::stop_token& stop = {}) = 0;
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/numbers.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "net/client/http_client.h"
 #include "net/dns/host_lookup.h"
 
@@ -28,13 +29,13 @@ uint16_t HttpUrl::PortNumber() const {
 }
 
 absl::StatusOr<HttpUrl> ParseHttpUrl(std::string_view url) {
-  size_t scheme_end = url.find("://");
-  if (scheme_end == std::string_view::npos) {
+  const base::UrlParts parts(url);
+  if (parts.scheme.empty()) {
     return absl::InvalidArgumentError(base::StrCat("URL has no scheme: ", url));
   }
   HttpUrl out;
-  out.scheme = std::string(url.substr(0, scheme_end));
-  std::string_view rest = url.substr(scheme_end + 3);
+  out.scheme = parts.scheme;
+  std::string_view rest = url.substr(parts.scheme.size() + 3);
   if (out.scheme == "unix" || out.scheme == "unixs") {
     if (rest.empty()) return absl::InvalidArgumentError(base::StrCat("URL names no socket: ", url));
     out.socket_path = std::string(rest);
@@ -47,24 +48,14 @@ absl::StatusOr<HttpUrl> ParseHttpUrl(std::string_view url) {
   if (out.scheme != "http" && out.scheme != "https") {
     return absl::UnimplementedError(base::StrCat("URL scheme is not http, https, unix or unixs: ", url));
   }
-  rest = rest.substr(0, rest.find_first_of("/?#"));
-  size_t host_end;
-  if (!rest.empty() && rest.front() == '[') {
-    size_t close = rest.find(']');
-    if (close == std::string_view::npos)
-      return absl::InvalidArgumentError(base::StrCat("URL has no host: ", url));
-    out.host = DecodeZone(rest.substr(1, close - 1));
-    host_end = close + 1;
-  } else {
-    host_end = std::min(rest.find(':'), rest.size());
-    out.host = std::string(rest.substr(0, host_end));
-  }
-  if (out.host.empty()) return absl::InvalidArgumentError(base::StrCat("URL has no host: ", url));
-  std::string_view port = rest.substr(host_end);
-  out.port = port.empty() ? (out.Secure() ? "443" : "80") : std::string(port.substr(1));
-  uint32_t number = 0;
-  bool bad = !port.empty() && (port.front() != ':' || !absl::SimpleAtoi(out.port, &number) || number > 65535);
-  if (bad) return absl::InvalidArgumentError(base::StrCat("URL has a bad port: ", url));
+  if (parts.host.empty() || parts.flaw == base::UrlParts::Flaw::kBrackets)
+    return absl::InvalidArgumentError(base::StrCat("URL has no host: ", url));
+  if (parts.user)
+    return absl::InvalidArgumentError(base::StrCat("URL of ", parts.host, " must not have a user"));
+  if (parts.flaw != base::UrlParts::Flaw::kNone)
+    return absl::InvalidArgumentError(base::StrCat("URL has a bad port: ", url));
+  out.host = DecodeZone(parts.host);
+  out.port = std::to_string(parts.port.value_or(out.Secure() ? 443 : 80));
   return out;
 }
 

@@ -10,6 +10,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "net/http/http_wire.h"
 #include "net/ip_address.h"
 
@@ -69,8 +70,7 @@ absl::StatusOr<HttpProxy> ParseProxy(std::string_view text, std::string_view var
   absl::StatusOr<HttpUrl> url = ParseHttpUrl(base::StrCat("http://", text));
   if (!url.ok()) return wrong("is no URL like http://HOST:PORT");
   proxy.url = *std::move(url);
-  const bool has_port = absl::StrContains(base::ToAbsl(text), base::StrCat(":", proxy.url.port));
-  if (proxy.socks && !has_port) proxy.url.port = "1080";
+  if (proxy.socks && !base::UrlParts(text).port) proxy.url.port = "1080";
   return proxy;
 }
 

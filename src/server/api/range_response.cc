@@ -4,6 +4,7 @@
 #include <atomic>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/protobuf_wire.h"
 #include "etcdserverpb/rpc.pb.h"
@@ -139,7 +140,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
     executor_.PostAfter(interval, [self = shared_from_this(), interval] {
       if (!self->stalled_ || self->closed_.load(std::memory_order_acquire)) return;
       if (self->queued_bytes() < kLittleBytes || !self->IsMemoryShort()) return self->Continue();
-      self->AwaitTaken(std::min(2 * interval, kLongestLook));
+      self->AwaitTaken(base::Backoff{interval, kLongestLook}.After(interval));
     });
   }
   void Release() { cursor_.reset(); }

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/archive/files.h"
@@ -326,8 +327,7 @@ void Archiver::Maintain() {
   // Each attempt reads the whole store, and a target that has space for segments may have none for a base.
   base::Nanos pause = made.ok() ? base::Nanos(0) : kWarnEvery;
   if (repairs) {
-    const base::Nanos first = std::min(kLongestRepairPause, 3 * options_.sync_interval);
-    pause = std::min(kLongestRepairPause, first * (1 << std::min(repairs_++, 8)));
+    pause = base::Backoff{3 * options_.sync_interval, kLongestRepairPause}.Nth(repairs_++);
   }
   if (repairs || !made.ok()) next_base_attempt_ = Now() + std::max(pause, kAfterGapTimes * (Now() - start));
   if (!made.ok()) ReportWrite(made);

@@ -7,27 +7,11 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "server/config/input_text.h"
 
 namespace kvd::server {
 namespace {
-
-// Splits "host:port"; the host of an IPv6 address stands in brackets.
-bool SplitHostPort(std::string_view text, std::string* host, std::string* port) {
-  size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos) return false;
-  std::string_view h = text.substr(0, colon);
-  if (!h.empty() && h.front() == '[') {
-    if (h.back() != ']') return false;
-    h = h.substr(1, h.size() - 2);
-  } else if (h.find(':') != std::string_view::npos) {
-    return false;
-  }
-  if (h.find_first_of("[]") != std::string_view::npos) return false;
-  *host = std::string(h);
-  *port = std::string(text.substr(colon + 1));
-  return true;
-}
 
 absl::Status NotHostPort(std::string_view text) {
   return absl::InvalidArgumentError(base::StrCat("URL address does not have the form \"host:port\": ", text));
@@ -40,15 +24,12 @@ std::string Url::ToString() const {
 }
 
 std::string Url::Hostname() const {
-  std::string name, port;
-  return SplitHostPort(host, &name, &port) ? name : host;
+  const base::UrlParts parts(host);
+  return parts.port ? std::string(parts.host) : host;
 }
 
 uint16_t Url::Port() const {
-  std::string name, port;
-  uint32_t value = 0;
-  if (!SplitHostPort(host, &name, &port) || !absl::SimpleAtoi(port, &value)) return 0;
-  return static_cast<uint16_t>(value);
+  return base::UrlParts(host).port.value_or(0);
 }
 
 absl::StatusOr<Url> ParseUrl(std::string_view raw) {
@@ -78,19 +59,12 @@ absl::StatusOr<Url> ParseUrl(std::string_view raw) {
     }
     return url;
   }
-  size_t end = rest.find_first_of("/?#");
-  std::string_view authority = has_authority ? rest.substr(0, end) : std::string_view();
-  std::string host, port;
-  uint32_t number = 0;
-  if (!SplitHostPort(authority, &host, &port)) return NotHostPort(text);
-  if (!absl::SimpleAtoi(port, &number) || number > 65535 || !absl::ascii_isdigit(port[0])) {
-    return NotHostPort(text);
-  }
-  if (authority.find('@') != std::string_view::npos) return NotHostPort(text);
-  if (end != std::string_view::npos) {
+  const base::UrlParts parts(text);
+  if (!has_authority || !parts.port || parts.user) return NotHostPort(text);
+  if (!parts.rest.empty()) {
     return absl::InvalidArgumentError(base::StrCat("URL must not contain a path: ", text));
   }
-  url.host = std::string(authority);
+  url.host = std::string(parts.authority);
   return url;
 }
 

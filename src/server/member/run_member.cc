@@ -32,6 +32,7 @@
 #include <google/protobuf/stubs/logging.h>
 #else
 #include "absl/log/globals.h"
+#include "server/config/input_text.h"
 #endif
 
 namespace kvd::server {
@@ -63,7 +64,8 @@ absl::Status InitLoggingFrom(const ParseResult& parsed) {
 }
 
 // Whoever has started the member at a terminal sees why it exits, also if the log goes to a file.
-void LogCauseOfExit(const Config& config, std::string_view cause) {
+void LogCauseOfExit(const Config& config, std::string_view error) {
+  const std::string cause = WithoutUrlPasswords(std::string(error));
   KVD_LOG(kFatal, cause);
   if (IsTerminal("stderr") &&
       std::none_of(config.log_outputs.begin(), config.log_outputs.end(), IsTerminal)) {

@@ -7,6 +7,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/sites.h"
 #include "server/disk/incoming_files.h"
@@ -176,8 +177,7 @@ void SnapshotTransfer::OnSent(uint64_t id, bool ok) {
     transfer.bytes = 0;
   }
   if (failures > 1) {
-    const base::Nanos wait =
-        std::min<base::Nanos>(kFirstRetry * (1 << std::min(failures, 10)), kLongestRetry);
+    const base::Nanos wait = base::Backoff{kFirstRetry, kLongestRetry}.Nth(failures);
     background_.PostAfter(wait, [this, id] { driver_.ReportSnapshot(id, false); });
     return;
   }

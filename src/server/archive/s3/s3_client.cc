@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "absl/strings/numbers.h"
+#include "base/backoff.h"
 #include "base/strings.h"
 #include "net/http/http_wire.h"
 #include "server/archive/s3/aws_signature.h"
@@ -208,8 +209,7 @@ bool S3Client::Redirect(const net::PeerResponse& response, const std::string& re
 }
 
 base::Nanos RetryPause(int failures, base::Random& random) {
-  const base::Nanos limit =
-      std::min(kLongestPause, kFirstPause * (int64_t{1} << std::clamp(failures - 1, 0, 16)));
+  const base::Nanos limit = base::Backoff{kFirstPause, kLongestPause}.Nth(failures - 1);
   const auto nanos = static_cast<uint64_t>(limit.count());
   return base::Nanos(random.Between(nanos / 2, nanos));
 }

@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "net/client/proxy.h"
 #include "net/http/http_wire.h"
 #include "server/archive/s3/aws_signature.h"
@@ -94,6 +95,9 @@ absl::Status FillLocation(S3Location& location, std::string_view text, const S3A
   while (location.prefix.ends_with('/')) location.prefix.pop_back();
   if (!location.prefix.empty()) location.prefix += '/';
   if (location.bucket.empty()) return absl::InvalidArgumentError("names no bucket: s3://BUCKET/PREFIX");
+  if (location.bucket.find('@') != std::string::npos)
+    return absl::InvalidArgumentError(
+        "must not have credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
   absl::StatusOr<UrlParameters> parsed = ParseUrlParameters(text.substr(std::min(mark + 1, text.size())));
   if (!parsed.ok()) return parsed.status();
   UrlParameters& given = *parsed;
@@ -128,17 +132,16 @@ absl::StatusOr<WebAddress> ParseWebAddress(std::string_view url) {
     return absl::InvalidArgumentError("it must begin with http:// or https://");
   }
   url = url.substr(0, url.find('#'));
-  const size_t host = url.find("://") + 3;
+  const base::UrlParts parts(url);
   const size_t mark = std::min(url.find('?'), url.size());
-  const size_t slash = std::min(url.find('/', host), mark);
   absl::StatusOr<net::HttpUrl> server = net::ParseHttpUrl(url);
-  if (!server.ok() || !IsMadeOf(url.substr(host, slash - host), "-_.:[]%")) {
+  if (!server.ok() || !IsMadeOf(parts.authority, "-_.:[]%")) {
     return absl::InvalidArgumentError("it needs HOST or HOST:PORT, without a user");
   }
   if (!std::all_of(url.begin(), url.end(), [](unsigned char c) { return absl::ascii_isgraph(c); })) {
     return absl::InvalidArgumentError("it has a character that needs an escape");
   }
-  return WebAddress{*std::move(server), std::string(url.substr(slash, mark - slash)),
+  return WebAddress{*std::move(server), std::string(parts.rest.substr(0, parts.rest.find('?'))),
                     std::string(url.substr(std::min(mark + 1, url.size())))};
 }
 

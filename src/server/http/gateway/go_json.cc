@@ -4,6 +4,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "base/json_text.h"
 #include "base/strings.h"
 #include "base/utf8.h"
 
@@ -190,28 +191,7 @@ absl::StatusOr<std::string_view> TakeJsonValue(std::string_view* text) {
 }
 
 void AppendGoJsonString(std::string* out, std::string_view text, bool for_html) {
-  constexpr std::string_view kShort = "\b\f\n\r\t\"\\";
-  constexpr std::string_view kShortNames = "bfnrt\"\\";
-  out->push_back('"');
-  for (size_t i = 0; i < text.size();) {
-    const char c = text[i];
-    const size_t length = base::Utf8SequenceLength(text, i);
-    const std::string_view sequence = text.substr(i, std::max<size_t>(length, 1));
-    i += sequence.size();
-    if (length == 0) {
-      out->append("\xef\xbf\xbd");
-    } else if (const size_t at = kShort.find(c); at != std::string_view::npos) {
-      out->push_back('\\');
-      out->push_back(kShortNames[at]);
-    } else if (static_cast<unsigned char>(c) < 0x20 || (for_html && (c == '<' || c == '>' || c == '&'))) {
-      absl::StrAppendFormat(out, "\\u%04x", static_cast<unsigned char>(c));
-    } else if (for_html && (sequence == "\xe2\x80\xa8" || sequence == "\xe2\x80\xa9")) {
-      out->append(sequence.back() == '\xa8' ? "\\u2028" : "\\u2029");
-    } else {
-      out->append(sequence);
-    }
-  }
-  out->push_back('"');
+  base::AppendJsonString(*out, text, {.html = for_html, .proto = true});
 }
 
 }  // namespace kvd::server

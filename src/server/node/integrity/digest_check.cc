@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/sites.h"
 #include "base/strings.h"
@@ -149,7 +150,7 @@ void DigestCheck::OnConfirmed(Standing standing) {
   background_role_.AssertHeld();
   confirming_ = false;
   next_confirm_ = Now() + confirm_pause_;
-  confirm_pause_ = std::min(2 * confirm_pause_, kLongestConfirmPause);
+  confirm_pause_ = base::Backoff{kFirstConfirmPause, kLongestConfirmPause}.After(confirm_pause_);
   if (standing != Standing::kUnknown) {
     base::MutexLock lock(mutex_);
     stats_.disputed = standing == Standing::kDisputed;

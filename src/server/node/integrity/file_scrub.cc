@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/uncached_file.h"
 #include "storage/engine/damage.h"
@@ -203,8 +204,9 @@ void FileScrub::RemoveDamagedSegment(base::Nanos pause) {
   const absl::StatusOr<std::vector<wal::SegmentName>> segments = wal::ListSegments(fs_, options_.wal_dir);
   if (!segments.ok() || segments->empty() || segments->front().sequence <= damaged) {
     options_.abandon_segment(damaged);
-    executor_.PostAfter(pause,
-                        [this, pause] { RemoveDamagedSegment(std::min(2 * pause, kScrubLongestWait)); });
+    executor_.PostAfter(pause, [this, pause] {
+      RemoveDamagedSegment(base::Backoff{pause, kScrubLongestWait}.After(pause));
+    });
     return;
   }
   KVD_LOG(kInfo, "removed the damaged segment of the log; the database has its entries",

@@ -5,6 +5,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/strings.h"
@@ -157,7 +158,7 @@ void Repair::OnResponse(const absl::StatusOr<PeerAnswer>& response) {
 void Repair::EndAttempt(std::string why) {
   if (Now() - next_attempt_ > 2 * kLongestRepairPause && why.empty()) pause_ = {};
   const bool was_running = running_.exchange(false);
-  if (was_running) pause_ = std::clamp(2 * pause_, kFirstRepairPause, kLongestRepairPause);
+  if (was_running) pause_ = base::Backoff{kFirstRepairPause, kLongestRepairPause}.After(pause_);
   next_attempt_ = Now() + (was_running ? pause_ : kFirstRepairPause);
   holding_ = false;
   node_.snapshots().ExpectCopy(false);

@@ -9,6 +9,7 @@
 #include <numeric>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/notification.h"
 #include "server/observability/tracing/span.h"
@@ -89,7 +90,7 @@ void SpanExporter::ExportNext() {
 
 // From half of the backoff to all of it, so that the members of a cluster do not return at the same time.
 base::Nanos SpanExporter::NextPause() {
-  backoff_ = std::clamp(2 * backoff_, kFirstBackoff, kLongestBackoff);
+  backoff_ = base::Backoff{kFirstBackoff, kLongestBackoff}.After(backoff_);
   return backoff_ - base::Nanos(random_.Below(static_cast<uint64_t>(backoff_.count() / 2)));
 }
 
