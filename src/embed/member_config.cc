@@ -15,6 +15,7 @@
 #include "embed/log.h"
 #include "server/config/url.h"
 #include "server/disk/repair_record.h"
+#include "server/membership/member_files.h"
 #include "server/restore/former_directories.h"
 
 namespace kvd::embed {
@@ -120,7 +121,7 @@ Result<server::ParseResult> ParseOptions(const Member::Options& options) {
 // --- The data directory. ---
 
 bool HasMember(const std::string& data_dir) {
-  return base::PosixFileSystem().Exists(base::JoinPath(data_dir, "member")).value_or(false);
+  return base::PosixFileSystem().Exists(base::JoinPath(data_dir, server::file_name::kMember)).value_or(false);
 }
 
 bool IsSamePath(const std::string& a, const std::string& b) {
@@ -251,7 +252,7 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
   if (ports.peers) return ClosePorts(ports, parsed, member);
   if (options.join != Member::Join::kNew) return BadOption("join needs a cluster");
   const server::DiskOptions disk = server::DiskOptionsFor(config.data_dir, config.wal_dir);
-  if (server::ReadPeers(base::PosixFileSystem(), disk).size() > 1) {
+  if (server::ReadPeers(base::PosixFileSystem(), disk.member_dir).size() > 1) {
     // Version 0.2 gave the default ports to a member with any flag, and others may have joined it there.
     const std::string found =
         StrCat(config.data_dir, " has a member of a cluster, and the options name no address");

@@ -16,6 +16,7 @@
 #include "server/disk/log_start.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_membership.h"
+#include "server/membership/member_files.h"
 #include "wal/entry_index.h"
 #include "wal/wal.h"
 
@@ -84,8 +85,8 @@ absl::Status ExportToEtcd(OfflineMember& member, server::StagedDirectory& target
   base::FileSystem& fs = base::PosixFileSystem();
   // A young member may have everything in its log. etcd then makes the database from it.
   if (member.store().applied().index == 0) return WriteLog(member, {}, target.wal_dir());
-  const std::string snap_dir = base::JoinPath(target.member_dir(), "snap");
-  const std::string database = base::JoinPath(snap_dir, "db");
+  const std::string snap_dir = base::JoinPath(target.member_dir(), server::file_name::kSnapshots);
+  const std::string database = base::JoinPath(snap_dir, server::file_name::kEtcdDatabase);
   raft::SnapshotMeta meta;
   absl::StatusOr<std::string> membership;
   {

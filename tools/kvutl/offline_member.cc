@@ -8,6 +8,7 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
+#include "server/membership/member_files.h"
 #include "server/membership/version.h"
 
 namespace kvd::utl {
@@ -35,7 +36,7 @@ class QuietLog {
 }  // namespace
 
 std::string EtcdDatabaseIn(const std::string& data_dir) {
-  return base::JoinPath(data_dir, "member/snap/db");
+  return server::EtcdDatabasePath(data_dir);
 }
 
 absl::StatusOr<Owner> OwnerOf(const std::string& data_dir) {

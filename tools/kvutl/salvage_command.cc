@@ -16,6 +16,7 @@
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
 #include "server/disk/snapshot_file.h"
+#include "server/membership/member_files.h"
 #include "server/restore/file_owner.h"
 #include "server/restore/restore_backup.h"
 #include "storage/engine/rocks_engine.h"
@@ -70,7 +71,7 @@ class SalvageCommand final : public Command {
 
   absl::StatusOr<std::unique_ptr<storage::Engine>> CopyDatabase(const std::string& scratch) {
     const absl::StatusOr<std::string> number =
-        base::ReadFile(fs_, base::JoinPath(disk_.backend_dir, "ACTIVE"));
+        base::ReadFile(fs_, base::JoinPath(disk_.backend_dir, server::file_name::kActive));
     if (!number.ok())
       return absl::NotFoundError(base::StrCat("there is no database of kvd: ", number.status().message()));
     storage::RocksOptions options;
@@ -158,7 +159,7 @@ class SalvageCommand final : public Command {
       status = server::GiveTo(*owner, kept_);
     if (!status.ok()) return status;
     // In one step: a member that found no data would found an empty cluster.
-    const std::string other = base::JoinPath(kept_, "member");
+    const std::string other = base::JoinPath(kept_, server::file_name::kMember);
     if (renameat2(AT_FDCWD, other.c_str(), AT_FDCWD, disk_.member_dir.c_str(), RENAME_EXCHANGE) != 0) {
       return absl::ErrnoToStatus(errno, base::StrCat("the restored data are in ", other,
                                                      "; cannot exchange them with ", disk_.member_dir));

@@ -143,8 +143,8 @@ class DataDir {
   void Undo();
   // Renames the data of a member that was removed from its cluster to "member.removed", and --wal-dir likewise, so
   // that the next start finds no data. Replaces what an earlier call has left. The member must be stopped.
-  // `peer_urls`: those of the remaining members, which the next start queries.
-  absl::Status SetAside(const std::vector<std::string>& peer_urls);
+  // `members`: the remaining ones, which the next start queries.
+  absl::Status SetAside(const std::vector<Member>& members);
   // Ends the member's right to take its founding ID without data. Call it in every start, after the log was created
   // or opened and before the member runs.
   absl::Status EndFounding();

@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/founding_record.h"
+#include "server/membership/peers_file.h"
 
 namespace kvd::server {
 namespace {
@@ -43,9 +44,9 @@ absl::Status CheckEntries(const Config& config, base::FileSystem& fs) {
       return absl::FailedPreconditionError(base::StrCat(
           "the data directory ", config.data_dir, " is that of a v2 proxy, which is not there any more"));
     }
-    // "fixtures" holds the certificates that --auto-tls has made.
-    const bool known = name == "member" || name == "fixtures" || name == ".touch" || name == "lost+found" ||
-                       name == base::StrCat("member", kSetAside);
+    // "fixtures" holds the certificates that --auto-tls has made, and "shared" the socket of a shared store.
+    const bool known = name == "member" || name == "fixtures" || name == "shared" || name == ".touch" ||
+                       name == "lost+found" || name == base::StrCat("member", kSetAside);
     if (known) continue;
     KVD_LOG(kWarn, "found invalid file under data directory", {"filename", name},
             {"data-dir", config.data_dir});
@@ -85,9 +86,9 @@ absl::Status DataDir::EndFounding() {
   return FoundingRecord(config_, fs_).Clear();
 }
 
-absl::Status DataDir::SetAside(const std::vector<std::string>& peer_urls) {
+absl::Status DataDir::SetAside(const std::vector<Member>& members) {
   // Without the file, the next start still queries the members of --initial-cluster.
-  if (absl::Status saved = FoundingRecord(config_, fs_).SaveLastPeers(peer_urls); !saved.ok()) {
+  if (absl::Status saved = WritePeers(fs_, config_.MemberDir(), members); !saved.ok()) {
     KVD_LOG(kWarn, "cannot save the peer URLs of the remaining members", {"error", saved});
   }
   std::vector<std::string> dirs = {config_.MemberDir()};

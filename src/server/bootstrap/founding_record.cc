@@ -6,11 +6,11 @@
 #include "absl/strings/str_split.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/membership/member_files.h"
+#include "server/membership/peers_file.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {
-
-constexpr std::string_view kLastPeersFile = "peers";
 
 std::string ReadyText(uint64_t cluster_id, uint64_t member_id) {
   return base::StrCat("cluster ", base::HexId(cluster_id), "\nmember ", base::HexId(member_id), "\n");
@@ -27,7 +27,7 @@ absl::StatusOr<std::string> ContentOf(base::FileSystem& fs, const std::string& p
 }  // namespace
 
 std::string FoundingRecord::ReadyFile() const {
-  return base::JoinPath(config_.MemberDir(), "founding");
+  return base::JoinPath(config_.MemberDir(), file_name::kFounding);
 }
 
 absl::StatusOr<bool> FoundingRecord::IsReady(uint64_t cluster_id, uint64_t member_id) const {
@@ -47,22 +47,20 @@ absl::Status FoundingRecord::Clear() {
   return fs_.SyncDir(config_.MemberDir());
 }
 
-absl::Status FoundingRecord::SaveLastPeers(const std::vector<std::string>& peer_urls) {
-  return base::WriteFileAtomically(fs_, base::JoinPath(config_.MemberDir(), kLastPeersFile),
-                                   base::StrCat(absl::StrJoin(peer_urls, "\n"), "\n"));
-}
-
 absl::StatusOr<std::optional<std::vector<std::string>>> FoundingRecord::LastPeers() const {
   const std::string dir = base::StrCat(config_.MemberDir(), kSetAside);
   const absl::StatusOr<bool> exists = fs_.Exists(dir);
   if (!exists.ok()) return exists.status();
   if (!*exists) return std::nullopt;
-  const absl::StatusOr<std::string> text = ContentOf(fs_, base::JoinPath(dir, kLastPeersFile));
+  const absl::StatusOr<std::string> text = ContentOf(fs_, base::JoinPath(dir, file_name::kPeers));
   if (!text.ok()) return text.status();
   std::vector<std::string> urls;
-  for (const absl::string_view line : absl::StrSplit(*text, '\n')) {
+  std::vector<std::string> lines = absl::StrSplit(*text, '\n');  // version 0.3 left one URL in each line
+  for (const Member& member : ReadPeers(fs_, dir))
+    lines.insert(lines.end(), member.peer_urls.begin(), member.peer_urls.end());
+  for (const std::string& line : lines) {
     // A damaged line must not stop the start: --initial-cluster may still lead to the cluster.
-    const absl::StatusOr<Url> url = ParseUrl(std::string(line));
+    const absl::StatusOr<Url> url = ParseUrl(line);
     if (url.ok()) urls.push_back(url->ToString());
   }
   return std::make_optional(std::move(urls));

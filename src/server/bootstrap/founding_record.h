@@ -33,8 +33,6 @@ class FoundingRecord {
   // Durable when it returns. Writes nothing if there is no record.
   absl::Status Clear();
 
-  // Call it before the member directory is set aside.
-  absl::Status SaveLastPeers(const std::vector<std::string>& peer_urls);
   // The saved URLs; an empty list if kvd 0.2 has set the data aside. No value if no data are set aside.
   absl::StatusOr<std::optional<std::vector<std::string>>> LastPeers() const;
 

@@ -22,6 +22,7 @@
 #include "base/strings.h"
 #include "server/config/flag.h"
 #include "server/config/input_text.h"
+#include "server/membership/member_files.h"
 #include "server/membership/v2_store.h"
 
 namespace kvd::server {
@@ -399,18 +400,18 @@ bool Config::MayDropV2Data() const {
 }
 
 std::string Config::MemberDir() const {
-  return base::JoinPath(data_dir, "member");
+  return base::JoinPath(data_dir, file_name::kMember);
 }
 std::string Config::WalDir() const {
-  if (wal_dir.empty()) return base::JoinPath(MemberDir(), "wal");
+  if (wal_dir.empty()) return base::JoinPath(MemberDir(), file_name::kLog);
   // Without a slash at its end, because suffixes are appended to it.
   return wal_dir.substr(0, std::max<size_t>(wal_dir.find_last_not_of('/') + 1, 1));
 }
 std::string Config::SnapDir() const {
-  return base::JoinPath(MemberDir(), "snap");
+  return base::JoinPath(MemberDir(), file_name::kSnapshots);
 }
 std::string Config::BackendDir() const {
-  return base::JoinPath(MemberDir(), "rocksdb");
+  return base::JoinPath(MemberDir(), file_name::kDatabases);
 }
 int Config::ElectionTicks() const {
   return static_cast<int>(election_timeout_ms / heartbeat_interval_ms);

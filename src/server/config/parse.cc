@@ -8,6 +8,7 @@
 #include "server/config/flag.h"
 #include "server/config/input_text.h"
 #include "server/config/variables.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::server {
 namespace config_internal {
@@ -187,7 +188,7 @@ void Parser::CheckFormerDataDir() {
   const bool new_dir = draft_.newly_read.contains("data-dir");
   if (!host_access_.exists || !(new_dir || (new_name && config.data_dir == config.name + ".etcd"))) return;
   const std::string former = base::StrCat(new_name ? DefaultSettings().name : config.name, ".etcd");
-  if (host_access_.exists(config.MemberDir()) || !host_access_.exists(former + "/member")) return;
+  if (host_access_.exists(config.MemberDir()) || !host_access_.exists(MemberPath(former))) return;
   const std::string flag = new_dir ? "data-dir" : "name";
   draft_.Refuse(base::StrCat("the data directory ", Quoted(config.data_dir), " has no data, but ",
                              Quoted(former), " has: kvd 0.2 ignored ", flag, " in the form that it has in ",

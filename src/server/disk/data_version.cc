@@ -7,12 +7,13 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::server {
 namespace {
 
 std::string PathIn(const std::string& member_dir) {
-  return base::JoinPath(member_dir, "version");
+  return base::JoinPath(member_dir, file_name::kVersion);
 }
 
 bool Decode(const std::string& text, DataVersion* out) {

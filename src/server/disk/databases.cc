@@ -10,6 +10,7 @@
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "server/disk/data_version.h"
+#include "server/membership/member_files.h"
 #include "storage/engine/buffered_engine.h"
 #include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
@@ -18,7 +19,6 @@
 namespace kvd::server {
 namespace {
 
-constexpr std::string_view kActiveFile = "ACTIVE";
 constexpr std::string_view kFirstNumber = "1";
 
 storage::RocksOptions EngineOptions(const DiskOptions& options, bool create) {
@@ -62,7 +62,8 @@ Databases::Databases(const DiskOptions& options, base::FileSystem& fs, base::Exe
                                                     : nullptr) {}
 
 absl::StatusOr<bool> Databases::FindActive() {
-  absl::StatusOr<std::string> number = base::ReadFile(fs_, base::JoinPath(options_.backend_dir, kActiveFile));
+  absl::StatusOr<std::string> number =
+      base::ReadFile(fs_, base::JoinPath(options_.backend_dir, file_name::kActive));
   if (absl::IsNotFound(number.status())) return false;
   if (!number.ok()) return number.status();
   if (NumberOf(*number) == 0) return false;
@@ -122,7 +123,7 @@ absl::StatusOr<std::unique_ptr<storage::Store>> Databases::CreateFirst() {
       storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_));
   if (!store.ok()) return store.status();
   absl::Status written =
-      base::WriteFileAtomically(fs_, base::JoinPath(options_.backend_dir, kActiveFile), number);
+      base::WriteFileAtomically(fs_, base::JoinPath(options_.backend_dir, file_name::kActive), number);
   if (!written.ok()) return written;
   base::MutexLock lock(mutex_);
   active_ = number;
@@ -135,7 +136,7 @@ std::string Databases::NewNumber() {
 }
 
 absl::Status Databases::Activate(const std::string& number, const std::string& file) {
-  absl::Status renamed = fs_.Rename(file, base::JoinPath(options_.backend_dir, kActiveFile));
+  absl::Status renamed = fs_.Rename(file, base::JoinPath(options_.backend_dir, file_name::kActive));
   if (!renamed.ok()) return renamed;
   if (absl::Status synced = fs_.SyncDir(options_.backend_dir); !synced.ok()) return synced;
   base::MutexLock lock(mutex_);

@@ -20,6 +20,7 @@
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/log_records.h"
 #include "server/disk/member_disk.h"
+#include "server/membership/member_files.h"
 #include "server/membership/v2_store.h"
 #include "server/membership/version.h"
 #include "server/requests/wire_codec.h"
@@ -31,7 +32,6 @@ namespace {
 
 using storage::image::ImageReader;
 
-constexpr std::string_view kEtcdDatabase = "db";
 constexpr std::string_view kMembersSuffix = ".snap";
 constexpr std::string_view kReceivedSuffix = ".snap.db";
 
@@ -331,7 +331,7 @@ absl::Status CheckBelongsToLog(const DiskOptions& options, const DatabaseHead& h
 }  // namespace
 
 absl::StatusOr<std::string> FindEtcdDatabase(base::FileSystem& fs, const DiskOptions& options) {
-  std::string path = base::JoinPath(options.snap_dir, kEtcdDatabase);
+  std::string path = base::JoinPath(options.snap_dir, file_name::kEtcdDatabase);
   absl::StatusOr<bool> there = fs.Exists(path);
   if (!there.ok()) return there.status();
   return *there ? path : std::string();
@@ -421,10 +421,10 @@ absl::Status CheckV2Data(const DiskOptions& options, const EtcdState& state, bas
 }
 
 absl::StatusOr<std::string> EtcdBeforeDir(base::FileSystem& fs, const DiskOptions& options) {
-  const std::string first = base::JoinPath(options.member_dir, "etcd-before");
+  const std::string first = base::JoinPath(options.member_dir, file_name::kEtcdBefore);
   std::string dir = first;
   for (int number = 2;; ++number) {
-    absl::StatusOr<bool> taken = fs.Exists(base::JoinPath(dir, kEtcdDatabase));
+    absl::StatusOr<bool> taken = fs.Exists(base::JoinPath(dir, file_name::kEtcdDatabase));
     if (!taken.ok()) return taken.status();
     if (!*taken) return dir;
     dir = absl::StrCat(first, "-", number);
@@ -447,7 +447,7 @@ absl::Status MoveEtcdFiles(base::FileSystem& fs, const DiskOptions& options) {
   };
   std::erase_if(*names, [](const std::string& name) { return !name.ends_with(kReceivedSuffix); });
   if (absl::Status moved = move(*names); !moved.ok()) return moved;
-  return move({std::string(kEtcdDatabase)});
+  return move({std::string(file_name::kEtcdDatabase)});
 }
 
 }  // namespace kvd::server

@@ -10,6 +10,7 @@
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
 #include "server/disk/repair_record.h"
+#include "server/membership/member_files.h"
 #include "storage/engine/empty_engine.h"
 
 namespace kvd::server {
@@ -117,7 +118,7 @@ absl::Status Inspection::RunWithoutDatabase(const absl::Status& error) {
   found_.stored = {};
   if (ReadWholeLog().ok()) return absl::OkStatus();
 
-  std::vector<Member>& members = found_.stored.members = ReadPeers(parts_.fs, options);
+  std::vector<Member>& members = found_.stored.members = ReadPeers(parts_.fs, options.member_dir);
   const auto can_send = [this](const Member& member) {
     return member.id != found_.version->member_id && !member.is_learner && member.IsStarted();
   };
@@ -221,7 +222,7 @@ absl::Status Inspection::ReadWholeLog() {
     log = absl::NotFoundError("a snapshot has replaced entries");
   if (!log.ok() || BeginsWithABackup(*log)) {
     return absl::DataLossError(base::StrCat(
-        "database file ", base::JoinPath(options.backend_dir, "ACTIVE"),
+        "database file ", base::JoinPath(options.backend_dir, file_name::kActive),
         " of the backend is missing, and it cannot be built again, since the log in ", options.wal_dir,
         log.ok() ? " begins with a backup, whose data it does not hold"
                  : base::StrCat(" does not reach back to the first entry: ", log.status().message())));

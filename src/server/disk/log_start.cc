@@ -11,6 +11,7 @@
 #include "base/sites.h"
 #include "base/strings.h"
 #include "server/disk/log_records.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::server {
 
@@ -22,13 +23,13 @@ absl::StatusOr<std::unique_ptr<base::FileLock>> LockLog(base::FileSystem& fs, co
 }
 
 bool HasLogElsewhere(const DiskOptions& options) {
-  const std::string within = base::JoinPath(options.member_dir, "wal");
+  const std::string within = base::JoinPath(options.member_dir, file_name::kLog);
   std::error_code missing;
   return within != options.wal_dir && !std::filesystem::equivalent(within, options.wal_dir, missing);
 }
 
 std::optional<std::string> UnusedLog(base::FileSystem& fs, const DiskOptions& options) {
-  std::string within = base::JoinPath(options.member_dir, "wal");
+  std::string within = base::JoinPath(options.member_dir, file_name::kLog);
   if (!HasLogElsewhere(options) || !wal::Wal::Exists(fs, within).value_or(false)) return std::nullopt;
   return within;
 }

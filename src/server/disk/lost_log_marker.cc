@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::server {
 namespace {
@@ -10,7 +11,7 @@ namespace {
 constexpr std::string_view kLostLogText = "lacks entries that it had acknowledged";
 
 std::string LostLogPath(const std::string& member_dir) {
-  return base::JoinPath(member_dir, "lost-log");
+  return base::JoinPath(member_dir, file_name::kLostLog);
 }
 
 }  // namespace

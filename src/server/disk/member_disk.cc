@@ -15,6 +15,7 @@
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
+#include "server/membership/member_files.h"
 #include "server/requests/wire_codec.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -320,7 +321,7 @@ absl::Status MemberDisk::Activate(Inspection& inspection, const storage::Store& 
           {"revision", store.current_revision()}, {"keys", store.live_keys()},
           {"members", found.stored.members.size()}, {"old-files", *before},
           {"way-back", base::StrCat("with the data of now: `etcdutl snapshot restore --skip-hash-check ",
-                                    base::JoinPath(*before, "db"),
+                                    base::JoinPath(*before, file_name::kEtcdDatabase),
                                     "`; with later data: the same with a backup that `etcdctl snapshot save` "
                                     "makes")});
   return absl::OkStatus();

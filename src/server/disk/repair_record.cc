@@ -9,12 +9,11 @@
 #include "absl/strings/str_split.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::server {
 namespace {
 
-constexpr std::string_view kRepairFile = "repair";
-constexpr std::string_view kPeersFile = "peers";
 constexpr std::array<std::pair<std::string_view, uint64_t RepairRecord::*>, 4> kRepairNumbers = {{
     {"repairs", &RepairRecord::repairs},
     {"repaired-at", &RepairRecord::repaired_at},
@@ -22,17 +21,12 @@ constexpr std::array<std::pair<std::string_view, uint64_t RepairRecord::*>, 4> k
     {"copied-at", &RepairRecord::copied_at},
 }};
 
-std::vector<Member> PeersIn(base::FileSystem& fs, const std::string& member_dir) {
-  const absl::StatusOr<std::string> text = base::ReadFile(fs, base::JoinPath(member_dir, kPeersFile));
-  return text.ok() ? MembersFromJson(*text).value_or(std::vector<Member>()) : std::vector<Member>();
-}
-
 }  // namespace
 
 RepairRecord ReadRepairRecord(base::FileSystem& fs, const DiskOptions& options) {
   RepairRecord record;
   const absl::StatusOr<std::string> text =
-      base::ReadFile(fs, base::JoinPath(options.member_dir, kRepairFile));
+      base::ReadFile(fs, base::JoinPath(options.member_dir, file_name::kRepair));
   if (!text.ok()) return record;
   for (const absl::string_view line : absl::StrSplit(*text, '\n')) {
     const std::pair<std::string, std::string> words = absl::StrSplit(line, absl::MaxSplits(' ', 1));
@@ -46,11 +40,7 @@ RepairRecord ReadRepairRecord(base::FileSystem& fs, const DiskOptions& options) 
 absl::Status WriteRepairRecord(base::FileSystem& fs, const DiskOptions& options, const RepairRecord& record) {
   std::string text;
   for (const auto& [name, field] : kRepairNumbers) base::StrAppend(&text, name, " ", record.*field, "\n");
-  return base::WriteFileAtomically(fs, base::JoinPath(options.member_dir, kRepairFile), text);
-}
-
-std::vector<Member> ReadPeers(base::FileSystem& fs, const DiskOptions& options) {
-  return PeersIn(fs, options.member_dir);
+  return base::WriteFileAtomically(fs, base::JoinPath(options.member_dir, file_name::kRepair), text);
 }
 
 std::vector<Member> PeersOrStored(base::FileSystem& fs, const std::string& member_dir,
@@ -59,14 +49,8 @@ std::vector<Member> PeersOrStored(base::FileSystem& fs, const std::string& membe
     return std::count_if(members.begin(), members.end(),
                          [](const Member& member) { return member.IsStarted(); });
   };
-  const std::vector<Member> peers = PeersIn(fs, member_dir);
+  const std::vector<Member> peers = ReadPeers(fs, member_dir);
   return peers.empty() || started(stored) > started(peers) ? stored : peers;
-}
-
-absl::Status WritePeers(base::FileSystem& fs, const DiskOptions& options,
-                        const std::vector<Member>& members) {
-  return base::WriteFileAtomically(fs, base::JoinPath(options.member_dir, kPeersFile),
-                                   MembersToJson(members));
 }
 
 }  // namespace kvd::server

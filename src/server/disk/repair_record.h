@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "server/disk/disk_options.h"
 #include "server/membership/member.h"
+#include "server/membership/peers_file.h"
 
 namespace kvd::base {
 class FileSystem;
@@ -35,11 +36,9 @@ struct RepairRecord {
 RepairRecord ReadRepairRecord(base::FileSystem& fs, const DiskOptions& options);
 absl::Status WriteRepairRecord(base::FileSystem& fs, const DiskOptions& options, const RepairRecord& record);
 
-std::vector<Member> ReadPeers(base::FileSystem& fs, const DiskOptions& options);
 // The members for advice to the operator: those of the file, unless `stored` has more that have started. After a
 // crash the database lacks the changes that only the log held.
 std::vector<Member> PeersOrStored(base::FileSystem& fs, const std::string& member_dir,
                                   const std::vector<Member>& stored);
-absl::Status WritePeers(base::FileSystem& fs, const DiskOptions& options, const std::vector<Member>& members);
 
 }  // namespace kvd::server

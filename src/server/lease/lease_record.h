@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "server/membership/reserved_ids.h"
 
 namespace kvd::server {
 
@@ -23,12 +24,6 @@ struct LeaseRecord {
     return a.id == b.id && a.ttl_s == b.ttl_s && a.remaining_ttl_s == b.remaining_ttl_s;
   }
 };
-
-// Leases that only members use begin with "kvd-": those of fences (replica/fence.h) and of apply levels
-// (replica/apply_level.h). For clients they do not exist.
-constexpr bool IsReservedLease(int64_t id) {
-  return id >> 32 == 0x6b76642d;
-}
 
 std::string EncodeLeaseKey(int64_t id);
 std::string EncodeLeaseRecord(const LeaseRecord& record);

@@ -270,10 +270,10 @@ bool MemberServer::Stop() {
   if (!impl_->Stop()) return false;
   const Config config = impl_->config;
   const bool joins_again = impl_->removed && config.initial_cluster_state == ClusterState::kAuto;
-  const std::vector<std::string> peer_urls = impl_->node->cluster().View()->PeerUrls();
+  const std::vector<Member> members = impl_->node->cluster().View()->Members();
   impl_.reset();
   if (!joins_again) return true;
-  if (absl::Status moved = DataDir(config, base::PosixFileSystem()).SetAside(peer_urls); !moved.ok()) {
+  if (absl::Status moved = DataDir(config, base::PosixFileSystem()).SetAside(members); !moved.ok()) {
     KVD_LOG(kError, "cannot set the data of the removed member aside", {"error", moved});
   }
   return true;

@@ -16,6 +16,7 @@
 #include "server/member/forced_alarms.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
+#include "server/membership/member_files.h"
 #include "server/node/snapshot_checks.h"
 #include "server/restore/staged_directory.h"
 #include "storage/store.h"
@@ -83,8 +84,8 @@ absl::Status CheckFirstStart(const Config& config) {
 }  // namespace
 
 absl::Status CheckNoMemberRuns(const Config& config, base::FileSystem& fs) {
-  for (const std::string& file :
-       {base::JoinPath(config.WalDir(), "lock"), base::JoinPath(config.SnapDir(), "db")}) {
+  for (const std::string& file : {base::JoinPath(config.WalDir(), "lock"),
+                                  base::JoinPath(config.SnapDir(), file_name::kEtcdDatabase)}) {
     if (fs.Exists(file).value_or(false) && absl::IsUnavailable(fs.Lock(file).status()))
       return MemberRuns(config);
   }

@@ -11,6 +11,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/membership/reserved_ids.h"
+
 namespace kvd::server {
 
 // A history's ID has a generation in its upper half. The generation is 1 after a founding, and rises with each
@@ -29,7 +31,6 @@ constexpr uint32_t GenerationOf(uint64_t history) {
 // The ID is stored in the replicated state as a lease, which members of every version keep. The lease's ID is
 // "kvd-h" and the generation, so only the first grant of a generation succeeds. Its TTL, at least 31 years,
 // carries the lower half.
-inline constexpr int64_t kHistoryLeases = 0x6b76642d68000000;
 inline constexpr int64_t kLeastHistoryTtlSeconds = 1'000'000'000;
 constexpr bool IsHistoryLease(int64_t lease) {
   return lease > kHistoryLeases && lease <= kHistoryLeases + kLastGeneration;

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "server/disk/lost_log_marker.h"
+#include "server/membership/member_files.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/peers/heartbeat_filter.h"
 #include "server/node/peers/leader_calls.h"
@@ -145,10 +146,10 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       .committed = state.hard.commit,
       .published = PublishedInLog(*state.log, raft::Index(store_->applied().index)),
       .seed = options_.seed,
-      .taken_over =
-          disk.has_etcd_files() || disk.file_system()
-                                       .Exists(base::JoinPath(disk.options().member_dir, "etcd-before"))
-                                       .value_or(false)};
+      .taken_over = disk.has_etcd_files() ||
+                    disk.file_system()
+                        .Exists(base::JoinPath(disk.options().member_dir, file_name::kEtcdBefore))
+                        .value_or(false)};
   transport_ =
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
   replica_ = MakeReplica(disk, state);

@@ -7,6 +7,7 @@
 #include "absl/strings/str_split.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/membership/member_files.h"
 #include "server/membership/v2_store.h"
 
 namespace kvd::server {
@@ -28,7 +29,7 @@ bool HasMembersWithV2Store(const ClusterView& cluster) {
 
 V2Guard::V2Guard(Options options, base::FileSystem& fs, const base::Clock& clock)
     : options_(std::move(options)),
-      file_(base::JoinPath(options_.member_dir, "v2-keys")),
+      file_(base::JoinPath(options_.member_dir, file_name::kV2Keys)),
       fs_(fs),
       clock_(clock),
       joining_(options_.is_new) {}

@@ -13,6 +13,8 @@
 
 #include <cstdint>
 
+#include "server/membership/reserved_ids.h"
+
 namespace kvd::server {
 
 // The rules that have changed.
@@ -29,9 +31,6 @@ inline constexpr int kMostApplyLevels = 100;
 // which etcd stops anyway.
 inline constexpr int kApplyLevelOfEtcd = 1;
 
-// IDs of these leases: "kvd-lv" and the level. IDs that a member draws for leases of clients begin with two
-// bytes of its own ID and the time, so a collision is very unlikely.
-inline constexpr int64_t kApplyLevelLeases = 0x6b76642d6c760000;
 constexpr int64_t LeaseOfApplyLevel(int level) {
   return kApplyLevelLeases + level;
 }

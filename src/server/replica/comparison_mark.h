@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/membership/reserved_ids.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {
@@ -18,7 +19,7 @@ inline constexpr uint64_t kDigestStride = 256;
 
 // "kvd-", and 32 of the random bits.
 constexpr uint64_t ComparisonMark(uint64_t random) {
-  return (uint64_t{0x6b76642d} << 32) | (random & 0xffffffff);
+  return uint64_t{kReservedIds} | (random & 0xffffffff);
 }
 
 // The etcdserverpb.AlarmRequest with this mark.

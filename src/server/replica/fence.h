@@ -16,14 +16,14 @@
 #include <cstdint>
 #include <string>
 
+#include "server/membership/reserved_ids.h"
+
 namespace kvd::server {
 
 class Lessor;
 
-// "kvd-", as in each reserved lease (IsReservedLease), a set bit, and the last 31 bits of the member's ID.
-// The bit tells it from an apply level.
 constexpr int64_t FenceOf(uint64_t member) {
-  return (int64_t{0x6b76642d} << 32) | 0x80000000 | static_cast<int64_t>(member & 0x7fffffff);
+  return kFenceLeases | static_cast<int64_t>(member & 0x7fffffff);
 }
 
 // The LeaseGrantRequest that fences a member, and the LeaseRevokeRequest that ends its fence.

@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "base/file_system.h"
 #include "server/disk/data_version.h"
+#include "server/membership/member_files.h"
 #include "server/membership/version.h"
 #include "storage/engine/rocks_peek.h"
 #include "wal/wal.h"
@@ -33,7 +34,8 @@ std::optional<int64_t> EntriesAfter(base::FileSystem& fs, const std::string& wal
 std::optional<FormerDirectory> ReadFormer(base::FileSystem& fs, const std::string& path, bool has_run,
                                           int64_t limit) {
   const DiskOptions disk = DiskOptionsFor(path, "");
-  const absl::StatusOr<std::string> active = base::ReadFile(fs, base::JoinPath(disk.backend_dir, "ACTIVE"));
+  const absl::StatusOr<std::string> active =
+      base::ReadFile(fs, base::JoinPath(disk.backend_dir, file_name::kActive));
   if (!active.ok()) return std::nullopt;
   const absl::StatusOr<storage::MetaState> state = storage::PeekRocksState(
       base::JoinPath(disk.backend_dir, std::string(absl::StripAsciiWhitespace(*active))));
@@ -55,10 +57,10 @@ bool HasSuffixAfter(const std::string& name, const std::string& stem) {
 
 DiskOptions DiskOptionsFor(const std::string& data_dir, const std::string& wal_dir) {
   DiskOptions options;
-  options.member_dir = base::JoinPath(data_dir, "member");
-  options.wal_dir = wal_dir.empty() ? base::JoinPath(options.member_dir, "wal") : wal_dir;
-  options.snap_dir = base::JoinPath(options.member_dir, "snap");
-  options.backend_dir = base::JoinPath(options.member_dir, "rocksdb");
+  options.member_dir = base::JoinPath(data_dir, file_name::kMember);
+  options.wal_dir = wal_dir.empty() ? base::JoinPath(options.member_dir, file_name::kLog) : wal_dir;
+  options.snap_dir = base::JoinPath(options.member_dir, file_name::kSnapshots);
+  options.backend_dir = base::JoinPath(options.member_dir, file_name::kDatabases);
   options.program_version = std::string(KvdVersion());
   return options;
 }

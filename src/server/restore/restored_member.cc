@@ -16,6 +16,7 @@
 #include "server/disk/log_records.h"
 #include "server/disk/member_disk.h"
 #include "server/lease/lease_record.h"
+#include "server/membership/member_files.h"
 #include "server/membership/version.h"
 #include "server/requests/alarm.h"
 #include "server/restore/staged_directory.h"
@@ -33,8 +34,7 @@ constexpr std::string_view kDatabaseNumber = "1";
 constexpr raft::Term kFirstTerm = 1;
 // A full disk makes RocksDB wait for room, or ends the process. So a restore ends before the disk is full.
 constexpr uint64_t kReserveBytes = 64 << 20;
-constexpr uint64_t kFenceBit = 0x80000000;  // in the ID of a reserved lease
-constexpr uint32_t kAlarmTypeField = 2;     // of etcdserverpb.AlarmMember
+constexpr uint32_t kAlarmTypeField = 2;  // of etcdserverpb.AlarmMember
 
 // The index up to which the new log counts as applied: that of the entries which would add the members (ETCD:
 // etcdutl's saveWALAndSnap). The log does not have these entries: with them it would seem to hold all data,
@@ -83,7 +83,7 @@ bool BlamesAMember(std::string_view bucket, std::string_view key) {
   if (bucket == "lease") {
     if (key.size() != sizeof(int64_t)) return false;
     const uint64_t id = base::LoadBigEndian64(key.data());
-    return IsReservedLease(static_cast<int64_t>(id)) && (id & kFenceBit) != 0;
+    return IsFenceLease(static_cast<int64_t>(id));
   }
   base::FieldReader alarm(key);
   while (alarm.Next()) {
@@ -181,7 +181,7 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
   DiskOptions options;
   options.member_dir = target.member_dir();
   options.wal_dir = target.wal_dir();
-  options.backend_dir = base::JoinPath(target.member_dir(), "rocksdb");
+  options.backend_dir = base::JoinPath(target.member_dir(), file_name::kDatabases);
   options.open_engine = [&sorting, &syncing](const std::string& path, bool) {
     return storage::CreateRocksEngineForLoading(path, storage::RocksOptions(), sorting, syncing);
   };

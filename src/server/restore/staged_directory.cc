@@ -8,13 +8,13 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/membership/member_files.h"
 #include "wal/wal.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr std::string_view kUnfinished = ".unfinished";
-constexpr std::string_view kStagedMember = "member.unfinished";
 constexpr std::string_view kLockFile = "unfinished-lock";
 
 std::string WithoutSlash(std::string path) {
@@ -68,13 +68,13 @@ absl::Status GiveUp(base::FileSystem& fs, const std::string& dir, bool with_cont
 StagedDirectory::StagedDirectory(std::string data_dir, std::string wal_dir, base::FileSystem& fs)
     : data_dir_(WithoutSlash(std::move(data_dir))),
       given_wal_(WithoutSlash(std::move(wal_dir))),
-      member_(base::JoinPath(data_dir_, "member")),
-      building_member_(base::JoinPath(data_dir_, kStagedMember)),
-      building_wal_(base::JoinPath(building_member_, "wal")),
+      member_(base::JoinPath(data_dir_, file_name::kMember)),
+      building_member_(base::JoinPath(data_dir_, file_name::kStagedMember)),
+      building_wal_(base::JoinPath(building_member_, file_name::kLog)),
       fs_(fs) {
   if (given_wal_.empty()) return;
   const std::string log = CanonicalIn(fs_, given_wal_);
-  const std::string member = base::JoinPath(CanonicalIn(fs_, data_dir_), "member");
+  const std::string member = base::JoinPath(CanonicalIn(fs_, data_dir_), file_name::kMember);
   if (IsAtOrBelow(log, member)) {
     building_wal_ = building_member_ + log.substr(member.size());
   } else {
@@ -97,7 +97,7 @@ StagedDirectory::~StagedDirectory() {
 // Whether a process has given its name to the database, and not yet to the log. No member has run on it.
 bool StagedDirectory::AwaitsLog() const {
   return !final_wal_.empty() && fs_.Exists(base::JoinPath(member_, kLockFile)).value_or(false) &&
-         !fs_.Exists(base::JoinPath(member_, "wal")).value_or(true) &&
+         !fs_.Exists(base::JoinPath(member_, file_name::kLog)).value_or(true) &&
          !fs_.Exists(final_wal_).value_or(true) && wal::Wal::Exists(fs_, building_wal_).value_or(false);
 }
 
@@ -127,12 +127,13 @@ bool StagedDirectory::HoldsOnlyLeftovers(const std::string& dir) const {
 
 bool StagedDirectory::LogOverlapsData() const {
   if (final_wal_.empty()) {
-    return building_wal_ == building_member_ || building_wal_ == base::JoinPath(building_member_, "snap") ||
-           IsAtOrBelow(building_wal_, base::JoinPath(building_member_, "rocksdb"));
+    return building_wal_ == building_member_ ||
+           building_wal_ == base::JoinPath(building_member_, file_name::kSnapshots) ||
+           IsAtOrBelow(building_wal_, base::JoinPath(building_member_, file_name::kDatabases));
   }
   const std::string data = CanonicalIn(fs_, data_dir_);
   return IsAtOrBelow(data, final_wal_) || IsAtOrBelow(data, building_wal_) ||
-         IsAtOrBelow(final_wal_, base::JoinPath(data, kStagedMember));
+         IsAtOrBelow(final_wal_, base::JoinPath(data, file_name::kStagedMember));
 }
 
 absl::Status StagedDirectory::CheckFree() {
@@ -217,7 +218,7 @@ absl::Status StagedDirectory::Begin() {
   }
   absl::Status done = CheckFree();
   if (done.ok()) done = RemoveLeftovers();
-  return done.ok() ? fs_.CreateDirs(base::JoinPath(building_member_, "snap")) : done;
+  return done.ok() ? fs_.CreateDirs(base::JoinPath(building_member_, file_name::kSnapshots)) : done;
 }
 
 // The lock files stay until both directories have their names: another process would clear one without a lock.

@@ -44,11 +44,11 @@ MemberProcess::~MemberProcess() {
   start_->Cancel();
   const bool joins_again = end_ && end_->kind == End::Kind::kRemoved &&
                            config_.initial_cluster_state == server::ClusterState::kAuto;
-  const std::vector<std::string> peer_urls =
-      joins_again ? node_->cluster().View()->PeerUrls() : std::vector<std::string>();
+  const std::vector<server::Member> members =
+      joins_again ? node_->cluster().View()->Members() : std::vector<server::Member>();
   Finish(End::Kind::kFailed, absl::CancelledError());
   StopNode();
-  if (joins_again) KVD_CHECK(server::DataDir(config_, disk_.fs()).SetAside(peer_urls).ok(), "the disk works");
+  if (joins_again) KVD_CHECK(server::DataDir(config_, disk_.fs()).SetAside(members).ok(), "the disk works");
 }
 
 void MemberProcess::StopNode() {

@@ -15,6 +15,7 @@
 
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::ctl {
 namespace {
@@ -31,7 +32,7 @@ absl::Status CannotMoveAside(const std::string& path) {
 }
 
 absl::StatusOr<std::string> MoveMemberAside(const std::string& directory) {
-  const std::string member = directory + "/member";
+  const std::string member = server::MemberPath(directory);
   const std::string aside = FreeNameAside(member);
   if (std::rename(member.c_str(), aside.c_str()) == 0) return base::StrCat(member, " is moved to ", aside);
   if (errno == ENOENT) return std::string();
@@ -64,13 +65,14 @@ bool IsLocked(const std::string& path) {
 }  // namespace
 
 bool IsInUse(const std::string& data_dir, const std::string& wal_dir) {
-  const std::string databases = data_dir + "/member/rocksdb";
+  const std::string databases = server::MemberPath(data_dir, server::file_name::kDatabases);
   for (const std::string& name : NamesIn(databases)) {
     if (IsLocked(base::StrCat(databases, "/", name, "/LOCK"))) return true;
   }
   // During a self-repair, a member has only its log open.
-  return IsLocked(data_dir + "/member/snap/db") ||
-         IsLocked((wal_dir.empty() ? data_dir + "/member/wal" : wal_dir) + "/lock");
+  return IsLocked(server::EtcdDatabasePath(data_dir)) ||
+         IsLocked((wal_dir.empty() ? server::MemberPath(data_dir, server::file_name::kLog) : wal_dir) +
+                  "/lock");
 }
 
 absl::Status CheckIsNoParentOfMembers(const std::string& data_dir) {

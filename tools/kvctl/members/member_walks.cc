@@ -15,6 +15,7 @@
 #include "members/member_changes.h"
 #include "members/member_names.h"
 #include "members/member_role.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::ctl {
 namespace {
@@ -265,7 +266,9 @@ class RecoverCommand final : public Command {
   // The old data are moved and not deleted, because the operator may need them.
   Exit MoveAside(Walk& walk) const {
     std::error_code ignored;
-    const bool has_log = !data_dir_.empty() && std::filesystem::exists(data_dir_ + "/member/wal", ignored);
+    const bool has_log =
+        !data_dir_.empty() &&
+        std::filesystem::exists(server::MemberPath(data_dir_, server::file_name::kLog), ignored);
     if (data_dir_.empty()) {
       walk.Say() << "move its data directory aside, on its own machine: mv DATA-DIR DATA-DIR.broken\n";
     } else if (Exit exit = Report(walk, MoveDataAside(data_dir_)); !exit.ok()) {

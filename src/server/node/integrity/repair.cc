@@ -30,7 +30,7 @@ Repair::Repair(Node& node, MemberDisk& disk, PeerNetwork& network, std::string u
     : node_(node),
       disk_(disk),
       network_(network),
-      saved_peers_(ReadPeers(disk.file_system(), disk.options())),
+      saved_peers_(ReadPeers(disk.file_system(), disk.options().member_dir)),
       unusable_(std::move(unusable)),
       record_(ReadRepairRecord(disk.file_system(), disk.options())) {}
 
@@ -83,7 +83,7 @@ Error Repair::Request(uint64_t source) {
 void Repair::SavePeers() {
   if (!node_.own_membership().ready()) return;
   std::vector<Member> members = node_.cluster().View()->Members();
-  if (members != saved_peers_ && WritePeers(disk_.file_system(), disk_.options(), members).ok())
+  if (members != saved_peers_ && WritePeers(disk_.file_system(), disk_.options().member_dir, members).ok())
     saved_peers_ = std::move(members);
 }
 

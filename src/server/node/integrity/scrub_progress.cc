@@ -9,6 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "base/bytes.h"
 #include "base/crc32c.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::server {
 namespace {
@@ -20,11 +21,11 @@ constexpr uint32_t kScrubFormat = 1;
 constexpr size_t kScrubPositionAt = 24;
 
 std::string ScrubPath(const std::string& member_dir) {
-  return base::JoinPath(member_dir, "scrub");
+  return base::JoinPath(member_dir, file_name::kScrub);
 }
 
 std::string ScrubDamagePath(const std::string& member_dir) {
-  return base::JoinPath(member_dir, "scrub-damage");
+  return base::JoinPath(member_dir, file_name::kScrubDamage);
 }
 
 }  // namespace

@@ -217,7 +217,10 @@ TEST_F(ClusterWaitTest, Founder_HasSeenALaterMemberInAView_NeverFounds) {
 
 TEST_F(ClusterWaitTest, FounderThatHasLeft_NeverFounds_AndQueriesItsLastPeers) {
   ASSERT_TRUE(fs_.CreateDirs("/data/member").ok());
-  ASSERT_TRUE(DataDir(config_, fs_).SetAside({"rubbish", kM4}).ok());
+  Member last;
+  last.id = 4;
+  last.peer_urls = {"rubbish", kM4};
+  ASSERT_TRUE(DataDir(config_, fs_).SetAside({last}).ok());
   OthersAnnounce(true);
   EXPECT_EQ(Start(), "interrupted");
   EXPECT_EQ(port_->state, FounderState::kNone);
@@ -263,7 +266,9 @@ TEST_F(ClusterWaitTest, SetAside_ReplacesEarlierDataAndMovesTheLog) {
   ASSERT_TRUE(fs_.CreateDirs("/data/member/snap").ok());
   ASSERT_TRUE(fs_.CreateDirs("/log").ok());
   ASSERT_TRUE(fs_.CreateDirs("/data/member.removed/older").ok());
-  ASSERT_TRUE(DataDir(config_, fs_).SetAside({kM2}).ok());
+  ASSERT_TRUE(DataDir(config_, fs_).SetAside({}).ok());
+  ASSERT_TRUE(
+      base::WriteFileAtomically(fs_, "/data/member.removed/peers", std::string(kM2) + "\n").ok());  // as 0.3
   EXPECT_THAT(*fs_.List("/data"), ElementsAre("member.removed"));
   EXPECT_THAT(*fs_.List("/data/member.removed"), ElementsAre("peers", "snap"));
   EXPECT_FALSE(*fs_.Exists("/log"));
