@@ -119,10 +119,12 @@ void ClusterService::Update(const net::UnaryCall& call, const etcdserverpb::Memb
 
 void ClusterService::Promote(const net::UnaryCall& call, const etcdserverpb::MemberPromoteRequest& request,
                              const Caller& caller) {
-  gate_.cluster().PromoteMember(caller, request.id(),
-                                [this, call](Error error, const std::vector<Member>& members) {
-                                  ReplyMembers(gate_, call, error, members);
-                                });
+  gate_.cluster().PromoteMember(
+      caller, request.id(),
+      [this, call](Error error, const std::vector<Member>& members) {
+        ReplyMembers(gate_, call, error, members);
+      },
+      caller.is_anonymous() ? "" : TokenOf(call.context()).value_or(""));
 }
 
 }  // namespace kvd::server

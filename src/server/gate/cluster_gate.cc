@@ -40,9 +40,10 @@ void ClusterGate::UpdateMember(const Caller& caller, uint64_t id, std::vector<st
   node_.members().Update(id, std::move(peer_urls), std::move(done));
 }
 
-void ClusterGate::PromoteMember(const Caller& caller, uint64_t id, MembersCallback done) {
+void ClusterGate::PromoteMember(const Caller& caller, uint64_t id, MembersCallback done,
+                                std::string_view token) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return done(refused, {});
-  node_.members().Promote(id, std::move(done));
+  node_.members().Promote(id, std::move(done), token);
 }
 
 }  // namespace kvd::server

@@ -40,7 +40,7 @@ class ClusterGate {
   void RemoveMember(const Caller& caller, uint64_t id, MembersCallback done);
   void UpdateMember(const Caller& caller, uint64_t id, std::vector<std::string> peer_urls,
                     MembersCallback done);
-  void PromoteMember(const Caller& caller, uint64_t id, MembersCallback done);
+  void PromoteMember(const Caller& caller, uint64_t id, MembersCallback done, std::string_view token = "");
 
  private:
   Gate& gate_;

@@ -35,14 +35,14 @@ uint64_t GrowthOf(const RequestView& request) {
   return request.field() == RequestField::kLeaseGrant ? kLeaseBytes : 0;
 }
 
+}  // namespace
+
 std::optional<std::string_view> TokenOf(const net::CallContext& call) {
   std::optional<std::string_view> token = call.metadata(kToken);
   if (!token) token = call.metadata(kAuthorization);
   if (token && token->starts_with(kBearer)) token->remove_prefix(kBearer.size());
   return token;
 }
-
-}  // namespace
 
 Gate::Gate(Node& node, GateOptions options)
     : node_(node),

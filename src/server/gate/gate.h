@@ -155,4 +155,6 @@ class Gate {
   MaintenanceGate maintenance_;
 };
 
+std::optional<std::string_view> TokenOf(const net::CallContext& call);
+
 }  // namespace kvd::server

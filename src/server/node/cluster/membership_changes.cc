@@ -292,11 +292,12 @@ void MembershipChanges::Update(uint64_t id, std::vector<std::string> peer_urls, 
 
 // --- Learners that become voters. ---
 
-void MembershipChanges::Promote(uint64_t id, Callback done) {
+void MembershipChanges::Promote(uint64_t id, Callback done, std::string_view token) {
   if (cluster_.is_leader()) return PromoteAsLeader(id, std::move(done));
   // The leader may be of a version without read replicas.
   if (IsReadReplica(*members_.View(), id)) return done(Error::kMemberIsReadReplica, {});
-  PeerRequest request{"POST", std::string(peer_path::kPromote) + std::to_string(id), {}, kPromoteTimeout};
+  PeerRequest request{
+      "POST", std::string(peer_path::kPromote) + std::to_string(id), {}, kPromoteTimeout, std::string(token)};
   cluster_.AskLeader(std::move(request),
                      [this, done = std::move(done)](absl::StatusOr<PeerAnswer> answer) mutable {
                        if (absl::IsNotFound(answer.status())) return done(Error::kNoLeader, {});

@@ -49,7 +49,7 @@ class MembershipChanges {
   // CheckReadReplicaSupport.
   void MakeReadReplica(uint64_t id, Callback done);
   // Makes a voter of a learner. Only the leader knows whether the learner has caught up, so others ask it.
-  void Promote(uint64_t id, Callback done);
+  void Promote(uint64_t id, Callback done, std::string_view token = "");
   // The same request from another member.
   void ServePromote(const PeerRequest& request, PeerReceiver::Respond respond);
 

@@ -93,6 +93,7 @@ void AskInTurn(net::HttpClient& client, std::vector<std::string> urls, PeerReque
   call.method = request.method;
   call.path = request.path;
   call.body = request.body;
+  if (!request.token.empty()) call.headers.Add("Authorization", request.token);
   net::HttpCallOptions options;
   options.timeout = request.timeout;
   const std::string url = urls.front();

@@ -22,6 +22,7 @@ struct PeerRequest {
   std::string path;
   std::string body;
   base::Nanos timeout = std::chrono::seconds(5);
+  std::string token = {};  // of the client that the request is made for; a leader of etcd checks it
 };
 struct PeerAnswer {
   int status = 200;  // of HTTP
