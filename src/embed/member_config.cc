@@ -111,10 +111,8 @@ Result<server::ParseResult> ParseOptions(const Member::Options& options) {
     return BadOption(
         StrCat("--config-file replaces the fields of the options; put ", first_field, " into the file"));
   // The library has its own defaults for the directory and the name.
-  std::erase_if(parsed.warnings, [](const server::Notice& notice) {
-    return notice.message.starts_with("'data-dir'") ||
-           notice.message.find("default name") != std::string::npos;
-  });
+  std::erase_if(parsed.warnings,
+                [](const server::Notice& notice) { return notice.kind == server::Notice::Kind::kDefault; });
   return parsed;
 }
 

@@ -8,7 +8,9 @@
 #include <string>
 #include <utility>
 
+#include "base/cause.h"
 #include "base/strings.h"
+#include "net/client/dial.h"
 
 namespace kvd::net {
 namespace asio = boost::asio;
@@ -88,7 +90,7 @@ void AddressRace::OnConnect(Attempt& attempt, const error_code& error, bool at_s
   // A refusal comes from the host. Other errors often only mean that this machine lacks the address family.
   if (failure_.ok() || error == asio::error::connection_refused) {
     const std::string from = at_source && target_.source ? " from " + target_.source->to_string() : "";
-    failure_ = absl::UnavailableError(base::StrCat(DialText(attempt.endpoint), from, ": ", error.message()));
+    failure_ = SocketError(DialText(attempt.endpoint) + from, error);
   }
   if (++failed_ == target_.addresses.size()) return Finish(failure_);
   if (attempts_.size() < target_.addresses.size()) StartNext();
@@ -100,7 +102,8 @@ void AddressRace::OnTimer() {
                                    [](const Attempt& one) { return one.socket.is_open(); });
   // If no socket is open, the last failure is about to be reported.
   if (silent == attempts_.end()) return;
-  Finish(absl::DeadlineExceededError(base::StrCat(DialText(silent->endpoint), ": timed out")));
+  Finish(base::kUnreachable.Mark(
+      absl::DeadlineExceededError(base::StrCat(DialText(silent->endpoint), ": timed out"))));
 }
 
 void AddressRace::Finish(absl::StatusOr<tcp::socket> result) {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "base/cause.h"
 #include "base/strings.h"
 #include "net/client/address_race.h"
 #include "net/client/name_lookup.h"
@@ -25,21 +26,11 @@ constexpr base::Nanos kLeastHandshakeLimit = std::chrono::seconds(10);
 }  // namespace
 
 absl::Status SocketError(std::string_view what, const error_code& ec) {
-  return absl::UnavailableError(base::StrCat(what, ": ", ec.message()));
-}
-
-bool IsConnectionRefused(const absl::Status& status) {
-  return absl::IsUnavailable(status) && absl::StartsWith(status.message(), "dial ") &&
-         absl::EndsWith(status.message(), error_code(asio::error::connection_refused).message());
-}
-
-bool IsUnreachable(const absl::Status& status) {
-  const absl::string_view text = status.message();
-  return absl::StrContains(text, "lookup ") ||
-         (absl::StrContains(text, "dial ") &&
-          (absl::EndsWith(text, "timed out") ||
-           absl::EndsWith(text, error_code(asio::error::network_unreachable).message()) ||
-           absl::EndsWith(text, error_code(asio::error::host_unreachable).message())));
+  absl::Status error = absl::UnavailableError(base::StrCat(what, ": ", ec.message()));
+  if (ec == asio::error::connection_refused) return base::kConnectionRefused.Mark(error);
+  const bool is_lost = ec == asio::error::network_unreachable || ec == asio::error::host_unreachable ||
+                       ec == asio::error::timed_out;
+  return is_lost ? base::kUnreachable.Mark(error) : error;
 }
 
 void LimitUnacknowledged(StreamSocket& socket, base::Nanos limit) {
@@ -78,11 +69,12 @@ void Dial::Resolve(NameOrigin origin) {
     if (address->is_v6() && address->is_unspecified()) return Connect({host, "0.0.0.0"});
     return Connect({host});
   }
-  lookup_ = NameLookup::Start(io_, HostLookup::Kind::kAddressesOfName, host, origin, timeout_,
-                              [self = shared_from_this()](const HostLookup::Result& found) {
-                                if (found.ok()) return self->Connect(*found);
-                                self->FailFirstHop(absl::UnavailableError(found.status().message()));
-                              });
+  lookup_ = NameLookup::Start(
+      io_, HostLookup::Kind::kAddressesOfName, host, origin, timeout_,
+      [self = shared_from_this()](const HostLookup::Result& found) {
+        if (found.ok()) return self->Connect(*found);
+        self->FailFirstHop(base::kUnreachable.Mark(absl::UnavailableError(found.status().message())));
+      });
 }
 
 void Dial::Connect(const std::vector<std::string>& addresses) {
@@ -91,8 +83,8 @@ void Dial::Connect(const std::vector<std::string>& addresses) {
                              .source = ParseIpAddress(route_.source),
                              .timeout = timeout_};
   if (target.addresses.empty()) {
-    return FailFirstHop(
-        absl::UnavailableError(base::StrCat("lookup ", first_hop().host, ": no usable address")));
+    return FailFirstHop(base::kUnreachable.Mark(
+        absl::UnavailableError(base::StrCat("lookup ", first_hop().host, ": no usable address"))));
   }
   race_ = AddressRace::Start(io_, std::move(target),
                              [self = shared_from_this()](absl::StatusOr<tcp::socket> socket) {
@@ -153,7 +145,9 @@ void Dial::Limit(base::Nanos timeout, std::string what) {
 }
 
 void Dial::FailFirstHop(const absl::Status& status) {
-  Finish(route_.proxy ? absl::Status(status.code(), base::StrCat("proxy: ", status.message())) : status);
+  // A proxy that refuses says nothing about the server.
+  Finish(route_.proxy ? base::kUnreachable.Mark({status.code(), base::StrCat("proxy: ", status.message())})
+                      : status);
 }
 
 void Dial::Finish(absl::StatusOr<Socket> result) {

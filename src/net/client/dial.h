@@ -71,8 +71,6 @@ class Dial : public std::enable_shared_from_this<Dial> {
 
 // The status for a failed socket operation `what`.
 absl::Status SocketError(std::string_view what, const boost::system::error_code& ec);
-// Whether a status of Dial says that nothing listens at the server's address.
-bool IsConnectionRefused(const absl::Status& status);
 // Closes the connection when the peer has not acknowledged sent data for `limit`, for example because its
 // machine has failed.
 void LimitUnacknowledged(StreamSocket& socket, base::Nanos limit);

@@ -9,6 +9,7 @@
 #include <set>
 #include <utility>
 
+#include "base/cause.h"
 #include "base/strings.h"
 #include "net/client/dial.h"
 #include "net/http/http_wire.h"
@@ -96,7 +97,8 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     timer_.async_wait([self = shared_from_this()](error_code ec) {
       if (ec) return;
       const std::string step = self->dial_ ? "dial " + self->url_->HostAndPort() : "HTTP call";
-      self->Finish(absl::DeadlineExceededError(base::StrCat(step, ": timed out")));
+      const absl::Status late = absl::DeadlineExceededError(base::StrCat(step, ": timed out"));
+      self->Finish(self->dial_ ? base::kUnreachable.Mark(late) : late);
     });
     socket_ = client_->TakeIdle(host_);
     reused_ = socket_.has_value();

@@ -56,10 +56,6 @@ struct HttpProxy {
   std::string user = {}, password = {};
 };
 
-// Whether the text of an error says that a host has no address, or that no packet returns from it. Unlike a
-// refusal, this often passes within seconds while machines start.
-bool IsUnreachable(const absl::Status& status);
-
 struct HttpCallOptions {
   base::Nanos connect_timeout = std::chrono::seconds(2);  // as for Dial::Start
   base::Nanos timeout = std::chrono::seconds(5);          // of the whole call

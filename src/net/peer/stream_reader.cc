@@ -3,6 +3,7 @@
 #include <boost/asio/buffer.hpp>
 #include <utility>
 
+#include "base/cause.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "net/peer/peer.h"
@@ -206,7 +207,7 @@ void StreamReader::Fail(std::string_view action, const absl::Status& why) {
   peer_->UrlFailed(url_);
   peer_->SetOwnStream(kind_, false);
   peer_->Deactivate(action, why);
-  if (IsConnectionRefused(why)) peer_->OnConnectionRefused();
+  if (base::kConnectionRefused.Of(why)) peer_->OnConnectionRefused();
   core_->thread.PostAfter(core_->options.reconnect_backoff, [self = self(), attempt = attempt_] {
     if (self->attempt_ == attempt) self->StartDial();
   });

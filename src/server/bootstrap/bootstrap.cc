@@ -6,6 +6,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_join.h"
+#include "base/cause.h"
 #include "base/check.h"
 #include "base/file_system.h"
 #include "base/log.h"
@@ -143,7 +144,7 @@ absl::StatusOr<std::vector<RemoteCluster>> ViewsOfOthers(const std::vector<Membe
     if (absl::IsCancelled(view.status())) return view.status();
     if (view.ok()) {
       views.push_back(*std::move(view));
-    } else if (!net::IsUnreachable(last)) {
+    } else if (!base::kUnreachable.Of(last)) {
       last = view.status();
     }
   }
@@ -289,7 +290,7 @@ bool Compatible(const RemoteCluster& remote, uint64_t local_id, const BootstrapE
       continue;
     }
     if (!version.ok()) {
-      if (net::IsUnreachable(version.status())) *unreachable = true;
+      if (base::kUnreachable.Of(version.status())) *unreachable = true;
       KVD_LOG(kWarn, "failed to get version of remote peer", {"remote-member-id", base::HexId(member.id)},
               {"error", version.status()});
       continue;
@@ -417,7 +418,7 @@ absl::StatusOr<Admission> FindAdmission(const Config& config, const std::vector<
   const auto views = ViewsOfOthers(ours, config.name, kAskBeforeJoin, environment);
   if (absl::IsCancelled(views.status())) return views.status();
   if (!views.ok()) {
-    may_pass = net::IsUnreachable(views.status());
+    may_pass = base::kUnreachable.Of(views.status());
     return absl::Status(
         views.status().code(),
         base::ToAbsl(base::StrCat("cannot fetch cluster info from peer urls: ", views.status().message())));

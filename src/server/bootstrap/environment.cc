@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "base/cause.h"
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "net/dns/host_lookup.h"
@@ -65,6 +66,7 @@ absl::StatusOr<RemoteCluster> FetchCluster(const PeerClient& client,
     auto cluster = response.ok() ? ReadCluster(*response) : absl::StatusOr<RemoteCluster>(response.status());
     if (cluster.ok()) return cluster;
     last = absl::UnavailableError(base::StrCat(url, ": ", cluster.status().message()));
+    if (base::kUnreachable.Of(cluster.status())) last = base::kUnreachable.Mark(last);
   }
   return last;
 }
@@ -121,7 +123,7 @@ absl::StatusOr<VersionReply> AskVersion(const PeerClient& client, const std::vec
     auto response = Get(client, url, "/version", timeout);
     if (response.ok()) return VersionReplyFromJson(response->body);
     if (absl::IsCancelled(response.status())) return response.status();
-    last = absl::Status(response.status().code(), base::StrCat(url, ": ", response.status().message()));
+    last = base::Prefixed(url + ": ", response.status());
   }
   return last;
 }

@@ -64,7 +64,7 @@ void AdvertiseDefaultHost(Config& config, const HostAccess& host_access, std::ve
   if (!peer && !client) return;
   std::string host = host_access.default_host();
   if (host.empty()) {
-    warnings.push_back({"failed to detect default host", {}});
+    warnings.push_back({"failed to detect default host", {}, Notice::Kind::kAdvice});
     return;
   }
   if (absl::StrContains(host, ":")) host = base::StrCat("[", host, "]");
@@ -73,7 +73,7 @@ void AdvertiseDefaultHost(Config& config, const HostAccess& host_access, std::ve
   };
   if (peer) use(config.advertise_peer_urls[0], config.listen_peer_urls[0]);
   if (client) use(config.advertise_client_urls[0], config.listen_client_urls[0]);
-  warnings.push_back({"detected default host for advertise", {{"host", host}}});
+  warnings.push_back({"detected default host for advertise", {{"host", host}}, Notice::Kind::kAdvice});
 }
 
 // A folded YAML string, or a list with blanks after its commas, has blanks before the names.
@@ -267,7 +267,8 @@ void Advise(const Config& config, std::vector<Notice>& warnings) {
     warnings.push_back(
         {"it isn't recommended to use default name, please set a value for --name. Note that kvd might "
          "run into issue when multiple members have the same default name",
-         {{"name", config.name}}});
+         {{"name", config.name}},
+         Notice::Kind::kDefault});
   }
   if (config.max_request_bytes > kRecommendedRequestBytes) {
     warnings.push_back({"exceeded recommended request limit",
@@ -462,7 +463,8 @@ void Finish(Draft& draft, const HostAccess& host_access) {
   TrimMemberNames(config, warnings);
   if (config.data_dir.empty()) {
     config.data_dir = base::StrCat(config.name, ".etcd");
-    warnings.push_back({"'data-dir' was empty; using default", {{"data-dir", config.data_dir}}});
+    warnings.push_back(
+        {"'data-dir' was empty; using default", {{"data-dir", config.data_dir}}, Notice::Kind::kDefault});
   }
   ReplaceByDefaults(config);
   MoveIntoRange(config, warnings);

@@ -135,6 +135,8 @@ absl::StatusOr<AuthTokenSettings> ParseAuthToken(const std::string& text);
 struct Notice {
   std::string message;
   std::vector<std::pair<std::string, std::string>> fields;
+  // kDefault: of the name or the data directory. kAdvice: etcd gives it too, or it depends on the machine.
+  enum class Kind { kOther, kDefault, kAdvice } kind = Kind::kOther;
 
   std::string ToString() const;  // "message (name: value, name: value)"
 };

@@ -107,7 +107,9 @@ void NoteGiven(const Flag& flag, const std::string& source, Draft& draft) {
     draft.warnings.push_back({base::StrCat("--", flag.name, " is ignored: ", flag.help), {}});
   } else if (flag.group == FlagGroup::kHistory) {
     const std::string value = gate != nullptr ? base::StrCat("=", gate->gate, "=", GetFlag(flag, draft)) : "";
-    draft.warnings.push_back({base::StrCat("--", flag.name, " is an older name; use --", today, value), {}});
+    draft.warnings.push_back({base::StrCat("--", flag.name, " is an older name; use --", today, value),
+                              {},
+                              Notice::Kind::kAdvice});
   }
 }
 

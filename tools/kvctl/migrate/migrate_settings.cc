@@ -18,14 +18,6 @@ void AddOnce(std::vector<std::string>& lines, std::string line) {
   if (std::find(lines.begin(), lines.end(), line) == lines.end()) lines.push_back(std::move(line));
 }
 
-// Advice that etcd gives too, or that depends on the machine.
-bool IsMereAdvice(const server::Notice& warning) {
-  constexpr const char* kParts[] = {"default name", "default host", "'data-dir' was empty",
-                                    "is an older name"};
-  return std::any_of(std::begin(kParts), std::end(kParts),
-                     [&warning](const char* part) { return absl::StrContains(warning.message, part); });
-}
-
 // `read_file` reads the configuration file, if the start names one.
 void CheckStart(const EtcdStart& start, const decltype(server::HostAccess::read_file)& read_file,
                 SettingsFindings& findings) {
@@ -43,7 +35,7 @@ void CheckStart(const EtcdStart& start, const decltype(server::HostAccess::read_
   const server::ParseResult parsed = server::ParseCommandLine(start.args, env, host_access);
 
   for (const server::Notice& warning : parsed.warnings) {
-    if (!IsMereAdvice(warning)) AddOnce(findings.notes, warning.ToString());
+    if (warning.kind == server::Notice::Kind::kOther) AddOnce(findings.notes, warning.ToString());
   }
   const bool is_whole = parsed.Given("config-file") || (start.is_whole && start.unknown.empty());
   for (const server::Problem& problem : parsed.problems) {
