@@ -14,9 +14,10 @@ namespace {
 class SimClock final : public Clock {
  public:
   Nanos Monotonic() const override { return now; }
-  Nanos Wall() const override { return kWallAtStart + now; }
+  Nanos Wall() const override { return kWallAtStart + now + stepped; }
 
   Nanos now{0};
+  Nanos stepped{0};
 
  private:
   static constexpr Nanos kWallAtStart = std::chrono::seconds(1'700'000'000);
@@ -163,6 +164,10 @@ SimScheduler::~SimScheduler() = default;
 
 std::unique_ptr<Executor> SimScheduler::NewExecutor(std::string name) {
   return std::make_unique<SimExecutor>(impl_->state, std::move(name));
+}
+
+void SimScheduler::StepWallClock(Nanos by) {
+  impl_->state->clock.stepped += by;
 }
 
 Clock& SimScheduler::clock() {

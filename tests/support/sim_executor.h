@@ -25,6 +25,7 @@ class SimScheduler {
   std::unique_ptr<Executor> NewExecutor(std::string name);
   // The simulated time, which all executors share.
   Clock& clock();
+  void StepWallClock(Nanos by);
 
   // Runs the next task, after moving the time forward to it. False if there is none.
   bool RunOne();

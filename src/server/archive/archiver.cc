@@ -79,10 +79,9 @@ Archiver::Archiver(const ArchiverOptions& options, Target& target, LogSource& so
       source_(source),
       executor_(executor),
       timer_(timer),
-      started_(WallNow()),
       role_(executor),
       random_(options.seed),
-      before_term_(started_),
+      before_term_(WallNow()),
       watch_(target, options.cluster_id) {}
 
 Archiver::~Archiver() = default;
@@ -121,7 +120,9 @@ void Archiver::WriteRest() {
 
 base::Nanos Archiver::age() const {
   const WallTime newest = newest_.load(std::memory_order_relaxed);
-  return std::chrono::milliseconds(std::max<WallTime>(0, WallNow() - (newest == 0 ? started_ : newest)));
+  if (newest == 0) return Now() - started_;
+  // The stored time may come from a clock that was ahead.
+  return std::max<base::Nanos>(Now() - newest_seen_.load(), std::chrono::milliseconds(WallNow() - newest));
 }
 
 bool Archiver::restorable() const {
@@ -136,6 +137,7 @@ void Archiver::Run() {
   role_.AssertHeld();
   if (stopping_) return;
   const WallTime time = WallNow();
+  CautiousWallNow();
   if (const std::optional<raft::Term> term = source_.leads_in(); term != term_) {
     // Another member may have written meanwhile.
     term_ = term;
@@ -183,9 +185,9 @@ void Archiver::TakeMarks() {
   if (stopping_) return;
   // A member that is behind would give its old state the time of now. So would a read that has taken long.
   if (source_.has_leader()) {
-    source_.AskCurrent([this, asked = WallNow()](LogSource::Position applied) {
-      if (const WallTime now = WallNow(); now - asked <= kLongestMarkReadMs)
-        marks_.Record(applied, now, asked);
+    source_.AskCurrent([this, asked = WallNow(), begun = Now()](LogSource::Position applied) {
+      if (Milliseconds(Now() - begun) <= kLongestMarkReadMs)
+        marks_.Record(applied, WallNow(), std::min(asked, WallNow()));
     });
   }
   timer_.PostAfter(options_.mark_interval, [this] { TakeMarks(); });
@@ -213,7 +215,8 @@ void Archiver::Check() {
   found_ = *std::move(found);
   const absl::Status problem =
       found_->newest == nullptr ? absl::NotFoundError("the archive is empty") : found_->newest->problem;
-  newest_.store(found_->restorable_until, std::memory_order_relaxed);
+  if (newest_.exchange(found_->restorable_until) != found_->restorable_until && newest_ != 0)
+    newest_seen_ = Now();
   restorable_until_ns_.store(problem.ok() ? (Now() + Patience()).count() : 0, std::memory_order_relaxed);
   if (was_whole_ && !problem.ok()) {
     KVD_LOG(kWarn, "the newest state cannot be restored from the archive until it has a new base",
@@ -387,12 +390,25 @@ void Archiver::Scrub() {
   CheckAllNames();
 }
 
+// A clock that jumps ahead would make all files look expired. So a jump counts only when it has lasted for the retention.
+WallTime Archiver::CautiousWallNow() {
+  role_.AssertHeld();
+  constexpr WallTime kJumpMs = 60'000;
+  const WallTime offset = WallNow() - Milliseconds(Now());
+  if (offset < wall_offset_ + kJumpMs || Now() - wall_trusted_at_ >= options_.retention) {
+    wall_offset_ = offset;
+    wall_trusted_at_ = Now();
+  }
+  return wall_offset_ + Milliseconds(Now());
+}
+
 void Archiver::RemoveOld() {
   role_.AssertHeld();
   if (options_.retention <= base::Nanos(0) || Now() < writing_->next_clean) return;
   if (!found_ || !found_->own->problem.ok()) return;
   writing_->next_clean = Now() + kCleanEvery;
-  ReportUpkeep(writing_->retention.RemoveBefore(WallNow() - Milliseconds(options_.retention), WallNow(),
+  const WallTime now = CautiousWallNow();
+  ReportUpkeep(writing_->retention.RemoveBefore(now - Milliseconds(options_.retention), now,
                                                 [this] { return WriteWhileWhole(); }));
   CheckAllNames();
 }

@@ -78,6 +78,7 @@ class Archiver {
   struct Writing;
 
   base::Nanos Now() const { return executor_.clock().Monotonic(); }
+  WallTime CautiousWallNow();
   WallTime WallNow() const { return ToWallTime(executor_.clock().Wall()); }
   // From this time on, the archive is behind, and a check is out of date.
   base::Nanos Patience() const;
@@ -121,7 +122,7 @@ class Archiver {
   LogSource& source_;
   base::Executor& executor_;
   base::Executor& timer_;
-  const WallTime started_;
+  const base::Nanos started_ = Now();
   MarkQueue marks_;
 
   base::ThreadRole role_;  // that of `executor`
@@ -150,6 +151,9 @@ class Archiver {
   std::optional<RecordedHash> hash_ ABSL_GUARDED_BY(mutex_);  // its result, until it is written
 
   std::atomic<bool> stopping_{false};
+  WallTime wall_offset_ ABSL_GUARDED_BY(role_) = WallNow() - ToWallTime(Now());
+  base::Nanos wall_trusted_at_ ABSL_GUARDED_BY(role_) = Now();
+  std::atomic<base::Nanos> newest_seen_{Now()};  // when newest_ last changed
   std::atomic<WallTime> newest_{0};              // the newest time that can be restored; 0: none is known
   std::atomic<int64_t> restorable_until_ns_{0};  // monotonic: until when the last check vouches for the chain
   std::atomic<uint64_t> failures_{0};

@@ -16,7 +16,7 @@ Mark MarkQueue::Record(LogSource::Position applied, WallTime time, WallTime curr
   if (applied.index < newest_.index) return newest_;
   if (applied.index > newest_.index) marks_.push_back({applied.index, applied.revision, time, current_at_});
   newest_ = {applied.index, applied.revision, time};
-  current_at_ = std::max(current_at_, current_at);
+  if (current_at != 0) current_at_ = current_at;
   if (marks_.size() >= kMostMarks) {
     for (size_t i = 0; i < kMostMarks / 2; ++i) {
       const WallTime since = marks_[2 * i].since;

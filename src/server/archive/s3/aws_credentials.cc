@@ -19,7 +19,7 @@ CredentialCache::CredentialCache(CredentialSource source, const base::Clock& clo
     : source_(std::move(source)), clock_(clock) {}
 
 absl::StatusOr<AwsCredentials> CredentialCache::Get() {
-  if (current_ && absl::FromUnixNanos(clock_.Wall().count()) < renew_at_) return *current_;
+  if (current_ && absl::FromChrono(clock_.Monotonic()) < renew_at_) return *current_;
   absl::StatusOr<AwsCredentials> fetched = source_.fetch();
   const absl::Time now = absl::FromUnixNanos(clock_.Wall().count());
   if (fetched.ok()) {
@@ -28,7 +28,7 @@ absl::StatusOr<AwsCredentials> CredentialCache::Get() {
     if (source_.max_age) use = std::min(use, absl::FromChrono(*source_.max_age));
     current_ = *fetched;
     fetched_at_ = clock_.Monotonic();
-    renew_at_ = now + use;
+    renew_at_ = absl::FromChrono(clock_.Monotonic()) + use;
     failing_ = false;
     return fetched;
   }
@@ -39,13 +39,13 @@ absl::StatusOr<AwsCredentials> CredentialCache::Get() {
     KVD_LOG(kWarn, "cannot renew the credentials for the archive; those in use stay",
             {"error", fetched.status()});
   }
-  renew_at_ = std::min(now + kAfterFailedRenewal, expiration);
+  renew_at_ = absl::FromChrono(clock_.Monotonic()) + std::min(kAfterFailedRenewal, expiration - now);
   return *current_;
 }
 
 bool CredentialCache::Invalidate(base::Nanos min_age) {
   if (!source_.max_age || clock_.Monotonic() - fetched_at_ < min_age) return false;
-  renew_at_ = absl::InfinitePast();
+  renew_at_ = -absl::InfiniteDuration();
   return true;
 }
 

@@ -46,8 +46,8 @@ class CredentialCache {
   const base::Clock& clock_;
   std::optional<AwsCredentials> current_;
   base::Nanos fetched_at_{0};  // monotonic
-  // On the wall clock, like an expiration: the monotonic clock stands still while the machine is suspended.
-  absl::Time renew_at_;
+  // On the monotonic clock. After a suspension the store refuses the credentials, which renews them too.
+  absl::Duration renew_at_;
   bool failing_ = false;
 };
 

@@ -164,6 +164,16 @@ TEST_P(ArchiveLossTest, WhileNoBaseCanBeWritten_TheLeaderSaysSo) {
   EXPECT_GE(leader.archiver.age(), seconds(110));
 }
 
+TEST_F(ArchiveFaultsTest, ClockIsSetBack_AStalledArchiveStillAges) {
+  Member leader(*this, 1);
+  leader.archiver.Start();
+  Work({&leader}, 100);
+  RefuseWrites(true);
+  scheduler_.StepWallClock(-std::chrono::days(1));
+  Work({&leader}, 100);
+  EXPECT_GE(leader.archiver.age(), seconds(80));
+}
+
 TEST_F(ArchiveFaultsTest, Gap_FollowerAndRestore_NameTheStateBeforeIt) {
   Member leader(*this, 1), follower(*this, 2);
   follower.log.leads = false;

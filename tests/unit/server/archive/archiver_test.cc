@@ -255,6 +255,19 @@ TEST_F(ArchiverTest, Stop_WritesTheLastEntries) {
   EXPECT_EQ(RestorableRanges(Timelines().at(0)).back().last.index, 10);
 }
 
+TEST_F(ArchiverTest, Retention_ClockJumpsAhead_KeepsTheFiles) {
+  Member member(*this, 1, minutes(10));
+  member.log.Write(5);
+  member.archiver.Start();
+  const WallTime first_hour = ToWallTime(scheduler_.clock().Wall() + minutes(60));
+  for (int hour = 0; hour < 24 * 5; ++hour) {
+    if (hour == 24 * 3) scheduler_.StepWallClock(std::chrono::days(365));
+    member.log.Write(1);
+    scheduler_.RunFor(minutes(60));
+  }
+  EXPECT_LE(RestorableRanges(Timelines().at(0)).at(0).first.time, first_hour);
+}
+
 TEST_F(ArchiverTest, Retention_KeepsEveryMomentWithinIt) {
   Member member(*this, 1, minutes(10));
   member.log.Write(5);
