@@ -92,7 +92,8 @@ Manual::Group LeasePages() {
               {"lease list", "kvctl lease list"},
               {"lease revoke", "kvctl lease revoke 694d77aa9e38260f"},
               {"lock", "kvctl lock nightly -- ./backup.sh --full",
-               "Waits for the lock. Without a command it holds the lock until it is interrupted."},
+               "Waits for the lock. Without a command it holds the lock until it is interrupted. Fails if "
+               "the lock was lost while the command ran."},
               {"elect", "kvctl elect scheduler host-1\nkvctl elect scheduler --listen"},
           }};
 }

@@ -45,6 +45,12 @@ TEST(ParseCompare, EveryTarget) {
   EXPECT_EQ(ParseCompare(R"(val("k") != "x y")")->value(), "x y");
 }
 
+TEST(ParseCompare, Lease_AsPrintedOrDecimal) {
+  EXPECT_EQ(ParseCompare(R"(lease("k") = "694d7a")")->lease(), 0x694d7a);
+  EXPECT_EQ(ParseCompare(R"(lease("k") = "0000000000000010")")->lease(), 16);
+  EXPECT_EQ(ParseCompare(R"(lease("k") = "7587869470815745029")")->lease(), 7587869470815745029);
+}
+
 TEST(ParseCompare, EveryOperator) {
   EXPECT_EQ(ParseCompare(R"(ver("k") != "5")")->result(), Compare::NOT_EQUAL);
   EXPECT_EQ(ParseCompare(R"(ver("k") > "5")")->result(), Compare::GREATER);
