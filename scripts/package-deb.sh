@@ -79,7 +79,7 @@ if [ "$1" = configure ]; then
     systemctl daemon-reload
     # After an upgrade. A member that does not run stays as it is.
     systemctl try-restart --no-block kvd.service
-    [ -n "$2" ] || echo "kvd: set the cluster in /etc/kvd/kvd.env, then run: systemctl enable --now kvd"
+    [ -n "$2" ] || echo "kvd: copy the file of kvutl init to /etc/kvd/cluster.yaml, then run: systemctl enable --now kvd"
   fi
 fi
 END

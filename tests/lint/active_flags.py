@@ -16,6 +16,7 @@ WITHIN_CONFIG = {
     "log_rotation_json": "log_rotation",
     "v2_deprecation": "MayDropV2Data",
     "skip_start_checks": None,  # read by UnlessSkipped
+    "cluster_file": None,  # gives the defaults of other fields
     "logger": None,  # has one value
     "socket_reuse_address": None,  # the option is always set
     "lease_checkpoint_persist": None,  # checkpoints always persist

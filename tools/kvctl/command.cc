@@ -58,6 +58,9 @@ Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, 
   if (absl::Status status = ApplyEnvironment(global_names, env, flags); !status.ok()) {
     return Fail(kExitError, std::string(status.message()));
   }
+  if (const absl::Status read = command->needs_client() ? options.UseClusterFile(flags) : absl::OkStatus();
+      !read.ok())
+    return Fail(kExitBadArgs, std::string(read.message()));
   WarnOfIgnoredVariables(env, flags, streams.err);
   if (options.debug) {
     for (const std::string& endpoint : options.endpoints) streams.err << "endpoint: " << endpoint << "\n";

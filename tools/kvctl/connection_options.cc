@@ -21,6 +21,13 @@ absl::Status ReadCredentials(const GlobalOptions& options, channel::Credentials*
     return absl::InvalidArgumentError(base::StrCat(
         "KeyFile and CertFile must both be present[key: ", options.key, ", cert: ", options.cert, "]"));
   }
+  if (options.issuer && options.cacert.empty()) to->ca.text = options.issuer->Cas().value_or("");
+  if (options.issuer && options.cert.empty()) {
+    const absl::StatusOr<net::PemKeyPair> pair = options.issuer->Issue();
+    if (!pair.ok()) return pair.status();
+    to->certificate.text = pair->chain;
+    to->key.text = pair->key;
+  }
   constexpr char kGrpcRoots[] = "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH";
   const char* roots = std::getenv(kGrpcRoots);
   if (roots != nullptr && options.cacert.empty()) {
@@ -32,7 +39,7 @@ absl::Status ReadCredentials(const GlobalOptions& options, channel::Credentials*
 }  // namespace
 
 bool DemandsTls(const GlobalOptions& options) {
-  return !options.cacert.empty() || !options.cert.empty() || !options.insecure_transport;
+  return options.issuer || !options.cacert.empty() || !options.cert.empty() || !options.insecure_transport;
 }
 
 absl::StatusOr<channel::Options> ConnectionOptions(const GlobalOptions& options) {

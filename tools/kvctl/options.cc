@@ -1,9 +1,14 @@
 #include "options.h"
 
+#include <algorithm>
+
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "go_format.h"
+#include "local_member.h"
+#include "server/config/cluster_file.h"
 
 namespace kvd::ctl {
 
@@ -25,6 +30,8 @@ void GlobalOptions::Define(FlagSet& flags) {
   flags.String("cert", &cert, "certificate of the client");
   flags.String("key", &key, "key of the client's certificate");
   flags.String("cacert", &cacert, "CAs that may sign the server's certificate");
+  flags.String("cluster-file", &cluster_file,
+               "endpoints and certificates from the file of `kvutl init`; on a member, its own");
   flags.String("user", &user, "username[:password]; asks for the password if there is none");
   flags.String("password", &password, "password of --user");
   flags.String("auth-jwt-token", &auth_jwt_token, "JWT to send in place of a user and password");
@@ -32,6 +39,28 @@ void GlobalOptions::Define(FlagSet& flags) {
   flags.String("discovery-srv-name", &discovery_srv_name, "suffix of the service name in the SRV query");
   flags.StringList("discovery-dns-servers", &discovery_dns_servers,
                    "DNS servers to ask, address or address:port; empty: those of resolv.conf");
+}
+
+absl::Status GlobalOptions::UseClusterFile(const FlagSet& flags) {
+  const bool is_named = flags.Changed("cluster-file"), has_endpoints = flags.Changed("endpoints");
+  if (!is_named && cert.empty() && cacert.empty() && discovery_srv.empty()) cluster_file = FindClusterFile();
+  if (cluster_file.empty()) return absl::OkStatus();
+  const absl::StatusOr<server::ClusterFile> file = server::ClusterFile::Read(cluster_file);
+  if (!file.ok()) return is_named || !has_endpoints ? file.status() : absl::OkStatus();
+  std::vector<std::string> members;
+  if (!is_named)
+    members = server::ToStrings(LocalMember(cluster_file).value_or(server::Config()).advertise_client_urls);
+  for (const auto& [name, address] : file->founders) {
+    if (std::ranges::count(members, address.ClientUrl()) == 0) members.push_back(address.ClientUrl());
+  }
+  if (!has_endpoints) endpoints = members;
+  // Other endpoints may be those of another cluster.
+  const auto is_member = [&members](const std::string& endpoint) {
+    return std::ranges::count(members, base::StrCat("https://", base::UrlParts(endpoint).authority)) > 0;
+  };
+  if (!is_named && std::ranges::none_of(endpoints, is_member)) return absl::OkStatus();
+  issuer = net::Issuer{file->client_ca.label, file->client_ca.pem, "root"};
+  return absl::OkStatus();
 }
 
 std::pair<std::string, std::string> GlobalOptions::Login() const {

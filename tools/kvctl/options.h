@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "flag_set.h"
+#include "net/tls/issuer.h"
 
 namespace kvd::ctl {
 
@@ -28,13 +29,17 @@ struct GlobalOptions {
   bool insecure_skip_tls_verify = false;
   bool insecure_discovery = true;
   std::string cert, key, cacert;
-  std::string flag_prefix = "--";  // of these three in messages
-  std::string user, password;      // user is NAME or NAME:PASSWORD
-  std::string auth_jwt_token;      // in place of user and password
+  std::string cluster_file;
+  std::optional<net::Issuer> issuer;  // from that file, in place of the three above
+  std::string flag_prefix = "--";     // of these three in messages
+  std::string user, password;         // user is NAME or NAME:PASSWORD
+  std::string auth_jwt_token;         // in place of user and password
   std::string discovery_srv, discovery_srv_name;
   std::vector<std::string> discovery_dns_servers;
 
   void Define(FlagSet& flags);
+  // Takes the endpoints and the CA from the cluster file, if there is one. Errors: those of reading it.
+  absl::Status UseClusterFile(const FlagSet& flags);
   // The name and password to log in with. If one is empty, requests carry no token.
   std::pair<std::string, std::string> Login() const;
   // Whether the user has a name and is to be asked for the password.

@@ -3,6 +3,7 @@ add_library(kvutl_lib STATIC
   archive_restore.cc
   archive_verify.cc
   backup_hash.cc
+  cluster_commands.cc
   cluster_seed.cc
   command.cc
   directory_commands.cc

@@ -15,7 +15,7 @@ namespace {
 std::vector<CommandEntry> AllCommands() {
   std::vector<CommandEntry> all;
   for (auto* group : {&SnapshotCommands, &ArchiveCommands, &HashKvCommands, &DirectoryCommands,
-                      &SalvageCommands, &VersionCommands}) {
+                      &SalvageCommands, &ClusterCommands, &VersionCommands}) {
     for (CommandEntry& entry : group()) all.push_back(std::move(entry));
   }
   return all;

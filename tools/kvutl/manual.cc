@@ -11,6 +11,11 @@ const ctl::Manual& KvutlManual() {
           "kvutl check /var/lib/kvd",
       .groups =
           {
+              {"A new cluster",
+               {{"init", "kvutl init m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3",
+                 "An address is HOST or HOST:PORT. Peers use the port after that of clients."},
+                {"client", "kvutl client apiserver --output /etc/kubernetes/pki",
+                 "With authentication on, NAME is the user. A second call replaces the files."}}},
               {"Backup files",
                {{"snapshot status", "kvutl snapshot status backup.db -w table"},
                 {"snapshot restore",

@@ -7,12 +7,16 @@
 #include "absl/strings/str_split.h"
 #include "base/log.h"
 #include "cluster_seed.h"
+#include "local_member.h"
 #include "server/restore/restore_backup.h"
 
 namespace kvd::utl {
 
 void NewMemberFlags::Define(FlagSet& flags) {
   flags_ = &flags;
+  flags.String(
+      "cluster-file", &cluster_file_,
+      "the defaults of the other flags; /etc/kvd/cluster.yaml if that exists, unless they name a cluster");
   flags.String("data-dir", &data_dir_, "the new data directory; NAME.etcd if there is none");
   flags.String("wal-dir", &wal_dir_, "directory for the log; within --data-dir if there is none");
   flags.String("name", &name_, "name of this member");
@@ -35,7 +39,33 @@ void NewMemberFlags::Define(FlagSet& flags) {
   flags.Bool("peer-auto-tls", &peer_tls_.auto_tls, "with --seed-cluster: as for kvd");
 }
 
+Exit NewMemberFlags::TakeDefaultsOfMember() {
+  if (!flags_->Changed("cluster-file") && !flags_->Changed("initial-cluster") &&
+      !flags_->Changed("initial-advertise-peer-urls"))
+    cluster_file_ = ctl::FindClusterFile();
+  if (cluster_file_.empty()) return Success();
+  const absl::StatusOr<server::Config> member =
+      ctl::LocalMember(cluster_file_, flags_->Changed("name") ? name_ : "");
+  if (!member.ok()) return FailedWith(member.status());
+  if (peer_tls_.Empty()) peer_tls_ = member->peer_tls;
+  const std::map<std::string, std::string> defaults = {
+      {"name", member->name},
+      {"data-dir", member->data_dir},
+      {"wal-dir", flags_->Changed("data-dir") ? "" : member->wal_dir},
+      {"initial-cluster", member->initial_cluster},
+      {"initial-cluster-token", member->initial_cluster_token},
+      {"initial-advertise-peer-urls", server::Join(member->advertise_peer_urls)},
+      {"from", member->backup_to},
+      {"backup-encryption-key-file", flags_->Changed("from") ? "" : member->backup_encryption_key_file}};
+  for (const std::string& flag : flags_->Names()) {
+    if (defaults.contains(flag) && !flags_->Changed(flag))
+      flags_->Set(flag, defaults.at(flag)).IgnoreError();  // any text is valid
+  }
+  return Success();
+}
+
 Exit NewMemberFlags::Resolve() {
+  if (Exit wrong = TakeDefaultsOfMember(); !wrong.ok()) return wrong;
   // `--mark-compacted=false` alone can only mean etcdutl's default.
   if (flags_->Changed("bump-revision") || (flags_->Changed("mark-compacted") && !mark_compacted_)) {
     if ((raise_ > 0) != mark_compacted_) {

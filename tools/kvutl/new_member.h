@@ -29,7 +29,10 @@ class NewMemberFlags {
  private:
   absl::StatusOr<server::Config> MemberConfig() const;
 
-  const FlagSet* flags_ = nullptr;
+  Exit TakeDefaultsOfMember();
+
+  FlagSet* flags_ = nullptr;
+  std::string cluster_file_;
   std::string data_dir_, wal_dir_;
   std::string name_ = "default";
   std::string initial_cluster_ = "default=http://localhost:2380";

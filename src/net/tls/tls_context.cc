@@ -147,7 +147,13 @@ absl::StatusOr<KeyPair> LoadKeyPair(const std::string& cert_file, const std::str
   return pair;
 }
 
-std::unique_ptr<WatchedFiles<Bundle>> WatchCas(const std::string& path) {
+std::unique_ptr<WatchedFiles<Bundle>> WatchCas(const TlsOptions& options) {
+  if (options.issuer) {
+    return std::make_unique<WatchedFiles<Bundle>>(std::vector<std::string>(), [ca = *options.issuer] {
+      return tls_internal::ReadCas({ca.label, ca.pem});
+    });
+  }
+  const std::string& path = options.trusted_ca_file;
   if (path.empty()) return tls_internal::WatchSystemCas();
   return std::make_unique<WatchedFiles<Bundle>>(std::vector{path}, [path]() -> absl::StatusOr<Bundle> {
     const absl::StatusOr<std::string> text = tls_internal::ReadTlsFile(path);
@@ -193,7 +199,7 @@ void tls_internal::IgnoreKeyUsage(X509* certificate) {
 
 TlsContext::Impl::Impl(TlsOptions tls_options)
     : options(std::move(tls_options)),
-      trusted_(WatchCas(options.trusted_ca_file)),
+      trusted_(WatchCas(options)),
       revoked_({options.crl_file}, [this] { return LoadCrls(options.crl_file); }),
       server_pair_({options.cert_file, options.key_file},
                    [this] { return LoadKeyPair(options.cert_file, options.key_file); }),
@@ -216,6 +222,8 @@ absl::StatusOr<Loaded> TlsContext::Impl::Current(Side side) {
   const std::shared_ptr<const Bundle> named_cas = options.trusted_ca_file.empty() ? nullptr : loaded.trusted;
 
   base::MutexLock lock(mutex_);
+  if (absl::Status renewed = RenewIssued(); !renewed.ok()) return renewed;
+  if (issued_ != nullptr) pair = issued_;
   std::shared_ptr<const Identity>& identity = side == Side::kServer ? server_ : client_;
   if (identity == nullptr || identity->pair != pair || identity->named_cas != named_cas) {
     auto made = std::make_shared<Identity>(Identity{std::move(pair), named_cas, nullptr});
@@ -224,6 +232,24 @@ absl::StatusOr<Loaded> TlsContext::Impl::Current(Side side) {
   }
   loaded.identity = identity;
   return loaded;
+}
+
+absl::Status TlsContext::Impl::RenewIssued() {
+  if (!options.issuer) return absl::OkStatus();
+  const int64_t needed_until = tls_internal::NowSeconds() + options.issuer->lifetime.count() * 2 / 3;
+  if (issued_ != nullptr && issued_->chain.certificates.front().not_after >= needed_until)
+    return absl::OkStatus();
+  const absl::StatusOr<PemKeyPair> pem = options.issuer->Issue();
+  if (!pem.ok()) return pem.status();
+  absl::StatusOr<KeyPair> pair = tls_internal::ReadKeyPair({"", pem->chain}, {"", pem->key});
+  if (pair.ok()) issued_ = std::make_shared<const KeyPair>(*std::move(pair));
+  return pair.status();
+}
+
+absl::Status TlsContext::Covers(const std::string& host) const {
+  const absl::StatusOr<Loaded> loaded = impl_->Current(Impl::Side::kServer);
+  if (!loaded.ok() || loaded->identity->pair == nullptr) return loaded.status();
+  return CheckHost(loaded->identity->pair->chain.certificates.front().names, host);
 }
 
 std::vector<CertificateInUse> TlsContext::Impl::Certificates() {
@@ -236,9 +262,10 @@ std::vector<CertificateInUse> TlsContext::Impl::Certificates() {
   add_own(server_pair_, options.cert_file);
   if (options.client_cert_file != options.cert_file) add_own(client_pair_, options.client_cert_file);
   std::shared_ptr<const Bundle> cas;
-  if (options.trusted_ca_file.empty() || !Fetch(*trusted_, cas).ok()) return all;
+  const std::string& source = options.issuer ? options.issuer->label : options.trusted_ca_file;
+  if (source.empty() || !Fetch(*trusted_, cas).ok()) return all;
   for (const Certificate& ca : cas->certificates) {
-    if (!WasRenewed(ca, cas->certificates)) all.push_back(Describe(ca, options.trusted_ca_file, true));
+    if (!WasRenewed(ca, cas->certificates)) all.push_back(Describe(ca, source, true));
   }
   return all;
 }
@@ -266,7 +293,7 @@ absl::StatusOr<std::shared_ptr<const TlsContext>> TlsContext::Create(TlsOptions 
     return Invalid("AllowedCNs and AllowedHostnames are mutually exclusive");
   }
   auto impl = std::make_shared<Impl>(std::move(options));
-  if (!impl->options.cert_file.empty()) {
+  if (!impl->options.cert_file.empty() || impl->options.issuer) {
     if (auto loaded = impl->Current(Impl::Side::kServer); !loaded.ok()) return loaded.status();
   }
   // Reading the many authorities of the system takes long, so it is postponed until they are needed.

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -18,6 +19,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "net/tls/issuer.h"
 
 namespace kvd::net {
 
@@ -28,11 +30,13 @@ struct TlsOptions {
   std::string client_cert_file, client_key_file;
   // PEM file with the authorities that may have signed the peer's certificate. Empty: those of the system.
   std::string trusted_ca_file;
+  // In place of these files. The certificate is only in memory, and a handshake renews it after a third of its lifetime.
+  std::optional<Issuer> issuer;
   // The certificates that were revoked, in PEM or DER form.
   std::string crl_file;
   // Clients must have a certificate. This is also the case if trusted_ca_file is set.
   bool client_cert_auth = false;
-  bool DemandsCertificate() const { return client_cert_auth || !trusted_ca_file.empty(); }
+  bool DemandsCertificate() const { return client_cert_auth || issuer || !trusted_ca_file.empty(); }
   // Accept every certificate of a server.
   bool skip_verify = false;
   // The name that a server's certificate must have. Empty: the host of the URL.
@@ -66,6 +70,8 @@ class TlsContext {
   // The certificates that the next handshake would use, that of cert_file first. Leaves out the CAs of the system, and
   // a trusted CA that is also there with the same key and a later expiry.
   std::vector<CertificateInUse> Certificates() const;
+  // Errors: why the certificate of cert_file is not valid for the host.
+  absl::Status Covers(const std::string& host) const;
 
   struct Impl;
   const std::shared_ptr<Impl>& impl() const { return impl_; }

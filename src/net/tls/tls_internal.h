@@ -73,10 +73,13 @@ struct TlsContext::Impl {
   const TlsOptions options;
 
  private:
+  absl::Status RenewIssued() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
   const std::unique_ptr<tls_internal::WatchedFiles<tls_internal::Bundle>> trusted_;
   tls_internal::WatchedFiles<std::vector<tls_internal::CrlPtr>> revoked_;
   tls_internal::WatchedFiles<tls_internal::KeyPair> server_pair_, client_pair_;
   base::Mutex mutex_;
+  std::shared_ptr<const tls_internal::KeyPair> issued_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<const tls_internal::Identity> server_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<const tls_internal::Identity> client_ ABSL_GUARDED_BY(mutex_);
 };

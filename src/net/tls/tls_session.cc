@@ -235,7 +235,7 @@ void TlsSession::Impl::Begin(int fd, int verify_mode) {
 absl::StatusOr<std::unique_ptr<TlsSession>> TlsSession::Accept(const TlsContext& context, int fd,
                                                                Protocols protocols) {
   const TlsOptions& options = context.options();
-  if (options.cert_file.empty())
+  if (options.cert_file.empty() && !options.issuer)
     return absl::FailedPreconditionError("the TLS context has no certificate for a server");
   auto loaded = context.impl()->Current(TlsContext::Impl::Side::kServer);
   if (!loaded.ok()) return loaded.status();

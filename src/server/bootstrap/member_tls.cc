@@ -40,6 +40,7 @@ absl::StatusOr<TlsOptions> OptionsOf(const Config& config, const TlsConfig& tls,
   TlsOptions options;
   options.cert_file = tls.cert_file;
   options.key_file = tls.key_file;
+  options.issuer = tls.issuer;
   if (MakesItsOwn(tls)) {
     const absl::StatusOr<bool> made = HasOwnPair(config, side);
     if (!made.ok()) return made.status();

@@ -3,6 +3,8 @@ kvd_part(server config
     auth_token.cc
     backup_settings.cc
     bootstrap_checks.cc
+    cluster_file.cc
+    cluster_settings.cc
     config.cc
     config_file.cc
     flag.cc
@@ -19,8 +21,8 @@ kvd_part(server config
     validation.cc
     variables.cc
     yaml_tree.cc
-  DEPS absl::status absl::statusor absl::strings absl::span
-  PRIVATE_DEPS kvd_base kvd_server_membership kvd_net_tls absl::time PkgConfig::YAML OpenSSL::Crypto)
+  DEPS kvd_net_tls absl::status absl::statusor absl::strings absl::span
+  PRIVATE_DEPS kvd_base kvd_server_membership kvd_net_dns absl::time PkgConfig::YAML OpenSSL::Crypto)
 
 find_package(Git QUIET)
 set(KVD_GIT_SHA "not available")

@@ -26,6 +26,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "net/tls/issuer.h"
 #include "server/config/settings.h"
 #include "server/config/url.h"
 
@@ -41,6 +42,7 @@ struct TlsConfig {
   bool skip_client_san_verification = false;
   std::vector<std::string> allowed_cns;
   std::vector<std::string> allowed_hostnames;
+  std::optional<net::Issuer> issuer;  // from the cluster file
 
   bool Empty() const;  // no setting is set
 };

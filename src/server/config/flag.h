@@ -176,4 +176,7 @@ void AdviseTls(const Config& config, std::vector<Notice>& warnings);
 // Errors: kInvalidArgument if it is not a YAML map.
 absl::Status ReadConfigText(std::string_view file, std::string_view text, Draft& draft);
 
+// Sets what --cluster-file says, unless it has been given in another way.
+void ApplyClusterFile(Draft& draft);
+
 }  // namespace kvd::server::config_internal

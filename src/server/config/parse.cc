@@ -206,6 +206,7 @@ bool Parser::ReadSettings() {
   } else if (!ReadFile(path, source)) {
     return false;
   }
+  ApplyClusterFile(draft_);
   DropDefaults(!path.empty());
   draft_.config.s3_access = S3AccessFrom([this](const char* variable) { return variables_.Value(variable); });
   return true;

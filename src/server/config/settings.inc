@@ -204,6 +204,8 @@ KVD_FLAG("peer-auto-tls", kSecurity, kActive, FIELD(peer_tls.auto_tls),
     "Serve peers with a certificate made at the start.")
 KVD_FLAG("peer-skip-client-san-verification", kSecurity, kActive, FIELD(peer_tls.skip_client_san_verification),
     "Do not check the names in peers' certificates.")
+KVD_SETTING("cluster-file", kClustering, kActive, std::string, cluster_file, {},
+    "The file of `kvutl init`. It gives this member its name, URLs and certificates. -PATH: only if it exists.")
 KVD_SETTING("self-signed-cert-validity", kSecurity, kActive, uint64_t, self_signed_cert_validity_years, 1,
     "Years that a certificate made at the start is valid.")
 KVD_SETTING("cipher-suites", kSecurity, kActive, Strings, cipher_suites, {},

@@ -10,7 +10,7 @@ namespace kvd::server::config_internal {
 namespace {
 
 bool HasPair(const TlsConfig& tls) {
-  return !tls.cert_file.empty() || !tls.key_file.empty();
+  return tls.issuer || !tls.cert_file.empty() || !tls.key_file.empty();
 }
 
 absl::Status CheckPairs(std::string_view prefix, const TlsConfig& tls) {

@@ -28,6 +28,7 @@ absl::StatusOr<std::string> ReadPage(const GlobalOptions& options, const std::st
   if (secure) {
     net::TlsOptions settings;
     settings.cert_file = options.cert;
+    settings.issuer = options.issuer;
     settings.key_file = options.key;
     settings.trusted_ca_file = options.cacert;
     settings.skip_verify = options.insecure_skip_tls_verify;
