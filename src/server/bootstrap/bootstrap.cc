@@ -172,6 +172,15 @@ absl::Status CheckNotBootstrapped(const Config& config, const std::vector<Member
       // is not this one, because its votes do not count here.
       const bool ours =
           member.id == local_id || (remote.cluster_id == cluster_id && member.peer_urls == own->peer_urls);
+      // `member add` leaves the name empty. Founders from DNS have none either, but the ID that follows from their URLs.
+      if (member.id != local_id && member.peer_urls == own->peer_urls && member.name.empty() &&
+          member.client_urls.empty() && config.discovery_srv.empty()) {
+        absl::Status kept = UnlessSkipped(
+            config, StartCheck::kBootstrapped,
+            Refused(base::StrCat("the running cluster has added this member as ", base::HexId(member.id),
+                                 "; start it with --initial-cluster-state=existing")));
+        if (!kept.ok()) return kept;
+      }
       if (!ours || member.client_urls.empty()) continue;
       const absl::Status refused = Refused(base::StrCat(
           "member ", base::HexId(member.id),

@@ -12,6 +12,7 @@
 #include "server/disk/repair_record.h"
 #include "server/membership/member_files.h"
 #include "storage/engine/empty_engine.h"
+#include "wal/synced_mark.h"
 
 namespace kvd::server {
 namespace {
@@ -178,6 +179,15 @@ absl::Status Inspection::FindDatabase() {
     // run here since then.
     const absl::StatusOr<raft::Index> index = EtcdAppliedIndex(parts_.fs, etcd_database_);
     if (index.ok() && *index > (*store)->applied().index) return UseEtcdDatabase();
+    const std::string before = base::JoinPath(options.member_dir, file_name::kEtcdBefore);
+    if (index.value_or(0) > 0 &&
+        parts_.fs.Exists(base::JoinPath(before, file_name::kEtcdDatabase)).value_or(false)) {
+      return absl::FailedPreconditionError(base::StrCat(
+          "there are two databases: kvd's in ", options.backend_dir, ", and etcd's ", etcd_database_,
+          ", which has appeared after the takeover. If etcd ran last, move away ", options.backend_dir, ", ",
+          base::JoinPath(options.member_dir, file_name::kVersion), " and ",
+          base::JoinPath(options.wal_dir, wal::kSyncedMarkName), ". Otherwise move away etcd's"));
+    }
   }
   return UseStore(*std::move(store));
 }

@@ -71,8 +71,21 @@ std::vector<absl::Status> CheckNamedFiles(const Config& config) {
   return results;
 }
 
+// Only a warning, because clients may be told to expect another name.
+void CheckAdvertised(const absl::StatusOr<std::shared_ptr<const net::TlsContext>>& tls, const Urls& urls) {
+  if (!tls.ok() || *tls == nullptr || (*tls)->options().skip_verify) return;
+  for (const Url& url : urls) {
+    if (const absl::Status valid = (*tls)->Covers(url.Hostname());
+        !valid.ok() && url.IsSecure() && !url.IsUnix())
+      PrintLine("warning: ", base::StrCat("the certificate ", (*tls)->options().cert_file, " is not for ",
+                                          url.ToString(), ": ", valid.message()));
+  }
+}
+
 std::vector<absl::Status> CheckMachine(const Config& config) {
   std::vector<absl::Status> results = CheckNamedFiles(config);
+  CheckAdvertised(ClientTls(config), config.advertise_client_urls);
+  CheckAdvertised(PeerTls(config), config.advertise_peer_urls);
   // The settings are often checked before a restart, for which the running member is no obstacle.
   if (CheckNoMemberRuns(config, base::PosixFileSystem()).ok()) {
     for (absl::Status& result : CheckStoppedMember(config)) results.push_back(std::move(result));

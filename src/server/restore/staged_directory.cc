@@ -79,7 +79,9 @@ StagedDirectory::StagedDirectory(std::string data_dir, std::string wal_dir, base
     building_wal_ = building_member_ + log.substr(member.size());
   } else {
     final_wal_ = log;
-    building_wal_ = base::StrCat(log, kUnfinished);
+    // An existing directory may be a mount point, which no other one can replace.
+    fills_wal_ = fs_.List(log).ok();
+    building_wal_ = base::StrCat(log, fills_wal_ ? "/" : "", kUnfinished);
   }
 }
 
@@ -98,7 +100,8 @@ StagedDirectory::~StagedDirectory() {
 bool StagedDirectory::AwaitsLog() const {
   return !final_wal_.empty() && fs_.Exists(base::JoinPath(member_, kLockFile)).value_or(false) &&
          !fs_.Exists(base::JoinPath(member_, file_name::kLog)).value_or(true) &&
-         !fs_.Exists(final_wal_).value_or(true) && wal::Wal::Exists(fs_, building_wal_).value_or(false);
+         !wal::Wal::Exists(fs_, final_wal_).value_or(true) &&
+         wal::Wal::Exists(fs_, building_wal_).value_or(false);
 }
 
 absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, const std::string& wal_dir,
@@ -149,6 +152,7 @@ absl::Status StagedDirectory::CheckFree() {
   if (IsLinkIn(fs_, building_wal_))
     return absl::AlreadyExistsError(
         base::StrCat(building_wal_, " is a symbolic link; remove it, because the log is built there"));
+  if (fills_wal_ && HoldsOnlyLeftovers(final_wal_)) return absl::OkStatus();
   if (!fs_.Exists(final_wal_).value_or(true) && !IsLinkIn(fs_, final_wal_)) return absl::OkStatus();
   return absl::AlreadyExistsError(base::StrCat("wal-dir \"", given_wal_, "\" exists"));
 }
@@ -226,8 +230,18 @@ absl::Status StagedDirectory::Publish() {
   // With a log in a place of its own, the database comes first: a member refuses a database without a log,
   // but would start empty with a log alone.
   std::vector<std::pair<std::string, std::string>> moves = {{building_member_, member_}};
-  if (!final_wal_.empty()) moves.emplace_back(building_wal_, final_wal_);
   absl::Status done = GiveToOwner();
+  if (fills_wal_) {
+    // A new log has one segment, and needs no other file.
+    const absl::StatusOr<std::vector<std::string>> names = fs_.List(building_wal_);
+    if (!names.ok()) return names.status();
+    for (const std::string& name : *names) {
+      if (name.ends_with(".wal"))
+        moves.emplace_back(base::JoinPath(building_wal_, name), base::JoinPath(final_wal_, name));
+    }
+  } else if (!final_wal_.empty()) {
+    moves.emplace_back(building_wal_, final_wal_);
+  }
   size_t moved = 0;
   for (const auto& [from, to] : moves) {
     if (done.ok()) done = fs_.Rename(from, to);
@@ -241,6 +255,7 @@ absl::Status StagedDirectory::Publish() {
     return done;
   }
   published_ = true;
+  if (fills_wal_) GiveUp(fs_, building_wal_, /*with_content=*/true).IgnoreError();
   // A lock file that stays does no harm.
   for (const auto& move : moves) {
     if (fs_.Remove(base::JoinPath(move.second, kLockFile)).ok()) fs_.SyncDir(move.second).IgnoreError();

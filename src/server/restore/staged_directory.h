@@ -72,6 +72,7 @@ class StagedDirectory {
   std::unique_ptr<base::FileLock> lock_, log_lock_;
   std::vector<std::string> created_;  // parents that did not exist, outermost first
   std::optional<FileOwner> owner_;    // nothing: the user of this process
+  bool fills_wal_ = false;            // the log is built within its directory
   bool owns_log_ = false;             // building_wal_ has nothing that an earlier process has left
   bool published_ = false;
 };
