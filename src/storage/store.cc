@@ -142,6 +142,18 @@ absl::Status Store::Checkpoint(const std::string& directory) const {
   return impl->engine().Checkpoint(directory);
 }
 
+void Store::RaiseRevisionOnDisk(int64_t amount) {
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  MetaState state = impl->writer().state();
+  state.compact_revision = state.revision += amount;
+  ++state.applied_index;
+  const std::unique_ptr<WriteBatch> batch = impl->engine().NewBatch();
+  batch->Put(RevisionTableKey({state.revision, 0}, /*tombstone=*/false), {});
+  batch->Put(TableKey(Table::kMeta, kStateKey), EncodeState(state));
+  impl->engine().Write(*batch);
+  impl->engine().Flush();
+}
+
 void Store::Flush() {
   std::shared_ptr<StoreImpl> impl = Impl();
   impl->engine().Flush();

@@ -362,7 +362,10 @@ class Store {
   absl::Status Checkpoint(const std::string& directory) const;
   // A commit to the present contents fails instead of waiting for disk space.
   void StopWaiting();
-  void Flush();     // returns when everything committed before is durable
+  void Flush();  // returns when everything committed before is durable
+  // As StoreBuilder::RaiseRevision, and durable. It takes the next log index, so that no log leads to this state.
+  // REQUIRES: no other thread writes; the store is only destroyed afterwards.
+  void RaiseRevisionOnDisk(int64_t amount);
   bool TryFlush();  // like Flush, but false if the disk has no room for it
   const StoreStats& stats()
       const;                  // valid as long as the store; ReplaceWith keeps it, if both stores share it

@@ -140,9 +140,11 @@ void ArbitraryRequests::SetOne(pb::Message* message, const Field& field, int dep
       return add ? reflection.AddInt64(message, &field, Number(field))
                  : reflection.SetInt64(message, &field, Number(field));
     case Field::CPPTYPE_UINT64:
-      return reflection.SetUInt64(message, &field, static_cast<uint64_t>(Number(field)));
+      return add ? reflection.AddUInt64(message, &field, static_cast<uint64_t>(Number(field)))
+                 : reflection.SetUInt64(message, &field, static_cast<uint64_t>(Number(field)));
     case Field::CPPTYPE_BOOL:
-      return reflection.SetBool(message, &field, random_.Chance(0.7));
+      // A confirmed failover ends the member, so only the simulated operator sends one.
+      return reflection.SetBool(message, &field, random_.Chance(0.7) && field.name() != "confirmed");
     case Field::CPPTYPE_ENUM:
       return add ? reflection.AddEnumValue(message, &field, EnumValue(field))
                  : reflection.SetEnumValue(message, &field, EnumValue(field));

@@ -31,6 +31,7 @@ add_library(kvctl_lib STATIC
   hints.cc
   manual.cc
   members/data_aside.cc
+  members/failover_command.cc
   members/leader_commands.cc
   members/learner.cc
   members/leave_command.cc

@@ -18,12 +18,13 @@ namespace {
 std::vector<CommandEntry> AllCommands() {
   std::vector<CommandEntry> all;
   for (auto* group :
-       {&KvCommands,       &TxnCommands,        &WatchCommands,    &LeaseCommands,   &AlarmCommands,
-        &MemberCommands,   &MemberWalkCommands, &RepairCommands,   &LeaveCommands,   &MigrateCommands,
-        &LeaderCommands,   &DowngradeCommands,  &SnapshotCommands, &BackupCommands,  &LockCommands,
-        &EndpointCommands, &SupportCommands,    &TopCommands,      &UsageCommands,   &LimitCommands,
-        &CheckCommands,    &MirrorCommands,     &AuthCommands,     &UserCommands,    &RoleCommands,
-        &OldCommands,      &HistoryCommands,    &UndoCommands,     &VersionCommands, &CompletionCommands}) {
+       {&KvCommands,        &TxnCommands,        &WatchCommands,     &LeaseCommands,    &AlarmCommands,
+        &MemberCommands,    &MemberWalkCommands, &RepairCommands,    &LeaveCommands,    &FailoverCommands,
+        &MigrateCommands,   &LeaderCommands,     &DowngradeCommands, &SnapshotCommands, &BackupCommands,
+        &LockCommands,      &EndpointCommands,   &SupportCommands,   &TopCommands,      &UsageCommands,
+        &LimitCommands,     &CheckCommands,      &MirrorCommands,    &AuthCommands,     &UserCommands,
+        &RoleCommands,      &OldCommands,        &HistoryCommands,   &UndoCommands,     &VersionCommands,
+        &CompletionCommands}) {
     for (CommandEntry& entry : group()) all.push_back(std::move(entry));
   }
   return all;

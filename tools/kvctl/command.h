@@ -92,6 +92,7 @@ std::vector<CommandEntry> OldCommands();
 std::vector<CommandEntry> MemberCommands();
 std::vector<CommandEntry> MemberWalkCommands();
 std::vector<CommandEntry> RepairCommands();
+std::vector<CommandEntry> FailoverCommands();
 std::vector<CommandEntry> LeaveCommands();
 std::vector<CommandEntry> MigrateCommands();
 std::vector<CommandEntry> LeaderCommands();

@@ -140,6 +140,9 @@ Manual::Group MemberPages() {
           {"member repair", "kvctl member repair m1\nkvctl member repair m1 --from m2",
            "The member keeps running and voting. Its old database goes to member/rocksdb/damaged if there is "
            "disk space."},
+          {"failover", "kvctl failover",
+           "Shows the survivors and the writes that may be lost, and asks. It refuses while a quorum "
+           "responds."},
           {"member leave", "kvctl --endpoints 127.0.0.1:2379 member leave",
            "With MEMBER, it refuses unless the member at the endpoint has this name or ID."},
           {"move-leader", "kvctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 move-leader m2",

@@ -6,6 +6,7 @@
 #include "base/random.h"
 #include "base/strings.h"
 #include "command.h"
+#include "server/archive/target.h"
 #include "server/config/cluster_file.h"
 #include "server/config/config.h"
 
@@ -48,10 +49,16 @@ class InitCommand final : public Command {
     base::FileSystem& fs = base::PosixFileSystem();
     if (fs.Exists(path_).value_or(false))
       return absl::AlreadyExistsError(path_ + " exists; a cluster that uses it would not accept a new one");
-    file.token = base::HexId(base::SeedFromSystem());
+    file.token = base::HexId(base::SystemSeed());
     // An API server compacts what is older than 5 minutes, so this removes nothing that it still expects.
     file.settings["auto-compaction-retention"] = "1h";
-    if (!archive_.empty()) file.settings["backup-to"] = archive_;
+    if (!archive_.empty()) {
+      server::archive::TargetOptions any_user;  // only the members need credentials
+      any_user.s3.access_key_id = any_user.s3.secret_access_key = "unused";
+      if (absl::Status valid = server::archive::OpenTarget(archive_, fs, any_user).status(); !valid.ok())
+        return valid;
+      file.settings["backup-to"] = archive_;
+    }
     for (const auto& [ca, label] :
          {std::pair(&file.peer_ca, "peer-ca"), std::pair(&file.client_ca, "client-ca")}) {
       const absl::StatusOr<std::string> pem = net::MakeCa(base::StrCat("kvd ", label, " ", file.token));

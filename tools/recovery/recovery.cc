@@ -9,20 +9,12 @@
 #include <vector>
 
 #include "base/file_system.h"
-#include "base/mutex.h"
-#include "base/notification.h"
 #include "base/strings.h"
 #include "server/archive/files.h"
-#include "server/auth/auth_store.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/database_import.h"
 #include "server/disk/databases.h"
-#include "server/lease/lessor.h"
 #include "server/membership/cluster.h"
-#include "server/replica/alarms.h"
-#include "server/replica/applier.h"
-#include "server/replica/proposal_table.h"
-#include "server/replica/state_machine.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -57,96 +49,6 @@ class ChangeRelay final : public storage::StoreObserver {
  private:
   ReplayObserver* const observer_;
   std::map<int64_t, std::string> users_;  // by revision, of the batch that is being applied
-};
-
-// A member's state machine without the member.
-class OfflineMachine {
- public:
-  OfflineMachine(std::unique_ptr<storage::Store> store, const RecoveryExecutors& executors,
-                 ReplayObserver* observer)
-      : executors_(executors),
-        relay_(observer),
-        store_(std::move(store)),
-        auth_(base::Nanos(0)),
-        cluster_(Cluster::Options{std::numeric_limits<int64_t>::max()}),
-        lessor_(Lessor::Options{}, executors.background),
-        proposals_(base::Nanos(0)) {
-    store_->SetLeaseBinder(&lessor_.binder());
-    if (observer != nullptr) store_->AddObserver(relay_);
-  }
-
-  // Returns when the last task has ended, which may still use the parts. The applier posts further tasks until
-  // it has applied all entries that it was given, also if the recovery has failed.
-  ~OfflineMachine() {
-    Finish();
-    base::Notification ended;
-    executors_.apply.Post([&ended] { ended.Notify(); });
-    ended.WaitForNotification();
-  }
-
-  absl::Status Load() {
-    if (absl::Status loaded = LoadTables({*store_, lessor_, cluster_, alarms_, auth_}); !loaded.ok())
-      return loaded;
-    raft::ConfState membership;
-    if (store_->applied().index > 0 && !ConfStateFromJson(store_->conf_state(), &membership)) {
-      return absl::DataLossError("the membership in the base cannot be read");
-    }
-    applier_ = std::make_unique<Applier>(
-        Applier::Parts{.executor = executors_.apply,
-                       .store = *store_,
-                       .lessor = lessor_,
-                       .cluster = cluster_,
-                       .alarms = alarms_,
-                       .auth = auth_,
-                       .proposals = proposals_,
-                       .log_at_start = raft::Index(UINT64_MAX),  // all logins are over
-                       .membership = std::move(membership)},
-        Applier::Hooks{.set_membership = [](raft::Index, const raft::ConfState&, base::Task done) { done(); },
-                       .on_applied = [this](const Applier::Applied& applied) { OnApplied(applied.index); },
-                       .on_user_write = std::bind_front(&ChangeRelay::OnUserWrite, &relay_),
-                       .on_membership = [] {},
-                       .on_removed = [] {},
-                       .install_snapshot = [](const raft::Snapshot&) { return false; }});
-    return absl::OkStatus();
-  }
-
-  // Returns when the entries of the call before have taken effect.
-  void Apply(std::vector<raft::Entry> entries) {
-    const raft::Index before = std::exchange(given_, entries.back().index);
-    applier_->OnCommitted(std::move(entries));
-    WaitFor(before);
-  }
-  // Returns when all entries have taken effect.
-  void Finish() { WaitFor(given_); }
-
-  const storage::Store& store() const { return *store_; }
-
- private:
-  void WaitFor(raft::Index index) {
-    base::MutexLock lock(mutex_);
-    while (applied_ < index) changed_.Wait(mutex_);
-  }
-
-  void OnApplied(raft::Index index) {
-    base::MutexLock lock(mutex_);
-    applied_ = index;
-    changed_.NotifyAll();
-  }
-
-  const RecoveryExecutors executors_;
-  ChangeRelay relay_;
-  const std::unique_ptr<storage::Store> store_;
-  Alarms alarms_;
-  AuthStore auth_;
-  Cluster cluster_;
-  Lessor lessor_;
-  ProposalTable proposals_;
-  std::unique_ptr<Applier> applier_;
-  raft::Index given_ = 0;  // the last entry that Apply was given
-
-  base::Mutex mutex_;
-  base::CondVar changed_;
-  raft::Index applied_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 absl::Status FetchBase(RecoveryPlanner& planner, const RecoveryPlan& plan, base::FileSystem& fs,
@@ -274,8 +176,11 @@ absl::StatusOr<Recovered> Replay(RecoveryPlanner& planner, const RecoveryPlan& p
   if (absl::Status removed = fs.Remove(backup); !removed.ok()) return removed;
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases.Open(number);
   if (!store.ok()) return store.status();
-  OfflineMachine machine(*std::move(store), executors, options.observer);
-  if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
+  ChangeRelay relay(options.observer);
+  OfflineMachine machine(*std::move(store), executors);
+  if (options.observer != nullptr) machine.store().AddObserver(relay);
+  if (absl::Status loaded = machine.Load(std::bind_front(&ChangeRelay::OnUserWrite, &relay)); !loaded.ok())
+    return loaded;
   if (options.observer != nullptr) {
     if (absl::Status seen = options.observer->OnBase(machine.store()); !seen.ok()) return seen;
     options.observer->OnMark(plan.base.mark);
@@ -307,25 +212,6 @@ absl::StatusOr<Recovered> Recover(RecoveryPlanner& planner, const archive::Wante
     // A damaged file with a hash is noted too, but is not what a replay fails for.
     if (planner.damage().size() == damaged || recovered.status() != planner.damage().back()) return recovered;
   }
-}
-
-absl::Status ApplyAndCompact(std::unique_ptr<storage::Store> store, std::vector<raft::Entry> entries,
-                             const RecoveryExecutors& executors,
-                             absl::FunctionRef<absl::Status(const storage::Store&)> use) {
-  storage::Store& state = *store;
-  OfflineMachine machine(std::move(store), executors, nullptr);
-  if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
-  if (!entries.empty()) machine.Apply(std::move(entries));
-  machine.Finish();
-  base::Notification compacted;
-  executors.apply.Post([&] {
-    storage::ApplyBatch batch = state.BeginApply();
-    batch.Compact(batch.revision());
-    batch.Commit(state.applied());
-    compacted.Notify();
-  });
-  compacted.WaitForNotification();
-  return state.damage().empty() ? use(state) : absl::DataLossError(state.damage());
 }
 
 }  // namespace kvd::server

@@ -14,6 +14,7 @@
 #include "server/archive/recovery_plan.h"
 #include "server/archive/target.h"
 #include "server/disk/snapshot_file.h"
+#include "server/replica/offline_machine.h"
 #include "server/restore/restored_member.h"
 
 namespace kvd::base {
@@ -32,11 +33,6 @@ struct RecoveryFiles {
   base::FileSystem& fs;
   std::string scratch;  // an existing directory; what is in it can be removed afterwards
   OpenEngineFunction open_engine = nullptr;
-};
-// Two threads that do nothing else meanwhile.
-struct RecoveryExecutors {
-  base::Executor& apply;
-  base::Executor& background;
 };
 // Is shown what a replay does. It must outlive the replay, and the views are valid during a call.
 class ReplayObserver {
@@ -79,11 +75,5 @@ absl::StatusOr<Recovered> Replay(archive::RecoveryPlanner& planner, const archiv
 absl::StatusOr<Recovered> Recover(archive::RecoveryPlanner& planner, const archive::Wanted& wanted,
                                   const RecoveryOptions& options, const RecoveryFiles& files,
                                   const RecoveryExecutors& executors, GoOn go_on);
-
-// Applies the entries that follow the state of `store`, compacts all of its history, and calls `use` with the result.
-// Errors: kDataLoss if its tables cannot be loaded; those of `use`.
-absl::Status ApplyAndCompact(std::unique_ptr<storage::Store> store, std::vector<raft::Entry> entries,
-                             const RecoveryExecutors& executors,
-                             absl::FunctionRef<absl::Status(const storage::Store&)> use);
 
 }  // namespace kvd::server

@@ -67,6 +67,16 @@ void MaintenanceService::Register(Handlers& handlers) {
         if (refused != Error::kOk) Fail(call, refused);
       });
   handlers.AddUnary(
+      "/kvdpb.Care/Failover", As<kvdpb::FailoverRequest>,
+      [this](const net::UnaryCall& call, const kvdpb::FailoverRequest& request, const Caller& caller) {
+        const Error refused = gate_.maintenance().Failover(
+            caller, request, [this, call](const kvdpb::FailoverResponse& response) {
+              call.Reply(
+                  WithHeader(gate_.Header(gate_.keys().current_revision()), response.SerializeAsString()));
+            });
+        if (refused != Error::kOk) Fail(call, refused);
+      });
+  handlers.AddUnary(
       "/kvdpb.Care/Repair", As<kvdpb::RepairRequest>,
       [this](const net::UnaryCall& call, const kvdpb::RepairRequest& request, const Caller& caller) {
         const ErrorOr<uint64_t> repairs = gate_.maintenance().Repair(caller, request.source());

@@ -98,6 +98,13 @@ ErrorOr<uint64_t> MaintenanceGate::Repair(const Caller& caller, uint64_t source)
   return repairs;
 }
 
+Error MaintenanceGate::Failover(const Caller& caller, const kvdpb::FailoverRequest& request,
+                                std::function<void(const kvdpb::FailoverResponse&)> done) {
+  if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
+  node_.failover().Request(request, std::move(done));
+  return Error::kOk;
+}
+
 Error MaintenanceGate::HashKv(const Caller& caller, int64_t revision, absl::AnyInvocable<bool()> is_open,
                               HashCallback done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;

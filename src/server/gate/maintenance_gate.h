@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/durations.h"
+#include "kvdpb/care.pb.h"
 #include "server/auth/auth_store.h"
 #include "server/disk/snapshot_images.h"
 #include "server/errors/error.h"
@@ -87,6 +88,9 @@ class MaintenanceGate {
   Error Problems(const Caller& caller, std::function<void(const kvdpb::ProblemsResponse&)> done);
   // As Repair::Request, for an administrator. Returns the number of earlier repairs.
   ErrorOr<uint64_t> Repair(const Caller& caller, uint64_t source);
+  // As Failover::Request, for an administrator.
+  Error Failover(const Caller& caller, const kvdpb::FailoverRequest& request,
+                 std::function<void(const kvdpb::FailoverResponse&)> done);
 
   // HashKv, HashAll and Snapshot take long, and may have to wait for one another. When the work begins,
   // `is_open` tells whether the client still waits. If it does not, or if the function returns an error,

@@ -9,6 +9,7 @@ kvd_part(server member
     config_check.cc
     credentials.cc
     descriptors.cc
+    failover_start.cc
     forced_alarms.cc
     initial_check.cc
     member_server.cc

@@ -18,6 +18,7 @@
 #include "server/member/backup_writer.h"
 #include "server/member/credentials.h"
 #include "server/member/descriptors.h"
+#include "server/member/failover_start.h"
 #include "server/member/member_start.h"
 #include "server/member/memory_shares.h"
 #include "server/member/part_options.h"
@@ -109,7 +110,7 @@ int CheckConfig(const ParseResult& parsed) {
     // The checks log their own warnings, such as that of a certificate that expires.
     base::InitLogging({.level = base::LogLevel::kWarn, .format = base::LogOptions::Format::kText})
         .IgnoreError();
-    for (const absl::Status& result : CheckMachine(parsed.config)) {
+    for (const absl::Status& result : CheckMachine(AfterFailover(parsed.config, base::PosixFileSystem()))) {
       std::string message = WithoutUrlPasswords(std::string(result.message()));
       if (result.ok() || std::find(problems.begin(), problems.end(), message) != problems.end()) continue;
       problems.push_back(std::move(message));

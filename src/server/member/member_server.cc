@@ -20,6 +20,7 @@
 #include "server/member/client_ports.h"
 #include "server/member/compaction/automatic_compaction.h"
 #include "server/member/credentials.h"
+#include "server/member/failover_start.h"
 #include "server/member/member_start.h"
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
@@ -125,6 +126,9 @@ void MemberServer::Impl::End(Node::End cause, const std::string& message) {
     case Node::End::kOtherHistory:
       why = absl::FailedPreconditionError(
           absl::StrCat(message, "; to join them: `", RecoverCommand(config, {}, 0), "`"));
+      break;
+    case Node::End::kFailover:
+      why = absl::UnavailableError(message + "; start it again with the same settings");
       break;
     case Node::End::kUnfit:
       why = absl::FailedPreconditionError(message);
@@ -256,7 +260,7 @@ MemberServer::~MemberServer() = default;
 
 absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& config,
                                                                   const Options& options) {
-  auto impl = std::make_unique<Impl>(config, options);
+  auto impl = std::make_unique<Impl>(AfterFailover(config, base::PosixFileSystem()), options);
   if (absl::Status started = impl->Start(); !started.ok()) return started;
   return std::unique_ptr<MemberServer>(new MemberServer(std::move(impl)));
 }
@@ -269,11 +273,11 @@ bool MemberServer::Stop() {
   if (impl_ == nullptr) return true;
   if (!impl_->Stop()) return false;
   const Config config = impl_->config;
-  const bool joins_again = impl_->removed && config.initial_cluster_state == ClusterState::kAuto;
+  const bool was_removed = impl_->removed;
   const std::vector<Member> members = impl_->node->cluster().View()->Members();
   impl_.reset();
-  if (!joins_again) return true;
-  if (absl::Status moved = DataDir(config, base::PosixFileSystem()).SetAside(members); !moved.ok()) {
+  if (absl::Status moved = SetAsideToRejoin(config, base::PosixFileSystem(), was_removed, members);
+      !moved.ok()) {
     KVD_LOG(kError, "cannot set the data of the removed member aside", {"error", moved});
   }
   return true;

@@ -13,6 +13,7 @@
 #include "server/config/start_checks.h"
 #include "server/disk/lost_log_marker.h"
 #include "server/disk/repair_record.h"
+#include "server/member/failover_start.h"
 #include "server/member/forced_alarms.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
@@ -45,8 +46,12 @@ absl::Status CheckForcedWithoutData(const Config& config) {
   return absl::OkStatus();
 }
 
-absl::Status CheckNoLostLog(const Config& config, base::FileSystem& fs, const std::vector<Member>& members,
+absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const std::vector<Member>& members,
                             uint64_t member_id) {
+  if (const FailoverRecord record = ReadFailover(fs, config.MemberDir());
+      record.state() >= FailoverRecord::SUPERSEDED)
+    return absl::FailedPreconditionError(
+        absl::StrCat(FailoverMessage(record), "; to join it: `", RecoverCommand(config, {}, 0), "`"));
   const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
   if (!marker.ok()) return marker.status();
   const std::optional<std::string>& message = *marker;
@@ -134,7 +139,7 @@ absl::StatusOr<const MemberDisk::State*> MemberStart::InspectOwnData() {
   const std::vector<Member>& members = disk_.known_members();
   absl::Status status = CheckIdentity(config_, state.member_id, state.cluster_id, members);
   if (status.ok() && !config_.force_new_cluster) {
-    status = CheckNoLostLog(config_, disk_.file_system(), members, state.member_id);
+    status = CheckNotBarred(config_, disk_.file_system(), members, state.member_id);
   }
   if (!status.ok()) return status;
   return &state;
@@ -164,7 +169,18 @@ absl::Status MemberStart::CheckData() {
   if (!entries.ok()) return entries.status();
   for (std::string& data : *entries) disk_.AddForcedEntry(std::move(data));
   // Last, so that the others have little time to elect a leader before this member runs.
-  return CheckOthersHaveNoLeader(config_, state.member_id, state.cluster_id, members, environment_);
+  std::vector<Member> others = members;
+  // Another failover may have chosen a read replica meanwhile.
+  for (Member& other : others) other.is_learner &= !FailsOver();
+  status = CheckOthersHaveNoLeader(config_, state.member_id, state.cluster_id, others, environment_);
+  if (!FailsOver() || !absl::IsFailedPrecondition(status)) return status;
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the failover would split the cluster: the other members have a leader. To cancel it, delete ",
+      base::JoinPath(config_.MemberDir(), file_name::kFailover)));
+}
+
+bool MemberStart::FailsOver() const {
+  return ReadFailover(disk_.file_system(), config_.MemberDir()).state() == FailoverRecord::PENDING;
 }
 
 absl::Status MemberStart::CompareWithPeers(const MemberDisk::State& state,
@@ -228,7 +244,8 @@ absl::Status MemberStart::CheckAlone() {
 absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
   // A member that waits for the others of a new cluster serves its peer URLs itself.
   if (!has_data_ && config_.initial_cluster_state == ClusterState::kAuto) ports_.ReleaseForPeers();
-  absl::StatusOr<BootstrapResult> how = Bootstrap(config_, has_data_, environment_);
+  absl::StatusOr<BootstrapResult> how =
+      Bootstrap(ForRejoining(config_, disk_.file_system()), has_data_, environment_);
   if (!how.ok()) return how;
   if (absl::Status reserved = ports_.ReserveForPeers(); !reserved.ok()) return reserved;
   return how;
@@ -244,6 +261,10 @@ absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& h
       break;
   }
   absl::StatusOr<MemberDisk::State> state = disk_.Open();
+  if (state.ok() && FailsOver()) {
+    if (absl::Status raised = RaiseForFailover(*std::move(state), clock_); !raised.ok()) return raised;
+    state = disk_.Open();
+  }
   if (!state.ok()) return WithAdvice(state.status());
   return state;
 }
@@ -276,6 +297,7 @@ absl::Status MemberStart::Finish() {
   if (absl::Status ended = DataDir(config_, *environment_.fs).EndFounding(); !ended.ok()) return ended;
   if (absl::Status removed = RemoveLostLogMarker(disk_.file_system(), config_.MemberDir()); !removed.ok())
     return removed;
+  if (absl::Status finished = FinishFailover(config_, disk_.file_system()); !finished.ok()) return finished;
   return disk_.MoveEtcdFilesAway();
 }
 

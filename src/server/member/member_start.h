@@ -72,6 +72,7 @@ class MemberStart {
   absl::StatusOr<bool> HasData();
   absl::StatusOr<const MemberDisk::State*> InspectOwnData();
   absl::Status CheckData();
+  bool FailsOver() const;
   absl::Status CompareWithPeers(const MemberDisk::State& state, const storage::Store& store) const;
   absl::Status WithAdvice(const absl::Status& status) const;
   absl::StatusOr<BootstrapResult> DecideHowToStart();

@@ -166,7 +166,13 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                .election_timeout = options_.ElectionTimeout(),
                                .on_unfit = EndWith(End::kUnfit)},
       ReadReplicaRole::Parts{cluster_, lessor_, *replica_, *access_, executors.background});
-  joins_ = std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_);
+  failover_ = std::make_unique<Failover>(
+      *this, network, disk.file_system(), disk.options().member_dir, [this](const FailoverRecord& record) {
+        events_.on_end(record.state() == FailoverRecord::SUPERSEDED ? End::kOtherHistory : End::kFailover,
+                       FailoverMessage(record));
+      });
+  joins_ =
+      std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_, *failover_);
   founder_notices_ =
       std::make_unique<FounderNotices>(options_.founders, cluster_, network, executors.background);
   leases_ = std::make_unique<LeaseKeeper>(
@@ -223,6 +229,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                                                       .digests = integrity_->digests(),
                                                                       .members = *members_,
                                                                       .joins = *joins_,
+                                                                      .failover = *failover_,
                                                                       .repair = *repair_,
                                                                       .snapshots = *snapshots_,
                                                                       .service = *service_,
@@ -390,6 +397,7 @@ void Node::Housekeep() {
   if (!role_->enabled()) version_->CheckLeader();
   members_->PromoteLearners();
   founder_notices_->Send();
+  failover_->Check();
   integrity_->Check();
   leadership_->Check();
   members_->CheckSecondVoter();

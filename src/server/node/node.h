@@ -11,6 +11,7 @@
 //   limits()          limits for the keys with a prefix, and for the writes of a user
 //   version()         version and apply level of the cluster
 //   history()         the identity of the cluster's history
+//   failover()        the change to a new history after a lost quorum
 //   integrity()       whether its data can be trusted
 //   repair()          replaces a damaged database
 //   service()         whether the member serves clients and should lead
@@ -79,6 +80,7 @@ class Node final : public PeerReceiver, public HeaderSource {
     kDiskFailed,
     kLostLog,       // it lacks entries that it has acknowledged, so it could vote twice in a term
     kOtherHistory,  // its data are not those of the others' cluster
+    kFailover,      // its next start takes over, or joins the member that has
     kUnfit,         // its flags or its version do not suit the cluster
   };
   // Called on one of the node's executors.
@@ -132,6 +134,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   const AuthStore& auth() const { return auth_; }
   const Integrity& integrity() const { return *integrity_; }
   Trust trust() const { return integrity_->trust(); }
+  Failover& failover() const { return *failover_; }
   Repair& repair() const { return *repair_; }
   ServiceState& service() const { return *service_; }
   Problems& problems() const { return *problems_; }
@@ -209,6 +212,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<Access> access_;
   std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<ReadReplicaRole> role_;
+  std::unique_ptr<Failover> failover_;
   std::unique_ptr<JoinRequests> joins_;
   std::unique_ptr<FounderNotices> founder_notices_;
   std::unique_ptr<LeaseKeeper> leases_;

@@ -40,6 +40,7 @@ void PeerRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   const std::string_view path = request.path;
   if (path.starts_with(peer_path::kPromote)) return parts_.members.ServePromote(request, std::move(respond));
   if (path == peer_path::kFiles) return parts_.snapshots.ServeFiles(std::move(respond));
+  if (path == peer_path::kSuccessor) return respond(parts_.failover.ServeNotice(request));
   if (path == peer_path::kCopy) return respond(parts_.repair.Serve(request));
   if (path == peer_path::kJoin || path == kJoinAsReplicaPath)
     return parts_.joins.Serve(request, std::move(respond));

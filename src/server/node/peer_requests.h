@@ -29,6 +29,7 @@ class PeerRequests {
     DigestRecorder& digests;
     MembershipChanges& members;
     JoinRequests& joins;
+    Failover& failover;
     Repair& repair;
     SnapshotTransfer& snapshots;
     const ServiceState& service;

@@ -102,6 +102,7 @@ constexpr ApiMethod kApiMethods[] = {
     {"/v3electionpb.Election/Observe", "/v3/election/observe", kVoter, kRead, kNameAndLeaseFields},
     {"/kvdpb.Care/Problems", "/v3/kvd/problems", kAnyMember, kRead},
     {"/kvdpb.Care/Repair", "/v3/kvd/repair", kAnyMember, kWrite},
+    {"/kvdpb.Care/Failover", "/v3/kvd/failover", kAnyMember, kWrite},
     {"/kvdpb.Usage/Top", "/v3/kvd/top", kAnyMember, kRead},
     {"/kvdpb.Usage/Space", "/v3/kvd/space", kAnyMember, kRead, kPrefixFields},
     {"/grpc.health.v1.Health/Check", "", kOpenAlone, kUnrecorded},

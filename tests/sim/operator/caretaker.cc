@@ -81,7 +81,8 @@ void Caretaker::Judge(Machine& machine, const Machine::Exit& exit) {
                : kind == EndKind::kRemoved ? Occurrence::kRemoved
                                            : Occurrence::kAdviceLater);
   if (machine.care.suspect) {
-    const bool rejoins_by_itself = kind == EndKind::kRemoved && fleet_.is_auto();
+    const bool rejoins_by_itself =
+        kind == EndKind::kFailover || (kind == EndKind::kRemoved && fleet_.is_auto());
     (rejoins_by_itself ? machine.care.joining : machine.care.to_recover) = true;
   } else if (!exit.was_suspect) {
     world_.verdict().Fail("false alarm", absl::StrCat(machine.name(), " exits: ", exit.end.why.message()));

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
 #include "operator/start_environment.h"
+#include "server/member/failover_start.h"
 #include "server/member/member_start.h"
 #include "server/member/part_options.h"
 #include "storage/store.h"
@@ -32,7 +33,7 @@ MemberProcess::MemberProcess(const ProcessSurroundings& surroundings, size_t mac
     : surroundings_(surroundings),
       world_(surroundings.network.world()),
       machine_(machine),
-      config_(std::move(config)),
+      config_(server::AfterFailover(std::move(config), disk.fs())),
       disk_(disk),
       obstacle_(obstacle),
       random_(seed),
@@ -42,13 +43,14 @@ MemberProcess::MemberProcess(const ProcessSurroundings& surroundings, size_t mac
 
 MemberProcess::~MemberProcess() {
   start_->Cancel();
-  const bool joins_again = end_ && end_->kind == End::Kind::kRemoved &&
-                           config_.initial_cluster_state == server::ClusterState::kAuto;
+  const bool has_stopped = end_ && node_ != nullptr;
   const std::vector<server::Member> members =
-      joins_again ? node_->cluster().View()->Members() : std::vector<server::Member>();
+      has_stopped ? node_->cluster().View()->Members() : std::vector<server::Member>();
   Finish(End::Kind::kFailed, absl::CancelledError());
   StopNode();
-  if (joins_again) KVD_CHECK(server::DataDir(config_, disk_.fs()).SetAside(members).ok(), "the disk works");
+  if (has_stopped)
+    KVD_CHECK(server::SetAsideToRejoin(config_, disk_.fs(), end_->kind == End::Kind::kRemoved, members).ok(),
+              "the disk works");
 }
 
 void MemberProcess::StopNode() {
@@ -158,6 +160,8 @@ server::Node::Events MemberProcess::NodeEvents() {
     KVD_CHECK(cause != server::Node::End::kDiskFailed, "no disk fails while a member runs");
     if (cause == server::Node::End::kRemoved)
       return Finish(End::Kind::kRemoved, absl::NotFoundError("the member was removed"));
+    if (cause == server::Node::End::kFailover)
+      return Finish(End::Kind::kFailover, absl::UnavailableError(why));
     Finish(End::Kind::kFailed, absl::FailedPreconditionError(why));
   };
   return events;

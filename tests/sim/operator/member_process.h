@@ -45,7 +45,8 @@ class MemberProcess {
       kRefused,    // the start has failed
       kPowerLoss,  // during the start
       kFailed,     // the member has stopped and names `kvctl member recover`
-      kRemoved,    // from the cluster
+      kFailover,
+      kRemoved,  // from the cluster
     };
     Kind kind = Kind::kFailed;
     absl::Status why;

@@ -65,7 +65,7 @@ void Steps::Prepare() {
 
 void Steps::TakeOne() {
   // A single member has no minority, and cannot leave.
-  const uint64_t dice = random_.Below(fleet_.machines().size() == 1 ? 10 : 20);
+  const uint64_t dice = random_.Below(fleet_.machines().size() == 1 ? 10 : 24);
   if (dice < 6) return Restore();
   if (dice < 8) return Force(*Pick(1).front(), /*may_give_up=*/true);
   if (dice < 9) return MoveOne();
@@ -74,7 +74,8 @@ void Steps::TakeOne() {
   if (dice < 16) return RollBack();
   if (dice < 17) return Leave();
   if (dice < 18) return WipeMajority();
-  Differ();
+  if (dice < 20) return Differ();
+  FailOver();
 }
 
 void Steps::EmptyDisk(Machine& machine) {
@@ -230,6 +231,46 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   }
   survivor.Trust();
   Pause(seconds(2));
+}
+
+void Steps::FailOver() {
+  caretaker_.Settle();
+  if (world_.verdict().failed()) return;
+  const Machines survivors = Pick(SizeOfMinority());
+  for (Machine& machine : fleet_.machines()) {
+    machine.care.suspect = true;
+    if (std::ranges::count(survivors, &machine) > 0) continue;
+    for (const Machine* survivor : survivors) fleet_.network().Cut(machine.number(), survivor->number());
+    if (random_.Chance(0.3)) Hold(machine);
+  }
+  Machine& chosen = *survivors.front();
+  // The read replicas stay with the majority.
+  for (size_t i = 0; i < 2; ++i) fleet_.network().Cut(fleet_.machines().size() + i, chosen.number());
+  chosen.care.held = true;
+  const uint64_t old_history = chosen.history();
+  world_.RunFor(seconds(6));
+  kvdpb::FailoverRequest request;
+  request.set_confirmed(true);
+  for (const Machine* survivor : survivors) request.add_survivors(survivor->node()->member_id());
+  const int choice =
+      fleet_.ledger().Choose({.inherited = ReadState(chosen.node()->store()).value_or(StoreState()).writes});
+  chosen.node()->failover().Request(request, [](const kvdpb::FailoverResponse&) {});
+  if (!world_.RunUntil([&] { return !chosen.has_process(); }, seconds(3)))
+    return world_.verdict().Fail("failover", "it is refused");
+  world_.Count(Occurrence::kFailover, chosen.name());
+  chosen.disk().choice = choice;
+  if (!TryStart(chosen, {.power_loss_at_write = random_.Below(100)}) && !TryStart(chosen, {}))
+    return world_.verdict().Fail("failover", "the successor does not start: " + fleet_.Describe());
+  fleet_.Want(choice);
+  chosen.Trust();
+  Pause(seconds(4));
+  fleet_.network().Heal();
+  for (Machine& machine : fleet_.machines()) machine.care.held = false;
+  world_.RunFor(seconds(3));
+  for (const Machine& machine : fleet_.machines()) {
+    if (machine.history() == old_history)
+      world_.verdict().Fail("failover", machine.name() + " goes on in the old history");
+  }
 }
 
 void Steps::Leave() {

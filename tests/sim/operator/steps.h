@@ -49,6 +49,8 @@ class Steps {
   void RestoreMinority();
   void RestoreMajority(size_t count);
   void Force(Machine& survivor, bool may_give_up);
+  // A majority is down, or goes on behind a cut link.
+  void FailOver();
   void Leave();
   void MoveOne();
   void FailStart();

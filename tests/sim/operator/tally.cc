@@ -30,6 +30,8 @@ std::string_view NameOf(Occurrence what) {
       return "step: restore all members";
     case Occurrence::kRestoreAgain:
       return "step: restore the same backup again";
+    case Occurrence::kFailover:
+      return "step: fail over";
     case Occurrence::kForce:
       return "step: force a new cluster";
     case Occurrence::kForceBesideLeader:

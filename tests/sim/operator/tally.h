@@ -22,6 +22,7 @@ enum class Occurrence {
   kRestoreMajority,
   kRestoreAll,
   kRestoreAgain,
+  kFailover,
   kForce,
   kForceGivenUp,
   kForceBesideLeader,

@@ -12,6 +12,7 @@
 
 #include "server/membership/cluster.h"
 #include "server/membership/founders.h"
+#include "server/node/cluster/failover.h"
 #include "server/node/cluster/membership_changes.h"
 #include "server/node/peers/cluster_access.h"
 #include "server/node/peers/peer_network.h"
@@ -20,14 +21,15 @@ namespace kvd::server {
 
 class JoinRequests {
  public:
-  // If `founders` is empty, every request is refused.
+  // If `founders` is empty, only the survivors of a failover are admitted.
   JoinRequests(Founders founders, const Cluster& cluster, const PeerNetwork& network, ClusterAccess& access,
-               MembershipChanges& members)
+               MembershipChanges& members, const Failover& failover)
       : founders_(std::move(founders)),
         cluster_(cluster),
         network_(network),
         access_(access),
-        members_(members) {}
+        members_(members),
+        failover_(failover) {}
 
   // Adds the sender as a learner with a new ID, and responds with all members. A member with the same peer URLs is
   // removed first, because the sender may have voted under its ID. HTTP status 409: that member is connected, so it
@@ -47,6 +49,7 @@ class JoinRequests {
   const PeerNetwork& network_;
   ClusterAccess& access_;
   MembershipChanges& members_;
+  const Failover& failover_;
 };
 
 }  // namespace kvd::server

@@ -211,7 +211,8 @@ class PeerLink::Impl final : public net::PeerHandler {
 
   void Serve(net::PeerRequest request, net::PeerTransport::Respond respond) {
     const std::string_view path = request.path;
-    if ((path == peer_path::kJoin || path == kJoinAsReplicaPath || path == kBecomeReplicaPath) &&
+    if ((path == peer_path::kJoin || path == kJoinAsReplicaPath || path == kBecomeReplicaPath ||
+         path == peer_path::kSuccessor) &&
         IsFromApplication(request)) {
       return respond({412,
                       {},

@@ -9,12 +9,13 @@
 namespace kvd::server::peer_path {
 
 inline constexpr std::string_view kMembers = "/members";
-inline constexpr std::string_view kPromote = "/members/promote/";   // and the decimal ID of a learner
-inline constexpr std::string_view kJoin = "/members/join";          // join_requests.h
-inline constexpr std::string_view kCopy = "/members/copy";          // repair.h
-inline constexpr std::string_view kState = "/members/state";        // service_state.h
-inline constexpr std::string_view kProblems = "/members/problems";  // problems.h
-inline constexpr std::string_view kFiles = "/members/files";        // snapshot_transfer.h
+inline constexpr std::string_view kPromote = "/members/promote/";     // and the decimal ID of a learner
+inline constexpr std::string_view kJoin = "/members/join";            // join_requests.h
+inline constexpr std::string_view kCopy = "/members/copy";            // repair.h
+inline constexpr std::string_view kState = "/members/state";          // service_state.h
+inline constexpr std::string_view kProblems = "/members/problems";    // problems.h
+inline constexpr std::string_view kFiles = "/members/files";          // snapshot_transfer.h
+inline constexpr std::string_view kSuccessor = "/members/successor";  // failover.h
 inline constexpr std::string_view kHashKv = "/members/hashkv";
 inline constexpr std::string_view kDigest = "/members/digest";           // state_digest.h
 inline constexpr std::string_view kLeadership = "/members/leadership";   // leader_message.h
@@ -38,6 +39,7 @@ inline constexpr std::string_view kAll[] = {kMembers,
                                             kLeadership,
                                             kJoinAsReplicaPath,
                                             kBecomeReplicaPath,
-                                            kFiles};
+                                            kFiles,
+                                            kSuccessor};
 
 }  // namespace kvd::server::peer_path

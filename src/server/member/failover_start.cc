@@ -1,0 +1,77 @@
+#include "server/member/failover_start.h"
+
+#include "absl/strings/str_join.h"
+#include "base/strings.h"
+#include "server/archive/restored_revision.h"
+#include "server/bootstrap/bootstrap.h"
+#include "server/bootstrap/founding_record.h"
+#include "server/disk/log_membership.h"
+#include "server/disk/log_records.h"
+#include "server/replica/offline_machine.h"
+
+namespace kvd::server {
+namespace {
+
+std::string AsideDir(const Config& config) {
+  return base::StrCat(config.MemberDir(), bootstrap_internal::kSetAside);
+}
+
+}  // namespace
+
+Config AfterFailover(Config config, base::FileSystem& fs) {
+  const FailoverRecord::State state = ReadFailover(fs, config.MemberDir()).state();
+  if (state == FailoverRecord::PENDING) config.force_new_cluster = true;
+  if (state == FailoverRecord::PENDING || state == FailoverRecord::SUCCESSOR) config.read_replica = false;
+  return config;
+}
+
+Config ForRejoining(Config config, base::FileSystem& fs) {
+  const FailoverRecord record = ReadFailover(fs, AsideDir(config));
+  const std::string label = "successor-of-this-member=";
+  const std::string successor = label + absl::StrJoin(record.successor_urls(), "," + label);
+  if (record.state() != FailoverRecord::REJOINS || !ParseInitialCluster(successor).ok()) return config;
+  config.initial_cluster = successor;
+  config.initial_cluster_state = ClusterState::kAuto;
+  config.discovery_url.clear();
+  config.discovery.endpoints.clear();
+  return config;
+}
+
+absl::Status RaiseForFailover(MemberDisk::State state, base::Clock& clock) {
+  const auto unapplied =
+      EntriesBetween(*state.log, raft::Index(state.store->applied().index), state.log->LastIndex());
+  base::ThreadExecutor apply("apply"), background("background");
+  return ApplyAndCompact(
+      std::move(state.store), {unapplied.begin(), unapplied.end()}, {apply, background},
+      [&](storage::Store& store) {
+        const absl::StatusOr<int64_t> raise = archive::RaiseByClock(
+            store.current_revision(), store.current_revision(), archive::ToWallTime(clock.Wall()));
+        if (raise.ok()) store.RaiseRevisionOnDisk(*raise);
+        return store.damage().empty() ? raise.status() : absl::DataLossError(store.damage());
+      });
+}
+
+absl::Status FinishFailover(const Config& config, base::FileSystem& fs) {
+  FailoverRecord record = ReadFailover(fs, config.MemberDir());
+  if (record.state() == FailoverRecord::PENDING) {
+    record.set_state(FailoverRecord::SUCCESSOR);
+    return WriteFailover(fs, config.MemberDir(), record);
+  }
+  // A superseded member gets here only with --force-new-cluster.
+  if (record.state() >= FailoverRecord::SUPERSEDED) return WriteFailover(fs, config.MemberDir(), {});
+  record = ReadFailover(fs, AsideDir(config));
+  if (record.state() != FailoverRecord::REJOINS) return absl::OkStatus();
+  record.set_state(FailoverRecord::SUPERSEDED);
+  return WriteFailover(fs, AsideDir(config), record);
+}
+
+absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,
+                              const std::vector<Member>& members) {
+  if (ReadFailover(fs, config.MemberDir()).state() == FailoverRecord::REJOINS)
+    return DataDir(config, fs).SetAside({});
+  return was_removed && config.initial_cluster_state == ClusterState::kAuto
+             ? DataDir(config, fs).SetAside(members)
+             : absl::OkStatus();
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,58 @@
+// `kvctl failover` within the running members (decision 44). The chosen member records the request and exits; its next
+// start begins a new history (member/failover_start.h). From then on it tells the members of the old history, which stop.
+//
+// Thread-safety: Check on the background executor, the rest on any thread. Ownership: borrows everything; the executors
+// must have stopped before it is destroyed.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/file_system.h"
+#include "kvdpb/care.pb.h"
+#include "kvdpb/peers.pb.h"
+#include "server/node/peers/peer_network.h"
+
+namespace kvd::server {
+
+class Node;
+using kvdpb::FailoverRecord;
+
+// Empty if there is none.
+FailoverRecord ReadFailover(base::FileSystem& fs, const std::string& member_dir);
+absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir, const FailoverRecord& record);
+// Why a member with this record exits.
+std::string FailoverMessage(const FailoverRecord& record);
+
+class Failover {
+ public:
+  // `on_end` runs when a new record is durable, and the member must exit.
+  Failover(Node& node, PeerNetwork& network, base::FileSystem& fs, std::string member_dir,
+           std::function<void(const FailoverRecord&)> on_end);
+
+  void Request(const kvdpb::FailoverRequest& request,
+               std::function<void(const kvdpb::FailoverResponse&)> done);
+  // peer_path::kSuccessor.
+  PeerAnswer ServeNotice(const PeerRequest& request);
+  // Whether a survivor had these URLs.
+  bool Awaits(const std::vector<std::string>& peer_urls) const;
+  // To be called several times a second.
+  void Check();
+
+ private:
+  std::string Refusal() const;
+  FailoverRecord PendingRecord(const kvdpb::FailoverRequest& request) const;
+
+  Node& node_;
+  PeerNetwork& network_;
+  base::FileSystem& fs_;
+  const std::string member_dir_;
+  const std::function<void(const FailoverRecord&)> on_end_;
+  const FailoverRecord record_;  // at the start
+  // Background executor.
+  bool has_ended_ = false;
+  base::Nanos next_notice_{0};
+};
+
+}  // namespace kvd::server

@@ -1,0 +1,169 @@
+// failover: one survivor goes on after the quorum is lost for good.
+#include <algorithm>
+
+#include "absl/strings/ascii.h"
+#include "absl/time/clock.h"
+#include "base/steady_time.h"
+#include "base/strings.h"
+#include "command.h"
+#include "members/member_changes.h"
+#include "members/member_history.h"
+#include "status/cluster_facts.h"
+#include "table.h"
+
+namespace kvd::ctl {
+namespace {
+
+struct Survivor {
+  MemberFacts member;
+  kvdpb::FailoverResponse state = {};
+
+  // As in an election. A voter comes before a read replica with the same log.
+  auto Rank() const {
+    return std::tuple(state.refusal().empty(), state.last_term(), state.last_index(), !member.is_learner,
+                      member.id);
+  }
+};
+
+class FailoverCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.Bool("yes", &yes_, "do not ask", 'y');
+    flags.Bool("dry-run", &dry_run_, "only show the plan");
+    flags.Duration("wait", &wait_, "time for the survivors to start again");
+  }
+
+  Exit Run(Session& session, const std::vector<std::string>& args) override {
+    if (!args.empty()) return Fail(kExitBadArgs, "failover takes no argument; it chooses the newest member");
+    if (Exit exit = Survey(session); !exit.ok()) return exit;
+    session.out() << Plan();
+    if (!survivors_[0].state.refusal().empty()) return Fail(kExitError, "no member can take over");
+    if (dry_run_) return Success();
+    if (!yes_) {
+      session.out() << "Type yes to fail over: " << std::flush;
+      std::string line;
+      std::getline(session.in(), line);
+      if (absl::StripAsciiWhitespace(line) != "yes")
+        return Fail(kExitError, "not confirmed; nothing has changed");
+      const std::string confirmed = Plan();
+      if (Exit exit = Survey(session); !exit.ok()) return exit;
+      if (Plan() != confirmed)
+        return Fail(kExitError, "the members have changed during the question; run the command again");
+    }
+    kvdpb::FailoverRequest request;
+    request.set_confirmed(true);
+    for (const Survivor& survivor : survivors_) request.add_survivors(survivor.member.id);
+    auto& [chosen, response] = survivors_[0];
+    if (const Status sent = session.client().CallEndpoint(chosen.endpoint, request, &response); !sent.ok())
+      return FailedCall(sent);
+    if (!response.refusal().empty())
+      return Fail(kExitError, base::StrCat(NameOf(chosen), " refuses: ", response.refusal()));
+    session.out() << "Each survivor exits once, " << NameOf(chosen)
+                  << " first. Start it again unless a service manager does." << std::endl;
+    return Await(session);
+  }
+
+ private:
+  Exit Survey(Session& session) {
+    survivors_.clear();
+    lost_.clear();
+    ClusterFacts facts;
+    if (Exit exit = AskCluster(session, &facts); !exit.ok()) return exit;
+    int surplus = 0;  // of the voters that respond over the others
+    for (const MemberFacts& member : facts.members) {
+      const bool responds = member.status && member.status->header().member_id() == member.id;
+      if (!member.is_learner) surplus += responds ? 1 : -1;
+      if (!responds) {
+        lost_.push_back(member);
+        continue;
+      }
+      if (!survivors_.empty() && member.history != survivors_[0].member.history)
+        return Fail(kExitError,
+                    "the members are of different histories, as after a failover; see `kvctl status`");
+      Survivor& survivor = survivors_.emplace_back(Survivor{member});
+      const Status asked =
+          session.client().CallEndpoint(member.endpoint, kvdpb::FailoverRequest(), &survivor.state);
+      if (!asked.ok()) return Fail(kExitError, base::StrCat(NameOf(member), ": ", ErrorText(asked)));
+      if (survivor.state.has_leader())
+        return Fail(kExitError, base::StrCat("the cluster has a quorum, or had one seconds ago: ",
+                                             NameOf(member), " knows a leader"));
+    }
+    if (surplus > 0)
+      return Fail(kExitError,
+                  "a quorum of the voters responds, and a failover would split it; see `kvctl status`");
+    if (survivors_.empty()) return Fail(kExitError, "no member responds at its advertised client URL");
+    std::ranges::sort(survivors_, std::greater(), &Survivor::Rank);
+    return Success();
+  }
+
+  std::string Plan() const {
+    const auto role = [](const MemberFacts& member) {
+      return member.is_read_replica ? "read replica" : member.is_learner ? "learner" : "voter";
+    };
+    std::vector<Row> rows;
+    for (const auto& [member, state] : survivors_) {
+      rows.push_back({NameOf(member), role(member), base::StrCat(state.header().revision()),
+                      base::StrCat(state.last_index()),
+                      !state.refusal().empty() ? "cannot take over: " + state.refusal()
+                      : rows.empty()           ? "takes over"
+                                               : "joins again"});
+    }
+    for (const MemberFacts& member : lost_)
+      rows.push_back({NameOf(member), role(member), "", "", "no response: is removed"});
+    return base::StrCat(RenderTable({"member", "role", "revision", "log index", "plan"}, rows),
+                        "Writes after revision ", survivors_[0].state.header().revision(),
+                        " may be lost. The revision jumps ahead, and older revisions are compacted.\n"
+                        "Members that are only cut off go on taking writes until ",
+                        NameOf(survivors_[0].member), " reaches them. Those writes are lost too.\n");
+  }
+
+  Exit Await(Session& session) const {
+    const MemberFacts& chosen = survivors_[0].member;
+    GlobalOptions options = session.options();
+    options.endpoints = {chosen.endpoint};
+    options.discovery_srv.clear();
+    const absl::StatusOr<std::unique_ptr<Client>> client = Client::Create(options);
+    if (!client.ok()) return Fail(kExitError, std::string(client.status().message()));
+    MemberChanges changes(**client);
+    std::vector<Survivor> missing = survivors_;
+    for (const absl::Time end = base::SteadyNow() + wait_; !missing.empty();
+         absl::SleepFor(absl::Milliseconds(250))) {
+      if (base::SteadyNow() >= end)
+        return Fail(kExitError, NameOf(missing[0].member) +
+                                    " is not back yet. The failover goes on when it starts; see its log, and "
+                                    "then `kvctl status`");
+      etcdserverpb::StatusResponse status;
+      etcdserverpb::MemberListResponse list;
+      if (!(*client)->Probe(chosen.endpoint, &status).ok() || HistoryIn(status) == chosen.history ||
+          !changes.List(&list).ok())
+        continue;
+      std::erase_if(missing, [&](const Survivor& survivor) {
+        const etcdserverpb::Member* const member = MemberChanges::FindByUrls(list, survivor.member.peer_urls);
+        if (member == nullptr || member->clienturls().empty()) return false;
+        if (std::string ignored; member->islearner() && !survivor.member.is_learner) {
+          (void)changes.TryPromote(member->id(), &ignored);
+          return false;
+        }
+        session.out() << member->name() << " serves at revision " << status.header().revision() << "."
+                      << std::endl;
+        return true;
+      });
+    }
+    return Success();
+  }
+
+  bool yes_ = false;
+  bool dry_run_ = false;
+  absl::Duration wait_ = absl::Minutes(10);
+  std::vector<Survivor> survivors_;  // the newest first
+  std::vector<MemberFacts> lost_;
+};
+
+}  // namespace
+
+std::vector<CommandEntry> FailoverCommands() {
+  return {{"failover", "", "go on with the newest survivor after the quorum is lost for good",
+           [] { return std::make_unique<FailoverCommand>(); }}};
+}
+
+}  // namespace kvd::ctl
