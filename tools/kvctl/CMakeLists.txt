@@ -19,6 +19,7 @@ add_library(kvctl_lib STATIC
   commands/line_parser.cc
   commands/lock_commands.cc
   commands/mirror_command.cc
+  commands/offline_commands.cc
   commands/old_commands.cc
   commands/quorum_check.cc
   commands/role_commands.cc
