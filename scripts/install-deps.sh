@@ -30,6 +30,7 @@ fi
 case "${1:-build}" in
   library) wanted=("${library_packages[@]}") ;;
   quick) wanted=("${program_packages[@]}") ;;
+  image) wanted=("${program_packages[@]}" ca-certificates) ;;
   build) wanted=("${build_packages[@]}") ;;
   test) wanted=("${build_packages[@]}" "${test_packages[@]}") ;;
   test-all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}") ;;
@@ -41,7 +42,7 @@ case "${1:-build}" in
   fuzz) wanted=("${build_packages[@]}" "${fuzz_packages[@]}") ;;
   all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
      "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
-  *) echo "usage: $0 [library|quick|build|test|test-all|dist|lint|editor|go|profile|fuzz|all]" >&2; exit 2 ;;
+  *) echo "usage: $0 [library|quick|image|build|test|test-all|dist|lint|editor|go|profile|fuzz|all]" >&2; exit 2 ;;
 esac
 
 if [[ -n ${only_names:-} ]]; then

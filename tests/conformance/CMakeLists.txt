@@ -100,8 +100,10 @@ foreach(case leader_priority no_quorum orderly_stop)
   kvd_conformance_test(${case} 1200 long)
 endforeach()
 kvd_conformance_test(lagging_follower 900)
+kvd_conformance_test(container_image 3600 dockerfile)
 # Build the programs of `make dist` first.
-foreach(case arm64 container_image debian_package empty_root)
+kvd_conformance_test(container_image 3600 dist)
+foreach(case arm64 debian_package empty_root)
   kvd_conformance_test(${case} 3600)
 endforeach()
 if(NOT KVD_SANITIZE)
@@ -224,5 +226,6 @@ kvd_long_tests(load conformance_ descriptors_long floods_long list_storm_large)
 kvd_long_tests(monitoring conformance_ metrics alerts)
 kvd_long_tests(digests conformance_ digest_check_long)
 kvd_long_tests(digests-etcd conformance_ digest_check_etcd)
-kvd_long_tests(release conformance_ arm64 container_image debian_package empty_root upgrade upgrade_history readme_long
+kvd_long_tests(release conformance_ arm64 container_image_dist container_image_dockerfile debian_package empty_root
+  upgrade upgrade_history readme_long
   library_install_wheel library_install_git library_install_cmake library_install_debian13 library_install_conda)

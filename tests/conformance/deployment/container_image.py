@@ -1,5 +1,6 @@
 """The container image, started with the command line that kubeadm writes for etcd.
 
+dist: the image of scripts/build-image.sh. dockerfile: that of the Dockerfile, on a base that mmdebstrap makes.
 Needs root and buildah. The member runs in the image's root folder and in a network of its own; no container runtime is
 needed.
 """
@@ -45,13 +46,29 @@ def build_image():
     return said.stdout.split()[-1]
 
 
+def build_from_dockerfile():
+    testing.need_program("mmdebstrap")
+    image = os.path.abspath(f"{SOURCE}/build/dockerfile-image.tar")
+    with Scratch() as directory:
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "bookworm", f"{directory}/base.tar"], check=True)
+        container = buildah("from", "scratch")
+        buildah("add", container, f"{directory}/base.tar", "/")
+        base = buildah("commit", "--quiet", "--rm", container)
+    try:
+        subprocess.run(["buildah", "build", "--isolation=chroot", "--pull-never", f"--build-arg=BASE={base}",
+                        f"--tag=oci-archive:{image}", SOURCE], check=True)
+    finally:
+        buildah("rmi", "--force", base)
+    return image
+
+
 def main():
-    testing.arguments(__doc__)
+    args = testing.arguments(__doc__, source=["dist", "dockerfile"])
     if os.geteuid() != 0:
         testing.skip("needs root")
     testing.need_program("buildah")
     if not os.environ.get("KVD_OWN_NETWORK"):
-        os.environ["KVD_OWN_NETWORK"] = build_image()
+        os.environ["KVD_OWN_NETWORK"] = build_image() if args.source == "dist" else build_from_dockerfile()
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     subprocess.run(["ip", "address", "add", "10.0.0.1/32", "dev", "lo"], check=True)
