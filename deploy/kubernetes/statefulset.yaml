@@ -177,6 +177,9 @@ spec:
                   app: kvd
               topologyKey: kubernetes.io/hostname
             weight: 100
+      volumes:
+        - emptyDir: {}
+          name: kvd-tmp
       containers:
         - name: kvd
           image: "kvd:0.3.0"
@@ -254,6 +257,8 @@ spec:
           volumeMounts:
             - mountPath: /data
               name: data
+            - mountPath: /tmp
+              name: kvd-tmp
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -24,7 +24,8 @@ extraDeploy: []
 # Compare the values with the running release, and refuse changes that would lose the data or the quorum.
 upgradeChecks: true
 
-# The image of scripts/build-image.sh, in a registry of yours.
+# The project publishes no image. Build it in the root of the source, and set `registry`:
+#   docker build -t REGISTRY/kvd:VERSION . && docker push REGISTRY/kvd:VERSION
 image:
   registry: ""
   repository: kvd

@@ -117,7 +117,7 @@ def overlay(below, above):
 
 def check_parents(scratch):
     parent = f"{scratch}/parent"
-    shutil.copytree(CHART, f"{parent}/charts/kvd")
+    shutil.copytree(CHART, f"{parent}/charts/kvd", symlinks=True)
     with open(f"{parent}/Chart.yaml", "w", encoding="utf-8") as file:
         json.dump({"apiVersion": "v2", "name": "parent", "version": "1.0.0",
                    "dependencies": [{"name": "kvd", "alias": "etcd", "version": "*", "condition": "etcd.enabled"}]}, file)
@@ -191,6 +191,12 @@ def check_without_cluster(scratch):
     changed = [name for name in first if first[name] != second[name]]
     assert len(changed) == 6 and all(first[name].get("immutable") for name in changed), changed
     assert "immutable" not in render(scratch, {"auth": {"rbac": {"rootPassword": "given"}}})["Secret", "shop-kvd"]
+    assert first["Secret", "shop-kvd-client-ca"]["metadata"]["annotations"] == {"helm.sh/resource-policy": "keep"}
+    assert "would replace that of Bitnami's release" in template(scratch, {}, "--values", PRESET).stderr
+    render(scratch, {"auth": {"rbac": {"rootPassword": "given"}}}, "--values", PRESET)
+    for own in ([], [{"name": "data", "mountPath": "/tmp"}]):
+        pod = render(scratch, {"extraVolumeMounts": own})["StatefulSet", "shop-kvd"]["spec"]["template"]["spec"]
+        assert [mount["mountPath"] for mount in pod["containers"][0]["volumeMounts"]].count("/tmp") == 1
     testing.step("what differs between two renderings cannot replace the first one's")
 
 

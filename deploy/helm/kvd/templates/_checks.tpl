@@ -25,7 +25,7 @@ disasterRecovery.enabled: the chart never replaces the data of a member by a bac
 defrag.enabled: kvd frees disk space by itself. Remove the value.
 {{- end }}
 {{- if has .resourcesPreset (list "nano" "micro" "small" "medium" "large" "xlarge" "2xlarge") }}
-resourcesPreset: the chart has no presets. Set resources, and remove the value.
+resourcesPreset: the chart has no presets. Set resources, and set this value to none.
 {{- end }}
 {{- if eq (toString .podManagementPolicy) "OrderedReady" }}
 podManagementPolicy: the first members wait for one another, which needs Parallel. Remove the value. If the StatefulSet exists, delete it with --cascade=orphan first.

@@ -164,6 +164,11 @@ nodeAffinity:
 {{- end -}}
 {{- end -}}
 {{- $mounts = concat $mounts (include "kvd.render" (list $root (default list $values.extraVolumeMounts)) | fromYamlArray) -}}
+{{- /* The root is read-only, and `kvctl undo` writes temporary files. */ -}}
+{{- if not (regexMatch "\"mountPath\":\"/tmp/?\"" (toJson $mounts)) -}}
+{{- $volumes = append $volumes (dict "name" "kvd-tmp" "emptyDir" dict) -}}
+{{- $mounts = append $mounts (dict "name" "kvd-tmp" "mountPath" "/tmp") -}}
+{{- end -}}
 
 {{- $init := include "kvd.render" (list $root (default list $values.initContainers)) | fromYamlArray -}}
 {{- if and $values.volumePermissions.enabled $values.persistence.enabled (not .replica) -}}

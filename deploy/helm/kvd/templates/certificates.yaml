@@ -52,7 +52,8 @@ spec:
 ---
 apiVersion: v1
 kind: Secret
-metadata: {{- include "kvd.metadata" (dict "root" $ "name" $caName) | nindent 2 }}
+{{- /* Clients trust it beyond a restore, which uninstalls the release. */}}
+metadata: {{- include "kvd.metadata" (dict "root" $ "name" $caName "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 type: kubernetes.io/tls
 {{ include "kvd.keepRandom" $ }}
 data:

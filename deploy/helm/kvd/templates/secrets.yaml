@@ -6,6 +6,9 @@
 {{- $key := include "kvd.passwordKey" . }}
 {{- $kept := lookup "v1" "Secret" $namespace $name | dig "data" $key "" }}
 {{- $given := include "kvd.text" $rbac.rootPassword | b64enc }}
+{{- if and .Values.upgradeChecks (not $given) (include "kvd.keepRandom" .) (hasPrefix "/bitnami" .Values.persistence.mountPath) }}
+{{- fail "auth.rbac: the chart cannot read the cluster, and a random password would replace that of Bitnami's release. Give the present one in auth.rbac.rootPassword or auth.rbac.existingSecret" }}
+{{- end }}
 {{- if and .Values.upgradeChecks $kept $given (ne $kept $given) }}
 {{- fail (printf "auth.rbac.rootPassword differs from the password in the Secret %s, and the chart changes no password in the cluster. Run `kvctl user passwd root` and change that Secret first. For a new cluster, delete the Secret" $name) }}
 {{- end }}
