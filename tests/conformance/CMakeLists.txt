@@ -44,6 +44,11 @@ kvd_conformance_test(cluster_guides 200 short)
 kvd_conformance_test(cluster_guides 300 long)
 kvd_conformance_test(machine_guides 600 short)
 kvd_conformance_test(machine_guides 900 long)
+foreach(scene recipes survivors site expiry)
+  kvd_conformance_test(production_guide 900 ${scene})
+endforeach()
+kvd_conformance_test(cluster_file 200)
+kvd_conformance_test(kubespray 400)
 kvd_conformance_test(migration_guides 600 from-etcd)
 kvd_conformance_test(migration_guides 1200 migrating)
 kvd_conformance_test(kvctl_tools 200 short)
@@ -211,7 +216,7 @@ kvd_busy_tests(2 conformance_ backup_drill_short floods_short kill_rounds kvctl_
 kvd_long_tests(cluster conformance_ read_replicas_long leader_priority_long no_quorum_long orderly_stop_long histories_long
   auto_state_long lagging_follower)
 kvd_long_tests(guides conformance_ cluster_guides_long machine_guides_long migration_guides_from-etcd
-  migration_guides_migrating auth_guide_etcd networks_long)
+  migration_guides_migrating auth_guide_etcd networks_long production_guide_site production_guide_expiry)
 kvd_long_tests(clients conformance_ kvctl_tools_long certificate_rules_long config_files_long authentication_long
   kvctl_auth_etcd_long kvctl_auth_kvd_long patroni python_registry)
 kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_cluster_3.7 mixed_permissions_3.5

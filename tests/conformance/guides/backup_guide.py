@@ -43,10 +43,10 @@ def main():
         for number, member in enumerate(cluster.members, 1):
             replace += [(f"http://10.0.0.{number}:2380", member.peer_url), (f"http://10.0.0.{number}:2379", member.client_url),
                         (f"m{number}=", f"{member.name}=")]
-        replace += [("--name m1", f"--name {first.name}"), ("# m3", f"# {others[-1].name}")]
+        replace += [("--name m1", f"--name {first.name}")]
         environment = {**clean_environment(), "PATH": os.path.dirname(kvutl) + os.pathsep + os.environ["PATH"]}
         try:
-            guide.check("backup.md", environment, cluster.directory, replace, at_least=4)
+            guide.check("backup.md", environment, cluster.directory, replace, at_least=3)
             assert cluster.etcdctl("get", "precious").stdout.split() == ["precious", "data"]
             cluster.wait_equal()
         finally:

@@ -1,7 +1,7 @@
 """The commands of the pages for operators do what the pages say, on the cluster of docs/bootstrapping.md. Every link in the
 docs has its target, docs/README.md lists every page, and each page with commands has a test.
 
-long: also docs/recovery.md, whose commands wait for a quorum that is lost.
+long: also docs/troubleshooting.md, whose commands wait for a quorum that is lost.
 """
 import ast
 import contextlib
@@ -83,14 +83,14 @@ def check_cluster(environment, scratch, length):
         guide.check("monitoring.md", environment, scratch, [("curl -o profile", "#"), ("go tool pprof", "#")], at_least=3)
         guide.check("limits.md", first, scratch, at_least=1)
         guide.check("upgrading.md", first, scratch, at_least=2)
-        guide.check("gateway.md", environment, scratch, [guide.mortal("kvd gateway"), ("etcd grpc-proxy", "#")], at_least=1)
+        guide.check("networking.md", environment, scratch, [guide.mortal("kvd gateway"), ("etcd grpc-proxy", "#")], at_least=1)
         if length == "short":
             return
         for member in members:
             member.stop()
         members[0].start()
         wait_until("the member finds no quorum", lambda: "this member finds no quorum" in members[0].log(), 60)
-        guide.check("recovery.md", environment, scratch, [("2379 status", "2379 status || test $? = 2")], at_least=2)
+        guide.check("troubleshooting.md", environment, scratch, at_least=1)
 
 
 def main():

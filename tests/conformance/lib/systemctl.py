@@ -1,8 +1,9 @@
 """The systemctl of lib/machine.py: start, enable --now, stop, restart, edit and daemon-reload.
 
-It obeys User, EnvironmentFile, ExecStart, StateDirectory and Type=notify of the unit and its drop-in. It neither restarts nor
-confines a service; deployment/debian_package.py and service_paths.py cover that.
+It obeys User, EnvironmentFile, ExecStartPre, ExecStart, Restart, StateDirectory and Type=notify of the unit and its drop-in. It
+does not confine a service; deployment/debian_package.py and service_paths.py cover that.
 """
+import contextlib
 import os
 import pathlib
 import select
@@ -12,6 +13,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 
 UNITS = pathlib.Path("/etc/systemd/system")
 
@@ -28,23 +30,42 @@ def start(name):
         os.makedirs(f"/var/lib/{unit['StateDirectory']}", 0o700, exist_ok=True)
         shutil.chown(f"/var/lib/{unit['StateDirectory']}", unit["User"], unit["User"])
     variables = settings_in(pathlib.Path(unit["EnvironmentFile"].lstrip("-"))) if "EnvironmentFile" in unit else {}
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notices, open("/run/journal", "ab") as journal:
+    if "ExecStartPre" in unit:
+        subprocess.run(shlex.split(unit["ExecStartPre"].lstrip("-+")), check=False)
+    file = pathlib.Path(f"/run/{name}.pid")
+
+    def run():
+        with open("/run/journal", "ab") as journal:
+            process = subprocess.Popen(shlex.split(unit["ExecStart"]), env={**variables, "NOTIFY_SOCKET": f"@{name}"}, cwd="/",
+                                       user=unit["User"], group=unit["User"], extra_groups=[], stdin=subprocess.DEVNULL,
+                                       stdout=journal, stderr=journal)
+        file.write_text(str(process.pid))
+        return process
+
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notices:
         notices.bind(f"\0{name}")
-        service = subprocess.Popen(shlex.split(unit["ExecStart"]), env={**variables, "NOTIFY_SOCKET": f"@{name}"}, cwd="/",
-                                   user=unit["User"], group=unit["User"], extra_groups=[], stdin=subprocess.DEVNULL,
-                                   stdout=journal, stderr=journal)
+        service = run()
         while not (select.select([notices], [], [], 0.1)[0] and b"READY=1" in notices.recv(4096)):
             if service.poll() is not None:
+                file.unlink()
                 sys.exit(f"{name} has exited with {service.returncode}")
-    pathlib.Path(f"/run/{name}.pid").write_text(str(service.pid))
+    if "Restart" in unit and os.fork() == 0:
+        for _ in range(100):
+            select.select([os.pidfd_open(service.pid)], [], [])
+            time.sleep(1)
+            if not file.exists() or file.read_text() != str(service.pid):
+                break
+            service = run()
 
 
 def stop(name):
     file = pathlib.Path(f"/run/{name}.pid")
-    process = os.pidfd_open(int(file.read_text()))
-    signal.pidfd_send_signal(process, signal.SIGTERM)
-    assert select.select([process], [], [], 90)[0], f"{name} does not exit"
+    pid = int(file.read_text())
     file.unlink()
+    with contextlib.suppress(ProcessLookupError):
+        process = os.pidfd_open(pid)
+        signal.pidfd_send_signal(process, signal.SIGTERM)
+        assert select.select([process], [], [], 90)[0], f"{name} does not exit"
 
 
 def edit(file):
@@ -55,6 +76,9 @@ def edit(file):
 match sys.argv[1:]:
     case ["start", service_name] | ["enable", "--now", service_name]:
         start(service_name)
+    case ["enable", "--now", "--no-block", service_name]:
+        if os.fork() == 0:
+            start(service_name)
     case ["stop", service_name]:
         stop(service_name)
     case ["restart", service_name]:

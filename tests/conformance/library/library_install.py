@@ -7,7 +7,7 @@
   debian13   a Debian 13 root builds kvd and passes the unit tests
   conda      the same with the compiler and the libraries of conda-forge
 
-These are the commands of docs/embedding-install.md, with the test's own paths.
+These are the commands of docs/embedding.md, with the test's own paths.
 
 KVD_DIST_READY=1: `wheel` takes what is in build/dist.
 """
@@ -143,7 +143,7 @@ def debian13(_, directory):
 
 
 def conda(_, directory):
-    with open(f"{ROOT}/docs/embedding-install.md") as page:
+    with open(f"{ROOT}/docs/embedding.md") as page:
         packages = re.search(r"micromamba create -n kvd -c conda-forge ((?:.*\\\n)*.*)", page.read())[1]
     testing.need_program("micromamba")
     prefix = f"{directory}/conda"

@@ -340,7 +340,7 @@ def damaged_input(args, release):
 
 
 def way_back(args, release):
-    """As docs/from-etcd.md says: with the data of the takeover, and with all data."""
+    """As docs/migrating.md says: with the data of the takeover, and with all data."""
     with Directory(args, release) as directory:
         fresh(directory)
         before = stopped(directory)["keys"]

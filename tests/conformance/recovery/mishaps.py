@@ -1,4 +1,4 @@
-"""What happens to a member's data, and how the member comes back: each row of the table in docs/recovery.md."""
+"""What happens to a member's data, and how the member comes back: see docs/troubleshooting.md."""
 import fcntl
 import os
 import pathlib

@@ -132,7 +132,7 @@ MigrateStep CheckCluster(const MigrateState& state, ServerProgram to) {
     return stop(base::StrCat(
         "the cluster has ", state.members.size(), " members and would stop without one of them; it needs 3",
         to == ServerProgram::kKvd
-            ? ". Instead, stop etcd and start kvd on its data directory (docs/from-etcd.md)"
+            ? ". Instead, stop etcd and start kvd on its data directory (docs/migrating.md)"
             : ". Instead, stop kvd and use `kvutl export` (docs/backup.md)"));
   }
   if (const std::string problem = ProblemWithout(state, 0); !problem.empty()) {

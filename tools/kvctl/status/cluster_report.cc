@@ -72,8 +72,7 @@ class Judgement {
       Add(State::kDown,
           absl::StrCat("Only ", answering_voters_, " of ", voters_,
                        " voting members respond, and a majority is needed to write."),
-          "Start the others; each has its data. If a majority is lost for ever, see --force-new-cluster in "
-          "docs/recovery.md.");
+          "Start the others; each has its data. If a majority is lost for ever, run `kvctl failover`.");
     } else if (!facts_.read_error.empty()) {
       Add(State::kDown,
           absl::StrCat("The members respond, but not to a read that needs a majority: ", facts_.read_error),
@@ -101,7 +100,7 @@ class Judgement {
     if (id == 0) {
       return Add(State::kDown,
                  "The members have different data, and no majority agrees: the cluster takes no writes.",
-                 "See \"Members with different data\" in docs/recovery.md.");
+                 "See \"Members with different data\" in docs/troubleshooting.md.");
     }
     const auto member = std::find_if(facts_.members.begin(), facts_.members.end(),
                                      [id](const MemberFacts& facts) { return facts.id == id; });
@@ -161,7 +160,7 @@ class Judgement {
     if (member.is_disputed && !reports) {
       Add(State::kNeedsAttention,
           absl::StrCat(name, " has other data than another member, and no majority agrees."),
-          "See \"Members with different data\" in docs/recovery.md.");
+          "See \"Members with different data\" in docs/troubleshooting.md.");
     }
     if (member.is_damaged && !reports) {
       Add(State::kNeedsAttention, absl::StrCat("The database of ", name, " has a damaged file."),

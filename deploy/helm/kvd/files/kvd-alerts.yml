@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each has a section in docs/monitoring.md that says what to do, under the alert's name.
+# Alerts for Prometheus. docs/alerts.md says what to do for each.
 #
 # The members are targets of a job whose name contains "kvd" or "etcd", one job for each cluster.
 groups:

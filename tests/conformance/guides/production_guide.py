@@ -1,0 +1,220 @@
+"""docs/production.md and the recipes of docs/recovery.md, on machines with the package's files.
+
+recipes: the setup, a lost disk, a restore, a lost quorum and a lost machine.
+survivors: a failover with authentication, in which a voter and a read replica survive.
+site: a real API server, whose first site is cut off.
+expiry: certificates that last 30 s.
+"""
+import json
+import os
+import re
+import shlex
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import conda, guide, services, testing
+from lib.cluster import wait_until
+from lib.control_plane import Kubernetes
+from lib.deployment import DEPLOY
+from lib.machine import ip, machines, on_all
+
+PKI = "/etc/kubernetes/pki/kvd-apiserver"
+AS_CLIENT = f"--cacert {PKI}-ca.pem --cert {PKI}.pem --key {PKI}.key"
+
+
+class Site:
+    """Four machines with the package installed, and a volume that they share."""
+
+    def __init__(self, args, cluster):
+        self.args, self.machines = args, cluster
+        self.production, self.recovery = guide.Page("production.md"), guide.Page("recovery.md")
+        self.shared = cluster[0].directory
+        for machine in cluster:
+            machine.provide(*services.tools(args))
+            machine.run(f"id kvd || useradd --system kvd; ln -sf /usr/local/bin/kvd /usr/bin; cd {DEPLOY}/systemd\n"
+                        "install -D -m 640 -t /etc/kvd kvd.env; install -D -t /etc/systemd/system kvd.service\n"
+                        f"install -d -o kvd {self.shared}/archive /mnt/backup/kvd\n"
+                        f"mount --bind {self.shared}/archive /mnt/backup/kvd")
+
+    def follow(self, at, script):
+        """Runs the lines on a machine, and stands in for ssh and scp. Returns their number."""
+        by_address = {machine.address: machine for machine in self.machines}
+        for line in script.splitlines():
+            program, *words = shlex.split(line)
+            if program == "ssh":
+                by_address[words[0]].run(" ".join(words[1:]))
+            elif program == "scp":
+                host, path = words[1].split(":")
+                at.run(f"cp {words[0]} {self.shared}")
+                by_address[host].run(f"cp {self.shared}/{os.path.basename(words[0])} {path}")
+            else:
+                at.run(line)
+        return len(script.splitlines())
+
+    def found(self, flags=""):
+        first = self.machines[0]
+        assert self.follow(first, self.production.take_block("kvutl init", {"kvutl init": f"kvutl init {flags}"})) == 7
+        first.run("kvctl put precious data")
+        assert first.run(self.production.take("kvutl client")) == self.production.block("$ kvutl client").split("\n", 1)[1]
+        expect_voters(first, 3)
+
+    def add_replica(self):
+        self.follow(self.machines[0], self.production.take_block("scp cluster.yaml 10.0.0.4"))
+        self.machines[3].until("kvctl member list", says="read replica")
+
+    def fail_over(self, at):
+        at.until("kvctl failover --dry-run")
+        at.run("echo no | kvctl failover", code=1, says="nothing has changed")
+        return at.run("echo yes | " + self.recovery.take("kvctl failover"), says="serves at revision")
+
+
+def expect_voters(at, count):
+    at.until(f"test $(kvctl member list | grep -c ', started, .*false') = {count}")
+    at.until("kvctl status", says="The cluster is healthy")
+    at.run("kvctl get precious", says="data")
+
+
+def lose(*lost):
+    on_all(lost, "systemctl stop kvd; rm -r /var/lib/kvd")
+
+
+def write(at):
+    return json.loads(at.until("kvctl put key value -w json"))["header"]["revision"]
+
+
+def expect_output(page, command, output):
+    """The page shows the same words, apart from figures, IDs, and who leads."""
+    def words(text):
+        return set(re.findall(r"\b[A-Za-z]{4,}\b", text))
+
+    print(output)
+    assert words(page.block(f"$ {command}").split("\n", 1)[1]) <= words(output), output
+
+
+def recipes(site):
+    m1, m2, m3, m4 = site.machines
+    for machine in site.machines:
+        machine.run("echo ETCD_BACKUP_SYNC_INTERVAL=1s >> /etc/kvd/kvd.env")
+    site.found("--backup-to file:///mnt/backup/kvd")
+    expect_output(site.production, "kvctl status", m1.until("kvctl status"))
+    m1.run(f"curl -sf {AS_CLIENT} https://10.0.0.2:2379/version", says="etcdserver")
+    assert "etcdserver" not in m1.run(f"curl -ks {AS_CLIENT} https://10.0.0.2:2380/version", code=None)
+    wait_until("the peer port refuses the client", lambda: "rejected connection on peer endpoint" in m2.journal(), 30)
+    m1.run("kvctl failover --yes", code=1, says="has a quorum")
+    m1.run("mkdir out; cd out; kvctl snapshot save backup.db; kvctl support-bundle")
+    m1.run("grep -rl 'PRIVATE KEY' out /var/lib/kvd /mnt/backup/kvd /run/journal", code=1)
+    testing.step("seven commands give a secure cluster")
+
+    lose(m2)
+    m2.run(site.recovery.take_block("systemctl start"))
+    expect_voters(m2, 3)
+    testing.step("a lost disk")
+
+    revision = write(m1)
+    m1.run("kvctl history key --from /mnt/backup/kvd")  # waits for the archive
+    steps = guide.Page("backup.md").take_block("systemctl stop kvd\nmv /var/lib/kvd/member",
+                                               {"time 2026-12-17T03:59:30Z": f"revision {revision}"})
+    for step in steps.splitlines():
+        on_all([m1, m2, m3], step)
+    expect_voters(m1, 3)
+    testing.step("a restore without flags")
+
+    revision = write(m1)
+    settings = m1.run("cat /etc/kvd/*")
+    lose(m2, m3)
+    expect_output(site.recovery, "kvctl failover", site.fail_over(m1))
+    assert site.follow(m1, site.recovery.take_block("scp /etc/kvd/cluster.yaml 10.0.0.2")) == 4
+    expect_voters(m3, 3)
+    m1.run("systemctl restart kvd")
+    expect_voters(m1, 3)
+    assert write(m1) > revision + 10**9 and m1.run("cat /etc/kvd/*") == settings
+    testing.step("a lost quorum: five commands")
+
+    lose(m3)
+    removal, rest = site.recovery.take_block("kvctl member remove").split("\n", 1)
+    m1.until(removal)  # refused for 5 s after the restart above
+    assert site.follow(m1, rest) == 2
+    expect_voters(m4, 3)
+    testing.step("a lost machine: three commands")
+
+
+def survivors(site):
+    m1, m2, m3, replica = site.machines
+    site.found()
+    site.add_replica()
+    m1.run("kvctl user add root:secret; kvctl user add apiserver:other; kvctl auth enable")
+    ip("link set m1 nomaster")
+    revision = write(m2)
+    replica.until("kvctl get key", says="value")
+    on_all([m2, m3], "systemctl stop kvd")
+    ip("link set m1 master switch")
+    m1.until("kvctl failover --dry-run")
+    m1.run(f"kvctl --endpoints 10.0.0.1:2379 {AS_CLIENT} failover --yes", code=1, says="permission denied")
+    assert re.search(r"read replica.*takes over", site.fail_over(m1))
+    expect_voters(m1, 2)
+    m1.run("kvctl get key", says="value")
+    assert write(m1) > revision
+    testing.step("the newer replica takes over for root only, and the voter joins it")
+
+
+def second_site(site):
+    *voters, replica = site.machines
+    site.found()
+    site.add_replica()
+    servers, *files = voters[0].run(f"kvutl client apiserver --output {site.shared}").split()
+    api = Kubernetes(site.shared, site.args.kubernetes, "10.0.0.254", servers.split("=")[1] + ",https://10.0.0.4:2379",
+                     ["namespace"], files)
+    try:
+        api.kubectl("create", "configmap", "before")
+        replica.run("kvctl get /registry/configmaps/default/before --keys-only", says="before")
+        ip("link add island type bridge", "link set island up", *(f"link set {one.name} master island" for one in voters))
+        site.fail_over(replica)
+        lost = write(voters[0])
+        replica.run(f"kvctl get key --rev {lost}", code=1, says="compacted")
+        wait_until("the API server writes", lambda: api.kubectl("create", "configmap", "after", "--request-timeout=5s",
+                                                                check=False), 240)
+        cached = "/api/v1/namespaces/default/configmaps?resourceVersion=0"
+        wait_until("its cache follows", lambda: '"after"' in api.kubectl("get", "--raw", cached, check=False), 240)
+        items = json.loads(api.kubectl("get", "--raw", cached))["items"]
+        versions = {item["metadata"]["name"]: int(item["metadata"]["resourceVersion"]) for item in items}
+        assert versions["before"] < lost < versions["after"], (versions, lost)
+        testing.step("the replica has taken over under the API server")
+        ip(*(f"link set {one.name} master switch" for one in voters))
+        for voter in voters:
+            wait_until("the old member stays down", lambda one=voter: one.journal().count("has failed over") > 2, 60)
+        voters[0].run("kvctl put key late", code=1)
+        api.kubectl("create", "configmap", "reunited")
+        for voter in voters[:2]:
+            voter.run("systemctl stop kvd; mv /var/lib/kvd/member /root")
+        replica.run("sed -i 's/m3: \"10.0.0.3/10.0.0.4: \"10.0.0.4/' /etc/kvd/cluster.yaml; systemctl restart kvd")
+        site.follow(replica, site.recovery.take_block("scp /etc/kvd/cluster.yaml 10.0.0.2", {"10.0.0.3": "10.0.0.1"}))
+        expect_voters(replica, 3)
+        testing.step("the old site takes no write, and joins again")
+    finally:
+        api.stop()
+
+
+def expiry(site):
+    members = site.machines[:3]
+    site.found("--certificate-lifetime 30s")
+    end, calls = time.monotonic() + 180, 0
+    while time.monotonic() < end:
+        members[0].run(f"kvctl --endpoints {members[calls % 3].address}:2379 {AS_CLIENT} put key value; kvctl status; sleep 0.5")
+        calls += 1
+    assert not any("expired" in member.journal() for member in members)
+    on_all(members, "systemctl stop kvd; sleep 35; systemctl start kvd")
+    expect_voters(members[0], 3)
+    testing.step(f"{calls} new connections in three minutes, and a start after the expiry")
+
+
+def main():
+    scenes = {"recipes": recipes, "survivors": survivors, "site": second_site, "expiry": expiry}
+    args = testing.arguments(__doc__, scene=list(scenes))
+    args.kubernetes = args.scene == "site" and conda.kubernetes(args.work_dir)
+    testing.enter_own_network()
+    with machines(4) as cluster:
+        scenes[args.scene](Site(args, cluster))
+
+
+main()
