@@ -74,10 +74,7 @@ add_library(kvctl_lib STATIC
   status/usage_command.cc)
 # Readable values, `history` and `undo`.
 target_sources(kvctl_lib PRIVATE
-  kubernetes/exact_json.cc
   kubernetes/keys.cc
-  kubernetes/object.cc
-  output/tree.cc
   undo/archive_source.cc
   undo/deletion.cc
   undo/deletion_series.cc
@@ -100,7 +97,7 @@ target_link_libraries(kvctl_lib PRIVATE kvd_recovery kvd_server_replica kvd_stor
 target_include_directories(kvctl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(kvctl_lib PRIVATE KVD_VERSION="${PROJECT_VERSION}")
 target_link_libraries(kvctl_lib
-  PUBLIC kvd_client kvd_cli kvd_proto absl::status absl::statusor absl::strings absl::time absl::synchronization
+  PUBLIC kvd_client kvd_cli kvd_server_kubernetes kvd_proto absl::status absl::statusor absl::strings absl::time absl::synchronization
   PRIVATE kvd_warnings kvd_base kvd_net_dns kvd_net_startup kvd_net_tls kvd_server_config kvd_server_errors kvd_server_membership
           kvd_storage_image absl::str_format Threads::Threads)
 kvd_compile_together(kvctl_lib proto)

@@ -1,5 +1,5 @@
-set(files index.html page.css main.js api.js bytes.js diff.js dom.js heaviest.js key.js keys.js kubernetes.js leases.js
-  member.js metrics.js overview.js plot.js protobuf.js search.js trail.js value.js verdict.js)
+set(files index.html page.css main.js api.js bytes.js diff.js dom.js heaviest.js key.js keys.js leases.js
+  member.js metrics.js overview.js plot.js search.js trail.js value.js verdict.js)
 list(TRANSFORM files PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/ui/page/ OUTPUT_VARIABLE paths)
 add_custom_command(
   OUTPUT ui_files.cc
@@ -32,4 +32,4 @@ kvd_part(server http
     ${CMAKE_CURRENT_BINARY_DIR}/ui_files.cc
   DEPS kvd_base kvd_server_gate kvd_net absl::flat_hash_map absl::statusor
   PRIVATE_DEPS kvd_net_peer kvd_proto kvd_server_membership kvd_storage absl::algorithm_container absl::strings absl::str_format
-    absl::time Boost::headers)
+    kvd_server_kubernetes absl::time Boost::headers)

@@ -184,10 +184,10 @@ def kubernetes(cluster, browser, page):
         put(cluster, pod, protobuf_object("Pod", "shop", "web-1", spec, owner=("apps/v1", "ReplicaSet", "web"),
                                           annotations={"tier": tier}))
     browser.open(f"{page}#/key/{pod.decode()}")
-    browser.await_text("kind: Pod", "namespace: shop", "app: web-1", "- kind: ReplicaSet", "creationTimestamp: 2026-12-17T04:00:00Z",
-                       "2: nginx:1.27", "Pod shop/web-1")
+    browser.await_text("kind: Pod", "namespace: shop", "app: web-1", "- kind: ReplicaSet", "2026-12-17T04:00:00Z",
+                       "image: nginx:1.27")
     browser.click("differences")
-    browser.await_text("-     tier: front", "+     tier: edge", "-     2: nginx:1.26", "+     2: nginx:1.27")
+    browser.await_text("-     tier: front", "+     tier: edge", "-     image: nginx:1.26", "+     image: nginx:1.27")
     browser.screenshot("kubernetes")
 
     for form in ("protobuf", "json"):
@@ -197,9 +197,9 @@ def kubernetes(cluster, browser, page):
             put(cluster, key, json_object("Secret", "shop", "db", metadata={"annotations": copy}, data=data) if form == "json"
                 else protobuf_object("Secret", "shop", "db", field(2, data), annotations=copy))
         browser.open(f"{page}#/key/{key}")
-        browser.await_text("password: (hidden)", "version 1")
+        browser.await_text('password: "<hidden', "version 1")
         browser.click("differences")
-        browser.await_text("+   password: (hidden)")
+        browser.await_text('+   password: "<hidden')
         assert "-word" not in browser.run("return document.body.innerHTML"), form
         browser.click("Show secret values")
         browser.await_text("first-word", "other-word")

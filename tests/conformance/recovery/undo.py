@@ -357,7 +357,7 @@ def readable_objects(scene):
         app: web
     spec:
       replicas: 3
-      field9: 600
+      progressDeadlineSeconds: 600
 """), text
     scene.keys.put_all({"j/json": json_object("Secret", "a", "b", "v1", data={"password": encoded("hunter3")}),
                         "j/damaged": secret("hunter4")[:-3], "j/deep": '{"apiVersion":' + "[" * 5000 + "]" * 5000 + "}",

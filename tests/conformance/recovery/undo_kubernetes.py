@@ -52,11 +52,11 @@ def content():
 
 
 def check_agrees(decoded, served, path):
-    """Each field that kvctl names has the API server's value. That leaves out zeros."""
+    """Both have the same fields and values, apart from empty ones, and those that are not stored."""
     if isinstance(decoded, dict):
-        for name, value in decoded.items():
-            if not name.startswith("field") and (name in served or value not in (0, False, {})):
-                check_agrees(value, served.get(name, {}), f"{path}.{name}")
+        for name in (decoded.keys() | served.keys()) - {"resourceVersion"}:
+            if decoded.get(name) or served.get(name):
+                check_agrees(decoded.get(name), served.get(name, {}), f"{path}.{name}")
     elif isinstance(decoded, list):
         for one, other in zip(decoded, served, strict=True):
             check_agrees(one, other, path)

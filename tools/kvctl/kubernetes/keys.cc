@@ -5,13 +5,13 @@
 #include "client.h"
 #include "etcdserverpb/rpc.pb.h"
 
-namespace kvd::ctl::k8s {
+namespace kvd::k8s {
 namespace {
 
 // Reads single keys, a bounded number of times.
 class RootSearch {
  public:
-  explicit RootSearch(Client& client) : client_(client) {}
+  explicit RootSearch(ctl::Client& client) : client_(client) {}
 
   bool IsRoot(std::string_view prefix) {
     return FirstKey(base::StrCat(prefix, "namespaces/kube-system"), "").has_value();
@@ -43,13 +43,13 @@ class RootSearch {
     request.set_keys_only(true);
     request.set_serializable(true);
     etcdserverpb::RangeResponse response;
-    const Status status = client_.Call(request, &response, Retry::kRead);
+    const Status status = client_.Call(request, &response, ctl::Retry::kRead);
     if (!status.ok() && status.code() != Code::kPermissionDenied) reads_left_ = 0;
     if (!status.ok() || response.kvs().empty()) return std::nullopt;
     return response.kvs(0).key();
   }
 
-  Client& client_;
+  ctl::Client& client_;
   int reads_left_ = 96;
 };
 
@@ -77,7 +77,7 @@ std::optional<KeyParts> SplitKey(std::string_view root, std::string_view key) {
   return KeyParts{key.substr(0, end), rest.substr(0, slash), rest.substr(slash + 1)};
 }
 
-std::vector<std::string> FindRoots(Client& client) {
+std::vector<std::string> FindRoots(ctl::Client& client) {
   RootSearch search(client);
   if (search.IsRoot(kDefaultRoot)) return {std::string(kDefaultRoot)};
   if (search.IsRoot("/")) return {"/"};
@@ -92,10 +92,10 @@ std::vector<std::string> FindRoots(Client& client) {
   return roots;
 }
 
-std::string ChooseRoot(Client& client, std::string_view etcd_prefix) {
+std::string ChooseRoot(ctl::Client& client, std::string_view etcd_prefix) {
   if (!etcd_prefix.empty()) return RootOf(etcd_prefix);
   const std::vector<std::string> roots = FindRoots(client);
   return roots.size() == 1 ? roots.front() : std::string(kDefaultRoot);
 }
 
-}  // namespace kvd::ctl::k8s
+}  // namespace kvd::k8s

@@ -14,7 +14,7 @@ namespace kvd::ctl {
 class Client;
 }
 
-namespace kvd::ctl::k8s {
+namespace kvd::k8s {
 
 inline constexpr std::string_view kDefaultRoot = "/registry/";
 inline constexpr std::string_view kEtcdPrefixHelp =
@@ -33,8 +33,8 @@ std::optional<KeyParts> SplitKey(std::string_view root, std::string_view key);
 
 // The roots below which the cluster has the namespace kube-system; only kDefaultRoot if that is one. Looks at a
 // few dozen prefixes of one or two parts, and leaves out what it cannot read.
-std::vector<std::string> FindRoots(Client& client);
+std::vector<std::string> FindRoots(ctl::Client& client);
 // That of `etcd_prefix`; without one, the cluster's only root, or else kDefaultRoot.
-std::string ChooseRoot(Client& client, std::string_view etcd_prefix);
+std::string ChooseRoot(ctl::Client& client, std::string_view etcd_prefix);
 
-}  // namespace kvd::ctl::k8s
+}  // namespace kvd::k8s

@@ -2,9 +2,9 @@
 #include <utility>
 
 #include "go_format.h"
-#include "kubernetes/object.h"
 #include "output/printer_formats.h"
 #include "output/tree.h"
+#include "server/kubernetes/object.h"
 
 namespace kvd::ctl {
 namespace {

@@ -8,7 +8,8 @@
 
 #include "base/strings.h"
 #include "kubernetes/keys.h"
-#include "kubernetes/object.h"
+#include "output/tree.h"
+#include "server/kubernetes/object.h"
 #include "undo/deletion_series.h"
 
 namespace kvd::ctl::undo {

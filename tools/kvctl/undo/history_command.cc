@@ -10,8 +10,8 @@
 #include "base/strings.h"
 #include "command.h"
 #include "go_format.h"
-#include "kubernetes/object.h"
 #include "output/tree.h"
+#include "server/kubernetes/object.h"
 #include "undo/line_diff.h"
 #include "undo/source_flags.h"
 

@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "base/strings.h"
-#include "kubernetes/object.h"
 #include "output/tree.h"
+#include "server/kubernetes/object.h"
 
 namespace kvd::ctl::undo {
 namespace {

@@ -6,7 +6,8 @@
 #include <string_view>
 #include <utility>
 
-#include "kubernetes/object.h"
+#include "output/tree.h"
+#include "server/kubernetes/object.h"
 #include "undo/kubernetes_plan.h"
 
 namespace kvd::ctl::undo {

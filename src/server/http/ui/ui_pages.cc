@@ -8,6 +8,7 @@
 #include "net/front_door.h"
 #include "net/http_call.h"
 #include "server/http/ui/ui_files.h"
+#include "server/kubernetes/object.h"
 
 namespace kvd::server {
 namespace {
@@ -24,6 +25,21 @@ const char* TypeOf(std::string_view name) {
   if (name.ends_with(".html")) return "text/html; charset=utf-8";
   if (name.ends_with(".css")) return "text/css; charset=utf-8";
   return "text/javascript; charset=utf-8";
+}
+
+// Decodes the body of the request and reads no key, so it needs no login. No lines: the value is no object.
+void ServeObject(net::HttpCall& call) {
+  using k8s::Node;
+  constexpr int64_t kMostLines = 20'000;  // bounds the memory, and the time on this I/O thread
+  Node shown = k8s::ShownValue(call.request().body, /*show_secrets=*/false, kMostLines);
+  if (shown.name != "object" && shown.type != Node::Type::kText) shown = Node::Map("", {shown});
+  Node lines = Node::List("");
+  for (const k8s::TextLine& line : YamlLines(shown))
+    lines.Add(Node::Map("", {Node::Text("text", line.text), Node::Text("hidden", line.hidden)}));
+  net::HttpResponse response;
+  response.headers = {{"Content-Type", "application/json"}, {"X-Content-Type-Options", "nosniff"}};
+  response.body = net::Message(ToJson(lines));
+  call.Reply(std::move(response));
 }
 
 void ServeFile(net::HttpCall& call) {
@@ -56,6 +72,8 @@ void RegisterUiPages(net::FrontDoor& door, std::function<std::string()> recent_l
         response.body = net::Message(load());
         call->Reply(std::move(response));
       });
+  door.RegisterHttp("POST", "/ui/object",
+                    [](const std::shared_ptr<net::HttpCall>& call) { ServeObject(*call); });
   // The page's links are relative, so that it also works behind a proxy that adds a prefix.
   door.RegisterHttp("GET", "/ui", [](const std::shared_ptr<net::HttpCall>& call) {
     constexpr int kPermanentRedirect = 308;

@@ -18,6 +18,7 @@ export class KeyPage {
     this.report = report;
     this.versions = []; // a deletion has no create_revision
     this.showsSecrets = false;
+    this.drawn = Promise.resolve();
     this.compared = null; // { before, after }: two versions with their values
     this.value = element("div");
     this.changes = element("section");
@@ -67,7 +68,7 @@ export class KeyPage {
   async compare(version) {
     const [before, after] = await Promise.all([this.at(Number(version.mod_revision) - 1), this.at(version.mod_revision)]);
     this.compared = { before: before.kv, after: after.kv };
-    this.show();
+    await this.show();
     this.changes.scrollIntoView({ block: "nearest" });
   }
 
@@ -75,9 +76,17 @@ export class KeyPage {
     return element("button", { className: "quiet", disabled, onclick: () => action().catch(this.report) }, text);
   }
 
+  // One call follows the other, so that a slow response cannot show an older version.
   show() {
+    this.drawn = this.drawn.then(() => this.draw()).catch(this.report);
+    return this.drawn;
+  }
+
+  async draw() {
+    const { shown, compared } = this;
+    for (const kv of [shown, compared?.before, compared?.after]) if (kv) kv.lines ??= await linesOf(valueOf(kv));
     const rows = this.versions.map((version, i) => {
-      const isShown = version.mod_revision === this.shown?.mod_revision;
+      const isShown = version.mod_revision === shown?.mod_revision;
       const hasPredecessor = version.create_revision && this.versions[i + 1]?.create_revision;
       return [
         version.mod_revision,
@@ -88,8 +97,8 @@ export class KeyPage {
       ];
     });
     this.list.replaceChildren(rows.length > 0 ? table(["revision", "", "value", "", ""], rows, "history") : "");
-    this.changes.replaceChildren(...(this.compared ? this.differencesView(this.compared) : []));
-    this.value.replaceChildren(...this.valueView(this.shown));
+    this.changes.replaceChildren(...(compared ? this.differencesView(compared) : []));
+    this.value.replaceChildren(...this.valueView(shown));
   }
 
   textOf({ text, masked }) {
@@ -97,7 +106,7 @@ export class KeyPage {
   }
 
   differencesView({ before, after }) {
-    const lines = differences(linesOf(valueOf(before)), linesOf(valueOf(after)));
+    const lines = differences(before.lines, after.lines);
     const classes = { "+": "added", "-": "removed" };
     const same = before.value === after.value ? "The value has not changed." : "The values differ only in bytes that are not shown.";
     return [
@@ -111,7 +120,7 @@ export class KeyPage {
   valueView(kv) {
     if (!kv?.create_revision) return [note(kv ? `Deleted at revision ${kv.mod_revision}.` : "This key does not exist.")];
     const value = valueOf(kv);
-    const lines = linesOf(value);
+    const { lines } = kv;
     const toggle = async () => {
       this.showsSecrets = !this.showsSecrets;
       this.show();

@@ -1,7 +1,7 @@
 // Values as lines of text: Kubernetes objects, JSON, other text, or bytes.
+import { HERE } from "./api.js";
 import { beginning, decodeText, hexDump, printable } from "./bytes.js";
 import { bytesText } from "./dom.js";
-import { readObject } from "./kubernetes.js";
 
 const PREVIEW_BYTES = 200;
 const SHOWN_BYTES = 100_000;
@@ -26,8 +26,23 @@ function plainText(value) {
   return (text ?? hexDump(shown)) + rest;
 }
 
+const mayBeObject = (value) => /^(k8s\0|k8s:enc:|\xd9\xd9\xf7)/.test(value) || (value.startsWith("{") && value.includes('"apiVersion"'));
+
+// The member has the decoder of kvctl.
+async function objectLines(value) {
+  const response = await fetch(new URL("ui/object", HERE), { method: "POST", body: Uint8Array.from(value, (byte) => byte.charCodeAt(0)) });
+  if (!response.ok) throw new Error(`the member does not decode the object: HTTP status ${response.status}`);
+  return (await response.json()).map(({ text, hidden }) => {
+    const secret = hidden.base64 ? `!!binary ${hidden.base64}` : JSON.stringify(hidden);
+    return hidden ? { text: text.replace(/"<hidden[^"]*"$/, () => secret), masked: text } : { text };
+  });
+}
+
 // [{ text, masked }]. A line with a secret has `masked`, which is to be shown unless the user asks for the secret.
-export const linesOf = (value) => readObject(value)?.lines() ?? plainText(value).split("\n").map((text) => ({ text }));
+export async function linesOf(value) {
+  const lines = mayBeObject(value) ? await objectLines(value) : [];
+  return lines.length > 0 ? lines : plainText(value).split("\n").map((text) => ({ text }));
+}
 
 // One short line, without secrets.
-export const previewOf = (value) => readObject(value)?.title ?? printable(beginning(value, PREVIEW_BYTES));
+export const previewOf = (value) => (mayBeObject(value) ? `Kubernetes object, ${bytesText(value.length)}` : printable(beginning(value, PREVIEW_BYTES)));

@@ -1,5 +1,4 @@
-// Reads the values that kube-apiserver stores: protobuf, JSON, or encrypted. All rules for showing them are in
-// object.cc: the names of the fields, the tree of the other fields, and what is hidden.
+// Reads the values that kube-apiserver stores: protobuf, JSON, CBOR, or encrypted. For kvctl and the page.
 //
 // Thread-safety: pure functions. Any bytes are accepted.
 #pragma once
@@ -7,9 +6,9 @@
 #include <optional>
 #include <string_view>
 
-#include "output/tree.h"
+#include "server/kubernetes/tree.h"
 
-namespace kvd::ctl::k8s {
+namespace kvd::k8s {
 
 inline bool IsEncrypted(std::string_view value) {
   return value.starts_with("k8s:enc:");
@@ -17,13 +16,13 @@ inline bool IsEncrypted(std::string_view value) {
 
 // kHead may leave out everything but apiVersion, kind and metadata, which is faster.
 enum class Extent { kHead, kWhole };
-// Nothing if the value is no object, or is encrypted. Values of Secrets are not hidden in the result.
-std::optional<Node> DecodeObject(std::string_view value, Extent extent);
+// Nothing if the value is no object, is encrypted, or has more than `most_lines` lines. Values of Secrets are not hidden in the result.
+std::optional<Node> DecodeObject(std::string_view value, Extent extent, int64_t most_lines = INT64_MAX);
 
 // Whether the value is an object with a deletionTimestamp.
 bool IsBeingDeleted(std::string_view value);
 
 // The value as it is shown. The node's name is "object", "encrypted", or "value" for all other bytes.
-Node ShownValue(std::string_view value, bool show_secrets);
+Node ShownValue(std::string_view value, bool show_secrets, int64_t most_lines = INT64_MAX);
 
-}  // namespace kvd::ctl::k8s
+}  // namespace kvd::k8s

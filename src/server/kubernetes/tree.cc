@@ -1,4 +1,4 @@
-#include "output/tree.h"
+#include "server/kubernetes/tree.h"
 
 #include <algorithm>
 #include <utility>
@@ -9,7 +9,7 @@
 #include "base/strings.h"
 #include "base/utf8.h"
 
-namespace kvd::ctl {
+namespace kvd::k8s {
 namespace {
 
 constexpr char32_t kNoCharacter = 0xffff;
@@ -175,6 +175,14 @@ const Node& Node::operator[](std::string_view child) const {
   return found == children.end() ? kNone : *found;
 }
 
+Node Node::Take(std::string_view child) {
+  const auto found = std::ranges::find(children, child, &Node::name);
+  if (found == children.end()) return {};
+  Node taken = std::move(*found);
+  children.erase(found);
+  return taken;
+}
+
 Node& Node::Add(Node child) {
   return children.emplace_back(std::move(child));
 }
@@ -210,4 +218,4 @@ std::string Printable(std::string_view bytes) {
   return out;
 }
 
-}  // namespace kvd::ctl
+}  // namespace kvd::k8s
