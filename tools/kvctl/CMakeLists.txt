@@ -30,6 +30,7 @@ add_library(kvctl_lib STATIC
   commands/watch_command.cc
   connection_options.cc
   hints.cc
+  kubernetes/replace.cc
   manual.cc
   members/data_aside.cc
   members/failover_command.cc
@@ -71,6 +72,10 @@ add_library(kvctl_lib STATIC
   status/status_command.cc
   status/support_bundle_command.cc
   status/top_command.cc
+  undo/dependents.cc
+  undo/live_objects.cc
+  undo/object_rules.cc
+  undo/settle.cc
   status/usage_command.cc)
 # Readable values, `history` and `undo`.
 target_sources(kvctl_lib PRIVATE

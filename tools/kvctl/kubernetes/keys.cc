@@ -1,5 +1,6 @@
 #include "kubernetes/keys.h"
 
+#include "absl/strings/ascii.h"
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "client.h"
@@ -75,6 +76,17 @@ std::optional<KeyParts> SplitKey(std::string_view root, std::string_view key) {
   const size_t slash = rest.find('/');
   if (slash == kNone) return KeyParts{key.substr(0, end), {}, rest};
   return KeyParts{key.substr(0, end), rest.substr(0, slash), rest.substr(slash + 1)};
+}
+
+std::vector<std::string> ResourcesOfKind(std::string_view kind) {
+  const std::string name = absl::AsciiStrToLower(std::string(kind));
+  std::vector<std::string> names = {name + "s", name + "es", name.substr(0, name.size() - 1) + "ies", name};
+  for (const auto& [odd, resource] :
+       {std::pair("service", "services/specs"), std::pair("endpoints", "services/endpoints"),
+        std::pair("node", "minions"), std::pair("replicationcontroller", "controllers")}) {
+    if (name == odd) names.emplace_back(resource);
+  }
+  return names;
 }
 
 std::vector<std::string> FindRoots(ctl::Client& client) {

@@ -31,6 +31,9 @@ struct KeyParts {
 // Nothing if the key is not below the root, or ends within the resource.
 std::optional<KeyParts> SplitKey(std::string_view root, std::string_view key);
 
+// The names that the resource of a kind may have in a key, without a group.
+std::vector<std::string> ResourcesOfKind(std::string_view kind);
+
 // The roots below which the cluster has the namespace kube-system; only kDefaultRoot if that is one. Looks at a
 // few dozen prefixes of one or two parts, and leaves out what it cannot read.
 std::vector<std::string> FindRoots(ctl::Client& client);

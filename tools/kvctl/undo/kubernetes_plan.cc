@@ -10,95 +10,59 @@
 
 #include "base/strings.h"
 #include "output/tree.h"
-#include "server/kubernetes/object.h"
+#include "server/kubernetes/encodings.h"
+#include "undo/object_rules.h"
 
 namespace kvd::ctl::undo {
 namespace {
 
-constexpr std::string_view kServices = "/services/specs/";
-
-// The order of objects without owners. The owners of encrypted objects are not known, so those come late.
+// The order of objects without known owners. An encrypted one may have any owner, so it comes after its usual ones. A volume
+// would be released without its claim.
 enum class Rank : uint8_t {
   kNamespace,
   kNeededByPods,
   kOther,
-  kEncrypted,
+  kEncryptedCustom,
+  kEncryptedWorkload,
   kEncryptedOfWorkload,
-  kEncryptedPod
+  kEncrypted,
+  kEncryptedPod,
+  kVolume
 };
 
-bool HasPart(std::string_view key, std::string_view part) {
-  return key.find(part) != std::string_view::npos;
-}
-
-Rank RankOfKind(std::string_view kind) {
-  static const std::set<std::string_view> kNeeded = {
-      "ConfigMap",     "LimitRange", "NetworkPolicy", "PersistentVolume", "PersistentVolumeClaim",
-      "ResourceQuota", "Role",       "RoleBinding",   "Secret",           "Service",
-      "ServiceAccount"};
-  if (kind == "Namespace" || kind == "CustomResourceDefinition") return Rank::kNamespace;
-  return kNeeded.contains(kind) ? Rank::kNeededByPods : Rank::kOther;
-}
-
-Rank RankOfEncrypted(std::string_view key) {
-  // The resource is the last part but one for a namespace, and the one before for the others.
-  const std::string_view parent = key.substr(0, key.rfind('/'));
-  const std::string_view resource = parent.substr(0, parent.rfind('/'));
-  if (parent.ends_with("/namespaces")) return Rank::kNamespace;
-  if (resource.ends_with("/pods")) return Rank::kEncryptedPod;
-  const bool is_dependent = resource.ends_with("/replicasets") || resource.ends_with("/jobs") ||
-                            resource.ends_with("/controllerrevisions") ||
-                            resource.ends_with("/endpointslices");
-  return is_dependent ? Rank::kEncryptedOfWorkload : Rank::kEncrypted;
-}
-
-// Pods of other controllers are brought back, because nothing says that these would make them again.
-bool IsGenerated(const Node& object) {
-  static const std::set<std::string_view> kMakePods = {
-      "apps/v1 DaemonSet", "apps/v1 ReplicaSet",      "apps/v1 StatefulSet", "batch/v1 Job",
-      "v1 Node",           "v1 ReplicationController"};
-  const std::string type = base::StrCat(object["apiVersion"].text, " ", object["kind"].text);
-  if (type == "v1 Event" || type == "events.k8s.io/v1 Event") return true;
-  if (type == "discovery.k8s.io/v1 EndpointSlice") {
-    return object["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"].text.ends_with(
-        "-controller.k8s.io");
-  }
-  const std::vector<Node>& owners = object["metadata"]["ownerReferences"].children;
-  return type == "v1 Pod" && std::any_of(owners.begin(), owners.end(), [](const Node& owner) {
-           return owner["controller"].text == "true" &&
-                  kMakePods.contains(base::StrCat(owner["apiVersion"].text, " ", owner["kind"].text));
-         });
-}
-
-// What no two Services may share: "the cluster IP 10.96.0.7", "the node port 30080".
-std::set<std::string> AddressesOf(const Node& service) {
-  std::set<std::string> addresses;
-  const auto add = [&](const char* what, const Node& field) {
-    if (!field.text.empty() && field.text != "0" && field.text != "None") addresses.insert(what + field.text);
+Rank RankOf(const Place& place, bool is_encrypted) {
+  const auto is = [&place](std::initializer_list<std::string_view> resources) {
+    return std::ranges::count(resources, place.resource) > 0;
   };
-  const Node& spec = service["spec"];
-  add("the cluster IP ", spec["clusterIP"]);
-  for (const Node& address : spec["clusterIPs"].children) add("the cluster IP ", address);
-  add("the node port ", spec["healthCheckNodePort"]);
-  for (const Node& port : spec["ports"].children) add("the node port ", port["nodePort"]);
-  return addresses;
+  if (is({"namespaces", "apiextensions.k8s.io/customresourcedefinitions"})) return Rank::kNamespace;
+  if (is({"persistentvolumes"})) return Rank::kVolume;
+  if (!is_encrypted) {
+    return is({"configmaps", "limitranges", "networkpolicies", "persistentvolumeclaims", "resourcequotas",
+               "roles", "rolebindings", "secrets", "services/specs", "serviceaccounts"})
+               ? Rank::kNeededByPods
+               : Rank::kOther;
+  }
+  if (place.is_custom()) return Rank::kEncryptedCustom;
+  if (is({"cronjobs", "daemonsets", "deployments", "statefulsets"})) return Rank::kEncryptedWorkload;
+  if (is({"jobs", "replicasets"})) return Rank::kEncryptedOfWorkload;
+  return is({"endpointslices", "pods"}) ? Rank::kEncryptedPod : Rank::kEncrypted;
+}
+
+Node DecodeOrEmpty(std::string_view value) {
+  return k8s::DecodeObject(value, k8s::Extent::kWhole).value_or(Node());
 }
 
 class KubernetesPlanner {
  public:
   KubernetesPlanner(const LiveCluster& cluster, const PlanOptions& options, Plan& plan)
-      : cluster_(cluster), options_(options), plan_(plan), facts_(plan.items.size()) {}
+      : live_(cluster, options.etcd_prefix), options_(options), plan_(plan), facts_(plan.items.size()) {}
 
   absl::Status Run() {
     for (size_t i = 0; i < facts_.size(); ++i) {
       if (absl::Status read = Inspect(i); !read.ok()) return read;
     }
-    for (const size_t i : endpoints_) {
-      std::string service = plan_.items[i].key;
-      constexpr std::string_view kEndpoints = "/services/endpoints/";
-      if (const size_t at = service.rfind(kEndpoints); at != std::string::npos)
-        service.replace(at, kEndpoints.size(), kServices);
-      if (with_selector_.contains(service)) LeaveOutGenerated(plan_.items[i]);
+    for (size_t i = 0; i < facts_.size(); ++i) {
+      if (plan_.items[i].is_object) FindPredecessors(i);
     }
     const std::vector<size_t> order = OrderByOwners();
     Warn();
@@ -106,106 +70,137 @@ class KubernetesPlanner {
     ordered.reserve(order.size());
     for (const size_t i : order) ordered.push_back(std::move(plan_.items[i]));
     plan_.items = std::move(ordered);
-    return absl::OkStatus();
+    return live_.status();
   }
 
  private:
   struct Facts {
-    Rank rank = Rank::kOther;
-    bool is_claim = false;  // a PersistentVolumeClaim
-    bool exists = false;    // after the plan, with its UID
-    std::vector<std::string> owners;
-    std::string made_with;  // the namespace for which a controller makes this object at once
+    std::pair<Rank, int64_t> order = {Rank::kOther, 0};
+    bool is_encrypted = false;
+    std::vector<Node> owners;  // its ownerReferences
+    std::set<size_t> before;   // the items that must be written before it
   };
 
-  void LeaveOutGenerated(Item& item) const {
-    if (!options_.include_generated && (item.writes() || item.action == Action::kLeaseGone))
-      item.action = Action::kGenerated;
+  std::optional<size_t> Find(const std::string& key) const {
+    const auto item = std::ranges::lower_bound(plan_.items, key, {}, &Item::key);
+    if (item == plan_.items.end() || item->key != key) return std::nullopt;
+    return item - plan_.items.begin();
+  }
+
+  std::optional<Node> AfterPlan(const std::string& key) {
+    if (key == last_object_.first) return last_object_.second;
+    last_object_ = {key, std::nullopt};
+    if (const std::optional<size_t> i = Find(key); i && plan_.items[*i].writes()) {
+      last_object_.second = DecodeOrEmpty(plan_.items[*i].Value().value_or(""));
+    } else if (const std::optional<mvccpb::KeyValue> now = live_.Get(key)) {
+      last_object_.second = DecodeOrEmpty(now->value());
+    }
+    return last_object_.second;
+  }
+
+  // A controller keeps the Endpoints of a Service with a selector.
+  bool IsKeptEndpoints(const Place& place) {
+    if (place.resource != "services/endpoints") return false;
+    const std::optional<Node> service =
+        AfterPlan(base::StrCat(place.root, "services/specs/", place.name_space, "/", place.name));
+    return service && !(*service)["spec"]["selector"].children.empty();
   }
 
   absl::Status Inspect(size_t i) {
     Item& item = plan_.items[i];
-    Facts& facts = facts_[i];
     const absl::StatusOr<std::string> value = item.put.Value();
     if (!value.ok()) return value.status();
-    if (k8s::IsEncrypted(*value)) facts.rank = RankOfEncrypted(item.key);
-    const bool is_service = HasPart(item.key, kServices);
-    const std::optional<Node> object =
-        k8s::DecodeObject(*value, is_service ? k8s::Extent::kWhole : k8s::Extent::kHead);
-    if (!object) return absl::OkStatus();
-    const Node& metadata = (*object)["metadata"];
-    const std::string& kind = (*object)["kind"].text;
-    const std::string& name = metadata["name"].text;
-    facts.rank = RankOfKind(kind);
-    facts.is_claim = kind == "PersistentVolumeClaim";
-    facts.exists =
-        item.action == Action::kEqual || (!item.uid_now.empty() && item.uid_now == metadata["uid"].text);
-    by_uid_[metadata["uid"].text] = i;
-    for (const Node& owner : metadata["ownerReferences"].children) facts.owners.push_back(owner["uid"].text);
-    if (kind == "Namespace") namespaces_[name] = i;
-    if (kind == "Endpoints") endpoints_.push_back(i);
-    if ((kind == "ServiceAccount" && name == "default") ||
-        (kind == "ConfigMap" && name == "kube-root-ca.crt")) {
-      facts.made_with = metadata["namespace"].text;
+    const Node object = DecodeOrEmpty(*value);
+    const bool is_encrypted = k8s::IsEncrypted(*value);
+    item.is_object = is_encrypted || !object.children.empty() || value->starts_with(k8s::kProtobufMagic);
+    if (!item.is_object) return absl::OkStatus();
+    const Place place = live_.PlaceOf(item.key);
+    const Node& metadata = object["metadata"];
+    // A reference needs the owner's UID, so an owner is usually the older object.
+    facts_[i] = {{RankOf(place, is_encrypted), is_encrypted ? item.put.create_revision : 0},
+                 is_encrypted,
+                 metadata["ownerReferences"].children,
+                 {}};
+    if (!metadata["uid"].text.empty()) by_uid_[metadata["uid"].text] = i;
+    if (item.action == Action::kEqual || item.action == Action::kDiffers) return absl::OkStatus();
+    if (!options_.include_generated && (IsGenerated(place, object) || IsKeptEndpoints(place))) {
+      item.action = Action::kGenerated;
+      item.note.clear();
     }
-    if (IsGenerated(*object)) LeaveOutGenerated(item);
     if (item.writes() && metadata["deletionTimestamp"].type == Node::Type::kText)
       item.action = Action::kWasBeingDeleted;
-    if (!is_service || kind != "Service") return absl::OkStatus();
-    if (!(*object)["spec"]["selector"].children.empty()) with_selector_.insert(item.key);
-    return item.writes() ? CheckAddresses(*object, item) : absl::OkStatus();
-  }
-
-  // The API server has freed the addresses of a deleted Service, and may have given them to another one.
-  absl::Status CheckAddresses(const Node& service, Item& item) {
-    const std::string prefix = item.key.substr(0, item.key.find(kServices) + kServices.size());
-    const auto [known, is_new] = holders_.try_emplace(prefix);
-    std::multimap<std::string, std::string>& holders = known->second;
-    if (is_new) {
-      const absl::Status read = cluster_.Read(Selection::Prefix(prefix), 0, [&](const Change& now) {
-        const std::optional<Node> other = k8s::DecodeObject(now.value, k8s::Extent::kWhole);
-        for (const std::string& address : other ? AddressesOf(*other) : std::set<std::string>())
-          holders.emplace(address, now.key);
-      });
-      if (!read.ok()) {
-        return {read.code(), base::StrCat("cannot read ", prefix,
-                                          " to check the addresses of Services: ", read.message())};
-      }
-    }
-    for (const std::string& address : AddressesOf(service)) {
-      for (auto [holder, end] = holders.equal_range(address); holder != end; ++holder) {
-        if (holder->second == item.key) continue;
-        item.action = Action::kAddressTaken;
-        item.note = base::StrCat(Printable(holder->second), " has ", Printable(address));
-      }
-    }
+    if (item.writes())
+      CheckObject(
+          place, *value, object, live_, options_, [this](const std::string& key) { return AfterPlan(key); },
+          item);
+    creates_owner_ |= item.action == Action::kCreate && RankOf(place, true) > Rank::kOther &&
+                      RankOf(place, true) < Rank::kEncrypted;
     return absl::OkStatus();
   }
 
-  // The items that must be written before this one.
-  std::set<size_t> Predecessors(size_t i) const {
-    std::set<size_t> before;
-    for (const std::string& uid : facts_[i].owners) {
-      if (const auto owner = by_uid_.find(uid); owner != by_uid_.end()) before.insert(owner->second);
+  // An encrypted owner is known only by its key.
+  std::optional<size_t> FindOwner(const Place& place, const Node& reference) {
+    if (const auto owner = by_uid_.find(reference["uid"].text); owner != by_uid_.end()) return owner->second;
+    for (const std::string& key : live_.OwnerKeys(place, reference)) {
+      if (const std::optional<size_t> i = Find(key); i && facts_[*i].is_encrypted) return i;
     }
-    if (const auto own = namespaces_.find(facts_[i].made_with); own != namespaces_.end())
-      before.insert(own->second);
-    return before;
+    return std::nullopt;
   }
 
-  // An owner outside the selection is taken to exist.
-  bool HasLostItsOwners(size_t i) const {
-    const std::vector<std::string>& owners = facts_[i].owners;
-    return !owners.empty() && std::all_of(owners.begin(), owners.end(), [&](const std::string& uid) {
-      const auto owner = by_uid_.find(uid);
-      return owner != by_uid_.end() && !facts_[owner->second].exists && !plan_.items[owner->second].writes();
-    });
+  void FindPredecessors(size_t i) {
+    const Place place = live_.PlaceOf(plan_.items[i].key);
+    for (const Node& reference : facts_[i].owners) {
+      if (const std::optional<size_t> owner = FindOwner(place, reference)) facts_[i].before.insert(*owner);
+    }
+    // A controller makes these two as soon as it sees the namespace.
+    const std::string name = base::StrCat(place.resource, "/", place.name);
+    if (name != "serviceaccounts/default" && name != "configmaps/kube-root-ca.crt") return;
+    if (const std::optional<size_t> own = Find(base::StrCat(place.root, "namespaces/", place.name_space)))
+      facts_[i].before.insert(*own);
   }
 
-  bool HasOnlyUnknownOwners(size_t i) const {
-    const std::vector<std::string>& owners = facts_[i].owners;
-    return !owners.empty() && std::none_of(owners.begin(), owners.end(),
-                                           [&](const std::string& uid) { return by_uid_.contains(uid); });
+  // kWasDeleted: it will exist, but the garbage collector may have its UID in absentOwnerCache. It then deletes the dependents
+  // without asking the API server.
+  enum class Owner : uint8_t { kLeftOut, kMissing, kWasDeleted, kStayed };
+
+  Owner StateOfOwner(const Place& place, const Node& reference) {
+    const std::optional<size_t> i = FindOwner(place, reference);
+    if (i && plan_.items[*i].writes())
+      return plan_.items[*i].action == Action::kCreate || plan_.items[*i].was_deleted ? Owner::kWasDeleted
+                                                                                      : Owner::kStayed;
+    for (const std::string& key : i ? std::vector{plan_.items[*i].key} : live_.OwnerKeys(place, reference)) {
+      const std::optional<mvccpb::KeyValue> now = live_.Get(key);
+      if (!now || k8s::IsBeingDeleted(now->value())) continue;
+      const bool has_stayed = now->create_revision() <= options_.revision;
+      if (k8s::IsEncrypted(now->value())) {
+        if (has_stayed || (i && plan_.items[*i].action == Action::kEqual))
+          return has_stayed ? Owner::kStayed : Owner::kWasDeleted;
+        return Owner::kMissing;  // its UID may be another one
+      }
+      if (DecodeOrEmpty(now->value())["metadata"]["uid"] == reference["uid"])
+        return has_stayed ? Owner::kStayed : Owner::kWasDeleted;
+    }
+    return i ? Owner::kLeftOut : live_.was_denied() ? Owner::kStayed : Owner::kMissing;
+  }
+
+  void CheckOwners(size_t i) {
+    Item& item = plan_.items[i];
+    if (!item.is_object) return;
+    const Place place = live_.PlaceOf(item.key);
+    const bool is_claim = place.resource == "persistentvolumeclaims";
+    const std::vector<Node>& owners = facts_[i].owners;
+    Owner best = owners.empty() ? Owner::kStayed : Owner::kLeftOut;
+    if (facts_[i].is_encrypted && (creates_owner_ || is_claim)) best = Owner::kWasDeleted;
+    for (const Node& reference : owners) best = std::max(best, StateOfOwner(place, reference));
+    if (best == Owner::kLeftOut) item.action = Action::kOwnerGone;
+    if (best == Owner::kMissing)
+      LeaveOut(options_, Action::kOwnerMissing,
+               Printable(base::StrCat("its owner ", owners[0]["kind"].text, " ", owners[0]["name"].text,
+                                      " was deleted")),
+               item);
+    if (best == Owner::kStayed || !item.writes()) return;
+    ++plan_.collectable;
+    if (is_claim && live_.HasApiServer(place)) plan_.collectable_claim = item.key;
   }
 
   // Each object is followed by its dependents. Also leaves out those whose owners do not come back.
@@ -213,11 +208,11 @@ class KubernetesPlanner {
     std::vector<size_t> by_rank(facts_.size());
     std::iota(by_rank.begin(), by_rank.end(), size_t{0});
     std::stable_sort(by_rank.begin(), by_rank.end(),
-                     [&](size_t a, size_t b) { return facts_[a].rank < facts_[b].rank; });
+                     [&](size_t a, size_t b) { return facts_[a].order < facts_[b].order; });
     std::vector<std::vector<size_t>> dependents(facts_.size());
     std::vector<size_t> awaited(facts_.size());
     for (const size_t i : by_rank) {
-      const std::set<size_t> before = Predecessors(i);
+      const std::set<size_t>& before = facts_[i].before;
       awaited[i] = before.size();
       for (const size_t owner : before) dependents[owner].push_back(i);
     }
@@ -232,7 +227,7 @@ class KubernetesPlanner {
         is_placed[i] = true;
         order.push_back(i);
         Item& item = plan_.items[i];
-        if (item.writes() && HasLostItsOwners(i)) item.action = Action::kOwnerGone;
+        if (item.writes()) CheckOwners(i);
         if (item.writes()) item.begins_family = std::exchange(is_first, false);
         for (auto next = dependents[i].rbegin(); next != dependents[i].rend(); ++next) {
           if (--awaited[*next] == 0) pending.push_back(*next);
@@ -247,48 +242,26 @@ class KubernetesPlanner {
   }
 
   void Warn() {
-    size_t claims = 0, encrypted = 0, unchecked = 0, terminating = 0;
-    for (size_t i = 0; i < facts_.size(); ++i) {
-      const Item& item = plan_.items[i];
-      if (item.action == Action::kDiffers && item.is_being_deleted) ++terminating;
-      if (item.action != Action::kCreate) continue;
-      if (HasOnlyUnknownOwners(i)) ++unchecked;
-      if (facts_[i].is_claim) ++claims;
-      if (facts_[i].rank >= Rank::kEncrypted && !HasPart(item.key, "/secrets/") &&
-          !HasPart(item.key, "/configmaps/"))
-        ++encrypted;
-    }
-    if (unchecked > 0) {
-      plan_.warnings.push_back(base::StrCat("objects whose owners are not among these keys (", unchecked,
-                                            ") are deleted again unless an owner still exists with its UID"));
-    }
+    const auto terminating = std::ranges::count_if(plan_.items, [](const Item& item) {
+      return item.action == Action::kDiffers && item.is_being_deleted;
+    });
     if (terminating > 0) {
       plan_.warnings.push_back(base::StrCat("objects that are still being deleted (", terminating,
                                             ") are not brought back; --overwrite stops their deletion"));
     }
-    if (claims > 0) {
-      plan_.warnings.push_back(
-          base::StrCat("PersistentVolumeClaims come back (", claims,
-                       "), but not volumes that were deleted with them, nor their data"));
-    }
-    if (encrypted > 0) {
-      plan_.warnings.push_back(
-          base::StrCat("encrypted objects (", encrypted,
-                       ") are written as they were: their owners and addresses cannot be checked"));
-    }
+    if (live_.was_denied())
+      plan_.warnings.emplace_back(
+          "the user may not read all keys of Kubernetes, so owners and volumes are not checked");
   }
 
-  const LiveCluster& cluster_;
+  LiveObjects live_;
   const PlanOptions& options_;
   Plan& plan_;
-  std::vector<Facts> facts_;  // of each item
-  // Places in the plan.
-  std::map<std::string, size_t> by_uid_;
-  std::map<std::string, size_t> namespaces_;
-  std::vector<size_t> endpoints_;
-  std::set<std::string> with_selector_;  // the keys of Services whose Endpoints a controller makes
-  // By the prefix of their keys: the addresses in use, each with the key of its Service.
-  std::map<std::string, std::multimap<std::string, std::string>> holders_;
+  std::vector<Facts> facts_;              // of each item
+  std::map<std::string, size_t> by_uid_;  // places in the plan
+  bool creates_owner_ = false;            // of a kind that may own encrypted objects
+  std::pair<std::string, std::optional<Node>>
+      last_object_;  // all objects of a resource ask for its definition
 };
 
 // The namespace controller deletes everything in a namespace that has a deletionTimestamp.
@@ -306,8 +279,7 @@ absl::Status CheckNamespace(const Selection& selection, Plan& plan) {
     return absl::FailedPreconditionError(
         base::StrCat(selection.description(), " is already being deleted in that state", advice));
   }
-  const std::optional<Node> object = k8s::DecodeObject(*value, k8s::Extent::kHead);
-  if (object && !own->uid_now.empty() && own->uid_now != (*object)["metadata"]["uid"].text) {
+  if (own->is_replaced) {
     plan.warnings.emplace_back(
         "the namespace has been created again since; the objects are those of the earlier one");
   }

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "kubernetes/replace.h"
 #include "output/tree.h"
 #include "server/kubernetes/object.h"
 #include "undo/kubernetes_plan.h"
@@ -26,6 +27,27 @@ absl::StatusOr<LeaseExists> AskLeases(const LiveCluster& cluster, const std::vec
   return exists;
 }
 
+void CompareObjects(std::string_view now, std::string_view then, const PlanOptions& options, Item& item) {
+  const std::optional<Node> live = k8s::DecodeObject(now, k8s::Extent::kHead),
+                            earlier = k8s::DecodeObject(then, k8s::Extent::kHead);
+  item.is_being_deleted = k8s::IsBeingDeleted(now);
+  if (k8s::IsEncrypted(now) || k8s::IsEncrypted(then)) {
+    const bool has_status =
+        item.key.find("/secrets/") == std::string::npos && item.key.find("/configmaps/") == std::string::npos;
+    if (item.was_deleted)
+      return LeaveOut(options, Action::kReplaced, "it was created again, and its UID is encrypted", item);
+    if (has_status) LeaveOut(options, Action::kUnmergeable, "it is encrypted", item);
+  }
+  if (!live || !earlier || now == then) return;
+  item.is_replaced = (*live)["metadata"]["uid"] != (*earlier)["metadata"]["uid"];
+  if (item.is_replaced) return LeaveOut(options, Action::kReplaced, "it has another UID", item);
+  const absl::StatusOr<std::string> merged = k8s::Replace(now, then);
+  if (!merged.ok())
+    return LeaveOut(options, Action::kUnmergeable, std::string(merged.status().message()), item);
+  if (*merged == now) item.action = Action::kEqual;
+  if (item.writes() && *merged != then) item.merged = *merged;
+}
+
 // `has_lease`: the lease of the earlier state still exists, or it has none.
 absl::Status CompareItem(const Change& now, bool has_lease, const PlanOptions& options, Item& item) {
   const absl::StatusOr<std::string> value = item.put.Value();
@@ -36,14 +58,18 @@ absl::Status CompareItem(const Change& now, bool has_lease, const PlanOptions& o
     return absl::OkStatus();
   }
   item.action = options.overwrite ? Action::kOverwrite : Action::kDiffers;
-  if (const std::optional<Node> object = k8s::DecodeObject(now.value, k8s::Extent::kHead)) {
-    item.uid_now = (*object)["metadata"]["uid"].text;
-    item.is_being_deleted = k8s::IsBeingDeleted(now.value);
-  }
+  item.was_deleted = now.create_revision != item.put.create_revision;
+  CompareObjects(now.value, *value, options, item);
   return absl::OkStatus();
 }
 
 }  // namespace
+
+void LeaveOut(const PlanOptions& options, Action action, const std::string& why, Item& item) {
+  if (why.empty() || !item.writes()) return;
+  item.note = why;
+  if (!options.forced.contains(action)) item.action = action;
+}
 
 void DropLease(const PlanOptions& options, Item& item) {
   if (options.without_lease) {

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -27,9 +28,15 @@ enum class Action {
   kWasBeingDeleted,
   kOwnerGone,
   kAddressTaken,
+  kOwnerMissing,
+  kUndecodable,
+  kReplaced,
+  kUnmergeable,
   // MakePlan does not set these.
   kChangedMeanwhile,
   kTooLarge,
+  kDependent,  // not among the chosen keys
+  kDeletedAgain,
 };
 
 struct Item {
@@ -37,11 +44,16 @@ struct Item {
   StoredPut put;  // its lease is the one to write
   Action action = Action::kCreate;
   int64_t revision_now = 0;       // of the key in the cluster; 0: it is missing
-  std::string uid_now = {};       // of the object in the cluster, if that differs
+  bool is_object = false;         // of Kubernetes
+  bool was_deleted = false;       // the key in the cluster is a later one
+  bool is_replaced = false;       // the object in the cluster has another UID
   bool is_being_deleted = false;  // that object
-  bool begins_family = true;      // false: it should be in one transaction with the item before it
+  std::string merged = {};        // is written in place of the value of `put`, unless it is empty
+  int64_t revision_written = 0;
+  bool begins_family = true;  // false: it should be in one transaction with the item before it
   std::string note = {};
 
+  absl::StatusOr<std::string> Value() const { return merged.empty() ? put.Value() : merged; }
   bool writes() const { return action == Action::kCreate || action == Action::kOverwrite; }
 };
 
@@ -49,14 +61,22 @@ struct PlanOptions {
   bool overwrite = false;
   bool without_lease = false;  // writes keys whose lease has gone
   bool include_generated = false;
+  std::set<Action> forced;  // items with these are written all the same
+  int64_t revision = 0;     // of the earlier state
+  std::string etcd_prefix;  // empty: it is to be found
 };
 
 struct Plan {
   std::vector<Item> items;  // in the order in which they are written
   int64_t newer_keys = 0;   // that the earlier state does not have; they stay
   std::vector<std::string> warnings;
+  // Objects that a garbage collector which has seen their deletion may delete again, and a claim among them.
+  size_t collectable = 0;
+  std::string collectable_claim;
 };
 
+// Does nothing if `why` is empty.
+void LeaveOut(const PlanOptions& options, Action action, const std::string& why, Item& item);
 // For an item whose lease has gone.
 void DropLease(const PlanOptions& options, Item& item);
 

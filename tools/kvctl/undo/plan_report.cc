@@ -14,6 +14,7 @@ struct ActionText {
   std::string_view name;  // in JSON
   std::string_view heading;
   bool fails = false;
+  bool can_be_forced = false;
 };
 
 constexpr ActionText kActionTexts[] = {
@@ -26,7 +27,16 @@ constexpr ActionText kActionTexts[] = {
      "leave out, made again by Kubernetes (--include-generated writes them)"},
     {Action::kWasBeingDeleted, "wasBeingDeleted", "leave out, already being deleted in that state"},
     {Action::kOwnerGone, "ownerGone", "leave out, their owners are left out or have been replaced"},
-    {Action::kAddressTaken, "addressTaken", "cannot write, another Service has their address", true},
+    {Action::kAddressTaken, "addressTaken", "cannot write, another Service has their address", true, true},
+    {Action::kOwnerMissing, "ownerMissing",
+     "leave out, Kubernetes would delete them; undo their owners first", true, true},
+    {Action::kUndecodable, "undecodable",
+     "leave out, a value that the API server cannot decode breaks each list of its resource", true, true},
+    {Action::kReplaced, "replaced",
+     "keep, a reset would delete the dependents of the new object, or release its volume", true, true},
+    {Action::kUnmergeable, "unmergeable", "keep, only a reset with the old status is possible", true, true},
+    {Action::kDependent, "dependent", "not among these keys, but deleted with them"},
+    {Action::kDeletedAgain, "deletedAgain", "written, and deleted again", true},
     {Action::kChangedMeanwhile, "changedMeanwhile", "not written, changed after the plan was made", true},
     {Action::kTooLarge, "tooLarge",
      "not written, too large for a transaction, which needs more bytes than a put (raise --max-request-bytes "
@@ -37,11 +47,15 @@ constexpr ActionText kActionTexts[] = {
 void PrintGroup(const Plan& plan, const ActionText& text, size_t most, std::ostream& out) {
   const size_t count = CountItems(plan, text.action);
   if (count == 0) return;
-  out << text.heading << ": " << count << "\n";
+  out << text.heading;
+  if (text.can_be_forced) out << " (--force=" << text.name << " writes them)";
+  out << ": " << count << "\n";
   if (text.action == Action::kEqual) return;
   size_t shown = 0;
   for (const Item& item : plan.items) {
-    if (item.action != text.action || shown == most) continue;
+    if (item.action != text.action ||
+        (shown >= most && (item.note.empty() || (!item.is_object && !text.fails))))
+      continue;
     ++shown;
     out << "  " << Printable(item.key) << (item.note.empty() ? "" : "  (" + item.note + ")") << "\n";
   }
@@ -53,6 +67,13 @@ void PrintGroup(const Plan& plan, const ActionText& text, size_t most, std::ostr
 size_t CountItems(const Plan& plan, Action action) {
   return static_cast<size_t>(std::count_if(plan.items.begin(), plan.items.end(),
                                            [&](const Item& item) { return item.action == action; }));
+}
+
+std::optional<Action> ForceableAction(std::string_view name) {
+  for (const ActionText& text : kActionTexts) {
+    if (text.can_be_forced && text.name == name) return text.action;
+  }
+  return std::nullopt;
 }
 
 size_t CountFailures(const Plan& plan) {

@@ -44,7 +44,7 @@ bool MayPass(const absl::Status& status) {
 }
 
 size_t BytesOfItem(const Item& item) {
-  return 2 * item.key.size() + item.put.size;
+  return 2 * item.key.size() + std::max<size_t>(item.put.size, item.merged.size());
 }
 
 // Cuts the items that are written into transactions, and makes these smaller when a member refuses their size.
@@ -145,7 +145,7 @@ class BatchWriter {
     const bool nests = items.size() > 1;
     TxnRequest request;
     for (const Item* item : items) {
-      absl::StatusOr<std::string> value = item->put.Value();
+      absl::StatusOr<std::string> value = item->Value();
       if (!value.ok()) return value.status();
       TxnRequest& own = nests ? *request.add_success()->mutable_request_txn() : request;
       AddCompare(item->key, Compare::EQUAL, item->revision_now, own);
@@ -160,6 +160,7 @@ class BatchWriter {
       return absl::InternalError("the response to a transaction is not complete");
     }
     for (size_t i = 0; i < items.size(); ++i) {
+      items[i]->revision_written = response.header().revision();
       if ((nests ? response.responses(static_cast<int>(i)).response_txn() : response).succeeded()) continue;
       if (absl::Status read = NoteConflict(*items[i]); !read.ok()) return read;
     }
@@ -168,7 +169,7 @@ class BatchWriter {
 
   // The key may have the wanted value, from an attempt whose response was lost.
   absl::Status NoteConflict(Item& item) const {
-    const absl::StatusOr<std::string> value = item.put.Value();
+    const absl::StatusOr<std::string> value = item.Value();
     if (!value.ok()) return value.status();
     bool has_value = false;
     absl::Status read = cluster_.Read(Selection::Key(item.key), 0, [&](const Change& now) {

@@ -35,8 +35,6 @@ Exit SourceFlags::Check() const {
   if (has_namespace() && (namespace_.empty() || namespace_.find('/') != std::string::npos)) {
     return Fail(kExitBadArgs, "--namespace needs the name of a namespace");
   }
-  if (flags_->Changed("etcd-prefix") && !has_namespace())
-    return Fail(kExitBadArgs, "--etcd-prefix needs --namespace");
   if (has_from() && archive_.url().empty())
     return Fail(kExitBadArgs, "--from needs an archive or a backup file");
   for (const char* flag : {"timeline", "other-cluster", "skip-hash-check", "backup-encryption-key-file"}) {
@@ -97,6 +95,13 @@ Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, N
   if (!opened.ok()) return ExitOf(opened.status());
   source_ = *std::move(opened);
   return Success();
+}
+
+absl::Status SourceFlags::ReadOther(Selection keys, int64_t revision, Journal& journal) {
+  std::swap(keys, context_->selection);
+  absl::Status read = source_->ReadState({revision, std::nullopt}, journal);
+  std::swap(keys, context_->selection);
+  return read;
 }
 
 absl::StatusOr<std::unique_ptr<Source>> SourceFlags::OpenFrom() {

@@ -30,9 +30,12 @@ class SourceFlags {
   // `keys`: the selection of the command's own flags; nothing with --namespace. `first`: the cluster's history is
   // not needed before this revision.
   Exit Open(Session& session, const std::optional<Selection>& keys, Need need, int64_t first = 1);
-  // These two require that Open has succeeded.
+  // The rest requires that Open has succeeded.
   const SourceContext& context() const { return *context_; }
   Source& source() const { return *source_; }
+  const std::string& etcd_prefix() const { return etcd_prefix_; }
+  // The state of other keys than the chosen ones.
+  absl::Status ReadOther(Selection keys, int64_t revision, Journal& journal);
 
  private:
   Exit Check() const;

@@ -15,9 +15,11 @@
 #include "progress.h"
 #include "recovery/point_in_time.h"
 #include "undo/deletion.h"
+#include "undo/dependents.h"
 #include "undo/plan.h"
 #include "undo/plan_report.h"
 #include "undo/plan_writer.h"
+#include "undo/settle.h"
 #include "undo/source_flags.h"
 
 namespace kvd::ctl {
@@ -26,6 +28,10 @@ namespace {
 
 constexpr size_t kShownKeys = 20;  // of each action, before the question
 constexpr absl::Duration kProgressLineEvery = absl::Seconds(2);
+
+constexpr char kRestartStep[] =
+    "Restart kube-controller-manager, for example with `pkill -f ^kube-controller-manager` on each "
+    "control-plane node";
 
 class UndoCommand final : public Command {
  public:
@@ -41,7 +47,13 @@ class UndoCommand final : public Command {
     flags.Bool("without-lease", &options_.without_lease,
                "write keys whose lease has gone without one; they never expire");
     flags.Bool("include-generated", &options_.include_generated,
-               "also write the pods, endpoints and events that Kubernetes makes by itself");
+               "also write the pods, endpoints, events and Leases that Kubernetes makes by itself");
+    flags.StringList("force", &forced_,
+                     "write the Kubernetes objects that the plan leaves out for these reasons");
+    flags.Bool("controllers-restarted", &restarted_,
+               "kube-controller-manager has been restarted since the deletion");
+    flags.Duration("settle", &settle_,
+                   "watch written Kubernetes objects until none has changed for this time");
     flags.Bool("dry-run", &dry_run_, "show the plan with all its keys, and change nothing");
     flags.Bool("yes", &yes_, "do not ask before writing");
   }
@@ -57,16 +69,23 @@ class UndoCommand final : public Command {
     Past past;
     if (absl::Status found = FindPast(past); !found.ok()) return ExitOf(found);
     const SourceContext& context = source_.context();
+    options_.revision = past.revision;
+    options_.etcd_prefix = context.selection.is_namespace() ? context.selection.key() : source_.etcd_prefix();
     absl::StatusOr<Plan> plan =
         MakePlan(*context.cluster, context.selection, std::move(past.state), options_);
     if (!plan.ok()) return ExitOf(plan.status());
     plan->warnings.insert(plan->warnings.begin(), past.warnings.begin(), past.warnings.end());
 
+    AddAdvice(*plan);
     const bool as_json = session.options().write_out == "json";
     if (!as_json) Show(past, *plan, session.out());
     for (const std::string& warning : plan->warnings) session.err() << "Warning: " << warning << "\n";
     if (!dry_run_) {
       if (Exit written = AskAndWrite(session, past.revision, *plan); !written.ok()) return written;
+      if (const absl::Status seen = AwaitControllers(*context.cluster, context.selection, settle_, *plan);
+          !seen.ok())
+        return Fail(kExitError, base::StrCat("the keys are written, but it is not known whether they stay: ",
+                                             seen.message()));
     }
     if (as_json) {
       ShowAsJson(past, *plan, session.out());
@@ -74,6 +93,20 @@ class UndoCommand final : public Command {
       session.out() << "nothing was written (--dry-run)\n";
     } else {
       PrintOutcome(*plan, session.out());
+    }
+    if (const size_t gone = CountItems(*plan, Action::kDeletedAgain); gone > 0) {
+      return Fail(
+          kExitError,
+          base::StrCat(
+              "objects that were deleted again: ", gone, ". ",
+              restarted_
+                  ? "A controller does not want them: their owner or namespace is being deleted, or an "
+                    "operator or a GitOps tool prunes them. Stop that"
+                  : base::StrCat(
+                        "The usual cause is that the garbage collector remembers their owners as deleted. ",
+                        kRestartStep),
+              ". When they have gone, run the command with --to-revision ", past.revision,
+              " --controllers-restarted"));
     }
     const size_t failures = dry_run_ ? 0 : CountFailures(*plan);
     return failures == 0 ? Success()
@@ -108,6 +141,13 @@ class UndoCommand final : public Command {
       if (!time.ok()) return Fail(kExitBadArgs, std::string(time.status().message()));
       point_.time = *time;
     }
+    for (const std::string& name : forced_) {
+      const std::optional<Action> action = ForceableAction(name);
+      if (!action)
+        return Fail(kExitBadArgs, "--force takes the reasons that a plan names, not " + Printable(name));
+      options_.forced.insert(*action);
+    }
+    if (settle_ < absl::ZeroDuration()) return Fail(kExitBadArgs, "--settle must not be negative");
     if (format != "simple" && format != "json") {
       return Fail(kExitBadFeature, base::StrCat("undo has no output format \"", format, "\""));
     }
@@ -131,6 +171,22 @@ class UndoCommand final : public Command {
     past.revision = journal.last();
     if (point_.time) past.reason = base::StrCat("at ", server::archive::ShownTime(*point_.time));
     return absl::OkStatus();
+  }
+
+  void AddAdvice(Plan& plan) {
+    if (const absl::Status added = AddDependents(source_, options_, plan); !added.ok())
+      plan.warnings.push_back(
+          base::StrCat("the dependents of these objects are not listed: ", added.message()));
+    const Selection& selection = source_.context().selection;
+    if (before_delete_ && selection.is_namespace() && plan.items.front().action == Action::kEqual)
+      plan.warnings.emplace_back(
+          "this deletion has been undone before. For a later loss, take --to-revision from `kvctl history "
+          "--kind delete`");
+    if (plan.collectable > 0 && !restarted_) {
+      plan.warnings.push_back(base::StrCat("the garbage collector remembers deleted owners, and may delete ",
+                                           plan.collectable, " of these objects again. ", kRestartStep,
+                                           ", before they are written"));
+    }
   }
 
   void Show(const Past& past, const Plan& plan, std::ostream& out) const {
@@ -188,6 +244,14 @@ class UndoCommand final : public Command {
     if (keys == 0) return Success();
     const LiveCluster& cluster = *source_.context().cluster;
     if (absl::Status allowed = CheckPermissions(cluster, plan); !allowed.ok()) return ExitOf(allowed);
+    if (!plan.collectable_claim.empty() && !restarted_) {
+      return Fail(
+          kExitError,
+          base::StrCat(
+              "nothing was written: the garbage collector could delete the claim ",
+              Printable(plan.collectable_claim),
+              ", and with it its volume. Restart kube-controller-manager, and add --controllers-restarted"));
+    }
     if (Exit refused = Ask(session, keys); !refused.ok()) return refused;
     if (Exit failed = Recheck(session, plan); !failed.ok()) return failed;
     Progress progress(session.terminal(), "writing", bytes);
@@ -216,6 +280,9 @@ class UndoCommand final : public Command {
   bool before_delete_ = false;
   bool dry_run_ = false;
   bool yes_ = false;
+  bool restarted_ = false;
+  std::vector<std::string> forced_;
+  absl::Duration settle_ = absl::Seconds(5);
 };
 
 }  // namespace

@@ -1,0 +1,58 @@
+#include "undo/dependents.h"
+
+#include "base/strings.h"
+#include "server/kubernetes/object.h"
+#include "undo/object_rules.h"
+
+namespace kvd::ctl::undo {
+
+absl::Status AddDependents(SourceFlags& source, const PlanOptions& options, Plan& plan) {
+  const SourceContext& context = source.context();
+  if (context.selection.is_namespace()) return absl::OkStatus();
+  LiveObjects live(*context.cluster, options.etcd_prefix);
+  std::vector<std::string> owners;
+  for (const Item& item : plan.items) {
+    if (item.is_object && item.action == Action::kCreate &&
+        live.PlaceOf(item.key).resource.find('.') != std::string::npos)
+      owners.push_back(item.key);
+  }
+  if (owners.empty()) return absl::OkStatus();
+
+  Journal journal(context.scratch_dir);
+  if (absl::Status read =
+          source.ReadOther(Selection::Prefix(live.PlaceOf(owners[0]).root), options.revision, journal);
+      !read.ok())
+    return read;
+  const absl::StatusOr<State> state = journal.StateAt(options.revision);
+  if (!state.ok()) return state.status();
+  std::map<std::string, std::vector<std::string_view>> dependents;
+  for (const auto& [key, put] : *state) {
+    const absl::StatusOr<std::string> value = put.Value();
+    if (!value.ok()) return value.status();
+    const Node object = k8s::DecodeObject(*value, k8s::Extent::kHead).value_or(Node());
+    const Place place = live.PlaceOf(key);
+    if (IsGenerated(place, object)) continue;
+    if (place.is_custom()) dependents[place.Definition()].push_back(key);
+    for (const Node& reference : object["metadata"]["ownerReferences"].children) {
+      for (const std::string& owner : live.OwnerKeys(place, reference)) {
+        if (state->contains(owner)) dependents[owner].push_back(key);
+      }
+    }
+  }
+
+  std::set<std::string_view> seen;
+  for (size_t i = 0; i < owners.size(); ++i) {
+    for (const std::string_view dependent : dependents[owners[i]]) {
+      if (!seen.insert(dependent).second) continue;
+      const std::string& key = owners.emplace_back(dependent);
+      const std::optional<mvccpb::KeyValue> now = live.Get(key);
+      if (context.selection.Contains(key) || (now && !k8s::IsBeingDeleted(now->value()))) continue;
+      const std::string space = live.PlaceOf(key).name_space;
+      plan.items.emplace_back(Item{key, {}, Action::kDependent}).note = Printable(base::StrCat(
+          "undo ", space.empty() ? key : "--namespace " + space, " --to-revision ", options.revision));
+    }
+  }
+  return live.status();
+}
+
+}  // namespace kvd::ctl::undo

@@ -1,0 +1,20 @@
+// Whether one Kubernetes object can be written without harm, whatever its owners.
+//
+// Thread-safety: functions of their arguments.
+#pragma once
+
+#include "undo/live_objects.h"
+#include "undo/plan.h"
+
+namespace kvd::ctl::undo {
+
+// In both functions, `object` is empty if the value cannot be decoded.
+// Whether Kubernetes makes the object again by itself.
+bool IsGenerated(const Place& place, const Node& object);
+
+// Leaves the item out, or gives it a note. `after_plan` returns the object that a key will have, if any.
+void CheckObject(const Place& place, std::string_view value, const Node& object, LiveObjects& live,
+                 const PlanOptions& options,
+                 absl::FunctionRef<std::optional<Node>(const std::string&)> after_plan, Item& item);
+
+}  // namespace kvd::ctl::undo
