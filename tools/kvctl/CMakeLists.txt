@@ -72,6 +72,7 @@ add_library(kvctl_lib STATIC
   status/status_command.cc
   status/support_bundle_command.cc
   status/top_command.cc
+  undo/change_filter.cc
   undo/dependents.cc
   undo/live_objects.cc
   undo/object_rules.cc

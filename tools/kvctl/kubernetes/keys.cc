@@ -84,7 +84,7 @@ std::vector<std::string> ResourcesOfKind(std::string_view kind) {
   for (const auto& [odd, resource] :
        {std::pair("service", "services/specs"), std::pair("endpoints", "services/endpoints"),
         std::pair("node", "minions"), std::pair("replicationcontroller", "controllers")}) {
-    if (name == odd) names.emplace_back(resource);
+    if (name == odd || name == std::string(odd) + "s") names.emplace_back(resource);
   }
   return names;
 }

@@ -10,8 +10,10 @@
 #include "base/strings.h"
 #include "command.h"
 #include "go_format.h"
+#include "kubernetes/keys.h"
 #include "output/tree.h"
 #include "server/kubernetes/object.h"
+#include "undo/change_filter.h"
 #include "undo/line_diff.h"
 #include "undo/source_flags.h"
 
@@ -21,14 +23,12 @@ namespace {
 
 struct HistoryOptions {
   std::string format;
+  ChangeFilter filter;
+  std::string root;  // of the keys of Kubernetes
   bool diff = false;
   bool show_secrets = false;
   bool has_times = false;  // the source records times and users
 };
-
-std::string_view KindOf(const Change& change) {
-  return change.deletes() ? "delete" : change.version == 1 ? "create" : "update";
-}
 
 // A value in a few words.
 std::string Summary(std::string_view value, const Node& shown) {
@@ -48,6 +48,7 @@ class ChangePrinter {
   // `before`: the value that the change replaces; nothing if there is none, or if it is not known.
   void Print(const Change& change, const std::optional<ChangeTime>& time,
              const std::optional<std::string>& before) {
+    if (!options_.filter.Passes(options_.root, change, time)) return;
     Node shown = k8s::ShownValue(change.value, options_.show_secrets);
     std::vector<std::string> diff;
     if (options_.diff) {
@@ -177,6 +178,7 @@ class HistoryCommand final : public Command {
     flags.Bool("prefix", &prefix_, "all keys with the prefix KEY");
     source_.Define(flags);
     flags.Int64("rev", &from_, "begin at this revision");
+    options_.filter.Define(flags);
     flags.Bool("diff", &options_.diff, "show the differences between the versions");
     flags.Bool("show-secrets", &options_.show_secrets, "show the values of Kubernetes Secrets");
   }
@@ -192,16 +194,22 @@ class HistoryCommand final : public Command {
     if (options_.format != "simple" && options_.format != "json" && options_.format != "yaml") {
       return Fail(kExitBadFeature, base::StrCat("history has no output format \"", options_.format, "\""));
     }
+    if (const absl::Status parsed = options_.filter.Parse(); !parsed.ok())
+      return Fail(kExitBadArgs, std::string(parsed.message()));
     std::optional<Selection> keys;
     if (!args.empty()) keys = prefix_ ? Selection::Prefix(args[0]) : Selection::Key(args[0]);
     if (Exit opened = source_.Open(session, keys, SourceFlags::Need::kSourceOnly, from_ - 1); !opened.ok())
       return opened;
     options_.has_times = source_.has_from() && !source_.source().is_backup_file();
+    if (options_.filter.needs_times() && !options_.has_times)
+      return Fail(kExitBadArgs, "only an archive has times: add --from ARCHIVE, or use --rev");
+    if (options_.filter.is_set()) options_.root = Root(session);
     ChangePrinter printer(options_, session.out());
     const absl::Status printed = PrintAll(printer, session);
     if (printed.ok() || printer.printed() > 0) printer.Finish();
     if (printed.ok() && printer.printed() == 0) {
-      session.err() << source_.source().description() << " has no change of "
+      session.err() << source_.source().description()
+                    << (options_.filter.is_set() ? " has no such change of " : " has no change of ")
                     << source_.context().selection.description()
                     << (from_ > 0 ? base::StrCat(" from revision ", from_, " on") : "") << "\n";
     }
@@ -209,6 +217,13 @@ class HistoryCommand final : public Command {
   }
 
  private:
+  std::string Root(Session& session) const {
+    const SourceContext& context = source_.context();
+    if (context.selection.is_namespace()) return context.selection.key();
+    if (!context.cluster && source_.etcd_prefix().empty()) return std::string(k8s::kDefaultRoot);
+    return k8s::ChooseRoot(session.client(), source_.etcd_prefix());
+  }
+
   absl::Status PrintAll(ChangePrinter& printer, Session& session) const {
     Source& source = source_.source();
     const absl::StatusOr<std::vector<int64_t>> parts = source.FindParts();
