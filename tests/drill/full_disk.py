@@ -97,7 +97,9 @@ def full_but_alive(cluster, what):
     for member in cluster.members:
         wait_until(f"{member.name} refuses writes ({what})", lambda: put_is_refused(cluster, member), 10)
         assert "NOSPACE" in health(cluster, member), f"{member.name} calls itself healthy"
-        cluster.etcdctl("get", "k", "--prefix", endpoint=member)
+        # After a flush that has failed, RocksDB looks for disk space only every 5 s.
+        wait_until(f"{member.name} reads ({what})",
+                   lambda: cluster.etcdctl("get", "k", "--prefix", endpoint=member, check=False).returncode == 0, 30)
         cluster.etcdctl("del", "nothing", endpoint=member)
 
 
