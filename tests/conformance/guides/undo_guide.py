@@ -25,7 +25,7 @@ def main():
         keys.compact()
         environment = {**clean_environment(), "PATH": programs + os.pathsep + os.environ["PATH"],
                        "KVCTL_ENDPOINTS": cluster.endpoints}
-        guide.check("undo.md", environment, cluster.directory, [("/mnt/backup/kvd", archive)])
+        guide.check("undo.md", environment, cluster.directory, [("/mnt/backup/kvd", archive)], at_least=9)
         assert keys.values("/registry/") == shop
         assert keys.values("app/") == {"app/color": b"blue", "app/size": b"10"}
 

@@ -338,7 +338,7 @@ def namespace_from_archive(scene, objects):
         assert order.index(dependent) == order.index(owner) + 1, order
     assert scene.plan(*words, "--include-generated")[ROOT + "pods/pods/web-1-x"] == "create"
     before = scene.keys.values(ROOT)
-    scene.run("undo", *words, "--yes", code=1, says="has the node port 30080")
+    scene.run("undo", *words, "--yes", "--settle=0s", code=1, says="has the node port 30080")
     assert scene.keys.values(ROOT) == before | {key: value for key, (value, action) in objects.items() if action == "create"}
     testing.step("a namespace comes back from the archive, owners first, without what controllers make")
 
@@ -387,7 +387,7 @@ def replaced_objects(scene):
     scene.keys.delete(ROOT + "replicasets/pods/web-1")
     plan = scene.plan("--namespace=pods", "--before-delete", f"--from={scene.archive}", says="created again")
     assert plan[ROOT + "replicasets/pods/web-1"] == "ownerGone", plan
-    scene.plan(ROOT + "replicasets/pods/web-1", "--before-delete", says="not among these keys")
+    scene.plan(ROOT + "replicasets/pods/web-1", "--before-delete", says="its owner Deployment web was deleted")
 
 
 def sums(scene):
@@ -451,7 +451,7 @@ def changes_after_the_backup(scene):
 
     keys.put(key, json_object("ConfigMap", "s", "c", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"}))
     scene.plan(key, *words, says="still being deleted")
-    scene.run("undo", "--yes", "--overwrite", key, *words)
+    scene.run("undo", "--yes", "--settle=0s", "--overwrite", key, *words)
     scene.refuses("is not clear", "--overwrite", key, *words)
     assert keys.values(key) == {key: good}
     keys.delete(key)
