@@ -18,6 +18,7 @@
 
 #include "absl/status/status.h"
 #include "base/executor.h"
+#include "client/lazy_executor.h"
 #include "client/login.h"
 #include "client/promise.h"
 #include "client/transport.h"
@@ -116,7 +117,7 @@ class Connection {
 
   const std::shared_ptr<Worker> callbacks_ = std::make_shared<Worker>("kvd-callbacks");
   const std::shared_ptr<Worker> files_ = std::make_shared<Worker>("kvd-snapshot");
-  base::ThreadExecutor loop_{"kvd-client"};
+  LazyExecutor loop_;
   Waits waits_{loop_};
   const std::unique_ptr<Transport> transport_;
   Login login_;

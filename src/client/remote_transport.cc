@@ -47,26 +47,35 @@ class Completions {
  public:
   using Step = absl::AnyInvocable<void(bool ok)>;
 
-  explicit Completions(base::Executor& loop) : thread_([this, &loop] { Pass(loop); }) {}
-  grpc::CompletionQueue* queue() { return &queue_; }
+  explicit Completions(base::Executor& loop) : loop_(loop) {}
+  // For the loop. The first call starts the threads of gRPC, which no fork survives.
+  grpc::CompletionQueue* queue() {
+    if (queue_ == nullptr) {
+      queue_ = std::make_unique<grpc::CompletionQueue>();
+      thread_ = std::thread([this] { Pass(); });
+    }
+    return queue_.get();
+  }
   // The tag for one operation of gRPC.
   static void* Tag(Step step) { return new Step(std::move(step)); }
   // REQUIRES: all calls have been cancelled.
   void Stop() {
-    queue_.Shutdown();
+    if (queue_ == nullptr) return;
+    queue_->Shutdown();
     thread_.join();
   }
 
  private:
-  void Pass(base::Executor& loop) {
+  void Pass() {
     pthread_setname_np(pthread_self(), "kvd-grpc");
     void* tag = nullptr;
     bool ok = false;
-    while (queue_.Next(&tag, &ok))
-      loop.Post([step = std::unique_ptr<Step>(static_cast<Step*>(tag)), ok] { (*step)(ok); });
+    while (queue_->Next(&tag, &ok))
+      loop_.Post([step = std::unique_ptr<Step>(static_cast<Step*>(tag)), ok] { (*step)(ok); });
   }
 
-  grpc::CompletionQueue queue_;
+  base::Executor& loop_;
+  std::unique_ptr<grpc::CompletionQueue> queue_;
   std::thread thread_;
 };
 

@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "base/strings.h"
+#include "net/child_processes.h"
 #include "net/connection.h"
 #include "net/io_thread.h"
 #include "net/listen.h"
@@ -123,6 +124,7 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
             });
             return;
           }
+          CloseOnExec(socket);
           self->impl.Accepted(StreamSocket(std::move(socket)), thread, index, self->options);
           self->AcceptNext();
         });
@@ -142,6 +144,7 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
   void Close() override {
     if (this->accepts) AcceptBacklog();
     boost::system::error_code ignored;
+    StopListening(acceptor);
     acceptor.close(ignored);
     if (!path.empty()) unlink(path.c_str());
   }
@@ -292,6 +295,7 @@ absl::Status FrontDoor::ListenUnix(const std::string& path, ListenOptions option
   auto listener = std::make_shared<Impl::ListenerOf<stream_protocol>>(*impl_, options);
   boost::system::error_code error;
   listener->acceptor.open(stream_protocol(), error);
+  CloseOnExec(listener->acceptor);
   if (!error) listener->acceptor.bind(stream_protocol::endpoint(path), error);
   if (!error) listener->acceptor.listen(kListenBacklog, error);
   if (error) return BindError(error, path);

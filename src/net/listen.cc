@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "net/child_processes.h"
 #include "net/dns/host_lookup.h"
 #include "net/ip_address.h"
 
@@ -36,6 +37,7 @@ boost::system::error_code BindAndListen(boost::asio::ip::tcp::acceptor& acceptor
   using ReusePort = boost::asio::detail::socket_option::boolean<SOL_SOCKET, SO_REUSEPORT>;
   boost::system::error_code error, ignored;
   acceptor.open(endpoint.protocol(), error);
+  CloseOnExec(acceptor);
   if (!error) acceptor.set_option(boost::asio::socket_base::reuse_address(true), error);
   if (!error && reuse_port) acceptor.set_option(ReusePort(true), error);
   // The default is that of the machine: net.ipv6.bindv6only.

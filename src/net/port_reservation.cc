@@ -1,6 +1,5 @@
 #include "net/port_reservation.h"
 
-#include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -29,7 +28,7 @@ absl::StatusOr<std::unique_ptr<PortReservation>> PortReservation::Create(const s
   const int fd = acceptor.release(error);
   if (error) return absl::UnavailableError(error.message());
   std::unique_ptr<PortReservation> reservation(new PortReservation(fd));
-  if (fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && shutdown(fd, SHUT_RDWR) == 0) return reservation;
+  if (shutdown(fd, SHUT_RDWR) == 0) return reservation;
   return absl::UnavailableError(std::generic_category().message(errno));
 }
 

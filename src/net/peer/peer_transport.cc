@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "base/strings.h"
+#include "net/child_processes.h"
 #include "net/client/dial.h"
 #include "net/client/socket.h"
 #include "net/listen.h"
@@ -52,6 +53,7 @@ class PeerListener final : public PeerConnection {
     auto keep = shared_from_this();
     core_->Untrack(this);
     error_code ignored;
+    StopListening(acceptor_);
     acceptor_.close(ignored);
     if (!socket_path_.empty()) unlink(socket_path_.c_str());
   }
@@ -72,6 +74,7 @@ class PeerListener final : public PeerConnection {
         });
         return;
       }
+      CloseOnExec(socket);
       if (self->core_->MakeRoom()) self->Serve(std::move(socket));
       self->Accept();
     });
@@ -167,6 +170,7 @@ absl::Status PeerTransport::ListenUnix(const std::string& path, std::shared_ptr<
   Protocol::acceptor acceptor(core.thread.context());
   error_code ec;
   acceptor.open(Protocol(), ec);
+  CloseOnExec(acceptor);
   if (!ec) acceptor.bind(Protocol::endpoint(path), ec);
   if (!ec) acceptor.listen(asio::socket_base::max_listen_connections, ec);
   if (ec) return absl::UnavailableError(base::StrCat("listen unix ", path, ": ", ec.message()));
