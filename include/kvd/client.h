@@ -49,8 +49,13 @@ class KVD_API Client {
     std::string ca_file = {};
     std::string certificate_file = {};
     std::string key_file = {};
+    // The name that the members' certificates must have, in place of the hosts of the endpoints. It turns TLS on like a CA.
+    std::string server_name = {};
+    // Is put before each key, lock and election, and removed from the keys of results. Admin and the IDs of leases are not
+    // confined.
+    std::string prefix = {};
   };
-  // Does not wait for a connection: the first call does. Errors: kInvalidArgument.
+  // Does not wait for a connection: the first call does. Until then the client survives a fork. Errors: kInvalidArgument.
   static Result<std::unique_ptr<Client>> Connect(Options options);
   // Ends the calls that are under way, and waits for their callbacks.
   virtual ~Client() = default;

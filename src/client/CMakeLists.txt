@@ -17,6 +17,7 @@ add_library(kvd_client OBJECT
   messages.cc
   mirror.cc
   observer.cc
+  prefix_transport.cc
   remote_transport.cc
   snapshot.cc
   transact.cc

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "client/call_executor.h"
 #include "client/channel/endpoint.h"
+#include "client/prefix_transport.h"
 #include "client/recipes.h"
 #include "client/remote_transport.h"
 
@@ -141,14 +142,18 @@ Result<std::unique_ptr<Client>> Client::Connect(Options options) {
     if (const absl::Status read = pem->Read(option, file); !read.ok())
       return Status(Code::kInvalidArgument, base::StrCat(option, ": ", read.message()));
   }
-  tls.tls = !tls.ca.text.empty() || !options.certificate_file.empty() || !options.key_file.empty();
+  tls.server_name = options.server_name;
+  tls.tls = !tls.ca.text.empty() || !tls.server_name.empty() || !options.certificate_file.empty() ||
+            !options.key_file.empty();
   const auto endpoints =
       std::make_shared<embed::Endpoints>(channel::SplitEndpoints(options.endpoints), settings);
   if (endpoints->listed().empty()) return Status(Code::kInvalidArgument, "there is no endpoint");
   for (const std::string& endpoint : endpoints->listed()) {
     if (const absl::Status usable = endpoints->Check(endpoint); !usable.ok()) return embed::FromAbsl(usable);
   }
-  const auto make_transport = std::bind_front(embed::MakeRemoteTransport, embed::RemoteOptions{endpoints});
+  const auto make_transport = [&](base::Executor& loop, embed::Waits& waits) {
+    return embed::WithPrefix(options.prefix, embed::MakeRemoteTransport({endpoints}, loop, waits));
+  };
   return std::unique_ptr<Client>(std::make_unique<embed::ClientImpl>(std::make_shared<embed::Connection>(
       make_transport, std::move(options.user), std::move(options.password))));
 }

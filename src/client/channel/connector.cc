@@ -53,7 +53,8 @@ grpc::ChannelArguments ArgumentsFor(const Route& route, const Options& options) 
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
   // A connection that was verified for other credentials is never shared.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-  arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, route.server.Authority());
+  const std::string& name = options.credentials.server_name;
+  arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, name.empty() ? route.server.Authority() : name);
   // gRPC would apply its own rules for no_proxy even to a proxy that it is given. So the channel goes to the
   // proxy's address, with the arguments that make gRPC ask for a tunnel.
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);

@@ -30,6 +30,8 @@ struct Credentials {
   bool skip_verify = false;  // accept every certificate of a server
   // The server's certificate may be for this name in place of the endpoint's host.
   std::string other_name = {};
+  // It must be for this name, which the client also asks for.
+  std::string server_name = {};
 };
 
 }  // namespace kvd::channel

@@ -77,6 +77,7 @@ absl::StatusOr<std::shared_ptr<const TlsSetup>> TlsSetup::Create(const Credentia
   if (!server.host.empty()) setup->names_.push_back(server.host);
   if (!server.socket_path.empty()) setup->names_.emplace_back("localhost");
   if (!credentials.other_name.empty()) setup->names_.push_back(credentials.other_name);
+  if (!credentials.server_name.empty()) setup->names_ = {credentials.server_name};
   return setup;
 }
 
