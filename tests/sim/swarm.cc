@@ -67,7 +67,7 @@ Swarm DrawSwarm(uint64_t seed) {
   c.min_delay = draw.Chance(0.5) ? Nanos(0) : c.max_delay / 4;
   c.node.settings.snapshot_count = draw.One(std::array<uint64_t, 4>{10, 50, 200, 10'000});
   c.node.settings.snapshot_catchup_entries = draw.One(std::array<uint64_t, 4>{1, 10, 100, 5000});
-  c.node.lease_checkpoints = draw.Chance(0.3);
+  c.node.lease_checkpoints = c.node.early_checkpoints = draw.Chance(0.3);
   c.node.settings.strict_reconfig_check = draw.Chance(0.8);
   c.node.settings.watch_progress_notify_interval =
       draw.Chance(0.5) ? Nanos(milliseconds(300)) : Nanos(seconds(600));

@@ -32,8 +32,12 @@ std::string EncodeMember(const Member& member, bool with_role) {
   etcdserverpb::Member out;
   out.set_id(member.id);
   out.set_name(member.name);
-  for (const std::string& url : member.peer_urls) out.add_peerurls(url);
-  for (const std::string& url : member.client_urls) out.add_clienturls(url);
+  for (const std::string& url : member.peer_urls) {
+    if (!url.starts_with(kNoUrl)) out.add_peerurls(url);
+  }
+  for (const std::string& url : member.client_urls) {
+    if (!url.starts_with(kNoUrl)) out.add_clienturls(url);
+  }
   out.set_islearner(member.is_learner);
   std::string bytes = out.SerializeAsString();
   if (with_role && member.is_read_replica) AppendUint64Field(bytes, kReadReplicaField, 1);

@@ -104,7 +104,8 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
   } else if (NamesOnlyStrangers(config, members)) {
     fits = NoAddressMatches(config, *owner, cluster_id, members);
   }
-  if (!fits.ok() || config.force_new_cluster) return fits;
+  // In libkvd, a sole member registers its new URLs itself.
+  if (!fits.ok() || config.force_new_cluster || (config.library.is_open && members.size() == 1)) return fits;
   const std::vector<std::string> advertised = ToStrings(config.advertise_peer_urls);
   KVD_LOG(kWarn,
           "this member advertises other peer URLs than the cluster knows; the others do not reach it there "

@@ -61,6 +61,16 @@ enum class ClusterState {
   kAuto,  // join the cluster if it runs; otherwise form it together with all members of --initial-cluster
 };
 
+// What only libkvd sets. There are no flags for it.
+struct LibrarySettings {
+  bool is_embedded = false;
+  // The member has no list of founders. It admits whoever asks on its peer port.
+  bool is_open = false;
+  Urls join;              // without data the member joins there, and founds no cluster
+  bool has_ports = true;  // false: no client outlives the member, so leases also expire while it is stopped
+  uint64_t volume_bytes = UINT64_MAX;  // the size of the data directory's file system
+};
+
 // How an object store is reached: the environment variables of Amazon's tools. Empty: not set.
 struct S3Access {
   std::string access_key_id;            // AWS_ACCESS_KEY_ID
@@ -91,6 +101,8 @@ S3Access S3AccessFrom(const std::function<std::string(const char* variable)>& va
 
 // The settings, and what is parsed or derived in another way.
 struct Config : Settings {
+  LibrarySettings library;
+
   std::optional<uint64_t> memory_limit;  // bytes; 0: no limit; nothing: a part of the machine's memory
   ClusterState initial_cluster_state = ClusterState::kNew;
   DiscoveryConfig discovery;

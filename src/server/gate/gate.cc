@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/lent_thread.h"
+#include "base/protobuf_wire.h"
 #include "base/utf8.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
@@ -157,7 +158,19 @@ bool Gate::HasRoomFor(const RequestView& request) const {
   return growth == 0 || !node_.space().WouldExceed(growth);
 }
 
+void Gate::CompactIfDue(size_t bytes) {
+  constexpr size_t kRecordBytes = 64;
+  if ((uncompacted_bytes_ += bytes + kRecordBytes) < options_.compact_after_bytes) return;
+  uncompacted_bytes_ = 0;
+  const int64_t revision = node_.store().current_revision() - options_.keep_revisions;
+  std::string request;
+  base::AppendInt64Field(request, 1, revision);
+  if (revision > 0) Propose(OwnIdentity(), RequestField::kCompaction, request, [](ApplyOutcome&&) {});
+}
+
 void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done) {
+  if (options_.keep_revisions > 0 && request.field() != RequestField::kCompaction)
+    CompactIfDue(request.bytes().size());
   Error refused = Error::kOk;
   if (!HasRoomFor(request)) {
     node_.space().RaiseAlarm();

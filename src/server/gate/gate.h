@@ -49,6 +49,10 @@ struct GateOptions {
   // Clients without a token are the users that their certificates name (--client-cert-auth).
   bool users_by_certificate = false;
   JwtTokens* jwt = nullptr;  // borrowed; null: tokens are simple ones
+  // If not 0, the gate keeps only so many revisions after each `compact_after_bytes` that it has proposed. A timer would be too
+  // late for a small quota.
+  int64_t keep_revisions = 0;
+  uint64_t compact_after_bytes = 0;
 };
 
 class Gate {
@@ -145,9 +149,11 @@ class Gate {
   Error CheckLearner(Learner learner) const;
   Error CheckBeforeLog(const Caller& caller, const RequestView& request) const;
   bool HasRoomFor(const RequestView& request) const;
+  void CompactIfDue(size_t bytes);
 
   Node& node_;
   const GateOptions options_;
+  std::atomic<uint64_t> uncompacted_bytes_{0};
   mutable ClientVersions client_versions_;
   KeyGate keys_;
   LeaseGate leases_;

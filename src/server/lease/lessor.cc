@@ -84,6 +84,7 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
     int64_t remaining_ttl_s = 0;
     // A checkpoint was proposed and may not be applied yet.
     bool checkpoint_under_way = false;
+    bool was_renewed = false;
     Nanos expiry = kForever;
     // The deadlines of the lease's valid entry in each heap. Entries with other deadlines are outdated.
     Nanos expiry_entry = kForever;
@@ -92,6 +93,8 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
     size_t key_bytes = 0;  // the sum of their lengths
     // The same keys, from the time on when there were more than kMostUnorderedKeys. Before that it is empty.
     OrderedKeys ordered;
+
+    int64_t recorded_s() const { return remaining_ttl_s > 0 ? remaining_ttl_s : ttl_s; }
   };
   struct Waiter {
     RenewCallback done;
@@ -112,12 +115,13 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   // Sets the deadlines of a new lease if this member is primary.
   void Schedule(int64_t id, Lease& lease, Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
     if (!primary) return;
-    lease.expiry = now + Seconds(lease.remaining_ttl_s > 0 ? lease.remaining_ttl_s : lease.ttl_s);
+    lease.expiry = now + Seconds(lease.recorded_s());
     PushExpiry(id, lease, lease.expiry);
-    PushCheckpoint(id, lease, now);
+    PushCheckpoint(id, lease, now, lease.recorded_s());
   }
   void Extend(int64_t id, Lease& lease, Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
     lease.expiry = now + Seconds(lease.ttl_s);
+    lease.was_renewed = true;
     stats.renewed.Add();
     if (lease.expiry < lease.expiry_entry) PushExpiry(id, lease, lease.expiry);
   }
@@ -128,10 +132,16 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
     lease.expiry_entry = at;
     expiries.Push(at, id);
   }
-  void PushCheckpoint(int64_t id, Lease& lease, Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+  // `recorded_s`: the time that the next leader would give the lease.
+  void PushCheckpoint(int64_t id, Lease& lease, Nanos now, int64_t recorded_s)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
     lease.checkpoint_entry = kForever;
-    if (options.checkpoint_interval <= Nanos(0) || lease.expiry - now <= options.checkpoint_interval) return;
-    lease.checkpoint_entry = now + options.checkpoint_interval;
+    Nanos at = now + options.checkpoint_interval;
+    if (options.checkpoints_early && !lease.was_renewed && lease.ttl_s < kMaxSecondsAhead)
+      at = std::min(at, lease.expiry - Seconds(std::max<int64_t>(
+                                           recorded_s - std::max<int64_t>(lease.ttl_s / 5, 1), 0)));
+    if (options.checkpoint_interval <= Nanos(0) || at >= lease.expiry) return;
+    lease.checkpoint_entry = at;
     checkpoints.Push(lease.checkpoint_entry, id);
   }
 
@@ -213,6 +223,8 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   // Sorted, so that every run of a seed answers them in the same order.
   std::map<int64_t, Waiters> waiting ABSL_GUARDED_BY(mu);
   std::multiset<Nanos> pauses ABSL_GUARDED_BY(mu);  // when each began
+  Ends resumed ABSL_GUARDED_BY(mu);
+  std::vector<int64_t> overdue ABSL_GUARDED_BY(mu);
   DeadlineHeap expiries ABSL_GUARDED_BY(mu);
   DeadlineHeap checkpoints ABSL_GUARDED_BY(mu);
 };
@@ -294,14 +306,12 @@ std::vector<LeaseCheckpoint> Lessor::Impl::TakeCheckpoints(Nanos now) {
     const auto it = leases.find(entry.id);
     if (it == leases.end() || it->second.checkpoint_entry != entry.at) continue;
     Lease& lease = it->second;
-    if (lease.expiry > now) {
-      const int64_t left = CeilSeconds(lease.expiry - now);
-      if (left < lease.ttl_s) {
-        lease.checkpoint_under_way = true;
-        due.push_back({entry.id, left});
-      }
+    const int64_t left = CeilSeconds(lease.expiry - now);
+    if (left > 0 && left < lease.ttl_s) {
+      lease.checkpoint_under_way = true;
+      due.push_back({entry.id, left});
     }
-    PushCheckpoint(entry.id, lease, now);
+    PushCheckpoint(entry.id, lease, now, left);
   }
   return due;
 }
@@ -489,13 +499,22 @@ void Lessor::Promote(Nanos extend) {
     epoch = ++impl_->epoch;
     impl_->checkpoints.Clear();
     for (auto& [id, lease] : impl_->leases) {
-      lease.expiry = now + extend + Seconds(lease.remaining_ttl_s > 0 ? lease.remaining_ttl_s : lease.ttl_s);
+      lease.expiry = now + extend + Seconds(lease.recorded_s());
       if (KVD_MUTANT("lease_early_on_new_leader")) lease.expiry = now + extend;
-      impl_->PushCheckpoint(id, lease, now);
+      impl_->PushCheckpoint(id, lease, now, lease.recorded_s());
+    }
+    const Nanos wall = impl_->executor.clock().Wall();
+    for (const auto& [id, end] : std::exchange(impl_->resumed, {})) {
+      const auto it = impl_->leases.find(id);
+      if (it == impl_->leases.end()) continue;
+      it->second.expiry = std::clamp(now + (end - wall), now, it->second.expiry);
+      impl_->PushCheckpoint(id, it->second, now, it->second.recorded_s());
+      if (end <= wall) impl_->overdue.push_back(id);
     }
     impl_->Spread();
   }
   impl_->Arm(epoch);
+  if (HasOverdue()) ExpiredDone();
 }
 
 void Lessor::Demote() {
@@ -512,6 +531,29 @@ void Lessor::Demote() {
     waiters = impl_->TakeAllWaiters();
   }
   Impl::Complete(std::move(waiters), Error::kNotLeader);
+}
+
+Lessor::Ends Lessor::Resign() {
+  Ends ends;
+  {
+    base::MutexLock lock(impl_->mu);
+    if (!std::exchange(impl_->primary, false)) return ends;
+    const Nanos offset = impl_->executor.clock().Wall() - impl_->Now();
+    for (const auto& [id, lease] : impl_->leases) ends.emplace_back(id, lease.expiry + offset);
+  }
+  Demote();
+  return ends;
+}
+
+void Lessor::Resume(Ends ends) {
+  base::MutexLock lock(impl_->mu);
+  impl_->resumed = std::move(ends);
+}
+
+bool Lessor::HasOverdue() const {
+  base::MutexLock lock(impl_->mu);
+  while (!impl_->overdue.empty() && !impl_->leases.contains(impl_->overdue.back())) impl_->overdue.pop_back();
+  return !impl_->overdue.empty();
 }
 
 void Lessor::ExpiredDone() {

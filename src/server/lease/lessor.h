@@ -71,6 +71,8 @@ class Lessor {
     base::Nanos revoke_retry_interval = std::chrono::seconds(3);
     // How often the leader records the remaining time of leases that live longer than this. Zero: never.
     base::Nanos checkpoint_interval{0};
+    // Until its first renewal, a lease also gets one after each fifth of its TTL. For members that restart often.
+    bool checkpoints_early = false;
     int max_checkpoints_per_scan = 1000;
     // Must propose a LeaseRevoke for each lease, and call ExpiredDone when all are answered. Called on the
     // primary only.
@@ -130,6 +132,14 @@ class Lessor {
   // This member no longer leads: leases do not expire here, and waiting renewals fail with kNotLeader.
   void Demote();
   bool IsPrimary() const;
+  // The deadlines of leases by their IDs, on the wall clock.
+  using Ends = std::vector<std::pair<int64_t, base::Nanos>>;
+  // Demotes, and returns the deadlines at that time.
+  Ends Resign();
+  // The next Promote gives these leases no more time. REQUIRES: no member has led since the Resign that returned them.
+  void Resume(Ends ends);
+  // Whether one of them exists, and had expired at that Promote.
+  bool HasOverdue() const;
   // The proposals of the last on_expired have ended, with or without success. The next expired leases may
   // follow.
   void ExpiredDone();

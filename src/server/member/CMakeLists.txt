@@ -12,6 +12,7 @@ kvd_part(server member
     failover_start.cc
     forced_alarms.cc
     initial_check.cc
+    lease_ends.cc
     member_server.cc
     member_start.cc
     memory_shares.cc

@@ -1,6 +1,5 @@
 #include "server/member/failover_start.h"
 
-#include "absl/strings/str_join.h"
 #include "base/strings.h"
 #include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
@@ -27,10 +26,13 @@ Config AfterFailover(Config config, base::FileSystem& fs) {
 
 Config ForRejoining(Config config, base::FileSystem& fs) {
   const FailoverRecord record = ReadFailover(fs, AsideDir(config));
-  const std::string label = "successor-of-this-member=";
-  const std::string successor = label + absl::StrJoin(record.successor_urls(), "," + label);
-  if (record.state() != FailoverRecord::REJOINS || !ParseInitialCluster(successor).ok()) return config;
-  config.initial_cluster = successor;
+  const Urls urls = record.state() == FailoverRecord::REJOINS
+                        ? ParseUrls(std::vector<std::string>(record.successor_urls().begin(),
+                                                             record.successor_urls().end()))
+                              .value_or(Urls())
+                        : config.library.join;
+  if (urls.empty()) return config;
+  config.initial_cluster = ToString(UrlsMap{{"others-than-" + config.name, urls}});
   config.initial_cluster_state = ClusterState::kAuto;
   config.discovery_url.clear();
   config.discovery.endpoints.clear();
@@ -69,7 +71,7 @@ absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool w
                               const std::vector<Member>& members) {
   if (ReadFailover(fs, config.MemberDir()).state() == FailoverRecord::REJOINS)
     return DataDir(config, fs).SetAside({});
-  return was_removed && config.initial_cluster_state == ClusterState::kAuto
+  return was_removed && (config.initial_cluster_state == ClusterState::kAuto || !config.library.join.empty())
              ? DataDir(config, fs).SetAside(members)
              : absl::OkStatus();
 }

@@ -21,6 +21,7 @@
 #include "server/member/compaction/automatic_compaction.h"
 #include "server/member/credentials.h"
 #include "server/member/failover_start.h"
+#include "server/member/lease_ends.h"
 #include "server/member/member_start.h"
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
@@ -171,6 +172,7 @@ absl::Status MemberServer::Impl::Start() {
     if (options.on_ready) options.on_ready();
   };
   events.on_end = std::bind_front(&Impl::End, this);
+  const uint64_t last_term = state->log->TermAt(state->log->LastIndex()).value_or(0);
   node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), *disk,
                                 std::move(*state), how->members, *peers, std::move(events));
   if (absl::Status loaded = node->Load(); !loaded.ok()) return loaded;
@@ -184,8 +186,13 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectDigestMetrics(*node, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRepairMetrics(sink); });
   threads.MeasureDelaysIn(metrics);
-  gate = std::make_unique<Gate>(*node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
-                                                   .jwt = credentials.jwt.get()});
+  const uint64_t capacity = std::min<uint64_t>(
+      config.library.volume_bytes, config.quota_backend_bytes > 0 ? config.quota_backend_bytes : INT64_MAX);
+  gate = std::make_unique<Gate>(
+      *node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
+                         .jwt = credentials.jwt.get(),
+                         .keep_revisions = config.library.is_embedded ? config.auto_compaction_revisions : 0,
+                         .compact_after_bytes = capacity / 16});
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRequestMetrics(*node, *gate, sink); });
   clients = std::make_unique<ClientPorts>(config, options.descriptors, memory, *gate, peers->appends(),
                                           metrics, threads);
@@ -215,6 +222,7 @@ absl::Status MemberServer::Impl::Start() {
   start.ports().ReleaseForClients();
   if (absl::Status listening = clients->Listen(credentials.client_tls); !listening.ok()) return listening;
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
+  if (!config.library.has_ports) node->lessor().Resume(ReadLeaseEnds(fs, config.MemberDir(), last_term));
   node->Start();
   if (backup != nullptr) backup->Start();
   compactors = StartAutomaticCompaction(*gate, threads.background,
@@ -238,6 +246,8 @@ bool MemberServer::Impl::Stop() {
     // The first transfer may have failed, or another member that stops may have chosen this one meanwhile.
     node->HandOver(kHandOverLimit);
   }
+  if (node != nullptr && !config.library.has_ports)
+    WriteLeaseEnds(fs, config.MemberDir(), node->term(), node->lessor().Resign());
   if (backup != nullptr) backup->Stop();
   if (node != nullptr) node->Stop();
   if (clients != nullptr) clients->Close();
@@ -267,6 +277,28 @@ absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& 
 
 const net::MethodTable& MemberServer::methods() const {
   return impl_->clients->methods();
+}
+
+bool MemberServer::Prepare(const std::function<void()>& done) {
+  const Config& config = impl_->config;
+  Gate& gate = *impl_->gate;
+  const std::shared_ptr<const ClusterView> view = gate.cluster().View();
+  const Member* const own = view->Find(view->local_id);
+  const std::vector<std::string> urls = ToStrings(config.advertise_peer_urls);
+  const auto on_changed = [done](Error, const std::vector<Member>&) { done(); };
+  const auto voters = std::ranges::count(view->Members(), false, &Member::is_learner);
+  const bool is_learner = gate.maintenance().Health().is_learner;
+  if (config.library.is_open && own != nullptr && !own->is_learner && voters == 1 && own->peer_urls != urls) {
+    gate.cluster().UpdateMember(gate.OwnIdentity(), own->id, urls, on_changed);
+  } else if (is_learner && !config.library.join.empty()) {
+    gate.cluster().PromoteMember(gate.OwnIdentity(), view->local_id, on_changed);
+  } else if ((is_learner && config.initial_cluster_state == ClusterState::kAuto) ||
+             impl_->node->lessor().HasOverdue()) {
+    done();
+  } else {
+    return false;
+  }
+  return true;
 }
 
 bool MemberServer::Stop() {

@@ -43,7 +43,7 @@ class MemberServer {
   struct Options {
     // How many files and connections the member may have open at a time.
     DescriptorShares descriptors = ShareDescriptors(1024);
-    // How much memory the member may use. With a limit, the member is the only one in its process.
+    // How much memory the member may use.
     MemoryShares memory = ShareMemory(0);
     // A start can wait for other members or a discovery service. It ends with kCancelled once this descriptor
     // is readable: an eventfd, or a signalfd. It is not read. -1: the start cannot be cancelled.
@@ -70,6 +70,11 @@ class MemberServer {
 
   // The gRPC methods, for callers in this process, as those of the network have them. Valid until Stop.
   const net::MethodTable& methods() const;
+
+  // For libkvd, after on_ready. Takes the next step towards a member that can write, and returns false if there is none: a
+  // sole member registers its peer URLs, one that has joined gets its vote, and expired leases go. `done` gets the end of the
+  // step, on any thread. Thread-safe until Stop.
+  bool Prepare(const std::function<void()>& done);
 
   // Hands leadership over if this member has it, lets running calls finish for up to five seconds, ends all
   // connections and closes the data directory. Idempotent.

@@ -151,6 +151,18 @@ absl::Status MemberStart::CheckData() {
   if (!inspected.ok()) return inspected.status();
   const MemberDisk::State& state = **inspected;
   const std::vector<Member>& members = disk_.known_members();
+  for (const Url& url : members.size() == 1 ? config_.library.join : Urls()) {
+    const absl::StatusOr<RemoteCluster> other =
+        environment_.fetch_cluster({url.ToString()}, std::chrono::seconds(1));
+    // Stores that began without a port have equal IDs, so only the URLs tell.
+    const auto is_this = [this](const Member& member) {
+      return member.peer_urls == ToStrings(config_.advertise_peer_urls);
+    };
+    if (other.ok() && std::ranges::none_of(other->members, is_this))
+      return absl::FailedPreconditionError(absl::StrCat(config_.data_dir,
+                                                        " has a store of its own, which cannot join that at ",
+                                                        url.ToString(), "; join with an empty directory"));
+  }
   absl::Status status;
   if (disk_.has_etcd_files() && !config_.force_new_cluster) {
     status = UnlessSkipped(config_, StartCheck::kVersions,

@@ -18,6 +18,8 @@ struct MemoryShares {
   uint64_t peer_bodies = 0;   // of requests on the peer port whose sender is unknown
   uint64_t latest_cache = 0;  // the latest records of keys, if they are long
 
+  bool owns_process = true;  // false: only the shares and the charges of requests count
+
   // What the database and the process itself take at least, once they are in full use.
   uint64_t Base() const;
   // For requests, if `taken` is what everything else takes now. At least 64 MiB.

@@ -85,14 +85,14 @@ void MemoryWatch::Start() {
 void MemoryWatch::Tick() {
   const uint64_t events = events_.waiting_bytes();
   events_charge_.Set(events);
-  const uint64_t resident = ResidentBytes();
+  const uint64_t resident = shares_.owns_process ? ResidentBytes() : budget_.used();
   const base::Nanos now = background_.clock().Monotonic();
   const uint64_t much = shares_.limit / 128;
   const bool is_quiet = resident < shares_.limit / 4 && Difference(budget_.used(), last_count_.used) <= much;
   if (allocated_ == 0 || now >= last_count_.time + (is_quiet ? kQuietCountInterval : kCountInterval) ||
       Difference(resident, last_count_.resident) > much) {
     last_count_ = {now, resident, budget_.used()};
-    allocated_ = AllocatedBytes(resident);
+    allocated_ = shares_.owns_process ? AllocatedBytes(resident) : resident;
     others_ = allocated_ - std::min(allocated_, last_count_.used);
   }
   // Whatever the charges are: nothing large begins while the process is near its limit.

@@ -39,7 +39,10 @@ DiskOptions DiskOptionsOf(const Config& config, const DescriptorShares& descript
   disk.block_cache_bytes = memory.block_cache;
   disk.list_cache_bytes = memory.list_cache;
   disk.latest_cache_bytes = memory.latest_cache;
-  disk.write_buffer_bytes = memory.write_buffer;
+  // The log, and the disk space that is kept free, then take at most a third of a small volume.
+  const uint64_t share = std::max<uint64_t>(config.library.volume_bytes / 32, 1 << 20);
+  disk.wal_segment_bytes = std::min(disk.wal_segment_bytes, share);
+  disk.write_buffer_bytes = std::min(memory.write_buffer, share);
   return disk;
 }
 
@@ -51,10 +54,14 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.heartbeat = std::chrono::milliseconds(config.heartbeat_interval_ms);
   node.election_ticks = config.ElectionTicks();
   node.scrub_rate = config.scrub_rate;
-  node.lease_checkpoints = config.features.lease_checkpoint;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;
   if (members_join) node.founders.members = InitialMembers(config).value_or(std::vector<Member>());
+  node.founders.is_open = config.library.is_open;
+  // A static cluster may have members of etcd, which clear a checkpoint only with the feature gate.
+  node.lease_checkpoints = config.features.lease_checkpoint || config.library.is_open ||
+                           (config.library.is_embedded && members_join);
+  node.early_checkpoints = config.library.is_embedded;
   node.auto_promote_learners = config.auto_promote_learners || members_join;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);
   const bool simple = tokens.ok() && tokens->kind == AuthTokenSettings::Kind::kSimple;

@@ -23,6 +23,8 @@ struct Founders {
   std::vector<Member> members =
       {};  // with the IDs that they have in a new cluster; empty without the setting
 
+  bool is_open = false;  // there are none, and any member may join
+
   // Of the cluster that they found.
   uint64_t cluster_id() const;
   // Whether a founder has one of these peer URLs.

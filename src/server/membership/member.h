@@ -15,6 +15,10 @@
 
 namespace kvd::server {
 
+// Begins the URLs of a member without a port. Its ID needs a peer URL, and to etcd a client URL shows that it has run. The
+// API leaves them out.
+inline constexpr std::string_view kNoUrl = "unix:///embedded/";
+
 struct Member {
   uint64_t id = 0;
   std::vector<std::string> peer_urls;

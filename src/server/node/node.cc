@@ -122,6 +122,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                   .min_ttl_s = MinLeaseTtlSeconds(options_.ElectionTimeout()),
                   .checkpoint_interval =
                       options_.lease_checkpoints ? options_.limits.lease_checkpoint_interval : base::Nanos(0),
+                  .checkpoints_early = options_.early_checkpoints,
                   .on_expired = [this](std::vector<int64_t> ids) { leases_->RevokeExpired(std::move(ids)); },
                   .on_checkpoint =
                       [this](const std::vector<LeaseCheckpoint>& c) { leases_->ProposeCheckpoints(c); }},

@@ -61,6 +61,7 @@ struct NodeOptions {
   int election_ticks = 10;  // heartbeats in an election timeout
   uint64_t scrub_rate = 0;  // bytes per second; 0: no limit
   bool lease_checkpoints = false;
+  bool early_checkpoints = false;                        // Lessor::Options::checkpoints_early
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore
   // Between two comparisons of the members' hashes of compactions; 0: none.
   base::Nanos compact_hash_check_interval{0};

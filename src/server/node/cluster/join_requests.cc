@@ -29,7 +29,8 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   if (request.method != "POST") return respond({405, "Method Not Allowed\n"});
   if (request.body.size() > kMaxJoinBodyBytes) return respond({413, "the peer URLs are too long"});
   absl::StatusOr<Member> sender = MemberFromJson(request.body);
-  if (founders_.members.empty() && !(sender.ok() && failover_.Awaits(sender->peer_urls))) {
+  if (founders_.members.empty() && !founders_.is_open &&
+      !(sender.ok() && failover_.Awaits(sender->peer_urls))) {
     return respond({403, "this member was not started with --initial-cluster-state=auto"});
   }
   const absl::StatusOr<Urls> urls =
@@ -69,8 +70,8 @@ void JoinRequests::Admit(const Member& sender, PeerReceiver::Respond respond) {
   if (known == nullptr) {
     if (sender.is_read_replica) return Add(sender, std::move(respond));
     // An earlier request may have removed the sender, and then failed to add it.
-    const bool has_place = founders_.Lists(sender.peer_urls) || view->removed.contains(sender.id) ||
-                           failover_.Awaits(sender.peer_urls);
+    const bool has_place = founders_.is_open || founders_.Lists(sender.peer_urls) ||
+                           view->removed.contains(sender.id) || failover_.Awaits(sender.peer_urls);
     const size_t unlisted = founders_.CountUnlisted(*view) + 1;
     if (has_place || founders_.Outnumber(unlisted)) return Add(sender, std::move(respond));
     return respond(

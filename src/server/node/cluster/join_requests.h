@@ -21,7 +21,7 @@ namespace kvd::server {
 
 class JoinRequests {
  public:
-  // If `founders` is empty, only the survivors of a failover are admitted.
+  // If `founders` is empty and not open, only the survivors of a failover are admitted.
   JoinRequests(Founders founders, const Cluster& cluster, const PeerNetwork& network, ClusterAccess& access,
                MembershipChanges& members, const Failover& failover)
       : founders_(std::move(founders)),
