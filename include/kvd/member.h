@@ -21,7 +21,7 @@
 namespace kvd {
 
 // How much history a member keeps at least; it compacts the rest every few minutes. Set one of the two. With
-// neither, the history grows until Admin::Compact. `revisions` also compacts in Start. `time` first compacts
+// neither, the history grows until Admin::Compact. `revisions` also compacts in Start, and before the quota fills. `time` first compacts
 // when the member has run that long.
 struct History {
   int64_t revisions = 0;
@@ -44,6 +44,12 @@ struct RestoreOptions {
   bool skip_hash_check = false;  // for a copy of etcd's database file, which has no hash
 };
 
+// What a member knows of its leader.
+struct LeaderChange {
+  uint64_t leader_id = 0;  // 0: none, during an election or without a majority
+  bool is_leader = false;
+};
+
 class KVD_API Member {
  public:
   // How a member with an empty data directory gets into `cluster`.
@@ -58,7 +64,7 @@ class KVD_API Member {
   // those of the file: `name` to `election_timeout` must be unset then, and the file must not name another
   // directory than `data_dir`.
   struct Options {
-    // Empty: in memory, and gone when the member stops. /tmp is used where /dev/shm has less than 512 MB.
+    // Empty: in memory, and gone when the member stops. $TMPDIR or /tmp is used where /dev/shm has less than 512 MB.
     std::string data_dir = {};
     // Settings as for the program kvd: "--max-txn-ops=256".
     std::vector<std::string> flags = {};
@@ -88,6 +94,17 @@ class KVD_API Member {
     // These end Start and Restore with kDeadlineExceeded and kCancelled. They have no effect afterwards.
     std::chrono::milliseconds start_timeout = kForever;
     std::stop_token stop = {};
+
+    // Any number of processes may open `data_dir`, all with the same options. One runs the member, the others call it through
+    // `data_dir`/shared/socket, and one of them takes over when it ends.
+    bool shared = false;
+    // Peer URLs of running members that have no `cluster`. Without data, this member joins them. Needs `peer_url`.
+    std::vector<std::string> join_urls = {};
+    // false: Start does not wait for a majority; see WaitReady. A member without data still waits until it is admitted.
+    bool wait = true;
+    std::string prefix = {};  // as in Client::Options
+    // Gets the first state and each change, within 200 ms. Runs like a callback of client(), perhaps before Start returns.
+    std::function<void(const LeaderChange& change)> on_leader = nullptr;
   };
 
   // The disk has failed, or the data contradict each other. Going on could damage them, so the process ends
@@ -95,7 +112,7 @@ class KVD_API Member {
   // process.
   static void OnFatalError(std::function<void(const std::string& what)> handler);
 
-  // Returns when the member serves requests, which needs a majority of its cluster. Errors: the text says
+  // Returns when the member can write, which needs a majority of its cluster. Errors: the text says
   // what to do.
   static Result<std::unique_ptr<Member>> Start(Options options);
   // The same on a new thread, which also runs the callback. One thread can start several members with it.
@@ -112,6 +129,25 @@ class KVD_API Member {
   // Ends calls and watches with an error, and closes the data directory. Further calls do nothing.
   // In the destructor of a global it may be too late for that: the member then ends with the process.
   virtual void Stop() = 0;
+
+  // --- In a class that another program derives from Member, these are empty or fail with kUnimplemented. ---
+
+  // With the port that the system has chosen for port 0. Empty without a port.
+  virtual std::string client_url() const { return {}; }
+  virtual std::string peer_url() const { return {}; }
+  // Waits until the member can write.
+  Status WaitReady(const CallOptions& options = {.timeout = kForever}) { return AwaitMajority(options); }
+  // Gives up the leases and locks of client(), removes this member from its cluster, and stops it. With authentication, `user`
+  // needs the role root. Errors: kFailedPrecondition for the last voter, and for a shared store.
+  Status Leave(const CallOptions& options = {.timeout = std::chrono::minutes(1)}) {
+    return LeaveCluster(options);
+  }
+
+ private:
+  virtual Status AwaitMajority(const CallOptions&) {
+    return {Code::kUnimplemented, "not a member of libkvd"};
+  }
+  virtual Status LeaveCluster(const CallOptions&) { return {Code::kUnimplemented, "not a member of libkvd"}; }
 };
 
 }  // namespace kvd

@@ -12,6 +12,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -37,6 +38,8 @@ inline constexpr std::chrono::milliseconds kRetryPause{100};
 inline Status FromAbsl(const absl::Status& status) {
   return {static_cast<Code>(status.code()), std::string(status.message())};
 }
+
+class LeaseKeeper;
 
 class Connection {
  public:
@@ -89,6 +92,8 @@ class Connection {
   Transport& transport() { return *transport_; }
   Login& login() { return login_; }
   const std::shared_ptr<Worker>& callbacks() const { return callbacks_; }
+  // For the loop: the leases that are being renewed.
+  std::set<LeaseKeeper*>& keepers() { return keepers_; }
   Worker& files() { return *files_; }
   // The error of calls after Close; OK before.
   Status closed() const { return is_closed_.load(std::memory_order_acquire) ? closed_ : Status(); }
@@ -121,6 +126,7 @@ class Connection {
   Waits waits_{loop_};
   const std::unique_ptr<Transport> transport_;
   Login login_;
+  std::set<LeaseKeeper*> keepers_;
   std::once_flag closing_;
   Status closed_;  // is not changed once is_closed_ is set
   std::atomic<bool> is_closed_{false};

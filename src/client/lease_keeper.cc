@@ -87,6 +87,7 @@ LeaseKeeper::LeaseKeeper(std::shared_ptr<Connection> shared, const Term& term,
       on_end_(std::move(on_end)) {}
 
 void LeaseKeeper::Begin() {
+  connection_->keepers().insert(this);
   Settle();
   next_renewal_.After(After(std::chrono::milliseconds(ttl_) / 3, granted_) - Now(), [this] { Renew(); });
 }
@@ -127,6 +128,7 @@ void LeaseKeeper::AwaitDoubt() {
 }
 
 void LeaseKeeper::OnEnd(const Status& why) {
+  connection_->keepers().erase(this);
   renewal_ = nullptr;
   next_renewal_.Clear();
   doubt_.Clear();

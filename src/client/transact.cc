@@ -1,9 +1,7 @@
 // Client::Transact: optimistic transactions.
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -97,10 +95,7 @@ void BackOff(int conflicts, const Limit& limit) {
   const Time now = Now();
   const auto mixed = static_cast<uint64_t>(now.time_since_epoch().count()) * 0x9e3779b97f4a7c15 >> 32;
   const std::chrono::nanoseconds pause(static_cast<int64_t>(mixed) % longest.count());
-  std::mutex mutex;
-  std::unique_lock lock(mutex);
-  std::condition_variable_any().wait_until(lock, limit.stop, std::min(now + pause, limit.deadline),
-                                           [] { return false; });
+  (void)limit.Pause(pause).ok();
 }
 
 }  // namespace

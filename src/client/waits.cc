@@ -1,6 +1,7 @@
 #include "client/waits.h"
 
 #include <algorithm>
+#include <condition_variable>
 #include <vector>
 
 namespace kvd::embed {
@@ -24,6 +25,14 @@ Time After(std::chrono::milliseconds time, Time from) {
 Status Limit::Check() const {
   if (stop.stop_requested()) return Stopped();
   return Now() < deadline ? Status() : Expired();
+}
+
+Status Limit::Pause(std::chrono::nanoseconds time) const {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_until(lock, stop, std::min(Now() + time, deadline),
+                                           [] { return false; });
+  return Check();
 }
 
 CallOptions Limit::Rest() const {

@@ -34,6 +34,8 @@ struct Limit {
   static Limit Of(const CallOptions& options) { return {After(options.timeout), options.stop}; }
   // Why a step must not begin any more; OK if it may.
   Status Check() const;
+  // Sleeps, and then returns Check().
+  Status Pause(std::chrono::nanoseconds time) const;
   // The options of a step that begins now.
   CallOptions Rest() const;
 

@@ -1,11 +1,14 @@
 # libkvd: kvd as a library. Nothing but the names in include/kvd is visible from outside.
 kvd_include_link(embed)
 add_library(kvd_embed SHARED c/c.cc
+  cluster_steps.cc
+  fork_guard.cc
   local_transport.cc
   log.cc
   member.cc
   member_config.cc
   member_events.cc
+  member_sockets.cc
   process_exit.cc
   temporary_directory.cc
   write_thread.cc)

@@ -12,20 +12,28 @@
 #include <mutex>
 #include <string>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 #include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
+#include "base/backoff.h"
 #include "base/fatal_line.h"
+#include "base/file_system.h"
 #include "base/log.h"
 #include "client/client.h"
-#include "embed/local_transport.h"
+#include "client/prefix_transport.h"
+#include "client/remote_transport.h"
+#include "embed/cluster_steps.h"
+#include "embed/fork_guard.h"
 #include "embed/member_config.h"
 #include "embed/member_events.h"
+#include "embed/member_transport.h"
 #include "embed/process_exit.h"
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
+#include "server/membership/member.h"
 #include "server/restore/restore_backup.h"
 
 namespace kvd {
@@ -33,6 +41,9 @@ namespace embed {
 namespace {
 
 using server::MemberServer;
+using Stage = MemberEvents::Stage;
+
+constexpr std::chrono::milliseconds kMemberPoll{25};
 
 // How many files this process may open.
 uint64_t OpenFiles() {
@@ -44,14 +55,7 @@ uint64_t OpenFiles() {
 // A descriptor that is readable from a chosen time on. Thread-safe.
 class Alarm {
  public:
-  Alarm() = default;
-  ~Alarm() {
-    if (fd_ >= 0) close(fd_);
-  }
-  Alarm(const Alarm&) = delete;
-  Alarm& operator=(const Alarm&) = delete;
-
-  int fd() const { return fd_; }  // -1: see errno
+  int fd() const { return timer_.fd; }  // -1: see errno
   // Time::max(): never.
   void Set(Time at) const {
     itimerspec timer{};
@@ -59,11 +63,11 @@ class Alarm {
       const int64_t nanos = std::max<int64_t>(std::chrono::nanoseconds(at - Now()).count(), 1);
       timer.it_value = {nanos / 1'000'000'000, nanos % 1'000'000'000};
     }
-    timerfd_settime(fd_, 0, &timer, nullptr);
+    timerfd_settime(fd(), 0, &timer, nullptr);
   }
 
  private:
-  const int fd_ = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+  const Descriptor timer_{timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC)};
 };
 
 class MemberImpl final : public Member {
@@ -73,48 +77,132 @@ class MemberImpl final : public Member {
   ~MemberImpl() override { Stop(); }
 
   Status Start(Options settings, const Limit& limit) {
-    if (Status started = StartServer(limit); !started.ok()) return started;
-    WatchForExit();
-    if (Status ready = events_->AwaitReady(limit); !ready.ok()) return ready;
-    LocalTransport* transport = nullptr;
-    const auto make_transport = [this, &transport](base::Executor& loop, Waits& waits) {
-      auto made =
-          std::make_unique<LocalTransport>(server_->methods(), !config_.config.unsafe_no_fsync, loop, waits);
-      transport = made.get();
-      return made;
-    };
-    const auto connection =
-        std::make_shared<Connection>(make_transport, std::move(settings.user), std::move(settings.password));
-    transport_ = {connection, transport};
-    client_ = std::make_unique<ClientImpl>(connection);
-    events_->CloseAtEnd(connection);
-    if (settings.history.revisions > 0) CompactOnce(limit);
-    return {};
+    MakeClient(settings);
+    const Result<bool> serves = TryToServe(limit);
+    if (!serves.ok()) return serves.status();
+    tender_ = std::jthread([this](const std::stop_token& stop) { Tend({.stop = stop}); });
+    if (settings.wait) {
+      const Status ready = *serves ? events_->Await(Stage::kWrites, limit) : AwaitMajority(limit.Rest());
+      if (!ready.ok())
+        return limit.Check().ok() ? ready : GaveUpStart(limit, "reached a majority of its cluster");
+      if (*serves && settings.history.revisions > 0) CompactOnce(limit);
+    }
+    if (settings.on_leader) FollowLeader(client_->LibraryConnection(), std::move(settings.on_leader));
+    return events_->FinishStart();
   }
 
   Client& client() override { return *client_; }
+  std::string client_url() const override { return RealUrl(config_.config.advertise_client_urls); }
+  std::string peer_url() const override { return RealUrl(config_.config.advertise_peer_urls); }
+
   void Stop() override {
     const std::lock_guard lock(mutex_);
     events_->Disconnect({Code::kUnavailable, "the member has stopped"});
+    tender_ = {};
     if (server_ != nullptr && IsProcessExiting()) return Abandon();
     if (transport_ != nullptr) transport_->FinishWrites();
     if (server_ != nullptr) server_->Stop();
     server_.reset();
+    turn_ = nullptr;
+    fork_guard_.reset();
     config_.memory = nullptr;
-    config_.sockets = nullptr;
+    config_.shared_dir = nullptr;
   }
 
  private:
+  static std::string RealUrl(const server::Urls& urls) {
+    const std::string url = urls.front().ToString();
+    return url.starts_with(server::kNoUrl) ? "" : url;
+  }
+
+  Status AwaitMajority(const CallOptions& options) override {
+    const Limit limit = Limit::Of(options);
+    const Status led = AwaitLeader(client_->LibraryConnection(), limit);
+    return led.ok() && serves_ ? events_->Await(Stage::kWrites, limit) : led;
+  }
+
+  Status LeaveCluster(const CallOptions& options) override {
+    if (!config_.socket.empty())
+      return {Code::kFailedPrecondition, "a shared store cannot leave; open it without `shared` for that"};
+    const Limit limit = Limit::Of(options);
+    Status left = RemoveOwnMember(client_->LibraryConnection(), limit);
+    // The others may need its vote to learn of the removal, so the member goes on for a second.
+    if (events_->Await(Stage::kEnded, left.ok() ? limit : Limit{Now()}).ok()) left = {};
+    if (left.ok()) Stop();
+    return left;
+  }
+
+  void MakeClient(const Options& settings) {
+    MemberTransport* transport = nullptr;
+    const auto make_transport = [&](base::Executor& loop, Waits& waits) {
+      std::unique_ptr<Transport> remote;
+      if (!config_.socket.empty())
+        remote = MakeRemoteTransport(
+            {std::make_shared<Endpoints>(std::vector{"unix:" + config_.socket}, channel::Options())}, loop,
+            waits);
+      auto made = std::make_unique<MemberTransport>(std::move(remote), loop, waits);
+      transport = made.get();
+      return WithPrefix(settings.prefix, std::move(made));
+    };
+    const auto connection = std::make_shared<Connection>(make_transport, settings.user, settings.password);
+    transport_ = {connection, transport};
+    client_ = std::make_unique<ClientImpl>(connection);
+    events_->CloseAtEnd(connection);
+  }
+
+  // False while another process serves the shared store.
+  Result<bool> TryToServe(const Limit& limit) {
+    if (!config_.socket.empty()) {
+      absl::StatusOr<std::unique_ptr<base::FileLock>> turn =
+          base::PosixFileSystem().Lock(SharedDir(config_.config) + "/lock");
+      if (absl::IsUnavailable(turn.status())) return false;
+      if (!turn.ok()) return FromAbsl(turn.status());
+      turn_ = *std::move(turn);
+    }
+    Status started = StartServer(limit);
+    // A process that is killed releases its locks and ports one after the other.
+    for (const Limit patience{After(std::chrono::seconds(1)), limit.stop};
+         turn_ != nullptr && !started.ok() && patience.Pause(kMemberPoll).ok();)
+      started = StartServer(limit);
+    config_.ports.clear();
+    if (!started.ok()) {
+      turn_ = nullptr;
+      return started;
+    }
+    WatchForExit();
+    serves_ = true;
+    transport_->Attach(server_->methods(), !config_.config.unsafe_no_fsync);
+    return true;
+  }
+
+  // Takes a shared store over, and brings the member to the point where it can write.
+  void Tend(const Limit& limit) {
+    while (!serves_) {
+      if (!limit.Pause(kMemberPoll).ok()) return;
+      if (const Result<bool> tried = TryToServe(limit); !tried.ok()) return events_->OnEnd(tried.status());
+    }
+    if (!events_->Await(Stage::kServes, limit).ok()) return;
+    constexpr base::Backoff kSteps{std::chrono::milliseconds(2), std::chrono::milliseconds(500)};
+    const auto is_busy = std::make_shared<std::atomic<bool>>(false);
+    for (int round = 0; is_busy->exchange(true) || server_->Prepare([is_busy] { *is_busy = false; });
+         ++round) {
+      if (!limit.Pause(kSteps.Nth(round)).ok()) return;
+    }
+    events_->Reach(Stage::kWrites);
+  }
+
   // The database cannot be closed any more. The log has every acknowledged write, as after a crash.
   void Abandon() {
     struct Remains {
       std::unique_ptr<MemberServer> server;
       std::unique_ptr<TemporaryDirectory> memory;
-      std::shared_ptr<LocalTransport> transport;
+      std::shared_ptr<MemberTransport> transport;
+      std::unique_ptr<base::FileLock> turn;
       const Remains* next = nullptr;
     };
     static std::atomic<const Remains*> all{nullptr};  // keeps them from the reports of leak checkers
-    auto* const remains = new Remains{std::move(server_), std::move(config_.memory), std::move(transport_)};
+    auto* const remains =
+        new Remains{std::move(server_), std::move(config_.memory), std::move(transport_), std::move(turn_)};
     remains->next = all.exchange(remains);
   }
 
@@ -138,8 +226,9 @@ class MemberImpl final : public Member {
     MemberServer::Options options;
     options.descriptors = server::ShareDescriptors(OpenFiles());
     if (config_.config.memory_limit) options.memory = server::PrepareMemory(config_.config.memory_limit);
+    options.memory.owns_process = false;
     options.cancel_fd = cancel_.fd();
-    options.on_ready = [events = events_] { events->OnReady(); };
+    options.on_ready = [events = events_] { events->Reach(Stage::kServes); };
     options.on_end = [events = events_](const absl::Status& why) { events->OnEnd(FromAbsl(why)); };
     absl::StatusOr<std::unique_ptr<MemberServer>> started;
     cancel_.Set(limit.deadline);
@@ -159,9 +248,14 @@ class MemberImpl final : public Member {
   const std::shared_ptr<MemberEvents> events_;
   std::mutex mutex_;  // of Stop
   const Alarm cancel_;
+  std::optional<ForkGuard> fork_guard_{std::in_place, config_.config};
+  // These two belong to tender_ while it runs.
+  std::unique_ptr<base::FileLock> turn_;  // to serve a shared store
   std::unique_ptr<MemberServer> server_;
-  std::shared_ptr<LocalTransport> transport_;  // shares its connection
+  std::atomic<bool> serves_{false};
+  std::shared_ptr<MemberTransport> transport_;  // shares its connection
   std::unique_ptr<ClientImpl> client_;
+  std::jthread tender_;
 };
 
 }  // namespace
@@ -176,6 +270,8 @@ Result<std::unique_ptr<Member>> Member::Start(Options options) {
   if (Status over = limit.Check(); !over.ok()) return over;
   Result<embed::MemberConfig> config = embed::ConfigOf(options);
   if (!config.ok()) return config.status();
+  if (Status shared = options.shared ? embed::AddSharedSocket(&*config) : Status(); !shared.ok())
+    return shared;
   // As the program kvd does: the search takes time in every lock, and Debian's Abseil has it on.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   auto member = std::make_unique<embed::MemberImpl>(*std::move(config), std::move(options.on_end));

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <initializer_list>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -61,7 +62,7 @@ Status AddCluster(const Member::Options& options, Flags* flags) {
   std::string peer_url = WithScheme(options.peer_url, options.peer_tls);
   if (!options.cluster.empty()) {
     const auto own = options.cluster.find(options.name);
-    if (own == options.cluster.end())
+    if (own == options.cluster.end() && (peer_url.empty() || options.join != Member::Join::kAuto))
       return BadOption(StrCat("cluster has no member with the name \"", options.name, "\""));
     if (peer_url.empty()) peer_url = WithScheme(own->second, options.peer_tls);
     std::string all;
@@ -136,7 +137,9 @@ std::string MemoryParent() {
   constexpr uint64_t kNeeded = uint64_t{512} << 20;
   std::error_code error;
   const std::filesystem::space_info space = std::filesystem::space("/dev/shm", error);
-  return !error && space.available >= kNeeded ? "/dev/shm" : "/tmp";
+  if (!error && space.available >= kNeeded) return "/dev/shm";
+  const std::string temporary = std::filesystem::temp_directory_path(error);
+  return access(temporary.c_str(), W_OK) == 0 ? temporary : "/dev/shm";
 }
 
 Status ChooseDirectory(const std::string& wanted, const server::ParseResult& parsed, MemberConfig* member) {
@@ -213,25 +216,20 @@ Ports PortsOf(const Member::Options& options, const server::ParseResult& parsed)
   return {as_program, as_program};
 }
 
-server::Urls SocketAt(const std::string& path) {
-  return {{"unix", "", path}};
+server::Urls NoUrl(const char* side) {
+  return server::ParseUrls(std::vector{StrCat(server::kNoUrl, side)}).value_or(server::Urls());
 }
 
-// A member must listen, so it gets sockets that other users cannot reach, and that nothing uses. The cluster
-// remembers the advertised URLs, so they are the same at each start.
-Status ClosePorts(Ports open, const server::ParseResult& parsed, MemberConfig* member) {
-  if (open.peers && open.clients) return {};
-  Result<std::unique_ptr<TemporaryDirectory>> made = TemporaryDirectory::Make("/tmp");
-  if (!made.ok()) return made.status();
-  member->sockets = *std::move(made);
-  server::Config& config = member->config;
+void ClosePorts(Ports open, const server::ParseResult& parsed, server::Config& config) {
+  config.library.has_ports = open.peers || open.clients;
   if (!open.clients) {
-    config.listen_client_urls = SocketAt(member->sockets->path() + "/clients");
-    config.advertise_client_urls = SocketAt("/embedded/clients");
+    config.listen_client_urls.clear();
+    config.advertise_client_urls = NoUrl("clients");
   }
-  if (open.peers) return {};
-  config.listen_peer_urls = SocketAt(member->sockets->path() + "/peers");
-  config.advertise_peer_urls = SocketAt("/embedded/peers");
+  if (open.peers) return;
+  config.library.is_open = true;
+  config.listen_peer_urls.clear();
+  config.advertise_peer_urls = NoUrl("peers");
   if (!parsed.Given("name")) config.name = kDefaultName;
   config.initial_cluster = server::ToString({{config.name, config.advertise_peer_urls}});
   if (!parsed.Given("heartbeat-interval") && !parsed.Given("election-timeout")) {
@@ -239,27 +237,64 @@ Status ClosePorts(Ports open, const server::ParseResult& parsed, MemberConfig* m
     config.heartbeat_interval_ms = 10;
     config.election_timeout_ms = 100;
   }
+}
+
+Status ChoosePorts(const Member::Options& options, const server::ParseResult& parsed,
+                   server::Config& config) {
+  Ports ports = PortsOf(options, parsed);
+  if (!options.peer_url.empty() && !parsed.Given("initial-cluster") && !config.initial_cluster.empty()) {
+    config.initial_cluster = server::ToString({{config.name, config.advertise_peer_urls}});
+    config.library.is_open = true;
+  }
+  if (!ports.peers && options.join != Member::Join::kNew) return BadOption("join needs a cluster");
+  const std::vector<server::Member> stored = server::ReadPeers(base::PosixFileSystem(), config.MemberDir());
+  const auto has = [&stored](const server::Urls& urls) {
+    return std::ranges::count(stored, server::ToStrings(urls), &server::Member::peer_urls) > 0;
+  };
+  if (stored.size() == 1 && has(NoUrl("peers")) && options.cluster.size() > 1 && !config.force_new_cluster) {
+    return {Code::kFailedPrecondition,
+            StrCat(config.data_dir,
+                   " has a store of one member, and `cluster` founds an empty one. To grow the store, give "
+                   "this member only a peer_url, and let the others join that")};
+  }
+  if (!ports.peers && stored.size() > 1) {
+    const std::string found =
+        StrCat(config.data_dir, " has a member of a cluster, and the options name no address");
+    // Version 0.2 gave the default ports to a member with any flag, and others may have joined it there.
+    if (has(config.advertise_peer_urls) && !options.flags.empty() && !ports.clients &&
+        !parsed.Given("name")) {
+      KVD_LOG(kWarn, found + "; it listens on the default ports");
+      ports = {true, true};
+    } else if (!config.force_new_cluster) {
+      return {Code::kFailedPrecondition, found};
+    }
+  }
+  ClosePorts(ports, parsed, config);
   return {};
 }
 
-Status ChoosePorts(const Member::Options& options, const server::ParseResult& parsed, MemberConfig* member) {
-  server::Config& config = member->config;
-  Ports ports = PortsOf(options, parsed);
-  if (!options.peer_url.empty() && !parsed.Given("initial-cluster") && !config.initial_cluster.empty())
-    config.initial_cluster = server::ToString({{config.name, config.advertise_peer_urls}});
-  if (ports.peers) return ClosePorts(ports, parsed, member);
-  if (options.join != Member::Join::kNew) return BadOption("join needs a cluster");
-  const server::DiskOptions disk = server::DiskOptionsFor(config.data_dir, config.wal_dir);
-  if (server::ReadPeers(base::PosixFileSystem(), disk.member_dir).size() > 1) {
-    // Version 0.2 gave the default ports to a member with any flag, and others may have joined it there.
-    const std::string found =
-        StrCat(config.data_dir, " has a member of a cluster, and the options name no address");
-    if (options.flags.empty() || ports.clients || parsed.Given("name"))
-      return {Code::kFailedPrecondition, found};
-    KVD_LOG(kWarn, found + "; it listens on the default ports");
-    ports = {true, true};
-  }
-  return ClosePorts(ports, parsed, member);
+Status AddJoin(const Member::Options& options, const server::ParseResult& parsed, server::Config& config) {
+  if (options.join_urls.empty()) return {};
+  if (options.peer_url.empty() || !config.library.is_open || options.join != Member::Join::kNew)
+    return BadOption("addresses to join need a peer_url, and no cluster");
+  std::set<std::string> texts;
+  for (const std::string& url : options.join_urls) texts.insert(WithScheme(url, options.peer_tls));
+  const absl::StatusOr<server::Urls> urls = server::ParseUrls(std::vector(texts.begin(), texts.end()));
+  if (!urls.ok()) return BadOption(StrCat("join: ", urls.status().message()));
+  config.library.join = *urls;
+  for (const server::Url& own : config.advertise_peer_urls) std::erase(config.library.join, own);
+  if (!parsed.Given("name"))
+    config.name = config.advertise_peer_urls[0].host + config.advertise_peer_urls[0].path;
+  config.initial_cluster = server::ToString({{config.name, config.advertise_peer_urls}});
+  return {};
+}
+
+// The directory may not exist yet.
+uint64_t VolumeBytes(std::filesystem::path path) {
+  std::error_code error;
+  while (!std::filesystem::exists(path, error) && path.has_relative_path()) path = path.parent_path();
+  const uint64_t capacity = std::filesystem::space(path, error).capacity;
+  return capacity == 0 ? UINT64_MAX : capacity;
 }
 
 // A store in memory begins at revision 1 with each start. Only a new cluster ID tells the watches and mirrors of
@@ -281,7 +316,11 @@ Result<MemberConfig> ConfigOf(const Member::Options& options) {
   MemberConfig member{parsed->config};
   if (Status chosen = ChooseDirectory(options.data_dir, *parsed, &member); !chosen.ok()) return chosen;
   if (Status made = MakePathsAbsolute(&member.config); !made.ok()) return made;
-  if (Status chosen = ChoosePorts(options, *parsed, &member); !chosen.ok()) return chosen;
+  if (Status chosen = ChoosePorts(options, *parsed, member.config); !chosen.ok()) return chosen;
+  if (Status picked = PickFreePorts(&member); !picked.ok()) return picked;
+  if (Status added = AddJoin(options, *parsed, member.config); !added.ok()) return added;
+  member.config.library.is_embedded = true;
+  member.config.library.volume_bytes = VolumeBytes(member.config.data_dir);
   MakeClusterUnique(*parsed, &member);
   if (const absl::Status valid = server::Validate(member.config); !valid.ok()) return FromAbsl(valid);
   return member;

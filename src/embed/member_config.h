@@ -6,6 +6,7 @@
 
 #include <memory>
 
+#include "embed/descriptor.h"
 #include "embed/temporary_directory.h"
 #include "kvd/member.h"
 #include "server/config/config.h"
@@ -15,11 +16,24 @@ namespace kvd::embed {
 // The directories have to outlive the member.
 struct MemberConfig {
   server::Config config;
-  std::unique_ptr<TemporaryDirectory> memory = nullptr;   // null: the data stay
-  std::unique_ptr<TemporaryDirectory> sockets = nullptr;  // of the URLs that no other program is to use
+  std::unique_ptr<TemporaryDirectory> memory = nullptr;  // null: the data stay
+  std::vector<std::unique_ptr<Descriptor>> ports =
+      {};  // keep the ports for port 0 free until the member listens
+  // Of a shared store. A long path goes through the descriptor.
+  std::string socket = {};
+  std::unique_ptr<Descriptor> shared_dir = nullptr;
 };
 
 // Errors: kInvalidArgument; kFailedPrecondition if the options do not fit the data that exist; kUnavailable.
 Result<MemberConfig> ConfigOf(const Member::Options& options);
+
+// Has the socket and the lock of a shared store.
+inline std::string SharedDir(const server::Config& config) {
+  return config.data_dir + "/shared";
+}
+// Creates that directory, which only its owner can enter. Errors: kInvalidArgument, and those of the file system.
+Status AddSharedSocket(MemberConfig* member);
+// Replaces port 0 in the member's URLs. Errors: kUnavailable.
+Status PickFreePorts(MemberConfig* member);
 
 }  // namespace kvd::embed

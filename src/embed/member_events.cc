@@ -7,30 +7,37 @@ Status GaveUpStart(const Limit& limit, const std::string& goal) {
   return {Code::kDeadlineExceeded, "the member has not " + goal + " within start_timeout"};
 }
 
-void MemberEvents::OnReady() {
+void MemberEvents::Reach(Stage stage) {
   const std::lock_guard lock(mutex_);
-  if (!start_status_) start_status_ = Status();
+  stage_ = std::max(stage_, stage);
   settled_.notify_all();
 }
 
 void MemberEvents::OnEnd(const Status& why) {
-  const Status cause = why.ok() ? Status(Code::kFailedPrecondition, "the member was removed") : why;
   {
     const std::lock_guard lock(mutex_);
-    if (!start_status_) start_status_ = cause;
+    if (std::exchange(stage_, Stage::kEnded) == Stage::kEnded) return;
+    was_removed_ = why.ok();
+    cause_ = why.ok() ? Status(Code::kFailedPrecondition, "the member was removed") : why;
     settled_.notify_all();
-    if (!start_status_->ok()) return;
-    end_.emplace(Code::kUnavailable, "the member has ended: " + cause.message());
+    end_.emplace(Code::kUnavailable, "the member has ended: " + cause_.message());
     CloseIfEnded();
+    if (!has_started_) return;
   }
   if (on_end_) on_end_(why);
 }
 
-Status MemberEvents::AwaitReady(const Limit& limit) {
+Status MemberEvents::Await(Stage stage, const Limit& limit) {
   std::unique_lock lock(mutex_);
-  if (!settled_.wait_until(lock, limit.stop, limit.deadline, [this] { return start_status_.has_value(); }))
-    start_status_ = GaveUpStart(limit, "reached a majority of its cluster");
-  return start_status_.value_or(Status());
+  if (!settled_.wait_until(lock, limit.stop, limit.deadline, [&] { return stage_ >= stage; }))
+    return limit.Check();
+  return stage == Stage::kEnded && was_removed_ ? Status() : cause_;
+}
+
+Status MemberEvents::FinishStart() {
+  const std::lock_guard lock(mutex_);
+  has_started_ = true;
+  return cause_;
 }
 
 void MemberEvents::CloseAtEnd(std::shared_ptr<Connection> connection) {
@@ -44,6 +51,8 @@ void MemberEvents::Disconnect(const Status& why) {
   {
     const std::lock_guard lock(mutex_);
     connection.swap(connection_);
+    if (std::exchange(stage_, Stage::kEnded) != Stage::kEnded) cause_ = why;
+    settled_.notify_all();
   }
   closer_->Close();
   if (connection != nullptr) connection->Close(why);

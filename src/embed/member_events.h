@@ -27,11 +27,15 @@ class MemberEvents {
   // `on_end` may be null.
   explicit MemberEvents(std::function<void(const Status&)> on_end) : on_end_(std::move(on_end)) {}
 
-  void OnReady();
+  enum class Stage : uint8_t { kStarting, kServes, kWrites, kEnded };
+  void Reach(Stage stage);
   // `why` is OK if the member was removed.
   void OnEnd(const Status& why);
+  // Fails if the member ends, except that a removal counts as kEnded.
+  Status Await(Stage stage, const Limit& limit);
+  // The start is over, so `on_end` gets an end from now on. Fails if there has been one.
+  Status FinishStart();
 
-  Status AwaitReady(const Limit& limit);
   // Once the member has ended, `connection` is closed, so that no watch or mirror waits for it.
   void CloseAtEnd(std::shared_ptr<Connection> connection);
   // Closes that connection with `why`, unless it is closed already, and waits until it is.
@@ -46,7 +50,10 @@ class MemberEvents {
   const std::shared_ptr<Worker> closer_ = std::make_shared<Worker>("kvd-end");
   std::mutex mutex_;
   std::condition_variable_any settled_;
-  std::optional<Status> start_status_;
+  Stage stage_ = Stage::kStarting;
+  bool has_started_ = false;
+  bool was_removed_ = false;
+  Status cause_;               // of kEnded
   std::optional<Status> end_;  // the error of calls
   std::shared_ptr<Connection> connection_;
 };

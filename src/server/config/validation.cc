@@ -74,8 +74,10 @@ void Validator::CheckLogging() {
 
 void Validator::CheckAddresses() {
   if (config_.name.empty()) Wrong("--name must not be empty");
-  if (config_.listen_peer_urls.empty()) Wrong("--listen-peer-urls must not be empty");
-  if (config_.listen_client_urls.empty()) Wrong("--listen-client-urls must not be empty");
+  if (config_.listen_peer_urls.empty() && !config_.library.is_embedded)
+    Wrong("--listen-peer-urls must not be empty");
+  if (config_.listen_client_urls.empty() && !config_.library.is_embedded)
+    Wrong("--listen-client-urls must not be empty");
   if (config_.advertise_peer_urls.empty()) Wrong("--initial-advertise-peer-urls must not be empty");
   if (config_.advertise_client_urls.empty()) {
     Conflict("--advertise-client-urls is required when --listen-client-urls is set explicitly");

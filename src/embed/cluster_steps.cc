@@ -1,0 +1,105 @@
+#include "embed/cluster_steps.h"
+
+#include "client/codec.h"
+#include "client/lease_keeper.h"
+
+namespace kvd::embed {
+namespace {
+
+class LeaderPoll final : public Activity {
+ public:
+  LeaderPoll(std::shared_ptr<Connection> shared, std::function<void(const LeaderChange&)> on_change)
+      : Activity(std::move(shared)), on_change_(std::move(on_change)) {}
+
+ private:
+  void Begin() override {
+    steps_.Ask<pb::StatusResponse>(
+        {"/etcdserverpb.Maintenance/Status", Method::Kind::kStale}, "",
+        [this](const Result<pb::StatusResponse>& status) {
+          const LeaderChange now =
+              status.ok() ? LeaderChange{status->leader(), status->leader() == status->header().member_id()}
+                          : LeaderChange();
+          if (connection_->closed().ok() && std::exchange(leader_, now.leader_id) != now.leader_id)
+            connection_->callbacks()->Run([self = Self<LeaderPoll>(), now] { self->on_change_(now); });
+          steps_.After(2 * kRetryPause, [this] { Begin(); });
+        });
+  }
+  void OnEnd(const Status&) override { steps_.Clear(); }
+
+  const std::function<void(const LeaderChange&)> on_change_;
+  std::optional<uint64_t> leader_;
+  Steps steps_{*connection_};
+};
+
+// Begins the revocation of each lease that the client renews.
+class Revocations final : public Activity {
+ public:
+  using Begun = Result<std::vector<Future<Status>>>;
+  Revocations(std::shared_ptr<Connection> shared, Limit limit)
+      : Activity(std::move(shared)), limit_(std::move(limit)) {}
+  Future<Begun> future() const { return begun_.future(); }
+
+ private:
+  void Begin() override {
+    std::vector<Future<Status>> calls;
+    for (LeaseKeeper* keeper : connection_->keepers()) calls.push_back(keeper->Revoke(limit_.Rest()));
+    begun_.Set(std::move(calls));
+    End({Code::kCancelled, ""});
+  }
+  void OnEnd(const Status& why) override { begun_.Set(why); }
+
+  const Limit limit_;
+  StartPromise<Begun> begun_{*connection_};
+};
+
+Status TryRemoval(const std::shared_ptr<Connection>& connection, const Limit& limit) {
+  const Admin admin(connection);
+  const Result<std::vector<MemberInfo>> members =
+      admin.ListMembers(/*serializable=*/false, limit.Rest()).Get();
+  const Result<MemberStatus> own = members.ok() ? admin.GetStatus(limit.Rest()).Get() : members.status();
+  if (!own.ok()) return own.status();
+  std::vector<MemberInfo> others = *members;
+  std::erase_if(others,
+                [&](const MemberInfo& member) { return member.is_learner || member.id == own->member_id; });
+  if (others.empty()) return {Code::kFailedPrecondition, "the last voter cannot leave; stop it instead"};
+
+  Revocations::Begun calls = LaunchNew<Revocations>(limit.Rest(), connection, limit).Get();
+  if (!calls.ok()) return calls.status();
+  for (Future<Status>& call : *calls) {
+    if (Status revoked = call.Get(); !revoked.ok()) return revoked;
+  }
+  // A leader that is removed costs the others an election, and their writes under way.
+  for (const MemberInfo& other : others) {
+    if (!own->is_leader || admin.MoveLeader(other.id, limit.Rest()).Get().ok()) break;
+  }
+  const Status removed = admin.RemoveMember(own->member_id, limit.Rest()).Get();
+  return removed.code() == Code::kNotFound ? Status() : removed;
+}
+
+}  // namespace
+
+Status AwaitLeader(const std::shared_ptr<Connection>& connection, const Limit& limit) {
+  for (;;) {
+    const Result<MemberStatus> own = Admin(connection).GetStatus(limit.Rest()).Get();
+    // A member that refuses the user serves.
+    if (own.ok() ? own->leader_id != 0 : !IsTransient(own.status())) return {};
+    if (Status over = connection->closed().ok() ? limit.Pause(kRetryPause) : connection->closed(); !over.ok())
+      return over;
+  }
+}
+
+// The cluster refuses changes for some seconds after a member has connected.
+Status RemoveOwnMember(const std::shared_ptr<Connection>& connection, const Limit& limit) {
+  for (;;) {
+    Status removed = TryRemoval(connection, limit);
+    if (!IsTransient(removed) || !connection->closed().ok() || !limit.Pause(5 * kRetryPause).ok())
+      return removed;
+  }
+}
+
+void FollowLeader(const std::shared_ptr<Connection>& connection,
+                  std::function<void(const LeaderChange&)> on_change) {
+  std::make_shared<LeaderPoll>(connection, std::move(on_change))->Launch({});
+}
+
+}  // namespace kvd::embed
