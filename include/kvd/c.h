@@ -288,6 +288,31 @@ KVD_C_API int kvd_open_client(const kvd_client_options* options, kvd_client** cl
 /* Ends all calls, watches, mirrors and renewals of the client, which other threads may be using. Later calls fail. */
 KVD_C_API void kvd_close_client(kvd_client* client);
 
+/* Further options, as in C++. Set `size` to sizeof(kvd_more_options), so that later versions can add fields. */
+typedef struct kvd_more_options {
+  size_t size;
+  kvd_bytes prefix;
+  const char* server_name; /* only for a client; the rest is only for a member */
+  int shared;
+  int no_wait;
+  const char* const* join_urls;
+  size_t join_url_count;
+  void (*on_leader)(uint64_t leader_id, int is_leader, void* context);
+  void* context;
+} kvd_more_options;
+
+KVD_C_API kvd_call* kvd_start_member_with(const kvd_member_options* options, const kvd_more_options* more,
+                                          int64_t timeout_ms);
+KVD_C_API int kvd_open_client_with(const kvd_client_options* options, const kvd_more_options* more,
+                                   kvd_client** client);
+/* Empty without a port. Valid until kvd_stop. */
+KVD_C_API const char* kvd_member_client_url(const kvd_member* member);
+KVD_C_API const char* kvd_member_peer_url(const kvd_member* member);
+/* Ends when the member can write. */
+KVD_C_API kvd_call* kvd_wait_ready(kvd_member* member, int64_t timeout_ms);
+/* Gives up the leases and locks of the member's client, removes the member from its cluster, and halts it. */
+KVD_C_API kvd_call* kvd_leave(kvd_member* member, int64_t timeout_ms);
+
 /* --- Keys (kvd/keys.h) --- */
 
 enum { KVD_BY_KEY, KVD_BY_VERSION, KVD_BY_CREATE_REVISION, KVD_BY_MOD_REVISION, KVD_BY_VALUE };

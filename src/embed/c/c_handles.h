@@ -14,8 +14,12 @@ struct kvd_client {
 struct kvd_member {
   explicit kvd_member(std::unique_ptr<kvd::Member> started)
       : member(std::move(started)), client{&member->client(), nullptr} {}
-  std::unique_ptr<kvd::Member> member;
+  ~kvd_member() { member->Stop(); }
+
+  std::shared_ptr<kvd::Member> member;  // with the calls that wait for it
   kvd_client client;
+  const std::string client_url = member->client_url();
+  const std::string peer_url = member->peer_url();
 };
 struct kvd_watcher {
   std::unique_ptr<kvd::Watcher> object;

@@ -17,13 +17,71 @@ using kvd::embed::CArguments;
 using kvd::embed::FromC;
 using kvd::embed::ToC;
 
+namespace {
+
+// For work that blocks. `work` takes CallOptions.
+template <typename Work>
+kvd_call* OnNewThread(int64_t timeout_ms, Work work) {
+  auto* call = new kvd_call;
+  std::thread([ending = call->ending, run = std::optional(std::move(work)),
+               limit =
+                   kvd::CallOptions{kvd::embed::TimeoutFromC(timeout_ms), call->stop.get_token()}]() mutable {
+    auto result = (*run)(limit);
+    run.reset();  // the program may exit once it has the result
+    ending->Finish(std::move(result));
+  }).detach();
+  return call;
+}
+
+kvd::Result<kvd_more_options> MoreFromC(const kvd_more_options* more) {
+  if (more == nullptr) return kvd_more_options{};
+  if (more->size != sizeof *more)
+    return kvd::Status(kvd::Code::kInvalidArgument, "size must be sizeof(kvd_more_options)");
+  return *more;
+}
+
+}  // namespace
+
 const char* kvd_version(void) {
   return KVD_VERSION_STRING;
 }
 
+const char* kvd_member_client_url(const kvd_member* member) {
+  return member->client_url.c_str();
+}
+
+const char* kvd_member_peer_url(const kvd_member* member) {
+  return member->peer_url.c_str();
+}
+
+kvd_call* kvd_wait_ready(kvd_member* member, int64_t timeout_ms) {
+  return OnNewThread(timeout_ms, std::bind_front(&kvd::Member::WaitReady, member->member));
+}
+
+kvd_call* kvd_leave(kvd_member* member, int64_t timeout_ms) {
+  return OnNewThread(timeout_ms, std::bind_front(&kvd::Member::Leave, member->member));
+}
+
 kvd_call* kvd_start_member(const kvd_member_options* options, int64_t timeout_ms) {
+  return kvd_start_member_with(options, nullptr, timeout_ms);
+}
+
+kvd_call* kvd_start_member_with(const kvd_member_options* options, const kvd_more_options* more,
+                                int64_t timeout_ms) {
+  const kvd::Result<kvd_more_options> further = MoreFromC(more);
+  if (!further.ok()) return kvd::embed::EndedCall(further.status());
   CArguments arguments;
   kvd::Member::Options member = arguments.MemberOptions(options);
+  member.shared = further->shared != 0;
+  member.wait = further->no_wait == 0;
+  member.join_urls = FromC(further->join_urls, further->join_url_count);
+  member.prefix = FromC(further->prefix);
+  if (further->on_leader != nullptr) {
+    member.on_leader = [report = further->on_leader,
+                        context = further->context](const kvd::LeaderChange& change) {
+      report(change.leader_id, change.is_leader ? 1 : 0, context);
+    };
+  }
   return arguments.Begin(timeout_ms, [&](const kvd::CallOptions& call) {
     member.start_timeout = call.timeout;
     member.stop = call.stop;
@@ -36,18 +94,24 @@ kvd_call* kvd_restore(const char* snapshot, const kvd_member_options* options, i
   CArguments arguments;
   kvd::Member::Options member = arguments.MemberOptions(options);
   if (!arguments.status().ok()) return kvd::embed::EndedCall(arguments.status());
-  auto* call = new kvd_call;
-  member.start_timeout = kvd::embed::TimeoutFromC(timeout_ms);
-  member.stop = call->stop.get_token();
   kvd::RestoreOptions restore{.skip_hash_check = skip_hash_check != 0};
   if (bump_revision != -1) restore.bump_revision = bump_revision;
-  std::thread([ending = call->ending, path = FromC(snapshot), target = std::move(member), restore] {
-    ending->Finish(kvd::Member::Restore(path, target, restore));
-  }).detach();
-  return call;
+  return OnNewThread(timeout_ms, [path = FromC(snapshot), target = std::move(member),
+                                  restore](const kvd::CallOptions& call) mutable {
+    target.start_timeout = call.timeout;
+    target.stop = call.stop;
+    return kvd::Member::Restore(path, target, restore);
+  });
 }
 
 int kvd_open_client(const kvd_client_options* options, kvd_client** client) {
+  return kvd_open_client_with(options, nullptr, client);
+}
+
+int kvd_open_client_with(const kvd_client_options* options, const kvd_more_options* more,
+                         kvd_client** client) {
+  const kvd::Result<kvd_more_options> further = MoreFromC(more);
+  if (!further.ok()) return kvd::embed::ReportToC(further.status());
   const kvd_client_options given = options != nullptr ? *options : kvd_client_options{};
   auto connected = kvd::Client::Connect({.endpoints = FromC(given.endpoints, given.endpoint_count),
                                          .user = FromC(given.user),
@@ -57,7 +121,9 @@ int kvd_open_client(const kvd_client_options* options, kvd_client** client) {
                                          .key = FromC(given.key_pem),
                                          .ca_file = FromC(given.tls.ca),
                                          .certificate_file = FromC(given.tls.certificate),
-                                         .key_file = FromC(given.tls.key)});
+                                         .key_file = FromC(given.tls.key),
+                                         .server_name = FromC(further->server_name),
+                                         .prefix = std::string(FromC(further->prefix))});
   if (!connected.ok()) return kvd::embed::ReportToC(connected.status());
   kvd::Client* raw = connected->get();
   *client = new kvd_client{raw, *std::move(connected)};
