@@ -10,7 +10,7 @@
     with kvd.connect("10.0.0.1:2379") as store: ...
 
 Keys and values are bytes; str is encoded as UTF-8. Times are in seconds. kvd.aio has the same for asyncio.
-A process that is forked after the first Store or connect cannot use kvd. The log goes to the logger "kvd".
+A process that is forked after the first Store or call cannot use kvd. The log goes to the logger "kvd".
 """
 import importlib
 from typing import TYPE_CHECKING
@@ -24,7 +24,8 @@ from ._library import VERSION as __version__
 from ._objects import Attempt, Claim, Lease, Mirror, Observer, Scan, Watch
 from ._txn import (Condition, CreateRevision, Delete, Get, LeaseId, ModRevision, Operation, Put, Txn, Value, Version, exists,
                    missing)
-from ._values import Changes, Erased, Event, Item, LeaseInfo, MemberInfo, Page, Permission, Range, Status, Tls, TxnResult, Written
+from ._values import (Changes, Erased, Event, Item, LeaderChange, LeaseInfo, MemberInfo, Page, Permission, Range, Status, Tls,
+                      TxnResult, Written)
 
 __all__ = ["Client", "Store", "connect", "restore", "AbortedError", "AlreadyExistsError", "CancelledError", "ClosedError",
            "CompactedError", "DataLossError", "DeadlineExceededError", "Error", "FailedPreconditionError", "ForkError",
@@ -33,7 +34,7 @@ __all__ = ["Client", "Store", "connect", "restore", "AbortedError", "AlreadyExis
            "Claim", "Lease", "Mirror", "Observer", "Scan", "Watch", "Condition", "CreateRevision", "Delete", "Get", "LeaseId",
            "ModRevision", "Operation", "Put", "Txn", "Value", "Version", "exists", "missing", "Changes", "Erased", "Event",
            "Item", "LeaseInfo", "MemberInfo", "Page", "Permission", "Range", "Status", "Tls", "TxnResult", "Written",
-           "__version__"]
+           "LeaderChange", "__version__"]
 
 if TYPE_CHECKING:
     from . import aio as aio

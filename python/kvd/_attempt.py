@@ -134,7 +134,7 @@ def schedule(connection: Connection, timeout: float | None) -> Iterator[tuple[fl
     deadline = time.monotonic() + (connection.timeout if timeout is None else duration(timeout))
     yield deadline, 0
     longest = 0.001
-    while time.monotonic() + (pause := _random.uniform(0, longest)) < deadline:
-        yield deadline, pause
-        longest = min(2 * longest, 0.05)
+    while (left := deadline - time.monotonic()) > 0.005:
+        yield deadline, _random.uniform(0, min(longest, left / 2))
+        longest = min(4 * longest, 1)
     raise timed_out("the transaction was not committed in time: other clients have changed what it reads")

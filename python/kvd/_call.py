@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import math
+import select
 import time
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
@@ -16,8 +17,17 @@ T = TypeVar("T")
 _SLICE_MS = 100  # of a wait, after which Python handles signals
 
 
+def new_queue() -> _process.Handle:
+    pointer = lib.kvd_queue_new()
+    if not pointer:
+        raise OSError("kvd cannot make an eventfd: the process has too many open files")
+    return _process.Handle(pointer, lib.kvd_queue_free)
+
+
 class Call(Generic[T]):
     """`decode` gets the kvd_response. With `take` it gets the pointer of the object that the call has made."""
+
+    _queue: _process.Handle | None = None  # for gevent
 
     def __init__(self, pointer: int, decode: Callable[[Any], T], take: Callable[[Any], int] | None = None) -> None:
         self.handle = _process.Handle(pointer, lib.kvd_call_free)
@@ -25,11 +35,24 @@ class Call(Generic[T]):
         self._take = take
         self.future: Any = None  # for asyncio
 
+    def _is_pending_after(self, slice_ms: int) -> bool:
+        # Greenlets share a thread, which must not block. The thread of callbacks fills the queue, so it cannot wait for it.
+        if not slice_ms or not _process.has_gevent() or hasattr(_process.this_thread, "is_library"):
+            return bool(lib.kvd_call_wait(self.handle, slice_ms) == c.PENDING)
+        if self._is_pending_after(0):
+            if self._queue is None:
+                self._queue = new_queue()
+                lib.kvd_queue_add(self._queue, self.handle, 0)
+            poller = select.poll()
+            poller.register(lib.kvd_queue_fd(self._queue), select.POLLIN)
+            poller.poll(slice_ms)
+        return self._is_pending_after(0)
+
     def wait(self, timeout: float | None = None) -> bool:
         """Whether the call has ended."""
         deadline = math.inf if timeout is None else time.monotonic() + timeout
         left = math.inf if timeout is None else timeout
-        while lib.kvd_call_wait(self.handle, math.ceil(min(max(left, 0) * 1000, _SLICE_MS))) == c.PENDING:
+        while self._is_pending_after(math.ceil(min(max(left, 0) * 1000, _SLICE_MS))):
             left = deadline - time.monotonic()
             if left <= 0:
                 return False
@@ -64,7 +87,7 @@ class Call(Generic[T]):
 
     def result(self) -> T:
         try:
-            while lib.kvd_call_wait(self.handle, _SLICE_MS) == c.PENDING:
+            while self._is_pending_after(_SLICE_MS):
                 pass
             return self.outcome()
         finally:

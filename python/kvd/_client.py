@@ -11,7 +11,7 @@ from . import _admin, _connection, _operations
 from ._arguments import Data, Path, check_callable, to_bytes
 from ._attempt import schedule
 from ._call import Call
-from ._connection import Base, Connection, Made, immediate, named_like
+from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
 from ._errors import Error
 from ._mirror import NO_DEFAULT, item_or_value
 from ._objects import Attempt, Claim, Closing, Lease, Mirror, Observer, Scan, Watch
@@ -36,7 +36,7 @@ def _blocking(operation: Callable[Concatenate[Base, P], Call[T]]) -> Callable[Co
 
 def _opening(operation: Callable[Concatenate[Base, P], Call[Made]],
              kind: Callable[[Made], T]) -> Callable[Concatenate[Base, P], T]:
-    return immediate(operation, lambda call: kind(call.settled_result()))
+    return immediate(operation, lambda call: kind(call.settled_result()), kind)
 
 
 class _Items(ItemsView[bytes, bytes]):
@@ -232,14 +232,24 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
     is_auth_enabled = _blocking(_admin.is_auth_enabled)
 
 
-class Store(Client):
+class Store(Client, StoreBase):
     """A member in this process, and its client. Without `directory` it is in memory. It returns when the member serves.
 
     It has no network port unless `peer_url`, `client_url`, `cluster` or `flags` say so. `flags` are those of the program kvd.
+    With `shared`, any number of processes open the directory. With `join=[peer URLs]`, it becomes a member of that store.
     """
 
     def __init__(self, directory: Path | None = None, flags: Iterable[str] = (), **options: Unpack[StoreOptions]) -> None:
-        super().__init__(_connection.start(directory, flags, self._relay, **options).settled_result())
+        super().__init__(_connection.start(directory, flags, type(self), **options).settled_result())
+
+    def wait_ready(self, timeout: float | None = None) -> None:
+        """Waits until the member can write."""
+        self._wait_ready(timeout).settled_result()
+
+    def leave(self, timeout: float | None = 60) -> None:
+        """Gives up leases and locks, removes this member from its cluster, and closes the store."""
+        self._leave(timeout).settled_result()
+        self.close()
 
 
 def _settled(call: Call[int]) -> int:

@@ -4,22 +4,23 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import re
 import threading
 import time
 import weakref
 from collections.abc import Callable, Iterable
-from ctypes import byref, c_void_p
+from ctypes import byref, c_void_p, sizeof
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from . import _library as c
 from . import _process, _responses
-from ._arguments import Path, c_path, c_text, c_texts, check_callable, duration, integer, milliseconds
+from ._arguments import Data, Path, c_bytes, c_path, c_text, c_texts, check_callable, duration, integer, milliseconds
 from ._call import Call
 from ._errors import ClosedError, Error, error_of
 from ._library import lib
 from ._options import MemberOptions, c_tls, member_options
 from ._process import Handle
-from ._values import Tls
+from ._values import LeaderChange, Tls
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec, Unpack
@@ -31,9 +32,6 @@ R = TypeVar("R")
 
 DEFAULT_TIMEOUT = 5.0
 CLOSE_TIMEOUT = 2.0  # for giving up leases and locks, which otherwise expire
-
-# Makes, from a user's callback, one that a thread of the library may call.
-Relay = Callable[[Callable[[Any], object]], Callable[[Any], object]]
 
 
 class Made(NamedTuple):
@@ -56,7 +54,9 @@ _kept: set[Child] = set()  # and with them their connections
 
 
 class Connection:
-    def __init__(self, client: Handle, member: Handle | None, timeout: float) -> None:
+    def __init__(self, client: Handle, member: Handle | None, timeout: float, place: str) -> None:
+        self.place = place
+        self._is_used = member is not None
         self._client: Handle | None = client
         self._member = member
         self.timeout = timeout
@@ -76,7 +76,17 @@ class Connection:
         client = self._client
         if client is None:
             raise ClosedError("the store is closed")
+        if not self._is_used:
+            _process.before_open()
+            self._is_used = True
         return client
+
+    def member(self) -> Handle:
+        _process.check_fork()
+        member = self._member
+        if member is None:
+            raise ClosedError("the store is closed")
+        return member
 
     def milliseconds(self, timeout: float | None) -> int:
         """None: the default of this connection."""
@@ -156,31 +166,49 @@ def _report_end(code: int, why: bytes, number: int) -> None:
         _process.callbacks.pop(number)(error_of(code, why) if code else None)
 
 
+def _report_leader(leader_id: int, is_leader: int, number: int) -> None:
+    _process.this_thread.is_library = True
+    if (callback := _process.callbacks.get(number)) is not None:
+        callback(LeaderChange(leader_id, bool(is_leader)))
+
+
 _on_end = c.OnEnd(_report_end)
+_on_leader = c.OnLeader(_report_leader)
 
 
-def start(directory: Path | None, flags: Iterable[str], relay: Relay, *, timeout: float = DEFAULT_TIMEOUT,
+def start(directory: Path | None, flags: Iterable[str], kind: type[Base], *, timeout: float = DEFAULT_TIMEOUT,
           start_timeout: float | None = None, on_end: Callable[[Error | None], object] | None = None,
+          on_leader: Callable[[LeaderChange], object] | None = None, wait: bool = True, data_dir: Path | None = None,
           **options: Unpack[MemberOptions]) -> Call[Connection]:
-    settings = member_options(directory, flags, **options)
+    if directory is not None and data_dir is not None:
+        raise TypeError("directory and data_dir are the same option")
+    directory = data_dir if directory is None else directory
+    settings, more = member_options(directory, flags, **options)
+    more.no_wait = not wait
     start_ms = milliseconds(start_timeout)
     duration(timeout)
     number = 0
     if on_end is not None:
         check_callable(on_end, "on_end")
         settings.on_end = _on_end
-        settings.context = number = _process.add_callback(relay(on_end))
+        settings.context = number = _process.add_callback(kind._relay(on_end))
+    if on_leader is not None:
+        check_callable(on_leader, "on_leader")
+        more.on_leader = _on_leader
+        more.context = _process.add_callback(kind._relay_in_order(on_leader))
 
     def started(pointer: int) -> Connection:
         member = Handle(pointer, lib.kvd_stop)
         weakref.finalize(member, _process.callbacks.pop, number, None)
-        connection = Connection(Handle(lib.kvd_member_client(member), None, member), member, timeout)
+        weakref.finalize(member, _process.callbacks.pop, more.context, None)
+        connection = Connection(Handle(lib.kvd_member_client(member), None, member), member, timeout,
+                                str(directory or "in memory"))
         if settings.flag_count or settings.peer_url or settings.client_url or settings.cluster_size:
             _process.kept.add(connection)
         return connection
 
     _process.before_open(any(flag.lstrip(b"-").startswith(b"log-outputs") for flag in settings.flags[:settings.flag_count]))
-    return Call(lib.kvd_start_member(settings, start_ms), started, lib.kvd_take_member)
+    return Call(lib.kvd_start_member_with(settings, more, start_ms), started, lib.kvd_take_member)
 
 
 def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_revision: int | None = None,
@@ -193,7 +221,7 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
     """
     if bump_revision is not None and integer(bump_revision, "bump_revision") < 0:
         raise ValueError("bump_revision must not be negative")
-    arguments = (c_path(snapshot, "snapshot"), member_options(directory, flags, **options),
+    arguments = (c_path(snapshot, "snapshot"), member_options(directory, flags, **options)[0],
                  -1 if bump_revision is None else bump_revision, bool(skip_hash_check), milliseconds(timeout))
     _process.before_open()
     return Call(lib.kvd_restore(*arguments), _responses.revision)
@@ -201,20 +229,22 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
 
 def connect(*endpoints: str, user: str | None = None, password: str | None = None, tls: Tls | None = None,
             ca_pem: str | None = None, certificate_pem: str | None = None, key_pem: str | None = None,
-            timeout: float = DEFAULT_TIMEOUT) -> Connection:
+            timeout: float = DEFAULT_TIMEOUT, server_name: str | None = None, prefix: Data = b"") -> Connection:
     """A client of a running cluster of kvd or etcd. It does not wait for a connection: the first call does.
 
     `tls` names PEM files; the three others are PEM texts in their place. `timeout` is the default for each call, in seconds.
+    The members' certificates must be for `server_name`, if it is set. `prefix` is put before each key.
     """
     options = c.ClientOptions(*c_texts(endpoints, "the endpoints"), c_text(user, "user"), c_text(password, "password"),
                               c_tls(tls, "tls"), c_text(ca_pem, "ca_pem"), c_text(certificate_pem, "certificate_pem"),
                               c_text(key_pem, "key_pem"))
     duration(timeout)
-    _process.before_open()
+    more = c.MoreOptions(sizeof(c.MoreOptions), c_bytes(prefix, "prefix"), c_text(server_name, "server_name"))
+    _process.check_fork()
     client = c_void_p()
-    if code := lib.kvd_open_client(options, byref(client)):
+    if code := lib.kvd_open_client_with(options, more, byref(client)):
         raise error_of(code, lib.kvd_error())
-    return Connection(Handle(client.value or 0, lib.kvd_disconnect), None, timeout)
+    return Connection(Handle(client.value or 0, lib.kvd_disconnect), None, timeout, ",".join(map(str, endpoints)))
 
 
 def _check_not_async(callback: object) -> None:
@@ -231,7 +261,7 @@ class Base:
     def _relay(callback: Callable[[Any], object]) -> Callable[[Any], object]:
         """For callbacks that run once. Their own thread lets them do anything, also close the store."""
         _check_not_async(callback)
-        return lambda argument: threading.Thread(target=callback, args=(argument,), name="kvd-callback", daemon=True).start()
+        return lambda argument: _process.on_new_thread(callback, argument)
 
     @staticmethod
     def _relay_in_order(callback: Callable[[Any], object]) -> Callable[[Any], object]:
@@ -242,16 +272,41 @@ class Base:
     def closed(self) -> bool:
         return self._connection.is_closed
 
+    def __repr__(self) -> str:
+        if "_connection" not in vars(self):
+            return f"<kvd.{type(self).__name__}, not started>"
+        return f"<kvd.{type(self).__name__} {self._connection.place}{', closed' if self.closed else ''}>"
 
-def named_like(model: Callable[..., Any], function: T) -> T:
-    """Gives a wrapper the documentation and the signature of `model`."""
+
+class StoreBase(Base):
+    @property
+    def client_url(self) -> str | None:
+        """With the port that the system has chosen for port 0."""
+        return lib.kvd_member_client_url(self._connection.member()).decode() or None
+
+    @property
+    def peer_url(self) -> str | None:
+        return lib.kvd_member_peer_url(self._connection.member()).decode() or None
+
+    def _wait_ready(self, timeout: float | None) -> Call[None]:
+        return Call(lib.kvd_wait_ready(self._connection.member(), milliseconds(timeout)), _responses.nothing)
+
+    def _leave(self, timeout: float | None) -> Call[None]:
+        return Call(lib.kvd_leave(self._connection.member(), milliseconds(timeout)), _responses.nothing)
+
+
+def named_like(model: Callable[..., Any], function: T, result: object = None) -> T:
+    """Gives a wrapper the documentation and the arguments of `model`. It returns the class `result`, or what the Call gives."""
     functools.update_wrapper(function, model, ("__name__", "__qualname__", "__doc__"))  # type: ignore[arg-type]
+    signature = inspect.signature(model)
+    shown = result.__name__ if isinstance(result, type) else re.sub(r"^Call\[(.*)]$", r"\1", signature.return_annotation)
+    vars(function)["__signature__"] = signature.replace(return_annotation=shown)
     return function
 
 
-def immediate(function: Callable[P, R], finish: Callable[[R], T]) -> Callable[P, T]:
+def immediate(function: Callable[P, R], finish: Callable[[R], T], result: object = None) -> Callable[P, T]:
     """A function with the same arguments, which returns finish(result)."""
     def finished(*arguments: P.args, **options: P.kwargs) -> T:
         return finish(function(*arguments, **options))
 
-    return named_like(function, finished)
+    return named_like(function, finished, result or finish)

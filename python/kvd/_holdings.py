@@ -78,6 +78,9 @@ class LeaseBase(Holding):
         self.ttl: int = lib.kvd_session_ttl_s(made.handle)
         super().__init__(made, lib.kvd_session_ended, lib.kvd_session_revoke)
 
+    def __repr__(self) -> str:
+        return f"<kvd.Lease id={self.id} ttl={self.ttl} is_alive={self.is_alive}>"
+
     @property
     def is_alive(self) -> bool:
         """False once the lease has ended, or may have: it could not be renewed in time."""
@@ -98,6 +101,9 @@ class ClaimBase(Holding):
         self.revision: int = guard.number
         self.lease: int = lib.kvd_claim_lease(made.handle)
         super().__init__(made, lib.kvd_claim_ended, lib.kvd_claim_release)
+
+    def __repr__(self) -> str:
+        return f"<kvd.Claim key={self.key!r} revision={self.revision} is_held={self.is_held}>"
 
     @property
     def is_held(self) -> bool:

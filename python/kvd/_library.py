@@ -109,6 +109,14 @@ class ClientOptions(Structure):
                 *_fields(c_char_p, "ca_pem certificate_pem key_pem")]
 
 
+OnLeader = CFUNCTYPE(None, c_uint64, c_int, c_void_p)
+
+
+class MoreOptions(Structure):
+    _fields_ = [("size", c_size_t), ("prefix", Bytes), ("server_name", c_char_p), *_fields(c_int, "shared no_wait"),
+                *_array("join_urls", "join_url_count", c_char_p), ("on_leader", OnLeader), ("context", c_void_p)]
+
+
 class ReadOptions(Structure):
     _fields_ = [*_fields(c_int64, "revision limit"), *_fields(c_int, "reverse keys_only count_only serializable sort_by"),
                 *_fields(c_int64, "min_mod_revision max_mod_revision min_create_revision max_create_revision")]
@@ -169,7 +177,7 @@ _CALLS: dict[str, list[Any]] = {
     "grant_permission": [c_char_p, Range, c_int],
     "revoke_permission": [c_char_p, Range],
     "cursor_next watcher_next observer_next list_leases session_revoke claim_release defragment get_status": [],
-    "list_users list_roles enable_auth disable_auth is_auth_enabled": [],
+    "list_users list_roles enable_auth disable_auth is_auth_enabled wait_ready leave": [],
 }
 
 # The others: the type of the result, then those of the arguments.
@@ -189,9 +197,10 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "queue_new": [c_void_p],
     "queue_add": [None, c_void_p, c_void_p, c_uint64],
     "queue_take": [c_size_t, c_void_p, POINTER(c_uint64), c_size_t],
-    "start_member": [c_void_p, POINTER(MemberOptions), c_int64],
+    "member_client_url member_peer_url": [c_char_p, c_void_p],
+    "start_member_with": [c_void_p, POINTER(MemberOptions), POINTER(MoreOptions), c_int64],
     "restore": [c_void_p, c_char_p, POINTER(MemberOptions), c_int64, c_int, c_int64],
-    "open_client": [c_int, POINTER(ClientOptions), POINTER(c_void_p)],
+    "open_client_with": [c_int, POINTER(ClientOptions), POINTER(MoreOptions), POINTER(c_void_p)],
     "scan": [c_void_p, c_void_p, Range, POINTER(ReadOptions)],
     "mirror_get mirror_list": [c_void_p, c_void_p, Bytes],
     "claim_guard": [CompareView, c_void_p],

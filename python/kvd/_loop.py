@@ -8,9 +8,8 @@ from collections.abc import Callable, Coroutine, Generator
 from ctypes import c_uint64
 from typing import Any, Generic, Protocol, TypeVar
 
-from ._call import Call
+from ._call import Call, new_queue
 from ._library import lib
-from ._process import Handle
 
 T = TypeVar("T")
 
@@ -19,10 +18,7 @@ class _Queue:
     """Lives as long as the reader of its loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        pointer = lib.kvd_queue_new()
-        if not pointer:
-            raise OSError("kvd cannot make an eventfd: the process has too many open files")
-        self._handle = Handle(pointer, lib.kvd_queue_free)
+        self._handle = new_queue()
         self._waiting: dict[int, asyncio.Future[None]] = {}
         self._tags = itertools.count()
         self._buffer = (c_uint64 * 256)()

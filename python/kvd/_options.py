@@ -1,13 +1,15 @@
 """The options of reads, writes, members and clients, and their structs in kvd/c.h."""
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from ctypes import sizeof
 from typing import Literal, Protocol, TypedDict, Union
 
 from . import _library as c
-from ._arguments import Path, c_bytes, c_path, c_text, c_texts, choice, duration, integer, milliseconds, whole_seconds, wrong_type
+from ._arguments import (Data, Path, c_bytes, c_path, c_text, c_texts, choice, duration, integer, milliseconds, whole_seconds,
+                         wrong_type)
 from ._errors import Error, error_of
-from ._values import KINDS, Keys, Range, Tls
+from ._values import KINDS, Keys, LeaderChange, Range, Tls
 
 _ORDERS = ("key", "version", "create_revision", "mod_revision", "value")
 
@@ -41,7 +43,9 @@ class MemberOptions(TypedDict, total=False):
     peer_url: str | None
     client_url: str | None
     cluster: Mapping[str, str] | None
-    join: Literal["new", "existing", "auto"]
+    join: Literal["new", "existing", "auto"] | Sequence[str]
+    shared: bool
+    prefix: Data
     cluster_token: str | None
     peer_tls: Tls | None
     client_tls: Tls | None
@@ -58,6 +62,9 @@ class StoreOptions(MemberOptions, total=False):
     timeout: float
     start_timeout: float | None
     on_end: Callable[[Error | None], object] | None
+    on_leader: Callable[[LeaderChange], object] | None
+    wait: bool
+    data_dir: Path | None
 
 
 def c_range(keys: Keys, default: int = 0) -> c.Range:
@@ -99,10 +106,17 @@ def c_tls(tls: Tls | None, what: str) -> c.TlsFiles:
 
 
 def member_options(directory: Path | None, flags: Iterable[str], *, name: str | None = None, peer_url: str | None = None,
-                   client_url: str | None = None, cluster: Mapping[str, str] | None = None, join: str = "new",
+                   client_url: str | None = None, cluster: Mapping[str, str] | None = None, join: str | Sequence[str] = "new",
                    cluster_token: str | None = None, peer_tls: Tls | None = None, client_tls: Tls | None = None,
                    history_revisions: int = 0, history_seconds: float = 0, sync: bool = True, quota_bytes: int = 0,
-                   election_timeout: float = 0, user: str | None = None, password: str | None = None) -> c.MemberOptions:
+                   election_timeout: float = 0, user: str | None = None, password: str | None = None, shared: bool = False,
+                   prefix: Data = b"", **unknown: object) -> tuple[c.MemberOptions, c.MoreOptions]:
+    if unknown:
+        raise TypeError(f"a store has no option {min(unknown)!r}; it has {', '.join(sorted(StoreOptions.__annotations__))}")
+    more = c.MoreOptions(sizeof(c.MoreOptions), c_bytes(prefix, "prefix"), None, bool(shared))
+    if not isinstance(join, str):
+        more.join_urls, more.join_url_count = c_texts(join, "join")
+        join = "new"
     if not isinstance(cluster, (Mapping, type(None))):
         raise wrong_type("cluster", "a dict of names and peer URLs", cluster)
     if not isinstance(sync, int):  # None must not switch it off
@@ -117,4 +131,4 @@ def member_options(directory: Path | None, flags: Iterable[str], *, name: str | 
         len(peers), choice(join, ("new", "existing", "auto"), "join"), c_text(cluster_token, "cluster_token"),
         c_tls(peer_tls, "peer_tls"), c_tls(client_tls, "client_tls"), integer(history_revisions, "history_revisions"),
         whole_seconds(history_seconds, "history_seconds"), not sync, integer(quota_bytes, "quota_bytes"),
-        milliseconds(election_timeout))
+        milliseconds(election_timeout)), more

@@ -5,6 +5,7 @@ import atexit
 import ctypes
 import itertools
 import os
+import sys
 import threading
 import weakref
 from collections.abc import Callable
@@ -55,10 +56,22 @@ def add_callback(callback: Callable[..., object]) -> int:
     return number
 
 
+def has_gevent() -> bool:
+    return "gevent.monkey" in sys.modules and sys.modules["gevent.monkey"].is_module_patched("select")
+
+
+def on_new_thread(callback: Callable[[Any], object], argument: object) -> None:
+    if has_gevent():  # its threads are greenlets, which would not run on a thread of the library
+        sys.modules["gevent.monkey"].get_original("_thread", "start_new_thread")(callback, (argument,))
+    else:
+        threading.Thread(target=callback, args=(argument,), name="kvd-callback", daemon=True).start()
+
+
 def check_fork() -> None:
     if is_forked:
-        raise ForkError("kvd cannot be used in a child that was forked after the first Store or connect: its threads are not "
-                        "copied. Fork before that, or use multiprocessing.get_context('spawn')")
+        raise ForkError("kvd cannot be used in a child forked after the first Store or call: its threads are not copied. "
+                        "Open the store in each worker, with shared=True and without gunicorn's --preload, or use "
+                        "multiprocessing.get_context('spawn')")
 
 
 def before_open(has_log_outputs: bool = False) -> None:

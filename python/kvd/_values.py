@@ -172,3 +172,10 @@ class Tls:
     certificate: Path | None = None
     key: Path | None = None
     ca: Path | None = None
+
+
+class LeaderChange(NamedTuple):
+    """`leader_id` is 0 during an election, and while the member has no majority."""
+
+    leader_id: int
+    is_leader: bool

@@ -19,7 +19,7 @@ from ._aio_objects import Attempt, Claim, Lease, Mirror, Observer, Scan, Watch
 from ._arguments import Data, Path, check_callable, wrong_type
 from ._attempt import schedule
 from ._call import Call
-from ._connection import Base, Connection, Made, immediate, named_like
+from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
 from ._loop import C, Opening
 from ._mirror import NO_DEFAULT, item_or_value
 from ._options import StoreOptions
@@ -51,7 +51,7 @@ def _opening(operation: Callable[Concatenate[Base, P], Call[Made]],
     def method(self: Base, /, *arguments: P.args, **options: P.kwargs) -> Opening[C]:
         return Opening(opened(lambda: operation(self, *arguments, **options)))
 
-    return named_like(operation, method)
+    return named_like(operation, method, kind)
 
 
 class Client(Base):
@@ -159,11 +159,11 @@ class Client(Base):
     is_auth_enabled = _awaited(_admin.is_auth_enabled)
 
 
-class Store(Client):
+class Store(Client, StoreBase):
     """A member in this process, with the options of kvd.Store. `await` or `async with` starts it."""
 
     def __init__(self, directory: Path | None = None, flags: Iterable[str] = (), **options: Unpack[StoreOptions]) -> None:
-        self._start = functools.partial(_connection.start, directory, flags, self._relay, **options)
+        self._start = functools.partial(_connection.start, directory, flags, type(self), **options)
         self._is_started = False
 
     @functools.cached_property
@@ -183,6 +183,15 @@ class Store(Client):
 
     def __await__(self) -> Generator[Any, None, Self]:
         return self.__aenter__().__await__()
+
+    async def wait_ready(self, timeout: float | None = None) -> None:
+        """Waits until the member can write."""
+        await _loop.settled_result(self._wait_ready(timeout))
+
+    async def leave(self, timeout: float | None = 60) -> None:
+        """Gives up leases and locks, removes this member from its cluster, and closes the store."""
+        await _loop.settled_result(self._leave(timeout))
+        await self.close()
 
 
 def wrap(client: _client.Client) -> Client:
