@@ -117,7 +117,9 @@ endforeach()
 if(NOT KVD_SANITIZE)
   kvd_conformance_test(python_registry 400)
   kvd_conformance_test(client_failover 400)
-  kvd_conformance_test(binding_guides 300)
+  kvd_conformance_test(web_workers 600 recipes)
+kvd_conformance_test(web_workers 600 kills)
+kvd_conformance_test(binding_guides 300)
   kvd_conformance_test(library_install 200 configure)
   foreach(way wheel git cmake debian13 conda)
     kvd_conformance_test(library_install 14400 ${way})
@@ -220,7 +222,7 @@ kvd_long_tests(cluster conformance_ read_replicas_long leader_priority_long no_q
   auto_state_long lagging_follower)
 kvd_long_tests(guides conformance_ cluster_guides_long machine_guides_long migration_guides_from-etcd
   migration_guides_migrating auth_guide_etcd networks_long production_guide_site production_guide_expiry)
-kvd_long_tests(clients conformance_ kvctl_tools_long certificate_rules_long config_files_long authentication_long
+kvd_long_tests(clients conformance_ web_workers_kills kvctl_tools_long certificate_rules_long config_files_long authentication_long
   kvctl_auth_etcd_long kvctl_auth_kvd_long patroni python_registry)
 kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_cluster_3.7 mixed_permissions_3.5
   mixed_permissions_3.6 mixed_permissions_3.7 v2_data_long etcd_directory_long)

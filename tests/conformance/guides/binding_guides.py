@@ -4,6 +4,7 @@ Each block is a whole program. A comment at the end of a line that prints is its
 get their paths from the build tree; library/library_install.py tests pkg-config.
 """
 import os
+import pathlib
 import re
 import subprocess
 import sys
@@ -18,7 +19,7 @@ from lib.releases import ROOT
 
 def programs(language):
     with open(f"{ROOT}/docs/embedding-{language}.md") as page:
-        found = re.findall(rf"^```{language}\n(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
+        found = re.findall(rf"^```{language}\n(?!# web.py)(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
     assert len(found) >= 3
     for program in found:
         for address in set(re.findall(r"127\.0\.0\.1:\d+", program)):
@@ -28,7 +29,8 @@ def programs(language):
 
 def check(language, program, environment):
     with Scratch() as directory:
-        command = [sys.executable, "-c", program]
+        pathlib.Path(directory, "example.py").write_text(program)
+        command = [sys.executable, "example.py"]
         if language == "c":
             folder = os.path.dirname(environment["KVD_LIBRARY"])
             command = [f"{directory}/program"]

@@ -1,0 +1,38 @@
+// Shared stores, joining and leaving, in C++. python/test_applications.py has the cases with several processes.
+#include "support.h"
+
+namespace embed_test {
+namespace {
+
+TEST(SharedStore, TheLastOneThatIsOpenServes) {
+  const Directory directory;
+  std::vector<std::unique_ptr<kvd::Member>> members(3);
+  for (auto& member : members)
+    member = Must(kvd::Member::Start({.data_dir = directory / "data", .shared = true, .prefix = "app/"}));
+  const auto claim = Must(members.back()->client().Acquire("door"));
+  std::string expected;
+  for (const auto& member : members) {
+    Must(member->WaitReady(kPatient));
+    EXPECT_EQ(Text(Must(member->client().List("k", 0, kPatient))), expected);
+    const std::string value = std::to_string(&member - members.data());
+    Must(member->client().Put("k", value, 0, kPatient));
+    expected = "k=" + value;
+    EXPECT_TRUE(claim->is_held());
+    member->Stop();
+  }
+}
+
+TEST(Growing, AMemberJoinsAndLeavesWithItsLock) {
+  const auto first = Must(kvd::Member::Start({.peer_url = "127.0.0.1:0"}));
+  const auto second = Must(kvd::Member::Start(
+      {.peer_url = "127.0.0.1:0", .start_timeout = kPatient.timeout, .join_urls = {first->peer_url()}}));
+  const auto claim = Must(second->client().Acquire("door", {.ttl = std::chrono::minutes(10)}));
+  Must(second->Leave());
+  EXPECT_FALSE(claim->is_held());
+  Must(first->client().Acquire("door", {.wait = false}));
+  EXPECT_EQ(Must(first->client().admin().ListMembers()).size(), 1U);
+  EXPECT_TRUE(second->Leave().ok());
+}
+
+}  // namespace
+}  // namespace embed_test
