@@ -57,6 +57,6 @@ export function judge(members, alarms, reports, failure) {
   const running = voters.filter((member) => member.isRunning).length;
   if (2 * running > voters.length) return { state: "bad", summary: `The cluster does not serve all requests: ${failure}`, problems };
   if (running === 0) return { state: "bad", summary: "This browser reaches no voting member.", problems };
-  problems.push(problem("Writes and linearizable reads fail until a majority runs. If a majority is lost for ever, see --force-new-cluster in the recovery guide."));
+  problems.push(problem("Writes and linearizable reads fail until a majority runs. If a majority is lost for ever, run kvctl failover."));
   return { state: "bad", summary: `No quorum: only ${running} of ${voters.length} voting members can be reached.`, problems };
 }
