@@ -388,6 +388,8 @@ void Peer::Activate() {
 }
 
 void Peer::Deactivate(std::string_view action, const absl::Status& why) {
+  // A POST may fail after the streams have opened. Nothing would activate the peer again.
+  if (own_streams_[0] && own_streams_[1]) return;
   {
     base::MutexLock lock(mutex_);
     if (!active_since_) return;

@@ -196,6 +196,19 @@ TEST_F(SnapshotTransfer, ReceiverRefuses_SenderNotified) {
   EXPECT_GT(a.handler.Unreachable(2), 0);
 }
 
+TEST_F(SnapshotTransfer, ReceiverRefuses_OpenStreamsKeepItActive) {
+  TestPeer a(1), b(2);
+  auto disks = StopDisksFirst();
+  Join(a, b);
+  ASSERT_TRUE(a.WaitForStreams(2));
+  ASSERT_TRUE(b.WaitForStreams(1));
+  Send(a, 2, 1000, 1000);
+  bool ok = true;
+  ASSERT_TRUE(Outcome(a, &ok));
+  EXPECT_FALSE(ok);
+  EXPECT_TRUE(Eventually([&] { return a.transport->ActiveSince(2).has_value(); }));
+}
+
 TEST_F(SnapshotTransfer, RefusedGreeting_TheHandlerNeverSeesTheSnapshot) {
   std::atomic<bool> seen{false};
   TestPeer a(1), b(2);
