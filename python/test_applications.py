@@ -97,16 +97,22 @@ class ApplicationTest(unittest.TestCase):
         time.sleep(3)
         with self.store() as store:
             self.assertEqual(list(store), [b"long"])
-            self.assertLess(store.describe_lease(7).ttl, 598)
+            self.assertLess(store.describe_lease(7).remaining, 598)
             store.revoke_lease(7)
             store.grant_lease(6000, 7)
         ends.write_bytes(outdated)  # as after a crash
-        self.assertGreater(self.store().describe_lease(7).ttl, 600)
+        self.assertGreater(self.store().describe_lease(7).remaining, 600)
 
     def test_a_crash_keeps_the_time_that_a_lease_has_used(self):
         run("import time; store = kvd.Store(sys.argv[1]); store.grant_lease(20, 7); time.sleep(7); os._exit(0)",
             self.directory / "data")
-        self.assertLessEqual(self.store().describe_lease(7).ttl, 16)
+        self.assertLessEqual(self.store().describe_lease(7).remaining, 16)
+
+    def test_the_last_member_starts_after_a_crash_that_follows_a_leave(self):
+        url = free_url()
+        run("a = kvd.Store(sys.argv[1], peer_url=sys.argv[2]); a['k'] = 'v';"
+            "kvd.Store(peer_url='127.0.0.1:0', join=[a.peer_url]).leave(); os._exit(0)", self.directory / "data", url)
+        self.assertEqual(self.store(peer_url=url).get("k").value, b"v")
 
     def test_a_member_without_a_majority(self):
         urls, changes = (free_url(), free_url()), queue.SimpleQueue()

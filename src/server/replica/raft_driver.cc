@@ -36,9 +36,8 @@ std::string RoundToken(uint64_t round) {
   return token;
 }
 
-bool ProposesConfChange(const raft::Message& message) {
-  return message.type == raft::MessageType::kProp &&
-         std::any_of(message.entries.begin(), message.entries.end(),
+bool HasConfChange(const std::vector<raft::Entry>& entries) {
+  return std::any_of(entries.begin(), entries.end(),
                      [](const raft::Entry& entry) { return entry.type != raft::EntryType::kNormal; });
 }
 
@@ -361,7 +360,8 @@ bool RaftDriver::TakesProposals() const {
 void RaftDriver::StepMessage(raft::Message message) {
   // The core would drop the change, and its sender would wait for its timeout. A change that competes with an
   // uncommitted one is not held, because its sender has checked it against a membership without that one.
-  if (ProposesConfChange(message) && core_->ConfChangeAwaitsApply()) {
+  if (message.type == raft::MessageType::kProp && HasConfChange(message.entries) &&
+      core_->ConfChangeAwaitsApply()) {
     return held_changes_.Add(std::move(message), consensus_.clock().Monotonic());
   }
   if (message.type == raft::MessageType::kApp && OutrunsApplier(message)) return;
@@ -486,10 +486,11 @@ void RaftDriver::HandleReady(raft::Ready& ready) {
   if (entries && !ready.send_now.empty()) transport_.Send(std::exchange(ready.send_now, {}));
 
   // A new commit index alone causes no write: the next write includes it, and after a restart the leader
-  // sends it again.
+  // sends it again. After a membership change the old configuration may have no quorum to elect one.
   if (ready.hard) unwritten_hard_ = ready.hard;
   if (ready.hard || !ready.append.empty()) idle_ticks_ = 0;
-  bool write = ready.must_sync || ready.snapshot != nullptr || !ready.append.empty();
+  bool write = ready.must_sync || ready.snapshot != nullptr || !ready.append.empty() ||
+               (unwritten_hard_ && HasConfChange(ready.committed));
   if (write) {
     LogWriter::Job job;
     job.hard = std::exchange(unwritten_hard_, std::nullopt);
