@@ -188,7 +188,7 @@ def long(args, kvutl, etcdutl):
     bench = testing.need_helper(args, "kvbench")
     backup = os.path.join(args.work_dir, "kvutl-large.db")
     with Cluster(kvutl.server, args=["--quota-backend-bytes=0"]) as cluster:
-        subprocess.run([bench, "fill", "--endpoints", cluster.endpoints, "--keys", "800000", "--value", "1000", "--batch",
+        subprocess.run([bench, "fill", "--endpoints", cluster.endpoints, "--keys", "900000", "--value", "1000", "--batch",
                         "100", "--streams", "8"], check=True, stdout=subprocess.DEVNULL)
         cluster.etcdctl("--command-timeout=300s", "snapshot", "save", backup, timeout=310)
         expected = cluster.members[0].hash_kv()["hash"]
