@@ -9,6 +9,7 @@
 #include "server/archive/target.h"
 #include "server/config/cluster_file.h"
 #include "server/config/config.h"
+#include "base/log.h"
 
 namespace kvd::utl {
 namespace {

@@ -25,6 +25,7 @@ struct Version {
   std::string ToString() const;
   // The version of a cluster of such members, which has no patch level ("3.7.0").
   constexpr Version Cluster() const { return {major, minor, 0}; }
+  // NOLINTNEXTLINE(modernize-use-nullptr): the generated body compares an ordering with 0
   friend auto operator<=>(const Version&, const Version&) = default;
 };
 

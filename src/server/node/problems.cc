@@ -12,6 +12,7 @@
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
+#include "base/log.h"
 
 namespace kvd::server {
 namespace {

@@ -33,7 +33,7 @@ class ImagePages {
   size_t ready_bytes() const;
   std::string Take();
 
-  static constexpr uint64_t kHeadBytes = 3 * 4096;
+  static constexpr uint64_t kHeadBytes = uint64_t{3} * 4096;
   // The first kHeadBytes of the file, and the size of the file. REQUIRES: Finish was called.
   std::string Head() const;
   uint64_t size_bytes() const;
