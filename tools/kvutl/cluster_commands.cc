@@ -3,13 +3,13 @@
 
 #include "base/file_system.h"
 #include "base/hex.h"
+#include "base/log.h"
 #include "base/random.h"
 #include "base/strings.h"
 #include "command.h"
 #include "server/archive/target.h"
 #include "server/config/cluster_file.h"
 #include "server/config/config.h"
-#include "base/log.h"
 
 namespace kvd::utl {
 namespace {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "base/utf8.h"
 #include "kvdpb/care.pb.h"
@@ -12,7 +13,6 @@
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
-#include "base/log.h"
 
 namespace kvd::server {
 namespace {
