@@ -710,6 +710,8 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   o.bytes_per_sync = 1 << 20;
   // RocksDB would allocate 70 MB for each file, and free what it has not used. That delays the syncs of the log.
   o.allow_fallocate = false;
+  // An iterator reads each large value by itself, so a scan of cold blob files depends on the kernel's readahead.
+  o.advise_random_on_open = false;
   o.info_log = std::make_shared<EngineLogger>();
 
   rocksdb::BlockBasedTableOptions table;
