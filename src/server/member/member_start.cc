@@ -48,10 +48,16 @@ absl::Status CheckForcedWithoutData(const Config& config) {
 
 absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const std::vector<Member>& members,
                             uint64_t member_id) {
-  if (const FailoverRecord record = ReadFailover(fs, config.MemberDir());
-      record.state() >= FailoverRecord::SUPERSEDED)
+  const absl::StatusOr<FailoverRecord> record = TryReadFailover(fs, config.MemberDir());
+  if (!record.ok()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        record.status().message(),
+        ". If this member took over in the last failover, delete that file. If another did, join it: `",
+        RecoverCommand(config, {}, 0), "`"));
+  }
+  if (record->state() >= FailoverRecord::SUPERSEDED)
     return absl::FailedPreconditionError(
-        absl::StrCat(FailoverMessage(record), "; to join it: `", RecoverCommand(config, {}, 0), "`"));
+        absl::StrCat(FailoverMessage(*record), "; to join it: `", RecoverCommand(config, {}, 0), "`"));
   const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
   if (!marker.ok()) return marker.status();
   const std::optional<std::string>& message = *marker;

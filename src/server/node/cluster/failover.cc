@@ -12,12 +12,17 @@
 
 namespace kvd::server {
 
-FailoverRecord ReadFailover(base::FileSystem& fs, const std::string& member_dir) {
+absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir) {
+  const std::string path = base::JoinPath(member_dir, file_name::kFailover);
+  const absl::StatusOr<std::string> bytes = base::ReadFile(fs, path);
+  if (!bytes.ok() && !absl::IsNotFound(bytes.status())) return bytes.status();
   FailoverRecord record;
-  if (!record.ParseFromString(
-          base::ReadFile(fs, base::JoinPath(member_dir, file_name::kFailover)).value_or("")))
-    record.Clear();
+  if (!record.ParseFromString(bytes.value_or(""))) return absl::DataLossError(path + " is damaged");
   return record;
+}
+
+FailoverRecord ReadFailover(base::FileSystem& fs, const std::string& member_dir) {
+  return TryReadFailover(fs, member_dir).value_or(FailoverRecord());
 }
 
 absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir,

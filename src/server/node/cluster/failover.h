@@ -19,7 +19,9 @@ namespace kvd::server {
 class Node;
 using kvdpb::FailoverRecord;
 
-// Empty if there is none.
+// Empty if there is none. Errors: kDataLoss, and those of the file system.
+absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir);
+// Also empty after an error. The checks of a start report that error.
 FailoverRecord ReadFailover(base::FileSystem& fs, const std::string& member_dir);
 absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir, const FailoverRecord& record);
 // Why a member with this record exits.

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
 #include <optional>
 #include <string>
 #include <thread>
@@ -161,6 +162,24 @@ TEST_F(MemberServerTest, TwoInOneProcess_FormAClusterAndRestart) {
   ASSERT_TRUE(first->ready.WaitForNotificationWithTimeout(kLong));
   ASSERT_TRUE(second->ready.WaitForNotificationWithTimeout(kLong));
   EXPECT_EQ(Get(configs_[0], "key"), "value");
+}
+
+// The record may say that another member has taken over.
+TEST_F(MemberServerTest, FailoverRecordThatCannotBeRead_PreventsTheStart) {
+  Config config = configs_[0];
+  config.initial_cluster.resize(config.initial_cluster.find(','));
+  ASSERT_TRUE(Start(config)->ready.WaitForNotificationWithTimeout(kLong));
+  const std::string path = config.MemberDir() + "/failover";
+  for (const bool is_readable : {true, false}) {
+    if (is_readable) {
+      std::ofstream(path) << "\x08\x03\x12\x7f";  // truncated
+    } else {
+      std::filesystem::create_directory(path);
+    }
+    EXPECT_THAT(MemberServer::Start(config, {}).status().ToString(), testing::HasSubstr(path));
+    std::filesystem::remove(path);
+  }
+  EXPECT_TRUE(Start(config)->ready.WaitForNotificationWithTimeout(kLong));
 }
 
 TEST_F(MemberServerTest, RemovedFromItsCluster_EndsWithoutAnError) {
