@@ -379,6 +379,21 @@ TEST(NodeCluster, NoEntryIsAddedToASnapshot_IfAWriteFollowsIt) {
   EXPECT_EQ(cluster.node(away).replica().applier().applied_index(), last);
 }
 
+TEST(NodeCluster, FilesOfAnInterruptedTransfer_StayForTenMinutesAfterTheLastAttempt) {
+  SimCluster cluster({.members = 1, .seed = 34});
+  ASSERT_TRUE(cluster.WaitForLeader());
+  const std::string directory = "/data/member/rocksdb/incoming";
+  const std::string file = directory + "/000001.sst";
+  ASSERT_TRUE(cluster.fs(0).CreateDirs(directory).ok());
+  ASSERT_TRUE(base::WriteFileAtomically(cluster.fs(0), file, "a part").ok());
+  cluster.RunFor(seconds(300));
+  cluster.node(0).snapshots().ServeFiles([](const PeerAnswer&) {});
+  cluster.RunFor(seconds(590));
+  EXPECT_TRUE(*cluster.fs(0).Exists(file));
+  cluster.RunFor(seconds(20));
+  EXPECT_FALSE(*cluster.fs(0).Exists(file));
+}
+
 // The image is made after the core has asked for it. The receiver would report the message as malformed.
 TEST(NodeCluster, FormerLeader_SendsNoSnapshotWithEntriesOfALaterTerm) {
   SimCluster cluster({.members = 3, .seed = 33});

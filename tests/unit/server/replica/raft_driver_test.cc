@@ -288,6 +288,23 @@ TEST_F(SnapshotUnderLoad, MoreThanMemoryHolds_ComesFromTheDiskOfAnyLeader) {
   }
 }
 
+TEST_F(SnapshotUnderLoad, FollowerThatCatchesUp_WaitsForASlowApplierButNotForAStuckOne) {
+  Start({.catch_up_entries = 50, .max_log_bytes = 100'000, .trim_every = 10});
+  follower().Isolate(true);
+  for (int i = 0; i < 100; ++i) {
+    leader().driver().Propose(0, base::SharedBytes(std::string(100'000, 'x')));
+    scheduler_.RunFor(std::chrono::milliseconds(1));
+  }
+  follower().PauseApply(true);
+  follower().Isolate(false);
+  scheduler_.RunFor(std::chrono::seconds(1));
+  EXPECT_GT(follower().log_bytes(), 200'000u);
+  EXPECT_LT(follower().log_bytes(), 5'000'000u);
+  scheduler_.RunFor(std::chrono::seconds(10));
+  EXPECT_EQ(follower().driver().commit(), leader().driver().commit());
+  EXPECT_EQ(leader().snapshots(), 0);
+}
+
 TEST_F(SnapshotUnderLoad, ForwardedProposalsBeyondTheLimitOfTheLeader_Wait) {
   Start({});
   const raft::Index before = leader().driver().commit();
