@@ -4,6 +4,7 @@ A measure is the dict of figures of one round of one system. A ratio is kvd over
 line says "against".
 """
 import statistics
+from collections.abc import Callable
 
 
 def ratio(measure, figure):
@@ -55,9 +56,12 @@ def at_most(work, what, scenario, measure, figure, goal, unit):
     return Line(work, what, scenario, own(measure, figure), goal, False, unit, measure)
 
 
-def cost_of_more_objects(kvd, etcd):
-    few, many = (kvd.get(measure, {}).get("cpu_us_per_op") for measure in ("objects_x1", "objects_x10"))
-    return many / few if few and many else None
+def grown(figure: str, small: str, large: str, per: float = 1) -> Callable[[dict, dict], float | None]:
+    """kvd's figure in the measure `large` over that in `small`, divided by `per`."""
+    def value(kvd: dict, etcd: dict) -> float | None:
+        few, many = (kvd.get(measure, {}).get(figure) for measure in (small, large))
+        return many / few / per if few and many else None
+    return value
 
 
 def kubernetes_lines(size):
@@ -89,8 +93,8 @@ LINES = [
     compared("control plane", "CPU", "control-plane", "control_plane", "cpu_seconds", 0.3),
     compared("control plane", "peak memory of a member", "control-plane", "control_plane", "member_peak_mib", 0.75),
     compared("lease renewals", "throughput", "lease", "keepalive_100k", "ops_per_second", 3),
-    Line("ten times the objects", "CPU per write, against 5,000 objects", "growth", cost_of_more_objects, 1.5, False,
-         measure="objects_x10"),
+    Line("ten times the objects", "CPU per write, against 5,000 objects", "growth",
+         grown("cpu_us_per_op", "objects_x1", "objects_x10"), 1.5, False, measure="objects_x10"),
     at_most("last third against first", "memory of a member", "flat", "flat", "memory_drift", 1.1, "×"),
     at_most("last third against first", "data directory", "flat", "flat", "directory_drift", 1.1, "×"),
     at_most("last third against first", "p99", "flat", "flat", "p99_drift", 1.25, "×"),
@@ -120,5 +124,8 @@ LINES = [
           ("time", "took_seconds", {"new_member": 0.5, "backup": 1, "restore": 1, "cold_restart": 0.5, "first_list": 0.5}),
           ("bytes", "moved_mib", {"new_member": 0.5, "backup": 1}))
       for measure, goal in goals.items()),
+    *(Line("10 GB against 1 GB", f"{step.replace('_', ' ')}: time per GB", "lifecycle-growth",
+           grown("took_seconds", f"{step}_1gb", f"{step}_10gb", per=10), 1.3, False, measure=f"{step}_10gb")
+      for step in ("new_member", "backup", "restore", "cold_restart", "first_list")),
     compared(FAILOVER, "time", "failover", "failover_gap", "gap_ms", 0.3),
 ]

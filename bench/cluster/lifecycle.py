@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import subprocess
 import time
+import urllib.request
 from collections.abc import Iterator
 
 import kubernetes_work
@@ -19,6 +20,7 @@ from lib.slow_link import LinkedMember
 PODS_PER_GB = 122_000  # each with an event
 PAGE = 500
 PATIENCE = 1800  # seconds
+REVISION = "etcd_debugging_mvcc_current_revision"
 
 
 @contextlib.contextmanager
@@ -28,6 +30,14 @@ def timed(session: Session, name: str) -> Iterator[dict[str, float]]:
     began = time.monotonic()
     yield figures
     session.keep(name, {"took_seconds": time.monotonic() - began, **figures})
+
+
+def evict(session: Session) -> None:
+    """Takes all files out of the page cache. Otherwise a small database would be read from memory, and a large one from disk."""
+    os.sync()
+    for path in filter(pathlib.Path.is_file, pathlib.Path(session.cluster.directory).rglob("*")):
+        with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def fill(session: Session, gigabytes: float, events: int = 1) -> int:
@@ -47,7 +57,10 @@ def add_learner(session: Session, new: Member) -> None:
 
 def revision_of(member: Member) -> int:
     with contextlib.suppress(OSError, KeyError):
-        return int(metrics.scrape(member)["etcd_debugging_mvcc_current_revision"].value())
+        with urllib.request.urlopen(member.client_url + "/metrics", timeout=10) as response:
+            # Parsing all metrics at each poll would take a quarter of a core from the members.
+            lines = [line for line in response.read().decode().splitlines(keepends=True) if REVISION in line]
+        return int(metrics.parse("".join(lines))[REVISION].value())
     return 0
 
 
@@ -61,6 +74,7 @@ def join(session: Session, member: Member) -> None:
     early = session.cluster.spare("metrics")
     new.extra_args = [f"--listen-metrics-urls={early.client_url}"]
     add_learner(session, new)
+    evict(session)
     with timed(session, "new_member") as figures:
         new.start()
         wait_until("the new member has the data", lambda: revision_of(early) == revision, PATIENCE)
@@ -70,13 +84,16 @@ def join(session: Session, member: Member) -> None:
     shutil.rmtree(new.data_dir)
 
 
-def back_up(session: Session, member: Member) -> None:
+def back_up_and_restore(session: Session, member: Member) -> None:
     backup, target = (os.path.join(session.cluster.directory, name) for name in ("backup.db", "restored"))
     offline = os.path.join(os.path.dirname(member.implementation.binary), "kvutl" if session.system == "kvd" else "etcdutl")
     save = [releases.program("3.7", "etcdctl"), "--endpoints", member.endpoint, "snapshot", "save", backup]
+    evict(session)
     with timed(session, "backup") as figures:
         subprocess.run(save, check=True, capture_output=True, timeout=PATIENCE, env=session.environment)
         figures["moved_mib"] = os.path.getsize(backup) / MIB
+    member.stop(PATIENCE)  # its compactions would compete with the restore
+    evict(session)
     with timed(session, "restore"):
         subprocess.run([offline, "snapshot", "restore", backup, "--data-dir", target], check=True,
                        capture_output=True, timeout=PATIENCE)
@@ -85,13 +102,12 @@ def back_up(session: Session, member: Member) -> None:
 
 
 def lifecycle(session: Session, scale: float) -> None:
-    """One member with 2 GB: Pods of 3 to 12 kB in scattered order, and as many events. Before the restart, its files leave
-    the page cache. plain_copy is `cp` and `sync` of the database."""
+    """One member with 2 GB: Pods of 3 to 12 kB in scattered order, and as many events. Each step but the list
+    begins with its files out of the page cache. plain_copy is `cp` and `sync` of the database."""
     (member,) = session.cluster.members
     pods = fill(session, 2 * scale)
     join(session, member)
-    back_up(session, member)
-    member.stop(PATIENCE)
+    back_up_and_restore(session, member)
     database = os.path.join(member.data_dir, "member", "rocksdb" if session.system == "kvd" else "snap")
     with timed(session, "plain_copy") as figures:
         subprocess.run(["cp", "-r", "--reflink=never", database, member.data_dir + ".copy"], check=True, timeout=PATIENCE)
@@ -100,10 +116,14 @@ def lifecycle(session: Session, scale: float) -> None:
     start_cold(session, member, pods)
 
 
+def growth(session: Session, scale: float, gigabytes: int) -> None:
+    """The steps of `lifecycle` with 1 GB and with 10 GB."""
+    lifecycle(session, scale * gigabytes / 2)
+    session.measures = {f"{name}_{gigabytes}gb": figures for name, figures in session.measures.items()}
+
+
 def start_cold(session: Session, member: Member, pods: int) -> None:
-    for path in filter(pathlib.Path.is_file, pathlib.Path(member.data_dir).rglob("*")):
-        with path.open("rb") as file:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    evict(session)
     with timed(session, "cold_restart"):
         member.start()
         member.wait_healthy(PATIENCE)

@@ -36,7 +36,7 @@ KINE = "0.17.6"
 SELECTION = [("kubernetes", 1), ("control-plane", 1), ("slow-disk", 1), ("lease", 1), ("lifecycle", 1),
              ("hot", 3), ("list", 2), ("watch", 2), ("during", 1), ("million", 1), ("failover", 2), ("idle", 1)]
 FULL = [(name, {"growth": 3, "flat": 1, "idle": 3, "ten-million": 1, "large": 1, "lifecycle": 3, "replacement": 1,
-                "hyperscale": 1}.get(name, 5)) for name in SCENARIOS]
+                "lifecycle-growth": 3, "hyperscale": 1}.get(name, 5)) for name in SCENARIOS]
 
 
 def machine():

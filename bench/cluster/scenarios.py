@@ -321,6 +321,7 @@ SCENARIOS = {
                                              for load, rate in kubernetes_work.LOADS.items() if rate]),
     "control-plane": Scenario(control_plane, None, seconds=kubernetes_work.SECONDS),
     "lifecycle": Scenario(lifecycle.lifecycle, 1, quota=LARGE_QUOTA),
+    "lifecycle-growth": Scenario(lifecycle.growth, 1, systems=("kvd",), quota=LARGE_QUOTA, parts=[(1,), (10,)]),
     "replacement": Scenario(lifecycle.replacement, 3, systems=("kvd",), quota=LARGE_QUOTA),
     "hyperscale": Scenario(lifecycle.hyperscale, 1, systems=("kvd",), quota=LARGE_QUOTA),
     "slow-disk": Scenario(slow_disk, 3, tls=True, sync_delay_ms=120),
