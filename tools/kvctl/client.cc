@@ -125,6 +125,10 @@ const std::shared_ptr<embed::Connection>& Client::connection() {
 Status Client::Explained(const Status& status, const std::string& endpoint) {
   if (const base::MutexLock lock(mutex_); !status.ok()) last_error_ = status;
   if (status.message() != embed::kUnreachable) return status;
+  return {Code::kDeadlineExceeded, base::StrCat(kDeadlineExceeded, " (", WhyUnreachable(endpoint), ")")};
+}
+
+std::string Client::WhyUnreachable(const std::string& endpoint) {
   std::vector<std::shared_future<std::string>> causes;
   for (const std::string& one : endpoint.empty() ? endpoints() : std::vector{endpoint}) {
     causes.emplace_back(std::async(std::launch::async, [&, one] {
@@ -132,8 +136,7 @@ Status Client::Explained(const Status& status, const std::string& endpoint) {
     }));
   }
   const auto append = [](std::string* to, const auto& cause) { *to += cause.get(); };
-  return {Code::kDeadlineExceeded,
-          base::StrCat(kDeadlineExceeded, " (", absl::StrJoin(causes, "; ", append), ")")};
+  return absl::StrJoin(causes, "; ", append);
 }
 
 Status Client::LogIn() {
@@ -232,9 +235,10 @@ Status Client::Reach(absl::Duration timeout) {
   return status.message() == embed::kUnreachable ? Explained(status) : Status();
 }
 
-std::optional<uint64_t> Client::AskForLeader(absl::Duration timeout) {
+Result<uint64_t> Client::AskForLeader(absl::Duration timeout) {
   etcdserverpb::StatusResponse response;
-  return AskStatus(timeout, &response).ok() ? std::optional(response.leader()) : std::nullopt;
+  if (Status asked = AskStatus(timeout, &response); !asked.ok()) return asked;
+  return response.leader();
 }
 
 Status Client::login_error() const {

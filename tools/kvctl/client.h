@@ -64,8 +64,10 @@ class Client {
 
   // Waits for a connection to any endpoint. Does not log in.
   Status Reach(absl::Duration timeout);
-  // The leader that the endpoint in use knows; 0 if it knows none. Nothing if it does not say. Does not log in.
-  std::optional<uint64_t> AskForLeader(absl::Duration timeout);
+  // The leader that the endpoint in use knows; 0 if it knows none. Does not log in.
+  Result<uint64_t> AskForLeader(absl::Duration timeout);
+  // The causes, after an error with the message embed::kUnreachable. Empty `endpoint`: of all endpoints.
+  std::string WhyUnreachable(const std::string& endpoint = "");
   // Gets a token, unless there is one or none is needed. The calls do so themselves.
   Status LogIn();
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_split.h"
 #include "base/strings.h"
 #include "client/channel/endpoint.h"
+#include "client/endpoints.h"
 #include "connection_options.h"
 
 namespace kvd::ctl {
@@ -62,10 +63,12 @@ std::string WhyTimedOut(Client& client, std::string_view error) {
     return "";  // the command has failed for another cause
   if (ErrorOf(last) == Error::kNoLeader) return kNoLeader;
   if (last.code() != Code::kDeadlineExceeded && !server::IsTimeout(ErrorOf(last))) return "";
-  const std::optional<uint64_t> leader = client.AskForLeader(absl::Seconds(1));
-  if (leader == 0U) return kNoLeader;
-  return base::StrCat(leader.has_value() ? "The member has a leader, but the request took too long."
-                                         : "The member is slow, or has no leader.",
+  const Result<uint64_t> leader = client.AskForLeader(absl::Seconds(1));
+  if (leader.status().message() == embed::kUnreachable)
+    return "No member can be reached: " + client.WhyUnreachable();
+  if (leader.ok() && *leader == 0) return kNoLeader;
+  return base::StrCat(leader.ok() ? "The member has a leader, but the request took too long."
+                                  : "The member is slow, or has no leader.",
                       " See `kvctl status`, or raise --command-timeout.");
 }
 

@@ -27,8 +27,8 @@ void WarnOfIgnoredVariables(const Environment& env, const FlagSet& flags, std::o
 void WarnOfPlainText(const GlobalOptions& options, const std::vector<std::string>& endpoints,
                      std::ostream& err);
 
-// A line to show after `error`, if it is a timeout of a request that has reached a member; else empty. Asks that
-// member for its leader, for up to a second.
+// A line to show after `error`, if it is a timeout that names no cause; else empty. Asks a member for its
+// leader, for up to a second.
 std::string WhyTimedOut(Client& client, std::string_view error);
 
 }  // namespace kvd::ctl

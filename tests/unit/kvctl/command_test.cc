@@ -206,6 +206,12 @@ TEST(MemberNames, SeveralMatches_AreAnError) {
   EXPECT_EQ(member, nullptr);
 }
 
+TEST(CommandLine, TimeoutBeforeTheFirstAttempt_NamesTheUnreachableEndpoint) {
+  const Outcome outcome = RunKvctl({"get", "a", "--endpoints=127.0.0.1:1", "--command-timeout=1us"});
+  EXPECT_THAT(outcome.err, HasSubstr("127.0.0.1:1: Connection refused"));
+  EXPECT_THAT(outcome.err, ::testing::Not(HasSubstr("slow")));
+}
+
 // Nothing listens on port 1: every endpoint is tried until the time is over.
 TEST(CommandLine, NoEndpointCanBeReached) {
   const Outcome outcome =
