@@ -25,10 +25,12 @@ constexpr Nanos kLoad = seconds(4);
 constexpr Nanos kPause = milliseconds(10);
 // Membership changes of the nemesis that are in progress take up to three seconds.
 constexpr Nanos kChangesEnd = seconds(4);
-// So many puts, one each millisecond, while a new member catches up.
-constexpr int kPutsDuringCatchUp = 200;
-// During that time the leader may trim its log.
-constexpr Nanos kSnapshotTime = milliseconds(50);
+// The load while a new member catches up. A leader releases only whole segments, and decides that at its ticks. So a
+// snapshot must last for several ticks and segments, or no entry could be lost.
+constexpr int kCatchUpTicks = 12;
+constexpr int kSnapshotTicks = 3;
+constexpr int kPutsPerTick = 16;
+constexpr size_t kPutBytes = 600;
 
 }  // namespace
 
@@ -204,8 +206,9 @@ std::optional<size_t> ServicePhase::FreeSlot(size_t leader) {
 void ServicePhase::PutSoon(int count) {
   if (count == 0) return;
   if (const std::optional<size_t> leader = cluster_.Leader())
-    cluster_.Put(*leader, "load", std::to_string(count));
-  cluster_.wire().PostAfter(milliseconds(1), [this, count] { PutSoon(count - 1); });
+    cluster_.Put(*leader, "load", std::to_string(count) + std::string(kPutBytes, 'x'));
+  cluster_.wire().PostAfter(swarm_.cluster.node.heartbeat / kPutsPerTick,
+                            [this, count] { PutSoon(count - 1); });
 }
 
 bool ServicePhase::ReplaceOne() {
@@ -234,8 +237,10 @@ bool ServicePhase::ReplaceOne() {
   if (!started.ok())
     verdict_.Fail("restart", absl::StrCat("a new member: ", std::string(started.ToString())));
   nemesis_.TakeNew(*slot);
-  cluster_.SetSnapshotTime(kSnapshotTime);
-  PutSoon(kPutsDuringCatchUp);
+  const Nanos tick = swarm_.cluster.node.heartbeat;
+  cluster_.SetSnapshotTime(kSnapshotTicks * tick);
+  PutSoon(kCatchUpTicks * kPutsPerTick);
+  advance_(kCatchUpTicks * tick, nullptr);
   if (!Recover("after a new member has joined")) return false;
   const int snapshots = cluster_.snapshots_received(*slot);
   if (snapshots > 0) KVD_PROBE("services/member built from a snapshot");

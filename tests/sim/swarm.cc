@@ -143,6 +143,12 @@ Swarm DrawSwarm(uint64_t seed) {
   }
   // Drawn apart, as the followers above, so that the other options of a seed stay as they are.
   s.arbitrary_requests = Draw(seed ^ 0x7365727669636573).Chance(0.15);
+  // These runs count the snapshots of a new member. That proves something only if the leader's own log is short.
+  if (s.arbitrary_requests && c.node.settings.catch_up_time > seconds(5)) {
+    c.node.settings.snapshot_count = c.node.settings.snapshot_catchup_entries = 10;
+    c.flush_every_batches = c.max_wals = 1;
+    c.wal_segment_bytes = 8192;
+  }
   s.down_for = milliseconds(draw.One(std::array<int, 4>{50, 500, 3000, 10000}));
   if (quiet) return s;
   if (draw.Chance(0.1)) {
