@@ -77,6 +77,7 @@ def main():
         wait_until("the member has the data", lambda: learner.revision(1) == megabytes + 1, PATIENCE)
         assert new.received - resumed < (megabytes - 1) * MB, "the transfer has started over"
         wait_until("no checkpoint", lambda: not os.listdir(sender.data_dir + "/member/rocksdb/outgoing"), PATIENCE)
+        assert "File Deletions" not in sender.log(), "a checkpoint is no cause for a warning"
         step(f"{megabytes} MB arrive with {(new.received - before) // MB} MB after {2 * args.kills} kills")
 
         new.kill()

@@ -69,6 +69,8 @@ class EngineLogger final : public rocksdb::Logger {
     if (level < GetInfoLogLevel() || level > rocksdb::FATAL_LEVEL) return;
     char text[1024];
     vsnprintf(text, sizeof text, format, values);
+    // Each checkpoint of RocksDB 7.8 disables deletions twice, and warns of that.
+    if (std::string_view(text).find("] File Deletions ") != std::string_view::npos) return;
     if (level == rocksdb::WARN_LEVEL) {
       KVD_LOG(kWarn, "storage engine", {"message", std::string_view(text)});
     } else {
