@@ -243,7 +243,8 @@ def disasters(args):
             os.truncate(manifest, 10)
         replica.start()
         replica.wait_healthy()
-        assert os.path.isdir(os.path.join(replica.data_dir, "member", "rocksdb", "damaged"))
+        damaged = os.path.join(replica.data_dir, "member", "rocksdb", "damaged")
+        wait_until("the damaged database is set aside", lambda: os.path.isdir(damaged), 30)
         assert roles(cluster)[replica.name] == same
         testing.step("a replica repairs its database, and keeps its ID and role")
 
