@@ -73,11 +73,19 @@ class ApplicationTest(unittest.TestCase):
     @unittest.skipUnless(os.geteuid() == 0, "mounts need root")
     def test_a_small_volume_without_tmp(self):
         program = """if True:
-            import kvd, os
+            import contextlib, kvd, os, time
+            def eventually(attempt):
+                for _ in range(600):
+                    with contextlib.suppress(kvd.ResourceExhaustedError):  # puts can outrun the compactions
+                        if attempt():
+                            return
+                    time.sleep(0.1)
+                raise AssertionError("the store has not freed its disk space")
             for _ in range(2):
                 with kvd.Store("/mnt/data", history_revisions=100, timeout=60) as store:
-                    for _ in range(1000):
-                        store["state"] = os.urandom(20_000)
+                    for _ in range(1400):
+                        eventually(lambda: store.put("state", os.urandom(20_000)))
+                    eventually(lambda: sum(name.endswith(".wal") for name in os.listdir("/mnt/data/member/wal")) < 12)
             """
         setup = 'mount -t tmpfs -o size=64m none /mnt && mount -o rbind,ro /tmp /tmp && exec "$@"'
         subprocess.run(["unshare", "-m", "sh", "-c", setup, "-", sys.executable, "-c", program], cwd=ROOT / "python", check=True)

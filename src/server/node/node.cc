@@ -184,7 +184,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   log_trimmer_ = std::make_unique<LogTrimmer>(
       LogTrimmer::Options{
           .snapshot_point_every = options_.limits.snapshot_point_every,
-          .checkpoint_every = std::min<uint64_t>(options_.settings.snapshot_count, kCheckpointEvery)},
+          .checkpoint_every = std::min<uint64_t>(options_.settings.snapshot_count, kCheckpointEvery),
+          .checkpoint_every_bytes = disk.ReserveBytes() / 2},
       *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), log_start - 1);
   space_ =
       std::make_unique<SpaceGuard>(SpaceGuard::Options{.member_id = member_id_,

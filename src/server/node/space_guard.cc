@@ -16,8 +16,8 @@ namespace {
 constexpr uint64_t kSparePart = 20;
 // Writes are accepted again once so much is free beyond the reserve, as a part of the reserve.
 constexpr uint64_t kRoomPart = 4;
-// A flush may write this much more than is in memory.
-constexpr uint64_t kFlushSpareBytes = 8 << 20;
+// A flush may write this much more than is in memory, as a part of the reserve.
+constexpr uint64_t kFlushSparePart = 16;
 // Stands for an unknown free space: more than any disk has, and far from an overflow.
 constexpr uint64_t kUnknownBytes = uint64_t{1} << 62;
 constexpr base::Nanos kAlarmInterval = std::chrono::seconds(1);
@@ -118,7 +118,7 @@ void SpaceGuard::CheckDisk() {
   // A flush that runs out of space blocks the state machine until there is room again. Only the volume of the
   // database counts here: a log that has filled its own volume can be cut after the flush.
   const absl::StatusOr<uint64_t> for_flush = disk_.DatabaseFreeBytes();
-  const bool can_flush = !for_flush.ok() || *for_flush >= unflushed + kFlushSpareBytes;
+  const bool can_flush = !for_flush.ok() || *for_flush >= unflushed + disk_.ReserveBytes() / kFlushSparePart;
   if (!disk_nearly_full()) {
     if (*free >= reserve) return;
     KVD_LOG(kError, "the disk is nearly full: writes are refused; delete and compact, or add disk space",
