@@ -19,9 +19,9 @@ namespace kvd::server {
 class Node;
 using kvdpb::FailoverRecord;
 
-// Empty if there is none. Errors: kDataLoss, and those of the file system.
+// Returns an empty record if the file does not exist. Errors: kDataLoss if it cannot be parsed; file system errors.
 absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir);
-// Also empty after an error. The checks of a start report that error.
+// Returns an empty record after an error too. A start without --force-new-cluster reports that error.
 FailoverRecord ReadFailover(base::FileSystem& fs, const std::string& member_dir);
 absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir, const FailoverRecord& record);
 // Why a member with this record exits.
