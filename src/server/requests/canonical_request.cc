@@ -7,11 +7,9 @@ namespace kvd::server {
 
 std::optional<std::string_view> CanonicalRequest(const RequestView& request, std::string* buffer) {
   const RequestField field = request.field();
-  if (field == RequestField::kPut || field == RequestField::kDeleteRange || request.txn() != nullptr) {
-    return request.bytes();
-  }
+  if (field == RequestField::kPut || request.txn() != nullptr) return request.bytes();
   if (field == RequestField::kTxn) return std::nullopt;
-  // All other requests are small and rare, so protobuf encodes them again.
+  // All other requests are small, so protobuf encodes them again.
   etcdserverpb::InternalRaftRequest entry;
   std::string bytes;
   AppendBytesField(bytes, static_cast<uint32_t>(field), request.bytes());

@@ -29,7 +29,8 @@ constexpr size_t kLeastFieldBytes = 2;
 // The declared fields of a message, as bits. Field 64 has bit 0, since there is no field 0.
 struct Shape {
   uint64_t numbers;
-  uint64_t strings;  // and messages
+  uint64_t strings;          // and messages
+  uint64_t never_empty = 0;  // the strings that an encoder leaves out when they are empty
 };
 constexpr uint64_t Bit(uint32_t field) {
   return uint64_t{1} << (field % 64);
@@ -39,10 +40,10 @@ constexpr uint64_t Bits(uint32_t first, uint32_t last) {
 }
 constexpr Shape kTxnShape{0, Bits(1, 3)};
 constexpr Shape kOperationShape{0, Bits(1, 4)};
-constexpr Shape kCompareShape{Bits(1, 2) | Bits(4, 6) | Bit(8), Bit(3) | Bit(7) | Bit(64)};
-constexpr Shape kRangeShape{Bits(3, 13), Bits(1, 2)};
-constexpr Shape kPutShape{Bits(3, 6), Bits(1, 2)};
-constexpr Shape kDeleteShape{Bit(3), Bits(1, 2)};
+constexpr Shape kCompareShape{Bits(1, 2) | Bits(4, 6) | Bit(8), Bit(3) | Bit(7) | Bit(64), Bit(3) | Bit(64)};
+constexpr Shape kRangeShape{Bits(3, 13), Bits(1, 2), Bits(1, 2)};
+constexpr Shape kPutShape{Bits(3, 6), Bits(1, 2), Bits(1, 2)};
+constexpr Shape kDeleteShape{Bit(3), Bits(1, 2), Bits(1, 2)};
 
 // Calls `take` with each field until it returns false. True if it has taken all, and the message is plain.
 template <typename Take>
@@ -50,8 +51,9 @@ bool ReadPlain(std::string_view message, const Shape& shape, Take take) {
   size_t shortest = 0;
   FieldReader field(message);
   while (field.Next()) {
+    const uint64_t strings = field.bytes().empty() ? shape.strings & ~shape.never_empty : shape.strings;
     const uint64_t declared = field.type() == WireType::kVarint   ? shape.numbers
-                              : field.type() == WireType::kLength ? shape.strings
+                              : field.type() == WireType::kLength ? strings
                                                                   : 0;
     if (field.field() > 64 || (declared & Bit(field.field())) == 0 || !take(field)) return false;
     // Of a field with a length, varint() is the length.

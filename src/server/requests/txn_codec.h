@@ -1,8 +1,9 @@
 // The decoder of transactions. It does not copy keys and values.
 //
-// It reads *plain* bytes itself: only declared fields with their declared types, one request in each operation, and
-// the shortest form of each number. Every decoder reads these alike. Protobuf parses all other bytes, and
-// encodes them again. So protobuf's rules decide what an unusual log entry does, in every version of kvd.
+// It reads *plain* bytes itself: only declared fields with their declared types, one request in each operation, no
+// empty string that an encoder would leave out, and the shortest form of each number. Every decoder reads these
+// alike. Protobuf parses all other bytes, and encodes them again. So protobuf's rules decide what an unusual log
+// entry does, in every version of kvd.
 //
 // Thread-safety: pure functions.
 #pragma once

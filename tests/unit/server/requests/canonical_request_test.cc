@@ -58,6 +58,28 @@ TEST(CanonicalRequest, Txn_ThatDecodersReadDifferently_IsEncodedAgain) {
   EXPECT_EQ(ForLog(RequestField::kTxn, "\x0a\x05x"), std::nullopt);
 }
 
+TEST(CanonicalRequest, EmptyRangeEnd_AnywhereInARequest_DoesNotReachTheLog) {
+  const auto field = [](uint32_t number, std::string_view bytes) {
+    std::string message;
+    AppendBytesField(message, number, bytes);
+    return message;
+  };
+  const std::string key = field(1, "k");
+  for (const std::string& odd : {key + field(2, ""), field(2, "z") + key + field(2, "")}) {
+    EXPECT_EQ(ForLog(RequestField::kDeleteRange, odd), key);
+    for (const uint32_t range_or_deletion : {1, 3}) {
+      const auto txn = [&](const std::string& request) {
+        return field(2, field(range_or_deletion, request));
+      };
+      EXPECT_EQ(ForLog(RequestField::kTxn, txn(odd)), txn(key));
+      EXPECT_EQ(ForLog(RequestField::kTxn, field(3, field(4, txn(odd)))), field(3, field(4, txn(key))));
+    }
+  }
+  const std::string with_empty_value = field(3, "k") + field(7, "");
+  EXPECT_EQ(ForLog(RequestField::kTxn, field(1, with_empty_value + field(64, ""))),
+            field(1, with_empty_value));
+}
+
 TEST(CanonicalRequest, OtherRequests_KeepTheirKnownFields) {
   etcdserverpb::LeaseRevokeRequest revoke;
   revoke.set_id(-7);

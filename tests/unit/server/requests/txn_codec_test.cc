@@ -57,7 +57,7 @@ class RandomEncoder {
     if (wire_type != 2) return;
     std::string bytes;
     if (field.message_type() == nullptr) {
-      bytes.assign(random_.Below(3), static_cast<char>('a' + random_.Below(9)));
+      bytes.assign(IsOdd() ? 0 : random_.Between(1, 2), static_cast<char>('a' + random_.Below(9)));
     } else if (depth > 0) {
       bytes = Message(*field.message_type(), depth - 1);
     }
