@@ -49,8 +49,9 @@ class Client {
   Status CallEndpoint(const std::string& endpoint, const Message& request, Message* response,
                       std::optional<absl::Duration> timeout = std::nullopt, const char* flag = nullptr);
   // Asks one endpoint for its status and its history (members/member_history.h) within --dial-timeout. Fails at once
-  // with kUnavailable if nothing listens there.
-  Status Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response);
+  // with kUnavailable if nothing listens there. Sets `*is_silent` only if nothing shows that a server runs there.
+  Status Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response,
+               bool* is_silent = nullptr);
   // A call with several responses. `use` runs for each one, and may end the call with false. `endpoint` may be empty.
   Status Stream(const std::string& endpoint, const Message& request, Message* response,
                 absl::Duration timeout, absl::FunctionRef<bool()> use);

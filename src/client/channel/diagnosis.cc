@@ -48,8 +48,8 @@ class Examination {
     // Under TLS 1.3 the server judges the client's certificate after the client has finished its handshake.
     const std::string response = handshake.ok() ? connection.Ask(kHttp2Greeting) : "";
     if (IsSettingsFrame(response)) {
-      return {.text =
-                  connection.protocol_accepted() ? kNoFaultFound : "the server does not offer h2 by ALPN"};
+      return {Kind::kRespondsToTest,
+              connection.protocol_accepted() ? kNoFaultFound : "the server does not offer h2 by ALPN"};
     }
     const Http http = AskHttp(/*tls=*/true);
     if (http != Http::kNone) return http == Http::kPeer ? PeerPort() : NoGrpc();
@@ -59,7 +59,7 @@ class Examination {
 
   Fault WithoutTls(ProbeConnection& connection) const {
     const std::string response = connection.Ask(kHttp2Greeting);
-    if (IsSettingsFrame(response)) return {.text = kNoFaultFound};
+    if (IsSettingsFrame(response)) return {Kind::kRespondsToTest, kNoFaultFound};
     ProbeConnection secure(base::SteadyNow() + step_);
     if (secure.Open(route_, address_).ok()) secure.StartTls(route_, "h2").IgnoreError();
     if (secure.spoke_tls()) return {Kind::kWantsTls, "this port wants TLS"};

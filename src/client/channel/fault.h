@@ -10,7 +10,8 @@ namespace kvd::channel {
 struct Fault {
   // For programs that add advice in their own terms, such as the name of a flag.
   enum class Kind {
-    kOther,
+    kOther,  // nothing shows that a member runs there
+    kRespondsToTest,
     kWantsTls,
     kHasNoTls,
     kPeerPort,

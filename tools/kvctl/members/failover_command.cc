@@ -30,6 +30,9 @@ class FailoverCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags.Bool("yes", &yes_, "do not ask", 'y');
     flags.Bool("dry-run", &dry_run_, "only show the plan");
+    flags.StringList(
+        "give-up", &given_up_,
+        "names of members to remove although their state is unknown; writes that only they have are lost");
     flags.Duration("wait", &wait_, "time for the survivors to start again");
   }
 
@@ -64,6 +67,19 @@ class FailoverCommand final : public Command {
   }
 
  private:
+  // A member that runs may have newer writes than the others, or be part of a quorum.
+  Exit CheckIsLost(const MemberFacts& member) const {
+    if ((!member.status && !member.has_failed) || std::ranges::count(given_up_, NameOf(member)) > 0)
+      return Success();
+    return Fail(kExitError,
+                base::StrCat("the state of ", NameOf(member),
+                             " is unknown, and it may have the newest writes: ", member.endpoint,
+                             member.status ? " leads to another member"
+                                           : " responds, but gives no status: " + member.error,
+                             ". Nothing has changed. Correct that, or go on without its data with --give-up=",
+                             NameOf(member)));
+  }
+
   Exit Survey(Session& session) {
     survivors_.clear();
     lost_.clear();
@@ -74,6 +90,7 @@ class FailoverCommand final : public Command {
       const bool responds = member.status && member.status->header().member_id() == member.id;
       if (!member.is_learner) surplus += responds ? 1 : -1;
       if (!responds) {
+        if (Exit exit = CheckIsLost(member); !exit.ok()) return exit;
         lost_.push_back(member);
         continue;
       }
@@ -109,7 +126,9 @@ class FailoverCommand final : public Command {
                                                : "joins again"});
     }
     for (const MemberFacts& member : lost_)
-      rows.push_back({NameOf(member), role(member), "", "", "no response: is removed"});
+      rows.push_back(
+          {NameOf(member), role(member), "", "",
+           member.status || member.has_failed ? "given up: is removed" : "no response: is removed"});
     return base::StrCat(RenderTable({"member", "role", "revision", "log index", "plan"}, rows),
                         "Writes after revision ", survivors_[0].state.header().revision(),
                         " may be lost. The revision jumps ahead, and older revisions are compacted.\n"
@@ -154,6 +173,7 @@ class FailoverCommand final : public Command {
 
   bool yes_ = false;
   bool dry_run_ = false;
+  std::vector<std::string> given_up_;
   absl::Duration wait_ = absl::Minutes(10);
   std::vector<Survivor> survivors_;  // the newest first
   std::vector<MemberFacts> lost_;

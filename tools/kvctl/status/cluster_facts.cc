@@ -58,12 +58,14 @@ std::string ProgramIn(const std::string& metrics) {
 void AskMember(Client& client, MemberFacts* member) {
   if (member->endpoint.empty()) return;
   etcdserverpb::StatusResponse response;
-  const Status status = client.Probe(member->endpoint, &response);
+  bool is_silent = false;
+  const Status status = client.Probe(member->endpoint, &response, &is_silent);
   if (status.ok()) {
     member->history = HistoryIn(response);
     member->status = std::move(response);
   } else {
     member->error = ConnectionError(status);
+    member->has_failed = !is_silent;
   }
 }
 

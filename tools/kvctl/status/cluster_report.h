@@ -30,6 +30,7 @@ struct MemberFacts {
   bool is_disputed = false;  // its data differ from those of another member, and no majority agrees
   bool is_damaged = false;
   std::vector<uint64_t> unreached = {};  // voters that respond to this command, but not to this voter
+  bool has_failed = false;               // `error` does not show that it is down
 };
 
 // The name, or the ID if the member has never started.
