@@ -82,8 +82,15 @@ bool MakeLeaf(X509* x, absl::Span<const std::string> hosts, bool serves) {
          (hosts.empty() || AddExtension(x, NID_subject_alt_name, AltNames(hosts)));
 }
 
+// Each curve gets the hash that TLS 1.3 pairs with it. rustls does not know P-256 with SHA-512.
+const EVP_MD* DigestFor(EVP_PKEY* key) {
+  if (EVP_PKEY_is_a(key, "ED25519") == 1) return nullptr;
+  const int curve_bits = EVP_PKEY_is_a(key, "EC") == 1 ? EVP_PKEY_get_bits(key) : 0;
+  return curve_bits > 384 ? EVP_sha512() : curve_bits > 256 ? EVP_sha384() : EVP_sha256();
+}
+
 bool Sign(X509* x, EVP_PKEY* key) {
-  return X509_sign(x, key, EVP_PKEY_is_a(key, "ED25519") == 1 ? nullptr : EVP_sha512()) != 0;
+  return X509_sign(x, key, DigestFor(key)) != 0;
 }
 
 X509Ptr MakeCertificate(EVP_PKEY* key, absl::Span<const std::string> hosts, uint64_t validity_years) {

@@ -31,6 +31,11 @@ def check(kvd, kvutl, directory):
     assert file.stat().st_mode & 0o777 == 0o600
     assert "exists" in run(kvutl, "init", "m1=a", code=1) and file.read_text() == text
 
+    run(kvutl, "client", "app", f"--cluster-file={file}")
+    for certificate in ("kvd-app.pem", "kvd-app-ca.pem"):
+        shown = run("openssl", "x509", "-text", "-in", certificate)
+        assert "P-256" in shown and "ecdsa-with-SHA256" in shown, shown
+
     settings = start_with(text.encode())
     assert "name: m2 " in settings and "m3=https://[fd00::3]:2380" in settings, settings
     for saved in (text.replace("\n", "\r\n").encode("utf-8-sig"), text.encode("utf-16"), text.rstrip().encode(),
