@@ -14,7 +14,7 @@ programs: $(BUILD)/build.ninja
 
 deps:
 	@[[ -d $(BUILD) ]] || echo "A first build takes 4 to 8 minutes on 2 cores for the programs, and 7 to 14 more for the tests and etcd."
-	scripts/install-deps.sh $(filter quick,$(PRESET))
+	scripts/install-deps.sh $(filter quick asan-ubsan tsan,$(PRESET))
 
 $(BUILD)/build.ninja: deps
 	cmake --preset $(PRESET)
@@ -27,13 +27,16 @@ etcd: deps
 	scripts/build-etcd.sh 3.7.4 3.5.36
 
 # Unit tests, 100 seeds of the simulation and one short process test for each feature. With CI=true a skip is a failure.
-test: build etcd
+# The packages come first: they may bring newer headers, after which kvd would be compiled again.
+test:
 	scripts/install-deps.sh test
+	$(MAKE) build etcd
 	scripts/run-tests.sh $(BUILD) -LE long
 
 # The tests of `make test` and the long ones, part by part. Some parts: make test-all PARTS="cluster backup"
-test-all: build etcd
+test-all:
 	scripts/install-deps.sh test-all
+	$(MAKE) build etcd
 	scripts/run-long-tests.sh $(BUILD) $(PARTS)
 
 # The tests that compile kvd again: packages, other compilers and systems, older releases, planted bugs.

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that kvd needs and that are missing; says what it installs. With "test", also the
 # real etcd, its clients and the tools that the tests start. Needs root or sudo only if something is missing.
+# It starts, restarts and enables no service.
 # "names dist" prints the packages for `make dist`, and installs nothing.
 set -euo pipefail
 
@@ -11,15 +12,22 @@ library_packages=(
   libboost-dev librocksdb-dev libabsl-dev libc-ares-dev libyaml-dev nlohmann-json3-dev
   libspdlog-dev libfmt-dev libcrypt-dev libpugixml-dev
 )
-# The default compiler (cmake/KvdMissing.cmake). Later releases of Debian do not have it, and build with GCC.
-if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then library_packages+=(clang-14); fi
+# Clang 14 is the default compiler (cmake/KvdMissing.cmake). Later releases of Debian do not have it, and build with GCC.
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
+  library_packages+=(clang-14)
+  clang_linters=(clang-format-14 clang-tidy-14)
+  sanitizer_packages=(libclang-rt-14-dev llvm-14)
+else
+  clang_linters=(clang-tidy)
+  sanitizer_packages=()
+fi
 program_packages=("${library_packages[@]}" mold make git libjemalloc-dev)
 build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
 test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-yaml groff-base ca-certificates)
 dist_packages=(binutils ca-certificates jq python3 python3-venv dpkg-dev mmdebstrap)
 long_test_packages=(buildah postgresql systemd-container)
-lint_packages=(clang-format-14 clang-tidy-14 jq shellcheck python3 python3-venv)
+lint_packages=("${clang_linters[@]}" jq shellcheck python3 python3-venv nodejs npm)
 profile_packages=(linux-perf)
 fuzz_packages=(clang-14 libclang-rt-14-dev llvm-14)
 
@@ -39,10 +47,11 @@ case "${1:-build}" in
   editor) wanted=("${build_packages[@]}" "${lint_packages[@]}" clangd) ;;
   go) wanted=(golang-go ca-certificates) ;;  # scripts/find-go.sh asks for it if the machine has no Go
   profile) wanted=("${build_packages[@]}" "${test_packages[@]}" "${profile_packages[@]}") ;;
+  asan-ubsan | tsan) wanted=("${build_packages[@]}" "${sanitizer_packages[@]}") ;;
   fuzz) wanted=("${build_packages[@]}" "${fuzz_packages[@]}") ;;
   all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
      "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
-  *) echo "usage: $0 [library|quick|image|build|test|test-all|dist|lint|editor|go|profile|fuzz|all]" >&2; exit 2 ;;
+  *) echo "usage: $0 [library|quick|image|build|test|test-all|dist|lint|editor|go|profile|asan-ubsan|tsan|fuzz|all]" >&2; exit 2 ;;
 esac
 
 if [[ -n ${only_names:-} ]]; then
@@ -73,6 +82,14 @@ if [[ $(id -u) -ne 0 ]]; then
   as_root=(sudo)
 fi
 echo "install-deps: installing ${missing[*]}"
-export DEBIAN_FRONTEND=noninteractive
 "${as_root[@]}" apt-get update -q
-"${as_root[@]}" apt-get install -y -q --no-install-recommends "${missing[@]}"
+
+# Debian's packages enable and start their servers, and the tests need only the programs. The packages' scripts find the
+# commands in no-services first. Unlike a policy-rc.d, that leaves nothing on the machine if this script is killed.
+path=$(realpath "$(dirname "$0")/no-services"):/usr/sbin:/usr/bin:/sbin:/bin
+enabled_units() { SYSTEMD_OFFLINE=1 systemctl list-unit-files --state=enabled --no-legend 2> /dev/null | cut -d ' ' -f 1 | sort; }
+before=$(enabled_units) || before=
+"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 NEEDRESTART_SUSPEND=1 \
+  apt-get install -y -q --no-install-recommends --no-remove -o "DPkg::Path=$path" "${missing[@]}"
+# A package that was removed but not purged has left its links, and some packages call systemctl themselves.
+[[ -z $before ]] || comm -13 <(echo "$before") <(enabled_units) | xargs -r "${as_root[@]}" systemctl disable

@@ -12,7 +12,8 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
-from lib.bootstrap import Process, Scratch
+from lib.booted import Booted, debian_archive
+from lib.bootstrap import Scratch
 from lib.cluster import wait_until
 from lib.releases import ROOT
 
@@ -43,38 +44,6 @@ def build_packages(source):
     architecture = subprocess.check_output(["dpkg", "--print-architecture"], text=True).strip()
     version = version_of(source)
     return [f"{source}/build/dist/{name}.deb" for name in (f"kvd_{version}_{architecture}", f"kvd-etcd-compat_{version}_all")]
-
-
-class Booted:
-    """A root folder in which systemd runs."""
-
-    def __init__(self, directory, root):
-        # PID 1 of the host may be another program than systemd, which --register=no and --keep-unit allow.
-        self.process = Process(directory, "console", ["systemd-nspawn", "--register=no", "--keep-unit", "--boot", "--quiet",
-                                                      f"--directory={root}", "--console=pipe"])
-        self.leader = wait_until("systemd-nspawn has started systemd", self._leader, 20, 0.2)
-        wait_until("the system has booted", lambda: self.run("systemctl", "is-system-running", check=False).stdout.strip()
-                   in ("running", "degraded"), 60, 0.5)
-
-    def _leader(self):
-        pid = self.process.process.pid
-        with open(f"/proc/{pid}/task/{pid}/children") as file:
-            children = file.read().split()
-        return children[0] if children else None
-
-    def run(self, *command, check=True, timeout=120):
-        result = subprocess.run(["nsenter", "-t", self.leader, "-a", *command], capture_output=True, text=True,
-                                timeout=timeout, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "TERM": "dumb",
-                                                      "DEBIAN_FRONTEND": "noninteractive"})
-        assert not check or result.returncode == 0, (command, result.stdout, result.stderr, self.process.log()[-2000:])
-        return result
-
-    def stop(self):
-        self.run("systemctl", "poweroff", check=False)
-        try:
-            self.process.process.wait(30)
-        except subprocess.TimeoutExpired:
-            self.process.stop()
 
 
 class Writer(threading.Thread):
@@ -152,15 +121,9 @@ def main():
     for program in ("mmdebstrap", "systemd-nspawn", "unshare"):
         testing.need_program(program)
     work = os.path.abspath(args.work_dir)
-    archive = os.path.join(work, "debian.tar")
+    archive = debian_archive(work)
     if not os.environ.get("KVD_OWN_NETWORK"):
         first, later = build_packages(previous_source(work)), build_packages(ROOT)
-        if not os.path.exists(archive):
-            os.makedirs(work, exist_ok=True)
-            unfinished = os.path.join(work, "unfinished-debian.tar")  # mmdebstrap decides by the ending that it writes an archive
-            subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,adduser",
-                            "bookworm", unfinished], check=True, timeout=900)
-            os.rename(unfinished, archive)
         os.environ["KVD_OWN_NETWORK"] = ":".join(first + later)
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

@@ -1,0 +1,3 @@
+#!/bin/sh
+# Runs no init script.
+exit 0
