@@ -11,6 +11,15 @@
 #
 # KVD_UNITY=OFF turns them off, so that clang-tidy and clangd see each file with its own includes.
 
+# Ninja does not notice an update of the system's packages, and clang then refuses the precompiled headers. So they and the
+# generated code depend on this empty header, which gets a new time after such an update.
+set(KVD_SYSTEM_STAMP ${kvd_BINARY_DIR}/system_stamp.h)
+set(kvd_system_folders ${CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES} ${KVD_ROCKSDB_INCLUDE} ${Boost_INCLUDE_DIRS})
+list(REMOVE_DUPLICATES kvd_system_folders)
+add_custom_target(kvd_system_headers
+  COMMAND bash ${kvd_SOURCE_DIR}/scripts/system-headers.sh ${KVD_SYSTEM_STAMP} ${kvd_system_folders}
+  BYPRODUCTS ${KVD_SYSTEM_STAMP} COMMENT "Checking the system's headers" VERBATIM)
+
 function(kvd_header_set name)
   cmake_parse_arguments(SET "" "" "HEADERS;DEPS;OPTIONS" ${ARGN})
   # A precompiled header needs the same flags as its users. CMake would give programs -fPIE, and gRPC asks for -pthread.
@@ -25,7 +34,7 @@ function(kvd_header_set name)
   file(CONFIGURE OUTPUT ${kvd_BINARY_DIR}/headers.cc CONTENT "")
   add_library(kvd_headers_${name} OBJECT EXCLUDE_FROM_ALL ${kvd_BINARY_DIR}/headers.cc)
   target_link_libraries(kvd_headers_${name} PRIVATE kvd_flags_${name})
-  target_precompile_headers(kvd_headers_${name} PRIVATE ${SET_HEADERS})
+  target_precompile_headers(kvd_headers_${name} PRIVATE ${KVD_SYSTEM_STAMP} ${SET_HEADERS})
   add_dependencies(kvd_headers_${name} kvd_generated)
 endfunction()
 

@@ -17,13 +17,16 @@ function(kvd_fail_for_missing)
 endfunction()
 
 # Before project(), whose own error names no package. Clang 14 builds kvd faster than GCC. Other versions
-# of clang are not tested, and clang 14 cannot read the standard library of every GCC.
+# of clang are not tested, and clang 14 cannot read the standard library of every GCC. A compiler outside the system's
+# folders, such as conda's, comes with newer libraries, and stays the default.
 function(kvd_choose_compiler)
   if(CMAKE_CXX_COMPILER OR DEFINED ENV{CXX} OR CMAKE_TOOLCHAIN_FILE OR DEFINED ENV{CMAKE_TOOLCHAIN_FILE})
     return()
   endif()
   find_program(kvd_clang clang++-14 NO_CACHE)
-  if(kvd_clang AND CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
+  find_program(kvd_compiler NAMES c++ g++ clang++ NO_CACHE)
+  if(kvd_clang AND CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR
+     AND (NOT kvd_compiler OR kvd_compiler MATCHES "^(/usr)?/(bin|lib)/"))
     execute_process(COMMAND ${kvd_clang} -std=c++20 -fsyntax-only -include chrono -x c++ /dev/null
       RESULT_VARIABLE failed OUTPUT_QUIET ERROR_QUIET)
     if(NOT failed)
@@ -31,7 +34,6 @@ function(kvd_choose_compiler)
       return()
     endif()
   endif()
-  find_program(kvd_compiler NAMES c++ g++ clang++ NO_CACHE)
   if(NOT kvd_compiler)
     kvd_fail_for_missing("a C++ compiler")
   endif()

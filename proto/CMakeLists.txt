@@ -42,13 +42,13 @@ endforeach()
 add_custom_command(
   OUTPUT ${message_sources} ${message_headers}
   COMMAND protobuf::protoc -I ${CMAKE_CURRENT_SOURCE_DIR} --cpp_out=${KVD_PROTO_OUT} ${proto_paths}
-  DEPENDS ${proto_paths}
+  DEPENDS ${proto_paths} kvd_system_headers ${KVD_SYSTEM_STAMP}
   VERBATIM)
 add_custom_command(
   OUTPUT ${service_sources} ${service_headers}
   COMMAND protobuf::protoc -I ${CMAKE_CURRENT_SOURCE_DIR} --grpc_out=${KVD_PROTO_OUT}
           --plugin=protoc-gen-grpc=${KVD_GRPC_CPP_PLUGIN} ${service_paths}
-  DEPENDS ${service_paths}
+  DEPENDS ${service_paths} kvd_system_headers ${KVD_SYSTEM_STAMP}
   VERBATIM)
 
 add_custom_target(kvd_generated DEPENDS ${message_headers} ${service_headers})

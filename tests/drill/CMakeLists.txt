@@ -6,7 +6,7 @@ add_custom_command(
   OUTPUT ${drill_gen}/history.pb.cc ${drill_gen}/history.pb.h
   COMMAND protobuf::protoc -I ${CMAKE_CURRENT_SOURCE_DIR} -I ${CMAKE_SOURCE_DIR}/proto --cpp_out=${drill_gen}
     ${CMAKE_CURRENT_SOURCE_DIR}/history.proto
-  DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/history.proto)
+  DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/history.proto kvd_system_headers ${KVD_SYSTEM_STAMP})
 add_library(drill_history STATIC ${drill_gen}/history.pb.cc)
 target_include_directories(drill_history SYSTEM PUBLIC ${drill_gen})
 target_link_libraries(drill_history PUBLIC kvd_proto)

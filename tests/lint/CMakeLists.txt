@@ -28,6 +28,9 @@ add_test(NAME skip_check COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR
 add_test(NAME new_files COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/new_files.py)
 set_tests_properties(skip_check new_files PROPERTIES LABELS lint TIMEOUT 120)
 
+add_test(NAME system_update COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/system_update.py)
+set_tests_properties(system_update PROPERTIES LABELS build TIMEOUT 400)
+
 # Builds with a sanitizer leave some tests out.
 if(NOT KVD_SANITIZE)
   add_test(NAME registered_tests
