@@ -848,7 +848,8 @@ absl::StatusOr<std::unique_ptr<Engine>> CreateRocksEngineForLoading(const std::s
 // RocksDB's checksums of large values. Debian builds RocksDB for processors without an instruction for CRC-32C. In a
 // backup of large values its checksums took more time than any other function of the member. These are all functions of
 // RocksDB's crc32c.cc, so the linker does not take that file from the archive. This file has them because it is always
-// linked.
+// linked. On arm64, Debian's RocksDB uses the CPU's instruction, and kvd does not.
+#if defined(__x86_64__)
 namespace rocksdb::crc32c {
 
 uint32_t Extend(uint32_t crc, const char* data, size_t n) {
@@ -864,3 +865,4 @@ std::string IsFastCrc32Supported() {
 }
 
 }  // namespace rocksdb::crc32c
+#endif
