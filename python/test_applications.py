@@ -25,7 +25,7 @@ class ApplicationTest(unittest.TestCase):
 
     def test_a_takeover_keeps_watches_and_locks_although_a_child_lives(self):
         program = "import kvd, os, sys; s = kvd.Store(sys.argv[1], shared=True); os.fork() or print(flush=True); sys.stdin.read()"
-        for name in ("short", "long" * 40):
+        for name in ("short", "long" * 40, "a,b"):
             with subprocess.Popen([sys.executable, "-c", program, self.directory / name], cwd=ROOT / "python",
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
                 server.stdout.readline()

@@ -62,11 +62,11 @@ Status AddSharedSocket(MemberConfig* member) {
   member->shared_dir = std::make_unique<Descriptor>(open(directory.c_str(), O_DIRECTORY | O_CLOEXEC));
   if (member->shared_dir->fd < 0 || fchmod(member->shared_dir->fd, S_IRWXU) != 0)
     return FromAbsl(absl::ErrnoToStatus(errno, directory));
-  member->socket = directory + "/socket";
-  if (member->socket.size() >= sizeof(sockaddr_un::sun_path)) {
-    member->socket = base::StrCat("/proc/self/fd/", member->shared_dir->fd, "/socket");
-  } else if (config.listen_client_urls.empty()) {
-    config.advertise_client_urls = {{"unix", "", member->socket}};
+  // gRPC splits a path at commas, and the address of a socket has at most 107 bytes.
+  member->socket = base::StrCat("/proc/self/fd/", member->shared_dir->fd, "/socket");
+  if (const std::string path = directory + "/socket"; path.size() < sizeof(sockaddr_un::sun_path)) {
+    if (config.listen_client_urls.empty()) config.advertise_client_urls = {{"unix", "", path}};
+    if (path.find(',') == std::string::npos) member->socket = path;  // works without /proc
   }
   config.listen_client_urls.push_back({"unix", "", member->socket});
   return {};
