@@ -1,17 +1,21 @@
 #!/usr/bin/env bash
 # Builds the fuzzers and runs each for TIME seconds (default 60), from its corpus in tests/fuzz/corpus/NAME if there is
-# one. Ends with 1 if one of them found something; the input is left in build/fuzz/found.
+# one. Ends with 1 if one of them found something; the input is left in build/fuzz/found. FUZZERS="url wal" runs only these.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 scripts/install-deps.sh fuzz
 seconds=${TIME:-60}
 [[ -f build/fuzz/build.ninja ]] || cmake --preset fuzz
 cmake --build build/fuzz --target fuzzers
+for name in ${FUZZERS:-}; do
+  [[ -x build/fuzz/bin/fuzz_$name ]] || { echo "fuzz: there is no fuzzer $name" >&2; exit 2; }
+done
 found=build/fuzz/found
 mkdir -p "$found"
 status=0
 for fuzzer in build/fuzz/bin/fuzz_*; do
   name=${fuzzer##*/fuzz_}
+  [[ " ${FUZZERS:-$name} " == *" $name "* ]] || continue
   corpus=build/fuzz/corpus/$name
   mkdir -p "$corpus"
   seeds=()

@@ -1,5 +1,6 @@
 #include "server/disk/incoming_files.h"
 
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -46,12 +47,15 @@ absl::StatusOr<uint64_t> IncomingFiles::Begin(kvdpb::DatabaseFiles listing) {
   file_.reset();
   Load();
   std::map<std::string, FileSum> kept;
+  std::set<std::string_view> names;
   uint64_t needed = 0;
   for (const kvdpb::DatabaseFile& file : listing.files()) {
     const auto held = held_.find(file.name());
     const FileSum start = file.offset() == 0 || held == held_.end() ? FileSum() : held->second;
-    if (file.name().empty() || file.name()[0] == '.' || file.name().find('/') != std::string::npos ||
-        start.bytes != file.offset() || file.offset() > file.bytes()) {
+    if (file.name().empty() || file.name()[0] == '.' ||
+        file.name().find_first_of(std::string_view("/\0", 2)) != std::string::npos ||
+        !names.insert(file.name()).second || start.bytes != file.offset() || file.offset() > file.bytes() ||
+        file.bytes() > UINT64_MAX - needed) {
       return absl::FailedPreconditionError("the transfer does not continue the file " + file.name());
     }
     if (start.bytes > 0) kept[file.name()] = start;

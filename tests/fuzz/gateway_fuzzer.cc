@@ -1,0 +1,46 @@
+// Reads any text as the body of a request to the JSON gateway, for each kind of request. What another JSON parser
+// accepts must be split alike, and the translation must be a message of that kind.
+
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "etcdserverpb/rpc.pb.h"
+#include "fuzz_input.h"
+#include "server/http/gateway/go_json.h"
+#include "server/http/gateway/json_request.h"
+#include "server/requests/parse_request.h"
+
+namespace {
+
+namespace pb = etcdserverpb;
+namespace server = kvd::server;
+using kvd::fuzz::Must;
+
+template <typename Request>
+void Translate(std::string_view json) {
+  const absl::StatusOr<std::string> bytes = server::MessageFromJson(json, *Request::descriptor());
+  Request request;
+  Must(bytes.ok() ? server::ParseRequest(*bytes, &request, static_cast<int>(json.size()))
+                  : absl::IsInvalidArgument(bytes.status()));
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  std::string_view text = kvd::fuzz::Input(data, size).TakeRest();
+  // Unlike Go's parser, the other one skips a byte order mark, and stops at a zero byte.
+  const bool is_json =
+      !text.starts_with('\xef') && text.find('\0') == std::string_view::npos && nlohmann::json::accept(text);
+  const absl::StatusOr<std::string_view> value = server::TakeJsonValue(&text);
+  if (is_json) Must(value.ok() && text.find_first_not_of(" \t\r\n") == std::string_view::npos);
+  if (!value.ok() || value->empty()) return 0;
+  Translate<pb::RangeRequest>(*value);
+  Translate<pb::PutRequest>(*value);
+  Translate<pb::TxnRequest>(*value);
+  Translate<pb::WatchRequest>(*value);
+  Translate<pb::LeaseGrantRequest>(*value);
+  Translate<pb::MemberUpdateRequest>(*value);
+  Translate<pb::AuthUserAddRequest>(*value);
+  Translate<pb::AuthRoleGrantPermissionRequest>(*value);
+  return 0;
+}
