@@ -93,13 +93,12 @@ def health(cluster, member):
     return result.stdout
 
 
-def full_but_alive(cluster, what):
+def full_but_alive(cluster, what, read_within=0):
     for member in cluster.members:
         wait_until(f"{member.name} refuses writes ({what})", lambda: put_is_refused(cluster, member), 10)
         assert "NOSPACE" in health(cluster, member), f"{member.name} calls itself healthy"
-        # After a flush that has failed, RocksDB looks for disk space only every 5 s.
         wait_until(f"{member.name} reads ({what})",
-                   lambda: cluster.etcdctl("get", "k", "--prefix", endpoint=member, check=False).returncode == 0, 30)
+                   lambda: cluster.etcdctl("get", "k", "--prefix", endpoint=member, check=False).returncode == 0, read_within)
         cluster.etcdctl("del", "nothing", endpoint=member)
 
 
@@ -121,14 +120,18 @@ def from_outside(tools, implementation):
         wait_until("the full member refuses", lambda: put_is_refused(cluster, cluster.members[one]), 10)
         scene.wait_for_writes()
         step("full disk: one is full: the others take writes")
+        disks[one].give_room()
         for _ in range(1 if tools.short else 4):
+            for member in cluster.members:
+                member.wait_healthy()
             for disk in disks:
                 disk.fill(100 * MB)
             full_but_alive(cluster, "nearly full")
             scene.ask("compact")
             for disk in disks:
                 disk.fill(0)
-            full_but_alive(cluster, "full")
+            # Without a free byte a committed write can wait for a flush, and a linearizable read must wait for that write.
+            full_but_alive(cluster, "full", read_within=30)
             time.sleep(rng.uniform(0, 1 if tools.short else 6))
             scene.ask("compact")
             for disk in rng.sample(disks, 3):

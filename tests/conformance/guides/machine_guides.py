@@ -143,7 +143,17 @@ def start_checks(args, cluster):
     for machine in cluster:
         machine.until("kvctl get precious", says="data")
     assert first.until("kvctl endpoint health --cluster").count("is healthy") == 3
-    testing.step("all addresses change as docs/troubleshooting.md says")
+    first.until(page.take("kvctl status"), says="healthy")
+    first.run(page.take("kvctl usage", "kvctl defrag", "kvctl alarm disarm", "kvctl member diff"))
+    first.run(page.take("kvctl compaction --physical") + " 2", says="compacted")
+    for repair in ("NAME", "m1  ", "m1 --from"):
+        first.run(page.take(f"kvctl member repair {repair}", fill={"NAME": "m3"}), says="has a new database")
+    page.names_only("kvctl member update", "kvctl snapshot save", "kvutl salvage")
+    page.leave("compatibility/kvctl_tools.py", "kvctl top")
+    page.leave("guides/cluster_guides.py", "kvctl --endpoints http")
+    page.leave("cluster/no_quorum.py", "kvctl member update ID", "kvctl member remove ID")
+    page.leave("../drill/salvage.py", "kvutl salvage /var")
+    page.finish()
 
 
 def archive(args, cluster):

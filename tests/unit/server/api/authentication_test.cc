@@ -219,6 +219,18 @@ TEST_F(AuthenticationTest, ManyUsersAddedWithoutPermission_HashNoPassword) {
   EXPECT_EQ(As(root_, "Auth/UserAdd", user), "");
 }
 
+TEST(PasswordQueueTest, ManyHosts_AtMost10000Wait) {
+  base::SimScheduler scheduler(1);
+  const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("passwords");
+  PasswordQueue queue(*executor);
+  int taken = 0;
+  for (int i = 0; i < 12'000; ++i)
+    taken += queue.TryPost("10.0.0." + std::to_string(i % 100) + ":1", [] {}) ? 1 : 0;
+  EXPECT_EQ(taken, 10'000);
+  scheduler.RunFor(std::chrono::seconds(1));
+  EXPECT_TRUE(queue.TryPost("10.0.0.1:1", [] {}));
+}
+
 TEST(PasswordQueueTest, HostsTakeTurns) {
   base::SimScheduler scheduler(1);
   const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("passwords");

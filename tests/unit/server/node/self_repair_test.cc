@@ -1,10 +1,12 @@
 // A repair within the running member. tests/sim/sickness.h combines it with other faults.
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/peers/peer_paths.h"
 #include "sim_cluster.h"
+#include "wal/wal.h"
 
 namespace kvd::server {
 namespace {
@@ -46,6 +48,14 @@ class SelfRepairTest : public ::testing::Test {
     ASSERT_TRUE(sick().replica().applier().halted());
   }
   Node& sick() { return cluster_->node(sick_); }
+  // What the member has promised to the others: term, vote and last index. It reads them from its disk, because a
+  // running member would get them from the leader again.
+  std::tuple<uint64_t, uint64_t, uint64_t> PromisesOnDisk() {
+    const std::string dir = cluster_->DiskOf(sick_).wal_dir;
+    const wal::SnapshotMarker marker = wal::Wal::ReadSnapshotMarkers(cluster_->fs(sick_), dir).value().back();
+    const wal::Contents log = wal::Wal::Read(cluster_->fs(sick_), dir, marker).value();
+    return {log.hard_state.term, log.hard_state.vote, marker.index + log.entries.size()};
+  }
   bool IsWell() {
     return sick().service().phase() == ServicePhase::kServing && !sick().repair().wanted() &&
            cluster_->Converged();
@@ -57,17 +67,22 @@ class SelfRepairTest : public ::testing::Test {
   size_t third_ = 0;
 };
 
-TEST_F(SelfRepairTest, PowerFailsAtEachStep_MemberReturns) {
+TEST_F(SelfRepairTest, PowerFailsAtEachStep_MemberReturnsWithItsPromises) {
   for (uint64_t step = 1; step < 200; ++step) {
     Start();
+    const auto [term, vote, last_index] = PromisesOnDisk();
+    ASSERT_NE(vote, 0U);
+    const auto kept = ::testing::FieldsAre(term, vote, ::testing::Ge(last_index));
     RestartDamaged();
     cluster_->CrashAtOp(sick_, step, {});
     ASSERT_TRUE(Await([&] { return !cluster_->alive(sick_) || IsWell(); })) << step;
     if (cluster_->alive(sick_)) {
+      EXPECT_THAT(PromisesOnDisk(), kept);
       EXPECT_GT(step, 5U);
       return;
     }
     cluster_->Restart(sick_);
+    EXPECT_THAT(PromisesOnDisk(), kept) << step;
     ASSERT_TRUE(Await([&] { return IsWell(); })) << step;
   }
   FAIL() << "the repair never ends";
@@ -84,6 +99,26 @@ TEST_F(SelfRepairTest, ThirdMemberIsDown_WritesGoOnDuringTheTransfer) {
   ASSERT_TRUE(Await([&] { return IsWell(); }));
   EXPECT_EQ(sick().repair().record().repairs, 1U);
   EXPECT_EQ(sick().repair().record().copied_from, cluster_->id(leader_));
+}
+
+TEST_F(SelfRepairTest, CopyBeforeTheEndOfTheLog_LaterEntriesStay) {
+  Start();
+  cluster_->SetSnapshotTime(seconds(30));
+  RestartDamaged();
+  cluster_->Kill(third_);
+  ASSERT_TRUE(Await([&] { return sick().repair().running(); }));
+  cluster_->RunFor(seconds(1));
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(Writes("later"));
+  const auto [term, vote, last_index] = PromisesOnDisk();
+  ASSERT_TRUE(Await([&] { return sick().repair().record().repairs == 1; }));
+  ASSERT_LT(sick().repair().record().copied_at, last_index);
+  const int64_t revision = cluster_->node(leader_).store().current_revision();
+  cluster_->Kill(leader_);
+  cluster_->Crash(sick_);
+  cluster_->Restart(sick_);
+  EXPECT_THAT(PromisesOnDisk(), ::testing::FieldsAre(term, vote, ::testing::Ge(last_index)));
+  cluster_->Restart(third_);
+  EXPECT_TRUE(Await([&] { return sick().store().current_revision() == revision; }));
 }
 
 TEST_F(SelfRepairTest, EitherSourceStopsDuringTheTransfer_TheOtherHelps) {
