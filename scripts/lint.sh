@@ -21,7 +21,10 @@ for argument in "$@"; do
   esac
 done
 
-scripts/install-deps.sh lint
+source scripts/lint-lib.sh
+clang_tidy=(clang-tidy-14)
+# As with another compiler, the further checks of another version only warn.
+command -v clang-tidy-14 > /dev/null || clang_tidy=(clang-tidy '--warnings-as-errors=-*,clang-diagnostic-*')
 
 if [[ -n "$ref" ]]; then
   list=(git diff --name-only --diff-filter=d "$ref" --)
@@ -32,13 +35,13 @@ listed=$("${list[@]}" 'src/*.h' 'src/*.cc' 'tools/*.h' 'tools/*.cc' 'tests/*.h' 
 mapfile -t files < <(printf '%s' "$listed")
 
 if [[ $fix -eq 1 ]]; then
-  [[ ${#files[@]} -eq 0 ]] || clang-format-14 -i "${files[@]}"
+  [[ ${#files[@]} -eq 0 ]] || "$clang_format" -i "${files[@]}"
   exit 0
 fi
 
 failed=0
 if [[ ${#files[@]} -gt 0 ]]; then
-  clang-format-14 --dry-run -Werror "${files[@]}" || failed=1
+  "$clang_format" --dry-run -Werror "${files[@]}" || failed=1
 fi
 scripts/check-includes.sh || failed=1
 scripts/check-bans.sh || failed=1
@@ -58,7 +61,7 @@ if [[ $tidy -eq 1 ]]; then
     mapfile -t sources < <(printf '%s\n' "${sources[@]}" | grep -Fxf <(printf "$PWD/%s\n" "${files[@]}"))
   fi
   # The commands may be GCC's: clang does not know all of its options, and its -Wall asks for more braces.
-  [[ ${#sources[@]} -eq 0 ]] || printf '%s\0' "${sources[@]}" | xargs -0 -n 1 -P "$(nproc)" clang-tidy-14 --quiet -p "$build" \
+  [[ ${#sources[@]} -eq 0 ]] || printf '%s\0' "${sources[@]}" | xargs -0 -n 1 -P "$(nproc)" "${clang_tidy[@]}" --quiet -p "$build" \
     --extra-arg=-Wno-unknown-warning-option --extra-arg=-Wno-unused-command-line-argument \
     --extra-arg=-Wno-ignored-optimization-argument --extra-arg=-Wthread-safety --extra-arg=-Wno-missing-braces \
     2> >(grep -vE '^[0-9]+ warnings? (generated|treated)|^Suppressed|^Use -header-filter' >&2) || failed=1

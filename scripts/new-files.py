@@ -10,7 +10,8 @@ import sys
 import tempfile
 
 BASE = "4afb066ba5b8651e3bc65ff3b3bb23deeb8c245a"
-SUFFIXES = {"c++": (".h", ".hpp", ".c", ".cc", ".cpp"), "python": (".py", ".pyi"), "shell": (".sh", ".bash")}
+SUFFIXES = {"c++": (".h", ".hpp", ".c", ".cc", ".cpp"), "python": (".py", ".pyi"), "shell": (".sh", ".bash"),
+            "javascript": (".js", ".mjs"), "go": (".go",)}
 INTERPRETERS = {"python": rb"#!.*\bpython", "shell": rb"#!.*\b(ba|da)?sh\b"}
 
 

@@ -67,6 +67,10 @@ class NewFiles(unittest.TestCase):
         self.assertEqual(self.listed("shell"), ["lib.sh", "postinst", "run"])
         self.assertEqual(self.listed("python"), ["module.py", "tool"])
 
+    def test_javascript_and_go_are_listed(self):
+        self.write({"page.js": "a", "package.json": "b", "writers.go": "c"})
+        self.assertEqual((self.listed("javascript"), self.listed("go")), (["page.js"], ["writers.go"]))
+
     def test_shallow_clone_is_an_error(self):
         self.write({"new.cc": "a"})
         self.commit()

@@ -19,6 +19,7 @@ def build(args):
         shutil.copy(os.path.join(module, name), directory)
     shutil.copy(os.path.join(os.path.dirname(os.path.abspath(__file__)), "writers.go"), directory)
     suites.go(directory, "build", "-o", "writers", ".")
+    suites.go(directory, "vet", ".")
     return os.path.join(directory, "writers")
 
 

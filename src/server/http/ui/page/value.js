@@ -20,6 +20,7 @@ function indented(text) {
 function plainText(value) {
   const shown = beginning(value, SHOWN_BYTES);
   let text = decodeText(shown);
+  // eslint-disable-next-line no-control-regex -- these bytes show that a value is no text
   if (text !== null && /[\0-\x08\x0e-\x1f]/.test(text)) text = null;
   if (text !== null && shown.length === value.length) text = indented(text);
   const rest = value.length > shown.length ? `\n… and ${bytesText(value.length - shown.length)} more` : "";
