@@ -126,9 +126,15 @@ kvd_conformance_test(binding_guides 300)
     kvd_conformance_test(library_install 14400 ${way})
   endforeach()
 endif()
-# Builds an older commit first.
-kvd_conformance_test(upgrade 7200)
-kvd_conformance_test(upgrade_history 7200)
+kvd_conformance_test(released_data 300 open)
+# Each builds its release first.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lib/kvd_releases.py)
+file(STRINGS lib/kvd_releases.py releases REGEX "^ +\"[0-9.]+\": ")
+foreach(line ${releases})
+  string(REGEX MATCH "[0-9.]+" release "${line}")
+  kvd_conformance_test(upgrade 7200 ${release})
+  kvd_long_tests(release conformance_ upgrade_${release})
+endforeach()
 kvd_conformance_test(scale 300)
 kvd_conformance_test(copied_directory 500)
 kvd_conformance_test(corrupt_check 200)
@@ -241,5 +247,5 @@ kvd_long_tests(monitoring conformance_ metrics alerts)
 kvd_long_tests(digests conformance_ digest_check_long)
 kvd_long_tests(digests-etcd conformance_ digest_check_etcd)
 kvd_long_tests(release conformance_ arm64 container_image_dist container_image_dockerfile debian_package empty_root
-  upgrade upgrade_history readme_long
+  readme_long
   library_install_wheel library_install_git library_install_cmake library_install_debian13 library_install_conda)

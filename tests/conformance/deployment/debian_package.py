@@ -11,7 +11,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
+from lib import kvd_releases, testing
 from lib.booted import Booted, debian_archive
 from lib.bootstrap import Scratch
 from lib.cluster import wait_until
@@ -23,17 +23,9 @@ def version_of(source):
         return re.search(r"^project\(kvd VERSION ([0-9.]+)", file.read(), re.MULTILINE)[1]
 
 
-def previous_source(work):
-    """A directory with the last commit that had another version."""
-    change = subprocess.run(["git", "log", "-1", "--format=%P", "-G^project.kvd VERSION", "--", "CMakeLists.txt"],
-                            cwd=ROOT, capture_output=True, text=True, check=False)
-    if not change.stdout.strip():
-        testing.skip("needs the git history, for the version before")
-    commit = change.stdout.split()[0]
-    source = os.path.join(work, f"kvd-{commit[:10]}")
-    os.makedirs(source, exist_ok=True)
-    subprocess.run(["tar", "-x", "-C", source], input=subprocess.check_output(["git", "archive", commit], cwd=ROOT), check=True)
-    return source
+def previous_source():
+    """That of the last release with another version."""
+    return kvd_releases.source([version for version in kvd_releases.COMMITS if version != version_of(ROOT)][-1])
 
 
 def build_packages(source):
@@ -123,7 +115,7 @@ def main():
     work = os.path.abspath(args.work_dir)
     archive = debian_archive(work)
     if not os.environ.get("KVD_OWN_NETWORK"):
-        first, later = build_packages(previous_source(work)), build_packages(ROOT)
+        first, later = build_packages(previous_source()), build_packages(ROOT)
         os.environ["KVD_OWN_NETWORK"] = ":".join(first + later)
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

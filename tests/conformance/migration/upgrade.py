@@ -1,45 +1,20 @@
-"""Three members of an older commit are replaced one by one by this build, under load, and then go back.
+"""Three members of a release are replaced one by one by this build, under load, taken back, and upgraded again.
 
-After each step all members have the same history, and in the end every acknowledged write is there. The changed rules of
-what log entries do take effect once the last old member is gone, and end when the first one is back.
-
-The older commit is built in build/older, which takes as long as a whole build. KVD_OLDER=/path/to/kvd uses another binary.
+After each step all members have equal hashes, and in the end every acknowledged write is there. The cluster keeps its ID and
+its history ID. The changed rules of what log entries do take effect once the last old member is gone, and end when the first
+one is back.
 """
 import os
 import re
-import subprocess
 import sys
 import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
-from lib.cluster import Cluster, Implementation, wait_until
+from lib import kvd_releases, testing
+from lib.cluster import Cluster, wait_until
 from lib.load import Load
 
-OLDER = "e46489d"
 FIRST_HISTORY_LEASE = "6b76642d68000001"
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
-
-
-def older_kvd(commit=OLDER):
-    """The path of kvd as of the older commit, built if it is not there yet."""
-    given = os.environ.get("KVD_OLDER")
-    if given:
-        return given
-    source = os.path.join(ROOT, "build", "older", commit)
-    binary = os.path.join(source, "build", "release", "bin", "kvd")
-    if os.access(binary, os.X_OK):
-        return binary
-    known = subprocess.run(["git", "-C", ROOT, "cat-file", "-e", commit + "^{commit}"], capture_output=True)
-    if known.returncode != 0:
-        testing.skip(f"the commit {commit} is not in this checkout")
-    if not os.path.isdir(source):
-        subprocess.run(["git", "-C", ROOT, "worktree", "prune"], check=True)
-        subprocess.run(["git", "-C", ROOT, "worktree", "add", "--detach", source, commit], check=True, capture_output=True)
-    subprocess.run(["scripts/install-deps.sh"], cwd=source, check=True)  # it needs packages that this commit does not
-    subprocess.run(["cmake", "--preset", "release"], cwd=source, check=True)
-    subprocess.run(["cmake", "--build", "build/release", "--target", "kvd"], cwd=source, check=True)
-    return binary
 
 
 def apply_level(member):
@@ -68,30 +43,59 @@ def replace(member, version):
     member.wait_healthy()
 
 
+def stored_history(member):
+    """The ID in the member's data directory; None if there is none."""
+    with open(os.path.join(member.data_dir, "member", "version")) as file:
+        found = re.search(r"^history ([1-9a-f]\w*) ", file.read(), re.M)
+    return found and found.group(1)
+
+
+def common_history(cluster):
+    wait_until("each member has stored a history", lambda: all(stored_history(m) for m in cluster.members), 30)
+    histories = {stored_history(member) for member in cluster.members}
+    assert len(histories) == 1, histories
+    return histories.pop()
+
+
+def upgrade(cluster, newer, old_level):
+    """Returns the history ID."""
+    for member in cluster.members:
+        replace(member, newer)
+        testing.step(f"{member.name} is upgraded; the same history up to revision {expect_same_history(cluster)}")
+        if member is not cluster.members[-1]:
+            expect_apply_level([member], lambda level: level == old_level)
+    expect_apply_level(cluster.members, lambda level: level and level >= old_level)
+    return common_history(cluster)
+
+
 def main():
-    args = testing.arguments(__doc__)
+    args = testing.arguments(__doc__, release=list(kvd_releases.COMMITS))
     program = testing.need_helper(args, "conformance_killload")
-    older, newer = Implementation("kvd", binary=older_kvd()), args.implementation
+    older = kvd_releases.server(args.release)
     with Cluster(older, 3) as cluster, Load(program, cluster, clients=16) as load:
+        cluster_id = cluster.members[0].status()["header"]["cluster_id"]
+        expect_apply_level(cluster.members, lambda level: level != 0)
+        load.count(100)
         load.run()
-        for member in cluster.members:
-            replace(member, newer)
-            testing.step(f"{member.name} is upgraded; the same history up to revision {expect_same_history(cluster)}")
-            if member is not cluster.members[-1]:
-                expect_apply_level([member], lambda level: level == 0)
-        expect_apply_level(cluster.members, lambda level: level and level > 0)
-        testing.step("the changed rules are in force")
+        old_level = apply_level(cluster.members[0]) or 0
+        history = upgrade(cluster, args.implementation, old_level)
         for i, member in enumerate(cluster.members):
             replace(member, older)
             testing.step(f"{member.name} is as before; the same history up to revision {expect_same_history(cluster)}")
-            expect_apply_level(cluster.members[i + 1:], lambda level: level == 0)
+            expect_apply_level(cluster.members[i + 1:], lambda level: level == old_level)
+        if args.release == "0.1.0":
+            leases = cluster.etcdctl("lease", "list").stdout.splitlines()[1:]
+            assert leases == [FIRST_HISTORY_LEASE], f"the lease of an apply level is left: {leases}"
+        if args.release == "0.2.0":
+            assert not any(stored_history(member) for member in cluster.members), "0.2.0 has kept a history that it can outdate"
+        assert upgrade(cluster, args.implementation, old_level) == history
         load.stop()
         cluster.wait_equal()
         for member in cluster.members:
             count = load.verify(member)
-        leases = cluster.etcdctl("lease", "list").stdout.splitlines()[1:]
-        assert leases == [FIRST_HISTORY_LEASE], f"the lease of an apply level is left: {leases}"
-        testing.step(f"{count} acknowledged writes are on each member")
+            assert member.status()["header"]["cluster_id"] == cluster_id
+            assert "another history" not in member.log(), member.log_tail()
+        testing.step(f"{count} acknowledged writes are on each member, in history {history}")
 
 
 if __name__ == "__main__":

@@ -1,0 +1,40 @@
+"""The releases of kvd. Every test of an upgrade takes them from here.
+
+A new release gets a line, and a fixture that its own programs write: `migration/released_data.py record`.
+"""
+import os
+import subprocess
+
+from lib import testing
+from lib.cluster import Implementation
+from lib.releases import ROOT
+
+COMMITS = {
+    "0.1.0": "e46489d",
+    "0.2.0": "4afb066",
+    "0.3.0": "dea0d5e5",
+    "0.4.0": "cda26372",
+}
+
+
+def source(version):
+    """A directory with the files of the release, on a machine that has its packages."""
+    commit = COMMITS[version]
+    directory = os.path.join(ROOT, "build", "older", commit)
+    files = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+    if files.returncode != 0:
+        testing.skip(f"the commit {commit} is not in this checkout")
+    os.makedirs(directory, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", directory], input=files.stdout, check=True)
+    subprocess.run(["scripts/install-deps.sh"], cwd=directory, check=True)
+    return directory
+
+
+def server(version):
+    """Builds it the first time, which takes as long as `make run`."""
+    binary = os.path.join(ROOT, "build", "older", COMMITS[version], "build", "release", "bin", "kvd")
+    if not os.access(binary, os.X_OK):
+        directory = source(version)
+        subprocess.run(["cmake", "--preset", "release"], cwd=directory, check=True)
+        subprocess.run(["cmake", "--build", "build/release", "--target", "kvd"], cwd=directory, check=True)
+    return Implementation("kvd", binary=binary)
