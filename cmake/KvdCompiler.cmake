@@ -52,17 +52,22 @@ if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
   target_compile_options(kvd_warnings INTERFACE -Wthread-safety -Wno-missing-braces)
 endif()
 
+set(kvd_less_inlining "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=25")
+
 # For code outside the hot paths: tools, starts, settings. Larger units instantiate each template less often.
 # Clang inlines at -O1 as much as at -O2, and then takes as long. Call it after kvd_compile_together.
 function(kvd_optimize_less target)
-  set(less_inlining "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=25")
-  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1;-g0;$<$<CXX_COMPILER_ID:Clang>:${less_inlining}>>")
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1;-g0;$<$<CXX_COMPILER_ID:Clang>:${kvd_less_inlining}>>")
   set_target_properties(${target} PROPERTIES UNITY_BUILD_BATCH_SIZE 32)
 endfunction()
 
 if(KVD_SANITIZE)
-  add_compile_options(-fsanitize=${KVD_SANITIZE} -fno-sanitize-recover=undefined)
+  add_compile_options(-fsanitize=${KVD_SANITIZE} -fno-sanitize-recover=undefined "$<$<CXX_COMPILER_ID:Clang>:${kvd_less_inlining}>")
   add_link_options(-fsanitize=${KVD_SANITIZE})
+  if(KVD_SANITIZE MATCHES "address")
+    # A sanitizer does not see an index beyond a view, or the use of an empty optional.
+    add_compile_definitions(_GLIBCXX_ASSERTIONS)
+  endif()
 endif()
 option(KVD_MUTANTS "Build planted bugs in, for kvd-sim --mutant (src/base/mutant.h)" OFF)
 if(KVD_MUTANTS)

@@ -28,10 +28,15 @@ inline constexpr int64_t kRaiseStep = 1'000'000'000;
 // archived. Errors: kOutOfRange if there is no such revision.
 absl::StatusOr<int64_t> RaiseBeyond(int64_t revision, int64_t highest);
 
-// A raise of `revision` for the operator to pass if nothing shows which revisions earlier restores have used.
-// It leads to the microseconds since 1970 or beyond, which no cluster overtakes: so each one is higher than
-// those before. It also leads beyond `highest`, and beyond a restore with one step; where that takes more
-// than the clock gives, two calls return the same raise. Errors: as RaiseBeyond.
+// 50,000 for each second since 2026, which no cluster keeps up with. That stays below 10^14, because Lua clients print
+// 14 digits; 0 for a clock that says otherwise. kvd 0.4.0 took the microseconds since 1970, and a cluster whose
+// `highest` revision is beyond 10^14 goes on with those.
+int64_t RevisionByClock(int64_t highest, WallTime now);
+
+// A raise of `revision` for a failover, and for a restore if nothing shows which revisions earlier ones have used. It
+// leads to RevisionByClock or beyond, so each one is higher than those before. It also leads beyond `highest`, and
+// beyond a restore with one step; where that takes more than the clock gives, two calls return the same raise.
+// Errors: as RaiseBeyond.
 absl::StatusOr<int64_t> RaiseByClock(int64_t revision, int64_t highest, WallTime now);
 
 // A restored cluster in which one of its members has never started.

@@ -317,9 +317,21 @@ TEST(RestoredRevision, Raise_LeavesHalfAStep_AndFailsAtTheEndOfTheNumbers) {
 TEST(RestoredRevision, RaiseByClock_LeadsBeyondEveryEarlierOne) {
   constexpr WallTime kNow = 1'800'000'000'000;
   const int64_t first = 500 + RaiseByClock(500, 0, kNow).value();
-  EXPECT_GT(7 + RaiseByClock(7, 0, kNow + 1000).value(), first + 100'000);
+  EXPECT_GT(7 + RaiseByClock(7, 0, kNow + 3000).value(), first + 100'000);
   EXPECT_GT(RaiseByClock(first, 0, kNow).value(), kRaiseStep);
   EXPECT_GT(7 + RaiseByClock(7, first, /*now=*/0).value(), first);
+}
+
+TEST(RestoredRevision, RaiseByClock_WithAnyClock_HasAtMost14Digits) {
+  for (WallTime now = 0; now < 9'000'000'000'000; now += 10'000'000'000)
+    EXPECT_LT(7 + RaiseByClock(7, 7, now).value(), 100'000'000'000'000) << now;
+}
+
+TEST(RestoredRevision, RaiseByClock_AfterAFailoverOfKvd040_StillGoesUp) {
+  constexpr int64_t kRevision = 1'798'720'278'356'151;
+  constexpr WallTime kNow = 1'800'000'000'000;
+  EXPECT_GT(7 + RaiseByClock(7, kRevision, /*now=*/0).value(), kRevision);
+  EXPECT_GT(RaiseByClock(kRevision, 0, kNow + 1000).value(), RaiseByClock(kRevision, 0, kNow).value());
 }
 
 }  // namespace
