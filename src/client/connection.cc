@@ -47,11 +47,13 @@ void Connection::Send(Request request, int repeats, Reply reply) {
     return SendWithToken(std::move(request), repeats, std::move(reply));
   }
   loop_.Post([this, request, repeats, shared = std::make_shared<Reply>(std::move(reply))] {
-    login_.WithToken(request.limit, [this, request, repeats, shared](const Result<std::string>& token) {
-      if (!token.ok()) return (*shared)(token.status(), "");
-      SendWithToken({request.method, request.message, request.limit, *token, request.endpoint, request.flag},
-                    repeats, std::move(*shared));
-    });
+    login_.WithToken(
+        request.limit, request.endpoint, [this, request, repeats, shared](const Result<std::string>& token) {
+          if (!token.ok()) return (*shared)(token.status(), "");
+          SendWithToken(
+              {request.method, request.message, request.limit, *token, request.endpoint, request.flag},
+              repeats, std::move(*shared));
+        });
   });
 }
 
@@ -103,7 +105,7 @@ LoginStream::LoginStream(Connection& connection, StreamRequest request, StreamEv
   // In a task, because no event may come before the constructor has returned.
   connection.loop().Post([this, &connection, limit = Limit{.stop = stop_.get_token(), .one_round = true}] {
     if (limit.stop.stop_requested() || !connection.closed().ok()) return;
-    connection.login().WithToken(limit, [this, limit](const Result<std::string>& token) {
+    connection.login().WithToken(limit, request_.endpoint, [this, limit](const Result<std::string>& token) {
       if (!limit.stop.stop_requested()) OnToken(token);
     });
   });

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "etcdserverpb/rpc.pb.h"
+#include "server/requests/service_phase.h"
 
 namespace kvd::embed {
 
@@ -21,23 +22,34 @@ std::optional<std::string> Login::Known() const {
   return token_;
 }
 
-void Login::WithToken(const Limit& limit, Done done) {
+void Login::WithToken(const Limit& limit, const std::string& endpoint, Done done) {
   if (std::optional<std::string> token = Known()) return done(*std::move(token));
   if (is_under_way_) {
-    waiting_.emplace_back([this, limit, done, wait = waits_.Begin(limit, done)] {
-      if (wait->End()) WithToken(limit, done);
+    waiting_.emplace_back([this, limit, endpoint, done, wait = waits_.Begin(limit, done)] {
+      if (wait->End()) WithToken(limit, endpoint, done);
     });
     return;
   }
   is_under_way_ = true;
+  Send(limit, endpoint, std::move(done));
+}
+
+void Login::Send(const Limit& limit, const std::string& endpoint, Done done) {
   etcdserverpb::AuthenticateRequest request;
   request.set_name(user_);
   request.set_password(password_);
   transport_.Unary({{"/etcdserverpb.Auth/Authenticate", Method::Kind::kRepeatable},
                     std::make_shared<const std::string>(request.SerializeAsString()),
-                    limit},
-                   [this, first = std::move(done)](const Status& status, const std::string& response) {
-                     loop_.Post([this, first, status, response] { OnResponse(status, response, first); });
+                    limit,
+                    /*token=*/"",
+                    endpoint,
+                    server::kRecoveryLoginKey},
+                   [=, this, first = std::move(done)](const Status& status, const std::string& response) {
+                     loop_.Post([=, this] {
+                       if (!endpoint.empty() && ErrorOf(status) == Error::kNotSupportedForLearner)
+                         return Send(limit, "", first);
+                       OnResponse(status, response, first);
+                     });
                    });
 }
 

@@ -28,13 +28,15 @@ class Login {
   void SetToken(std::string token) { given_token_ = std::move(token); }
   // Nothing: a login is needed.
   std::optional<std::string> Known() const;
-  // `done` runs on the loop, perhaps at once.
-  void WithToken(const Limit& limit, Done done);
+  // `done` runs on the loop, perhaps at once. `endpoint`: that of the call, if it has one. The login goes there, because
+  // without a quorum a member knows only its own tokens.
+  void WithToken(const Limit& limit, const std::string& endpoint, Done done);
   // Whether a member has given this error because `token` is no longer right. The next call then logs in.
   // Such a request has had no effect.
   bool Expires(const std::string& token, const Status& error);
 
  private:
+  void Send(const Limit& limit, const std::string& endpoint, Done done);
   void OnResponse(const Status& status, const std::string& response, const Done& done);
 
   const std::string user_;

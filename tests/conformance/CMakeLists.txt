@@ -48,7 +48,9 @@ foreach(scene recipes survivors site expiry)
   kvd_conformance_test(production_guide 900 ${scene})
 endforeach()
 kvd_conformance_test(cluster_file 200)
-kvd_conformance_test(failover 400 unknown)
+foreach(scene unknown rivals none password jwt certificate)
+  kvd_conformance_test(failover 400 ${scene})
+endforeach()
 kvd_conformance_test(kubespray 400)
 kvd_conformance_test(migration_guides 600 from-etcd)
 kvd_conformance_test(migration_guides 1200 migrating)
@@ -227,7 +229,7 @@ kvd_busy_tests(2 conformance_ backup_drill_short floods_short kill_rounds kvctl_
 
 # The long tests, by the part of `make test-all` that runs them.
 kvd_long_tests(cluster conformance_ read_replicas_long leader_priority_long no_quorum_long orderly_stop_long histories_long
-  auto_state_long lagging_follower)
+  auto_state_long lagging_follower failover_none failover_certificate)
 kvd_long_tests(guides conformance_ cluster_guides_long machine_guides_long migration_guides_from-etcd
   migration_guides_migrating auth_guide_etcd networks_long production_guide_site production_guide_expiry)
 kvd_long_tests(clients conformance_ web_workers_kills kvctl_tools_long certificate_rules_long config_files_long authentication_long

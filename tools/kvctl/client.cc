@@ -147,6 +147,7 @@ Status Client::LogIn() {
   const auto done = connection_->Begin<Status>();
   connection_->loop().Post([this, done, raised] {
     connection_->login().WithToken(LimitOf(raised ? options_.dial_timeout : options_.command_timeout),
+                                   /*endpoint=*/"",
                                    [done](const Result<std::string>& token) { done.Set(token.status()); });
   });
   const Status status = Explained(done.future().Get());

@@ -1,5 +1,6 @@
 #include "server/api/auth_service.h"
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <string>
@@ -7,6 +8,7 @@
 
 #include "absl/strings/escaping.h"
 #include "base/bytes.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "server/api/call_helpers.h"
 #include "server/auth/password.h"
@@ -105,12 +107,48 @@ std::string AuthService::NewSalt() const {
 }
 
 // The caller may have a token that is no longer valid: it logs in to get another one.
+// Waits for a linearizable read, which owns it. A login for a recovery also waits for the loss of the leader.
+struct AuthService::WaitingLogin {
+  WaitingLogin(net::UnaryCall of, pb::AuthenticateRequest with)
+      : call(std::move(of)), request(std::move(with)) {}
+
+  const net::UnaryCall call;
+  const pb::AuthenticateRequest request;
+  std::atomic<bool> is_taken{false};  // by the first of the two
+};
+
+void AuthService::LogInIfLeaderIsLost(const std::weak_ptr<WaitingLogin>& waiting) {
+  constexpr std::chrono::milliseconds kPoll{100};
+  const std::shared_ptr<WaitingLogin> login = waiting.lock();
+  if (login == nullptr) return;
+  if (!gate_.LacksLeader()) {
+    gate_.timers().PostAfter(kPoll, [this, waiting] { LogInIfLeaderIsLost(waiting); });
+    return;
+  }
+  if (login->is_taken.exchange(true)) return;
+  gate_.FindUnappliedAuthChange([this, login](bool found) {
+    if (found) {
+      KVD_LOG(kWarn,
+              "a login without a quorum is refused: the log has a change of users or roles that is not "
+              "applied. Start the other members, or use a client certificate or --force-new-cluster");
+      return Fail(login->call, Error::kNoLeader);
+    }
+    login->call.executor().Post([this, login] {
+      logins_.LogIn(login->request.name(), login->request.password(), login->call, /*for_recovery=*/true);
+    });
+  });
+}
+
 void AuthService::Authenticate(const net::UnaryCall& call, pb::AuthenticateRequest request) {
   if (gate_.phase() != Gate::Phase::kServing) return logins_.LogIn(request.name(), request.password(), call);
-  gate_.LinearizableRead([this, call, request = std::move(request)](Error error) mutable {
+  const auto login = std::make_shared<WaitingLogin>(call, std::move(request));
+  if (call.context().metadata(kRecoveryLoginKey)) LogInIfLeaderIsLost(login);
+  if (login->is_taken) return;
+  gate_.LinearizableRead([this, call, login](Error error) {
+    if (login->is_taken.exchange(true)) return;
     if (error != Error::kOk) return Fail(call, error);
-    auto log_in = [this, call, request = std::move(request)] {
-      logins_.LogIn(request.name(), request.password(), call);
+    auto log_in = [this, login] {
+      logins_.LogIn(login->request.name(), login->request.password(), login->call);
     };
     // This is the consensus or the apply thread. A name or a password of a megabyte takes it too long.
     if (call.request().size() <= kShortLoginBytes) return log_in();

@@ -31,6 +31,8 @@ class AuthService {
 
  private:
   void Authenticate(const net::UnaryCall& call, etcdserverpb::AuthenticateRequest request);
+  struct WaitingLogin;
+  void LogInIfLeaderIsLost(const std::weak_ptr<WaitingLogin>& waiting);
   // A method whose request goes into the log as it is.
   template <typename Request>
   void AddMethod(Handlers& handlers, std::string_view name, RequestField field);

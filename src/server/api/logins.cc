@@ -34,6 +34,7 @@ struct Logins::Login {
   std::string user;
   std::string password;
   std::string digest;
+  bool for_recovery;
   std::string peer;                        // the client that has asked first
   AuthStore::Password stored = {};         // what the password was checked against
   std::vector<net::UnaryCall> calls = {};  // guarded by Logins::mutex_
@@ -42,7 +43,8 @@ struct Logins::Login {
 Logins::Logins(Gate& gate, PasswordQueue& queue, uint64_t (*random)())
     : gate_(gate), queue_(queue), random_(random), key_(NewDigestKey(random)) {}
 
-void Logins::LogIn(const std::string& user, const std::string& password, net::UnaryCall call) {
+void Logins::LogIn(const std::string& user, const std::string& password, net::UnaryCall call,
+                   bool for_recovery) {
   std::string digest = PasswordDigest(key_, user, password);
   std::shared_ptr<Login> login;
   std::string token;
@@ -51,16 +53,17 @@ void Logins::LogIn(const std::string& user, const std::string& password, net::Un
     const auto known = known_.find(user);
     if (known != known_.end() && known->second.digest == digest && IsFresh(known->second)) {
       token = known->second.token;
-    } else if (const auto same = under_way_.find(digest); same != under_way_.end()) {
+    } else if (const auto same = under_way_.find(std::pair(digest, for_recovery)); same != under_way_.end()) {
       same->second->calls.push_back(std::move(call));
       return;
     } else {
       login = std::make_shared<Login>(Login{.user = user,
                                             .password = password.substr(0, kMaxPasswordBytes),
                                             .digest = digest,
+                                            .for_recovery = for_recovery,
                                             .peer = std::string(call.context().peer())});
       login->calls.push_back(std::move(call));
-      under_way_.emplace(std::move(digest), login);
+      under_way_.emplace(std::pair(std::move(digest), for_recovery), login);
     }
   }
   // NOLINTNEXTLINE(bugprone-use-after-move): `call` was moved only where `login` was set
@@ -99,20 +102,23 @@ bool Logins::IsAbandoned(const Login& login) {
   base::MutexLock lock(mutex_);
   const bool abandoned = std::all_of(login.calls.begin(), login.calls.end(),
                                      [](const net::UnaryCall& call) { return call.cancelled(); });
-  if (abandoned) under_way_.erase(login.digest);
+  if (abandoned) under_way_.erase(std::pair(login.digest, login.for_recovery));
   return abandoned;
 }
 
 // JSON Web Tokens need no entry in the log, because every member can verify them.
 void Logins::Sign(const std::shared_ptr<Login>& login) {
-  const bool queued = queue_.TryPost(
-      login->peer, [this, login] { End(*login, gate_.jwt()->New(login->user, login->stored.revision)); });
+  const bool queued = queue_.TryPost(login->peer, [this, login] {
+    // A member without the private key takes no password, also not for a recovery.
+    const ErrorOr<std::string> token = gate_.jwt()->New(login->user, login->stored.revision);
+    token.ok() && login->for_recovery ? EnterLocally(login) : End(*login, token);
+  });
   if (!queued) End(*login, Error::kTooManyRequests);
 }
 
 void Logins::Enter(const std::shared_ptr<Login>& login) {
   if (gate_.jwt() != nullptr) return Sign(login);
-  if (gate_.phase() != Gate::Phase::kServing) return EnterLocally(login);
+  if (login->for_recovery || gate_.phase() != Gate::Phase::kServing) return EnterLocally(login);
   etcdserverpb::InternalAuthenticateRequest request;
   request.set_name(login->user);
   request.set_simple_token(NewTokenPrefix());
@@ -131,7 +137,8 @@ void Logins::Enter(const std::shared_ptr<Login>& login) {
 
 // Without a quorum there is no entry, so only this member knows the token.
 void Logins::EnterLocally(const std::shared_ptr<Login>& login) {
-  const std::string token = SimpleTokens::Name(NewTokenPrefix(), /*index=*/1);
+  const std::string token = SimpleTokens::Name(
+      std::string(login->for_recovery ? kRecoveryToken : "") + NewTokenPrefix(), /*index=*/1);
   gate_.auth().tokens().Add(token, login->user, queue_.clock().Monotonic());
   // A change of the password that was applied before this token was added has not removed it.
   if (gate_.auth().revision() != login->stored.revision) return Check(login);
@@ -149,7 +156,7 @@ void Logins::End(Login& login, const ErrorOr<std::string>& token) {
   {
     base::MutexLock lock(mutex_);
     calls.swap(login.calls);
-    under_way_.erase(login.digest);
+    under_way_.erase(std::pair(login.digest, login.for_recovery));
   }
   if (!token.ok() && token.error() == Error::kAuthFailed) {
     KVD_LOG(kWarn, "invalid authentication was requested",

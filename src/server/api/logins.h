@@ -33,8 +33,9 @@ class Logins {
 
   // Answers the call with an AuthenticateResponse. What the cluster had committed before the call must have
   // been applied here, unless the member has no quorum. Errors: kAuthNotEnabled, kAuthFailed,
-  // kUserWithoutPassword, kTooManyRequests, and those of Gate::Propose.
-  void LogIn(const std::string& user, const std::string& password, net::UnaryCall call);
+  // kUserWithoutPassword, kTooManyRequests, and those of Gate::Propose. `for_recovery`: the token is a kRecoveryToken.
+  void LogIn(const std::string& user, const std::string& password, net::UnaryCall call,
+             bool for_recovery = false);
 
  private:
   struct Login;
@@ -63,8 +64,10 @@ class Logins {
   uint64_t (*const random_)();
   const std::string key_;
   base::Mutex mutex_;
-  absl::flat_hash_map<std::string, std::shared_ptr<Login>> under_way_ ABSL_GUARDED_BY(mutex_);  // by digest
-  absl::flat_hash_map<std::string, Known> known_ ABSL_GUARDED_BY(mutex_);                       // by user
+  // By the digest, and by whether it is for a recovery.
+  absl::flat_hash_map<std::pair<std::string, bool>, std::shared_ptr<Login>> under_way_
+      ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<std::string, Known> known_ ABSL_GUARDED_BY(mutex_);  // by user
 };
 
 }  // namespace kvd::server

@@ -12,6 +12,7 @@
 #include "net/grpc_call.h"
 #include "server/node/node.h"
 #include "server/requests/kv_requests.h"
+#include "server/requests/methods.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -34,6 +35,12 @@ uint64_t GrowthOf(const RequestView& request) {
   if (request.put() != nullptr) return CostOf(*request.put());
   if (request.txn() != nullptr) return CostOf(*request.txn());
   return request.field() == RequestField::kLeaseGrant ? kLeaseBytes : 0;
+}
+
+bool IsAboutMember(const net::CallContext& call) {
+  const ApiMethod* const row = FindApiMethod(call.method());
+  return (row != nullptr && row->access.without_quorum) ||
+         call.method() == "/etcdserverpb.Cluster/MemberList";
 }
 
 }  // namespace
@@ -65,6 +72,10 @@ bool Gate::auth_in_doubt() const {
   return node_.service().auth_in_doubt();
 }
 
+void Gate::FindUnappliedAuthChange(std::function<void(bool found)> done) const {
+  node_.service().FindUnappliedAuthChange(std::move(done));
+}
+
 bool Gate::HasAppliedWholeLog() const {
   return node_.replica().applier().applied_index() >= node_.replica().state().last_index;
 }
@@ -81,11 +92,16 @@ Error Gate::CheckLearner(Learner learner) const {
 
 Error Gate::Admit(const net::CallContext& call, Learner learner, Caller* caller,
                   ClientVersions::Kind kind) const {
+  const bool lacks_leader = LacksLeader();
+  if (lacks_leader && call.method() == "/etcdserverpb.Auth/Authenticate" && call.metadata(kRecoveryLoginKey))
+    learner = Learner::kServe;
   if (Error refused = CheckLearner(learner); refused != Error::kOk) return refused;
   const std::string_view version = call.metadata(kClientVersion).value_or(std::string_view());
   if (!base::IsUtf8(version)) return Error::kInvalidClientApiVersion;
   client_versions_.Count(kind, version);
-  if (AsksForLeader(call) && LacksLeader()) return Error::kNoLeader;
+  if (lacks_leader && (AsksForLeader(call) ||
+                       (TokenOf(call).value_or("").starts_with(kRecoveryToken) && !IsAboutMember(call))))
+    return Error::kNoLeader;
   if (caller != nullptr) *caller = CallerOf(call);
   return Error::kOk;
 }
@@ -99,7 +115,8 @@ bool Gate::MustAwaitLogin(const net::CallContext& call) const {
   if (!node_.auth().enabled() || options_.jwt != nullptr) return false;
   const std::optional<std::string_view> token = TokenOf(call);
   const std::optional<uint64_t> login = token ? SimpleTokens::IndexOf(*token) : std::nullopt;
-  return login && *login > static_cast<uint64_t>(node_.replica().applier().applied_index());
+  return login && *login > static_cast<uint64_t>(node_.replica().applier().applied_index()) &&
+         !(LacksLeader() && IsAboutMember(call));
 }
 
 Caller Gate::CallerOf(const net::CallContext& call) const {
@@ -108,7 +125,10 @@ Caller Gate::CallerOf(const net::CallContext& call) const {
   // Read before the token: if the user is deleted in between, this revision is old.
   Caller caller{.user = {}, .auth_revision = auth.revision()};
   if (const std::optional<std::string_view> token = TokenOf(call)) {
-    if (options_.jwt != nullptr) return options_.jwt->Find(*token);
+    const bool is_for_recovery = token->starts_with(kRecoveryToken);
+    if (is_for_recovery && !(LacksLeader() && IsAboutMember(call)))
+      return {.refused = Error::kInvalidAuthToken};
+    if (options_.jwt != nullptr && !is_for_recovery) return options_.jwt->Find(*token);
     const base::Nanos now = node_.background().clock().Monotonic();
     if (!auth.tokens().Find(*token, now, &caller.user)) caller.refused = Error::kInvalidAuthToken;
     return caller;

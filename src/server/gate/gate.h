@@ -68,6 +68,8 @@ class Gate {
   Phase phase() const;
   void ObservePhase(std::function<void(Phase)> on_change);
   bool auth_in_doubt() const;
+  // As in ServiceState.
+  void FindUnappliedAuthChange(std::function<void(bool found)> done) const;
   // What a call gets that this member does not serve in its phase.
   Error Refusal() const { return phase() == Phase::kOutOfService ? Error::kOutOfService : Error::kNoLeader; }
   // Whether every entry of the log is applied. The member then cannot have served newer data before its restart.
@@ -162,5 +164,9 @@ class Gate {
 };
 
 std::optional<std::string_view> TokenOf(const net::CallContext& call);
+
+// How a recovery token begins. A member that has lost its leader gives it for a password that the majority may have
+// changed since. So it is valid only there, only until a leader is back, and only for the calls about the member itself.
+inline constexpr std::string_view kRecoveryToken = "recovery-";
 
 }  // namespace kvd::server

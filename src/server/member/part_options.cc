@@ -64,7 +64,8 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.early_checkpoints = config.library.is_embedded;
   node.auto_promote_learners = config.auto_promote_learners || members_join;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);
-  const bool simple = tokens.ok() && tokens->kind == AuthTokenSettings::Kind::kSimple;
+  // With JSON Web Tokens, only recovery tokens are simple ones.
+  const bool simple = tokens.ok() && tokens->kind != AuthTokenSettings::Kind::kNone;
   constexpr uint64_t kMostSeconds = 9'000'000'000;  // that fit into nanoseconds
   node.auth_token_ttl =
       std::chrono::seconds(simple ? std::min(config.auth_token_ttl_seconds, kMostSeconds) : 0);

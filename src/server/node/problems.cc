@@ -9,6 +9,7 @@
 #include "base/strings.h"
 #include "base/utf8.h"
 #include "kvdpb/care.pb.h"
+#include "server/node/cluster/failover.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
@@ -108,6 +109,11 @@ void Problems::OfDisk(const Add& add) const {
 }
 
 void Problems::OfPeers(const Add& add) const {
+  if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
+    add(base::StrCat("and the member at ", rival,
+                     " have both taken over in a failover, and take different writes"),
+        "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members.");
+  }
   std::set<uint64_t> receivers;
   for (const auto& [to, sent, bytes] : node_.snapshots().Sending()) {
     receivers.insert(to);

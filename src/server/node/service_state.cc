@@ -83,6 +83,12 @@ bool ServiceState::auth_in_doubt() const {
   return phase() == ServicePhase::kWithoutQuorum ? unapplied_auth_.load() : !node_.own_membership().ready();
 }
 
+void ServiceState::FindUnappliedAuthChange(std::function<void(bool found)> done) const {
+  node_.replica().driver().WithLog([this, report = std::move(done)](const raft::MemoryLog& log) {
+    report(HasUnappliedAuthChange(node_, log));
+  });
+}
+
 base::Nanos ServiceState::stalled_for() const {
   const base::Nanos since = apply_waits_since_;
   return std::max(since == base::Nanos(0) ? since : Now() - since,

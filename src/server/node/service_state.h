@@ -47,6 +47,9 @@ class ServiceState {
   ServicePhase phase() const { return phase_.load(std::memory_order_acquire); }
   // Whether the member may have enforced other users and roles before its start than it knows now.
   bool auth_in_doubt() const;
+  // Whether the log has a change of users or roles that is not applied. Other members may have committed it. `done`
+  // runs on the consensus executor.
+  void FindUnappliedAuthChange(std::function<void(bool found)> done) const;
   // How long the log or the database has had work without finishing any.
   base::Nanos stalled_for() const;
   // Without the problems.

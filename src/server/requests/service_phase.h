@@ -14,5 +14,7 @@ enum class ServicePhase {
 // another endpoint by itself. With the second, it serves a serializable read from data that may be wrong.
 inline constexpr char kFailsOverKey[] = "kvd-fails-over";
 inline constexpr char kAsStoredKey[] = "kvd-as-stored";
+// Metadata of a login: a member that has lost its leader may give a recovery token (gate/gate.h).
+inline constexpr char kRecoveryLoginKey[] = "kvd-recovery-login";
 
 }  // namespace kvd::server

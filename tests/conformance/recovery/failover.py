@@ -1,9 +1,20 @@
-"""`kvctl failover` beside members whose state it cannot learn."""
+"""The commands for a lost quorum.
+
+none, password, jwt, certificate: with this kind of login, two of five members keep running, and one lacks the last writes.
+unknown: a member runs, but gives no status.
+rivals: two members take over.
+"""
+import concurrent.futures
+import json
 import os
+import re
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.bootstrap import Scratch
+from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, wait_until
 
 PATIENCE = 90
@@ -32,9 +43,109 @@ def unknown(args):
     testing.step("a member that runs but gives no status stops a failover")
 
 
+def fail_over(at, survivors, *login):
+    """Starts the survivors again when they exit, as a service manager does."""
+    def kvctl(flag, check):
+        return at.cluster.kvctl(*login, "failover", flag, endpoint=at, check=check, timeout=2 * PATIENCE)
+
+    def supervise():
+        for member in survivors:
+            if not member.alive():
+                member.start()
+        return command.done()
+
+    wait_until("a plan", lambda: kvctl("--dry-run", False).returncode == 0, PATIENCE)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        command = pool.submit(kvctl, "--yes", True)
+        wait_until("the failover", supervise, 2 * PATIENCE)
+        return command.result().stdout
+
+
+def cluster_with_login(args, directory):
+    """(cluster, the flags of root, flags that must not get in)"""
+    if args.scene == "certificate":
+        authority = Authority(directory)
+        authority.issue("member")
+        authority.issue("client", "root")
+        other = [f"--{flag}={path}" for flag, path in zip(("cert", "key"), authority.issue("ann", "ann"), strict=True)]
+        return TlsCluster([args.implementation] * 5, both_sides(authority), authority), [], [other]
+    cluster = Cluster(args.implementation, 5)
+    if args.scene == "jwt":
+        subprocess.run(["openssl", "rand", "-hex", "-out", f"{directory}/key", "32"], check=True)
+        cluster.args = [f"--auth-token=jwt,priv-key={directory}/key,sign-method=HS256"]
+    if args.scene == "none":
+        return cluster, [], []
+    return cluster, ["--user=root:secret"], [[], ["--user=root:wrong"], ["--user=ann:other"]]
+
+
+def unequal_survivors(args, directory):
+    cluster, root, strangers = cluster_with_login(args, directory)
+    with cluster:
+        def kvctl(member, *words, check=True):
+            return cluster.kvctl(*root, *words, endpoint=member, check=check)
+
+        leader = cluster.leader()
+        older, newer, *lost = [member for member in cluster.members if member is not leader]
+        for command in ("user add root:secret", "user add ann:other", "auth enable") if strangers else ():
+            kvctl(leader, *command.split())
+        kvctl(older, "get", "order")
+        # These values fill the sockets of the paused member, so the later writes never reach it.
+        older.pause()
+        for _ in range(20):
+            cluster.etcdctl(*root, "put", "filler", endpoint=leader, stdin="x" * 1_000_000)
+        for number in range(20):
+            kvctl(newer, "put", f"order/{number}", "paid")
+        for member in (leader, *lost):
+            member.kill()
+        older.resume()
+
+        wait_until("the status", lambda: "Only 2 of 5" in kvctl(older, "status", check=False).stdout, PATIENCE)
+        for member in (older, newer):
+            assert "may lack" in kvctl(member, "snapshot", "save", f"{directory}/{member.name}.db").stderr
+        assert "needs a quorum" in kvctl(newer, "member", "repair", older.name, "--wait=3s", check=False).stdout
+        for flags in strangers:
+            for command in ("failover --yes --wait=1s", f"snapshot save {directory}/stolen.db", f"member repair {newer.name}"):
+                done = cluster.kvctl(*flags, *command.split(), endpoint=newer, check=False)
+                assert done.returncode != 0 and re.search("denied|authentication failed|name is empty", done.stderr), done
+        if root:
+            assert "no leader" in kvctl(older, "get", "order", "--consistency=s", check=False).stderr
+        testing.step("status, backups and the request of a repair need no restart, and let no stranger in")
+
+        plan = fail_over(older, (older, newer), *root)
+        revisions = dict(re.findall(r"(m\d) \| voter \| +(\d+)", plan))
+        assert int(revisions[older.name]) < int(revisions[newer.name]), plan
+        for member in (older, newer):
+            found = json.loads(kvctl(member, "get", "order/", "--prefix", "-w", "json").stdout)
+            assert found["count"] == 20 and 10**9 < found["header"]["revision"] < 10**14, found
+        testing.step("the failover keeps the writes of the newer survivor")
+
+
+def rivals(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, second, third = cluster.members
+        cluster.settle()
+        for member in (second, third):
+            member.kill()
+        fail_over(first, [first])
+        first.kill()
+        second.start()
+        fail_over(second, [second])
+        first.start()
+        for member in (first, second):
+            wait_until("the report",
+                       lambda at=member: "both taken over" in cluster.kvctl("status", endpoint=at, check=False).stdout, PATIENCE)
+        both = cluster.kvctl("status", check=False)
+        assert both.returncode == 2 and "different histories" in both.stdout, both
+        second.kill()
+        wait_until("its end", lambda: "both taken over" not in cluster.kvctl("status", check=False).stdout, PATIENCE)
+    testing.step("status reports two successors, from either side")
+
+
 def main():
-    args = testing.arguments(__doc__, scene=["unknown"])
-    unknown(args)
+    scenes = {"unknown": unknown, "rivals": rivals}
+    args = testing.arguments(__doc__, scene=[*scenes, "none", "password", "jwt", "certificate"])
+    with Scratch() as directory:
+        scenes.get(args.scene, lambda _: unequal_survivors(args, directory))(args)
 
 
 main()

@@ -110,6 +110,31 @@ class FailoverCommand final : public Command {
                   "a quorum of the voters responds, and a failover would split it; see `kvctl status`");
     if (survivors_.empty()) return Fail(kExitError, "no member responds at its advertised client URL");
     std::ranges::sort(survivors_, std::greater(), &Survivor::Rank);
+    return CheckNoneIsLeftOut(session, facts);
+  }
+
+  // The endpoint that has listed the members may have missed changes of the membership.
+  Exit CheckNoneIsLeftOut(Session& session, const ClusterFacts& facts) const {
+    if (!facts.unlisted.empty()) {
+      return Fail(
+          kExitError,
+          base::StrCat("a member runs at ", facts.unlisted[0].endpoint,
+                       " that the plan would leave out; compare its `kvctl status` with that of the others"));
+    }
+    const MemberFacts& newest = survivors_[0].member;
+    if (newest.is_learner && !newest.is_read_replica) return Success();  // it lists no members
+    etcdserverpb::MemberListResponse list;
+    const Status listed =
+        session.client().CallEndpoint(newest.endpoint, etcdserverpb::MemberListRequest(), &list);
+    if (!listed.ok()) return Fail(kExitError, base::StrCat(NameOf(newest), ": ", ErrorText(listed)));
+    for (const etcdserverpb::Member& member : list.members()) {
+      const auto known = std::ranges::find(facts.members, member.id(), &MemberFacts::id);
+      if (known == facts.members.end() ||
+          (!member.clienturls().empty() && member.clienturls(0) != known->endpoint))
+        return Fail(kExitError,
+                    base::StrCat(NameOf(newest),
+                                 " knows other members; run the command with --endpoints=", newest.endpoint));
+    }
     return Success();
   }
 

@@ -140,11 +140,11 @@ class MemberRepairCommand final : public Command {
     if (exit.ok() && !from_.empty()) exit = FindMemberId(session.client(), from_, &source);
     if (exit.ok()) exit = AskCluster(session, &facts);
     if (!exit.ok()) return exit;
-    const auto member =
-        std::find_if(facts.members.begin(), facts.members.end(), [id](const MemberFacts& known) {
-          return known.status && known.id == id && known.status->header().member_id() == id;
-        });
-    if (member == facts.members.end() || !facts.reports.contains(id)) {
+    const auto member = std::ranges::find(facts.members, id, &MemberFacts::id);
+    if (member != facts.members.end() && member->has_failed)
+      return Fail(kExitError, base::StrCat(args[0], " runs, but gives no status: ", member->error));
+    if (member == facts.members.end() || !member->status || member->status->header().member_id() != id ||
+        !facts.reports.contains(id)) {
       return Fail(
           kExitError,
           args[0] + " does not respond, or is no kvd since 0.4. Start it, or use `kvctl member recover`");

@@ -10,6 +10,7 @@
 #include "absl/time/clock.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/care.pb.h"
 #include "members/member_history.h"
@@ -66,6 +67,25 @@ void AskMember(Client& client, MemberFacts* member) {
   } else {
     member->error = ConnectionError(status);
     member->has_failed = !is_silent;
+  }
+}
+
+// The list of members comes from one endpoint. Another one may have gone its own way.
+void AskOtherEndpoints(Client& client, ClusterFacts* facts) {
+  for (const std::string& endpoint : client.endpoints()) {
+    const auto is_there = [&](const MemberFacts& member) {
+      return base::UrlParts(member.endpoint).authority == base::UrlParts(endpoint).authority;
+    };
+    if (std::ranges::any_of(facts->members, is_there)) continue;
+    MemberFacts other;
+    other.name = other.endpoint = endpoint;
+    AskMember(client, &other);
+    const auto is_same = [&other](const MemberFacts& member) {
+      return member.status && member.status->header().member_id() == other.status->header().member_id() &&
+             member.history == other.history;
+    };
+    if (other.status ? std::ranges::none_of(facts->members, is_same) : other.has_failed)
+      facts->unlisted.push_back(std::move(other));
   }
 }
 
@@ -136,6 +156,7 @@ kvdpb::ProblemsResponse AskProblems(Client& client, const std::string& endpoint)
 Exit AskCluster(Session& session, ClusterFacts* facts) {
   if (Exit exit = FindMembers(session.client(), facts); !exit.ok()) return exit;
   for (MemberFacts& member : facts->members) AskMember(session.client(), &member);
+  AskOtherEndpoints(session.client(), facts);
   // A member that has just started serves before all others have connected to it.
   int pauses = kMostPauses;
   for (MemberFacts& member : facts->members) {

@@ -50,8 +50,10 @@ class Judgement {
   // Such members refuse one another. Clients that reach both get different data.
   void CheckHistories() {
     std::map<uint64_t, std::vector<std::string>> names;
-    for (const MemberFacts& member : facts_.members) {
-      if (member.history != 0) names[member.history].push_back(NameOf(member));
+    for (const auto* members : {&facts_.members, &facts_.unlisted}) {
+      for (const MemberFacts& member : *members) {
+        if (member.history != 0) names[member.history].push_back(NameOf(member));
+      }
     }
     if (names.size() <= 1) return;
     std::vector<std::string> groups;
@@ -62,9 +64,8 @@ class Judgement {
     Add(State::kDown,
         absl::StrCat("The members are of different histories, and have different data: ",
                      absl::StrJoin(groups, ", "), "."),
-        "Only some of them were restored, or started with --force-new-cluster. Stop those with the wrong "
-        "data, "
-        "then `kvctl member recover NAME` for each.");
+        "Only some of them were restored, have failed over, or were started with --force-new-cluster. "
+        "Stop those with the wrong data, then `kvctl member recover NAME` for each.");
   }
 
   void CheckService() {

@@ -95,8 +95,16 @@ PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
   if (request.method != "POST" || !notice.ParseFromString(request.body) || notice.former_size() != 1 ||
       (notice.state() != FailoverRecord::SUPERSEDED && notice.state() != FailoverRecord::REJOINS))
     return {400, "not a notice\n"};
-  if (node_.history().id() == 0 || notice.former(0).history() != node_.history().id())
+  const uint64_t ended = notice.former(0).history();
+  if (node_.history().id() == 0 || ended != node_.history().id()) {
+    const auto had_it = [ended](const FailoverRecord::Former& former) { return former.history() == ended; };
+    if (std::any_of(record_.former().begin(), record_.former().end(), had_it)) {
+      const base::MutexLock lock(mutex_);
+      rival_ = absl::StrJoin(notice.successor_urls(), ",");
+      rival_seen_ = node_.background().clock().Monotonic();
+    }
     return {409, "another history\n"};
+  }
   node_.background().Post([this, notice] {
     if (std::exchange(has_ended_, true)) return;
     // Without the record, the next notice stops the member again.
@@ -104,6 +112,12 @@ PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
     on_end_(notice);
   });
   return {};
+}
+
+std::string Failover::Rival() const {
+  constexpr std::chrono::seconds kSilence{5};  // ten of its notices
+  const base::MutexLock lock(mutex_);
+  return node_.background().clock().Monotonic() - rival_seen_ < kSilence ? rival_ : "";
 }
 
 bool Failover::Awaits(const std::vector<std::string>& peer_urls) const {

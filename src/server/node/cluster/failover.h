@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/file_system.h"
+#include "base/mutex.h"
 #include "kvdpb/care.pb.h"
 #include "kvdpb/peers.pb.h"
 #include "server/node/peers/peer_network.h"
@@ -39,6 +40,8 @@ class Failover {
   PeerAnswer ServeNotice(const PeerRequest& request);
   // Whether a survivor had these URLs.
   bool Awaits(const std::vector<std::string>& peer_urls) const;
+  // The peer URLs of another member that runs, and has taken over from the same history; empty if there is none.
+  std::string Rival() const;
   // To be called several times a second.
   void Check();
 
@@ -52,6 +55,9 @@ class Failover {
   const std::string member_dir_;
   const std::function<void(const FailoverRecord&)> on_end_;
   const FailoverRecord record_;  // at the start
+  mutable base::Mutex mutex_;
+  std::string rival_ ABSL_GUARDED_BY(mutex_);
+  base::Nanos rival_seen_ ABSL_GUARDED_BY(mutex_){0};
   // Background executor.
   bool has_ended_ = false;
   base::Nanos next_notice_{0};

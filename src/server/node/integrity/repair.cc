@@ -127,7 +127,9 @@ uint64_t Repair::NextSource() {
     SetObstacle("--self-repair is false");
   } else if (!requested_ && DataAreInDoubt()) {
     SetObstacle("the members have different data");
-  } else if (!node_.replica().has_leader() || (!requested_ && node_.replica().is_leader())) {
+  } else if (!node_.replica().has_leader()) {
+    SetObstacle("a copy needs a quorum; start the other voters, or run `kvctl failover` if they are lost");
+  } else if (!requested_ && node_.replica().is_leader()) {
     SetObstacle("no other member leads");
   } else {
     const auto next = std::upper_bound(voters.begin(), voters.end(), source_);

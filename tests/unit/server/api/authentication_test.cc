@@ -24,7 +24,7 @@ constexpr char kLoginFailed[] = "3 etcdserver: authentication failed, invalid us
 // "ann" may read and write the keys from "a" up to "c".
 class AuthenticationTest : public ServiceTest {
  protected:
-  AuthenticationTest() {
+  explicit AuthenticationTest(size_t members = 1) : ServiceTest({.members = members, .seed = kSeed}) {
     Call<pb::PutResponse>("KV/Put", PutOf("a"));
     Call<pb::PutResponse>("KV/Put", PutOf("x"));
     AddUser("root", "root-pw");
@@ -217,6 +217,36 @@ TEST_F(AuthenticationTest, ManyUsersAddedWithoutPermission_HashNoPassword) {
   }
   EXPECT_EQ(As(ann_, "Auth/UserAdd", user), kDenied);
   EXPECT_EQ(As(root_, "Auth/UserAdd", user), "");
+}
+
+class RecoveryLoginTest : public AuthenticationTest {
+ protected:
+  RecoveryLoginTest() : AuthenticationTest(3) {}
+};
+
+TEST_F(RecoveryLoginTest, LeaderIsLost_RecoveryTokenOpensNoKeyAndEndsWithThat) {
+  const auto log_in = [this](const std::string& password, const support::FakeMetadata& metadata) {
+    pb::AuthenticateRequest request;
+    request.set_name("root");
+    request.set_password(password);
+    pb::AuthenticateResponse response;
+    return Result("Auth/Authenticate", request, metadata).empty() && response.ParseFromString(reply_)
+               ? response.token()
+               : "";
+  };
+  const support::FakeMetadata recovery = {{kRecoveryLoginKey, "true"}};
+  pb::RangeRequest stale = RangeOf("a");
+  stale.set_serializable(true);
+  cluster_.Isolate(0, true);
+  const std::string token = log_in("root-pw", recovery);
+  EXPECT_EQ(As(token, "Maintenance/Status", pb::StatusRequest()), "");
+  EXPECT_EQ(As(token, "KV/Range", stale), "14 etcdserver: no leader");
+  EXPECT_EQ(log_in("wrong", recovery), "");
+  EXPECT_EQ(log_in("root-pw", {}), "");
+  cluster_.Isolate(0, false);
+  cluster_.RunFor(std::chrono::seconds(10));
+  EXPECT_EQ(As(token, "Maintenance/Status", pb::StatusRequest()), "16 etcdserver: invalid auth token");
+  EXPECT_EQ(As(log_in("root-pw", recovery), "KV/Range", stale), "");
 }
 
 TEST(PasswordQueueTest, ManyHosts_AtMost10000Wait) {
