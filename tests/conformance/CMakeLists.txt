@@ -88,6 +88,8 @@ kvd_conformance_test(restore_again 100 file)
 kvd_conformance_test(restore_again 100 trial)
 kvd_conformance_test(restore_again 200 wal_dir)
 kvd_conformance_test(restore_again 200 empty)
+kvd_conformance_test(restore_in_place 600 apart)
+kvd_conformance_test(restore_in_place 600 inside)
 kvd_conformance_test(backup_verify 200 damage)
 kvd_conformance_test(backup_verify 100 old)
 kvd_conformance_test(backup_drill 600 short)
@@ -238,7 +240,7 @@ kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_clus
   mixed_permissions_3.6 mixed_permissions_3.7 v2_data_long etcd_directory_long)
 kvd_long_tests(migration conformance_ migrate_secure migrate_3.6 migrate_3.7)
 kvd_long_tests(suites conformance_ etcd_suite_auth etcd_suite_gateway)
-kvd_long_tests(backup conformance_ kvutl_long backup_long backup_s3 backup_drill_long undo_scale)
+kvd_long_tests(backup conformance_ kvutl_long backup_long backup_s3 backup_drill_long undo_scale restore_in_place_inside)
 kvd_long_tests(kubernetes conformance_ kubeadm_new kubeadm_takeover kubeadm_migrate undo_kubernetes undo_operators_plain
   undo_operators_encrypted)
 kvd_long_tests(helm conformance_ helm_chart helm_cluster_life helm_cluster_options helm_cluster_replicas

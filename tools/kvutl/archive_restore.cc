@@ -112,7 +112,7 @@ class RestoreMomentCommand final : public Command {
   absl::Status Restore(const archive::Wanted& wanted, const server::RestoredIdentity& identity,
                        Streams streams) {
     base::FileSystem& fs = base::PosixFileSystem();
-    server::StagedDirectory target(member_.data_dir(), member_.wal_dir(), fs);
+    server::StagedDirectory target(member_.data_dir(), member_.wal_dir(), fs, member_.in_place());
     if (absl::Status free = target.CheckFree(); !free.ok()) return free;
     const absl::StatusOr<std::unique_ptr<archive::Target>> from = archive_.Open();
     if (!from.ok()) return from.status();
@@ -157,12 +157,13 @@ class RestoreMomentCommand final : public Command {
         progress.Advance(server::kGoOnBytes);
         return GoOnUnlessInterrupted();
       };
-      revisions = server::BuildRestoredMember(**file, identity, state->raise.raise, target, fs, sorting,
-                                              syncing, go_on);
+      revisions = server::BuildRestoredMember(**file, identity,
+                                              server::RaiseFor(target, member_.given_raise(), state->raise),
+                                              target, fs, sorting, syncing, go_on);
     }
     if (!revisions.ok()) return revisions.status();
-    if (absl::Status fresh = server::CheckRepeatedRevisions(member_.data_dir(), member_.given_raise(),
-                                                            identity, *revisions, state->raise);
+    if (absl::Status fresh =
+            server::CheckRepeatedRevisions(target, member_.given_raise(), identity, *revisions, state->raise);
         !fresh.ok())
       return fresh;
     if (absl::Status removed = fs.RemoveAll(scratch); !removed.ok()) return removed;

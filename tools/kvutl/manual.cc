@@ -20,7 +20,7 @@ const ctl::Manual& KvutlManual() {
                {{"snapshot status", "kvutl snapshot status backup.db -w table"},
                 {"snapshot restore",
                  "kvutl snapshot restore backup.db --data-dir /var/lib/kvd\n"
-                 "kvutl snapshot restore backup.db --data-dir /var/lib/kvd --name m1 \\\n"
+                 "kvutl snapshot restore backup.db --in-place --data-dir /var/lib/kvd --name m1 \\\n"
                  "  --initial-advertise-peer-urls http://10.0.0.1:2380 \\\n"
                  "  --initial-cluster "
                  "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380",

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "cluster_seed.h"
 #include "local_member.h"
+#include "server/membership/peers_file.h"
 #include "server/restore/restore_backup.h"
 
 namespace kvd::utl {
@@ -19,6 +20,9 @@ void NewMemberFlags::Define(FlagSet& flags) {
       "the defaults of the other flags; /etc/kvd/cluster.yaml if that exists, unless they name a cluster");
   flags.String("data-dir", &data_dir_, "the new data directory; NAME.etcd if there is none");
   flags.String("wal-dir", &wal_dir_, "directory for the log; within --data-dir if there is none");
+  flags.Bool("in-place", &in_place_,
+             "replace the data of a stopped member after all checks, and continue above their revision. They "
+             "are kept in before-restore-N within --data-dir and --wal-dir");
   flags.String("name", &name_, "name of this member");
   flags.String("initial-cluster", &initial_cluster_, "all members of the new cluster, NAME=PEER-URL,...");
   flags.String("initial-cluster-token", &token_, "token of the new cluster");
@@ -76,6 +80,18 @@ Exit NewMemberFlags::Resolve() {
   }
   if (seeds_ && !flags_->Changed("initial-cluster")) {
     return Fail(ctl::kExitBadArgs, "--seed-cluster needs --initial-cluster");
+  }
+  if (seeds_ && in_place_) return Fail(ctl::kExitBadArgs, "--seed-cluster and --in-place exclude each other");
+  if (in_place_ && data_dir_.empty())
+    return Fail(ctl::kExitBadArgs, "--in-place needs --data-dir, or a cluster file");
+  // The defaults would turn a member of any cluster into a cluster of its own.
+  if (in_place_ && cluster_file_.empty() && !flags_->Changed("initial-cluster")) {
+    const std::vector<server::Member> members =
+        server::ReadPeers(base::PosixFileSystem(), server::MemberPath(data_dir_));
+    if (members.size() > 1)
+      return Fail(ctl::kExitBadArgs, data_dir_ +
+                                         " is of a cluster with several members: pass --name, "
+                                         "--initial-cluster and --initial-advertise-peer-urls");
   }
   if (data_dir_.empty()) data_dir_ = name_ + ".etcd";
   return Success();

@@ -20,6 +20,7 @@ class NewMemberFlags {
 
   const std::string& data_dir() const { return data_dir_; }
   const std::string& wal_dir() const { return wal_dir_; }
+  bool in_place() const { return in_place_; }
   // How much the operator wants the revision to be raised; nothing if the restore chooses.
   std::optional<int64_t> given_raise() const { return given_raise_; }
   absl::StatusOr<server::RestoredIdentity> Identity() const;
@@ -41,6 +42,7 @@ class NewMemberFlags {
   uint64_t raise_ = 0;
   bool mark_compacted_ = false;
   std::optional<int64_t> given_raise_;
+  bool in_place_ = false;
   bool seeds_ = false;
   server::TlsConfig peer_tls_;
 };

@@ -40,12 +40,12 @@ class RestoreCommand final : public Command {
     absl::StatusOr<server::RestoredRevisions> revisions;
     {
       ctl::Progress progress(streams.terminal, "restoring", SizeOfFile(path));
-      revisions = server::RestoreBackup(
-          {path, member_.data_dir(), member_.wal_dir(), member_.given_raise(), skip_hash_check_}, identity,
-          [&] {
-            progress.Advance(server::kGoOnBytes);
-            return GoOnUnlessInterrupted();
-          });
+      revisions = server::RestoreBackup({path, member_.data_dir(), member_.wal_dir(), member_.given_raise(),
+                                         skip_hash_check_, member_.in_place()},
+                                        identity, [&] {
+                                          progress.Advance(server::kGoOnBytes);
+                                          return GoOnUnlessInterrupted();
+                                        });
     }
     if (!revisions.ok()) return revisions.status();
     LogMembers(identity);

@@ -2,6 +2,7 @@ kvd_part(server restore
   SOURCES
     file_owner.cc
     former_directories.cc
+    old_data.cc
     repeated_revisions.cc
     restore_backup.cc
     restored_member.cc

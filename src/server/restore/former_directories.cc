@@ -31,16 +31,16 @@ std::optional<int64_t> EntriesAfter(base::FileSystem& fs, const std::string& wal
 }
 
 // The log is read only if it can decide whether the directory is beyond `limit`.
-std::optional<FormerDirectory> ReadFormer(base::FileSystem& fs, const std::string& path, bool has_run,
+std::optional<FormerDirectory> ReadFormer(base::FileSystem& fs, const OldData::Place& place, bool has_run,
                                           int64_t limit) {
-  const DiskOptions disk = DiskOptionsFor(path, "");
+  const DiskOptions disk = DiskOptionsFor(place.data_dir, place.wal_dir);
   const absl::StatusOr<std::string> active =
       base::ReadFile(fs, base::JoinPath(disk.backend_dir, file_name::kActive));
   if (!active.ok()) return std::nullopt;
   const absl::StatusOr<storage::MetaState> state = storage::PeekRocksState(
       base::JoinPath(disk.backend_dir, std::string(absl::StripAsciiWhitespace(*active))));
   if (!state.ok()) return std::nullopt;
-  FormerDirectory former{path, state->revision};
+  FormerDirectory former{place.data_dir, state->revision};
   if (!has_run || state->revision > limit || limit - state->revision > kMostUnflushedEntries) return former;
   const std::optional<int64_t> entries = EntriesAfter(fs, disk.wal_dir, state->applied_index);
   former.lacks_log = !entries.has_value();
@@ -84,12 +84,31 @@ std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir, cons
     const bool is_same = version->member_id == identity.member_id;
     const auto is_that = [&](const Member& member) { return member.id == version->member_id; };
     if (!is_same && std::any_of(identity.members.begin(), identity.members.end(), is_that)) continue;
-    std::optional<FormerDirectory> former = ReadFormer(fs, path, !version->is_restored, revision);
+    std::optional<FormerDirectory> former = ReadFormer(fs, {path, ""}, !version->is_restored, revision);
     if (!former || former->revision <= revision) continue;
     former->was_moved_aside = is_same && HasSuffixAfter(name, target.filename().string());
     found.push_back(*std::move(former));
   }
   return found;
+}
+
+absl::StatusOr<int64_t> RevisionOf(const OldData& old, int64_t limit) {
+  base::FileSystem& fs = base::PosixFileSystem();
+  int64_t highest = 0;
+  for (const OldData::Place& place : old.Places()) {
+    const DiskOptions disk = DiskOptionsFor(place.data_dir, place.wal_dir);
+    const std::optional<DataVersion> version = ReadDataVersion(fs, disk.member_dir).value_or(std::nullopt);
+    const bool has_run = version ? !version->is_restored
+                                 : fs.Exists(disk.backend_dir).value_or(true) ||
+                                       fs.Exists(EtcdDatabasePath(place.data_dir)).value_or(true);
+    if (!has_run) continue;
+    const std::optional<FormerDirectory> former = ReadFormer(fs, place, has_run, limit);
+    // Earlier data were behind the ones that replaced them, unless the operator has chosen otherwise.
+    if (!former && highest == 0)
+      return absl::DataLossError("the revision of the old data in " + disk.member_dir + " cannot be read");
+    if (former) highest = std::max(highest, former->revision);
+  }
+  return highest;
 }
 
 }  // namespace kvd::server

@@ -1,13 +1,14 @@
-// Finds out which revisions the data directories beside a new one have reached. An operator moves the old
-// directory aside before a restore, and it may be all that shows an earlier restore.
+// Finds out which revisions the former data of a member have reached, in its directory or beside it. They may be all
+// that shows an earlier restore or failover.
 //
-// Thread-safety: a function of its arguments. It changes no file, and passes over what it cannot read.
+// Thread-safety: a function of its arguments. It changes no file.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <vector>
 
+#include "server/restore/old_data.h"
 #include "server/restore/restored_member.h"
 
 namespace kvd::server {
@@ -24,8 +25,12 @@ struct FormerDirectory {
 };
 
 // The directories of kvd in the parent of `data_dir` that may have gone beyond `revision`, without those of
-// the other members of `identity`.
+// the other members of `identity`. Passes over what it cannot read.
 std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir, const RestoredIdentity& identity,
                                                int64_t revision);
+
+// The highest revision of the data on which a member has run; 0 if there are none. It is that of a database, and also
+// counts the log if the log decides whether it is beyond `limit`. Errors: kDataLoss if the newest cannot be read.
+absl::StatusOr<int64_t> RevisionOf(const OldData& old, int64_t limit = 0);
 
 }  // namespace kvd::server

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/restore/former_directories.h"
+#include "server/restore/staged_directory.h"
 
 namespace kvd::server {
 
@@ -15,12 +16,23 @@ std::string RaiseFlags(int64_t raise) {
   return base::StrCat("--bump-revision=", raise, " --mark-compacted");
 }
 
-absl::Status CheckRepeatedRevisions(const std::string& data_dir, std::optional<int64_t> given_raise,
+Raise RaiseFor(const StagedDirectory& target, std::optional<int64_t> given_raise,
+               const std::optional<archive::RaiseChoice>& choice) {
+  Raise raise{choice ? choice->raise : given_raise.value_or(archive::kRaiseStep)};
+  if (target.old_data() && !given_raise && !(choice && choice->joins))
+    raise.beyond = RevisionOf(*target.old_data()).value_or(0);
+  return raise;
+}
+
+absl::Status CheckRepeatedRevisions(const StagedDirectory& target, std::optional<int64_t> given_raise,
                                     const RestoredIdentity& identity, const RestoredRevisions& revisions,
                                     const std::optional<archive::RaiseChoice>& choice) {
   if (choice && choice->joins) return absl::OkStatus();
-  const std::vector<FormerDirectory> beside = DirectoriesBeyond(data_dir, identity, revisions.restored);
-  int64_t highest = choice ? choice->highest : 0;
+  const std::vector<FormerDirectory> beside =
+      DirectoriesBeyond(target.data_dir(), identity, revisions.restored);
+  const absl::StatusOr<int64_t> old =
+      target.old_data() ? RevisionOf(*target.old_data(), revisions.restored) : 0;
+  int64_t highest = std::max(choice ? choice->highest : 0, old.value_or(0));
   for (const FormerDirectory& directory : beside) highest = std::max(highest, directory.revision);
   const archive::WallTime now = archive::ToWallTime(base::SystemClock().Wall());
   const absl::StatusOr<int64_t> safe = archive::RaiseByClock(revisions.in_backup, highest, now);
@@ -34,6 +46,16 @@ absl::Status CheckRepeatedRevisions(const std::string& data_dir, std::optional<i
           ? ""
           : ". If an earlier restore of this state has used as much or more, use its number plus 1000000000");
 
+  if (!old.ok() || *old > revisions.restored) {
+    const std::string finding =
+        base::StrCat(old.ok() ? base::StrCat("the old data have revisions up to ", *old)
+                              : std::string(old.status().message()),
+                     ", and the restored member begins at revision ", revisions.restored,
+                     ": clients may see revisions again with other data. To avoid this, ", remedy);
+    const bool is_accepted = old.ok() ? given_raise == 0 : given_raise || choice;
+    if (!is_accepted) return absl::FailedPreconditionError(finding);
+    KVD_LOG(kWarn, finding);
+  }
   for (const FormerDirectory& directory : beside) {
     const std::string finding =
         base::StrCat(directory.path, directory.lacks_log ? ", whose log is not in it, may have" : " has",
@@ -53,6 +75,13 @@ absl::Status CheckRepeatedRevisions(const std::string& data_dir, std::optional<i
             {"revision", revisions.restored}, {"highest-revision-in-archive", choice->highest});
   }
   if (given_raise) return absl::OkStatus();
+  if (old.value_or(0) > 0) {
+    KVD_LOG(kInfo, base::StrCat("the revision is beyond that of the old data. All members must get revision ",
+                                revisions.restored,
+                                ". If one gets a lower one, as without old data, restore it again with ",
+                                RaiseFlags(revisions.restored - revisions.in_backup)));
+    return absl::OkStatus();
+  }
   if (!choice) {
     KVD_LOG(kWarn,
             base::StrCat("a backup file does not show later restores. If this cluster has been restored "

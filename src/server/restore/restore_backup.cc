@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "base/notification.h"
 #include "base/strings.h"
-#include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/restore/repeated_revisions.h"
 #include "server/restore/staged_directory.h"
@@ -66,7 +65,7 @@ absl::StatusOr<RestoredRevisions> RestoreBackup(const BackupRestore& restore,
   const std::string& path = restore.path;
   base::FileSystem& fs = base::PosixFileSystem();
   base::ThreadExecutor syncing("syncing"), sorting("sorting");  // the second uses the first
-  StagedDirectory target(restore.data_dir, restore.wal_dir, fs);
+  StagedDirectory target(restore.data_dir, restore.wal_dir, fs, restore.in_place);
   if (absl::Status free = target.CheckFree(); !free.ok()) return free;
   const absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(path, base::FileSystem::Mode::kRead);
   if (!file.ok()) return file.status();
@@ -91,7 +90,7 @@ absl::StatusOr<RestoredRevisions> RestoreBackup(const BackupRestore& restore,
     if (checksum != nullptr && !checksum->Failure().ok()) return checksum->Failure();
     return go_on();
   };
-  const int64_t raise = restore.given_raise.value_or(archive::kRaiseStep);
+  const Raise raise = RaiseFor(target, restore.given_raise, std::nullopt);
   absl::StatusOr<RestoredRevisions> revisions =
       BuildRestoredMember(**file, identity, raise, target, fs, sorting, syncing, unless_damaged);
   // A wrong hash explains every error in the file.
@@ -100,7 +99,7 @@ absl::StatusOr<RestoredRevisions> RestoreBackup(const BackupRestore& restore,
   }
   if (!revisions.ok()) return revisions.status();
   if (absl::Status fresh =
-          CheckRepeatedRevisions(restore.data_dir, restore.given_raise, identity, *revisions, std::nullopt);
+          CheckRepeatedRevisions(target, restore.given_raise, identity, *revisions, std::nullopt);
       !fresh.ok())
     return fresh;
   if (absl::Status wanted = go_on(); !wanted.ok()) return wanted;

@@ -24,6 +24,7 @@ struct BackupRestore {
   // How much the operator wants the revision to be raised; nothing if the restore chooses.
   std::optional<int64_t> given_raise;
   bool skip_hash_check = false;
+  bool in_place = false;  // as in StagedDirectory
 };
 
 // The directory appears as a whole or not at all. `go_on` is called after every kGoOnBytes, and at the end.

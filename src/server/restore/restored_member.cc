@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
+#include "server/archive/restored_revision.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/data_version.h"
 #include "server/disk/databases.h"
@@ -105,7 +106,7 @@ absl::Status ReadWithoutBlame(const ImageReader& reader, const std::string& buck
 }
 
 absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const RestoredIdentity& identity,
-                                                int64_t raise, const DiskOptions& options,
+                                                Raise wanted, const DiskOptions& options,
                                                 const std::string& data_dir, base::FileSystem& fs,
                                                 base::Executor& background, GoOn go_on) {
   const absl::StatusOr<std::unique_ptr<ImageReader>> reader = ImageReader::Open(backup);
@@ -139,6 +140,10 @@ absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const 
   }
   RestoredRevisions revisions;
   revisions.in_backup = builder.revision();
+  const absl::StatusOr<int64_t> least =
+      wanted.beyond > 0 ? archive::RaiseBeyond(revisions.in_backup, wanted.beyond) : 0;
+  if (!least.ok()) return least.status();
+  const int64_t raise = std::max(wanted.by, *least);
   constexpr int64_t kRevisionsToSpare = 1'000'000'000'000'000;  // 30 years of a million writes a second
   if (raise > 0 && raise > INT64_MAX - kRevisionsToSpare - revisions.in_backup) {
     return absl::InvalidArgumentError(absl::StrCat("the revision ", revisions.in_backup,
@@ -174,7 +179,7 @@ absl::Status BuildLog(const RestoredIdentity& identity, const std::string& dir, 
 }  // namespace
 
 absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
-                                                      const RestoredIdentity& identity, int64_t raise,
+                                                      const RestoredIdentity& identity, Raise raise,
                                                       StagedDirectory& target, base::FileSystem& fs,
                                                       base::Executor& sorting, base::Executor& syncing,
                                                       GoOn go_on, const OpenEngineFunction& open_engine) {

@@ -38,12 +38,18 @@ struct RestoredRevisions {
   int64_t restored = 0;
 };
 
-// `raise` > 0: raises the revision by this number and marks all older ones as compacted, so that no client
+struct Raise {
+  int64_t by = 0;
+  // Above 0: by more if that is needed to get well beyond this revision, in the steps of archive::RaiseBeyond.
+  int64_t beyond = 0;
+};
+
+// A raise above 0 also marks all older ones as compacted, so that no client
 // goes on from what it has cached. The executors do a part of the work. REQUIRES: target.Begin() was OK.
 // Errors: kDataLoss if the file is not an intact database; kFailedPrecondition if it is that of another
 // program, or of a later version of etcd; kResourceExhausted if the disk is full; errors of `go_on`.
 absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
-                                                      const RestoredIdentity& identity, int64_t raise,
+                                                      const RestoredIdentity& identity, Raise raise,
                                                       StagedDirectory& target, base::FileSystem& fs,
                                                       base::Executor& sorting, base::Executor& syncing,
                                                       GoOn go_on = AlwaysGoOn,

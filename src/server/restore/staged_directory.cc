@@ -5,6 +5,8 @@
 #include <system_error>
 #include <utility>
 
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -65,16 +67,17 @@ absl::Status GiveUp(base::FileSystem& fs, const std::string& dir, bool with_cont
 
 }  // namespace
 
-StagedDirectory::StagedDirectory(std::string data_dir, std::string wal_dir, base::FileSystem& fs)
+StagedDirectory::StagedDirectory(std::string data_dir, std::string wal_dir, base::FileSystem& fs,
+                                 bool in_place)
     : data_dir_(WithoutSlash(std::move(data_dir))),
       given_wal_(WithoutSlash(std::move(wal_dir))),
       member_(base::JoinPath(data_dir_, file_name::kMember)),
       building_member_(base::JoinPath(data_dir_, file_name::kStagedMember)),
-      building_wal_(base::JoinPath(building_member_, file_name::kLog)),
       fs_(fs) {
-  if (given_wal_.empty()) return;
-  const std::string log = CanonicalIn(fs_, given_wal_);
   const std::string member = base::JoinPath(CanonicalIn(fs_, data_dir_), file_name::kMember);
+  const std::string log =
+      given_wal_.empty() ? base::JoinPath(member, file_name::kLog) : CanonicalIn(fs_, given_wal_);
+  if (in_place) old_.emplace(data_dir_, log, !IsAtOrBelow(log, member), fs_);
   if (IsAtOrBelow(log, member)) {
     building_wal_ = building_member_ + log.substr(member.size());
   } else {
@@ -108,6 +111,12 @@ absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, co
                                                  base::FileSystem& fs) {
   const StagedDirectory place(data_dir, wal_dir, fs);
   const bool has_member = fs.Exists(place.member_).value_or(false);
+  const std::string aside = base::JoinPath(place.data_dir_, file_name::kBeforeUnfinishedRestore);
+  if ((!has_member || place.AwaitsLog()) && fs.Exists(aside).value_or(false)) {
+    return absl::FailedPreconditionError(
+        base::StrCat("a restore into ", data_dir,
+                     " still runs or was interrupted. Repeat it. The old data are in ", aside));
+  }
   if (has_member ? !place.AwaitsLog() : !fs.Exists(place.building_member_).value_or(false))
     return absl::OkStatus();
   return absl::FailedPreconditionError(
@@ -139,11 +148,38 @@ bool StagedDirectory::LogOverlapsData() const {
          IsAtOrBelow(final_wal_, base::JoinPath(data, file_name::kStagedMember));
 }
 
+absl::Status StagedDirectory::CheckReplaceable() {
+  const std::string log = base::JoinPath(member_, file_name::kLog);
+  for (const std::string& path : {member_, log, building_member_, building_wal_}) {
+    if (IsLinkIn(fs_, path))
+      return absl::FailedPreconditionError(
+          path +
+          " is a symbolic link, so the new data would be on another volume; remove the link, and name that "
+          "volume with --data-dir or --wal-dir");
+  }
+  // The lock of the log is what shows a running member.
+  const bool has_own_log = fs_.Exists(log).value_or(true);
+  if (given_wal_.empty() && !has_own_log &&
+      fs_.Exists(base::JoinPath(member_, file_name::kDatabases)).value_or(true)) {
+    return absl::FailedPreconditionError(base::StrCat(
+        member_, " has no log: pass the member's --wal-dir, or --wal-dir=", log, " if the log is lost"));
+  }
+  if (!final_wal_.empty() && wal::Wal::Exists(fs_, log).value_or(true))
+    return absl::FailedPreconditionError(
+        base::StrCat("the log of this member is in ", log, ": restore it without --wal-dir"));
+  if (!final_wal_.empty() && !fills_wal_ &&
+      fs_.Exists(base::JoinPath(member_, file_name::kDatabases)).value_or(true) && !AwaitsLog())
+    return absl::FailedPreconditionError(base::StrCat(
+        "wal-dir \"", given_wal_, "\" cannot be read: correct it, or create it if the log is lost"));
+  return old_->Claim();
+}
+
 absl::Status StagedDirectory::CheckFree() {
   if (LogOverlapsData()) {
     return absl::InvalidArgumentError(base::StrCat("wal-dir \"", given_wal_, "\" overlaps the data in \"",
                                                    data_dir_, "\"; the log needs a directory of its own"));
   }
+  if (old_) return CheckReplaceable();
   if (!HoldsOnlyLeftovers(data_dir_) || IsLinkIn(fs_, building_member_)) {
     return absl::AlreadyExistsError(
         base::StrCat("data-dir \"", data_dir_, "\" not empty or could not be read"));
@@ -172,7 +208,8 @@ absl::Status StagedDirectory::CreateWithParents(const std::string& dir) {
 // One user runs the member, so the database and the log get the same owner.
 void StagedDirectory::FindOwner() {
   if (&fs_ != &base::PosixFileSystem()) return;
-  std::optional<FileOwner> found = OtherOwnerOf(data_dir_);
+  std::optional<FileOwner> found = OtherOwnerOf(member_);
+  if (!found.has_value()) found = OtherOwnerOf(data_dir_);
   if (!found.has_value() && !final_wal_.empty()) found = OtherOwnerOf(final_wal_);
   if (found.has_value()) owner_ = found;
 }
@@ -225,12 +262,28 @@ absl::Status StagedDirectory::Begin() {
   return done.ok() ? fs_.CreateDirs(base::JoinPath(building_member_, file_name::kSnapshots)) : done;
 }
 
+// After an error it moves everything back.
+absl::Status StagedDirectory::MoveAll(const Moves& moves) {
+  absl::Status done;
+  size_t moved = 0;
+  for (const auto& [from, to] : moves) {
+    if (done.ok()) done = fs_.Rename(from, to);
+    if (!done.ok()) break;
+    ++moved;
+    done = fs_.SyncDir(ParentOf(to));
+    if (done.ok() && ParentOf(from) != ParentOf(to)) done = fs_.SyncDir(ParentOf(from));
+  }
+  while (!done.ok() && moved > 0 && fs_.Rename(moves[moved - 1].second, moves[moved - 1].first).ok()) --moved;
+  published_ = moved > 0;  // what is left is complete, or can be repeated
+  return done;
+}
+
 // The lock files stay until both directories have their names: another process would clear one without a lock.
 absl::Status StagedDirectory::Publish() {
   // With a log in a place of its own, the database comes first: a member refuses a database without a log,
   // but would start empty with a log alone.
-  std::vector<std::pair<std::string, std::string>> moves = {{building_member_, member_}};
-  absl::Status done = GiveToOwner();
+  Moves moves = {{building_member_, member_}};
+  if (absl::Status given = GiveToOwner(); !given.ok()) return given;
   if (fills_wal_) {
     // A new log has one segment, and needs no other file.
     const absl::StatusOr<std::vector<std::string>> names = fs_.List(building_wal_);
@@ -242,23 +295,21 @@ absl::Status StagedDirectory::Publish() {
   } else if (!final_wal_.empty()) {
     moves.emplace_back(building_wal_, final_wal_);
   }
-  size_t moved = 0;
-  for (const auto& [from, to] : moves) {
-    if (done.ok()) done = fs_.Rename(from, to);
-    if (!done.ok()) break;
-    ++moved;
-    done = fs_.SyncDir(ParentOf(to));
-  }
-  if (!done.ok()) {
-    while (moved > 0 && fs_.Rename(moves[moved - 1].second, moves[moved - 1].first).ok()) --moved;
-    published_ = moved > 0;  // what is left is complete, or can be repeated
-    return done;
-  }
-  published_ = true;
+  absl::StatusOr<Moves> all = old_ ? old_->Prepare() : Moves();
+  if (all.ok()) all->insert(all->end(), moves.begin(), moves.end());
+  absl::Status done = all.ok() ? MoveAll(*all) : all.status();
+  if (old_) done.Update(old_->Finish());
+  if (!done.ok()) return done;
   if (fills_wal_) GiveUp(fs_, building_wal_, /*with_content=*/true).IgnoreError();
   // A lock file that stays does no harm.
   for (const auto& move : moves) {
     if (fs_.Remove(base::JoinPath(move.second, kLockFile)).ok()) fs_.SyncDir(move.second).IgnoreError();
+  }
+  if (std::vector<std::string> kept = old_ ? old_->Kept() : std::vector<std::string>(); !kept.empty()) {
+    for (std::string& path : kept) path = "'" + absl::StrReplaceAll(path, {{"'", "'\\''"}}) + "'";
+    KVD_LOG(kInfo,
+            base::StrCat("the old data are kept. Once the cluster is healthy, remove them with `rm -r ",
+                         absl::StrJoin(kept, " "), "`"));
   }
   return absl::OkStatus();
 }

@@ -6,6 +6,8 @@
 // A log outside "member" is built as "LOG.unfinished", and gets its name second. A crash in between leaves a
 // "member" that counts as unfinished too.
 //
+// In place, the data that are there move aside just before that (old_data.h).
+//
 // Thread-compatible.
 #pragma once
 
@@ -17,6 +19,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/restore/file_owner.h"
+#include "server/restore/old_data.h"
 
 namespace kvd::base {
 class FileLock;
@@ -28,12 +31,13 @@ namespace kvd::server {
 class StagedDirectory {
  public:
   // `wal_dir`: for the log; empty: within `data_dir`. The file system must outlive this object.
-  StagedDirectory(std::string data_dir, std::string wal_dir, base::FileSystem& fs);
+  StagedDirectory(std::string data_dir, std::string wal_dir, base::FileSystem& fs, bool in_place = false);
   // Removes what was built, unless it was published.
   ~StagedDirectory();
 
   // Errors: kAlreadyExists, with etcdutl's text, if `data_dir` holds anything but lost+found, or `wal_dir` exists;
-  // kInvalidArgument if the data need the place of `wal_dir`.
+  // kInvalidArgument if the data need the place of `wal_dir`. In place, those of OldData::Claim instead of the
+  // first, and kFailedPrecondition if the old data are not where the arguments say.
   absl::Status CheckFree();
   // Creates the directory to build in, with an empty directory "snap". REQUIRES: CheckFree was OK. Errors:
   // kUnavailable if another process builds in the same place; kAlreadyExists if another process has published
@@ -46,12 +50,16 @@ class StagedDirectory {
   // The owner of the result if its place gives it none. To be called before Begin.
   void SetDefaultOwner(const std::optional<FileOwner>& owner) { owner_ = owner; }
   absl::Status Publish();
+  // Nothing unless it is in place.
+  const std::optional<OldData>& old_data() const { return old_; }
 
   // Errors: kFailedPrecondition if `data_dir` has an unfinished directory, and no complete member.
   static absl::Status CheckNotUnfinished(const std::string& data_dir, const std::string& wal_dir,
                                          base::FileSystem& fs);
 
  private:
+  absl::Status CheckReplaceable();
+  absl::Status MoveAll(const Moves& moves);
   bool AwaitsLog() const;
   bool LogOverlapsData() const;
   bool HoldsOnlyLeftovers(const std::string& dir) const;
@@ -68,6 +76,7 @@ class StagedDirectory {
   std::string final_wal_;  // canonical; empty: within member_
   std::string building_wal_;
   base::FileSystem& fs_;
+  std::optional<OldData> old_;
   // They tell other processes that this one still builds.
   std::unique_ptr<base::FileLock> lock_, log_lock_;
   std::vector<std::string> created_;  // parents that did not exist, outermost first

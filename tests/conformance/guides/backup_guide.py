@@ -31,10 +31,9 @@ def main():
         # The processes stay as zombies, since their parent does not wait for them.
         ended = "until grep -qs '^State:.Z' /proc/{0}/status; do sleep 0.1; done"
         script(os.path.join(cluster.directory, "stop"),
-               *(f"kill {m.process.pid}; {ended.format(m.process.pid)}" for m in cluster.members),
-               *(f"mv {m.data_dir} {m.data_dir}.old" for m in others))
+               *(f"kill {m.process.pid}; {ended.format(m.process.pid)}" for m in cluster.members))
         script(os.path.join(cluster.directory, "start"),
-               *(f"{kvutl} snapshot restore backup.db --data-dir {m.data_dir} --name {m.name} "
+               *(f"{kvutl} snapshot restore backup.db --in-place --data-dir {m.data_dir} --name {m.name} "
                  f"--initial-advertise-peer-urls {m.peer_url} --initial-cluster {founders}" for m in others),
                f"cd {os.getcwd()}",  # where the path of kvd begins
                *(f"{shlex.join(m.command())} >> {m.log_path} 2>&1 & echo $! >> {pids}" for m in cluster.members),

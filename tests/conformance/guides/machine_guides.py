@@ -174,11 +174,11 @@ def archive(args, cluster):
     for job in ("30 * * * * root ", "0 * * * * root "):
         first.run(page.block(job).removeprefix(job).replace("\\%", "%").replace(" /backup/", " /mnt/backup/"))
     first.run("kvctl del /what --prefix; kvutl snapshot status /mnt/backup/kvd-??.db")
-    on_all(cluster, "systemctl stop kvd; mv /var/lib/kvd /var/lib/kvd.old")
+    on_all(cluster, "systemctl stop kvd")
     for machine in cluster:
         own = services.settings(machine, cluster, "/var/lib/kvd")
         flags = " ".join(f"--{name}={value}" for name, value in own.items() if name.startswith(("name", "data", "initial")))
-        machine.run(f"kvutl restore --from file:///mnt/backup/kvd --to-time {now} {flags}; chown -R kvd: /var/lib/kvd")
+        machine.run(f"kvutl restore --in-place --from file:///mnt/backup/kvd --to-time {now} {flags}")
     on_all(cluster, "systemctl start kvd")
     first.until("kvctl get /what --prefix", says="data")
     first.run("systemctl stop kvd; rm -rf /var/lib/etcd\n" + page.take_block("kvutl export"))

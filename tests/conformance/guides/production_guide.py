@@ -113,7 +113,7 @@ def recipes(site):
 
     revision = write(m1)
     m1.run("kvctl history key --from /mnt/backup/kvd")  # waits for the archive
-    steps = guide.Page("backup.md").take_block("systemctl stop kvd\nmv /var/lib/kvd/member",
+    steps = guide.Page("backup.md").take_block("systemctl stop kvd\nkvutl restore",
                                                {"time 2026-12-17T03:59:30Z": f"revision {revision}"})
     for step in steps.splitlines():
         on_all([m1, m2, m3], step)

@@ -49,7 +49,7 @@ absl::StatusOr<server::RestoredRevisions> BuildFromFile(base::FileSystem& from, 
   const absl::StatusOr<std::unique_ptr<base::File>> file = from.Open(path, base::FileSystem::Mode::kRead);
   if (!file.ok()) return file.status();
   const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("tool");
-  return server::BuildRestoredMember(**file, identity, raise, target, disk.fs(), *executor, *executor,
+  return server::BuildRestoredMember(**file, identity, {raise}, target, disk.fs(), *executor, *executor,
                                      server::AlwaysGoOn, disk.EngineOpener());
 }
 

@@ -270,7 +270,8 @@ class RecoverCommand final : public Command {
         !data_dir_.empty() &&
         std::filesystem::exists(server::MemberPath(data_dir_, server::file_name::kLog), ignored);
     if (data_dir_.empty()) {
-      walk.Say() << "move its data directory aside, on its own machine: mv DATA-DIR DATA-DIR.broken\n";
+      walk.Say()
+          << "move its data directory aside, on its own machine: mv DATA-DIR/member DATA-DIR/member.broken\n";
     } else if (Exit exit = Report(walk, MoveDataAside(data_dir_)); !exit.ok()) {
       return exit;
     }

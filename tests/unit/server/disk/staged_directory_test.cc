@@ -102,6 +102,47 @@ void ExpectCompleteOrRepeatable(const Place& place, base::FileSystem& fs) {
   EXPECT_TRUE(IsMadeBy(place, fs, "b"));
 }
 
+absl::Status Replace(const Place& place, base::FileSystem& fs, const std::string& name) {
+  StagedDirectory target(place.data, place.wal, fs, /*in_place=*/true);
+  const absl::Status free = target.CheckFree();
+  return free.ok() ? BeginAndPublish(target, fs, name) : free;
+}
+
+// Only the segment of a new log moves into a directory that exists.
+bool IsReplacedBy(const Place& place, base::FileSystem& fs, const std::string& name) {
+  return base::ReadFile(fs, place.data + "/member/by").value_or("") == name &&
+         *wal::Wal::Exists(fs, place.log()) && base::ReadFile(fs, place.log() + "/by").value_or(name) == name;
+}
+
+TEST_P(StagedPlaces, InPlace_ErrorOrCrashAtAnyStep_KeepsTheOldDataAndIsRepeatable) {
+  const Place& place = GetParam();
+  const Place aside{"/d/before-restore-1", place.log().starts_with("/d/member/")
+                                               ? "/d/before-restore-1" + place.log().substr(2)
+                                               : place.wal + "/before-restore-1"};
+  for (int step = 0; !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    MemFileSystem failed;
+    ASSERT_TRUE(Make(place, failed, "old").ok());
+    base::Random random(static_cast<uint64_t>(step));
+    std::vector<std::unique_ptr<MemFileSystem>> outcomes;
+    AtStep(failed, step, [&] {
+      for (const double kept : {0.0, 1.0}) outcomes.push_back(failed.CrashClone(random, {kept, 0, kept}));
+      return absl::InternalError("planted");
+    });
+    const bool succeeded = Replace(place, failed, "a").ok();
+    failed.SetFaultHook(nullptr);
+    EXPECT_TRUE(IsReplacedBy(place, failed, "a") || (!succeeded && IsMadeBy(place, failed, "old")));
+    if (outcomes.empty()) break;
+    for (base::FileSystem* fs : {outcomes[0].get(), outcomes[1].get(), &failed}) {
+      const bool may_start = StagedDirectory::CheckNotUnfinished(place.data, place.wal, *fs).ok();
+      EXPECT_EQ(may_start, IsMadeBy(place, *fs, "old") || IsReplacedBy(place, *fs, "a"));
+      EXPECT_EQ(Replace(place, *fs, "b"), absl::OkStatus());
+      EXPECT_TRUE(IsReplacedBy(place, *fs, "b"));
+      EXPECT_TRUE(IsMadeBy(aside, *fs, "old") && *wal::Wal::Exists(*fs, aside.log()));
+    }
+  }
+}
+
 TEST_P(StagedPlaces, Crash_AtAnyStep_IsCompleteOrRepeatable) {
   for (int step = 0, steps = StepsOf(GetParam()); step < steps; ++step) {
     for (const double kept : {0.0, 0.5, 1.0}) {
