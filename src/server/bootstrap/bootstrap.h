@@ -118,6 +118,9 @@ struct BootstrapEnvironment {
   std::function<absl::Status(Duration)> pause;
   // How long a step is repeated while a name does not resolve or a network is unreachable.
   Duration patience{0};
+  // An error if something other than a member shows that the cluster has existed.
+  std::function<absl::Status(uint64_t cluster_id, uint64_t member_id)> check_founding =
+      [](uint64_t, uint64_t) { return absl::OkStatus(); };
 };
 // The real ones. Everything that waits ends with kCancelled once `interrupt_fd` is readable (-1: never).
 // Borrows the settings.

@@ -128,6 +128,7 @@ class ClusterWait {
   }
 
   absl::StatusOr<Outcome> Found() {
+    if (!is_new_) is_new_ = environment_.check_founding(founding_.cluster_id, founding_.local_id);
     std::string silent;
     std::string not_ready;
     size_t others_ready = 0;
@@ -151,12 +152,14 @@ class ClusterWait {
     const bool in_ready_majority = ready_ && 2 * (others_ready + 1) > founding_.founders.size();
     if (!silent.empty() && !in_ready_majority) {
       quiet_rounds_ = 0;
-      return Outcome{base::StrCat("member \"", silent, "\" does not respond")};
+      return Outcome{base::StrCat("member \"", silent, "\" does not respond", is_new_->ok() ? "" : "; ",
+                                  is_new_->message())};
     }
     if (quiet_rounds_ < kQuietRounds) {
       ++quiet_rounds_;
       return Outcome{"no member of --initial-cluster has data; listening for other members that have"};
     }
+    if (!is_new_->ok()) return *is_new_;
     // The others found only after this record is on disk, so a crash cannot take the founding ID away.
     if (!ready_ && founding_.founders.size() > 1) {
       absl::Status saved = dir_.Prepare();
@@ -181,6 +184,7 @@ class ClusterWait {
   // Since this member last had a log, it has seen every other founder without one.
   bool ready_ = false;
   int quiet_rounds_ = 0;
+  std::optional<absl::Status> is_new_;  // asked once, because it may take seconds
 };
 
 }  // namespace

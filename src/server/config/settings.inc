@@ -327,7 +327,7 @@ KVD_SETTING("catch-up-time", kFeatures, kActive, Duration, catch_up_time, std::c
 KVD_SETTING("force-new-cluster", kUnsafe, kActive, bool, force_new_cluster, false,
     "Make a cluster of this member alone, with its data; also where its log is lost.")
 KVD_SETTING("skip-start-checks", kUnsafe, kActive, Strings, skip_start_checks, {},
-    "Checks of a start that only warn: member, cluster, bootstrapped, versions, corruption, lost-log, leader.")
+    "Checks of a start that only warn: member, cluster, bootstrapped, versions, corruption, lost-log, leader, archive.")
 KVD_SETTING("unsafe-no-fsync", kUnsafe, kActive, bool, unsafe_no_fsync, false,
     "Never wait for the disk; a crash of the machine loses data.")
 KVD_SETTING("v2-deprecation", kUnsafe, kActive, std::string, v2_deprecation, "write-only",

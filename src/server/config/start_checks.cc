@@ -14,7 +14,7 @@ namespace {
 
 // In the order of StartCheck.
 constexpr std::array kStartCheckNames = {"member",     "cluster",  "bootstrapped", "versions",
-                                         "corruption", "lost-log", "leader"};
+                                         "corruption", "lost-log", "leader",       "archive"};
 
 }  // namespace
 

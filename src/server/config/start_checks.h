@@ -17,6 +17,7 @@ enum class StartCheck {
   kCorruption,    // the data differ from those of another member
   kLostLog,       // the member has exited because a leader counted on entries that its log lacks
   kLeader,        // --force-new-cluster, although the other voters have a leader
+  kArchive,       // the member would found an empty cluster, although the archive has one with its ID
 };
 
 // Errors: kInvalidArgument if --skip-start-checks has an unknown name.

@@ -11,6 +11,7 @@ kvd_part(server member
     descriptors.cc
     failover_start.cc
     forced_alarms.cc
+    founding_check.cc
     initial_check.cc
     lease_ends.cc
     member_server.cc

@@ -15,6 +15,7 @@
 #include "server/disk/repair_record.h"
 #include "server/member/failover_start.h"
 #include "server/member/forced_alarms.h"
+#include "server/member/founding_check.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
 #include "server/membership/member_files.h"
@@ -234,6 +235,14 @@ absl::Status MemberStart::Check() {
       simulation_ ? simulation_->environment : SystemBootstrapEnvironment(config_, cancel_fd_);
   if (!environment.ok()) return environment.status();
   environment_ = *std::move(environment);
+  if (!simulation_) {
+    // A member that waits for the others asks twice a second.
+    environment_.check_founding = [this, result = std::optional<absl::Status>()](uint64_t cluster,
+                                                                                 uint64_t member) mutable {
+      if (!result) result = CheckArchiveBeforeFounding(config_, disk_.file_system(), cluster, member);
+      return *result;
+    };
+  }
 
   if (!KVD_MUTANT("start_writes_before_refusal")) {
     if (absl::Status usable = CheckPathsAndPorts(); !usable.ok()) return usable;
@@ -265,6 +274,10 @@ absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
   absl::StatusOr<BootstrapResult> how =
       Bootstrap(ForRejoining(config_, disk_.file_system()), has_data_, environment_);
   if (!how.ok()) return how;
+  if (how->mode == StartMode::kNew) {
+    if (absl::Status is_new = environment_.check_founding(how->cluster_id, how->local_id); !is_new.ok())
+      return is_new;
+  }
   if (absl::Status reserved = ports_.ReserveForPeers(); !reserved.ok()) return reserved;
   return how;
 }

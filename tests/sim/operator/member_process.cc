@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "operator/start_environment.h"
 #include "server/member/failover_start.h"
+#include "server/member/founding_check.h"
 #include "server/member/member_start.h"
 #include "server/member/part_options.h"
 #include "storage/store.h"
@@ -107,7 +108,14 @@ absl::Status MemberProcess::Start() {
   disk_options.seed = random_.Split("disk").Next();
   member_disk_ = std::make_unique<server::MemberDisk>(std::move(disk_options), disk_.fs(), background);
   server::MemberStart start(config_, *member_disk_, background.clock(), /*cancel_fd=*/-1);
-  start.Simulate({SimulatedEnvironment(surroundings_.network, machine_, config_, disk_.fs(), start_),
+  server::BootstrapEnvironment environment =
+      SimulatedEnvironment(surroundings_.network, machine_, config_, disk_.fs(), start_);
+  environment.check_founding = [this](uint64_t cluster, uint64_t member) {
+    return server::CheckArchiveBeforeFounding(
+        config_, *server::archive::MakeFileTarget(surroundings_.archive, kArchiveDirectory, 0, 0), cluster,
+        member);
+  };
+  start.Simulate({std::move(environment),
                   obstacle_.port_in_use ? absl::UnavailableError("a port is in use") : absl::OkStatus()});
   if (absl::Status checked = start.Check(); !checked.ok()) return checked;
   absl::StatusOr<server::MemberStart::Opened> opened = start.Open();

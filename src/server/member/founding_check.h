@@ -1,0 +1,23 @@
+// Keeps members without data from founding a cluster whose data are in their archive. The empty cluster would serve
+// without authentication, and become the newest state of that archive.
+//
+// Thread-safety: functions of their arguments. They block on the target.
+#pragma once
+
+#include <cstdint>
+
+#include "server/archive/target.h"
+#include "server/config/config.h"
+
+namespace kvd::server {
+
+// Errors: kFailedPrecondition, with the commands that help, if a cluster with this ID has written to the archive and does
+// not await the first start of this member. A target that cannot be listed gives only a warning, because no start
+// depends on the archive.
+absl::Status CheckArchiveBeforeFounding(const Config& config, archive::Target& target, uint64_t cluster_id,
+                                        uint64_t member_id);
+// The same for --backup-to, if it is set. An object store has a few seconds to respond.
+absl::Status CheckArchiveBeforeFounding(const Config& config, base::FileSystem& fs, uint64_t cluster_id,
+                                        uint64_t member_id);
+
+}  // namespace kvd::server
