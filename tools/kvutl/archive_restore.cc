@@ -105,6 +105,7 @@ class RestoreMomentCommand final : public Command {
       const absl::StatusOr<archive::WallTime> time = server::ParsePointInTime(to_time_);
       if (!time.ok()) return time.status();
       wanted.time = *time;
+      wanted.now = archive::ToWallTime(base::SystemClock().Wall());
     }
     return wanted;
   }

@@ -155,6 +155,13 @@ class VerifyCommand final : public Command {
           newest.revision, "), ", absl::FormatDuration(absl::Trunc(age, absl::Milliseconds(1))),
           " ago; --max-age is ", absl::FormatDuration(max_age_)));
     }
+    const absl::Duration ahead =
+        absl::FromUnixMillis(newest.plan.time) - absl::FromUnixNanos(base::SystemClock().Wall().count());
+    if (max_age_ > absl::ZeroDuration() && ahead > max_age_) {
+      return absl::FailedPreconditionError(
+          base::StrCat("the archive ends in the future, at ", archive::ShownTime(newest.plan.time),
+                       ", so its age is unknown; check the clocks of the leader and of this machine"));
+    }
     if (verified.hashes > 0 || allow_no_hashes_) return absl::OkStatus();
     return absl::FailedPreconditionError(base::StrCat(
         "the archive replays to revision ", newest.revision,

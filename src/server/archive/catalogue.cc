@@ -166,18 +166,19 @@ std::vector<Range> RestorableRanges(const Timeline& timeline) {
     if (!ranges.empty() && base.mark.index <= ranges.back().last.index) {
       Mark& last = ranges.back().last;
       last.revision = std::max(last.revision, base.mark.revision);
-      last.time = std::max(last.time, base.mark.time);
+      if (base.mark.index == last.index && !(timeline.newest && timeline.newest->index == last.index))
+        last.time = base.mark.time;
       continue;
     }
     Range range{base.mark, base.mark};
     for (const SegmentName& segment : SegmentsAfter(timeline, base.mark.index)) {
       range.last.index = segment.last;
       range.last.revision = std::max(range.last.revision, segment.revision);
-      range.last.time = std::max(range.last.time, segment.latest);
+      range.last.time = segment.latest;
     }
     if (timeline.newest && timeline.newest->index == range.last.index) {
       range.last.revision = std::max(range.last.revision, timeline.newest->revision);
-      range.last.time = std::max(range.last.time, timeline.newest->time);
+      range.last.time = timeline.newest->time;
     }
     ranges.push_back(range);
   }

@@ -33,7 +33,8 @@ struct Timeline {
   std::string directory() const { return name.ToString(); }
   std::string PathOf(const BaseName& base) const { return directory() + "/" + base.ToString(); }
   std::string PathOf(const SegmentName& segment) const { return directory() + "/" + segment.ToString(); }
-  // The newest time that it knows; 0 for an empty one.
+  // The highest time that it knows, which orders timelines and their removal; 0 for an empty one. After a clock that was
+  // ahead, that is not the time of its last record: see Range.
   WallTime end() const;
   // The last entry that the timeline is known to have had, whether or not its file is still there.
   raft::Index last_known() const;
@@ -65,7 +66,7 @@ std::vector<SegmentName> SegmentsAfter(const Timeline& timeline, raft::Index aft
 // States that can be restored: all from the first one to the last one.
 struct Range {
   Mark first;
-  Mark last;
+  Mark last;  // with the time of the last record, also if an earlier one has a higher time
 };
 // Ascending. More than one if a segment is missing.
 std::vector<Range> RestorableRanges(const Timeline& timeline);

@@ -13,6 +13,8 @@ namespace {
 // Marks are a second apart, and a busy member takes them late. A restore to a time fails if it could lack
 // writes that are older than this.
 constexpr WallTime kMarkToleranceMs = 3000;
+// A restore may read the archive minutes after it has read its clock.
+constexpr WallTime kFutureToleranceMs = 300'000;
 
 // Nothing: the timeline has no answer, and an earlier one is asked.
 using PlanIfAny = std::optional<absl::StatusOr<RecoveryPlan>>;
@@ -109,6 +111,19 @@ WallTime SinceOf(const Mark& mark, const Segment& segment, raft::Index previous)
   return mark.time;
 }
 
+// The lowest time that is recorded after `mark`. If that is before the mark's own, a clock was wrong.
+WallTime LowestAfter(const Mark& mark, const Segment& own, const Timeline& timeline) {
+  WallTime lowest =
+      timeline.newest && timeline.newest->index >= mark.index ? timeline.newest->time : INT64_MAX;
+  for (const Mark& later : own.marks) {
+    if (later.index > mark.index) lowest = std::min(lowest, later.time);
+  }
+  for (const SegmentName& later : timeline.segments) {
+    if (later.first > mark.index) lowest = std::min(lowest, later.earliest);
+  }
+  return lowest;
+}
+
 // OK unless writes after the mark `last` may have taken effect well before `time`. That is so if no member
 // that saw them take effect has archived them.
 absl::Status CheckNothingHappened(RecoveryPlanner& planner, const Timeline& timeline, const Mark& last,
@@ -119,7 +134,12 @@ absl::Status CheckNothingHappened(RecoveryPlanner& planner, const Timeline& time
     if (!content.ok()) return content.status();
     for (const Mark& next : content->marks) {
       if (next.index <= last.index) continue;
-      const WallTime since = std::max(last.time, SinceOf(next, *content, last.index));
+      WallTime since = std::max(last.time, SinceOf(next, *content, last.index));
+      if (LowestAfter(next, *content, timeline) < next.time - kMarkToleranceMs ||
+          since > next.time + kMarkToleranceMs) {
+        if (next.revision == last.revision) continue;
+        since = last.time;
+      }
       if (next.revision == last.revision || time - since <= kMarkToleranceMs) return absl::OkStatus();
       return absl::NotFoundError(base::StrCat(
           "the archive does not record whether the revisions ", last.revision + 1, " to ", next.revision,
@@ -131,12 +151,22 @@ absl::Status CheckNothingHappened(RecoveryPlanner& planner, const Timeline& time
   return absl::OkStatus();
 }
 
-PlanIfAny PlanForTime(RecoveryPlanner& planner, const Timeline& timeline, const Range& range, WallTime time) {
+PlanIfAny PlanForTime(RecoveryPlanner& planner, const Timeline& timeline, const Range& range,
+                      const Wanted& wanted) {
+  const WallTime time = *wanted.time;
   const absl::StatusOr<std::optional<Mark>> mark = LastMark(planner, timeline, range, time);
   if (!mark.ok()) return mark.status();
   if (!*mark) return std::nullopt;
   if (time > range.last.time) {
     return BeyondRange(base::StrCat("the archive has nothing at ", ShownTime(time)), timeline, range);
+  }
+  if (wanted.now && range.last.time > *wanted.now + kFutureToleranceMs &&
+      time - (*mark)->time > kMarkToleranceMs) {
+    return absl::FailedPreconditionError(base::StrCat(
+        "the archive ends in the future, at ", ShownTime(range.last.time),
+        ", so the clock of its writer or of this machine is wrong; the last revision that it dates before ",
+        ShownTime(time), " is restored with --to-revision ", (*mark)->revision, " --timeline ",
+        timeline.directory()));
   }
   if (absl::Status quiet = CheckNothingHappened(planner, timeline, **mark, time); !quiet.ok()) return quiet;
   RecoveryPlan plan = PlanTo(timeline, (*mark)->index);
@@ -309,7 +339,7 @@ absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, boo
     const std::vector<Range> ranges = RestorableRanges(timeline);
     if (ranges.empty()) later.Update(CheckReachesEnd(timeline, ranges));
     for (auto range = ranges.rbegin(); range != ranges.rend(); ++range) {
-      PlanIfAny plan = wanted.time       ? PlanForTime(*this, timeline, *range, *wanted.time)
+      PlanIfAny plan = wanted.time       ? PlanForTime(*this, timeline, *range, wanted)
                        : wanted.revision ? PlanForRevision(*this, timeline, *range, *wanted.revision)
                                          : PlanIfAny(PlanForNewest(timeline, *range, later));
       if (plan) {

@@ -25,6 +25,8 @@ struct Wanted {
   std::optional<WallTime> time;
   std::optional<int64_t> revision;
   std::string timeline;  // its name; empty: the newest one that has the moment, unless it has rivals
+  std::optional<WallTime> now =
+      std::nullopt;  // shows that the archive has ended under a clock that was ahead
 };
 
 struct RecoveryPlan {

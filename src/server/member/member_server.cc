@@ -12,6 +12,7 @@
 #include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "base/strings.h"
+#include "net/peer/peer_transport.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/recovery.h"
 #include "server/gate/gate.h"
@@ -140,6 +141,24 @@ void MemberServer::Impl::End(Node::End cause, const std::string& message) {
   });
 }
 
+namespace {
+
+void ListClockDifferences(const Node& node, const PeerLink& peers, const Problems::Add& add) {
+  for (const Member& other : node.cluster().View()->Members()) {
+    const std::optional<net::PeerCounters> probe = peers.Counters(other.id);
+    if (!probe || !peers.ActiveSince(other.id)) continue;
+    // The other member has read its clock at an unknown time during the round trip.
+    const base::Nanos difference = std::chrono::abs(probe->clock_difference);
+    if (difference - probe->round_trip / 2 <= std::chrono::seconds(1)) continue;
+    add(absl::StrCat("has a clock that is ", std::chrono::round<std::chrono::seconds>(difference).count(),
+                     " s ", probe->clock_difference > base::Nanos(0) ? "behind" : "ahead of", " that of ",
+                     other.name),
+        "Synchronise the clocks. Point-in-time restores, failovers and certificates depend on them.");
+  }
+}
+
+}  // namespace
+
 absl::Status MemberServer::Impl::Start() {
   absl::StatusOr<std::unique_ptr<archive::Target>> backup_target = BackupWriter::OpenTarget(config, fs);
   if (!backup_target.ok()) return backup_target.status();
@@ -217,6 +236,7 @@ absl::Status MemberServer::Impl::Start() {
   certificate_watch->Start();
   metrics.AddCollector([this](base::MetricSink& sink) { certificate_watch->Collect(sink); });
   node->problems().AddSource([this](const Problems::Add& add) { certificate_watch->List(add); });
+  node->problems().AddSource([this](const Problems::Add& add) { ListClockDifferences(*node, *peers, add); });
   start.ports().ReleaseForPeers();
   if (absl::Status listening = ListenForPeers(); !listening.ok()) return listening;
   start.ports().ReleaseForClients();

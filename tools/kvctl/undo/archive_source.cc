@@ -164,7 +164,8 @@ class ArchiveSource final : public Source {
           return point.time ? t.bases.front().mark.time <= *point.time
                             : t.bases.front().mark.revision <= point.revision;
         });
-    const archive::Wanted wanted{point.time, point.revision, timeline->directory()};
+    const archive::Wanted wanted{point.time, point.revision, timeline->directory(),
+                                 archive::ToWallTime(base::SystemClock().Wall())};
     const absl::StatusOr<archive::RecoveryPlan> plan = planner_->Plan(wanted);
     if (absl::IsNotFound(plan.status()) && has_others_) {
       return absl::NotFoundError(base::StrCat(
