@@ -113,6 +113,10 @@ std::optional<Node> DecodeObject(std::string_view value, Extent extent, int64_t 
   return object;
 }
 
+bool IsUnreadable(std::string_view value) {
+  return !DecodeObject(value, Extent::kWhole).has_value();
+}
+
 bool IsBeingDeleted(std::string_view value) {
   const bool may_be =
       value.starts_with(kProtobufMagic) || value.find("deletionTimestamp") != std::string_view::npos;
@@ -130,7 +134,7 @@ Node ShownValue(std::string_view value, bool show_secrets, int64_t most_lines) {
     return *std::move(object);
   }
   // A damaged object may be a Secret.
-  const bool may_be_secret = is_protobuf || value.starts_with(kCborMagic) ||
+  const bool may_be_secret = is_protobuf || IsCompressed(value) || value.starts_with(kCborMagic) ||
                              (MayBeJsonObject(value) && value.find("\"Secret\"") != std::string_view::npos);
   Node node = Node::Text("value", value);
   if (may_be_secret && !show_secrets) node.type = Node::Type::kHidden;

@@ -14,6 +14,13 @@ inline bool IsEncrypted(std::string_view value) {
   return value.starts_with("k8s:enc:");
 }
 
+// By --storage-compression-config of Kubernetes 1.38.
+inline bool IsCompressed(std::string_view value) {
+  return value.starts_with(std::string_view("\0k8s", 4));
+}
+// For a value of an API server: whether it is encrypted, compressed, damaged, or in an unknown encoding.
+bool IsUnreadable(std::string_view value);
+
 // kHead may leave out everything but apiVersion, kind and metadata, which is faster.
 enum class Extent { kHead, kWhole };
 // Nothing if the value is no object, is encrypted, or has more than `most_lines` lines. Values of Secrets are not hidden in the result.

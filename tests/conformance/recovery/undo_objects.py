@@ -87,6 +87,21 @@ def left_out(scene):
     testing.step("harmful objects are left out, unless they are forced")
 
 
+def unreadable(scene):
+    root = {"namespaces/kube-system": protobuf_object("Namespace", "", "kube-system")}
+    claim, service = "persistentvolumeclaims/a/b", "services/specs/a/b"
+    for form in (b"\0k8s\1", b"an encoding of the future "):
+        scene.change({claim: form + b"old", service: form, "jobs/a/b": form},
+                     root | {claim: form + b"live", "services/specs/a/c": form, "jobs/a/c": protobuf_object("Job", "a", "c")})
+        assert scene.undo("--overwrite", code=1).items() >= {claim: "unmergeable", service: "addressTaken",
+                                                             "jobs/a/b": "undecodable"}.items()
+        scene.keys.delete(ROOT + claim)
+        scene.keys.put(ROOT + claim, form + b"live")
+        assert scene.undo("--overwrite", code=1)[claim] == "replaced"
+        assert scene.keys.values(ROOT + claim) == {ROOT + claim: form + b"live"}
+    testing.step("compressed objects and unknown encodings get the checks of encrypted ones")
+
+
 def overwritten(scene):
     def versions(number):
         custom = json_object("Database", "a", "b", metadata={"generation": number}, spec={"replicas": number, "share": 0.5},
@@ -150,7 +165,7 @@ def main():
     args = testing.arguments(__doc__)
     with Scratch() as archive, Cluster(args.implementation, 1, [f"--backup-to=file://{archive}",
                                                                 "--backup-sync-interval=1s"]) as cluster:
-        for check in (left_out, overwritten, families, deleted_again):
+        for check in (left_out, unreadable, overwritten, families, deleted_again):
             check(Scene(cluster))
         filters(Scene(cluster), f"--from={archive}")
 

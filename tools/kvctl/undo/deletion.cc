@@ -93,7 +93,7 @@ class DeletionFinder {
   // The last deletion, and the last one without the revisions that may be the end of a lease.
   const std::optional<Deletion>& last() const { return all_.last(); }
   const std::optional<Deletion>& last_requested() const { return requested_.last(); }
-  bool namespace_is_encrypted() const { return namespace_is_encrypted_; }
+  bool namespace_is_unreadable() const { return namespace_is_unreadable_; }
   bool namespace_was_marked() const { return namespace_was_marked_; }
 
   // REQUIRES: first_revision()
@@ -124,7 +124,7 @@ class DeletionFinder {
     const int64_t lease_before = ExchangeLease(key, change.deletes() ? 0 : change.lease);
     const bool is_put = !marks && !change.deletes();
     const bool is_own_object = selection_.is_namespace() && key == selection_.namespace_key();
-    if (is_own_object && !change.deletes()) namespace_is_encrypted_ = k8s::IsEncrypted(change.value);
+    if (is_own_object && !change.deletes()) namespace_is_unreadable_ = k8s::IsUnreadable(change.value);
     if (change.revision <= beginning_.revision) {
       if (is_own_object) namespace_was_marked_ = marks;
       if (is_put && change.revision == beginning_.revision) AddPut();
@@ -188,7 +188,7 @@ class DeletionFinder {
 
   std::optional<Step> of_namespace_;
   std::optional<Deletion> before_namespace_;  // of its objects, shortly before
-  bool namespace_is_encrypted_ = false;
+  bool namespace_is_unreadable_ = false;
   bool namespace_was_marked_ = false;  // at the beginning
 };
 
@@ -354,9 +354,10 @@ absl::Status FindStateBeforeDeletion(const SourceContext& context, Source& sourc
     }
     if (absl::Status scanned = finder.emplace(context.selection, gone_leases).Scan(journals); !scanned.ok())
       return scanned;
-    if (finder->namespace_is_encrypted()) {
+    if (finder->namespace_is_unreadable()) {
       return absl::FailedPreconditionError(
-          "the namespace is stored encrypted, so the beginning of its deletion cannot be seen; `kvctl "
+          "the namespace is stored encrypted or in an unknown encoding, so the beginning of its deletion "
+          "cannot be seen; `kvctl "
           "history "
           "--namespace` lists its changes, and --to-revision or --to-time chooses the state");
     }

@@ -16,36 +16,36 @@
 namespace kvd::ctl::undo {
 namespace {
 
-// The order of objects without known owners. An encrypted one may have any owner, so it comes after its usual ones. A volume
+// The order of objects without known owners. An unreadable one may have any owner, so it comes after its usual ones. A volume
 // would be released without its claim.
 enum class Rank : uint8_t {
   kNamespace,
   kNeededByPods,
   kOther,
-  kEncryptedCustom,
-  kEncryptedWorkload,
-  kEncryptedOfWorkload,
-  kEncrypted,
-  kEncryptedPod,
+  kUnreadableCustom,
+  kUnreadableWorkload,
+  kUnreadableOfWorkload,
+  kUnreadable,
+  kUnreadablePod,
   kVolume
 };
 
-Rank RankOf(const Place& place, bool is_encrypted) {
+Rank RankOf(const Place& place, bool is_unreadable) {
   const auto is = [&place](std::initializer_list<std::string_view> resources) {
     return std::ranges::count(resources, place.resource) > 0;
   };
   if (is({"namespaces", "apiextensions.k8s.io/customresourcedefinitions"})) return Rank::kNamespace;
   if (is({"persistentvolumes"})) return Rank::kVolume;
-  if (!is_encrypted) {
+  if (!is_unreadable) {
     return is({"configmaps", "limitranges", "networkpolicies", "persistentvolumeclaims", "resourcequotas",
                "roles", "rolebindings", "secrets", "services/specs", "serviceaccounts"})
                ? Rank::kNeededByPods
                : Rank::kOther;
   }
-  if (place.is_custom()) return Rank::kEncryptedCustom;
-  if (is({"cronjobs", "daemonsets", "deployments", "statefulsets"})) return Rank::kEncryptedWorkload;
-  if (is({"jobs", "replicasets"})) return Rank::kEncryptedOfWorkload;
-  return is({"endpointslices", "pods"}) ? Rank::kEncryptedPod : Rank::kEncrypted;
+  if (place.is_custom()) return Rank::kUnreadableCustom;
+  if (is({"cronjobs", "daemonsets", "deployments", "statefulsets"})) return Rank::kUnreadableWorkload;
+  if (is({"jobs", "replicasets"})) return Rank::kUnreadableOfWorkload;
+  return is({"endpointslices", "pods"}) ? Rank::kUnreadablePod : Rank::kUnreadable;
 }
 
 Node DecodeOrEmpty(std::string_view value) {
@@ -54,8 +54,8 @@ Node DecodeOrEmpty(std::string_view value) {
 
 class KubernetesPlanner {
  public:
-  KubernetesPlanner(const LiveCluster& cluster, const PlanOptions& options, Plan& plan)
-      : live_(cluster, options.etcd_prefix), options_(options), plan_(plan), facts_(plan.items.size()) {}
+  KubernetesPlanner(LiveObjects& live, const PlanOptions& options, Plan& plan)
+      : live_(live), options_(options), plan_(plan), facts_(plan.items.size()) {}
 
   absl::Status Run() {
     for (size_t i = 0; i < facts_.size(); ++i) {
@@ -76,7 +76,7 @@ class KubernetesPlanner {
  private:
   struct Facts {
     std::pair<Rank, int64_t> order = {Rank::kOther, 0};
-    bool is_encrypted = false;
+    bool is_unreadable = false;
     std::vector<Node> owners;  // its ownerReferences
     std::set<size_t> before;   // the items that must be written before it
   };
@@ -108,17 +108,16 @@ class KubernetesPlanner {
 
   absl::Status Inspect(size_t i) {
     Item& item = plan_.items[i];
+    if (!item.is_object) return absl::OkStatus();
     const absl::StatusOr<std::string> value = item.put.Value();
     if (!value.ok()) return value.status();
     const Node object = DecodeOrEmpty(*value);
-    const bool is_encrypted = k8s::IsEncrypted(*value);
-    item.is_object = is_encrypted || !object.children.empty() || value->starts_with(k8s::kProtobufMagic);
-    if (!item.is_object) return absl::OkStatus();
+    const bool is_unreadable = object.children.empty();
     const Place place = live_.PlaceOf(item.key);
     const Node& metadata = object["metadata"];
     // A reference needs the owner's UID, so an owner is usually the older object.
-    facts_[i] = {{RankOf(place, is_encrypted), is_encrypted ? item.put.create_revision : 0},
-                 is_encrypted,
+    facts_[i] = {{RankOf(place, is_unreadable), is_unreadable ? item.put.create_revision : 0},
+                 is_unreadable,
                  metadata["ownerReferences"].children,
                  {}};
     if (!metadata["uid"].text.empty()) by_uid_[metadata["uid"].text] = i;
@@ -134,15 +133,15 @@ class KubernetesPlanner {
           place, *value, object, live_, options_, [this](const std::string& key) { return AfterPlan(key); },
           item);
     creates_owner_ |= item.action == Action::kCreate && RankOf(place, true) > Rank::kOther &&
-                      RankOf(place, true) < Rank::kEncrypted;
+                      RankOf(place, true) < Rank::kUnreadable;
     return absl::OkStatus();
   }
 
-  // An encrypted owner is known only by its key.
+  // An unreadable owner is known only by its key.
   std::optional<size_t> FindOwner(const Place& place, const Node& reference) {
     if (const auto owner = by_uid_.find(reference["uid"].text); owner != by_uid_.end()) return owner->second;
     for (const std::string& key : live_.OwnerKeys(place, reference)) {
-      if (const std::optional<size_t> i = Find(key); i && facts_[*i].is_encrypted) return i;
+      if (const std::optional<size_t> i = Find(key); i && facts_[*i].is_unreadable) return i;
     }
     return std::nullopt;
   }
@@ -172,7 +171,7 @@ class KubernetesPlanner {
       const std::optional<mvccpb::KeyValue> now = live_.Get(key);
       if (!now || k8s::IsBeingDeleted(now->value())) continue;
       const bool has_stayed = now->create_revision() <= options_.revision;
-      if (k8s::IsEncrypted(now->value())) {
+      if (k8s::IsUnreadable(now->value())) {
         if (has_stayed || (i && plan_.items[*i].action == Action::kEqual))
           return has_stayed ? Owner::kStayed : Owner::kWasDeleted;
         return Owner::kMissing;  // its UID may be another one
@@ -190,7 +189,7 @@ class KubernetesPlanner {
     const bool is_claim = place.resource == "persistentvolumeclaims";
     const std::vector<Node>& owners = facts_[i].owners;
     Owner best = owners.empty() ? Owner::kStayed : Owner::kLeftOut;
-    if (facts_[i].is_encrypted && (creates_owner_ || is_claim)) best = Owner::kWasDeleted;
+    if (facts_[i].is_unreadable && (creates_owner_ || is_claim)) best = Owner::kWasDeleted;
     for (const Node& reference : owners) best = std::max(best, StateOfOwner(place, reference));
     if (best == Owner::kLeftOut) item.action = Action::kOwnerGone;
     if (best == Owner::kMissing)
@@ -254,12 +253,12 @@ class KubernetesPlanner {
           "the user may not read all keys of Kubernetes, so owners and volumes are not checked");
   }
 
-  LiveObjects live_;
+  LiveObjects& live_;
   const PlanOptions& options_;
   Plan& plan_;
   std::vector<Facts> facts_;              // of each item
   std::map<std::string, size_t> by_uid_;  // places in the plan
-  bool creates_owner_ = false;            // of a kind that may own encrypted objects
+  bool creates_owner_ = false;            // of a kind that may own unreadable objects
   std::pair<std::string, std::optional<Node>>
       last_object_;  // all objects of a resource ask for its definition
 };
@@ -298,12 +297,12 @@ absl::Status CheckNamespace(const Selection& selection, Plan& plan) {
 
 }  // namespace
 
-absl::Status AdaptToKubernetes(const LiveCluster& cluster, const Selection& selection,
-                               const PlanOptions& options, Plan& plan) {
+absl::Status AdaptToKubernetes(LiveObjects& live, const Selection& selection, const PlanOptions& options,
+                               Plan& plan) {
   if (selection.is_namespace()) {
     if (absl::Status possible = CheckNamespace(selection, plan); !possible.ok()) return possible;
   }
-  return KubernetesPlanner(cluster, options, plan).Run();
+  return KubernetesPlanner(live, options, plan).Run();
 }
 
 }  // namespace kvd::ctl::undo

@@ -6,12 +6,13 @@
 #pragma once
 
 #include "absl/status/status.h"
+#include "undo/live_objects.h"
 #include "undo/plan.h"
 
 namespace kvd::ctl::undo {
 
 // Other keys keep their actions and their order. REQUIRES: the items ascend by key. Errors: as MakePlan.
-absl::Status AdaptToKubernetes(const LiveCluster& cluster, const Selection& selection,
-                               const PlanOptions& options, Plan& plan);
+absl::Status AdaptToKubernetes(LiveObjects& live, const Selection& selection, const PlanOptions& options,
+                               Plan& plan);
 
 }  // namespace kvd::ctl::undo

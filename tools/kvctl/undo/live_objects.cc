@@ -13,7 +13,7 @@ constexpr char kDefinitions[] = "apiextensions.k8s.io/customresourcedefinitions/
 
 // What no two Services may share: "the cluster IP 10.96.0.7", "the node port 30080".
 std::optional<std::set<std::string>> AddressesOf(std::string_view value) {
-  if (k8s::IsEncrypted(value)) return std::nullopt;
+  if (k8s::IsUnreadable(value)) return std::nullopt;
   const Node service = k8s::DecodeObject(value, k8s::Extent::kWhole).value_or(Node());
   std::set<std::string> addresses;
   const auto add = [&](const char* what, const Node& field) {
@@ -29,6 +29,7 @@ std::optional<std::set<std::string>> AddressesOf(std::string_view value) {
 
 // What the API server must support to read a value. Kubernetes removes only alpha and beta versions of its kinds.
 std::string FormOf(std::string_view value) {
+  if (k8s::IsCompressed(value)) return "compression";
   if (k8s::IsEncrypted(value)) {
     const Node shown = k8s::ShownValue(value, false);
     return base::StrCat("the encryption key ", shown["keyName"].text, " of ", shown["provider"].text);
@@ -38,7 +39,7 @@ std::string FormOf(std::string_view value) {
     if (api.find("alpha") != std::string::npos || api.find("beta") != std::string::npos)
       return "the version " + Printable(api);
   }
-  return "an unencrypted stable version";
+  return k8s::IsUnreadable(value) ? "an unknown encoding" : "an unencrypted stable version";
 }
 
 }  // namespace
@@ -50,6 +51,15 @@ std::string Place::Definition() const {
 
 LiveObjects::LiveObjects(const LiveCluster& cluster, const std::string& etcd_prefix) : cluster_(cluster) {
   if (!etcd_prefix.empty()) roots_ = {k8s::RootOf(etcd_prefix)};
+}
+
+bool LiveObjects::IsObject(std::string_view key, std::string_view value) {
+  if (k8s::IsEncrypted(value) || k8s::IsCompressed(value) || value.starts_with(k8s::kProtobufMagic) ||
+      !k8s::IsUnreadable(value))
+    return true;
+  if (!key.starts_with('/')) return false;
+  const std::string root = PlaceOf(key).root;
+  return std::ranges::count(*roots_, root) > 0;
 }
 
 Place LiveObjects::PlaceOf(std::string_view key) {
@@ -125,12 +135,14 @@ std::vector<std::string> LiveObjects::OwnerKeys(const Place& dependent, const No
 }
 
 std::optional<bool> LiveObjects::Uses(const std::string& prefix, const std::string& form,
-                                      bool only_encrypted) {
+                                      bool only_unreadable) {
   const auto entry = uses_.try_emplace({prefix, form});
   std::optional<bool>& uses = entry.first->second;
   if (!entry.second) return uses;
   Scan(prefix, base::PrefixRangeEnd(prefix), false, [&](const mvccpb::KeyValue& kv) {
-    if (!only_encrypted || k8s::IsEncrypted(kv.value())) uses = FormOf(kv.value()) == form;
+    // An API server that compresses also reads plain values.
+    if (k8s::IsCompressed(kv.value()) && FormOf(kv.value()) != form) return true;
+    if (!only_unreadable || k8s::IsUnreadable(kv.value())) uses = FormOf(kv.value()) == form;
     return uses != true;
   });
   return uses;
@@ -139,10 +151,11 @@ std::optional<bool> LiveObjects::Uses(const std::string& prefix, const std::stri
 std::string LiveObjects::WhyUndecodable(const Place& place, std::string_view value) {
   const std::string form = FormOf(value);
   // Plain values say nothing about the keys of an API server that has not run on this store.
-  if (k8s::IsEncrypted(value) && !HasApiServer(place) && !Uses(place.root, form, true).has_value()) return "";
+  if (k8s::IsUnreadable(value) && !HasApiServer(place) && !Uses(place.root, form, true).has_value())
+    return "";
   const std::optional<bool> is_used = Uses(base::StrCat(place.root, place.resource, "/"), form, false);
   if (is_used == false) return base::StrCat("none of the live ", Printable(place.resource), " has ", form);
-  if (is_used || !k8s::IsEncrypted(value)) return "";
+  if (is_used || !k8s::IsUnreadable(value)) return "";
   // The last object of the resource has gone. Resources usually share their keys.
   return Uses(place.root, form, true) == true ? "" : "no live object has " + form;
 }
@@ -165,7 +178,8 @@ std::string LiveObjects::WhyAddressTaken(const std::string& key, std::string_vie
           return base::StrCat(Printable(other.key), " has ", Printable(address));
       }
     } else if (other.revision > revision) {
-      return Printable(other.key) + " has changed since, and encrypted addresses cannot be compared";
+      return Printable(other.key) +
+             " has changed since, and encrypted or unreadable addresses cannot be compared";
     }
   }
   return "";

@@ -36,6 +36,8 @@ class LiveObjects {
   // Keys that the user may not read count as missing.
   bool was_denied() const { return was_denied_; }
 
+  // Whether an API server has written the value. Below its root, that holds for any value.
+  bool IsObject(std::string_view key, std::string_view value);
   Place PlaceOf(std::string_view key);
   std::optional<mvccpb::KeyValue> Get(const std::string& key);
   // Whether an API server has ever run on these keys.
@@ -54,12 +56,12 @@ class LiveObjects {
   void Scan(const std::string& key, const std::string& end, bool keys_only,
             absl::FunctionRef<bool(const mvccpb::KeyValue&)> visit);
   // Whether a value below the prefix has this form. Nothing if no value there tells.
-  std::optional<bool> Uses(const std::string& prefix, const std::string& form, bool only_encrypted);
+  std::optional<bool> Uses(const std::string& prefix, const std::string& form, bool only_unreadable);
 
   struct Service {
     std::string key;
     int64_t revision;
-    std::optional<std::set<std::string>> addresses;  // nothing: encrypted
+    std::optional<std::set<std::string>> addresses;  // nothing: unreadable
   };
 
   const LiveCluster& cluster_;

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/strings.h"
-#include "server/kubernetes/object.h"
+#include "server/kubernetes/encodings.h"
 
 namespace kvd::ctl::undo {
 namespace {
@@ -48,12 +48,12 @@ bool IsGenerated(const Place& place, const Node& object) {
 void CheckObject(const Place& place, std::string_view value, const Node& object, LiveObjects& live,
                  const PlanOptions& options,
                  absl::FunctionRef<std::optional<Node>(const std::string&)> after_plan, Item& item) {
-  const bool is_encrypted = k8s::IsEncrypted(value);
+  const bool is_unreadable = object.children.empty();
   const Node& spec = object["spec"];
   if (place.resource == "services/specs") {
     const bool has_port = std::ranges::any_of(
         spec["ports"].children, [](const Node& port) { return !port["nodePort"].text.empty(); });
-    if (has_port || is_encrypted)
+    if (has_port || is_unreadable)
       item.note =
           "the API server reserves its node ports only within 3 minutes; create no Service until then";
     LeaveOut(options, Action::kAddressTaken, live.WhyAddressTaken(item.key, value, options.revision), item);
@@ -83,7 +83,8 @@ void CheckObject(const Place& place, std::string_view value, const Node& object,
                "its definition no longer has " + Printable(object["apiVersion"].text), item);
   }
   LeaveOut(options, Action::kUndecodable,
-           is_encrypted || !object.children.empty() ? live.WhyUndecodable(place, value) : "it is damaged",
+           is_unreadable && value.starts_with(k8s::kProtobufMagic) ? "it is damaged"
+                                                                   : live.WhyUndecodable(place, value),
            item);
 }
 

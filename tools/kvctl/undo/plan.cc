@@ -31,12 +31,13 @@ void CompareObjects(std::string_view now, std::string_view then, const PlanOptio
   const std::optional<Node> live = k8s::DecodeObject(now, k8s::Extent::kHead),
                             earlier = k8s::DecodeObject(then, k8s::Extent::kHead);
   item.is_being_deleted = k8s::IsBeingDeleted(now);
-  if (k8s::IsEncrypted(now) || k8s::IsEncrypted(then)) {
+  if ((item.is_object || k8s::IsEncrypted(now)) && (!live || !earlier)) {
     const bool has_status =
         item.key.find("/secrets/") == std::string::npos && item.key.find("/configmaps/") == std::string::npos;
     if (item.was_deleted)
-      return LeaveOut(options, Action::kReplaced, "it was created again, and its UID is encrypted", item);
-    if (has_status) LeaveOut(options, Action::kUnmergeable, "it is encrypted", item);
+      return LeaveOut(options, Action::kReplaced,
+                      "it was created again, and its UID is encrypted or unreadable", item);
+    if (has_status) LeaveOut(options, Action::kUnmergeable, "it is encrypted or unreadable", item);
   }
   if (!live || !earlier || now == then) return;
   item.is_replaced = (*live)["metadata"]["uid"] != (*earlier)["metadata"]["uid"];
@@ -83,10 +84,15 @@ void DropLease(const PlanOptions& options, Item& item) {
 absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selection, State state,
                               const PlanOptions& options) {
   Plan plan;
+  LiveObjects live(cluster, options.etcd_prefix);
   plan.items.reserve(state.size());
   while (!state.empty()) {
     State::node_type entry = state.extract(state.begin());
     plan.items.push_back({std::move(entry.key()), entry.mapped()});
+    Item& item = plan.items.back();
+    const absl::StatusOr<std::string> value = item.put.Value();
+    if (!value.ok()) return value.status();
+    item.is_object = live.IsObject(item.key, *value);
   }
   const absl::StatusOr<LeaseExists> leases = AskLeases(cluster, plan.items);
   if (!leases.ok()) return leases.status();
@@ -105,8 +111,7 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
   for (Item& item : plan.items) {
     if (item.writes() && !leases->at(item.put.lease)) DropLease(options, item);
   }
-  if (absl::Status adapted = AdaptToKubernetes(cluster, selection, options, plan); !adapted.ok())
-    return adapted;
+  if (absl::Status adapted = AdaptToKubernetes(live, selection, options, plan); !adapted.ok()) return adapted;
   return plan;
 }
 

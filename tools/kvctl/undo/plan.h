@@ -44,7 +44,7 @@ struct Item {
   StoredPut put;  // its lease is the one to write
   Action action = Action::kCreate;
   int64_t revision_now = 0;       // of the key in the cluster; 0: it is missing
-  bool is_object = false;         // of Kubernetes
+  bool is_object = false;         // of Kubernetes, whether or not it can be read
   bool was_deleted = false;       // the key in the cluster is a later one
   bool is_replaced = false;       // the object in the cluster has another UID
   bool is_being_deleted = false;  // that object
