@@ -116,6 +116,13 @@ std::map<std::string, std::string> NewestRecords(Engine& from, int64_t through, 
   return live;
 }
 
+// False if it is damaged.
+bool ReadMeta(Engine& engine, std::string_view key, absl::FunctionRef<void(std::string_view)> use) {
+  const DamageProbe probe;
+  engine.Get(TableKey(Table::kMeta, key), use);
+  return !probe.found();
+}
+
 std::string RevisionKeyOf(Revision revision) {
   std::string key;
   AppendRevisionKey(key, revision, /*tombstone=*/false);
@@ -124,17 +131,32 @@ std::string RevisionKeyOf(Revision revision) {
 
 }  // namespace
 
-absl::StatusOr<std::vector<std::string>> Salvage(Engine& from, Engine& to) {
-  const DamageProbe probe;
+absl::StatusOr<Salvaged> Salvage(Engine& from, Engine& to) {
+  Salvaged salvaged;
   MetaState state;
-  from.Get(TableKey(Table::kMeta, kStateKey),
-           [&state](std::string_view bytes) { DecodeState(bytes, &state); });
+  bool is_known = true;
+  salvaged.lacks_position =
+      !ReadMeta(from, kStateKey, [&](std::string_view bytes) { is_known &= DecodeState(bytes, &state); });
   int64_t through = state.revision;
-  from.Get(TableKey(Table::kMeta, kLatestThroughKey),
-           [&through](std::string_view bytes) { DecodeRevisionMark(bytes, &through); });
-  if (probe.found()) return probe.status();
+  // Without this mark, the whole history is read.
+  if (!ReadMeta(from, kLatestThroughKey,
+                [&](std::string_view bytes) { is_known &= DecodeRevisionMark(bytes, &through); }))
+    through = 0;
+  if (!is_known) return absl::DataLossError("the database has its position in an unknown format");
+  if (salvaged.lacks_position) {
+    state.applied_index = state.applied_term = 1;
+    VisitReadable(from, Table::kRevision, [&state](std::string_view at, std::string_view) {
+      state.revision = RevisionOr(TableKey(Table::kRevision, at), state.revision);
+    });
+    salvaged.losses.push_back(
+        base::StrCat("any writes from revision ", state.revision + 1,
+                     " on: the database's position in the log is damaged, so the log is not applied"));
+  }
 
-  std::vector<std::string> losses;
+  const DamageProbe probe;
+  std::vector<std::string>& losses = salvaged.losses;
+  std::map<std::string, std::string> newest = NewestRecords(from, through, state.revision, losses);
+  salvaged.may_change_writes = !losses.empty();
   StoreBuilder builder(to);
   absl::Status status;
   for (const Bucket& bucket : kBuckets) {
@@ -142,10 +164,14 @@ absl::StatusOr<std::vector<std::string>> Salvage(Engine& from, Engine& to) {
       status.Update(builder.Add(bucket.name, key, value));
     };
     if (bucket.table == Table::kRevision || VisitReadable(from, bucket.table, add).empty()) continue;
-    losses.push_back(base::StrCat("some or all rows of the table ", QuotedKey(bucket.name)));
+    losses.push_back(base::StrCat("some or all rows of the table ", QuotedKey(bucket.name),
+                                  bucket.table == Table::kAuth ? "; authentication may be off now" : ""));
+    const bool is_of_members = bucket.table == Table::kMembers || bucket.table == Table::kMembersRemoved ||
+                               bucket.table == Table::kCluster || bucket.table == Table::kMeta;
+    (is_of_members ? salvaged.lacks_members : salvaged.may_change_writes) = true;
   }
   std::multimap<int64_t, std::pair<std::string, std::string>> by_revision;
-  for (auto& [key, stored] : NewestRecords(from, through, state.revision, losses)) {
+  for (auto& [key, stored] : newest) {
     StoredRecord record;
     DecodeStored(stored, &record);
     by_revision.emplace(record.kv.mod_revision, std::pair(key, std::move(stored)));
@@ -153,22 +179,31 @@ absl::StatusOr<std::vector<std::string>> Salvage(Engine& from, Engine& to) {
   Revision last;
   for (const auto& [revision, record] : by_revision) {
     const DamageProbe of_value;
-    UseRecord(from, record.second, nullptr, [&, main = revision](std::string_view whole) {
-      last = {main, last.main == main ? last.sub + 1 : 0};
+    last = {revision, last.main == revision ? last.sub + 1 : 0};
+    const auto add = [&](std::string_view whole) {
       status.Update(builder.Add("key", RevisionKeyOf(last), whole));
-    });
-    if (of_value.found()) losses.push_back("the key " + QuotedKey(record.first));
+    };
+    UseRecord(from, record.second, nullptr, add);
+    if (!of_value.found()) continue;
+    StoredRecord reference;
+    DecodeStored(record.second, &reference);
+    reference.kv.value = kLostValue;
+    std::string whole;
+    AppendKeyValue(whole, reference.kv);
+    add(whole);
+    salvaged.lost_values.push_back(record.first);
   }
   // Entries of the log must get the revisions and the errors that they had.
   if (state.revision > std::max<int64_t>(last.main, 1))
     status.Update(builder.Add("key", RevisionKeyOf({state.revision, 0}), {}));
   if (state.compact_revision >= 0)
     status.Update(builder.Add("meta", "finishedCompactRev", RevisionKeyOf({state.compact_revision, 0})));
+  if (salvaged.lacks_members) builder.SetConfState("{}");
   builder.SetApplied({state.applied_index, state.applied_term});
   status.Update(builder.Finish());
   status.Update(probe.status());
   if (!status.ok()) return status;
-  return losses;
+  return salvaged;
 }
 
 }  // namespace kvd::storage

@@ -12,8 +12,19 @@
 
 namespace kvd::storage {
 
-// Returns a line for each loss. The history of `to` has gaps, so the caller compacts it. Errors: kDataLoss if the applied
-// state cannot be read, or `to` cannot be written.
-absl::StatusOr<std::vector<std::string>> Salvage(Engine& from, Engine& to);
+struct Salvaged {
+  std::vector<std::string> losses;  // a line for each, without `lost_values`
+  // These keys are copied with kLostValue, so that the entries of the log find their revisions and leases.
+  std::vector<std::string> lost_values;
+  bool may_change_writes = false;  // an entry of the log may depend on one of `losses`
+  bool lacks_members = false;
+  bool lacks_position = false;  // in the log, so no entry can be applied
+};
+// The random digits tell it from a value of a client.
+inline constexpr std::string_view kLostValue = "kvd: lost value 5f0c8e1b7a3d49c2b6e4d9a17c30f852";
+
+// The history of `to` has gaps, so the caller compacts it. Errors: kDataLoss if the applied state has an unknown
+// format, or `to` cannot be written.
+absl::StatusOr<Salvaged> Salvage(Engine& from, Engine& to);
 
 }  // namespace kvd::storage

@@ -38,6 +38,12 @@ add_test(NAME drill_salvage COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_
 add_test(NAME drill_transfer COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/transfer.py
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill_self_repair_short drill_salvage drill_transfer PROPERTIES LABELS drill TIMEOUT 300)
+foreach(rounds 100 500)
+  add_test(NAME drill_salvage_${rounds} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/salvage_property.py
+    --rounds ${rounds} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(drill_salvage_${rounds} PROPERTIES LABELS drill TIMEOUT 900)
+endforeach()
+kvd_long_tests(damage drill_ salvage_500)
 foreach(seed 1 2)
   add_test(NAME drill_self_repair_long_${seed} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
     --seed ${seed} --rounds 50 --megabytes 1000 --within 30 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

@@ -15,6 +15,7 @@ add_library(kvutl_lib STATIC
   offline_member.cc
   print_facts.cc
   salvage_command.cc
+  salvage_replay.cc
   snapshot_commands.cc
   snapshot_restore.cc
   version_command.cc)

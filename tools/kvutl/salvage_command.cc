@@ -11,12 +11,13 @@
 #include "base/strings.h"
 #include "command.h"
 #include "offline_member.h"
-#include "recovery/recovery.h"
+#include "salvage_replay.h"
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
 #include "server/disk/snapshot_file.h"
 #include "server/membership/member_files.h"
+#include "server/membership/peers_file.h"
 #include "server/restore/file_owner.h"
 #include "server/restore/restore_backup.h"
 #include "storage/engine/rocks_engine.h"
@@ -38,8 +39,9 @@ class SalvageCommand final : public Command {
     if (args.size() != 2)
       return Fail(ctl::kExitBadArgs, "salvage needs the data directory and the name of the backup");
     if (restore_ && !wal_dir_.empty())
-      return Fail(ctl::kExitBadArgs,
-                  "--restore does not work with --wal-dir; use `kvutl snapshot restore` afterwards");
+      return Fail(
+          ctl::kExitBadArgs,
+          "--restore does not work with --wal-dir; use `kvutl snapshot restore --in-place` afterwards");
     disk_ = DiskOptionsFor(args[0], wal_dir_);
     file_ = args[1];
     kept_ = base::JoinPath(args[0], "before-salvage");
@@ -56,6 +58,15 @@ class SalvageCommand final : public Command {
       if (fs_.Exists(path).value_or(false))
         return absl::AlreadyExistsError(path + " exists: move it away first");
     }
+    // Without its log, neither a running member nor the last writes would show.
+    if (wal_dir_.empty() && fs_.Exists(disk_.backend_dir).value_or(false) &&
+        !fs_.Exists(disk_.wal_dir).value_or(true))
+      return absl::FailedPreconditionError(
+          base::StrCat("there is no ", disk_.wal_dir,
+                       ": pass the member's --wal-dir, or create that directory if the log is lost"));
+    if (const auto version = server::ReadDataVersion(fs_, disk_.member_dir);
+        absl::IsFailedPrecondition(version.status()))
+      return version.status();
     const auto lock = server::LockLog(fs_, disk_.wal_dir);
     if (absl::IsUnavailable(lock.status()))
       return absl::UnavailableError("a member runs on the data directory: stop it first");
@@ -91,16 +102,19 @@ class SalvageCommand final : public Command {
     options.on_trial = false;
     auto to = storage::OpenRocksEngine(base::JoinPath(scratch, "database"), options);
     if (!to.ok()) return to;
-    absl::StatusOr<std::vector<std::string>> losses = storage::Salvage(**from, **to);
-    if (!losses.ok()) return losses.status();
-    losses_ = *std::move(losses);
+    absl::StatusOr<storage::Salvaged> salvaged = storage::Salvage(**from, **to);
+    if (!salvaged.ok())
+      return absl::DataLossError(base::StrCat("the database cannot be copied, so only a backup can help: ",
+                                              salvaged.status().message()));
+    salvaged_ = *std::move(salvaged);
     return to;
   }
 
   // Also those that are not known to be committed, because they may have been acknowledged.
-  std::vector<raft::Entry> EntriesAfter(raft::Index applied) {
+  std::vector<raft::Entry> EntriesAfter(raft::Index applied, absl::Status& damage) {
+    if (salvaged_.lacks_position) return {};
     wal::EntryIndex log(fs_, disk_.wal_dir);
-    absl::Status damage = log.Load(applied + 1);
+    damage = log.Load(applied + 1);
     const std::vector<wal::Entry> entries = log.ReadAll(applied + 1, log.last_index());
     const raft::Index last = applied + entries.size();
     // Only this knows whether the log ends too early.
@@ -108,8 +122,6 @@ class SalvageCommand final : public Command {
     damage.Update(markers.status());
     if (last < log.last_index() || (markers.ok() && !markers->empty() && markers->back().index > last))
       damage = absl::DataLossError("the log does not continue the database");
-    if (!damage.ok())
-      losses_.push_back(base::StrCat("any writes after log index ", last, ": ", damage.message()));
     return server::FromWal(entries);
   }
 
@@ -120,25 +132,33 @@ class SalvageCommand final : public Command {
     if (!engine.ok()) return engine.status();
     auto store = storage::Store::Open(*std::move(engine), background);
     if (!store.ok()) return store.status();
-    std::vector<raft::Entry> entries = EntriesAfter(raft::Index((*store)->applied().index));
-    const auto write = [&](const storage::Store& state) {
-      if (state.applied().index == 0)
-        return absl::DataLossError("neither the database nor the log has any data");
-      members_ = server::MembersIn(state).members;
-      const std::string part = base::JoinPath(scratch, "backup");
-      absl::Status status = server::WriteSnapshotFile(*state.OpenImage(), fs_, part,
-                                                      server::Checksum::kAppended, GoOnUnlessInterrupted)
-                                .status();
-      const auto file = fs_.Open(part, base::FileSystem::Mode::kReadWrite);
-      status.Update(file.ok() ? (*file)->Sync() : file.status());
-      if (status.ok()) status = fs_.Rename(part, file_);
-      if (status.ok()) status = fs_.SyncDir(base::JoinPath(scratch, ".."));
-      if (status.ok())
-        out << "Wrote " << file_ << ": " << state.live_keys() << " keys at revision "
-            << state.current_revision() << ".\n";
-      return status;
-    };
-    return server::ApplyAndCompact(*std::move(store), std::move(entries), {apply, background}, write);
+    server::OfflineMachine machine(*std::move(store), {apply, background});
+    if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
+    const storage::Store& state = machine.store();
+    absl::Status of_log;
+    const Replayed replayed =
+        ReplayAfterSalvage(machine, salvaged_, EntriesAfter(raft::Index(state.applied().index), of_log));
+    losses_ = replayed.losses;
+    if (!of_log.ok())
+      losses_.push_back(base::StrCat("any writes after log index ", state.applied().index, ", from revision ",
+                                     replayed.revision + 1, " on: ", of_log.message()));
+    if (!state.damage().empty()) return absl::DataLossError(state.damage());
+    if (state.applied().index == 0)
+      return absl::DataLossError("neither the database nor the log has any data");
+    members_ =
+        salvaged_.lacks_members ? server::ReadPeers(fs_, disk_.member_dir) : server::MembersIn(state).members;
+    const std::string part = base::JoinPath(scratch, "backup");
+    absl::Status status = server::WriteSnapshotFile(*state.OpenImage(), fs_, part,
+                                                    server::Checksum::kAppended, GoOnUnlessInterrupted)
+                              .status();
+    const auto file = fs_.Open(part, base::FileSystem::Mode::kReadWrite);
+    status.Update(file.ok() ? (*file)->Sync() : file.status());
+    if (status.ok()) status = fs_.Rename(part, file_);
+    if (status.ok()) status = fs_.SyncDir(base::JoinPath(scratch, ".."));
+    if (status.ok())
+      out << "Wrote " << file_ << ": " << state.live_keys() << " keys at revision "
+          << state.current_revision() << ".\n";
+    return status;
   }
 
   absl::Status Restore(std::ostream& out) {
@@ -147,8 +167,9 @@ class SalvageCommand final : public Command {
         server::ReadDataVersion(fs_, disk_.member_dir).value_or(std::nullopt).value_or(server::DataVersion());
     if (members_.size() != 1 || members_[0].id != own.member_id) {
       return absl::FailedPreconditionError(
-          "this member is not the only voter, so its directory stays. If the others are lost, use `kvutl "
-          "snapshot restore`");
+          "this member is not known to be the only voter, so its directory stays. If the others are lost, "
+          "use `kvutl "
+          "snapshot restore --in-place`");
     }
     members_[0].client_urls.clear();  // they would say that it has run in its new history
     absl::Status status =
@@ -176,6 +197,7 @@ class SalvageCommand final : public Command {
   server::DiskOptions disk_;
   std::string file_;
   std::string kept_;
+  storage::Salvaged salvaged_;
   std::vector<std::string> losses_;
   std::vector<server::Member> members_;
 };

@@ -85,6 +85,21 @@ class OfflineMachine {
   // Returns when all entries have taken effect.
   void Finish() { WaitFor(given_); }
 
+  // Finishes, and commits a batch that belongs to no entry.
+  void Change(absl::FunctionRef<void(storage::ApplyBatch&)> change) {
+    Finish();
+    base::Notification committed;
+    executors_.apply.Post([&] {
+      {
+        storage::ApplyBatch batch = store_->BeginApply();
+        change(batch);
+        batch.Commit(store_->applied());
+      }
+      committed.Notify();
+    });
+    committed.WaitForNotification();
+  }
+
   storage::Store& store() const { return *store_; }
 
  private:
@@ -123,15 +138,7 @@ inline absl::Status ApplyAndCompact(std::unique_ptr<storage::Store> store, std::
   OfflineMachine machine(std::move(store), executors);
   if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
   if (!entries.empty()) machine.Apply(std::move(entries));
-  machine.Finish();
-  base::Notification compacted;
-  executors.apply.Post([&] {
-    storage::ApplyBatch batch = state.BeginApply();
-    batch.Compact(batch.revision());
-    batch.Commit(state.applied());
-    compacted.Notify();
-  });
-  compacted.WaitForNotification();
+  machine.Change([](storage::ApplyBatch& batch) { batch.Compact(batch.revision()); });
   return state.damage().empty() ? use(state) : absl::DataLossError(state.damage());
 }
 
