@@ -177,12 +177,15 @@ Status Client::CallEndpoint(const std::string& endpoint, const Message& request,
   return Send(call, response);
 }
 
-Status Client::Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response, bool* is_silent) {
+Status Client::Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response,
+                     Presence* presence) {
   if (Status login = LogIn(); !login.ok()) return login;
   if (endpoints_->Connect(endpoint, base::SteadyNow() + options_.dial_timeout) == nullptr) {
     const channel::Fault fault = endpoints_->WhyNot(endpoint);
-    if (is_silent != nullptr)
-      *is_silent = fault.kind == channel::Fault::Kind::kOther && endpoints_->Check(endpoint).ok();
+    if (presence != nullptr && endpoints_->Check(endpoint).ok()) {
+      if (fault.kind == channel::Fault::Kind::kOther) *presence = Presence::kNone;
+      if (fault.kind == channel::Fault::Kind::kUncertain) *presence = Presence::kUncertain;
+    }
     return {Code::kUnavailable, WithAdvice(fault, options_)};
   }
   return CallEndpoint(endpoint, StatusRequestWithHistory(), response, options_.dial_timeout);

@@ -31,6 +31,9 @@ using server::Error;
 // After kUnavailable a read goes to the next endpoint. A write does so only if it has certainly had no effect.
 enum class Retry { kRead, kWrite };
 
+// Whether a server runs. That is uncertain for a member that starts or hangs, and behind a proxy that fails.
+enum class Presence { kNone, kUncertain, kResponse };
+
 // The types of a request and its response name the method.
 class Client {
  public:
@@ -49,9 +52,9 @@ class Client {
   Status CallEndpoint(const std::string& endpoint, const Message& request, Message* response,
                       std::optional<absl::Duration> timeout = std::nullopt, const char* flag = nullptr);
   // Asks one endpoint for its status and its history (members/member_history.h) within --dial-timeout. Fails at once
-  // with kUnavailable if nothing listens there. Sets `*is_silent` only if nothing shows that a server runs there.
+  // with kUnavailable if nothing listens there. Lowers `*presence`, which begins as kResponse, if it can tell.
   Status Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response,
-               bool* is_silent = nullptr);
+               Presence* presence = nullptr);
   // A call with several responses. `use` runs for each one, and may end the call with false. `endpoint` may be empty.
   Status Stream(const std::string& endpoint, const Message& request, Message* response,
                 absl::Duration timeout, absl::FunctionRef<bool()> use);

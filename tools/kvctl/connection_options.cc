@@ -78,6 +78,7 @@ std::string WithAdvice(const channel::Fault& fault, const GlobalOptions& options
     case Kind::kRefusesClientCertificate:
       return base::StrCat(fault.text, ": ", flag,
                           "cert must be valid and signed by the member's --trusted-ca-file");
+    case Kind::kUncertain:
     case Kind::kRespondsToTest:
     case Kind::kOther:
       break;

@@ -125,8 +125,8 @@ class RacingConnector final : public Connector {
     }
     const std::string prefix = route_.proxy ? "the proxy of HTTPS_PROXY: " : "";
     if (!addresses.has_value()) {
-      return {.text =
-                  base::StrCat(prefix, "lookup ", route_.FirstHop().host, ": no name server has responded")};
+      return {Fault::Kind::kUncertain,
+              base::StrCat(prefix, "lookup ", route_.FirstHop().host, ": no name server has responded")};
     }
     if (!addresses->ok()) return {.text = base::StrCat(prefix, addresses->status().message())};
     return Diagnose(route, **addresses, limit);

@@ -117,11 +117,13 @@ Fault Diagnose(const Route& route, const std::vector<Address>& addresses, absl::
     if (!opened.ok()) continue;
     reachable.Extend(step);
     const Examination examination(route, address, step);
-    return route.tls != nullptr ? examination.WithTls(reachable) : examination.WithoutTls(reachable);
+    Fault fault = route.tls != nullptr ? examination.WithTls(reachable) : examination.WithoutTls(reachable);
+    if (fault.kind == Kind::kOther) fault.kind = Kind::kUncertain;
+    return fault;
   }
   if (route.proxy) {
-    return {.text = base::StrCat("the proxy ", route.proxy->Authority(), " of HTTPS_PROXY: ",
-                                 first_error.message(), "; NO_PROXY can exempt the endpoint")};
+    return {Kind::kUncertain, base::StrCat("the proxy ", route.proxy->Authority(), " of HTTPS_PROXY: ",
+                                           first_error.message(), "; NO_PROXY can exempt the endpoint")};
   }
   if (route.server.has_port) return {.text = std::string(first_error.message())};
   return {.text = base::StrCat(first_error.message(), " at port ", route.server.port,

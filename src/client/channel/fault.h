@@ -10,7 +10,8 @@ namespace kvd::channel {
 struct Fault {
   // For programs that add advice in their own terms, such as the name of a flag.
   enum class Kind {
-    kOther,  // nothing shows that a member runs there
+    kOther,      // nothing shows that a member runs there
+    kUncertain,  // the port accepts connections and gives no response, or a proxy or name server fails
     kRespondsToTest,
     kWantsTls,
     kHasNoTls,

@@ -1,7 +1,7 @@
 """The commands for a lost quorum.
 
 none, password, jwt, certificate: with this kind of login, two of five members keep running, and one lacks the last writes.
-unknown: a member runs, but gives no status.
+unknown, not_dead: a member runs, but gives no status.
 rivals: two members take over.
 """
 import concurrent.futures
@@ -20,10 +20,17 @@ from lib.cluster import Cluster, wait_until
 PATIENCE = 90
 
 
+def take_part(cluster):
+    """A member that is killed knows of its first start only if a later entry has saved the commit index."""
+    for _ in range(3):
+        cluster.kvctl("put", "key", "value")
+        cluster.settle()
+
+
 def unknown(args):
     with Cluster(args.implementation, 5) as cluster:
         survivor, odd, *lost = cluster.members
-        cluster.settle()
+        take_part(cluster)
         for member in (odd, *lost):
             member.kill()
 
@@ -32,8 +39,9 @@ def unknown(args):
 
         wait_until("a plan", lambda: plan("--dry-run").returncode == 0, PATIENCE)
         secure = odd.client_url.replace("http", "https")
-        # With this election timeout, calls wait for the member's start for minutes.
-        for flags in (["--auto-tls", f"--listen-client-urls={secure}"], ["--election-timeout=50000"]):
+        # With this election timeout, the member's port stays silent for minutes.
+        for flags in (["--auto-tls", f"--listen-client-urls={secure}"], ["--election-timeout=50000"],
+                      [f"--listen-client-urls={lost[0].client_url.replace('127.0.0.1', '127.0.0.2')}"]):
             odd.extra_args = flags
             odd.start()
             wait_until("the refusal", lambda: "--give-up=m1" in plan("--dry-run").stderr, PATIENCE)
@@ -102,6 +110,8 @@ def unequal_survivors(args, directory):
         wait_until("the status", lambda: "Only 2 of 5" in kvctl(older, "status", check=False).stdout, PATIENCE)
         for member in (older, newer):
             assert "may lack" in kvctl(member, "snapshot", "save", f"{directory}/{member.name}.db").stderr
+        # Before the request of a repair, which would rule the older member out by itself.
+        assert re.search(f"{newer.name} .*takes over", kvctl(older, "failover", "--dry-run").stdout)
         assert "needs a quorum" in kvctl(newer, "member", "repair", older.name, "--wait=3s", check=False).stdout
         for flags in strangers:
             for command in ("failover --yes --wait=1s", f"snapshot save {directory}/stolen.db", f"member repair {newer.name}"):
@@ -120,10 +130,25 @@ def unequal_survivors(args, directory):
         testing.step("the failover keeps the writes of the newer survivor")
 
 
+def not_dead(args):
+    with Cluster(args.implementation, 3) as cluster:
+        odd = cluster.follower()
+        leader = cluster.leader()
+        odd.kill()
+        odd.extra_args = ["--auto-tls", f"--listen-client-urls={odd.client_url.replace('http', 'https')}"]
+        odd.start()
+        wait_until("its port", lambda: "wants TLS" in cluster.kvctl("status", endpoint=leader, check=False).stdout, PATIENCE)
+        before = cluster.member_ids(leader)
+        done = cluster.kvctl("member", "recover", odd.name, "--wait=1s", endpoint=leader, check=False)
+        assert odd.client_url in done.stdout + done.stderr and done.returncode == 1, done
+        assert cluster.member_ids(leader) == before
+    testing.step("`member recover` does not remove a voter that responds with an error")
+
+
 def rivals(args):
     with Cluster(args.implementation, 3) as cluster:
         first, second, third = cluster.members
-        cluster.settle()
+        take_part(cluster)
         for member in (second, third):
             member.kill()
         fail_over(first, [first])
@@ -142,7 +167,7 @@ def rivals(args):
 
 
 def main():
-    scenes = {"unknown": unknown, "rivals": rivals}
+    scenes = {"unknown": unknown, "not_dead": not_dead, "rivals": rivals}
     args = testing.arguments(__doc__, scene=[*scenes, "none", "password", "jwt", "certificate"])
     with Scratch() as directory:
         scenes.get(args.scene, lambda _: unequal_survivors(args, directory))(args)

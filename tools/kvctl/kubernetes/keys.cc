@@ -12,7 +12,7 @@ namespace {
 // Reads single keys, a bounded number of times.
 class RootSearch {
  public:
-  explicit RootSearch(ctl::Client& client) : client_(client) {}
+  RootSearch(ctl::Client& client, bool* has_failed) : client_(client), has_failed_(has_failed) {}
 
   bool IsRoot(std::string_view prefix) {
     return FirstKey(base::StrCat(prefix, "namespaces/kube-system"), "").has_value();
@@ -45,12 +45,16 @@ class RootSearch {
     request.set_serializable(true);
     etcdserverpb::RangeResponse response;
     const Status status = client_.Call(request, &response, ctl::Retry::kRead);
-    if (!status.ok() && status.code() != Code::kPermissionDenied) reads_left_ = 0;
+    if (!status.ok() && status.code() != Code::kPermissionDenied) {
+      reads_left_ = 0;
+      if (has_failed_ != nullptr) *has_failed_ = true;
+    }
     if (!status.ok() || response.kvs().empty()) return std::nullopt;
     return response.kvs(0).key();
   }
 
   ctl::Client& client_;
+  bool* const has_failed_;
   int reads_left_ = 96;
 };
 
@@ -89,8 +93,8 @@ std::vector<std::string> ResourcesOfKind(std::string_view kind) {
   return names;
 }
 
-std::vector<std::string> FindRoots(ctl::Client& client) {
-  RootSearch search(client);
+std::vector<std::string> FindRoots(ctl::Client& client, bool* has_failed) {
+  RootSearch search(client, has_failed);
   if (search.IsRoot(kDefaultRoot)) return {std::string(kDefaultRoot)};
   if (search.IsRoot("/")) return {"/"};
   std::vector<std::string> roots, others;

@@ -35,8 +35,9 @@ std::optional<KeyParts> SplitKey(std::string_view root, std::string_view key);
 std::vector<std::string> ResourcesOfKind(std::string_view kind);
 
 // The roots below which the cluster has the namespace kube-system; only kDefaultRoot if that is one. Looks at a
-// few dozen prefixes of one or two parts, and leaves out what it cannot read.
-std::vector<std::string> FindRoots(ctl::Client& client);
+// few dozen prefixes of one or two parts, and leaves out what the user may not read. Another error ends the search, and
+// sets `*has_failed`.
+std::vector<std::string> FindRoots(ctl::Client& client, bool* has_failed = nullptr);
 // That of `etcd_prefix`; without one, the cluster's only root, or else kDefaultRoot.
 std::string ChooseRoot(ctl::Client& client, std::string_view etcd_prefix);
 

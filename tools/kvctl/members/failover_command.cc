@@ -74,8 +74,7 @@ class FailoverCommand final : public Command {
     return Fail(kExitError,
                 base::StrCat("the state of ", NameOf(member),
                              " is unknown, and it may have the newest writes: ", member.endpoint,
-                             member.status ? " leads to another member"
-                                           : " responds, but gives no status: " + member.error,
+                             member.status ? " leads to another member" : " gives no status: " + member.error,
                              ". Nothing has changed. Correct that, or go on without its data with --give-up=",
                              NameOf(member)));
   }

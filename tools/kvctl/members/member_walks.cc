@@ -74,10 +74,14 @@ std::vector<std::string> SplitUrls(const std::string& text) {
   return absl::StrSplit(text, ',', absl::SkipEmpty());
 }
 
+// An error is a response too: such a member may run and vote.
 std::optional<std::string> RespondingUrl(Session& session, const Member& member) {
   for (const std::string& url : member.clienturls()) {
     etcdserverpb::StatusResponse state;
-    if (session.client().Probe(url, &state).ok() && state.header().member_id() == member.id()) return url;
+    Presence presence = Presence::kResponse;
+    if (session.client().Probe(url, &state, &presence).ok() ? state.header().member_id() == member.id()
+                                                            : presence == Presence::kResponse)
+      return url;
   }
   return std::nullopt;
 }

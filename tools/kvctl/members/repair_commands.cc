@@ -142,7 +142,7 @@ class MemberRepairCommand final : public Command {
     if (!exit.ok()) return exit;
     const auto member = std::ranges::find(facts.members, id, &MemberFacts::id);
     if (member != facts.members.end() && member->has_failed)
-      return Fail(kExitError, base::StrCat(args[0], " runs, but gives no status: ", member->error));
+      return Fail(kExitError, base::StrCat(args[0], " gives no status: ", member->error));
     if (member == facts.members.end() || !member->status || member->status->header().member_id() != id ||
         !facts.reports.contains(id)) {
       return Fail(

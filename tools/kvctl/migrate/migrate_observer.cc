@@ -245,10 +245,8 @@ void MigrateObserver::Ask(const std::vector<std::string>& urls, MigrateMember* m
 bool MigrateObserver::Answers(const google::protobuf::RepeatedPtrField<std::string>& urls) {
   return std::any_of(urls.begin(), urls.end(), [&](const std::string& url) {
     etcdserverpb::StatusResponse response;
-    const Status status = client().Probe(url, &response);
-    // A machine that is off does not refuse the connection.
-    return (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded) ||
-           server::IsErrorOfMember(status.message());
+    Presence presence = Presence::kResponse;
+    return client().Probe(url, &response, &presence).ok() || presence == Presence::kResponse;
   });
 }
 

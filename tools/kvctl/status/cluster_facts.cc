@@ -59,14 +59,14 @@ std::string ProgramIn(const std::string& metrics) {
 void AskMember(Client& client, MemberFacts* member) {
   if (member->endpoint.empty()) return;
   etcdserverpb::StatusResponse response;
-  bool is_silent = false;
-  const Status status = client.Probe(member->endpoint, &response, &is_silent);
+  Presence presence = Presence::kResponse;
+  const Status status = client.Probe(member->endpoint, &response, &presence);
   if (status.ok()) {
     member->history = HistoryIn(response);
     member->status = std::move(response);
   } else {
     member->error = ConnectionError(status);
-    member->has_failed = !is_silent;
+    member->has_failed = presence != Presence::kNone;
   }
 }
 
@@ -167,6 +167,9 @@ Exit AskCluster(Session& session, ClusterFacts* facts) {
     const kvdpb::ProblemsResponse all = AskProblems(session.client(), member.endpoint);
     for (const kvdpb::Report& report : all.reports()) facts->reports.emplace(report.member_id(), report);
   }
+  // Another member has reached it.
+  for (MemberFacts& member : facts->members)
+    member.has_failed |= !member.status && facts->reports.contains(member.id);
   ReadTogether(session.client(), facts);
   return Success();
 }

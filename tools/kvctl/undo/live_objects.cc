@@ -53,6 +53,14 @@ LiveObjects::LiveObjects(const LiveCluster& cluster, const std::string& etcd_pre
   if (!etcd_prefix.empty()) roots_ = {k8s::RootOf(etcd_prefix)};
 }
 
+void LiveObjects::NoteRoot(std::string_view key) {
+  constexpr std::string_view kSign = "/namespaces/kube-system";
+  if (!key.ends_with(kSign)) return;
+  const std::string guessed = PlaceOf(key).root;
+  if (std::ranges::count(*roots_, guessed) == 0)
+    roots_->emplace_back(key.substr(0, key.size() - kSign.size() + 1));
+}
+
 bool LiveObjects::IsObject(std::string_view key, std::string_view value) {
   if (k8s::IsEncrypted(value) || k8s::IsCompressed(value) || value.starts_with(k8s::kProtobufMagic) ||
       !k8s::IsUnreadable(value))
@@ -63,7 +71,11 @@ bool LiveObjects::IsObject(std::string_view key, std::string_view value) {
 }
 
 Place LiveObjects::PlaceOf(std::string_view key) {
-  if (!roots_) roots_ = k8s::FindRoots(cluster_.client());
+  bool has_failed = false;
+  if (!roots_) roots_ = k8s::FindRoots(cluster_.client(), &has_failed);
+  if (has_failed)
+    status_.Update(absl::UnavailableError("cannot find out which keys belong to Kubernetes: " +
+                                          ErrorText(cluster_.client().last_error())));
   std::string root(key.substr(0, key.find('/', 1) + 1));
   for (const std::string& known : *roots_) {
     if (key.starts_with(known)) root = known;
@@ -140,8 +152,9 @@ std::optional<bool> LiveObjects::Uses(const std::string& prefix, const std::stri
   std::optional<bool>& uses = entry.first->second;
   if (!entry.second) return uses;
   Scan(prefix, base::PrefixRangeEnd(prefix), false, [&](const mvccpb::KeyValue& kv) {
-    // An API server that compresses also reads plain values.
-    if (k8s::IsCompressed(kv.value()) && FormOf(kv.value()) != form) return true;
+    // Unlike encryption, compression and unknown encodings say nothing against another form.
+    if (k8s::IsUnreadable(kv.value()) && !k8s::IsEncrypted(kv.value()) && FormOf(kv.value()) != form)
+      return true;
     if (!only_unreadable || k8s::IsUnreadable(kv.value())) uses = FormOf(kv.value()) == form;
     return uses != true;
   });

@@ -36,6 +36,8 @@ class LiveObjects {
   // Keys that the user may not read count as missing.
   bool was_denied() const { return was_denied_; }
 
+  // For each key that is brought back. The one that shows a root may be deleted itself.
+  void NoteRoot(std::string_view key);
   // Whether an API server has written the value. Below its root, that holds for any value.
   bool IsObject(std::string_view key, std::string_view value);
   Place PlaceOf(std::string_view key);

@@ -89,7 +89,9 @@ absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selec
   while (!state.empty()) {
     State::node_type entry = state.extract(state.begin());
     plan.items.push_back({std::move(entry.key()), entry.mapped()});
-    Item& item = plan.items.back();
+    live.NoteRoot(plan.items.back().key);
+  }
+  for (Item& item : plan.items) {
     const absl::StatusOr<std::string> value = item.put.Value();
     if (!value.ok()) return value.status();
     item.is_object = live.IsObject(item.key, *value);
