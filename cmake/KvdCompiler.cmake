@@ -64,6 +64,11 @@ endfunction()
 if(KVD_SANITIZE)
   add_compile_options(-fsanitize=${KVD_SANITIZE} -fno-sanitize-recover=undefined "$<$<CXX_COMPILER_ID:Clang>:${kvd_less_inlining}>")
   add_link_options(-fsanitize=${KVD_SANITIZE})
+  # GCC defines these macros itself. The standard library and some tests look at them.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND KVD_SANITIZE MATCHES "address|thread")
+    string(TOUPPER ${CMAKE_MATCH_0} sanitizer)
+    add_compile_definitions(__SANITIZE_${sanitizer}__)
+  endif()
   if(KVD_SANITIZE MATCHES "address")
     # A sanitizer does not see an index beyond a view, or the use of an empty optional.
     add_compile_definitions(_GLIBCXX_ASSERTIONS)

@@ -97,9 +97,4 @@ function(kvd_test name)
   endif()
   add_test(NAME ${name} COMMAND ${name} --gtest_brief=1)
   set_tests_properties(${name} PROPERTIES LABELS "${T_LABELS}" TIMEOUT ${T_TIMEOUT})
-  if(KVD_SANITIZE MATCHES "thread")
-    # A suppression needs the stack of the earlier access too. The longest history keeps it.
-    set_tests_properties(${name} PROPERTIES ENVIRONMENT
-      "TSAN_OPTIONS=suppressions=${kvd_SOURCE_DIR}/cmake/tsan.supp:second_deadlock_stack=1:history_size=7")
-  endif()
 endfunction()

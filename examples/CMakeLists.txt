@@ -11,8 +11,4 @@ foreach(name configuration leader_election lock service_registry)
   target_link_libraries(example_${name} PRIVATE kvd::kvd)
   add_test(NAME example_${name} COMMAND example_${name})
   set_tests_properties(example_${name} PROPERTIES LABELS unit TIMEOUT 60)
-  if(KVD_SANITIZE MATCHES "thread")
-    set_tests_properties(example_${name} PROPERTIES ENVIRONMENT
-      "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/cmake/tsan.supp")
-  endif()
 endforeach()

@@ -37,3 +37,11 @@ if(NOT KVD_SANITIZE)
     COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/registered_tests.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(registered_tests PROPERTIES LABELS lint TIMEOUT 120)
 endif()
+
+add_executable(planted_faults EXCLUDE_FROM_ALL planted_faults.cc)
+target_link_libraries(planted_faults PRIVATE kvd_warnings Threads::Threads)
+if(KVD_SANITIZE)
+  # It ignores the exit codes, as a test does that kills its members.
+  add_test(NAME planted_faults COMMAND sh -c "\"$0\" use-after-free; \"$0\" overflow; \"$0\" race; true" $<TARGET_FILE:planted_faults>)
+  set_tests_properties(planted_faults PROPERTIES LABELS planted)
+endif()

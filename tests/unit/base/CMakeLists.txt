@@ -21,4 +21,5 @@ kvd_test(base_test
     slot_ring_test.cc
     thread_role_test.cc
     utf8_test.cc
-  DEPS kvd_base)
+  DEPS kvd_base
+  LABELS unit threads)

@@ -7,4 +7,5 @@ kvd_test(server_watch_test
     watch_threads_test.cc
     watch_wire_test.cc
     watcher_index_test.cc
-  DEPS kvd_server_watch kvd_storage kvd_proto kvd_base)
+  DEPS kvd_server_watch kvd_storage kvd_proto kvd_base
+  LABELS unit threads)

@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# The part `sanitizers` of `make test-all`. Builds each preset, checks that it finds planted faults, and runs its tests.
+#
+#   scripts/run-sanitizers.sh [asan-ubsan] [tsan]
+set -euo pipefail
+cd "$(dirname "$0")/.."
+[[ $# -gt 0 ]] || set -- asan-ubsan tsan
+# Instrumented programs need about three times the CPU time.
+export SLOTS=${SLOTS:-$((2 * $(nproc)))}
+
+status=0
+for preset in "$@"; do
+  case $preset in
+    asan-ubsan) targets=(all) tests=(-LE 'long|lint|build|planted|unsanitized') planted=(heap-use-after-free 'signed integer overflow') ;;
+    tsan) targets=(thread_tests member_thread_tests) tests=(-L 'threads|members') planted=('data race') ;;
+    *) echo "usage: $0 [asan-ubsan] [tsan]" >&2; exit 2 ;;
+  esac
+  scripts/install-deps.sh "$preset"
+  cmake --preset "$preset" > /dev/null
+  cmake --build "build/$preset" -j "${JOBS:-$(nproc)}" --target planted_faults "${targets[@]}"
+  found=$(scripts/run-tests.sh "build/$preset" -L planted) && found=
+  for fault in "${planted[@]}"; do
+    [[ $found == *"$fault"* ]] || { echo "$preset: a planted fault does not fail the tests: $fault" >&2; exit 1; }
+  done
+  scripts/run-tests.sh "build/$preset" "${tests[@]}" || status=1
+done
+exit "$status"
