@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "cluster_seed.h"
 #include "local_member.h"
+#include "server/disk/data_version.h"
 #include "server/membership/peers_file.h"
 #include "server/restore/restore_backup.h"
 
@@ -86,12 +87,15 @@ Exit NewMemberFlags::Resolve() {
     return Fail(ctl::kExitBadArgs, "--in-place needs --data-dir, or a cluster file");
   // The defaults would turn a member of any cluster into a cluster of its own.
   if (in_place_ && cluster_file_.empty() && !flags_->Changed("initial-cluster")) {
-    const std::vector<server::Member> members =
-        server::ReadPeers(base::PosixFileSystem(), server::MemberPath(data_dir_));
-    if (members.size() > 1)
-      return Fail(ctl::kExitBadArgs, data_dir_ +
-                                         " is of a cluster with several members: pass --name, "
-                                         "--initial-cluster and --initial-advertise-peer-urls");
+    base::FileSystem& fs = base::PosixFileSystem();
+    const std::string member = server::MemberPath(data_dir_);
+    const std::optional<server::DataVersion> old = server::ReadDataVersion(fs, member).value_or(std::nullopt);
+    const bool is_default = old &&
+                            old->cluster_id == Identity().value_or(server::RestoredIdentity()).cluster_id &&
+                            server::ReadPeers(fs, member).size() <= 1;
+    if (!is_default && fs.Exists(member).value_or(true))
+      return Fail(ctl::kExitBadArgs, "name the member of " + data_dir_ +
+                                         " with --name, --initial-cluster and --initial-advertise-peer-urls");
   }
   if (data_dir_.empty()) data_dir_ = name_ + ".etcd";
   return Success();

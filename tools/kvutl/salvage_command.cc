@@ -3,6 +3,7 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <filesystem>
 
 #include "absl/cleanup/cleanup.h"
 #include "base/executor.h"
@@ -58,18 +59,21 @@ class SalvageCommand final : public Command {
       if (fs_.Exists(path).value_or(false))
         return absl::AlreadyExistsError(path + " exists: move it away first");
     }
-    // Without its log, neither a running member nor the last writes would show.
-    if (wal_dir_.empty() && fs_.Exists(disk_.backend_dir).value_or(false) &&
-        !fs_.Exists(disk_.wal_dir).value_or(true))
-      return absl::FailedPreconditionError(
-          base::StrCat("there is no ", disk_.wal_dir,
-                       ": pass the member's --wal-dir, or create that directory if the log is lost"));
     if (const auto version = server::ReadDataVersion(fs_, disk_.member_dir);
         absl::IsFailedPrecondition(version.status()))
       return version.status();
     const auto lock = server::LockLog(fs_, disk_.wal_dir);
     if (absl::IsUnavailable(lock.status()))
       return absl::UnavailableError("a member runs on the data directory: stop it first");
+    if (!wal_dir_.empty()) {
+      if (absl::Status own = server::CheckStoppedWithOwnLog(disk_); !own.ok()) return own;
+      // A restore keeps the IDs.
+      const std::string name =
+          std::filesystem::path(disk_.member_dir).lexically_normal().parent_path().filename();
+      if (name.starts_with(server::file_name::kBeforeRestore) &&
+          fs_.Exists(base::JoinPath(wal_dir_, name)).value_or(false))
+        return absl::FailedPreconditionError("the log of these data is in " + base::JoinPath(wal_dir_, name));
+    }
     const absl::Cleanup clean = [&] { fs_.RemoveAll(scratch).IgnoreError(); };
     if (absl::Status written = WriteBackup(scratch, out); !written.ok()) return written;
     for (const std::string& loss : losses_) out << "Lost: " << loss << "\n";
@@ -120,7 +124,8 @@ class SalvageCommand final : public Command {
     // Only this knows whether the log ends too early.
     const auto markers = wal::Wal::ReadSnapshotMarkers(fs_, disk_.wal_dir);
     damage.Update(markers.status());
-    if (last < log.last_index() || (markers.ok() && !markers->empty() && markers->back().index > last))
+    if (last < log.last_index() || (damage.ok() && log.last_index() < applied) ||
+        (markers.ok() && !markers->empty() && markers->back().index > last))
       damage = absl::DataLossError("the log does not continue the database");
     return server::FromWal(entries);
   }
@@ -168,8 +173,7 @@ class SalvageCommand final : public Command {
     if (members_.size() != 1 || members_[0].id != own.member_id) {
       return absl::FailedPreconditionError(
           "this member is not known to be the only voter, so its directory stays. If the others are lost, "
-          "use `kvutl "
-          "snapshot restore --in-place`");
+          "use `kvutl snapshot restore --in-place`");
     }
     members_[0].client_urls.clear();  // they would say that it has run in its new history
     absl::Status status =

@@ -236,11 +236,8 @@ absl::Status MemberStart::Check() {
   if (!environment.ok()) return environment.status();
   environment_ = *std::move(environment);
   if (!simulation_) {
-    // A member that waits for the others asks twice a second.
-    environment_.check_founding = [this, result = std::optional<absl::Status>()](uint64_t cluster,
-                                                                                 uint64_t member) mutable {
-      if (!result) result = CheckArchiveBeforeFounding(config_, disk_.file_system(), cluster, member);
-      return *result;
+    environment_.check_founding = [this](uint64_t cluster, uint64_t member) {
+      return CheckArchiveBeforeFounding(config_, disk_.file_system(), cluster, member);
     };
   }
 
@@ -329,6 +326,10 @@ absl::Status MemberStart::Finish() {
   if (absl::Status removed = RemoveLostLogMarker(disk_.file_system(), config_.MemberDir()); !removed.ok())
     return removed;
   if (absl::Status finished = FinishFailover(config_, disk_.file_system()); !finished.ok()) return finished;
+  // After a restore that was killed when the data were whole. The name matters only if they are lost later.
+  OldData(config_.data_dir, config_.WalDir(), !config_.wal_dir.empty(), disk_.file_system())
+      .Finish()
+      .IgnoreError();
   return disk_.MoveEtcdFilesAway();
 }
 

@@ -1,5 +1,8 @@
 #include "server/restore/former_directories.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <optional>
@@ -9,6 +12,7 @@
 #include "absl/strings/ascii.h"
 #include "base/file_system.h"
 #include "server/disk/data_version.h"
+#include "server/disk/member_disk.h"
 #include "server/membership/member_files.h"
 #include "server/membership/version.h"
 #include "storage/engine/rocks_peek.h"
@@ -63,6 +67,26 @@ DiskOptions DiskOptionsFor(const std::string& data_dir, const std::string& wal_d
   options.backend_dir = base::JoinPath(options.member_dir, file_name::kDatabases);
   options.program_version = std::string(KvdVersion());
   return options;
+}
+
+absl::Status CheckStoppedWithOwnLog(const DiskOptions& disk) {
+  base::FileSystem& fs = base::PosixFileSystem();
+  for (const std::string& database : fs.List(disk.backend_dir).value_or(std::vector<std::string>())) {
+    // RocksDB takes a record lock, which FileSystem::Lock does not see.
+    const int file = open(base::JoinPath(disk.backend_dir, database + "/LOCK").c_str(), O_RDONLY | O_CLOEXEC);
+    if (file < 0) continue;
+    const bool is_locked = lockf(file, F_TEST, 0) != 0;
+    close(file);
+    if (is_locked) return absl::UnavailableError("a member runs on " + disk.member_dir + ": stop it first");
+  }
+  const std::optional<DataVersion> own = ReadDataVersion(fs, disk.member_dir).value_or(std::nullopt);
+  const auto markers = wal::Wal::ReadSnapshotMarkers(fs, disk.wal_dir);
+  if (!own || !markers.ok() || markers->empty()) return absl::OkStatus();
+  const absl::StatusOr<wal::Contents> log = wal::Wal::Read(fs, disk.wal_dir, markers->back());
+  if (!log.ok() || log->metadata == EncodeLogMetadata(own->member_id, own->cluster_id))
+    return absl::OkStatus();
+  return absl::FailedPreconditionError("wal-dir \"" + disk.wal_dir +
+                                       "\" has the log of another member than " + disk.member_dir);
 }
 
 std::vector<FormerDirectory> DirectoriesBeyond(const std::string& data_dir, const RestoredIdentity& identity,

@@ -16,6 +16,10 @@ namespace kvd::server {
 // The paths in a data directory. `wal_dir`: empty if the log is within it.
 DiskOptions DiskOptionsFor(const std::string& data_dir, const std::string& wal_dir);
 
+// For a --wal-dir that an operator has typed. Errors: kUnavailable if a process has the database open;
+// kFailedPrecondition if the log is that of another member. Damaged files are no error.
+absl::Status CheckStoppedWithOwnLog(const DiskOptions& disk);
+
 struct FormerDirectory {
   std::string path;
   int64_t revision = 0;    // at most; each log entry that the database lacks counts as a write

@@ -97,13 +97,13 @@ absl::Status OldData::Finish() {
   for (const std::string& parent : parents_) {
     const absl::StatusOr<std::vector<std::string>> names = fs_.List(UnfinishedIn(parent));
     if (absl::IsNotFound(names.status())) continue;
-    if (!names.ok()) return names.status();
     // Both directories get the same number, also if a crash comes between them.
     for (const std::string& dir : {parent, data_dir_}) {
       for (const uint64_t taken : NumbersIn(fs_, dir)) number = std::max(number, taken + 1);
     }
-    absl::Status done = names->empty() ? fs_.Remove(UnfinishedIn(parent))
-                                       : fs_.Rename(UnfinishedIn(parent), NumberedIn(parent, number));
+    absl::Status done = names.ok() && names->empty()
+                            ? fs_.Remove(UnfinishedIn(parent))
+                            : fs_.Rename(UnfinishedIn(parent), NumberedIn(parent, number));
     if (done.ok()) done = fs_.SyncDir(parent);
     if (!done.ok()) return done;
   }

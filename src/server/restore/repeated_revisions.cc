@@ -27,11 +27,11 @@ Raise RaiseFor(const StagedDirectory& target, std::optional<int64_t> given_raise
 absl::Status CheckRepeatedRevisions(const StagedDirectory& target, std::optional<int64_t> given_raise,
                                     const RestoredIdentity& identity, const RestoredRevisions& revisions,
                                     const std::optional<archive::RaiseChoice>& choice) {
-  if (choice && choice->joins) return absl::OkStatus();
   const std::vector<FormerDirectory> beside =
       DirectoriesBeyond(target.data_dir(), identity, revisions.restored);
   const absl::StatusOr<int64_t> old =
       target.old_data() ? RevisionOf(*target.old_data(), revisions.restored) : 0;
+  if (choice && choice->joins && old.value_or(0) <= revisions.restored) return absl::OkStatus();
   int64_t highest = std::max(choice ? choice->highest : 0, old.value_or(0));
   for (const FormerDirectory& directory : beside) highest = std::max(highest, directory.revision);
   const archive::WallTime now = archive::ToWallTime(base::SystemClock().Wall());
@@ -75,11 +75,15 @@ absl::Status CheckRepeatedRevisions(const StagedDirectory& target, std::optional
             {"revision", revisions.restored}, {"highest-revision-in-archive", choice->highest});
   }
   if (given_raise) return absl::OkStatus();
-  if (old.value_or(0) > 0) {
-    KVD_LOG(kInfo, base::StrCat("the revision is beyond that of the old data. All members must get revision ",
-                                revisions.restored,
-                                ". If one gets a lower one, as without old data, restore it again with ",
-                                RaiseFlags(revisions.restored - revisions.in_backup)));
+  if (old.value_or(0) > 0 && identity.members.size() == 1) return absl::OkStatus();
+  if (const int64_t raise = revisions.restored - revisions.in_backup;
+      raise > (choice ? choice->raise : archive::kRaiseStep)) {
+    KVD_LOG(
+        kWarn,
+        base::StrCat(
+            "only the old data show that the cluster needs revision ", revisions.restored,
+            ". A member with older data or none gets a lower one: before it starts, restore it again with ",
+            RaiseFlags(raise)));
     return absl::OkStatus();
   }
   if (!choice) {

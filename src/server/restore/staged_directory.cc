@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/membership/member_files.h"
+#include "server/restore/former_directories.h"
 #include "wal/wal.h"
 
 namespace kvd::server {
@@ -171,6 +172,10 @@ absl::Status StagedDirectory::CheckReplaceable() {
       fs_.Exists(base::JoinPath(member_, file_name::kDatabases)).value_or(true) && !AwaitsLog())
     return absl::FailedPreconditionError(base::StrCat(
         "wal-dir \"", given_wal_, "\" cannot be read: correct it, or create it if the log is lost"));
+  if (!given_wal_.empty() && &fs_ == &base::PosixFileSystem()) {
+    if (absl::Status own = CheckStoppedWithOwnLog(DiskOptionsFor(data_dir_, given_wal_)); !own.ok())
+      return own;
+  }
   return old_->Claim();
 }
 

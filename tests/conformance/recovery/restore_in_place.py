@@ -61,6 +61,7 @@ class Scene:
 
 def refusals(scene):
     assert "stop it first" in scene.restore().stderr
+    assert "stop it first" in scene.restore(f"--wal-dir={scene.member.data_dir}/member/wal").stderr
     scene.member.kill()
     damaged = pathlib.Path(scene.backup + ".damaged")
     damaged.write_bytes(pathlib.Path(scene.backup).read_bytes()[:-32] + bytes(32))
