@@ -304,9 +304,9 @@ TlsSession::Result TlsSession::Impl::Ended(int returned) {
 bool TlsSession::Impl::LooksLikeTls() {
   constexpr unsigned char kHandshakeRecord = 0x16;
   unsigned char first = 0;
-  if (recv(socket.fd, &first, 1, MSG_PEEK) != 1) return true;
-  checked_first = true;
-  if (first == kHandshakeRecord) return true;
+  const ssize_t peeked = recv(socket.fd, &first, 1, MSG_PEEK);
+  checked_first = peeked >= 0 || errno != EAGAIN;
+  if (peeked != 1 || first == kHandshakeRecord) return true;
   plain_http = first >= 'A' && first <= 'Z';
   error = absl::UnavailableError("tls: first record does not look like a TLS handshake");
   return false;
@@ -314,7 +314,11 @@ bool TlsSession::Impl::LooksLikeTls() {
 
 TlsSession::Result TlsSession::Handshake() {
   if (impl_->established) return {Result::kDone, 0};
-  if (impl_->server && !impl_->checked_first && !impl_->LooksLikeTls()) return {Result::kFailed, 0};
+  if (impl_->server && !impl_->checked_first) {
+    if (!impl_->LooksLikeTls()) return {Result::kFailed, 0};
+    // OpenSSL must not take a first byte that arrives now: the next call would check the client's second flight.
+    if (!impl_->checked_first) return {Result::kWantRead, 0};
+  }
   ClearErrors();
   impl_->socket.may_read = kReadBytes;
   const int returned = SSL_do_handshake(impl_->ssl.get());
