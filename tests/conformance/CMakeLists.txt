@@ -232,6 +232,9 @@ foreach(release 3.5 3.6 3.7)
   kvd_conformance_test(mixed_permissions 900 ${release})
 endforeach()
 
+# They are about memory, which a sanitizer keeps.
+set_property(TEST conformance_scale conformance_floods_short APPEND PROPERTY LABELS unsanitized)
+
 kvd_busy_tests(6 conformance_ diff)
 kvd_busy_tests(3 conformance_ bad_input copied_directory migrate_short)
 kvd_busy_tests(2 conformance_ backup_drill_short floods_short kill_rounds kvctl_tools_short long_requests membership mishaps scale

@@ -56,8 +56,10 @@ def main():
     parser.add_argument("--kills", type=int, default=2, help="of each member")
     args = parser.parse_args()
     megabytes = 40 + 12 * args.kills
-    flags = ["--memory-limit=256MiB", "--max-wals=1"]
-    with Cluster(Implementation("kvd", args.bin_dir), 1, flags) as cluster, LinkedMember(cluster, "new", 10 * MB) as new:
+    kvd = Implementation("kvd", args.bin_dir)
+    # A sanitizer's own memory counts too. With both limits, the log in memory holds less than the data.
+    flags = ["--max-wals=1", "--memory-limit=1536MiB" if kvd.has_sanitizer else "--memory-limit=256MiB"]
+    with Cluster(kvd, 1, flags) as cluster, LinkedMember(cluster, "new", 10 * MB) as new:
         (sender,) = cluster.members
         client = CheckedClient(sender, Model())
         write(client, megabytes)

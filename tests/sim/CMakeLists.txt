@@ -36,7 +36,7 @@ target_link_libraries(kvd-sim PRIVATE kvd_warnings kvd_sim kvd_sim_operator kvd_
 kvd_precompiled(proto kvd-sim)
 
 add_test(NAME sim_smoke COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/smoke.sh $<TARGET_FILE:kvd-sim>)
-set_tests_properties(sim_smoke PROPERTIES LABELS sim TIMEOUT 300)
+set_tests_properties(sim_smoke PROPERTIES LABELS sim TIMEOUT 900)
 
 add_test(NAME sim_operator COMMAND kvd-sim --operator --seed=1 --seeds=90 --jobs=2)
 set_tests_properties(sim_operator PROPERTIES LABELS sim TIMEOUT 600)
@@ -49,7 +49,7 @@ set_tests_properties(sim_sickness sim_read_replicas sim_operator_read_replicas P
 kvd_busy_tests(3 sim_ smoke operator)
 
 add_test(NAME sim_minute COMMAND kvd-sim --minute)
-set_tests_properties(sim_minute PROPERTIES LABELS sim TIMEOUT 120)
+set_tests_properties(sim_minute PROPERTIES LABELS "sim;unsanitized" TIMEOUT 120)  # it measures CPU time
 
 add_test(NAME sim_regressions COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/regressions.sh)
 set_tests_properties(sim_regressions PROPERTIES LABELS "sim;lint" TIMEOUT 60)

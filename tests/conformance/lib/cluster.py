@@ -10,6 +10,7 @@ their directories are removed; KEEP=1 in the environment keeps them.
 import collections
 import contextlib
 import ctypes
+import functools
 import json
 import os
 import random
@@ -80,6 +81,10 @@ class Implementation:
     def __init__(self, name, bin_dir=None, binary=None):
         self.name = name
         self.binary = binary or (os.path.join(bin_dir, "kvd") if name == "kvd" else shutil.which("etcd"))
+
+    @functools.cached_property
+    def has_sanitizer(self):
+        return subprocess.run(["grep", "-qaE", "__[at]san_init", self.binary], check=False).returncode == 0
 
     def available(self):
         return self.binary is not None and os.access(self.binary, os.X_OK)
@@ -196,6 +201,9 @@ class Member:
         return "\n".join(self.log().splitlines()[-lines:])
 
     def memory_bytes(self):
+        if self.implementation.has_sanitizer:
+            print("skipped: the measure of memory, because a sanitizer keeps what is freed", flush=True)
+            return 0
         with open(f"/proc/{self.process.pid}/statm") as statm:
             return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 

@@ -168,6 +168,9 @@ INSTANTIATE_TEST_SUITE_P(Memory, FileSystemTest, testing::Values(false));
 
 // Without file descriptors, opening a file fails as on a full disk, so that callers try again.
 TEST(PosixFileSystemTest, NoFileDescriptorLeft_ResourceExhausted) {
+  // UBSan needs a pipe at the first virtual call of each kind.
+  ASSERT_TRUE(absl::IsNotFound(
+      PosixFileSystem().Open(testing::TempDir() + "/never-made", Mode::kReadWrite).status()));
   rlimit before{};
   ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
   const rlimit none{0, before.rlim_max};
