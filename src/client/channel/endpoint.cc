@@ -35,9 +35,11 @@ absl::StatusOr<Endpoint> TcpEndpoint(const base::UrlParts& url, Endpoint::Tls tl
     return absl::InvalidArgumentError("it contains a blank; separate endpoints with commas");
   if (url.flaw == Flaw::kColons)
     return absl::InvalidArgumentError("too many colons; an IPv6 address needs brackets, as in [::1]:2379");
-  if (url.flaw == Flaw::kBrackets) return absl::InvalidArgumentError("the address lacks its ]");
+  if (url.flaw == Flaw::kBrackets || url.host.find_first_of("[]") != std::string_view::npos)
+    return absl::InvalidArgumentError("the address lacks its ]");
   if (url.flaw == Flaw::kPort) return absl::InvalidArgumentError("the port is not a number up to 65535");
-  if (url.host.empty() && !url.port) return absl::InvalidArgumentError("the host is missing");
+  if ((url.host.empty() && !url.port) || url.host.starts_with('%'))
+    return absl::InvalidArgumentError("the host is missing");
   Endpoint endpoint;
   endpoint.tls = tls;
   const size_t percent = url.host.find('%');
