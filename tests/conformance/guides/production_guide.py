@@ -148,6 +148,8 @@ def survivors(site):
     revision = write(m2)
     replica.until("kvctl get key", says="value")
     on_all([m2, m3], "systemctl stop kvd")
+    # Otherwise the kernels of the stopped members still deliver the write.
+    m1.until('test -z "$(ss -Htn state established dport = :2380)"')
     ip("link set m1 master switch")
     m1.until("kvctl failover --dry-run")
     m1.run(f"kvctl --endpoints 10.0.0.1:2379 {AS_CLIENT} failover --yes", code=1, says="permission denied")
