@@ -5,7 +5,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 [[ $# -gt 0 ]] || set -- asan-ubsan tsan
-# Instrumented programs need about three times the CPU time.
+# Instrumented programs need more CPU time, so fewer tests run side by side.
 export SLOTS=${SLOTS:-$((2 * $(nproc)))}
 
 status=0

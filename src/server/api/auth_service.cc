@@ -106,7 +106,6 @@ std::string AuthService::NewSalt() const {
   return salt;
 }
 
-// The caller may have a token that is no longer valid: it logs in to get another one.
 // Waits for a linearizable read, which owns it. A login for a recovery also waits for the loss of the leader.
 struct AuthService::WaitingLogin {
   WaitingLogin(net::UnaryCall of, pb::AuthenticateRequest with)
@@ -139,6 +138,7 @@ void AuthService::LogInIfLeaderIsLost(const std::weak_ptr<WaitingLogin>& waiting
   });
 }
 
+// The caller may have a token that is no longer valid: it logs in to get another one.
 void AuthService::Authenticate(const net::UnaryCall& call, pb::AuthenticateRequest request) {
   if (gate_.phase() != Gate::Phase::kServing) return logins_.LogIn(request.name(), request.password(), call);
   const auto login = std::make_shared<WaitingLogin>(call, std::move(request));

@@ -16,7 +16,8 @@ namespace kvd::server {
 // depends on the archive.
 absl::Status CheckArchiveBeforeFounding(const Config& config, archive::Target& target, uint64_t cluster_id,
                                         uint64_t member_id);
-// The same for --backup-to, if it is set. An object store has a few seconds to respond.
+// The same for --backup-to, if it is set. An object store has a few seconds to respond. A volume that hangs
+// blocks the call.
 absl::Status CheckArchiveBeforeFounding(const Config& config, base::FileSystem& fs, uint64_t cluster_id,
                                         uint64_t member_id);
 

@@ -41,7 +41,7 @@ struct ClusterFacts {
   std::vector<etcdserverpb::AlarmMember> alarms;
   std::string read_error;                          // of a linearizable read; empty: it succeeded
   std::map<uint64_t, kvdpb::Report> reports = {};  // by member; none of etcd or of kvd before 0.4
-  // Those that respond at a given endpoint, but not as one of `members`. The endpoint is their name.
+  // Servers that respond at a given endpoint, but not as one of `members`. The endpoint is their name.
   std::vector<MemberFacts> unlisted = {};
 };
 
