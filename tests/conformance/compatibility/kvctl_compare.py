@@ -57,6 +57,12 @@ def run(program, endpoints, words, stdin=""):
     return normalise(result.stdout), normalise(result.stderr), result.returncode
 
 
+def revoke_other_leases(cluster, lease):
+    """A lock whose command fails can leave its lease, which would expire between two listings."""
+    for other in set(cluster.etcdctl("lease", "list").stdout.splitlines()[1:]) - {lease}:
+        run("etcdctl", cluster.endpoints, ["lease", "revoke", other])
+
+
 def compare(kvctl, cluster, lease):
     differences = 0
     for output in FORMATS:
@@ -69,6 +75,8 @@ def compare(kvctl, cluster, lease):
                 # etcdctl 3.4 passes over the newer fields of the answer.
                 continue
             words = [lease if word == "LEASE" else word for word in words] + ["-w", output]
+            if words[:2] == ["lease", "list"]:
+                revoke_other_leases(cluster, lease)
             expected = run("etcdctl", cluster.endpoints, words, stdin)
             actual = run(kvctl, cluster.endpoints, words, stdin)
             if words[:2] == ["endpoint", "health"]:
