@@ -4,6 +4,7 @@
 // Thread-safety: everything runs on the connection's I/O thread.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -26,7 +27,8 @@ struct ServerConfig {
   FrontDoorOptions options;
   MethodTable methods;
   Router router;
-  GrpcFilter grpc_filter;  // may be null
+  GrpcFilter grpc_filter;               // may be null
+  std::atomic<bool> shuns_grpc{false};  // FrontDoor::ShunGrpcClients changes it at any time
 };
 
 class Connection;
@@ -64,6 +66,8 @@ class Session {
   virtual void EndLargeRequests() = 0;
   // Asks the client to send no more requests, and becomes finished() when those that it has sent are answered.
   virtual void Drain() = 0;
+  // Whether FrontDoor::ShunGrpcClients applies to this client now.
+  virtual bool shunned() const { return false; }
   // After Drain: true while a request may still arrive, or waits for its response. A bidirectional stream that
   // its handler has ended does not count, because its client may never read the rest.
   virtual bool busy() const = 0;
@@ -88,6 +92,9 @@ class Connection final : public Flushable,
 
   void Start();
   void Drain();
+  void DrainIfShunned() {
+    if (state_ == State::kServing && session_->shunned()) Drain();
+  }
   bool busy() const;  // see Session
   void Close();       // immediately
 

@@ -169,10 +169,14 @@ void FrontDoor::Impl::Accepted(StreamSocket socket, IoThread& thread, size_t ind
       });
     };
     std::string peer = PeerName(socket);
+    // Monitors and probes offer both versions of HTTP, and gRPC only the second.
+    const TlsOffer offer = !listen.http                      ? TlsOffer::kHttp2
+                           : self->config->shuns_grpc.load() ? TlsOffer::kHttp1First
+                                                             : TlsOffer::kHttp2First;
     std::unique_ptr<Transport> transport =
         listen.tls == nullptr   ? NewPlainTransport(std::move(socket))
-        : listen.also_plaintext ? NewDetectingTransport(std::move(socket), listen.tls, listen.http, peer)
-                                : NewTlsTransport(std::move(socket), *listen.tls, listen.http, peer);
+        : listen.also_plaintext ? NewDetectingTransport(std::move(socket), listen.tls, offer, peer)
+                                : NewTlsTransport(std::move(socket), *listen.tls, offer, peer);
     if (transport == nullptr) return self->OnConnectionGone();
     auto connection = std::make_shared<Connection>(self->config, listen, thread, std::move(transport),
                                                    std::move(peer), on_closed);
@@ -269,6 +273,17 @@ void FrontDoor::SetGrpcFilter(GrpcFilter filter) {
 
 void FrontDoor::DelayConnections(base::Nanos delay) {
   impl_->delay.store(delay);
+}
+
+void FrontDoor::ShunGrpcClients(bool shun) {
+  if (impl_->config->shuns_grpc.exchange(shun) || !shun) return;
+  for (int i = 0; i < impl_->threads.count(); ++i) {
+    impl_->threads.executor(i).Post([impl = impl_, i] {
+      const auto& open = impl->open[static_cast<size_t>(i)];
+      const std::vector<std::shared_ptr<Connection>> all(open.begin(), open.end());
+      for (const auto& connection : all) connection->DrainIfShunned();
+    });
+  }
 }
 
 absl::StatusOr<uint16_t> FrontDoor::Listen(const std::string& host, uint16_t port, ListenOptions options) {

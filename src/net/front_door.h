@@ -119,6 +119,10 @@ class FrontDoor {
   void SetGrpcFilter(GrpcFilter filter);
   // New connections are served only after `delay`. Any thread, at any time.
   void DelayConnections(base::Nanos delay);
+  // While it is set, gRPC clients see a server that is down: their connections get GOAWAY, and new ones are closed
+  // before the server's SETTINGS. Running calls finish. HTTP/1.1 and clients with kFailsOverMark (net/client_mark.h)
+  // are still served. Any thread, at any time; does not block.
+  void ShunGrpcClients(bool shun);
 
   // Binds a TCP port and returns its number. `host` is a name or an IP address; "", "0.0.0.0" and "::" mean all
   // addresses of both families. Port 0 selects a free port. Clients can connect, but are not served before Start.

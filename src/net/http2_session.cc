@@ -1,9 +1,11 @@
 #include "net/http2_session.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
 #include "base/check.h"
+#include "net/client_mark.h"
 
 namespace kvd::net {
 namespace {
@@ -73,6 +75,8 @@ struct Http2Callbacks {
   static int BeginHeaders(nghttp2_session* frames, const nghttp2_frame* frame, void* user) {
     if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST) return 0;
     auto* session = static_cast<Http2Session*>(user);
+    // nghttp2 takes new streams until a GOAWAY has been sent. The client would repeat such a call after its effect.
+    if (frame->hd.stream_id > session->last_stream_) return 0;
     Http2Stream* stream = Http2Stream::New(*session, frame->hd.stream_id);
     stream->previous_ = nullptr;
     stream->next_ = session->streams_;
@@ -117,6 +121,7 @@ struct Http2Callbacks {
         return 0;
       case NGHTTP2_SETTINGS:
         if (!session->established_) {
+          if (session->shunned()) return NGHTTP2_ERR_CALLBACK_FAILURE;
           session->established_ = true;
           session->connection_.Established();
         }
@@ -229,6 +234,7 @@ Session::After Http2Session::Receive(std::string_view data) {
     n = nghttp2_session_mem_recv(frames_, reinterpret_cast<const uint8_t*>(part.data()), part.size());
   }
   RunDeferred();
+  if (draining_ == Draining::kNoticeSeen) OnTimer();
   if (unfinished_streams_ > 0 && !late_timer_.armed()) {
     connection_.thread().Arm(late_timer_, last_received_ + options().request_timeout);
   }
@@ -238,6 +244,8 @@ Session::After Http2Session::Receive(std::string_view data) {
 }
 
 void Http2Session::Produce(OutBuffer& out) {
+  // The server's SETTINGS would make the connection ready, and the client's have yet to show who it is.
+  if (!established_ && shunned()) return;
   out_ = &out;
   output_at_ = base::Nanos(0);
   if (nghttp2_session_send(frames_) != 0) going_away_ = true;
@@ -304,7 +312,7 @@ bool Http2Session::congested(bool blocked) const {
 void Http2Session::OnPing(const nghttp2_frame& frame) {
   if ((frame.hd.flags & NGHTTP2_FLAG_ACK) != 0) {
     if (draining_ == Draining::kNoticeSent && View(frame.ping.opaque_data, 8) == View(kDrainPing, 8)) {
-      OnTimer();
+      draining_ = Draining::kNoticeSeen;
     }
     return;
   }
@@ -316,9 +324,14 @@ void Http2Session::OnPing(const nghttp2_frame& frame) {
 }
 
 void Http2Session::SendAway(uint32_t error, std::string_view why) {
-  nghttp2_submit_goaway(frames_, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(frames_), error,
-                        reinterpret_cast<const uint8_t*>(why.data()), why.size());
+  SubmitGoAway(error, why);
   going_away_ = true;
+}
+
+void Http2Session::SubmitGoAway(uint32_t error, std::string_view why) {
+  last_stream_ = std::min(last_stream_, nghttp2_session_get_last_proc_stream_id(frames_));
+  nghttp2_submit_goaway(frames_, NGHTTP2_FLAG_NONE, last_stream_, error,
+                        reinterpret_cast<const uint8_t*>(why.data()), why.size());
 }
 
 void Http2Session::ArmKeepalive() {
@@ -327,11 +340,10 @@ void Http2Session::ArmKeepalive() {
 }
 
 void Http2Session::OnTimer() {
-  if (draining_ == Draining::kNoticeSent) {
+  if (draining_ == Draining::kNoticeSent || draining_ == Draining::kNoticeSeen) {
     draining_ = Draining::kFinal;
     Disarm();
-    nghttp2_submit_goaway(frames_, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(frames_),
-                          NGHTTP2_NO_ERROR, nullptr, 0);
+    SubmitGoAway(NGHTTP2_NO_ERROR, "");
     connection_.OutputReady();
     return;
   }
@@ -357,6 +369,12 @@ void Http2Session::Drain() {
   nghttp2_submit_shutdown_notice(frames_);
   nghttp2_submit_ping(frames_, NGHTTP2_FLAG_NONE, kDrainPing);
   connection_.thread().Arm(*this, connection_.thread().Now() + kDrainNoticeTime);
+}
+
+bool Http2Session::shunned() const {
+  return connection_.config().shuns_grpc.load(std::memory_order_relaxed) && connection_.listen().grpc &&
+         nghttp2_session_get_remote_settings(frames_, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE) !=
+             kFailsOverMark;
 }
 
 bool Http2Session::busy() const {

@@ -40,6 +40,7 @@ class Http2Session final : public Session, public WheelTimer {
   void BeginTurn() override;
   void EndLargeRequests() override;
   void Drain() override;
+  bool shunned() const override;
   bool busy() const override;
   void Lost() override;
 
@@ -145,6 +146,7 @@ class Http2Session final : public Session, public WheelTimer {
   void EndLateRequests();
   void OnPing(const nghttp2_frame& frame);
   void SendAway(uint32_t error, std::string_view why);
+  void SubmitGoAway(uint32_t error, std::string_view why);
 
   Connection& connection_;
   nghttp2_session* frames_ = nullptr;
@@ -179,8 +181,9 @@ class Http2Session final : public Session, public WheelTimer {
 
   // The shutdown has two steps. The first GOAWAY still accepts all streams, so requests that are already on
   // their way are served. It is followed by a ping. When the ping's answer arrives, the second GOAWAY refuses
-  // new streams.
-  enum class Draining { kNo, kNoticeSent, kFinal } draining_ = Draining::kNo;
+  // new streams, except those that have come with that answer.
+  enum class Draining { kNo, kNoticeSent, kNoticeSeen, kFinal } draining_ = Draining::kNo;
+  int32_t last_stream_ = INT32_MAX;  // of the last GOAWAY; no later stream may have an effect
 
   base::Nanos last_received_{0};
   bool keepalive_sent_ = false;

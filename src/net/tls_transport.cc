@@ -93,9 +93,9 @@ class TlsTransport final : public Transport {
 // The server writes nothing before it has read something, so only reading and closing can precede the choice.
 class DetectingTransport final : public Transport {
  public:
-  DetectingTransport(StreamSocket socket, std::shared_ptr<const TlsContext> context, bool http,
+  DetectingTransport(StreamSocket socket, std::shared_ptr<const TlsContext> context, TlsOffer offer,
                      std::string peer)
-      : socket_(std::move(socket)), context_(std::move(context)), http_(http), peer_(std::move(peer)) {}
+      : socket_(std::move(socket)), context_(std::move(context)), offer_(offer), peer_(std::move(peer)) {}
 
   std::string certificate_name() const override { return chosen_->certificate_name(); }
   bool secure() const override { return chosen_->secure(); }
@@ -106,7 +106,7 @@ class DetectingTransport final : public Transport {
       char first = 0;
       const ssize_t n = recv(socket_.native_handle(), &first, 1, MSG_PEEK | MSG_DONTWAIT);
       if (n <= 0) return {n < 0 && errno == EAGAIN ? IoResult::kWouldBlock : IoResult::kEnd};
-      chosen_ = first == kTlsHandshakeRecord ? NewTlsTransport(std::move(socket_), *context_, http_, peer_)
+      chosen_ = first == kTlsHandshakeRecord ? NewTlsTransport(std::move(socket_), *context_, offer_, peer_)
                                              : NewPlainTransport(std::move(socket_));
       if (chosen_ == nullptr) return {IoResult::kEnd};
     }
@@ -131,19 +131,21 @@ class DetectingTransport final : public Transport {
  private:
   StreamSocket socket_;  // until the choice
   const std::shared_ptr<const TlsContext> context_;
-  const bool http_;
+  const TlsOffer offer_;
   const std::string peer_;
   std::unique_ptr<Transport> chosen_;
 };
 
 }  // namespace
 
-std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext& context, bool http,
+std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext& context, TlsOffer offer,
                                            const std::string& peer) {
   TuneAccepted(socket);
-  auto session =
-      TlsSession::Accept(context, socket.native_handle(),
-                         http ? TlsSession::Protocols::kHttp1AndHttp2 : TlsSession::Protocols::kHttp2);
+  using Protocols = TlsSession::Protocols;
+  auto session = TlsSession::Accept(context, socket.native_handle(),
+                                    offer == TlsOffer::kHttp2        ? Protocols::kHttp2
+                                    : offer == TlsOffer::kHttp2First ? Protocols::kHttp1AndHttp2
+                                                                     : Protocols::kHttp1First);
   if (!session.ok()) {
     KVD_LOG(kWarn, "rejected connection on client endpoint", {"remote-addr", peer},
             {"error", session.status()});
@@ -153,9 +155,9 @@ std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext
 }
 
 std::unique_ptr<Transport> NewDetectingTransport(StreamSocket socket,
-                                                 std::shared_ptr<const TlsContext> context, bool http,
+                                                 std::shared_ptr<const TlsContext> context, TlsOffer offer,
                                                  std::string peer) {
-  return std::make_unique<DetectingTransport>(std::move(socket), std::move(context), http, std::move(peer));
+  return std::make_unique<DetectingTransport>(std::move(socket), std::move(context), offer, std::move(peer));
 }
 
 }  // namespace kvd::net

@@ -52,14 +52,17 @@ std::string PeerName(const StreamSocket& socket);
 
 std::unique_ptr<Transport> NewPlainTransport(StreamSocket socket);
 
+// What a server chooses by ALPN: only HTTP/2, or both versions in an order.
+enum class TlsOffer { kHttp2, kHttp2First, kHttp1First };
+
 // TLS for an accepted socket. The first calls of Read do the handshake; if it fails, Read logs the reason and
-// returns kEnd. `http`: offer HTTP/1.1 besides HTTP/2. Returns null if the context has no usable certificate.
-std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext& context, bool http,
+// returns kEnd. Returns null if the context has no usable certificate.
+std::unique_ptr<Transport> NewTlsTransport(StreamSocket socket, const TlsContext& context, TlsOffer offer,
                                            const std::string& peer);
 
 // One of the two above, chosen by the first byte that the client sends.
 std::unique_ptr<Transport> NewDetectingTransport(StreamSocket socket,
-                                                 std::shared_ptr<const TlsContext> context, bool http,
+                                                 std::shared_ptr<const TlsContext> context, TlsOffer offer,
                                                  std::string peer);
 
 // Turns off Nagle's delay, and turns on TCP keep-alive with etcd's times. The socket must be connected.

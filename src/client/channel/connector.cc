@@ -20,6 +20,7 @@
 #include "client/channel/addresses.h"
 #include "client/channel/diagnosis.h"
 #include "client/channel/route.h"
+#include "net/client_mark.h"
 
 namespace kvd::channel {
 namespace {
@@ -51,6 +52,11 @@ grpc::ChannelArguments ArgumentsFor(const Route& route, const Options& options) 
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);  // a quiet watch needs pings most
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
+  // gRPC repeats a call that a stopping member has not taken only if it has kept the request.
+  arguments.SetInt(GRPC_ARG_PER_RPC_RETRY_BUFFER_SIZE, std::numeric_limits<int>::max());
+  // Newer versions of gRPC announce the second limit.
+  for (const char* limit : {GRPC_ARG_MAX_METADATA_SIZE, "grpc.absolute_max_metadata_size"})
+    arguments.SetInt(limit, static_cast<int>(net::kFailsOverMark));
   // A connection that was verified for other credentials is never shared.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   const std::string& name = options.credentials.server_name;

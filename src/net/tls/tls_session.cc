@@ -124,6 +124,8 @@ const char* ProtocolList(Protocols protocols) {
       return "\x02h2";
     case Protocols::kHttp1AndHttp2:
       return "\x02h2\x08http/1.1";
+    case Protocols::kHttp1First:
+      return "\x08http/1.1\x02h2";
     case Protocols::kNone:
       break;
   }

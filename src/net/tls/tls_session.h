@@ -23,7 +23,7 @@ namespace kvd::net {
 class TlsSession {
  public:
   // The protocols to offer with ALPN. kNone: do not use ALPN.
-  enum class Protocols { kNone, kHttp1, kHttp2, kHttp1AndHttp2 };
+  enum class Protocols { kNone, kHttp1, kHttp2, kHttp1AndHttp2, kHttp1First };
 
   struct Result {
     enum Kind {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "h2_frames.h"
+#include "net/client_mark.h"
 #include "net/idle_frame_filter.h"
 #include "test_server.h"
 
@@ -488,6 +489,57 @@ TEST(Http2, Shutdown_GoAwayTwice_ThenClosed) {
   ASSERT_TRUE(client.frames.Await(kGoaway, &client.frame));
   EXPECT_EQ(client.frame.payload.substr(0, 4), std::string("\0\0\0\x01", 4));
   EXPECT_EQ(FrameReader::ErrorOf(client.frame), 0u);
+}
+
+// gRPC repeats a call above the last stream of a GOAWAY by itself.
+TEST(Http2, Drain_CallRightBehindTheAnswerToThePing_IsWithinTheLastGoAway) {
+  TestServer server;
+  Client client(server);
+  client.Call(1, "/test.Echo/Unary", "x");
+  ASSERT_TRUE(client.frames.Await(kData, &client.frame));
+  server.door().Drain();
+  ASSERT_TRUE(client.frames.Await(kPing, &client.frame));
+  client.socket.Send(
+      Frame(kPing, kAck, 0, client.frame.payload) +
+      Frame(kHeaders, kEndHeaders, 3, RequestHeaders("POST", "/test.Echo/Unary", "application/grpc")) +
+      Frame(kData, kEndStream, 3, GrpcMessage("y")));
+  std::string last_stream, response;
+  while (client.frames.Next(&client.frame)) {
+    if (client.frame.type == kGoaway) last_stream = client.frame.payload.substr(0, 4);
+    if (client.frame.type == kData) response = client.frame.payload;
+  }
+  EXPECT_EQ(last_stream, std::string("\0\0\0\3", 4));
+  EXPECT_EQ(response, GrpcMessage("y"));
+}
+
+TEST(Http2, ShunnedClients_GetGoAway_AndNoSettingsOnANewConnection) {
+  TestServer server;
+  Client before(server);
+  before.Call(1, "/test.Echo/Unary", "x");
+  ASSERT_TRUE(before.frames.Await(kData, &before.frame));
+  server.door().ShunGrpcClients(true);
+  EXPECT_TRUE(before.frames.Await(kGoaway, &before.frame));
+  Client shunned(server);
+  EXPECT_FALSE(shunned.frames.Next(&shunned.frame));
+
+  server.door().ShunGrpcClients(false);
+  Client after(server);
+  after.Call(1, "/test.Echo/Unary", "x");
+  EXPECT_TRUE(after.frames.Await(kData, &after.frame));
+}
+
+TEST(Http2, ShunnedClients_OneWithTheMarkIsServed) {
+  TestServer server;
+  server.door().ShunGrpcClients(true);
+  RawSocket socket(server.port());
+  std::string setting("\0\6", 2);  // SETTINGS_MAX_HEADER_LIST_SIZE
+  for (int shift : {24, 16, 8, 0}) setting += static_cast<char>(kFailsOverMark >> shift);
+  socket.Send(
+      std::string(kPreface) + Frame(kSettings, 0, 0, setting) +
+      Frame(kHeaders, kEndHeaders, 1, RequestHeaders("POST", "/test.Echo/Unary", "application/grpc")) +
+      Frame(kData, kEndStream, 1, GrpcMessage("x")));
+  ReceivedFrame frame;
+  EXPECT_TRUE(FrameReader(socket).Await(kData, &frame));
 }
 
 TEST(Http2, Listen_AddressInUse_AlreadyExists) {

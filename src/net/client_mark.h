@@ -1,0 +1,14 @@
+// How a server recognises kvctl and libkvd before it accepts their connection. They choose their endpoints themselves,
+// so a member that is out of service can keep serving them.
+#pragma once
+
+#include <cstdint>
+
+namespace kvd::net {
+
+// The client's SETTINGS_MAX_HEADER_LIST_SIZE; the bytes spell "kvd". gRPC sends nothing else of the application's
+// choice before it counts a connection as ready. Every other server takes it as a generous limit. It grants no
+// permission.
+inline constexpr uint32_t kFailsOverMark = 0x6b7664;
+
+}  // namespace kvd::net
