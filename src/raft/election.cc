@@ -89,7 +89,7 @@ bool Impl::Promotable() const {
 
 bool Impl::HasUnappliedConfChange() const {
   std::vector<Entry> page;
-  Index next = log_.applied() + 1;
+  Index next = std::max<Index>(log_.applied() + 1, log_.FirstIndex());
   while (next <= log_.commit()) {
     page.clear();
     log_.Entries(next, log_.commit() + 1, config_.max_committed_per_ready_bytes, &page);
@@ -251,7 +251,9 @@ void Impl::CheckQuorum() {
     return;
   }
   for (Progress& p : peers_) {
-    if (p.id != id_) p.recent_active = false;
+    if (p.id == id_) continue;
+    p.returns = p.returns || (!p.recent_active && p.state != ProgressState::kSnapshot);
+    p.recent_active = false;
   }
 }
 

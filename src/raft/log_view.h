@@ -19,7 +19,8 @@ namespace kvd::raft {
 //
 //   1. The log contains the entries and the snapshot of a Ready before that Ready is acknowledged
 //      (RaftCore::OnPersisted).
-//   2. An entry is compacted only after it was reported as applied (RaftCore::OnApplied).
+//   2. An entry is compacted only after it was reported as applied (RaftCore::OnApplied), unless it is committed, on
+//      disk and no change of the membership, and the view can read it back (HasCompacted).
 class LogView {
  public:
   virtual ~LogView() = default;
@@ -34,6 +35,11 @@ class LogView {
   // asks again at each RaftCore::HasReady.
   virtual void CompactedEntries(NodeId /*follower*/, Index /*low*/, uint64_t /*max_bytes*/,
                                 std::vector<Entry>* /*out*/) const {}
+  // Whether CompactedEntries has entries from `low` on for kNoNode, which stands for this member's own state machine.
+  // Begins to read them otherwise.
+  virtual bool HasCompacted(Index /*low*/) const { return false; }
+  // Whether a snapshot takes fewer bytes than the entries after `index`.
+  virtual bool SnapshotIsSmaller(Index /*index*/) const { return false; }
   // The snapshot for a follower that needs compacted entries. Its index is at least FirstIndex() - 1. nullopt
   // if there is none at the moment; the core then asks again later.
   virtual std::optional<SnapshotMeta> SnapshotToSend() const = 0;

@@ -28,6 +28,7 @@ void Progress::BecomeReplicate() {
 void Progress::BecomeSnapshot(Index snapshot_index) {
   ResetState(ProgressState::kSnapshot);
   pending_snapshot = snapshot_index;
+  returns = false;
   next = snapshot_index + 1;
   sent_commit = snapshot_index;
 }

@@ -30,6 +30,9 @@ struct Progress {
   bool learner = false;
   // The member has answered since the last check of the quorum.
   bool recent_active = false;
+  // The member was silent for a check of the quorum, or is new to this leader. The leader has yet to choose between its
+  // log and a snapshot. Later a snapshot would cost the member the outcomes of its own proposals.
+  bool returns = true;
   // Nothing may be sent before the next answer: a probe is unanswered, or `inflights` is full.
   bool flow_paused = false;
   // An append must be sent even if it has no entries.

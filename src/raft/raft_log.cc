@@ -16,8 +16,7 @@ RaftLog::RaftLog(const LogView* view, Index applied, Index commit)
       commit_(commit),
       applying_(applied),
       applied_(applied) {
-  KVD_CHECK(applied + 1 >= view->FirstIndex(),
-            "no entry may be missing between the applied index and the log");
+  KVD_CHECK(commit + 1 >= view->FirstIndex(), "only committed entries can be compacted");
   KVD_CHECK(commit <= view->LastIndex(), "all committed entries must be in the log");
   KVD_CHECK(applied <= commit, "only committed entries can be applied");
 }
@@ -192,11 +191,16 @@ void RaftLog::StableTo(Index index) {
 
 bool RaftLog::HasCommitted(uint64_t max_apply_bytes) const {
   return snapshot_ == nullptr && applying_ < std::min(commit_, StableIndex()) &&
-         (applying_bytes_ < max_apply_bytes || batches_.empty());
+         (applying_bytes_ < max_apply_bytes || batches_.empty()) &&
+         (applying_ + 1 >= view_->FirstIndex() || view_->HasCompacted(applying_ + 1));
 }
 
 void RaftLog::TakeCommitted(uint64_t max_bytes, std::vector<Entry>* out) {
-  Entries(applying_ + 1, std::min(commit_, StableIndex()) + 1, max_bytes, out);
+  if (applying_ + 1 < view_->FirstIndex()) {
+    view_->CompactedEntries(kNoNode, applying_ + 1, max_bytes, out);
+  } else {
+    Entries(applying_ + 1, std::min(commit_, StableIndex()) + 1, max_bytes, out);
+  }
   uint64_t bytes = 0;
   for (const Entry& e : *out) bytes += EntryBytes(e);
   applying_ = out->back().index;

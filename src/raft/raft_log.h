@@ -32,7 +32,7 @@ class RaftLog {
     Term term = 0;
   };
 
-  // REQUIRES: the view contains the entries at `applied` and `commit`.
+  // REQUIRES: the view has the entries after `applied` up to `commit`, in memory or compacted.
   RaftLog(const LogView* view, Index applied, Index commit);
 
   Index FirstIndex() const;

@@ -71,7 +71,10 @@ void Impl::SendAppends(Progress& p) {
 bool Impl::SendAppend(Progress& p) {
   std::optional<Term> term = log_.TermAt(p.next - 1);
   if (!term.has_value()) return SendSnapshot(p);
-  if (p.next <= log_.LastIndex() && KVD_BUGGIFY("raft/snapshot early")) {
+  const bool chooses = p.returns && p.recent_active;
+  if (chooses && p.state == ProgressState::kReplicate) p.returns = false;
+  if (p.next <= log_.LastIndex() &&
+      ((chooses && log_.view().SnapshotIsSmaller(p.next - 1)) || KVD_BUGGIFY("raft/snapshot early"))) {
     std::optional<SnapshotMeta> meta = log_.view().SnapshotToSend();
     if (meta.has_value() && meta->index >= p.next && SendSnapshot(p)) return true;
   }
@@ -191,7 +194,9 @@ StepResult Impl::HandleAppendAnswer(const Message& m) {
   }
   const bool was_paused = p.Paused();
   const bool advanced = p.AckedUpTo(m.index);
-  if (!advanced && !(p.match == m.index && p.state == ProgressState::kProbe)) return StepResult::kOk;
+  // The answer to a message of an earlier term has the index 0, and says nothing about the probe.
+  if (!advanced && !(p.state == ProgressState::kProbe && m.index == p.match && m.index + 1 == p.next))
+    return StepResult::kOk;
   switch (p.state) {
     case ProgressState::kProbe:
       ChangeProgress(p, ProgressState::kReplicate);

@@ -115,6 +115,16 @@ std::optional<Term> EntryIndex::TermAt(Index index) const {
   return index < First() ? term_before_ : std::prev(RunAfter(index))->term;
 }
 
+bool EntryIndex::HasMoreAfter(Index index, uint64_t bytes) const {
+  const base::MutexLock lock(mutex_);
+  uint64_t sum = 0;
+  for (auto run = RunAfter(index); sum <= bytes && runs_.end() - run > 1; ++run) {
+    const Place& next = run[1].place;
+    if (next.segment.sequence == run->place.segment.sequence) sum += next.offset - run->place.offset;
+  }
+  return sum > bytes;
+}
+
 absl::StatusOr<std::vector<Entry>> EntryIndex::Read(Index first, Index last) {
   Run run;
   {

@@ -45,6 +45,8 @@ class EntryIndex {
   Index last_index() const;
   // Known for the entries that it covers, and mostly for the one before them.
   std::optional<Term> TermAt(Index index) const;
+  // Whether the covered entries after `index` take more than `bytes` on disk. May miss 1 MB for each segment.
+  bool HasMoreAfter(Index index, uint64_t bytes) const;
   // The entries from `first` on, up to `last` or about 1 MiB. REQUIRES: they are written, and are not being replaced.
   // Errors: kOutOfRange if `first` is not covered. Entries that cannot be read are forgotten.
   absl::StatusOr<std::vector<Entry>> Read(Index first, Index last);

@@ -25,8 +25,9 @@ absl::Status Corruption(const std::string& path, uint64_t offset, std::string_vi
 class Scanner {
  public:
   // Starts reading `earlier` segments before the one that should contain the first entry after `from`.
-  Scanner(base::FileSystem& fs, const std::string& dir, const SnapshotMarker* from, size_t earlier)
-      : fs_(fs), dir_(dir), from_(from), earlier_(earlier) {}
+  Scanner(base::FileSystem& fs, const std::string& dir, const SnapshotMarker* from, size_t earlier,
+          const ReadLimit& limit)
+      : fs_(fs), dir_(dir), from_(from), earlier_(earlier), limit_(limit) {}
 
   absl::StatusOr<Scan> Run();
   // After Run: whether there was a segment before the one that reading started with.
@@ -39,6 +40,8 @@ class Scanner {
   // Handles one record. False, with the reason, if its content is invalid.
   bool Take(const Record& record, std::string* why_not);
   bool TakeEntry(const Record& record, std::string* why_not);
+  void ClearEntries();
+  void LeaveOutOldEntries();
   // Drops the markers that an entry of this index, written after them, proves to be invalid.
   void DropMarkersFrom(Index index);
   bool TakeMarker(const Record& record, std::string* why_not);
@@ -59,6 +62,8 @@ class Scanner {
   const std::string dir_;
   const SnapshotMarker* const from_;
   const size_t earlier_;
+  const ReadLimit limit_;
+  uint64_t read_bytes_ = 0;  // of entries, since the last LeaveOutOldEntries
   bool started_late_ = false;
   std::optional<SyncedMark> mark_;
   Scan scan_;
@@ -116,14 +121,21 @@ bool Scanner::TakeEntry(const Record& record, std::string* why_not) {
   std::vector<Entry>& entries = scan_.contents.entries;
   if (entry.index <= from_->index) {
     // This entry replaced all later ones.
-    entries.clear();
+    ClearEntries();
     term_at_from_.reset();
     if (entry.index == from_->index) term_at_from_ = entry.term;
     return true;
   }
-  const uint64_t position = entry.index - from_->index - 1;
+  SnapshotMarker& left_out = scan_.contents.left_out;
+  if (entry.index <= left_out.index) {
+    entries.clear();
+    left_out = {entry.index, entry.term, {}};
+    return true;
+  }
+  const Index before = std::max(from_->index, left_out.index);
+  const uint64_t position = entry.index - before - 1;
   if (position > entries.size()) {
-    *why_not = base::StrCat("entry ", entry.index, " follows entry ", from_->index + entries.size());
+    *why_not = base::StrCat("entry ", entry.index, " follows entry ", before + entries.size());
     return false;
   }
   if (!DecodeEntry(record.data, &entry)) return false;
@@ -135,8 +147,28 @@ bool Scanner::TakeEntry(const Record& record, std::string* why_not) {
     return false;
   }
   entries.resize(position);
+  read_bytes_ += sizeof entry + entry.data.size();
   entries.push_back(std::move(entry));
+  if (read_bytes_ > limit_.bytes) LeaveOutOldEntries();
   return true;
+}
+
+void Scanner::ClearEntries() {
+  scan_.contents.entries.clear();
+  scan_.contents.left_out = {};
+}
+
+void Scanner::LeaveOutOldEntries() {
+  read_bytes_ = 0;
+  std::vector<Entry>& entries = scan_.contents.entries;
+  const auto kept = std::find_if(entries.begin(), entries.end() - 1, [this](const Entry& entry) {
+    return entry.index > scan_.contents.hard_state.commit || entry.term < from_->term ||
+           (entry.type != 0 && entry.index > limit_.applied);
+  });
+  if (kept == entries.begin()) return;
+  KVD_PROBE("wal/entries left out");
+  scan_.contents.left_out = {kept[-1].index, kept[-1].term, {}};
+  entries.erase(entries.begin(), kept);
 }
 
 bool Scanner::TakeMarker(const Record& record, std::string* why_not) {
@@ -152,7 +184,7 @@ bool Scanner::TakeMarker(const Record& record, std::string* why_not) {
       // Another marker of the same snapshot later replaces nothing.
       if (marker.index > 0 && term_at_from_ != marker.term) {
         KVD_PROBE("wal/received snapshot found in the log");
-        scan_.contents.entries.clear();
+        ClearEntries();
       }
       term_at_from_ = marker.term;
     } else {
@@ -360,9 +392,10 @@ absl::StatusOr<Scan> Scanner::Run() {
 
 }  // namespace
 
-absl::StatusOr<Scan> ScanLog(base::FileSystem& fs, const std::string& dir, const SnapshotMarker* from) {
+absl::StatusOr<Scan> ScanLog(base::FileSystem& fs, const std::string& dir, const SnapshotMarker* from,
+                             const ReadLimit& limit) {
   for (size_t earlier = 0;; ++earlier) {
-    Scanner scanner(fs, dir, from, earlier);
+    Scanner scanner(fs, dir, from, earlier, limit);
     auto scan = scanner.Run();
     // The marker can be in an earlier segment than its index suggests: a snapshot was received, a power loss
     // removed its hard state, and the log continued with lower indexes.

@@ -30,6 +30,7 @@ struct Scan {
 
 // Reads the log after the marker `from`. If `from` is null, reads the whole log but returns no entries.
 // Changes nothing: `contents.repair` says what the caller must cut off. Errors: as Wal::Open.
-absl::StatusOr<Scan> ScanLog(base::FileSystem& fs, const std::string& dir, const SnapshotMarker* from);
+absl::StatusOr<Scan> ScanLog(base::FileSystem& fs, const std::string& dir, const SnapshotMarker* from,
+                             const ReadLimit& limit = {});
 
 }  // namespace kvd::wal

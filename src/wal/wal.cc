@@ -302,7 +302,7 @@ absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
   if (!exists.ok()) return exists.status();
   if (!*exists) return absl::NotFoundError(base::StrCat("wal: ", dir_, " holds no log"));
   if (absl::Status s = LockDirectory(); !s.ok()) return s;
-  auto scan = ScanLog(fs_, dir_, &from);
+  auto scan = ScanLog(fs_, dir_, &from, options_.read_limit);
   if (!scan.ok()) return scan.status();
   if (absl::Status s = LockSegments(scan->segments); !s.ok()) return s;
   if (absl::Status s = RemoveTemporaries(); !s.ok()) return s;
@@ -312,7 +312,11 @@ absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
   }
   if (absl::Status s = RewriteTail(*scan); !s.ok()) return s;
   if (absl::Status s = OpenTail(*scan); !s.ok()) return s;
-  if (!entries_.Load(0).ok()) entries_.Clear();
+  // The scan has verified the segments from the marker on. The state machine may need them.
+  for (const Index first : {Index(), from.index}) {
+    if (entries_.Load(first).ok()) break;
+    entries_.Clear();
+  }
   encoder_ = RecordEncoder(scan->crc);
   metadata_ = contents->metadata;
   state_ = contents->hard_state;
@@ -493,8 +497,9 @@ absl::StatusOr<Wal::Opened> Wal::Open(base::FileSystem& fs, const std::string& d
   return opened;
 }
 
-absl::StatusOr<Contents> Wal::Read(base::FileSystem& fs, const std::string& dir, const SnapshotMarker& from) {
-  auto scan = ScanLog(fs, dir, &from);
+absl::StatusOr<Contents> Wal::Read(base::FileSystem& fs, const std::string& dir, const SnapshotMarker& from,
+                                   const ReadLimit& limit) {
+  auto scan = ScanLog(fs, dir, &from, limit);
   if (!scan.ok()) return scan.status();
   return std::move(scan->contents);
 }

@@ -91,6 +91,13 @@ struct SnapshotMarker {
   friend bool operator==(const SnapshotMarker&, const SnapshotMarker&) = default;
 };
 
+// Bounds the memory that reading a log takes. Beyond `bytes`, the oldest committed entries are left out of
+// Contents::entries, but never a change of the membership after the index `applied`, nor what follows one.
+struct ReadLimit {
+  uint64_t bytes = UINT64_MAX;
+  Index applied = 0;
+};
+
 struct Options {
   // The size of a segment, which is allocated in advance. When it is reached, a new segment is started. This
   // is etcd's SegmentSizeBytes.
@@ -107,6 +114,7 @@ struct Options {
   // --unsafe-no-fsync: Sync() writes without syncing.
   bool no_fsync = false;
   base::Clock* clock = nullptr;  // for Wal::stats; null: nothing is measured
+  ReadLimit read_limit = {};     // for Open
 };
 
 // A torn write that was cut off when the log was opened.
@@ -124,6 +132,8 @@ struct Contents {
   // The entries after the marker, with consecutive indexes. An entry that was written again replaces the
   // earlier one and all after it, as in the Raft log.
   std::vector<Entry> entries;
+  // The last entry that a ReadLimit has left out; the index 0: none. `entries` continues after it.
+  SnapshotMarker left_out = {};
   // The valid markers, oldest first. A marker is valid if its index is at most hard_state.commit, and no
   // entry up to that index was written after it.
   std::vector<SnapshotMarker> snapshots;
@@ -153,7 +163,7 @@ class Wal {
 
   // As Open, but takes no locks and changes nothing. A torn write is reported, not cut off.
   static absl::StatusOr<Contents> Read(base::FileSystem& fs, const std::string& dir,
-                                       const SnapshotMarker& from);
+                                       const SnapshotMarker& from, const ReadLimit& limit = {});
 
   // The markers from which Open can start: see Contents::snapshots.
   static absl::StatusOr<std::vector<SnapshotMarker>> ReadSnapshotMarkers(base::FileSystem& fs,

@@ -9,6 +9,7 @@
 
 #include "base/executor.h"
 #include "support/sim_executor.h"
+#include "wal/entry_index.h"
 #include "wal/synced_mark.h"
 #include "wal_fixture.h"
 
@@ -34,6 +35,22 @@ TEST_F(WalTest, Reopened_HasAllSyncedRecords) {
   EXPECT_THAT(opened.contents.snapshots, ElementsAre(SnapshotMarker()));
   EXPECT_FALSE(opened.contents.repair);
   EXPECT_EQ(opened.wal->last_index(), 10u);
+}
+
+TEST_F(WalTest, ReadLimit_LeavesOutCommittedEntries_UpToAnUnappliedChangeOfTheMembership) {
+  auto wal = MustCreate();
+  std::vector<Entry> entries = MakeEntries(1, 100, 1, 1000);
+  entries[59].type = 1;
+  for (const Entry& entry : entries) MustSave(*wal, {1, 7, std::min<Index>(entry.index, 90)}, {entry});
+  wal.reset();
+  for (const auto& [applied, left_out] : {std::pair<Index, Index>{10, 59}, {60, 90}}) {
+    options_.read_limit = {.bytes = 3000, .applied = applied};
+    const Wal::Opened opened = MustOpen();
+    EXPECT_EQ(opened.contents.left_out, (SnapshotMarker{left_out, 1, {}}));
+    EXPECT_EQ(opened.contents.entries,
+              std::vector(entries.begin() + static_cast<ptrdiff_t>(left_out), entries.end()));
+    EXPECT_EQ(opened.wal->entries().ReadAll(1, 100), entries);
+  }
 }
 
 TEST_F(WalTest, Append_WithoutSync_IsInTheBufferOnly) {
