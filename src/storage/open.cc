@@ -231,6 +231,8 @@ absl::StatusOr<std::unique_ptr<Store>> Store::Open(std::unique_ptr<Engine> engin
   const DamageProbe probe;
   absl::Status status = LoadStore(*impl);
   // The engine also knows what the thread of the HistoryLoader has found.
+  if (const std::string failure = impl->engine().damage().failure(); !failure.empty())
+    return absl::UnavailableError("storage: " + failure);
   if (const std::string error = impl->engine().damage().error(); !error.empty()) return Damaged(error);
   if (!status.ok()) return status;
   return std::unique_ptr<Store>(new Store(std::move(impl)));

@@ -60,6 +60,9 @@ int64_t Store::compact_revision() const {
 uint64_t Store::sweeps() const {
   return Impl()->sweeper().passes();
 }
+bool Store::is_sweeping() const {
+  return Impl()->sweeper().busy();
+}
 std::string Store::conf_state() const {
   return Impl()->published().conf_state();
 }
@@ -117,6 +120,10 @@ void Store::ForEachInTable(
 
 std::string Store::damage() const {
   return Impl()->engine().damage().error();
+}
+
+std::string Store::failure() const {
+  return Impl()->engine().damage().failure();
 }
 
 void Store::ForgetDamage() {

@@ -287,6 +287,8 @@ class Store {
   std::string conf_state() const;    // empty: never set
   // The number of sweeps that have ended. ReplaceWith sets it to that of the other store.
   uint64_t sweeps() const;
+  // Whether a sweep runs or is due, so that size_bytes() may include compacted revisions.
+  bool is_sweeping() const;
   // The applied state that the store would have after a crash now. The Raft log may be cut up to its index.
   AppliedState PersistedApplied() const;
 
@@ -343,8 +345,10 @@ class Store {
   // reads the whole store, on any thread, and must be destroyed before the store. Null if the disk is full.
   // REQUIRES: no batch is open.
   absl::AnyInvocable<uint64_t()> OpenFullHash() const;
-  // The first damage that was found in the present contents; empty: none.
+  // The first damage that was found in the present contents, or else failure(); empty: none.
   std::string damage() const;
+  // An I/O error that is no damage; empty: none. The store has to be opened again after it.
+  std::string failure() const;
   void ForgetDamage();
   // As Engine::Files and Engine::VerifyFile.
   std::vector<std::string> Files() const;

@@ -219,7 +219,7 @@ class DamageDrill:
         member.finish()
 
     def failed_writeback(self):
-        """A file whose writeback has failed is not used: the member waits for disk space, or a restart. No write is lost."""
+        """A file whose writeback has failed is not used: the member waits for disk space, or exits. No write is lost."""
         member, original, rng = self.member, self.originals[0], random.Random(1)
         for error, value_bytes in itertools.product((errno.ENOSPC, errno.EIO), (4_000, 40_000)):  # a table, a blob file
             client = CheckedClient(member, original.model.copy())
@@ -234,8 +234,8 @@ class DamageDrill:
                 member.set_faults()
                 wait_until("the recovery", lambda: "has space again" in member.log(), 60)
             else:
-                wait_until("the damage", lambda: "the database is damaged" in member.log(), 60)
-                assert os.strerror(error) in member.log()
+                wait_until("the exit", lambda: not member.alive(), 60)
+                assert os.strerror(error) in member.log() and "the database is damaged" not in member.log()
                 member.set_faults()
             member.finish()
             assert member.serve(client)

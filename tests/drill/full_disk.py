@@ -88,12 +88,26 @@ def puts_stay_refused(cluster, member):
     return True
 
 
-def health(cluster, member):
-    result = subprocess.run(["curl", "-s", member.client_url + "/health"], capture_output=True, text=True, timeout=10)
+def health(cluster, member, path="/health"):
+    result = subprocess.run(["curl", "-s", member.client_url + path], capture_output=True, text=True, timeout=10)
     return result.stdout
 
 
+def has_left(cluster, member):
+    return "out of service" in health(cluster, member, "/readyz")
+
+
+def all_stay_in_service(cluster):
+    """The first member that notices its full disk leaves service, until the others report theirs."""
+    for _ in range(4):
+        if any("NOSPACE" not in health(cluster, member) or has_left(cluster, member) for member in cluster.members):
+            return False
+        time.sleep(0.3)
+    return True
+
+
 def full_but_alive(cluster, what, read_within=0):
+    wait_until(f"all members are full, and serve ({what})", lambda: all_stay_in_service(cluster), 30)
     for member in cluster.members:
         wait_until(f"{member.name} refuses writes ({what})", lambda: put_is_refused(cluster, member), 10)
         assert "NOSPACE" in health(cluster, member), f"{member.name} calls itself healthy"
@@ -117,7 +131,7 @@ def from_outside(tools, implementation):
         time.sleep(1)
         one = rng.randrange(3)
         disks[one].fill(0)
-        wait_until("the full member refuses", lambda: put_is_refused(cluster, cluster.members[one]), 10)
+        wait_until("the full member leaves service", lambda: has_left(cluster, cluster.members[one]), 10)
         scene.wait_for_writes()
         step("full disk: one is full: the others take writes")
         disks[one].give_room()

@@ -4,6 +4,7 @@
 #include <array>
 #include <iostream>
 #include <numeric>
+#include <set>
 
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
@@ -27,7 +28,11 @@ class SickRun {
     kDoesNotOpen,
     kWrongMinority,
     kWrongMajority,
-    kAllStall
+    kAllStall,
+    kSlowDiskHangsOnce,
+    kBriefStall,
+    kIoError,
+    kLittleSpace
   };
   static constexpr std::array kNames = {"the log hangs",
                                         "the disk hangs",
@@ -38,7 +43,11 @@ class SickRun {
                                         "the database does not open",
                                         "a minority is wrong",
                                         "a majority is wrong",
-                                        "all members stall"};
+                                        "all members stall",
+                                        "a slow disk hangs once",
+                                        "a brief stall",
+                                        "a write of the database fails",
+                                        "little disk space"};
   enum Companion { kWell, kDown, kBehind, kReturnsAsAnotherDies };
   static constexpr int64_t kLease = 7;
   static constexpr base::Nanos kRound = std::chrono::milliseconds(250);
@@ -48,17 +57,19 @@ class SickRun {
       : options_(options),
         random_(base::Random(seed).Split("sickness")),
         sickness_(static_cast<Sickness>(random_.Below(kNames.size()))),
-        companion_(static_cast<Companion>(random_.Below(4))),
+        companion_(sickness_ == kBriefStall ? kWell : static_cast<Companion>(random_.Below(4))),
         raft_(verdict_),
         cluster_(Draw(seed)) {
-    cluster_.SetOnFailed(
-        [this](size_t, server::Node::End, const std::string& why) { verdict_.Fail("quorum", why); });
+    cluster_.SetOnFailed([this](size_t i, server::Node::End cause, const std::string& why) {
+      if (sickness_ != kIoError || cause != server::Node::End::kIoError) return verdict_.Fail("quorum", why);
+      exited_.insert(i);
+    });
   }
 
   RunResult Run() {
     Prepare();
     if (!verdict_.failed()) FallSick();
-    Load(Seconds(sickness_ == kDiskFull ? 25 : 15));
+    Load(Seconds(sickness_ == kDiskFull || sickness_ == kLittleSpace ? 25 : 15));
     Observe();
     if (!verdict_.failed()) Cure();
     RunResult result;
@@ -86,8 +97,8 @@ class SickRun {
 
   SimCluster::Options Draw(uint64_t seed) {
     // Without the absent member, the others must have working logs, or outvote the sick one.
-    const bool needs_five =
-        (sickness_ <= kDiskFull || is_wrong()) && companion_ != kWell && companion_ != kBehind;
+    const bool needs_five = (sickness_ <= kDiskFull || is_wrong() || sickness_ == kSlowDiskHangsOnce) &&
+                            companion_ != kWell && companion_ != kBehind;
     SimCluster::Options options{.members = needs_five || random_.Chance(0.2) ? 5U : 3U, .seed = seed};
     options.node.settings.corrupt_check_time = options.node.compact_hash_check_interval = {};
     options.node.settings.digest_check_interval = Seconds(2);
@@ -97,9 +108,11 @@ class SickRun {
     options.node.settings.catch_up_time = server::DefaultSettings().catch_up_time;
     options.flush_every_batches = random_.Between(1, 20);
     options.wal_segment_bytes = 1 << 10;
-    options.max_wals = random_.Chance(0.8) ? 2 : 50;
+    // Two such segments do not cover a stall, and a snapshot hides the outcomes of a member's own writes.
+    options.max_wals = random_.Chance(0.8) && sickness_ != kBriefStall ? 2 : 50;
     options.log_latency.max = std::chrono::milliseconds(random_.Below(20));
     options.other_latency.max = std::chrono::milliseconds(random_.Below(3));
+    if (random_.Chance(0.5)) options.node.limits.max_log_bytes = 1000;
     options.checker = &raft_;
     repairs_itself_ = options.node.settings.self_repair;
     return options;
@@ -123,6 +136,7 @@ class SickRun {
   void Load(base::Nanos time) {
     for (const base::Nanos end = Now() + time; Now() < end && !verdict_.failed();
          Await(kRound, [] { return false; })) {
+      for (const size_t i : std::exchange(exited_, {})) cluster_.Kill(i);
       for (const size_t i : sick_) {
         if (!cluster_.alive(i)) cluster_.Restart(i);
         if (fills_disks_) cluster_.SetDiskRoom(i, 0);
@@ -152,7 +166,8 @@ class SickRun {
     // The sick members come first, and the companion last.
     const size_t first = random_.Chance(0.4) ? cluster_.Leader().value_or(0) : random_.Below(order_.size());
     std::rotate(order_.begin(), order_.begin() + static_cast<ptrdiff_t>(first), order_.end());
-    const bool two = companion_ == kWell && (is_damage() || order_.size() == 5) && random_.Chance(0.5);
+    const bool two = companion_ == kWell && (is_damage() || sickness_ >= kIoError || order_.size() == 5) &&
+                     random_.Chance(0.5);
     sick_.assign(order_.begin(), order_.begin() + (two ? 2 : 1));
     cluster_.SetSnapshotTime(std::chrono::milliseconds(random_.Below(random_.Chance(0.3) ? 20'000 : 1000)));
     if (options_.log_events)
@@ -183,6 +198,7 @@ class SickRun {
       for (const size_t i : order_) cluster_.Hang(i, log, !log);
       return;
     }
+    if (sickness_ == kBriefStall) return StallBriefly();
     if (companion_ != kWell) cluster_.Kill(order_.back());
     Load(Seconds(3));
     for (const size_t i : sick_) Infect(i);
@@ -192,10 +208,33 @@ class SickRun {
     if (is_damage() && companion_ == kWell) cluster_.CrashAtOp(sick_[0], random_.Between(1, 60), {});
     Load(Seconds(2));
     cluster_.CrashAtOp(sick_[0], 0, {});
+    if (sickness_ != kSlowDiskHangsOnce) return;
+    Load(Seconds(4));
+    for (const size_t i : sick_) cluster_.SetLogLatency(i, {.max = std::chrono::milliseconds(400)});
+  }
+
+  // Each stall is shorter than the timeout of a request.
+  void StallBriefly() {
+    const bool log = random_.Chance(0.5);
+    const base::Nanos stall = kRound * static_cast<int>(random_.Between(2, 22));
+    const size_t first = writes_.size();
+    for (const size_t i : sick_) cluster_.Hang(i, log, !log);
+    for (const base::Nanos end = Now() + stall; Now() < end; Load(kRound)) {
+      for (const size_t i : sick_) {
+        Expect(Serves(i) || stall > Seconds(4), "patience", i, "has left");
+        if (Serves(i)) writes_.push_back(cluster_.Put(i, base::StrCat("key", writes_.size()), "v"));
+      }
+    }
+    for (const size_t i : sick_) cluster_.Hang(i, false, false);
+    for (size_t k = first; k < writes_.size(); ++k)
+      Expect(Succeeds(writes_[k]), "patience", sick_[0], "or another one has failed a write");
   }
 
   void Infect(size_t i) {
-    cluster_.Hang(i, sickness_ <= kDiskHangs, sickness_ == kDiskHangs || sickness_ == kDatabaseHangs);
+    if (sickness_ == kIoError) cluster_.FailDatabaseWrites(i);
+    if (sickness_ == kLittleSpace) cluster_.SetDiskRoom(i, 10 << 20);
+    cluster_.Hang(i, sickness_ <= kDiskHangs || sickness_ == kSlowDiskHangsOnce,
+                  sickness_ == kDiskHangs || sickness_ == kDatabaseHangs);
     fills_disks_ = sickness_ == kDiskFull;
     if (is_damage()) cluster_.DamageValues(i, sickness_ == kLiveValueDamaged ? "live-value" : "old-value");
     if (sickness_ == kDoesNotOpen || (is_wrong() && random_.Chance(0.3))) cluster_.Kill(i);
@@ -228,10 +267,28 @@ class SickRun {
       Expect(Succeeds(cluster_.Put(i, "probe", "v")), "quorum", i, "takes no write");
       Expect(Serves(i), "out of the way", i, "is healthy, and has left");
       Expect(node.lessor().Exists(kLease), "lease", i, "has lost the lease");
+    } else if (sickness_ == kLittleSpace) {
+      const auto have_space =
+          std::ranges::count_if(order_, [this](size_t k) { return !IsSick(k) && cluster_.alive(k); });
+      const bool should_leave = static_cast<size_t>(have_space) > order_.size() / 2;
+      Expect(Serves(i) != should_leave, "out of the way", i,
+             should_leave ? "serves" : "is needed, and has left");
+    } else if (sickness_ > kAllStall) {
+      Expect(Serves(i), "patience", i, "has not returned");
     } else if (!damaged || node.repair().wanted()) {
+      if (sickness_ > kDiskFull) CheckMemory(i);
       Expect(!node.replica().is_leader(), "out of the way", i, "leads");
       Expect(!Serves(i) || (damaged && !node.replica().applier().halted()), "out of the way", i, "serves");
     }
+  }
+
+  void CheckMemory(size_t i) {
+    server::Node& node = cluster_.node(i);
+    const uint64_t most = (server::kUnappliedLogFactor + 1) * node.options().limits.max_log_bytes;
+    const bool applies = sickness_ != kDatabaseHangs && !node.replica().applier().halted();
+    node.replica().driver().WithLog([this, i, most, applies](const raft::MemoryLog& log) {
+      Expect(applies || log.bytes() <= most, "memory", i, "keeps its log in memory");
+    });
   }
 
   void Recover(const std::function<bool()>& done) {
@@ -280,6 +337,7 @@ class SickRun {
   SimCluster cluster_;
   std::vector<size_t> order_;
   std::vector<size_t> sick_;
+  std::set<size_t> exited_;  // for their supervisor
   std::vector<std::shared_ptr<SimCluster::Result>> writes_;
 };
 

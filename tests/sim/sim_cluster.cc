@@ -107,6 +107,7 @@ server::DiskOptions SimCluster::DiskOf(size_t i) {
   disk.backend_dir = "/data/member/rocksdb";
   disk.wal_segment_bytes = options_.wal_segment_bytes;
   disk.settings.max_wals = options_.max_wals;
+  disk.log_memory_bytes = server::kUnappliedLogFactor * options_.node.limits.max_log_bytes;
   disk.list_cache_bytes = 32 << 10;  // small, so that records are evicted
   disk.engine_format = (options_.seed + i) % 4 == 0 ? "other" : "model";
   disk.open_engine = [this, i](const std::string& path,
@@ -368,6 +369,10 @@ void SimCluster::Hang(size_t i, bool log, bool database) {
 
 void SimCluster::DamageValues(size_t i, const std::string& text) {
   for (const auto& [path, disk] : members_[i].engines) storage::DamageValues(*disk, text);
+}
+
+void SimCluster::FailDatabaseWrites(size_t i) {
+  for (const auto& [path, disk] : members_[i].engines) storage::FailWrites(*disk);
 }
 
 void SimCluster::SetDiskRoom(size_t i, std::optional<uint64_t> bytes) {

@@ -157,6 +157,8 @@ class SimCluster {
   void Hang(size_t i, bool log, bool database);
   // As storage::DamageValues, for the databases that the member has now.
   void DamageValues(size_t i, const std::string& text);
+  // As storage::FailWrites.
+  void FailDatabaseWrites(size_t i);
   // Limits the free space of a member's disk. nullopt: no limit.
   void SetDiskRoom(size_t i, std::optional<uint64_t> bytes);
   // Flips a bit in the synced part of the last log segment of a member that is down. False if there is no

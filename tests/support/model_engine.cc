@@ -33,6 +33,7 @@ class ModelDisk {
   uint64_t flushed ABSL_GUARDED_BY(mu) = 0;  // the last batch before the last flush; a crash keeps it
   std::multiset<uint64_t> snapshots ABSL_GUARDED_BY(mu);  // the batch numbers of all engine snapshots
   std::string damaged ABSL_GUARDED_BY(mu);                // as for DamageValues; empty: no damage
+  bool fails_writes ABSL_GUARDED_BY(mu) = false;
 
   bool CanRead(const std::string& value, Damage& damage) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
     if (damaged.empty() || value.find(damaged) == std::string::npos) return true;
@@ -199,6 +200,7 @@ class ModelEngine final : public Engine {
       : disk_(std::move(disk)), flush_every_(flush_every) {
     base::MutexLock lock(disk_->mu);
     disk_->RollBack();
+    disk_->fails_writes = false;
   }
 
   std::unique_ptr<WriteBatch> NewBatch() override { return std::make_unique<ModelBatch>(); }
@@ -207,6 +209,16 @@ class ModelEngine final : public Engine {
     ++disk_->written;
     for (auto& [key, value] : static_cast<ModelBatch&>(batch).ops) disk_->Set(key, value);
     if (flush_every_ > 0 && disk_->written - disk_->flushed >= flush_every_) disk_->flushed = disk_->written;
+  }
+  bool TryWrite(WriteBatch& batch) override {
+    if (!WaitForRoom()) return false;
+    Write(batch);
+    return true;
+  }
+  bool WaitForRoom() override {
+    base::MutexLock lock(disk_->mu);
+    if (disk_->fails_writes) damage().Fail("a sync has failed");
+    return !disk_->fails_writes;
   }
   bool Get(std::string_view key, absl::FunctionRef<void(std::string_view)> use,
            const EngineSnapshot* snapshot) override {
@@ -283,6 +295,11 @@ std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_
                                         base::FileSystem* files) {
   disk->files = files;
   return std::make_unique<ModelEngine>(std::move(disk), flush_every_batches);
+}
+
+void FailWrites(ModelDisk& disk) {
+  base::MutexLock lock(disk.mu);
+  disk.fails_writes = true;
 }
 
 void DamageValues(ModelDisk& disk, std::string text) {

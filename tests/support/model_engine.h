@@ -22,5 +22,7 @@ std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_
 
 // From now on, values that contain `text` cannot be read from this disk.
 void DamageValues(ModelDisk& disk, std::string text);
+// The engine that has this disk open takes no more writes, as after a failed sync.
+void FailWrites(ModelDisk& disk);
 
 }  // namespace kvd::storage

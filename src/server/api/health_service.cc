@@ -50,7 +50,9 @@ void HealthService::Register(Handlers& handlers) {
   handlers.AddUnary(
       "/grpc.health.v1.Health/Check", AsBytes, [this](const net::UnaryCall& call, std::string_view request) {
         if (!HasStatus(request)) return call.Fail(net::StatusCode::kNotFound, "unknown service");
-        call.Reply(HealthResponse(gate_.phase() == Gate::Phase::kServing ? kServing : kNotServing));
+        const bool serves =
+            gate_.phase() == Gate::Phase::kServing && gate_.maintenance().Health().stall.empty();
+        call.Reply(HealthResponse(serves ? kServing : kNotServing));
       });
   handlers.AddServerStream("/grpc.health.v1.Health/Watch", AsBytes,
                            [this](const Handlers::Stream& call, std::string_view request, const Caller&) {

@@ -19,12 +19,12 @@ inline constexpr std::string_view kKvdHealthService = "kvd";
 
 class HealthService {
  public:
-  HealthService(const Gate& gate, LastingStreams& lasting) : gate_(gate), lasting_(lasting) {}
+  HealthService(Gate& gate, LastingStreams& lasting) : gate_(gate), lasting_(lasting) {}
 
   void Register(Handlers& handlers);
 
  private:
-  const Gate& gate_;
+  Gate& gate_;
   LastingStreams& lasting_;
 };
 

@@ -17,9 +17,9 @@ bool IsServedAlone(const Gate& gate, const net::CallContext& call, std::string_v
 
 // The member's net::GrpcFilter. False: the call is turned away.
 //
-// etcd's clients spread their calls over all endpoints that accept a connection, and do not repeat a write that has
-// failed. But gRPC itself repeats a call once that was turned away, on a connection that is ready. The next connection
-// to this member takes kConnectionDelay, so that is one to another member.
+// A member that knows of no serving member keeps accepting connections, because etcdctl must get its backup. It may
+// only be cut off, though. Most gRPC libraries repeat a call once that was turned away, on a connection that is ready.
+// The next connection to this member takes kConnectionDelay, so that is one to another member.
 bool LetsIn(const Gate& gate, const net::CallContext& call, std::string_view request);
 inline constexpr base::Nanos kConnectionDelay = std::chrono::milliseconds(400);
 

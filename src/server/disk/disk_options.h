@@ -39,6 +39,8 @@ struct DiskOptions {
   uint64_t list_cache_bytes = 64ull << 20;
   uint64_t latest_cache_bytes = 64ull << 20;  // storage::LatestRecords::Options::most_bytes
   uint64_t write_buffer_bytes = 64ull << 20;
+  // Of the log after its marker that a start keeps in memory. The member reads the rest when it applies it.
+  uint64_t log_memory_bytes = UINT64_MAX;
   int max_open_files = -1;  // of the database; -1: no limit
   // Opens the engine in a directory, or makes a new one if `create`. Null: RocksDB.
   std::function<absl::StatusOr<std::unique_ptr<storage::Engine>>(const std::string& path, bool create)>

@@ -279,7 +279,11 @@ absl::Status Inspection::FindMarker(bool salvage) {
 absl::Status Inspection::ReadLog(bool salvage) {
   const DiskOptions& options = parts_.options;
   if (absl::Status marker = FindMarker(salvage); !marker.ok()) return marker;
-  absl::StatusOr<wal::Contents> log = wal::Wal::Read(parts_.fs, options.wal_dir, found_.from);
+  // A forced cluster and a takeover examine all entries.
+  if (!options.force_new_cluster && !found_.etcd.has_value())
+    found_.log_limit = {parts_.log_memory_bytes, found_.applied.index};
+  absl::StatusOr<wal::Contents> log =
+      wal::Wal::Read(parts_.fs, options.wal_dir, found_.from, found_.log_limit);
   if (!log.ok()) return log.status();
   found_.log = *std::move(log);
   if (is_copy_ && found_.applied.index == 0 && BeginsWithABackup(found_.log)) {
@@ -296,6 +300,7 @@ absl::Status Inspection::ReadLog(bool salvage) {
   if (found_.skips_log) {
     found_.from = ToWal(found_.applied);
     found_.log.entries.clear();
+    found_.log.left_out = {};
     found_.log.snapshots.push_back(found_.from);
     found_.log.hard_state = AfterSkipTo(found_.log.hard_state, found_.applied);
   }

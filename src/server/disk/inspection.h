@@ -37,6 +37,7 @@ class Inspection {
     base::Executor& background;
     Databases& databases;
     ReceivedSnapshots& received;
+    uint64_t log_memory_bytes = UINT64_MAX;  // as in DiskOptions
   };
 
   struct Findings {
@@ -59,7 +60,8 @@ class Inspection {
     // With a log: the marker after which the member continues, and what follows it.
     wal::SnapshotMarker from;
     wal::Contents log;
-    bool skips_log = false;  // the log ends before `applied`; `from` and `log` are as after SkipLogTo
+    wal::ReadLimit log_limit;  // with which it was read
+    bool skips_log = false;    // the log ends before `applied`; `from` and `log` are as after SkipLogTo
   };
 
   explicit Inspection(const Parts& parts) : parts_(parts) {}

@@ -39,11 +39,13 @@ absl::Status LoadLog(const wal::Contents& contents, const wal::SnapshotMarker& f
   if (!DecodeLogMetadata(contents.metadata, &state.member_id, &state.cluster_id)) {
     return absl::DataLossError(base::StrCat("the log in ", wal_dir, " does not say whose it is"));
   }
-  state.log = std::make_unique<raft::MemoryLog>(raft::SnapshotMeta{from.index, from.term, {}});
+  const wal::SnapshotMarker& before = contents.left_out.index > 0 ? contents.left_out : from;
+  state.log = std::make_unique<raft::MemoryLog>(raft::SnapshotMeta{before.index, before.term, {}});
+  if (contents.left_out.index > 0) state.log->SetSnapshotToSend(std::nullopt);
   state.log->Append(RemoveReplaced(FromWal(contents.entries), from.term));
   state.hard = {contents.hard_state.term, contents.hard_state.vote, contents.hard_state.commit};
   // The commit index in the log may be old. An applied entry was committed.
-  state.hard.commit = std::max(state.hard.commit, applied);
+  state.hard.commit = std::max({state.hard.commit, applied, contents.left_out.index});
   if (applied < state.hard.commit) KVD_PROBE("node/log replayed");
   if (state.log->LastIndex() < state.hard.commit) {
     KVD_PROBE("node/loss of committed entries found");

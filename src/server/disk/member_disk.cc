@@ -149,14 +149,15 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
   return state;
 }
 
-std::unique_ptr<Inspection> MemberDisk::NewInspection() {
-  return std::make_unique<Inspection>(Inspection::Parts{options_, fs_, background_, databases_, received_});
+std::unique_ptr<Inspection> MemberDisk::NewInspection(uint64_t log_memory_bytes) {
+  return std::make_unique<Inspection>(
+      Inspection::Parts{options_, fs_, background_, databases_, received_, log_memory_bytes});
 }
 
 absl::StatusOr<const MemberDisk::State*> MemberDisk::Inspect() {
   inspection_.reset();
   etcd_lock_.reset();
-  std::unique_ptr<Inspection> inspection = NewInspection();
+  std::unique_ptr<Inspection> inspection = NewInspection(options_.log_memory_bytes);
   absl::Status status = inspection->Run(/*salvage=*/false);
   if (!status.ok()) status = inspection->RunWithoutDatabase(status);
   known_members_ = inspection->found().stored.members;
@@ -298,7 +299,9 @@ absl::Status MemberDisk::OpenLog(Inspection& inspection, State& state) {
     if (!skipped.ok()) return skipped;
   }
   state.log.reset();
-  absl::StatusOr<wal::Wal::Opened> opened = wal::Wal::Open(fs_, options_.wal_dir, found.from, LogOptions());
+  wal::Options log_options = LogOptions();
+  log_options.read_limit = found.log_limit;
+  absl::StatusOr<wal::Wal::Opened> opened = wal::Wal::Open(fs_, options_.wal_dir, found.from, log_options);
   if (!opened.ok()) return opened.status();
   state.wal = std::move(opened->wal);
   if (const std::optional<wal::Repair>& repair = opened->contents.repair) {
@@ -329,7 +332,7 @@ absl::Status MemberDisk::Activate(Inspection& inspection, const storage::Store& 
 
 absl::StatusOr<MemberDisk::Contents> MemberDisk::Read(bool salvage) {
   Contents out;
-  out.inspection = NewInspection();
+  out.inspection = NewInspection(UINT64_MAX);
   if (absl::Status run = out.inspection->Run(salvage); !run.ok()) return run;
   Inspection::Findings& found = out.inspection->found();
   if (found.has_log) {

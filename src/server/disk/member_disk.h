@@ -149,7 +149,7 @@ class MemberDisk {
 
  private:
   wal::Options LogOptions() const;
-  std::unique_ptr<Inspection> NewInspection();
+  std::unique_ptr<Inspection> NewInspection(uint64_t log_memory_bytes);
   // Fills inspected_, and checks that the parts of the directory fit together.
   absl::Status Examine(Inspection& inspection);
   absl::Status FindIdsWithoutLog(Inspection& inspection);

@@ -64,6 +64,10 @@ Gate::Phase Gate::phase() const {
   return node_.service().phase();
 }
 
+bool Gate::leaves_clients_to_others() const {
+  return node_.service().leaves_clients_to_others();
+}
+
 void Gate::ObservePhase(std::function<void(Phase)> on_change) {
   node_.service().Observe(std::move(on_change));
 }

@@ -71,6 +71,8 @@ class Gate {
   // As in ServiceState.
   void FindUnappliedAuthChange(std::function<void(bool found)> done) const;
   // What a call gets that this member does not serve in its phase.
+  // As in ServiceState.
+  bool leaves_clients_to_others() const;
   Error Refusal() const { return phase() == Phase::kOutOfService ? Error::kOutOfService : Error::kNoLeader; }
   // Whether every entry of the log is applied. The member then cannot have served newer data before its restart.
   bool HasAppliedWholeLog() const;

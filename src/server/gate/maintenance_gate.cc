@@ -39,10 +39,10 @@ MemberHealth MaintenanceGate::Health() const {
   health.no_space = node_.has_no_space();
   health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt) || node_.trust() == Trust::kDiffers;
   health.stalled_for = node_.service().stalled_for();
-  if (!node_.replica().log_writer().is_full() &&
-      node_.replica().log_writer().waiting_for() > gate_.election_timeout()) {
-    health.log_stalled_for = node_.replica().log_writer().waiting_for();
-  }
+  const LogWriter& log = node_.replica().log_writer();
+  if (const base::Nanos wait = log.waiting_for(); wait > gate_.election_timeout() && !log.is_full())
+    health.stall =
+        base::StrCat("the log has not been synced for ", wait / std::chrono::milliseconds(1), "ms");
   return health;
 }
 

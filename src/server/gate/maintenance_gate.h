@@ -56,8 +56,9 @@ struct MemberHealth {
   bool cut_off = false;     // a read replica that reaches no leader with a quorum
   bool no_space = false;    // the NOSPACE alarm is raised, or this member's disk is nearly full
   bool corrupt = false;     // the CORRUPT alarm is raised
-  // How long the log has been waiting for the disk; 0 as long as that is shorter than an election.
-  base::Nanos log_stalled_for{0};
+  // Empty unless the log has waited for the disk for longer than an election. Every check of health or readiness
+  // fails with it, and none of liveness.
+  std::string stall = {};
   base::Nanos stalled_for{0};  // as in ServiceState
 };
 

@@ -102,6 +102,7 @@ void HttpEndpoints::Health(std::shared_ptr<net::HttpCall> call) {
     });
   }
   if (!health.has_leader) return ReplyHealth(*call, "RAFT NO LEADER");
+  if (!health.stall.empty()) return ReplyHealth(*call, health.stall);
   CheckLinearizable([this, call](std::string failure) {
     ReplyHealth(*call, failure.empty() ? "" : absl::StrCat("RANGE ERROR:", failure));
   });
@@ -200,10 +201,7 @@ void HttpEndpoints::CheckNonLearner(Verdict done) {
 // etcd has no such check. A member whose disk does not respond is not ready: another one serves its clients
 // better.
 void HttpEndpoints::CheckLogSync(Verdict done) {
-  const base::Nanos stalled_for = gate_.maintenance().Health().log_stalled_for;
-  if (stalled_for == base::Nanos(0)) return done("");
-  const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(stalled_for).count();
-  done(absl::StrCat("the log has not been synced for ", ms, "ms"));
+  done(gate_.maintenance().Health().stall);
 }
 
 }  // namespace kvd::server

@@ -138,7 +138,9 @@ void ClientPorts::AwaitCalls() {
 }
 
 void ClientPorts::OnPhase(Gate::Phase phase) {
-  door_.DelayConnections(phase == Gate::Phase::kServing ? base::Nanos(0) : kConnectionDelay);
+  const bool shuns = gate_.leaves_clients_to_others();
+  door_.ShunGrpcClients(shuns);
+  door_.DelayConnections(shuns || phase == Gate::Phase::kServing ? base::Nanos(0) : kConnectionDelay);
   if (std::exchange(opened_, true)) return;
   if (recent_load_ != nullptr) recent_load_->Start();
   door_.Start();

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/memory_budget.h"
@@ -80,7 +81,8 @@ struct MemberServer::Impl {
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
   std::once_flag ended;
   std::atomic<bool> has_ended{false};
-  std::atomic<bool> removed{false};  // from the cluster
+  std::atomic<bool> removed{false};             // from the cluster
+  std::atomic<Error> refused_step{Error::kOk};  // of Prepare
   bool stopped = false;
 };
 
@@ -123,6 +125,9 @@ void MemberServer::Impl::End(Node::End cause, const std::string& message) {
       std::abort();
     case Node::End::kRemoved:
       removed = true;
+      break;
+    case Node::End::kIoError:
+      why = absl::AbortedError(message + "; no damage is known, and a new start applies the log again");
       break;
     case Node::End::kLostLog:
     case Node::End::kOtherHistory:
@@ -305,7 +310,10 @@ bool MemberServer::Prepare(const std::function<void()>& done) {
   const std::shared_ptr<const ClusterView> view = gate.cluster().View();
   const Member* const own = view->Find(view->local_id);
   const std::vector<std::string> urls = ToStrings(config.advertise_peer_urls);
-  const auto on_changed = [done](Error, const std::vector<Member>&) { done(); };
+  const auto on_changed = [done, impl = impl_.get()](Error error, const std::vector<Member>&) {
+    impl->refused_step.store(error);
+    done();
+  };
   const auto voters = std::ranges::count(view->Members(), false, &Member::is_learner);
   const bool is_learner = gate.maintenance().Health().is_learner;
   if (config.library.is_open && own != nullptr && !own->is_learner && voters == 1 && own->peer_urls != urls) {
@@ -319,6 +327,29 @@ bool MemberServer::Prepare(const std::function<void()>& done) {
     return false;
   }
   return true;
+}
+
+std::string MemberServer::Obstacle() const {
+  const Node& node = *impl_->node;
+  if (node.replica().has_leader()) {
+    const Error refused = impl_->refused_step;
+    return refused == Error::kOk ? "it is catching up" : std::string(ErrorText(refused));
+  }
+  std::string text = "it knows no leader";
+  for (const Member& other : node.cluster().View()->Members()) {
+    if (other.id == node.member_id() || other.is_learner || impl_->peers->ActiveSince(other.id)) continue;
+    absl::StrAppend(&text, "; ", absl::StrJoin(other.peer_urls, ","), " is not connected");
+  }
+  return text + ". If a majority is lost for good, start one member with the flag --force-new-cluster";
+}
+
+std::string_view MemberServer::RefusalOfRemoval() const {
+  return ErrorText(impl_->node->members().CheckRemove(impl_->node->member_id()));
+}
+
+void MemberServer::Resign(const std::function<void()>& done) {
+  impl_->gate->cluster().RemoveMember(impl_->gate->OwnIdentity(), impl_->node->member_id(),
+                                      [done](Error, const std::vector<Member>&) { done(); });
 }
 
 bool MemberServer::Stop() {

@@ -25,6 +25,8 @@
 
 #include <functional>
 #include <memory>
+#include <string>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -55,7 +57,7 @@ class MemberServer {
     // Clients are served from now on.
     std::function<void()> on_ready = nullptr;
     // The member has ended by itself, and is to be stopped. OK: it was removed from the cluster. Otherwise,
-    // why it cannot go on.
+    // why it cannot go on. kAborted: after an I/O error, and a new start may succeed.
     std::function<void(const absl::Status& why)> on_end = nullptr;
   };
 
@@ -75,6 +77,13 @@ class MemberServer {
   // sole member registers its peer URLs, one that has joined gets its vote, and expired leases go. `done` gets the end of the
   // step, on any thread. Thread-safe until Stop.
   bool Prepare(const std::function<void()>& done);
+
+  // For libkvd; thread-safe until Stop. Why the member cannot write yet, for its operator.
+  std::string Obstacle() const;
+  // Why the cluster would refuse to remove this member now; empty if it would not.
+  std::string_view RefusalOfRemoval() const;
+  // Removes this member from its cluster without a login. `done` may run on any thread.
+  void Resign(const std::function<void()>& done);
 
   // Hands leadership over if this member has it, lets running calls finish for up to five seconds, ends all
   // connections and closes the data directory. Idempotent.

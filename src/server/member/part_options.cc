@@ -39,6 +39,7 @@ DiskOptions DiskOptionsOf(const Config& config, const DescriptorShares& descript
   disk.block_cache_bytes = memory.block_cache;
   disk.list_cache_bytes = memory.list_cache;
   disk.latest_cache_bytes = memory.latest_cache;
+  disk.log_memory_bytes = kUnappliedLogFactor * memory.log;
   // The log, and the disk space that is kept free, then take at most a third of a small volume.
   const uint64_t share = std::max<uint64_t>(config.library.volume_bytes / 32, 1 << 20);
   disk.wal_segment_bytes = std::min(disk.wal_segment_bytes, share);
@@ -62,6 +63,7 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.lease_checkpoints = config.features.lease_checkpoint || config.library.is_open ||
                            (config.library.is_embedded && members_join);
   node.early_checkpoints = config.library.is_embedded;
+  node.leaves_without_space = !config.library.is_embedded;
   node.auto_promote_learners = config.auto_promote_learners || members_join;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);
   // With JSON Web Tokens, only recovery tokens are simple ones.

@@ -7,6 +7,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "base/strings.h"
 #include "server/disk/lost_log_marker.h"
 #include "server/membership/member_files.h"
 #include "server/node/leadership/leadership.h"
@@ -246,11 +247,10 @@ Node::~Node() = default;
 
 void Node::MakeLeadership() {
   LeaderHealth health;
-  health.is_ready = [this] { return own_membership_->ready(); };
-  health.disk_is_full = [this] { return space_->disk_nearly_full(); };
+  health.flaw = [this] { return service_->flaw(); };
   health.data_in_doubt = [this] {
     return trust() != Trust::kTrusted || IsFenced(lessor_, member_id_) ||
-           alarms_.IsRaised(AlarmType::kCorrupt) || repair_->wanted();
+           alarms_.IsRaised(AlarmType::kCorrupt);
   };
   leadership_ = std::make_unique<Leadership>(
       options_.settings, options_.ElectionTimeout(), std::move(health),
@@ -280,6 +280,10 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   options.core = CoreConfig(options_, state, raft::Index(store_->applied().index));
   options.driver = DriverOptions(options_);
   options.driver.on_tick = [this] { service_->Check(); };
+  options.driver.snapshot_bytes = [this] { return space_->db_size() + options_.limits.snapshot_cost_bytes; };
+  options.driver.on_unreadable = [this](raft::Index index) {
+    events_.on_end(End::kIoError, base::StrCat("entry ", index, " cannot be read from the log"));
+  };
   options.driver.on_lost_log = [this, &disk](raft::NodeId leader, raft::Index last_index) {
     const std::string why = LostLogMessage(member_id_, leader, last_index);
     if (absl::Status marked = WriteLostLogMarker(disk.file_system(), disk.options().member_dir, why);
@@ -385,6 +389,7 @@ void Node::AbandonLogSegment(uint64_t sequence) {
 
 void Node::Housekeep() {
   if (replica_->stopped()) return;
+  if (const std::string failure = store_->failure(); !failure.empty()) events_.on_end(End::kIoError, failure);
   replica_->ExpireRequests();
   space_->Check();
   repair_->Check();

@@ -78,6 +78,7 @@ class Node final : public PeerReceiver, public HeaderSource {
     // The log or a received snapshot cannot be written. The process must stop at once: nothing that the node still
     // does may reach a client or another member.
     kDiskFailed,
+    kIoError,       // of its database or of a read of its log; the next start applies the log again
     kLostLog,       // it lacks entries that it has acknowledged, so it could vote twice in a term
     kOtherHistory,  // its data are not those of the others' cluster
     kFailover,      // its next start takes over, or joins the member that has

@@ -44,6 +44,7 @@ struct NodeLimits {
   uint64_t max_apply_bytes = 64 << 20;        // of committed entries that are not applied yet
   uint64_t max_pending_bytes = 192 << 20;     // of this member's proposals that have no outcome yet
   uint64_t max_log_bytes = 64 << 20;          // of the log in memory
+  uint64_t snapshot_cost_bytes = 8 << 20;     // a snapshot counts as the database and this much
   base::Nanos lease_checkpoint_interval = std::chrono::minutes(5);
   size_t watch_queue_bytes = 4 << 20;     // of one stream; its watchers fall behind beyond it
   size_t watch_slice_events = 1000;       // read from history at a time
@@ -65,6 +66,7 @@ struct NodeOptions {
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore
   // Between two comparisons of the members' hashes of compactions; 0: none.
   base::Nanos compact_hash_check_interval{0};
+  bool leaves_without_space = true;     // false: its clients cannot turn to another member
   bool auto_promote_learners = false;   // as soon as they have caught up with the leader
   Founders founders = {};               // if not empty, members may add themselves (join_requests.h)
   uint64_t seed = 0;                    // of the election timeouts

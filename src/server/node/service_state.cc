@@ -22,8 +22,12 @@ namespace {
 
 // A member that reaches a quorum knows a leader well before so many election timeouts have passed.
 constexpr int kTimeoutsWithoutQuorum = 3;
-// A stalled leader hands over after an election timeout. Leaving fails running calls, so it waits this much longer.
-constexpr base::Nanos kBeforeLeaving = std::chrono::milliseconds(1500);
+// A member may be this much and an election timeout behind the others. With the time that it takes to notice, a stall of
+// 4 s costs a client with one endpoint nothing, and clients with all endpoints have left within 5 s.
+constexpr base::Nanos kBeforeLeaving = std::chrono::milliseconds(2500);
+// With a very short election timeout, ordinary syncs would count as stalls.
+constexpr base::Nanos kShortestStall = std::chrono::milliseconds(250);
+constexpr std::string_view kFlawOfData = "its data are damaged, or differ from those of another member";
 
 // While authentication is off, users and roles decide nothing.
 bool ChangesPermissions(RequestField field, bool auth_enabled) {
@@ -49,6 +53,7 @@ bool ChangesPermissions(RequestField field, bool auth_enabled) {
 // The member may have enforced such an entry before a crash, without having saved its commit index.
 bool HasUnappliedAuthChange(const Node& node, const raft::MemoryLog& log) {
   const raft::Index applied(node.replica().applier().applied_index());
+  if (applied + 1 < log.FirstIndex()) return true;  // some entries are only on disk
   const bool auth_enabled = node.auth().enabled();
   for (const raft::Entry& entry : EntriesBetween(log, applied, log.LastIndex())) {
     LogRequest request;
@@ -101,15 +106,21 @@ kvdpb::Report ServiceState::Describe() const {
   report.set_member_id(node_.member_id());
   report.set_applied_index(node_.replica().applier().applied_index());
   report.set_serves(phase() == ServicePhase::kServing);
-  if (withdrawn_ || stalled_for() > election_ / 2 || node_.replica().applier().halted() ||
-      node_.repair().running()) {
-    report.set_fitness(kvdpb::Report::UNABLE);
-  } else if (node_.trust() == Trust::kDiffers) {
-    report.set_fitness(kvdpb::Report::DIFFERS);
-  } else if (!report.serves() || node_.repair().wanted()) {
-    report.set_fitness(kvdpb::Report::FLAWED);
-  }
+  report.set_fitness(static_cast<kvdpb::Report::Fitness>(Judge().fitness));
   return report;
+}
+
+ServiceState::Verdict ServiceState::Judge() const {
+  using kvdpb::Report;
+  if (withdrawn_) return {Report::UNABLE, "it is stopping"};
+  if (node_.replica().applier().halted() || node_.repair().running()) return {Report::UNABLE, kFlawOfData};
+  if (stalled_for() > std::max(election_ / 2, kShortestStall)) return {Report::UNABLE, "its disk is slow"};
+  if (node_.trust() == Trust::kDiffers) return {Report::DIFFERS, kFlawOfData};
+  if (node_.repair().wanted()) return {Report::FLAWED, kFlawOfData};
+  if (node_.space().disk_nearly_full()) return {Report::FLAWED, "its disk is nearly full"};
+  if (phase() == ServicePhase::kOutOfService) return {Report::FLAWED, "it is behind the others"};
+  if (phase() != ServicePhase::kServing) return {Report::FLAWED, "it is starting"};
+  return {};
 }
 
 std::optional<kvdpb::Report> ServiceState::Decode(uint64_t member,
@@ -129,15 +140,45 @@ void ServiceState::Check() {
     apply_waits_since_ = Now();
   }
   const base::Nanos stalled = stalled_for();
+  const Replica& replica = node_.replica();
   const bool is_out = phase() == ServicePhase::kOutOfService;
-  const bool should_follow = node_.replica().is_leader() && (is_out || node_.repair().wanted());
-  if (is_out || should_follow || stalled > election_ / 2) AskVoters();
-  behind_ = ready_ && (is_out || stalled > election_ + kBeforeLeaving) && OthersAreAhead() &&
+  const bool should_follow = replica.is_leader() && (is_out || node_.repair().wanted());
+  const bool lacks_space = node_.options().leaves_without_space && node_.space().disk_nearly_full();
+  // Over a slow link a member makes steady progress, and only its writes show how late it is.
+  const bool waits = stalled > election_ / 2 ||
+                     (replica.has_leader() && replica.proposals().LongestWait(Now()) > election_ / 2);
+  if (FollowGoals() || is_out || should_follow || lacks_space || waits) AskVoters();
+
+  // Voters that stall too are no better. Once this member has left, a pause of theirs does not bring it back.
+  const auto works = [is_out](const Voter& voter) {
+    return is_out || voter.fitness != kvdpb::Report::UNABLE;
+  };
+  behind_ = ready_ && MostServing([&](const Voter& voter) { return voter.outruns && works(voter); }) &&
             !KVD_MUTANT("stalled_member_serves");
-  if (should_follow || (node_.replica().is_leader() && stalled > election_ && OthersAreAhead()))
+  if (KVD_MUTANT("all_stalled_members_leave") && ready_ && stalled > election_) behind_ = true;
+  lacks_space_ = ready_ && lacks_space && MajorityHasSpace();
+  others_serve_ = CountServing([](const Voter&) { return true; }) > 0 &&
+                  node_.time_without_leader() < kTimeoutsWithoutQuorum * election_;
+  if (should_follow || (replica.is_leader() && stalled > election_ && MostServing(works)))
     HandOver(Describe());
   if (!ready_) CheckQuorum();
   Publish();
+}
+
+// The same rule takes a member out and brings it back: it has to apply in time what the others have applied. Returns
+// whether a goal is open.
+bool ServiceState::FollowGoals() {
+  bool is_open = false;
+  for (auto& [id, voter] : voters_) {
+    const bool reached = applied_ >= voter.goal;
+    if (reached || Now() >= voter.goal_until) {
+      voter.outruns = !reached;
+      voter.goal = voter.applied;
+      voter.goal_until = Now() + election_ + kBeforeLeaving;
+    }
+    is_open = is_open || (applied_ < voter.goal && Now() < voter.valid_until);
+  }
+  return is_open;
 }
 
 void ServiceState::AskVoters() {
@@ -156,31 +197,43 @@ void ServiceState::AskVoters() {
 void ServiceState::OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response) {
   Voter& voter = voters_[id];
   voter.asking = false;
-  const base::Nanos valid_until = Now() + 2 * election_;
+  const auto take = [&](uint64_t applied, int fitness, bool serves) {
+    voter.valid_until = Now() + 2 * election_;
+    voter.applied = applied;
+    voter.fitness = fitness;
+    voter.serves = serves;
+  };
   if (const std::optional<kvdpb::Report> report = Decode(id, response)) {
-    voter = {false, valid_until, report->applied_index(), report->fitness(), report->serves()};
+    take(report->applied_index(), report->fitness(), report->serves());
   } else if (response.ok() && response->status == 404) {
     // etcd and kvd before 0.4 say nothing. They are taken to apply the committed entries that they have.
-    const RaftDriver::State raft = node_.replica().state();
-    voter = {false, valid_until, raft.commit, kvdpb::Report::FIT, true};
+    take(node_.replica().state().commit, kvdpb::Report::FIT, true);
     for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
       if (lag.follower == id && lag.time > election_ / 2) voter.fitness = kvdpb::Report::UNABLE;
     }
   }
 }
 
-// Most of the other voters that serve must be ahead, and not stalled themselves. Once this member has left, a pause of
-// theirs does not bring it back.
-bool ServiceState::OthersAreAhead() const {
-  const bool is_out = phase() == ServicePhase::kOutOfService;
-  int serving = 0;
-  int ahead = 0;
+int ServiceState::CountServing(absl::FunctionRef<bool(const Voter&)> counts) const {
+  int count = 0;
   for (const auto& [id, voter] : voters_) {
-    if (Now() >= voter.valid_until || !voter.serves) continue;
-    ++serving;
-    if (voter.applied > applied_ && (is_out || voter.fitness != kvdpb::Report::UNABLE)) ++ahead;
+    if (Now() < voter.valid_until && voter.serves && counts(voter)) ++count;
   }
-  return 2 * ahead > serving || KVD_MUTANT("all_stalled_members_leave");
+  return count;
+}
+
+bool ServiceState::MostServing(absl::FunctionRef<bool(const Voter&)> counts) const {
+  return 2 * CountServing(counts) > CountServing([](const Voter&) { return true; });
+}
+
+// Otherwise the clients need this member, to delete keys and compact.
+bool ServiceState::MajorityHasSpace() const {
+  const auto voters = std::ranges::count(node_.cluster().View()->Members(), false, &Member::is_learner);
+  // A voter that stalls does not report its disk space. It is no reason to leave, and none to return.
+  const auto has_space = [this](const Voter& voter) {
+    return voter.fitness == kvdpb::Report::FIT || (lacks_space_ && voter.fitness == kvdpb::Report::UNABLE);
+  };
+  return CountServing(has_space) > voters / 2;
 }
 
 // Proposals wait during a transfer, so one that fails is not repeated at once.
@@ -231,20 +284,25 @@ void ServiceState::CheckQuorum() {
 }
 
 void ServiceState::Publish() {
+  const char* const bad_data = node_.repair().running()             ? "its database is being replaced"
+                               : node_.replica().applier().halted() ? "its database cannot apply the log"
+                               : node_.trust() == Trust::kDiffers   ? "it is fenced"
+                                                                    : nullptr;
   {
     const base::MutexLock lock(mutex_);
-    const char* const cause = node_.repair().running()             ? "its database is being replaced"
-                              : node_.replica().applier().halted() ? "its database is damaged"
-                              : node_.trust() == Trust::kDiffers   ? "it is fenced"
-                              : behind_ ? "its disk is stalled or full, and the others are ahead"
+    const char* const cause = bad_data != nullptr ? bad_data
+                              : lacks_space_      ? "its disk is nearly full, and a majority has disk space"
+                              : behind_ ? "its disk or its link is too slow, and the others are ahead"
                                         : nullptr;
     const ServicePhase next = cause != nullptr  ? ServicePhase::kOutOfService
                               : ready_          ? ServicePhase::kServing
                               : without_quorum_ ? ServicePhase::kWithoutQuorum
                                                 : ServicePhase::kStarting;
     const ServicePhase before = phase_.exchange(next);
-    if (before == next) return;
+    const bool shuns = cause != nullptr && others_serve_;
+    if (shuns_.exchange(shuns) == shuns && before == next) return;
     for (const auto& on_change : observers_) on_change(next);
+    if (before == next) return;
     node_.replica().driver().SetReluctant(cause != nullptr);
     if (before == ServicePhase::kOutOfService) KVD_LOG(kInfo, "this member is back in service");
     if (cause == nullptr) return;
@@ -252,7 +310,8 @@ void ServiceState::Publish() {
             {"advice", "kvctl status"});
   }
   node_.watch_hub().EndStreams();
-  node_.replica().FailWaiting();
+  // A member that is only late still applies the writes under way, and their clients could not safely repeat them.
+  if (bad_data != nullptr) node_.replica().FailWaiting();
 }
 
 }  // namespace kvd::server

@@ -1,9 +1,9 @@
-// Decides whether this member serves clients, and whether it should lead (decision 41). A member that cannot do its
-// work goes out of service: it hands the leadership over, campaigns last, and ends what its clients wait for. It keeps
-// voting and appending.
+// Decides whether this member serves clients, and whether it is fit to lead (decision 41). A member that cannot do its
+// work goes out of service: it hands the leadership over, campaigns last, and ends its clients' streams. It keeps voting
+// and appending.
 //
-// A member that waits for its disk asks the other voters how far they are (peer_path::kState). It leaves only if they
-// get ahead. Nothing here uses the disk, or an executor that does.
+// A member that waits for its disk or its link, or lacks disk space, asks the other voters about their state
+// (peer_path::kState). It leaves only if they do better. Nothing here uses the disk, or an executor that does.
 //
 // Thread-safety: Check on the consensus executor; the rest on any thread. Ownership: borrows everything; the executors
 // must have stopped before it is destroyed.
@@ -14,8 +14,10 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/mutex.h"
@@ -35,7 +37,7 @@ class ServiceState {
  public:
   ServiceState(Node& node, PeerNetwork& network, V2Guard& v2_guard, base::Executor& consensus);
 
-  // `on_change` gets each new phase, and must not block.
+  // `on_change` is called when phase() or leaves_clients_to_others() has changed, and must not block.
   void Observe(std::function<void(ServicePhase)> on_change);
   // To be called at each heartbeat.
   void Check();
@@ -45,6 +47,10 @@ class ServiceState {
   void Withdraw() { withdrawn_ = true; }
 
   ServicePhase phase() const { return phase_.load(std::memory_order_acquire); }
+  // Whether the member is out of service, and knows a voter that serves.
+  bool leaves_clients_to_others() const { return shuns_; }
+  // Why the member should not lead; empty: it is fit. The text is static.
+  std::string_view flaw() const { return Judge().why; }
   // Whether the member may have enforced other users and roles before its start than it knows now.
   bool auth_in_doubt() const;
   // Whether the log has a change of users or roles that is not applied. Other members may have committed it. `done`
@@ -64,11 +70,23 @@ class ServiceState {
     uint64_t applied = 0;
     int fitness = 0;
     bool serves = false;
+    // This member has to apply what the voter had applied, by that time.
+    uint64_t goal = 0;
+    base::Nanos goal_until{0};
+    bool outruns = false;  // the last goal was missed
+  };
+  struct Verdict {
+    int fitness = 0;  // a kvdpb::Report::Fitness
+    std::string_view why = {};
   };
 
+  Verdict Judge() const;
   void AskVoters();
   void OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response);
-  bool OthersAreAhead() const;
+  bool FollowGoals();
+  int CountServing(absl::FunctionRef<bool(const Voter&)> counts) const;
+  bool MostServing(absl::FunctionRef<bool(const Voter&)> counts) const;
+  bool MajorityHasSpace() const;
   void HandOver(const kvdpb::Report& own);
   void CheckQuorum();
   void Publish();
@@ -91,6 +109,9 @@ class ServiceState {
   std::atomic<bool> ready_{false};
   std::atomic<bool> withdrawn_{false};
   std::atomic<bool> behind_{false};
+  std::atomic<bool> lacks_space_{false};  // and a majority does not
+  std::atomic<bool> others_serve_{false};
+  std::atomic<bool> shuns_{false};
   std::atomic<bool> without_quorum_{false};
   std::atomic<bool> unapplied_auth_{false};
   std::atomic<ServicePhase> phase_{ServicePhase::kStarting};

@@ -30,6 +30,8 @@ constexpr base::Nanos kReplicaSnapshotTime = std::chrono::minutes(5);
 // After a restart, the receiver reads the files that it has.
 constexpr base::Nanos kFilesTimeout = std::chrono::seconds(30);
 constexpr base::Nanos kKeepIncomingFiles = std::chrono::minutes(10);
+// The files of a small, busy database can be many times its records. Below this, sending records does not pay.
+constexpr uint64_t kFewGarbageBytes = 8 << 20;
 // Begins the context of a message whose snapshot consists of files. Their listing follows.
 constexpr std::string_view kFilesContext = "files=";
 
@@ -75,9 +77,12 @@ void SnapshotTransfer::Make(raft::Message message, Made done) {
 
 void SnapshotTransfer::MakeFor(const PeerAnswer& takes, raft::Message message, Made done) {
   kvdpb::DatabaseFiles has;
+  const storage::EngineSizes sizes = machine_.store.engine_sizes();
+  const bool mostly_garbage =
+      sizes.disk_bytes + sizes.memory_bytes > 2 * machine_.store.size_bytes() + kFewGarbageBytes;
   // An image needs neither the damaged parts that no record uses, nor disk space.
   if (takes.status == 200 && has.ParseFromString(takes.body) && has.format() == disk_.databases().format() &&
-      machine_.store.damage().empty()) {
+      machine_.store.damage().empty() && (!mostly_garbage || !has.files().empty())) {
     absl::StatusOr<OutgoingFiles> files = OutgoingFiles::Make(disk_, machine_.store, has);
     if (files.ok()) {
       KVD_PROBE("node/snapshot sent as files");

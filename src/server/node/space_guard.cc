@@ -58,7 +58,11 @@ SpaceGuard::SpaceGuard(const Options& options, storage::Store& store, MemberDisk
 
 bool SpaceGuard::WouldExceed(uint64_t cost) const {
   if (disk_nearly_full()) return true;
-  return options_.quota_bytes > 0 && db_size() + cost > static_cast<uint64_t>(options_.quota_bytes);
+  return options_.quota_bytes > 0 && judged_size_ + cost > static_cast<uint64_t>(options_.quota_bytes);
+}
+
+bool SpaceGuard::IsSizeSettled() const {
+  return cluster_.is_leader() || !store_.is_sweeping();
 }
 
 uint64_t SpaceGuard::max_db_size() const {
@@ -89,7 +93,9 @@ void SpaceGuard::ProposeAlarm(bool raise) {
 
 void SpaceGuard::Check() {
   background_role_.AssertHeld();
-  db_size_.store(store_.size_bytes(), std::memory_order_release);
+  const uint64_t size = store_.size_bytes();
+  db_size_.store(size, std::memory_order_release);
+  judged_size_.store(IsSizeSettled() ? size : 0, std::memory_order_release);
   CheckDisk();
   CheckQuota();
   FlushEarly();
@@ -144,7 +150,10 @@ void SpaceGuard::CheckQuota() {
   if (own) revision_under_alarm_ = store_.current_revision();
   if (!own && options_.raises_alarm) {
     // As in etcd, a disarmed alarm returns only with the next write.
-    if (db_size() > quota && store_.current_revision() != revision_under_alarm_) ProposeAlarm(true);
+    if (judged_size_ <= quota || store_.current_revision() == revision_under_alarm_) return;
+    cluster_.LinearizableRead([this, quota](Error error) {
+      if (error == Error::kOk && IsSizeSettled() && store_.size_bytes() > quota) ProposeAlarm(true);
+    });
   } else if (own && options_.clears_alarm && db_size() <= quota - quota / kSparePart) {
     KVD_LOG(kInfo, "the database is below its quota again", {"size", db_size()}, {"quota", quota});
     ProposeAlarm(false);

@@ -1,7 +1,8 @@
 // Keeps the database within its quota, and the member's disk from running full.
 //
 // Quota: above it this member raises the NOSPACE alarm, and every member refuses requests that need space.
-// Once the database is noticeably smaller, this member clears its alarm.
+// Once the database is noticeably smaller, this member clears its alarm. A follower does not judge its size while it
+// sweeps or catches up: it applies the compactions of an absence faster than it frees their space.
 //
 // Disk: when it is nearly full, this member alone refuses such requests. The rest of the disk is for deletes,
 // compaction and the log. No alarm is raised, since other members may have room.
@@ -68,6 +69,7 @@ class SpaceGuard {
 
  private:
   void CheckDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  bool IsSizeSettled() const;
   void CheckQuota() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void FlushEarly() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Flush();
@@ -95,6 +97,7 @@ class SpaceGuard {
   std::atomic<bool> removing_files_{false};  // on the bulk executor, or about to
   std::atomic<bool> flushing_early_{false};  // on the bulk executor, or about to
   std::atomic<uint64_t> db_size_{0};
+  std::atomic<uint64_t> judged_size_{0};  // db_size_, or 0 unless IsSizeSettled
   std::atomic<bool> disk_nearly_full_{false};
   std::atomic<uint64_t> disk_free_;
   std::atomic<int64_t> alarm_proposed_{0};  // monotonic nanoseconds

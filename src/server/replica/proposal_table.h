@@ -159,6 +159,15 @@ class ProposalTable {
     Fail(all, error);
   }
 
+  // How long the oldest request has waited that has not taken effect; 0 if there is none.
+  base::Nanos LongestWait(base::Nanos now) const {
+    base::MutexLock lock(mutex_);
+    while (!deadlines_.empty() && !waiters_.contains(deadlines_.front().second)) deadlines_.pop_front();
+    if (deadlines_.empty()) return base::Nanos(0);
+    const Waiter& oldest = waiters_.at(deadlines_.front().second);
+    return oldest.applied ? base::Nanos(0) : now - oldest.added;
+  }
+
   // Of the requests that wait.
   size_t bytes() const { return bytes_; }
   size_t size() const {
@@ -216,7 +225,7 @@ class ProposalTable {
   const base::Nanos timeout_;
   mutable base::Mutex mutex_;
   absl::flat_hash_map<uint64_t, Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
-  std::deque<std::pair<base::Nanos, uint64_t>> deadlines_ ABSL_GUARDED_BY(mutex_);
+  mutable std::deque<std::pair<base::Nanos, uint64_t>> deadlines_ ABSL_GUARDED_BY(mutex_);
   // Changed with the lock, and read without it.
   std::atomic<size_t> bytes_{0};
   base::OwnedCounter failed_;

@@ -29,6 +29,7 @@ constexpr base::Nanos kRefusalLogInterval = std::chrono::seconds(1);
 constexpr base::Nanos kHeartbeatLogInterval = std::chrono::seconds(1);
 // A commit index that no write has taken to disk gets a write of its own after so many ticks.
 constexpr int kIdleTicksBeforeSave = 5;
+constexpr uint64_t kUnappliedPageBytes = 64 << 10;
 
 std::string RoundToken(uint64_t round) {
   std::string token;
@@ -55,7 +56,8 @@ RaftDriver::RaftDriver(const raft::Config& config, std::unique_ptr<raft::MemoryL
       consensus_role_(parts.consensus),
       log_(std::move(log)),
       stored_(
-          *log_, options.catch_up_time > base::Nanos(0) ? &writer_.entries() : nullptr, parts.reads,
+          *log_, writer_.entries(), parts.reads,
+          {options.catch_up_time > base::Nanos(0), options.snapshot_bytes, options.on_unreadable},
           [this](base::Task task) { Run([task = std::move(task)](raft::RaftCore&) mutable { task(); }); }),
       core_(std::make_unique<raft::RaftCore>(config, &stored_, base::Random(seed), options.trace)),
       absent_voter_(*core_, *log_, options.tick * config.election_ticks),
@@ -241,8 +243,8 @@ void RaftDriver::SetMembership(raft::Index index, raft::ConfState membership, ba
 void RaftDriver::SetSnapshotPoint(raft::SnapshotMeta meta) {
   Run([this, meta = std::move(meta)](raft::RaftCore& core) mutable {
     consensus_role_.AssertHeld();
-    if (meta.index + 1 < log_->FirstIndex() || meta.index > log_->LastIndex()) return;
     const std::optional<raft::SnapshotMeta> before = log_->SnapshotToSend();
+    if ((before && meta.index < before->index) || meta.index > log_->LastIndex()) return;
     const bool members_changed = !before || before->conf_state != meta.conf_state;
     if (members_changed && log_->FirstIndex() == 1 && NewMembersNeedSnapshot(*log_, meta)) {
       // Without the first entry, a member with an empty log gets a snapshot. The applier reports only whole batches.
@@ -329,6 +331,7 @@ void RaftDriver::ProcessInbox() {
   std::move(input.reads.begin(), input.reads.end(), std::back_inserter(reads_waiting_));
   StartRead();
   UpdateAbsentVoter();
+  LeaveUnappliedOnDisk();
   if (stopped_) {
     for (Read& read : reads_waiting_) read.done(Error::kStopped, 0);
     for (Read& read : reads_in_round_) read.done(Error::kStopped, 0);
@@ -648,16 +651,39 @@ raft::Index RaftDriver::Unneeded(base::Nanos now) const {
   };
   keep_after(keep_after_.load(std::memory_order_relaxed));
   for (const auto& [id, follower] : followers_) {
-    if (now < follower.needs_until) keep_after(follower.needs_after);
+    if (now < follower.needs_until &&
+        (transport_.ActiveSince(id) || !stored_.SnapshotIsSmaller(follower.needs_after))) {
+      keep_after(follower.needs_after);
+    }
   }
   return unneeded;
 }
 
 // Entries stay in memory until they are applied, and a leader can send gigabytes of old ones faster than that. It
-// repeats a dropped append. A member that applies nothing takes all, because the quorum may need it.
+// repeats a dropped append. A member that applies nothing takes all, because the quorum may need it, and leaves them on
+// disk.
 bool RaftDriver::OutrunsApplier(const raft::Message& append) const {
   return append.commit > append.index + append.entries.size() && log_->bytes() > 2 * options_.max_log_bytes &&
          core_->commit() > reported_applied_ && last_tick_ - applied_at_ < options_.request_timeout / 2;
+}
+
+// The core reads them back when the applier goes on. A change of the membership stays in memory, and so does what
+// follows it, because elections depend on it.
+void RaftDriver::LeaveUnappliedOnDisk() {
+  if (log_->bytes() <= kUnappliedLogFactor * options_.max_log_bytes) return;
+  const raft::Index last = core_->applicable();
+  raft::Index end = std::max<raft::Index>(core_->applied(), log_->FirstIndex() - 1);
+  for (std::vector<raft::Entry> page; end < last; page.clear()) {
+    log_->Entries(end + 1, last + 1, kUnappliedPageBytes, &page);
+    const auto change = std::ranges::find_if(
+        page, [](const raft::Entry& entry) { return entry.type != raft::EntryType::kNormal; });
+    end = end + static_cast<uint64_t>(change - page.begin());
+    if (change != page.end()) break;
+  }
+  if (end <= core_->applied() || end < log_->FirstIndex()) return;
+  KVD_PROBE("node/unapplied entries left on disk");
+  log_->Compact(end);
+  trimmed_bytes_ = log_->bytes();
 }
 
 void RaftDriver::TrimLog() {

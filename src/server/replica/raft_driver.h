@@ -44,6 +44,9 @@ namespace kvd::server {
 class LogWriter;
 class ProposalTable;
 
+// Unapplied entries leave the memory once the log there is this many times Options::max_log_bytes.
+inline constexpr uint64_t kUnappliedLogFactor = 3;
+
 class RaftDriver {
  public:
   struct Options {
@@ -58,8 +61,8 @@ class RaftDriver {
     uint64_t catch_up_entries = 5000;
     // A log in memory of more bytes is cut to half, whoever needs it.
     uint64_t max_log_bytes = 64 << 20;
-    // The log keeps the entries that a member lacks, unless that member has made no progress for this time. 0: none
-    // are sent from the disk.
+    // The log keeps the entries that a member lacks, unless that member has made no progress for this time, or is
+    // absent and would get a snapshot. 0: none are sent from the disk.
     base::Nanos catch_up_time = std::chrono::minutes(10);
     // Entries applied between two trims of the log in memory.
     uint64_t trim_every = 1000;
@@ -69,6 +72,9 @@ class RaftDriver {
     // This member has lost entries that it had acknowledged to `leader` (lost_log_watch.h). Called at most
     // once, on the consensus executor. May be empty.
     std::function<void(raft::NodeId leader, raft::Index last_index)> on_lost_log = nullptr;
+    // As in StoredLog::Options; on the consensus executor.
+    std::function<uint64_t()> snapshot_bytes = nullptr;
+    std::function<void(raft::Index)> on_unreadable = nullptr;
   };
   struct Parts {
     base::Executor& consensus;
@@ -131,8 +137,8 @@ class RaftDriver {
   void OnApplied(raft::Index index);
   // From the applier: as raft::RaftCore::SetMembership. Calls `done` afterwards, on the consensus executor.
   void SetMembership(raft::Index index, raft::ConfState membership, base::Task done);
-  // Sets the log position of a snapshot that a follower would get now. The log in memory is trimmed up to
-  // there at most.
+  // Sets the log position of a snapshot that a follower would get now. Applied entries are trimmed from memory up
+  // to there at most.
   void SetSnapshotPoint(raft::SnapshotMeta meta);
 
   State state() const;
@@ -239,6 +245,7 @@ class RaftDriver {
   // The executor that the caller lends if that may write the log and apply (base/lent_thread.h), else null.
   base::Executor* ThreadToBorrow() const;
   void TrimLog() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  void LeaveUnappliedOnDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void UpdateFollowers(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void NoteLateHeartbeat(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   // The last index up to which neither another member nor the archive needs the log.

@@ -23,11 +23,18 @@ namespace kvd::server {
 
 class StoredLog final : public raft::LogView {
  public:
-  // `disk`: null if followers get entries from memory only. `run` takes a task to the consensus executor, and lets the
-  // core continue after it.
-  StoredLog(const raft::MemoryLog& memory, wal::EntryIndex* disk, base::Executor& reads,
+  struct Options {
+    bool serves_followers = true;  // false: they get entries from memory only
+    // What a snapshot costs, in bytes of the log. Null: more than any log.
+    std::function<uint64_t()> snapshot_bytes = nullptr;
+    // Entries that this member has yet to apply cannot be read. May be called again. May be null.
+    std::function<void(raft::Index)> on_unreadable = nullptr;
+  };
+
+  // `run` takes a task to the consensus executor, and lets the core continue after it.
+  StoredLog(const raft::MemoryLog& memory, wal::EntryIndex& disk, base::Executor& reads, Options options,
             std::function<void(base::Task)> run)
-      : memory_(memory), disk_(disk), reads_(reads), run_(std::move(run)) {}
+      : memory_(memory), disk_(disk), reads_(reads), options_(std::move(options)), run_(std::move(run)) {}
 
   raft::Index FirstIndex() const override { return memory_.FirstIndex(); }
   raft::Index LastIndex() const override { return memory_.LastIndex(); }
@@ -38,17 +45,24 @@ class StoredLog final : public raft::LogView {
   }
   void CompactedEntries(raft::NodeId follower, raft::Index low, uint64_t max_bytes,
                         std::vector<raft::Entry>* out) const override;
-  std::optional<raft::SnapshotMeta> SnapshotToSend() const override { return memory_.SnapshotToSend(); }
+  bool HasCompacted(raft::Index low) const override { return IsRead(raft::kNoNode, low); }
+  bool SnapshotIsSmaller(raft::Index index) const override;
+  std::optional<raft::SnapshotMeta> SnapshotToSend() const override;
 
  private:
   struct ReadAhead {
     bool reading = false;
     std::deque<raft::Entry> entries;
+    raft::Index failed_at = 0;
   };
 
+  // Whether the reader's entries begin at `low`. Begins to read them otherwise.
+  bool IsRead(raft::NodeId reader, raft::Index low) const;
+
   const raft::MemoryLog& memory_;
-  wal::EntryIndex* const disk_;
+  wal::EntryIndex& disk_;
   base::Executor& reads_;
+  const Options options_;
   const std::function<void(base::Task)> run_;
   mutable std::map<raft::NodeId, ReadAhead> ahead_;
 };

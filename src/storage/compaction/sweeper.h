@@ -35,6 +35,11 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
   void Request(int64_t compact_revision, std::vector<absl::AnyInvocable<void()>> done);
   // The number of passes that have ended. Thread-safe.
   uint64_t passes() const { return passes_.load(std::memory_order_acquire); }
+  // Whether a pass runs or is due. Thread-safe.
+  bool busy() {
+    const base::MutexLock lock(mu_);
+    return scheduled_;
+  }
   // See the functions of the same names in Store. Thread-safe.
   void HintCompaction(base::Executor& executor);
   void HintGarbage(base::Executor& executor);

@@ -12,7 +12,7 @@ absl::Status DamageProbe::status() const {
 
 void Damage::Note(std::string_view error) {
   const base::MutexLock lock(mutex_);
-  if (!error_.empty()) return;
+  if (!error_.empty() || !failure_.empty()) return;
   error_ = error;
   KVD_LOG(kError, "the database is damaged", {"error", error}, {"advice", "check the disk"});
 }
@@ -29,6 +29,18 @@ void Damage::Report(std::string_view error) {
   if (!probe->found()) probe->damage_ = error;
 }
 
+void Damage::Fail(std::string_view error) {
+  const base::MutexLock lock(mutex_);
+  if (!failure_.empty()) return;
+  failure_ = error;
+  KVD_LOG(kError, "the database has had an I/O error", {"error", error}, {"advice", "check the disk"});
+}
+
+std::string Damage::failure() const {
+  const base::MutexLock lock(mutex_);
+  return failure_;
+}
+
 void Damage::Forget() {
   const base::MutexLock lock(mutex_);
   error_.clear();
@@ -36,7 +48,7 @@ void Damage::Forget() {
 
 std::string Damage::error() const {
   const base::MutexLock lock(mutex_);
-  return error_;
+  return error_.empty() ? failure_ : error_;
 }
 
 }  // namespace kvd::storage

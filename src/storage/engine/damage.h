@@ -50,14 +50,20 @@ class Damage {
   void Note(std::string_view error);
   // As Note, and tells the thread's probe.
   void Report(std::string_view error);
+  // For an error of the system that says nothing about the stored bytes, such as a failed sync. The database has to
+  // be opened again. Notes after it are taken for its consequences.
+  void Fail(std::string_view error);
   // The damaged files are gone.
   void Forget();
-  // Empty if none is known.
+  // The first error of either kind; empty if none is known.
   std::string error() const;
+  // The first error of Fail; empty if there is none.
+  std::string failure() const;
 
  private:
   mutable base::Mutex mutex_;
   std::string error_ ABSL_GUARDED_BY(mutex_);
+  std::string failure_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::storage

@@ -6,7 +6,7 @@
 // after some prefix of the batches. The Raft log holds the changes after it, and is cut only up to the
 // applied index that GetPersisted returns.
 //
-// Errors: an engine that cannot read or write its data reports damage (damage.h). Only opening an engine returns a
+// Errors: an engine that cannot read or write its data reports damage or a failure (damage.h). Only opening an engine returns a
 // status. A full disk is no damage: writes stay in memory, and once memory is full too, Write and Flush wait for
 // disk space. Reads continue.
 //

@@ -51,8 +51,20 @@ std::string_view ToView(const rocksdb::Slice& s) {
   return std::string_view(s.data(), s.size());
 }
 
+// Whether the error says nothing about the stored bytes. RocksGuards reports bytes that stay unreadable as corruption.
+bool IsSystemError(const rocksdb::Status& status) {
+  return status.IsIOError() && !status.IsPathNotFound();
+}
+
+// Returns the text of the error.
+std::string NoteError(Damage& damage, std::string_view operation, const rocksdb::Status& status) {
+  std::string text = std::string(operation) + ": " + status.ToString();
+  IsSystemError(status) ? damage.Fail(text) : damage.Note(text);
+  return text;
+}
+
 bool Succeeded(Damage& damage, std::string_view operation, const rocksdb::Status& status) {
-  if (!status.ok()) damage.Report(std::string(operation) + ": " + status.ToString());
+  if (!status.ok()) damage.Report(NoteError(damage, operation, status));
   return status.ok();
 }
 
@@ -91,7 +103,7 @@ bool IsFull(const rocksdb::Status& status) {
   return status.IsNoSpace();
 }
 
-// Handles errors of RocksDB's background work. All but a full disk are damage. If the disk is full,
+// Handles errors of RocksDB's background work. Only a full disk passes while it is open. If the disk is full,
 // RocksDB checks for room every few seconds, and then repeats the failed work. Until then it refuses writes,
 // unless only a compaction has failed.
 class DiskListener final : public rocksdb::EventListener {
@@ -121,7 +133,7 @@ class DiskListener final : public rocksdb::EventListener {
   Damage& damage() { return damage_; }
   // RocksDB refuses all further writes.
   void Fail(const rocksdb::Status& status) {
-    damage_.Note("write: " + status.ToString());
+    NoteError(damage_, "write", status);
     failed_ = true;
   }
   bool failed() const { return failed_; }
@@ -441,6 +453,7 @@ class RocksEngine : public Engine {
     if (status.ok()) status = checkpoint->CreateCheckpoint(directory, /*log_size_for_flush=*/UINT64_MAX);
     if (!status.ok()) return absl::InternalError(status.ToString());
     absl::Status verified = VerifyRocksCheckpoint(directory);
+    if (absl::IsDataLoss(verified)) verified = VerifyRocksCheckpoint(directory);  // a read may fail only once
     if (absl::IsDataLoss(verified)) damage().Report(std::string(verified.message()));
     return verified;
   }
@@ -506,7 +519,7 @@ class RocksEngine : public Engine {
     // IsCompactionTooLarge: an earlier compaction found no room, and RocksDB expects that this one would not
     // either.
     const bool no_room = IsFull(status) || status.IsCompactionTooLarge();
-    if (!status.ok() && !status.IsIncomplete() && !no_room) damage().Note("compaction: " + status.ToString());
+    if (!status.ok() && !status.IsIncomplete() && !no_room) NoteError(damage(), "compaction", status);
     return status.ok();
   }
   // Chooses what CollectGarbage rewrites next: the key range of the table file that refers to the blob file
@@ -731,8 +744,9 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
 
 absl::Status OpenError(const std::string& path, const rocksdb::Status& status) {
   std::string text = path + ": " + status.ToString();
-  // RocksDB has one code for a failed read, a missing permission and too many open files.
-  const bool unreadable = status.IsPathNotFound() || text.ends_with(": Input/output error");
+  // RocksDB has one code for a failed read of its manifest, a failed write and too many open files.
+  const bool unreadable = status.IsPathNotFound() || (text.find("While reading") != std::string::npos &&
+                                                      text.ends_with(": Input/output error"));
   if (status.IsCorruption() || unreadable) return absl::DataLossError(text);
   if (status.IsInvalidArgument()) return absl::NotFoundError(text);
   if (status.IsIOError() && text.find("/LOCK: ") != std::string::npos)

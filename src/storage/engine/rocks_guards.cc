@@ -2,11 +2,14 @@
 
 #include <cerrno>
 #include <filesystem>
+#include <span>
 #include <system_error>
 #include <utility>
 
 namespace kvd::storage {
 namespace {
+
+constexpr int kReadAttempts = 3;
 
 // RocksDB keeps only the text of an error number.
 rocksdb::IOStatus QuotaAsNoSpace(rocksdb::IOStatus status) {
@@ -47,11 +50,23 @@ class FixedSizeFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
   rocksdb::IOStatus Read(uint64_t offset, size_t bytes, const rocksdb::IOOptions& options,
                          rocksdb::Slice* result, char* scratch,
                          rocksdb::IODebugContext* debug) const override {
-    rocksdb::IOStatus read =
-        FSRandomAccessFileOwnerWrapper::Read(offset, bytes, options, result, scratch, debug);
-    if (!read.ok() || result->size() == bytes || offset + result->size() >= size_) return read;
+    rocksdb::IOStatus read;
+    for (int attempt = 0; attempt < kReadAttempts && (attempt == 0 || !read.ok()); ++attempt)
+      read = FSRandomAccessFileOwnerWrapper::Read(offset, bytes, options, result, scratch, debug);
+    if (read.ok() && (result->size() == bytes || offset + result->size() >= size_)) return read;
     *result = {};
-    return rocksdb::IOStatus::Corruption(path_, "the file was truncated while it was open");
+    return rocksdb::IOStatus::Corruption(
+        path_, read.ok() ? "the file was truncated while it was open" : read.ToString());
+  }
+  // The wrapper would pass the requests on without the checks of Read.
+  rocksdb::IOStatus MultiRead(rocksdb::FSReadRequest* requests, size_t count,
+                              const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
+    const bool ok = FSRandomAccessFileOwnerWrapper::MultiRead(requests, count, options, debug).ok();
+    for (rocksdb::FSReadRequest& one : std::span(requests, count)) {
+      if (!ok || !one.status.ok())
+        one.status = Read(one.offset, one.len, options, &one.result, one.scratch, debug);
+    }
+    return rocksdb::IOStatus::OK();
   }
 
  private:

@@ -1,8 +1,9 @@
-// RocksDB's access to files, with three corrections (decision 23):
+// RocksDB's access to files, with four corrections (decision 23):
 //
 //  - An exceeded disk quota is a full disk. RocksDB knows only ENOSPC, and would fail for good.
 //  - A read fails if its file has become shorter since it was opened. RocksDB's read-ahead buffer does not expect
 //    that, and fails an assertion or returns old contents.
+//  - A failed read of a table or of large values is repeated. If it keeps failing, the file counts as corrupt.
 //  - The manifest that the file CURRENT names is never deleted. RocksDB before 9.5 can delete it after it has
 //    failed to write a new manifest, and the database does not open without it.
 //

@@ -50,6 +50,7 @@ def main():
         testing.step(f"{QUIET_SECONDS} s of writes and compactions: no alarm")
 
         member = cluster.follower()
+        identity = member.status()["header"]["member_id"]
         member.stop()
         subprocess.run([change, member.data_dir, "the-right-value", "the-wrong-value"], check=True, capture_output=True)
         seen = len(member.log())
@@ -62,7 +63,7 @@ def main():
         others = [m for m in cluster.members if m is not member]
         for other in others:
             assert cluster.etcdctl("alarm", "list", endpoint=other).stdout == ""
-            wait_until("a new leader", lambda m=other: m.status().get("leader") not in (None, member.status()["header"]["member_id"]), 30)
+            wait_until("a new leader", lambda m=other: m.status().get("leader") not in (None, identity), 30)
             cluster.etcdctl("put", "after", "1", endpoint=other)
             other.wait_healthy(5)
         testing.step(f"{time.monotonic() - started:.1f} s after a changed value was served: {member.name} has left")

@@ -154,8 +154,8 @@ def minority_stops(cluster, program):
         member.start()
         wait_until("the verdict", lambda at=seen: "differ from those of the majority" in member.log()[at:], 60)
         wait_until("it leaves", lambda: metric(member, "kvd_server_out_of_service") == 1, 60)
-        wait_until("its fence",
-                   lambda: not member.healthy() and f"memberID:{identity} alarm:CORRUPT " in member.status()["errors"], 60)
+        wait_until("its fence", lambda: not member.healthy() and f"memberID:{identity} alarm:CORRUPT " in cluster.kvctl(
+            "endpoint", "status", "-w", "json", endpoint=member, check=False).stdout, 60)
         cluster.etcdctl("endpoint", "health", endpoint=other)
         cluster.etcdctl("put", "after", "1", endpoint=other)
         refused = cluster.kvctl("--command-timeout=2s", "get", "k", "--consistency=s", endpoint=member, check=False)

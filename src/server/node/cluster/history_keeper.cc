@@ -155,7 +155,9 @@ absl::Status HistoryKeeper::OnSilence(uint64_t peer) {
 
 absl::Status HistoryKeeper::Refuse(uint64_t peer, Kinship kinship, const Greeting& theirs) {
   if (parts_.members.View()->Find(peer) != nullptr) {
-    if (std::exchange(refused_[peer], {kinship, Now()}).kinship != kinship) {
+    // The greeting of a new member can be older than its publication. A member without its log reports that itself.
+    if (std::exchange(refused_[peer], {kinship, Now()}).kinship != kinship &&
+        kinship != Kinship::kPeerLogLost) {
       KVD_LOG(kError,
               "refusing a member of another history; run `kvctl member recover` for the one that is in the "
               "minority",

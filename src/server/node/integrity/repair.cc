@@ -39,6 +39,7 @@ base::Nanos Repair::Now() const {
 }
 
 std::string Repair::damage() const {
+  if (!node_.store().failure().empty()) return {};
   if (std::string found = node_.store().damage(); !found.empty() || !node_.replica().applier().halted())
     return found;
   const base::MutexLock lock(mutex_);

@@ -42,12 +42,10 @@ std::string_view LeaderCandidacy::FindProblem() const {
   const std::shared_ptr<const ClusterView> view = parts_.members.View();
   const uint64_t leader = parts_.replica.driver().leader();
   if (withdrawn()) return "it is stopping";
-  if (!health_.is_ready()) return kUnfitStarting;
+  if (const std::string_view flaw = health_.flaw(); !flaw.empty()) return flaw;
   if (view->IsLocalLearner()) return "it does not vote";
-  if (health_.disk_is_full()) return "its disk is nearly full";
   if (health_.data_in_doubt()) return "its data are damaged, or differ from those of another member";
   if (Now() - checked_at_ > 2 * slow_limit_) return "its process has paused";
-  if (parts_.replica.log_writer().waiting_for() > slow_limit_) return "its disk is slow";
   if (leader == raft::kNoNode) return "it knows no leader";
   if (2 * (Reached().size() + 1) <= voters_.size() + 1) return "it does not reach a majority of the voters";
   const auto leading = voters_.find(leader);

@@ -28,9 +28,8 @@ namespace kvd::server {
 
 // Conditions of the other parts of a node. Called on the background executor.
 struct LeaderHealth {
-  std::function<bool()> is_ready;       // it has published itself
-  std::function<bool()> disk_is_full;   // or nearly
-  std::function<bool()> data_in_doubt;  // a fence, an alarm, a differing digest, or damage
+  std::function<std::string_view()> flaw;  // as ServiceState::flaw
+  std::function<bool()> data_in_doubt;     // of any member: a fence, an alarm, or a differing digest
 };
 
 class LeaderCandidacy {

@@ -89,6 +89,33 @@ TEST(Transfer, AFollowerIsStuck_AnotherOneIsTheSuccessor) {
 }
 
 // One of the two followers becomes the leader itself.
+// The same 4 MB are written each time. Overwritten and compacted, they leave a small database.
+TEST(ReturningMember, GetsTheSmallerOfLogAndSnapshot) {
+  for (const bool overwrites : {false, true}) {
+    SimCluster::Options options;
+    options.node.settings.catch_up_time = seconds(600);
+    options.node.limits.snapshot_point_every = 5;
+    options.node.limits.snapshot_cost_bytes = 1 << 20;
+    SimCluster cluster(options);
+    cluster.RunFor(seconds(5));
+    const size_t leader = cluster.Leader().value_or(0);
+    const size_t absent = (leader + 1) % 3;
+    cluster.Isolate(absent, true);
+    for (int i = 0; i < 40; ++i) {
+      cluster.Put(leader, overwrites ? "key" : std::to_string(i), std::string(100'000, 'v'));
+      cluster.RunFor(milliseconds(100));
+    }
+    std::string compaction;
+    AppendUint64Field(compaction, 1, static_cast<uint64_t>(cluster.node(leader).store().current_revision()));
+    cluster.Propose(leader, RequestField::kCompaction, compaction);
+    cluster.RunFor(seconds(2));
+    cluster.Isolate(absent, false);
+    cluster.RunFor(seconds(5));
+    EXPECT_TRUE(cluster.Converged());
+    EXPECT_EQ(cluster.snapshots_received(absent), overwrites ? 1 : 0);
+  }
+}
+
 TEST(HungLeader, LeaseRequestsAtBothFollowers_EndSoonAfterTheElection) {
   for (uint64_t seed = 1; seed <= 6; ++seed) {
     SCOPED_TRACE(seed);

@@ -111,6 +111,30 @@ TEST_F(SpaceGuardTest, DatabaseAboveItsQuota_RaisesTheAlarm_AtMostOnceASecond) {
   EXPECT_EQ(cluster_.proposals.size(), 2u);
 }
 
+TEST_F(SpaceGuardTest, FollowerThatCatchesUp_RaisesNoAlarm) {
+  Put(2 * kQuota);
+  cluster_.read = [](auto done) { done(Error::kTimeoutWaitAppliedIndex); };
+  Check();
+  EXPECT_TRUE(cluster_.proposals.empty());
+}
+
+TEST_F(SpaceGuardTest, SweepIsUnderWay_OnlyTheLeaderJudgesItsSize) {
+  for (const raft::Role role : {raft::Role::kFollower, raft::Role::kLeader}) {
+    cluster_.state.role = role;
+    Put(2 * kQuota);
+    Put(1);
+    background_->Post([this] {
+      storage::ApplyBatch batch = store_->BeginApply();
+      batch.Compact(store_->current_revision());
+      batch.Commit({.index = ++index_, .term = 1});
+      guard_->Check();
+    });
+    world_.RunFor(std::chrono::seconds(1));
+    EXPECT_EQ(guard_->WouldExceed(1), role == raft::Role::kLeader);
+    EXPECT_EQ(cluster_.proposals.size(), role == raft::Role::kLeader ? 1u : 0u);
+  }
+}
+
 TEST_F(SpaceGuardTest, DisarmedAlarm_ReturnsWithTheNextWrite) {
   Put(2 * kQuota);
   alarms_.Raise({kMember, AlarmType::kNoSpace});
