@@ -21,6 +21,7 @@ constexpr Duration kPause = std::chrono::milliseconds(500);
 // For so many pauses all founders must be without data, and no other member may connect. A running member
 // connects twice a second (node/cluster/founder_notices.h).
 constexpr int kQuietRounds = 4;
+constexpr int kRoundsBeforeWarning = 12;
 
 class ClusterWait {
  public:
@@ -37,15 +38,22 @@ class ClusterWait {
   absl::StatusOr<std::optional<Admission>> Run() {
     if (absl::Status begun = Begin(); !begun.ok()) return begun;
     std::string reported;
-    for (;;) {
+    std::string warned;
+    for (int64_t rounds = 0;;) {
       absl::StatusOr<Outcome> outcome = Round();
+      if (absl::IsCancelled(outcome.status())) return absl::CancelledError(reported);
       if (!outcome.ok()) return outcome.status();
       if (outcome->obstacle.empty()) return std::move(outcome->admission);
       if (outcome->obstacle != reported) {
         reported = outcome->obstacle;
         KVD_LOG(kInfo, "waiting for the cluster of --initial-cluster", {"reason", reported});
       }
-      if (absl::Status paused = environment_.pause(kPause); !paused.ok()) return paused;
+      // The library's log has only warnings.
+      if (config_.library.is_embedded && ++rounds >= kRoundsBeforeWarning &&
+          std::exchange(warned, reported) != reported)
+        KVD_LOG(kWarn, "the member keeps waiting for its cluster", {"reason", reported});
+      const absl::Status paused = environment_.pause(kPause);
+      if (!paused.ok()) return absl::IsCancelled(paused) ? absl::CancelledError(reported) : paused;
     }
   }
 

@@ -1,8 +1,10 @@
 #include <algorithm>
 #include <memory>
 
+#include "absl/strings/escaping.h"
 #include "base/cause.h"
 #include "base/file_system.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "net/dns/host_lookup.h"
 #include "net/startup/blocking_loop.h"
@@ -11,6 +13,7 @@
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
+#include "server/membership/founders.h"
 #include "server/membership/read_replicas.h"
 
 namespace kvd::server {
@@ -89,7 +92,7 @@ absl::StatusOr<Announced> FetchAnnouncement(const PeerClient& client,
 absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, std::string_view path,
                                         const std::vector<std::string>& own_urls,
                                         const std::vector<std::string>& peer_urls, uint64_t former_id,
-                                        Duration timeout) {
+                                        Duration timeout, const std::string& token = "") {
   Member own;
   own.id = former_id;
   own.peer_urls = own_urls;
@@ -97,6 +100,11 @@ absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, std::string_vi
   request.method = "POST";
   request.path = std::string(path);
   request.body = MemberToJson(own);
+  if (!token.empty()) {
+    base::Json body = base::Json::parse(request.body);
+    body[kJoinTokenField] = absl::BytesToHexString(token);  // it need not be UTF-8
+    request.body = body.dump();
+  }
   absl::Status last = absl::UnavailableError("there is no other member to ask");
   for (const std::string& url : peer_urls) {
     auto response = client.Call(url, request, timeout);
@@ -198,9 +206,10 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
     return FetchAnnouncement(peers, urls, timeout);
   };
   const std::vector<std::string> own = ToStrings(config.advertise_peer_urls);
-  environment.ask_to_join = [peers, own, path = config.read_replica ? kJoinAsReplicaPath : kJoinPath](
+  environment.ask_to_join = [peers, own, token = config.library.token,
+                             path = config.read_replica ? kJoinAsReplicaPath : kJoinPath](
                                 const std::vector<std::string>& urls, uint64_t former_id, Duration timeout) {
-    return AskToJoin(peers, path, own, urls, former_id, timeout);
+    return AskToJoin(peers, path, own, urls, former_id, timeout, token);
   };
   environment.ask_to_become_replica = [peers, own](const std::vector<std::string>& urls, uint64_t id,
                                                    Duration timeout) {

@@ -67,6 +67,7 @@ struct LibrarySettings {
   // The member has no list of founders. It admits whoever asks on its peer port.
   bool is_open = false;
   Urls join;              // without data the member joins there, and founds no cluster
+  std::string token;      // with is_open: a member and the store that it joins must have the same
   bool has_ports = true;  // false: no client outlives the member, so leases also expire while it is stopped
   uint64_t volume_bytes = UINT64_MAX;  // the size of the data directory's file system
 };

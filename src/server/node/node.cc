@@ -173,8 +173,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
         events_.on_end(record.state() == FailoverRecord::SUPERSEDED ? End::kOtherHistory : End::kFailover,
                        FailoverMessage(record));
       });
-  joins_ =
-      std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_, *failover_);
+  joins_ = std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_,
+                                          *failover_, executors.background.clock());
   founder_notices_ =
       std::make_unique<FounderNotices>(options_.founders, cluster_, network, executors.background);
   leases_ = std::make_unique<LeaseKeeper>(

@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_join.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/config/url.h"
@@ -12,6 +15,15 @@ namespace {
 
 // The URLs go into the log and into every snapshot, and the body is parsed on the thread of the peers' sockets.
 constexpr size_t kMaxJoinBodyBytes = 4096;
+// A learner that has just been added connects within this time.
+constexpr base::Nanos kLearnerPatience = std::chrono::seconds(10);
+
+// The program kvd and libkvd 0.4 send no token.
+bool HasOtherToken(const std::string& body, const std::string& token) {
+  const base::Json request = base::ParseJson(body).value_or(base::Json());
+  const auto theirs = request.find(kJoinTokenField);
+  return !token.empty() && theirs != request.end() && *theirs != absl::BytesToHexString(token);
+}
 
 PeerAnswer AnswerOf(Error error, const std::vector<Member>& members) {
   if (error == Error::kOk) return {200, MembersToJson(members)};
@@ -33,6 +45,8 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
       !(sender.ok() && failover_.Awaits(sender->peer_urls))) {
     return respond({403, "this member was not started with --initial-cluster-state=auto"});
   }
+  if (HasOtherToken(request.body, founders_.token))
+    return respond({412, "the store has another cluster_token"});
   const absl::StatusOr<Urls> urls =
       sender.ok() ? ParseUrls(sender->peer_urls) : absl::StatusOr<Urls>(sender.status());
   if (!urls.ok()) return respond({400, std::string(urls.status().message())});
@@ -104,9 +118,38 @@ void JoinRequests::Add(const Member& sender, PeerReceiver::Respond respond) {
   member.is_learner = true;
   member.is_read_replica = sender.is_read_replica;
   members_.Add(member,
-               [respond = std::move(respond)](Error error, const std::vector<Member>& members) mutable {
+               [this, respond = std::move(respond)](Error error, const std::vector<Member>& members) mutable {
+                 if (error == Error::kTooManyLearners && !founders_.token.empty())
+                   return MakeWay(std::move(respond));
                  respond(AnswerOf(error, members));
                });
+}
+
+// The sender repeats its request. A learner has no vote, so its removal loses nothing.
+void JoinRequests::MakeWay(PeerReceiver::Respond respond) {
+  const std::shared_ptr<const ClusterView> view = cluster_.View();
+  std::string why(ErrorText(Error::kTooManyLearners));
+  for (const auto& [id, learner] : view->members) {
+    if (!learner.is_learner || learner.is_read_replica) continue;
+    base::StrAppend(&why, "; the learner ", base::HexId(id), " at ", absl::StrJoin(learner.peer_urls, ","));
+    if (id == view->local_id || network_.ActiveSince(id)) {
+      why += " is catching up";
+      continue;
+    }
+    why += " does not respond, and is about to be removed";
+    const base::Nanos now = clock_.Monotonic();
+    {
+      const base::MutexLock lock(mutex_);
+      const bool is_known = absent_.learner == id && now - absent_.last_seen < kLearnerPatience;
+      absent_ = {id, is_known ? absent_.since : now, now};
+      if (now - absent_.since < kLearnerPatience) break;
+    }
+    KVD_LOG(kWarn, "removing a learner that does not respond, because another member wants to join",
+            {"member-id", base::HexId(id)});
+    members_.Remove(id, [](Error, const std::vector<Member>&) {});
+    break;
+  }
+  respond({503, std::move(why)});
 }
 
 }  // namespace kvd::server

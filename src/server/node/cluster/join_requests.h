@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/clock.h"
+#include "base/mutex.h"
 #include "server/membership/cluster.h"
 #include "server/membership/founders.h"
 #include "server/node/cluster/failover.h"
@@ -23,18 +25,20 @@ class JoinRequests {
  public:
   // If `founders` is empty and not open, only the survivors of a failover are admitted.
   JoinRequests(Founders founders, const Cluster& cluster, const PeerNetwork& network, ClusterAccess& access,
-               MembershipChanges& members, const Failover& failover)
+               MembershipChanges& members, const Failover& failover, const base::Clock& clock)
       : founders_(std::move(founders)),
         cluster_(cluster),
         network_(network),
         access_(access),
         members_(members),
-        failover_(failover) {}
+        failover_(failover),
+        clock_(clock) {}
 
   // Adds the sender as a learner with a new ID, and responds with all members. A member with the same peer URLs is
   // removed first, because the sender may have voted under its ID. HTTP status 409: that member is connected, so it
   // is another process. 412: with a further member the founders would be no majority, or the sender cannot have
-  // the role that it asks for. 503: try again.
+  // the role that it asks for, or has another token. 503: try again. In a store with a token, a learner that is in the
+  // way is removed once it has been unreachable for ten seconds.
   void Serve(const PeerRequest& request, PeerReceiver::Respond respond);
   // kBecomeReplicaPath: the learner with the ID in the body becomes a read replica. This needs no `auto`, because
   // an operator has added the learner. The response is as above.
@@ -43,6 +47,7 @@ class JoinRequests {
  private:
   void Admit(const Member& sender, PeerReceiver::Respond respond);
   void Add(const Member& sender, PeerReceiver::Respond respond);
+  void MakeWay(PeerReceiver::Respond respond);
 
   const Founders founders_;
   const Cluster& cluster_;
@@ -50,6 +55,15 @@ class JoinRequests {
   ClusterAccess& access_;
   MembershipChanges& members_;
   const Failover& failover_;
+  const base::Clock& clock_;
+
+  struct Absence {
+    uint64_t learner = 0;
+    base::Nanos since{0};
+    base::Nanos last_seen{0};
+  };
+  base::Mutex mutex_;
+  Absence absent_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::server

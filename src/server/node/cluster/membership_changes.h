@@ -64,6 +64,9 @@ class MembershipChanges {
   uint64_t promotions() const { return promotions_.value(); }
   const base::CounterFamily& failed_promotions() const { return failed_promotions_; }
 
+  // The error that Remove would have now.
+  Error CheckRemove(uint64_t id) const;
+
  private:
   struct Repetition;
   // `why` says what a learner lacks that is not ready.
@@ -79,7 +82,6 @@ class MembershipChanges {
 
   Error Check(raft::ConfChangeType type, uint64_t id, const ConfChangeContext& context) const;
   Error CheckAdd(const Member& member) const;
-  Error CheckRemove(uint64_t id) const;
   Error CheckPromote(uint64_t id) const;
   size_t ConnectedVoters(const ClusterView& view, base::Nanos time) const;
   base::Nanos Now() const { return consensus_.clock().Monotonic(); }

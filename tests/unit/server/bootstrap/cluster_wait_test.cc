@@ -78,7 +78,8 @@ class ClusterWaitTest : public testing::Test {
   std::string Start() {
     pauses_ = 0;
     const absl::StatusOr<BootstrapResult> result = Bootstrap(config_, false, environment_);
-    if (!result.ok()) return std::string(result.status().message());
+    error_ = std::string(result.status().message());
+    if (!result.ok()) return absl::IsCancelled(result.status()) ? "interrupted" : error_;
     if (result->mode == StartMode::kJoin) return "joins as " + std::to_string(result->local_id);
     return result->local_id == founding_id_ ? "founds" : "founds with another ID";
   }
@@ -113,6 +114,7 @@ class ClusterWaitTest : public testing::Test {
   uint64_t former_id_ = 0;
   std::function<void()> on_pause_;
   int pauses_ = 0;
+  std::string error_;
 };
 
 TEST_F(ClusterWaitTest, Founder_OneOtherIsMissingOrDiffers_WritesNothing) {
@@ -120,6 +122,7 @@ TEST_F(ClusterWaitTest, Founder_OneOtherIsMissingOrDiffers_WritesNothing) {
   EXPECT_EQ(Start(), "interrupted") << "m3 may have data that m1 has lost";
   announced_[kM3] = Announced{"m1=http://10.0.0.1:2380", true};
   EXPECT_EQ(Start(), "interrupted") << "m3 would found another cluster";
+  EXPECT_EQ(error_, "member \"m3\" has another --initial-cluster: m1=http://10.0.0.1:2380");
   EXPECT_EQ(port_->state, FounderState::kWaiting);
   EXPECT_FALSE(*fs_.Exists("/data"));
 }
