@@ -96,14 +96,17 @@ class KVD_API Member {
     std::stop_token stop = {};
 
     // Any number of processes may open `data_dir`, all with the same options. One runs the member, the others call it through
-    // `data_dir`/shared/socket, and one of them takes over when it ends.
+    // `data_dir`/shared/socket, and one of them takes over when it ends. Start fails with kFailedPrecondition if the
+    // serving process lacks an option of this one.
     bool shared = false;
-    // Peer URLs of running members that have no `cluster`. Without data, this member joins them. Needs `peer_url`.
+    // Peer URLs of running members that have no `cluster`. Without data, this member joins them. Needs `peer_url`,
+    // and their `cluster_token`. A member in memory gets no vote.
     std::vector<std::string> join_urls = {};
     // false: Start does not wait for a majority; see WaitReady. A member without data still waits until it is admitted.
     bool wait = true;
     std::string prefix = {};  // as in Client::Options
     // Gets the first state and each change, within 200 ms. Runs like a callback of client(), perhaps before Start returns.
+    // It is about the member, so all processes of a shared store get the same. With authentication it needs `user`.
     std::function<void(const LeaderChange& change)> on_leader = nullptr;
   };
 

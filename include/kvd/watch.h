@@ -73,7 +73,8 @@ struct MirrorOptions {
   std::function<void(const Changes& changes)> on_change = nullptr;
 };
 
-// A copy of a range. It is always a state that the range has had, at revision(). Reads make no call.
+// A copy of a range. It is always a state that the range has had, at revision(). Reads make no call, so they can miss
+// the last write of this process: Reach its revision first.
 class KVD_API Mirror {
  public:
   virtual ~Mirror() = default;

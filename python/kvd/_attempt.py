@@ -129,12 +129,19 @@ class AttemptBase:
 
 
 def schedule(connection: Connection, timeout: float | None) -> Iterator[tuple[float, float]]:
-    """The deadline and the pause of each attempt. Random pauses let rivals take turns."""
+    """The deadline and the pause of each attempt. Random pauses let rivals take turns.
+
+    Attempts are slow among many rivals, who need long pauses. Among few, a long pause would only starve the loser.
+    """
     connection.handle()
-    deadline = time.monotonic() + (connection.timeout if timeout is None else duration(timeout))
+    begun = time.monotonic()
+    deadline = begun + (connection.timeout if timeout is None else duration(timeout))
     yield deadline, 0
-    longest = 0.001
+    longest, limit = 0.001, 0.032
     while (left := deadline - time.monotonic()) > 0.005:
-        yield deadline, _random.uniform(0, min(longest, left / 2))
-        longest = min(4 * longest, 1)
+        limit = min(max(limit, 16 * (time.monotonic() - begun)), 1)
+        pause = _random.uniform(0, min(longest, left / 2))
+        begun = time.monotonic() + pause
+        yield deadline, pause
+        longest = min(4 * longest, limit)
     raise timed_out("the transaction was not committed in time: other clients have changed what it reads")

@@ -15,7 +15,7 @@ from ._connection import Base, Connection, Made, StoreBase, immediate, named_lik
 from ._errors import Error
 from ._mirror import NO_DEFAULT, item_or_value
 from ._objects import Attempt, Claim, Closing, Lease, Mirror, Observer, Scan, Watch
-from ._options import StoreOptions
+from ._options import LeaseLike, StoreOptions
 from ._txn import Get, Put, missing
 from ._values import Item, Page
 
@@ -83,6 +83,16 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
         if default is not NO_DEFAULT and _operations.is_empty_key(self, key):
             return default
         return item_or_value(_operations.get_item(self, key, revision, serializable, timeout).result(), default)
+
+    def put(self, key: Data, value: Data, *, lease: LeaseLike | None = None, ttl: float | None = None,
+            timeout: float | None = None) -> int:
+        """Returns the store's new revision. With a lease, the key is deleted when that ends.
+
+        With `ttl` the key gets a lease of its own for so many seconds. That takes two calls, each with the timeout.
+        """
+        if ttl is not None:
+            lease = _operations.lease_for_put(self, key, value, lease, ttl, timeout).result().id
+        return _operations.put(self, key, value, lease=lease, timeout=timeout).result()
 
     def transact(self, body: Callable[[Attempt], T], *, timeout: float | None = None) -> T:
         """Runs `body`, commits its writes, and returns its result. After a conflict it runs `body` again, until the timeout.
@@ -180,7 +190,6 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
         """Deletes all keys at once."""
         self.delete_prefix("")
 
-    put = _blocking(_operations.put)
     put_if = _blocking(_operations.put_if)
     write = _blocking(_operations.write)
     list = _blocking(_operations.list_items)

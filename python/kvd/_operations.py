@@ -25,9 +25,19 @@ if TYPE_CHECKING:
 
 
 def put(self: Base, key: Data, value: Data, *, lease: LeaseLike | None = None, timeout: float | None = None) -> Call[int]:
-    """Returns the store's new revision. With a lease, the key is deleted when that ends."""
     return self._connection.call(lib.kvd_write, _responses.revision, timeout, c_bytes(key), c_bytes(value, "a value"),
                                  None if lease is None else write_options(lease))
+
+
+def lease_for_put(self: Base, key: Data, value: Data, lease: LeaseLike | None, ttl: float,
+                  timeout: float | None) -> Call[LeaseInfo]:
+    if lease is not None:
+        raise ValueError("give a lease or a ttl, not both")
+    if whole_seconds(ttl, "ttl") <= 0:
+        raise ValueError("ttl must be positive")
+    c_bytes(key)  # a wrong type must leave no lease behind
+    c_bytes(value, "a value")
+    return grant_lease(self, ttl, timeout=timeout)
 
 
 def put_if(self: Base, key: Data, value: Data, mod_revision: int = 0, *, lease: LeaseLike | None = None,

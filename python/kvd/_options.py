@@ -116,6 +116,8 @@ def member_options(directory: Path | None, flags: Iterable[str], *, name: str | 
     more = c.MoreOptions(sizeof(c.MoreOptions), c_bytes(prefix, "prefix"), None, bool(shared))
     if not isinstance(join, str):
         more.join_urls, more.join_url_count = c_texts(join, "join")
+        if not more.join_url_count and peer_url:  # in C, an empty list is no list, and would found a store
+            more.join_urls, more.join_url_count = c_texts([peer_url], "join")
         join = "new"
     if not isinstance(cluster, (Mapping, type(None))):
         raise wrong_type("cluster", "a dict of names and peer URLs", cluster)

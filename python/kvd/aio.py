@@ -22,7 +22,7 @@ from ._call import Call
 from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
 from ._loop import C, Opening
 from ._mirror import NO_DEFAULT, item_or_value
-from ._options import StoreOptions
+from ._options import LeaseLike, StoreOptions
 from ._values import Item
 
 if TYPE_CHECKING:
@@ -88,6 +88,16 @@ class Client(Base):
             return default
         return item_or_value(await _loop.result(_operations.get_item(self, key, revision, serializable, timeout)), default)
 
+    async def put(self, key: Data, value: Data, *, lease: LeaseLike | None = None, ttl: float | None = None,
+                  timeout: float | None = None) -> int:
+        """Returns the store's new revision. With a lease, the key is deleted when that ends.
+
+        With `ttl` the key gets a lease of its own for so many seconds. That takes two calls, each with the timeout.
+        """
+        if ttl is not None:
+            lease = (await _loop.result(_operations.lease_for_put(self, key, value, lease, ttl, timeout))).id
+        return await _loop.result(_operations.put(self, key, value, lease=lease, timeout=timeout))
+
     async def transact(self, body: Callable[[Attempt], Awaitable[T]], *, timeout: float | None = None) -> T:
         """Runs `body`, commits its writes, and returns its result. After a conflict it runs `body` again, until the timeout."""
         check_callable(body, "the function of a transaction")
@@ -106,7 +116,6 @@ class Client(Base):
             if commit if isinstance(commit, bool) else await _loop.result(commit):
                 return result
 
-    put = _awaited(_operations.put)
     put_if = _awaited(_operations.put_if)
     write = _awaited(_operations.write)
     list = _awaited(_operations.list_items)

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/time/clock.h"
+#include "base/log.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "client/channel/connector.h"
@@ -60,12 +61,15 @@ void Dialer::OnDialed(uint64_t dialed, std::shared_ptr<grpc::Channel> connected)
   failures_ = 0;
   faults_.assign(size(), "");
   next_diagnosis_ = Time::min();
+  diagnoses_ = 0;
   const std::shared_ptr<grpc::Channel> ready = channel_;
   for (const auto& [ticket, waiter] : std::exchange(waiting_, {})) waiter(ready, dialed);
 }
 
 void Dialer::Diagnose() {
   if (!options_.diagnoses || Now() < next_diagnosis_) return;
+  // What waits so long has no limit, or is a watch, and no error would show the cause.
+  if (++diagnoses_ == 2) KVD_LOG(kWarn, "a client keeps waiting", {"cause", Reachability().message()});
   next_diagnosis_ = Now() + kDiagnosisPause;
   diagnosing_->Run([this] {
     for (size_t i = 0; i < size() && !stop_.stop_requested(); ++i)

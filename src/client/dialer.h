@@ -68,6 +68,7 @@ class Dialer {
   size_t failures_ = 0;              // since the last connection
   std::vector<std::string> faults_;  // of each endpoint; empty: not known
   Time next_diagnosis_ = Time::min();
+  uint64_t diagnoses_ = 0;  // since the last connection
 };
 
 }  // namespace kvd::embed

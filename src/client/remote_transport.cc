@@ -115,6 +115,9 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
       sent_->context.set_deadline(channel::GrpcDeadline(request_.limit.deadline - Now()));
     AddMetadata(request_.token, dialer_.requires_leader() && request_.method.kind != Method::Kind::kStale,
                 &sent_->context);
+    // The connection may just have ended. gRPC knows that such a write has had no effect, but its error does not say so.
+    sent_->context.set_wait_for_ready(request_.method.kind == Method::Kind::kWrite &&
+                                      request_.endpoint.empty() && dialer_.size() == 1);
     if (request_.flag != nullptr) sent_->context.AddMetadata(request_.flag, "true");
     sent_->reader = grpc::GenericStub(channel).PrepareUnaryCall(
         &sent_->context, request_.method.name, ToBuffer(*request_.message), completions_.queue());

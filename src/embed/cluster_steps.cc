@@ -1,5 +1,6 @@
 #include "embed/cluster_steps.h"
 
+#include "base/log.h"
 #include "client/codec.h"
 #include "client/lease_keeper.h"
 
@@ -16,6 +17,13 @@ class LeaderPoll final : public Activity {
     steps_.Ask<pb::StatusResponse>(
         {"/etcdserverpb.Maintenance/Status", Method::Kind::kStale}, "",
         [this](const Result<pb::StatusResponse>& status) {
+          // A member that refuses the user may well have a leader.
+          if (!status.ok() && !IsTransient(status.status())) {
+            if (connection_->closed().ok() && !std::exchange(has_warned_, true))
+              KVD_LOG(kWarn, "on_leader needs a `user` that may log in",
+                      {"error", status.status().message()});
+            return steps_.After(10 * kRetryPause, [this] { Begin(); });
+          }
           const LeaderChange now =
               status.ok() ? LeaderChange{status->leader(), status->leader() == status->header().member_id()}
                           : LeaderChange();
@@ -28,6 +36,7 @@ class LeaderPoll final : public Activity {
 
   const std::function<void(const LeaderChange&)> on_change_;
   std::optional<uint64_t> leader_;
+  bool has_warned_ = false;
   Steps steps_{*connection_};
 };
 
@@ -52,7 +61,8 @@ class Revocations final : public Activity {
   StartPromise<Begun> begun_{*connection_};
 };
 
-Status TryRemoval(const std::shared_ptr<Connection>& connection, const Limit& limit) {
+Status TryRemoval(const std::shared_ptr<Connection>& connection, const std::function<Status()>& check,
+                  const Limit& limit) {
   const Admin admin(connection);
   const Result<std::vector<MemberInfo>> members =
       admin.ListMembers(/*serializable=*/false, limit.Rest()).Get();
@@ -62,6 +72,10 @@ Status TryRemoval(const std::shared_ptr<Connection>& connection, const Limit& li
   std::erase_if(others,
                 [&](const MemberInfo& member) { return member.is_learner || member.id == own->member_id; });
   if (others.empty()) return {Code::kFailedPrecondition, "the last voter cannot leave; stop it instead"};
+  // The leases go first, so a refusal must be known before. Only an administrator may list the users.
+  if (const Result<Admin::Names> users = admin.ListUsers(limit.Rest()).Get(); !users.ok())
+    return users.status();
+  if (Status refusal = check(); !refusal.ok()) return refusal;
 
   Revocations::Begun calls = LaunchNew<Revocations>(limit.Rest(), connection, limit).Get();
   if (!calls.ok()) return calls.status();
@@ -89,9 +103,10 @@ Status AwaitLeader(const std::shared_ptr<Connection>& connection, const Limit& l
 }
 
 // The cluster refuses changes for some seconds after a member has connected.
-Status RemoveOwnMember(const std::shared_ptr<Connection>& connection, const Limit& limit) {
+Status RemoveOwnMember(const std::shared_ptr<Connection>& connection, const std::function<Status()>& check,
+                       const Limit& limit) {
   for (;;) {
-    Status removed = TryRemoval(connection, limit);
+    Status removed = TryRemoval(connection, check, limit);
     if (!IsTransient(removed) || !connection->closed().ok() || !limit.Pause(5 * kRetryPause).ok())
       return removed;
   }

@@ -11,7 +11,9 @@ namespace kvd::embed {
 // Until the member knows a leader.
 Status AwaitLeader(const std::shared_ptr<Connection>& connection, const Limit& limit);
 // As Member::Leave, without the stop. It can fail because the member has ended, which its removal causes too.
-Status RemoveOwnMember(const std::shared_ptr<Connection>& connection, const Limit& limit);
+// `check` returns the refusal that the removal would get now.
+Status RemoveOwnMember(const std::shared_ptr<Connection>& connection, const std::function<Status()>& check,
+                       const Limit& limit);
 // Until the connection is closed.
 void FollowLeader(const std::shared_ptr<Connection>& connection,
                   std::function<void(const LeaderChange&)> on_change);

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -148,7 +149,7 @@ class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
       methods_.ReportEnd({method_, *this, request(), static_cast<net::StatusCode>(status.code()),
                           executor_.clock().Monotonic() - begun_, response.size()});
     }
-    reply(AfterSending(request_.method, std::move(status)), std::move(response));
+    reply(WithAdviceOnSpace(AfterSending(request_.method, std::move(status))), std::move(response));
   }
   void EndParts(Status status) {
     parts_ended_ = true;
@@ -189,7 +190,7 @@ class LocalStream final : public LocalCall<net::StreamCall>,
       : LocalCall(entry, loop, request.token, base::Nanos::max(), request.needs_leader),
         events_(std::make_shared<const StreamEvents>(std::move(events))) {}
 
-  // These four are for the loop.
+  // These five are for the loop.
   void Start(std::string first) {
     if (cancelled()) return;
     if (method_.bidi == nullptr) {
@@ -211,6 +212,11 @@ class LocalStream final : public LocalCall<net::StreamCall>,
     events_ = nullptr;
     cancelled_.store(true, std::memory_order_release);
     Later(&LocalStream::Close);
+  }
+  void Break(const Status& why) {
+    const std::shared_ptr<const StreamEvents> events = events_;
+    Cancel();
+    if (events != nullptr) events->on_end(why);
   }
 
   void Write(net::Message message) override {
@@ -300,13 +306,18 @@ class LocalStream final : public LocalCall<net::StreamCall>,
 
 class LocalStreamHandle final : public Stream {
  public:
-  explicit LocalStreamHandle(std::shared_ptr<LocalStream> stream) : stream_(std::move(stream)) {}
-  ~LocalStreamHandle() override { stream_->Cancel(); }
+  LocalStreamHandle(std::shared_ptr<LocalStream> stream, Waits& streams)
+      : stream_(std::move(stream)), wait_(streams.Begin({}, std::bind_front(&LocalStream::Break, stream_))) {}
+  ~LocalStreamHandle() override {
+    wait_->End();
+    stream_->Cancel();
+  }
   void Write(std::string message) override { stream_->Send(std::move(message)); }
   void SetPaused(bool paused) override { stream_->SetPaused(paused); }
 
  private:
   const std::shared_ptr<LocalStream> stream_;
+  const std::shared_ptr<Wait> wait_;
 };
 
 const net::GrpcMethod& EntryOf(const net::MethodTable& methods, const char* name) {
@@ -316,6 +327,12 @@ const net::GrpcMethod& EntryOf(const net::MethodTable& methods, const char* name
 }
 
 }  // namespace
+
+Status WithAdviceOnSpace(Status status) {
+  if (status.code() != Code::kResourceExhausted || ErrorOf(status) != Error::kNoSpace) return status;
+  return {status.code(), status.message() + "; deleted keys take disk space until the history is compacted",
+          status.outcome_unknown()};
+}
 
 void LocalTransport::Unary(Request request, Reply reply) {
   std::shared_lock lock(mutex_);
@@ -329,7 +346,7 @@ void LocalTransport::Unary(Request request, Reply reply) {
   if (BlockingWrite::TakeThread(syncs_)) lends = runner.get();
   std::make_shared<LocalUnaryCall>(methods_, entry, std::move(runner), loop_.clock().Monotonic(),
                                    std::move(request), std::move(reply))
-      ->Start(waits_, *lends);
+      ->Start(calls_, *lends);
 }
 
 std::unique_ptr<Stream> LocalTransport::Open(StreamRequest request, StreamEvents events) {
@@ -337,12 +354,22 @@ std::unique_ptr<Stream> LocalTransport::Open(StreamRequest request, StreamEvents
       std::make_shared<LocalStream>(EntryOf(methods_, request.method), loop_, request, std::move(events));
   loop_.Post(
       [stream, first = std::move(request.first_message)]() mutable { stream->Start(std::move(first)); });
-  return std::make_unique<LocalStreamHandle>(std::move(stream));
+  return std::make_unique<LocalStreamHandle>(std::move(stream), streams_);
 }
 
 void LocalTransport::Refuse(const Status& why) {
   const std::lock_guard lock(mutex_);
   refusal_ = why;
+  loop_.Post([this, why] { calls_.Close(why); });
+}
+
+void LocalTransport::End(const Status& why) {
+  Refuse(why);
+  loop_.Post([this, why] { streams_.Close(why); });
+  // As in Connection::Close, the member learns of that in the next two rounds.
+  for (int round = 0; round < 3; ++round) loop_.Await();
+  loop_.Stop();
+  FinishWrites();
 }
 
 }  // namespace kvd::embed

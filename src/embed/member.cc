@@ -1,6 +1,7 @@
 // kvd::Member.
 #include "kvd/member.h"
 
+#include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
@@ -8,7 +9,9 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <deque>
 #include <functional>
+#include <future>
 #include <mutex>
 #include <string>
 #include <system_error>
@@ -21,6 +24,7 @@
 #include "base/fatal_line.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "client/client.h"
 #include "client/prefix_transport.h"
 #include "client/remote_transport.h"
@@ -30,6 +34,7 @@
 #include "embed/member_events.h"
 #include "embed/member_transport.h"
 #include "embed/process_exit.h"
+#include "embed/shared_options.h"
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
@@ -44,12 +49,24 @@ using server::MemberServer;
 using Stage = MemberEvents::Stage;
 
 constexpr std::chrono::milliseconds kMemberPoll{25};
+constexpr std::chrono::seconds kQuietWait{
+    6};  // longer than an election, or a change of the membership, usually takes
 
 // How many files this process may open.
 uint64_t OpenFiles() {
   rlimit limit{};
   getrlimit(RLIMIT_NOFILE, &limit);
   return limit.rlim_cur;
+}
+
+// Some libraries throw or abort if a start finds no descriptor for a thread's event loop.
+Status CheckFreeDescriptors() {
+  constexpr size_t kNeeded = 32;
+  for (std::deque<Descriptor> spare; spare.size() < kNeeded;) {
+    if (spare.emplace_back(eventfd(0, EFD_CLOEXEC)).fd < 0)
+      return {Code::kResourceExhausted, "cannot start the member: " + std::generic_category().message(errno)};
+  }
+  return {};
 }
 
 // A descriptor that is readable from a chosen time on. Thread-safe.
@@ -72,19 +89,32 @@ class Alarm {
 
 class MemberImpl final : public Member {
  public:
-  MemberImpl(MemberConfig config, std::function<void(const Status&)> on_end)
-      : config_(std::move(config)), events_(std::make_shared<MemberEvents>(std::move(on_end))) {}
+  MemberImpl(MemberConfig config, std::optional<SharedOptions> shared,
+             std::function<void(const Status&)> on_end)
+      : config_(std::move(config)),
+        shared_(std::move(shared)),
+        events_(std::make_shared<MemberEvents>(std::move(on_end))) {}
   ~MemberImpl() override { Stop(); }
 
   Status Start(Options settings, const Limit& limit) {
     MakeClient(settings);
-    const Result<bool> serves = TryToServe(limit);
+    if (Status asked = shared_ ? shared_->Ask(SharedDir(config_.config) + "/options", limit) : Status();
+        !asked.ok())
+      return asked;
+    Result<bool> serves = TryToServe(limit);
+    // A process that is killed releases its locks and ports one after the other.
+    for (const Limit patience{After(std::chrono::seconds(1)), limit.stop};
+         shared_ && !serves.ok() && patience.Pause(kMemberPoll).ok();)
+      serves = TryToServe(limit);
     if (!serves.ok()) return serves.status();
     tender_ = std::jthread([this](const std::stop_token& stop) { Tend({.stop = stop}); });
     if (settings.wait) {
-      const Status ready = *serves ? events_->Await(Stage::kWrites, limit) : AwaitMajority(limit.Rest());
+      const Status ready = Explained(limit, [&](const Limit& slice) {
+        return *serves ? events_->Await(Stage::kWrites, slice) : AwaitWrites(slice);
+      });
+      if (!ready.ok() && limit.Check().ok()) return ready;
       if (!ready.ok())
-        return limit.Check().ok() ? ready : GaveUpStart(limit, "reached a majority of its cluster");
+        return GaveUpStart(limit, serves_ ? "reached a majority of its cluster" : "been served", Obstacle());
       if (*serves && settings.history.revisions > 0) CompactOnce(limit);
     }
     if (settings.on_leader) FollowLeader(client_->LibraryConnection(), std::move(settings.on_leader));
@@ -97,13 +127,16 @@ class MemberImpl final : public Member {
 
   void Stop() override {
     const std::lock_guard lock(mutex_);
+    const bool has_ended =
+        has_left_ || events_->Await(Stage::kEnded, {Now()}).code() != Code::kDeadlineExceeded;
     events_->Disconnect({Code::kUnavailable, "the member has stopped"});
     tender_ = {};
     if (server_ != nullptr && IsProcessExiting()) return Abandon();
     if (transport_ != nullptr) transport_->FinishWrites();
-    if (server_ != nullptr) server_->Stop();
-    server_.reset();
-    turn_ = nullptr;
+    if (server_ != nullptr && config_.memory != nullptr && !config_.config.library.join.empty() && !has_ended)
+      Resign();
+    StopServing();
+    shared_.reset();
     fork_guard_.reset();
     config_.memory = nullptr;
     config_.shared_dir = nullptr;
@@ -117,17 +150,69 @@ class MemberImpl final : public Member {
 
   Status AwaitMajority(const CallOptions& options) override {
     const Limit limit = Limit::Of(options);
+    Status ready = Explained(limit, std::bind_front(&MemberImpl::AwaitWrites, this));
+    if (ready.code() != Code::kDeadlineExceeded) return ready;
+    return {ready.code(), ready.message() + ": " + Obstacle()};
+  }
+
+  Status AwaitWrites(const Limit& limit) {
     const Status led = AwaitLeader(client_->LibraryConnection(), limit);
     return led.ok() && serves_ ? events_->Await(Stage::kWrites, limit) : led;
+  }
+
+  // Repeats `wait` in slices, and logs what it waits for.
+  Status Explained(const Limit& limit, const std::function<Status(const Limit&)>& wait) {
+    for (std::string logged;;) {
+      Status result = wait({std::min(limit.deadline, After(kQuietWait)), limit.stop});
+      if (result.code() != Code::kDeadlineExceeded || !limit.Check().ok()) return result;
+      if (const std::string cause = Obstacle(); std::exchange(logged, cause) != cause)
+        KVD_LOG(kWarn, "the member keeps waiting", {"cause", cause});
+    }
+  }
+
+  std::string Obstacle() {
+    if (const std::lock_guard lock(server_mutex_); server_ != nullptr) return server_->Obstacle();
+    if (const Status known = transport_->obstacle(); !known.ok()) return known.message();
+    return "the process that serves " + config_.config.data_dir +
+           " does not respond, or has no majority of its cluster; it may be suspended";
+  }
+
+  Status RefusalOfRemoval() {
+    const std::lock_guard lock(server_mutex_);
+    if (server_ == nullptr) return {Code::kUnavailable, "the member does not run"};
+    const std::string_view refusal = server_->RefusalOfRemoval();
+    return refusal.empty() ? Status() : StatusOf(server::ErrorFromText(refusal));
+  }
+
+  // A member in memory never returns, so it should not stay in the list of members.
+  void Resign() {
+    const auto done = std::make_shared<std::promise<void>>();
+    const std::future<void> answered = done->get_future();
+    server_->Resign([done] { done->set_value(); });
+    answered.wait_for(std::chrono::seconds(2));
+  }
+
+  void StopServing() {
+    std::unique_ptr<MemberServer> server;
+    {
+      const std::lock_guard lock(server_mutex_);
+      server.swap(server_);
+    }
+    if (server != nullptr) server->Stop();
+    server = nullptr;
+    if (turn_ != nullptr) shared_->EndServing();
+    turn_ = nullptr;
   }
 
   Status LeaveCluster(const CallOptions& options) override {
     if (!config_.socket.empty())
       return {Code::kFailedPrecondition, "a shared store cannot leave; open it without `shared` for that"};
     const Limit limit = Limit::Of(options);
-    Status left = RemoveOwnMember(client_->LibraryConnection(), limit);
+    Status left = RemoveOwnMember(
+        client_->LibraryConnection(), [this] { return RefusalOfRemoval(); }, limit);
     // The others may need its vote to learn of the removal, so the member goes on for a second.
     if (events_->Await(Stage::kEnded, left.ok() ? limit : Limit{Now()}).ok()) left = {};
+    has_left_ = left.ok();
     if (left.ok()) Stop();
     return left;
   }
@@ -150,43 +235,82 @@ class MemberImpl final : public Member {
     events_->CloseAtEnd(connection);
   }
 
-  // False while another process serves the shared store.
+  // False while another process serves the shared store, or has to.
   Result<bool> TryToServe(const Limit& limit) {
-    if (!config_.socket.empty()) {
+    if (shared_) {
       absl::StatusOr<std::unique_ptr<base::FileLock>> turn =
           base::PosixFileSystem().Lock(SharedDir(config_.config) + "/lock");
-      if (absl::IsUnavailable(turn.status())) return false;
+      if (absl::IsUnavailable(turn.status())) {
+        transport_->SetObstacle({});
+        return false;
+      }
       if (!turn.ok()) return FromAbsl(turn.status());
+      if (IsOfOtherUser(config_.config)) return RefusalOfRoot(config_.config);
+      if (!shared_->BeginServing()) {
+        transport_->SetObstacle(
+            {Code::kUnavailable,
+             "this process cannot take over, because another one has an option that it lacks"});
+        return false;
+      }
       turn_ = *std::move(turn);
     }
-    Status started = StartServer(limit);
-    // A process that is killed releases its locks and ports one after the other.
-    for (const Limit patience{After(std::chrono::seconds(1)), limit.stop};
-         turn_ != nullptr && !started.ok() && patience.Pause(kMemberPoll).ok();)
-      started = StartServer(limit);
+    const Status started = StartServer(limit);
     config_.ports.clear();
     if (!started.ok()) {
-      turn_ = nullptr;
+      StopServing();
       return started;
     }
+    config_.config.force_new_cluster = false;  // for a later start of this object
     WatchForExit();
     serves_ = true;
     transport_->Attach(server_->methods(), !config_.config.unsafe_no_fsync);
     return true;
   }
 
-  // Takes a shared store over, and brings the member to the point where it can write.
+  // Takes a shared store over, brings the member to the point where it can write, and opens it again after an I/O error.
   void Tend(const Limit& limit) {
-    while (!serves_) {
-      if (!limit.Pause(kMemberPoll).ok()) return;
-      if (const Result<bool> tried = TryToServe(limit); !tried.ok()) return events_->OnEnd(tried.status());
+    while (AwaitTurn(limit)) {
+      PrepareWrites(limit);
+      if (!events_->Await(Stage::kFails, limit).ok() || IsProcessExiting()) return;
+      const Status failure = events_->failure();
+      KVD_LOG(kWarn, "opening the store again", {"cause", failure.message()});
+      serves_ = false;
+      transport_->Detach({Code::kUnavailable, "the store is being opened again after: " + failure.message()});
+      StopServing();
+      events_->StartAgain();
     }
+  }
+
+  // False if the member stops or ends first.
+  bool AwaitTurn(const Limit& limit) {
+    constexpr base::Backoff kAttempts{kMemberPoll, std::chrono::seconds(2)};
+    std::string logged;
+    for (int failures = 0; !serves_;) {
+      if (!limit.Pause(kAttempts.Nth(failures)).ok()) return false;
+      const Status tried = TryToServe(limit).status();
+      failures = tried.ok() ? 0 : failures + 1;
+      if (tried.ok() || !limit.Check().ok()) continue;
+      // Only damage does not pass.
+      if (tried.code() == Code::kDataLoss &&
+          tried.message().find("Input/output error") == std::string::npos) {
+        events_->OnEnd(tried);
+        return false;
+      }
+      transport_->SetObstacle({Code::kUnavailable, "this process cannot open the store: " + tried.message()});
+      if (std::exchange(logged, tried.message()) != tried.message())
+        KVD_LOG(kWarn, "cannot open the store; trying again", {"error", tried.message()});
+    }
+    return true;
+  }
+
+  void PrepareWrites(const Limit& limit) {
     if (!events_->Await(Stage::kServes, limit).ok()) return;
     constexpr base::Backoff kSteps{std::chrono::milliseconds(2), std::chrono::milliseconds(500)};
     const auto is_busy = std::make_shared<std::atomic<bool>>(false);
     for (int round = 0; is_busy->exchange(true) || server_->Prepare([is_busy] { *is_busy = false; });
          ++round) {
-      if (!limit.Pause(kSteps.Nth(round)).ok()) return;
+      const Status failed = events_->Await(Stage::kFails, {Now() + kSteps.Nth(round), limit.stop});
+      if (failed.code() != Code::kDeadlineExceeded) return;
     }
     events_->Reach(Stage::kWrites);
   }
@@ -198,11 +322,12 @@ class MemberImpl final : public Member {
       std::unique_ptr<TemporaryDirectory> memory;
       std::shared_ptr<MemberTransport> transport;
       std::unique_ptr<base::FileLock> turn;
+      std::optional<SharedOptions> shared;
       const Remains* next = nullptr;
     };
     static std::atomic<const Remains*> all{nullptr};  // keeps them from the reports of leak checkers
-    auto* const remains =
-        new Remains{std::move(server_), std::move(config_.memory), std::move(transport_), std::move(turn_)};
+    auto* const remains = new Remains{std::move(server_), std::move(config_.memory), std::move(transport_),
+                                      std::move(turn_), std::move(shared_)};
     remains->next = all.exchange(remains);
   }
 
@@ -223,13 +348,17 @@ class MemberImpl final : public Member {
   Status StartServer(const Limit& limit) {
     if (cancel_.fd() < 0)
       return {Code::kResourceExhausted, "cannot make a timer: " + std::generic_category().message(errno)};
+    if (Status has_data = CheckFoundsNoStore(config_); !has_data.ok()) return has_data;
+    if (Status free = CheckFreeDescriptors(); !free.ok()) return free;
     MemberServer::Options options;
     options.descriptors = server::ShareDescriptors(OpenFiles());
     if (config_.config.memory_limit) options.memory = server::PrepareMemory(config_.config.memory_limit);
     options.memory.owns_process = false;
     options.cancel_fd = cancel_.fd();
     options.on_ready = [events = events_] { events->Reach(Stage::kServes); };
-    options.on_end = [events = events_](const absl::Status& why) { events->OnEnd(FromAbsl(why)); };
+    options.on_end = [events = events_](const absl::Status& why) {
+      absl::IsAborted(why) ? events->OnFailure(FromAbsl(why)) : events->OnEnd(FromAbsl(why));
+    };
     absl::StatusOr<std::unique_ptr<MemberServer>> started;
     cancel_.Set(limit.deadline);
     {
@@ -238,13 +367,15 @@ class MemberImpl final : public Member {
     }
     cancel_.Set(Time::max());
     if (absl::IsCancelled(started.status()) && !limit.Check().ok())
-      return GaveUpStart(limit, "found its cluster");
+      return GaveUpStart(limit, "joined its cluster", base::FromAbsl(started.status().message()));
     if (!started.ok()) return FromAbsl(started.status());
+    const std::lock_guard lock(server_mutex_);
     server_ = *std::move(started);
     return {};
   }
 
   MemberConfig config_;
+  std::optional<SharedOptions> shared_;  // belongs to tender_ while it runs
   const std::shared_ptr<MemberEvents> events_;
   std::mutex mutex_;  // of Stop
   const Alarm cancel_;
@@ -252,7 +383,9 @@ class MemberImpl final : public Member {
   // These two belong to tender_ while it runs.
   std::unique_ptr<base::FileLock> turn_;  // to serve a shared store
   std::unique_ptr<MemberServer> server_;
+  std::mutex server_mutex_;  // for changes of server_, and for its use by other threads
   std::atomic<bool> serves_{false};
+  std::atomic<bool> has_left_{false};
   std::shared_ptr<MemberTransport> transport_;  // shares its connection
   std::unique_ptr<ClientImpl> client_;
   std::jthread tender_;
@@ -270,11 +403,14 @@ Result<std::unique_ptr<Member>> Member::Start(Options options) {
   if (Status over = limit.Check(); !over.ok()) return over;
   Result<embed::MemberConfig> config = embed::ConfigOf(options);
   if (!config.ok()) return config.status();
+  std::optional<embed::SharedOptions> asked;
+  if (options.shared) asked.emplace(options, config->config);
   if (Status shared = options.shared ? embed::AddSharedSocket(&*config) : Status(); !shared.ok())
     return shared;
   // As the program kvd does: the search takes time in every lock, and Debian's Abseil has it on.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-  auto member = std::make_unique<embed::MemberImpl>(*std::move(config), std::move(options.on_end));
+  auto member =
+      std::make_unique<embed::MemberImpl>(*std::move(config), std::move(asked), std::move(options.on_end));
   if (Status status = member->Start(std::move(options), limit); !status.ok()) return status;
   return std::unique_ptr<Member>(std::move(member));
 }

@@ -17,7 +17,9 @@
 #include "server/config/url.h"
 #include "server/disk/repair_record.h"
 #include "server/membership/member_files.h"
+#include "server/restore/file_owner.h"
 #include "server/restore/former_directories.h"
+#include "wal/wal.h"
 
 namespace kvd::embed {
 namespace {
@@ -273,7 +275,9 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
   return {};
 }
 
-Status AddJoin(const Member::Options& options, const server::ParseResult& parsed, server::Config& config) {
+Status AddJoin(const Member::Options& options, const server::ParseResult& parsed, MemberConfig* member) {
+  server::Config& config = member->config;
+  if (config.library.is_open) config.library.token = config.initial_cluster_token;
   if (options.join_urls.empty()) return {};
   if (options.peer_url.empty() || !config.library.is_open || options.join != Member::Join::kNew)
     return BadOption("addresses to join need a peer_url, and no cluster");
@@ -283,6 +287,9 @@ Status AddJoin(const Member::Options& options, const server::ParseResult& parsed
   if (!urls.ok()) return BadOption(StrCat("join: ", urls.status().message()));
   config.library.join = *urls;
   for (const server::Url& own : config.advertise_peer_urls) std::erase(config.library.join, own);
+  member->must_have_data = config.library.join.empty();
+  // A voter that never returns can cost the store its quorum.
+  if (member->memory != nullptr) config.read_replica = true;
   if (!parsed.Given("name"))
     config.name = config.advertise_peer_urls[0].host + config.advertise_peer_urls[0].path;
   config.initial_cluster = server::ToString({{config.name, config.advertise_peer_urls}});
@@ -307,7 +314,40 @@ void MakeClusterUnique(const server::ParseResult& parsed, MemberConfig* member) 
     config.initial_cluster_token = member->memory->path();
 }
 
+void WarnIfAnyProcessCanJoin(const server::Config& config) {
+  if (!config.library.is_open) return;
+  for (const server::Url& url : config.listen_peer_urls) {
+    const std::string host = url.Hostname();
+    if (url.IsUnix() || host == "localhost" || host == "::1" || host.starts_with("127.")) continue;
+    if (url.IsSecure() && !config.peer_tls.trusted_ca_file.empty()) continue;
+    KVD_LOG(kWarn, "any process that reaches the peer port can join this store; set peer_tls with a CA",
+            {"address", url.host});
+  }
+}
+
 }  // namespace
+
+bool IsOfOtherUser(const server::Config& config) {
+  return geteuid() == 0 && HasMember(config.data_dir) && server::OtherOwnerOf(config.MemberDir()).has_value();
+}
+
+Status RefusalOfRoot(const server::Config& config) {
+  return {Code::kFailedPrecondition,
+          StrCat(config.data_dir,
+                 " belongs to another user, and no process of that user serves it. Root's files "
+                 "would lock that user out, so run this program as that user")};
+}
+
+Status CheckFoundsNoStore(const MemberConfig& member) {
+  const server::Config& config = member.config;
+  if (!member.must_have_data) return {};
+  const absl::StatusOr<bool> has_log = wal::Wal::Exists(base::PosixFileSystem(), config.WalDir());
+  if (!has_log.ok() || *has_log) return FromAbsl(has_log.status());
+  return {
+      Code::kFailedPrecondition,
+      "this member has no data, and `join` names no other member. List the other members, or leave `join` "
+      "out to found a new store"};
+}
 
 Result<MemberConfig> ConfigOf(const Member::Options& options) {
   const Result<server::ParseResult> parsed = ParseOptions(options);
@@ -318,11 +358,12 @@ Result<MemberConfig> ConfigOf(const Member::Options& options) {
   if (Status made = MakePathsAbsolute(&member.config); !made.ok()) return made;
   if (Status chosen = ChoosePorts(options, *parsed, member.config); !chosen.ok()) return chosen;
   if (Status picked = PickFreePorts(&member); !picked.ok()) return picked;
-  if (Status added = AddJoin(options, *parsed, member.config); !added.ok()) return added;
+  if (Status added = AddJoin(options, *parsed, &member); !added.ok()) return added;
   member.config.library.is_embedded = true;
   member.config.library.volume_bytes = VolumeBytes(member.config.data_dir);
   MakeClusterUnique(*parsed, &member);
   if (const absl::Status valid = server::Validate(member.config); !valid.ok()) return FromAbsl(valid);
+  WarnIfAnyProcessCanJoin(member.config);
   return member;
 }
 

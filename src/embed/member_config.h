@@ -18,7 +18,8 @@ struct MemberConfig {
   server::Config config;
   std::unique_ptr<TemporaryDirectory> memory = nullptr;  // null: the data stay
   std::vector<std::unique_ptr<Descriptor>> ports =
-      {};  // keep the ports for port 0 free until the member listens
+      {};                       // keep the ports for port 0 free until the member listens
+  bool must_have_data = false;  // its addresses to join name no other member
   // Of a shared store. A long path goes through the descriptor.
   std::string socket = {};
   std::unique_ptr<Descriptor> shared_dir = nullptr;
@@ -31,7 +32,13 @@ Result<MemberConfig> ConfigOf(const Member::Options& options);
 inline std::string SharedDir(const server::Config& config) {
   return config.data_dir + "/shared";
 }
-// Creates that directory, which only its owner can enter. Errors: kInvalidArgument, and those of the file system.
+// Whether this process is root, and the store is that of another user, who could not use root's files.
+bool IsOfOtherUser(const server::Config& config);
+// kFailedPrecondition if a start would found a store although the options have addresses to join.
+Status CheckFoundsNoStore(const MemberConfig& member);
+Status RefusalOfRoot(const server::Config& config);
+// Creates that directory, which only its owner can enter. Errors: kInvalidArgument; kFailedPrecondition if root would
+// create it for another user; those of the file system.
 Status AddSharedSocket(MemberConfig* member);
 // Replaces port 0 in the member's URLs. Errors: kUnavailable.
 Status PickFreePorts(MemberConfig* member);

@@ -1,16 +1,37 @@
 #include "embed/member_events.h"
 
+#include "base/strings.h"
+
 namespace kvd::embed {
 
-Status GaveUpStart(const Limit& limit, const std::string& goal) {
+Status GaveUpStart(const Limit& limit, const std::string& goal, std::string_view cause) {
   if (limit.stop.stop_requested()) return {Code::kCancelled, "the start was cancelled"};
-  return {Code::kDeadlineExceeded, "the member has not " + goal + " within start_timeout"};
+  return {Code::kDeadlineExceeded, base::StrCat("the member has not ", goal, " within start_timeout",
+                                                cause.empty() ? "" : ": ", cause)};
 }
 
 void MemberEvents::Reach(Stage stage) {
   const std::lock_guard lock(mutex_);
   stage_ = std::max(stage_, stage);
   settled_.notify_all();
+}
+
+void MemberEvents::OnFailure(const Status& why) {
+  {
+    const std::lock_guard lock(mutex_);
+    failure_ = why;
+  }
+  Reach(Stage::kFails);
+}
+
+Status MemberEvents::failure() {
+  const std::lock_guard lock(mutex_);
+  return failure_;
+}
+
+void MemberEvents::StartAgain() {
+  const std::lock_guard lock(mutex_);
+  if (stage_ == Stage::kFails) stage_ = Stage::kStarting;
 }
 
 void MemberEvents::OnEnd(const Status& why) {

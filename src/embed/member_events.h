@@ -10,6 +10,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "client/connection.h"
@@ -20,15 +21,20 @@
 namespace kvd::embed {
 
 // The error of a start that `limit` has ended before the member has reached `goal`.
-Status GaveUpStart(const Limit& limit, const std::string& goal);
+Status GaveUpStart(const Limit& limit, const std::string& goal, std::string_view cause);
 
 class MemberEvents {
  public:
   // `on_end` may be null.
   explicit MemberEvents(std::function<void(const Status&)> on_end) : on_end_(std::move(on_end)) {}
 
-  enum class Stage : uint8_t { kStarting, kServes, kWrites, kEnded };
+  enum class Stage : uint8_t { kStarting, kServes, kWrites, kFails, kEnded };
   void Reach(Stage stage);
+  // The member has had an I/O error, and is to be opened again. It reaches kFails.
+  void OnFailure(const Status& why);
+  Status failure();
+  // Goes back from kFails to kStarting.
+  void StartAgain();
   // `why` is OK if the member was removed.
   void OnEnd(const Status& why);
   // Fails if the member ends, except that a removal counts as kEnded.
@@ -53,6 +59,7 @@ class MemberEvents {
   Stage stage_ = Stage::kStarting;
   bool has_started_ = false;
   bool was_removed_ = false;
+  Status failure_;             // of kFails
   Status cause_;               // of kEnded
   std::optional<Status> end_;  // the error of calls
   std::shared_ptr<Connection> connection_;

@@ -57,6 +57,8 @@ Status AddSharedSocket(MemberConfig* member) {
     return {Code::kInvalidArgument, "a shared store needs a directory, and cannot use port 0"};
   server::Config& config = member->config;
   const std::string directory = SharedDir(config);
+  if (IsOfOtherUser(config) && !base::PosixFileSystem().Exists(directory + "/lock").value_or(false))
+    return RefusalOfRoot(config);
   if (const absl::Status made = base::PosixFileSystem().CreateDirs(directory); !made.ok())
     return FromAbsl(made);
   member->shared_dir = std::make_unique<Descriptor>(open(directory.c_str(), O_DIRECTORY | O_CLOEXEC));

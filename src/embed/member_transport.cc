@@ -1,0 +1,94 @@
+#include "embed/member_transport.h"
+
+#include <chrono>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "client/endpoints.h"
+
+namespace kvd::embed {
+namespace {
+
+constexpr std::chrono::milliseconds kAttachPoll{25};
+
+// Ends at once. Its owner opens another one after a pause.
+class RefusedStream final : public Stream {
+ public:
+  RefusedStream(base::Executor& loop, StreamEvents events, Status why)
+      : events_(std::make_shared<const StreamEvents>(std::move(events))) {
+    loop.Post([weak = std::weak_ptr(events_), end = std::move(why)] {
+      if (const auto alive = weak.lock()) alive->on_end(end);
+    });
+  }
+  void Write(std::string /*message*/) override {}
+  void SetPaused(bool /*paused*/) override {}
+
+ private:
+  const std::shared_ptr<const StreamEvents> events_;
+};
+
+}  // namespace
+
+void MemberTransport::Attach(const net::MethodTable& methods, bool syncs) {
+  const std::lock_guard lock(mutex_);
+  if (!refuses_) current_ = &locals_.emplace_back(methods, syncs, loop_);
+}
+
+void MemberTransport::Detach(const Status& why) {
+  SetObstacle(why);
+  current_ = remote_.get();
+  if (!locals_.empty()) locals_.back().End(why);
+}
+
+void MemberTransport::SetObstacle(const Status& why) {
+  const std::lock_guard lock(mutex_);
+  obstacle_ = why;
+}
+
+Status MemberTransport::obstacle() {
+  const std::lock_guard lock(mutex_);
+  return obstacle_;
+}
+
+void MemberTransport::Unary(Request request, Reply reply) {
+  if (Transport* const current = current_) {
+    if (current != remote_.get()) return current->Unary(std::move(request), std::move(reply));
+    return current->Unary(std::move(request), [this, done = std::move(reply)](Status status,
+                                                                              std::string response) mutable {
+      if (const Status why = status.message().starts_with(kUnreachable) ? obstacle() : Status(); !why.ok())
+        status = {status.code(), status.message() + "; " + why.message(), status.outcome_unknown()};
+      done(WithAdviceOnSpace(std::move(status)), std::move(response));
+    });
+  }
+  const auto held = std::make_shared<Reply>(std::move(reply));
+  const std::shared_ptr<Wait> wait = waits_.Begin(request.limit, [this, held](const Status& why) {
+    (*held)(why.code() == Code::kDeadlineExceeded ? obstacle() : why, "");
+  });
+  loop_.PostAfter(kAttachPoll, [this, held, wait, again = std::move(request)]() mutable {
+    if (wait->End()) Unary(std::move(again), std::move(*held));
+  });
+}
+
+std::unique_ptr<Stream> MemberTransport::Open(StreamRequest request, StreamEvents events) {
+  if (Transport* const current = current_) return current->Open(std::move(request), std::move(events));
+  return std::make_unique<RefusedStream>(loop_, std::move(events), obstacle());
+}
+
+Status MemberTransport::Reachability(const std::string& endpoint) {
+  Transport* const current = current_;
+  return current != nullptr ? current->Reachability(endpoint) : obstacle();
+}
+
+void MemberTransport::Refuse(const Status& why) {
+  LocalTransport* local = nullptr;
+  {
+    const std::lock_guard lock(mutex_);
+    refuses_ = true;
+    if (!locals_.empty()) local = &locals_.back();
+  }
+  if (local != nullptr) local->Refuse(why);
+  if (remote_ != nullptr) remote_->Refuse(why);
+}
+
+}  // namespace kvd::embed
