@@ -26,7 +26,7 @@ build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-
 test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-yaml groff-base ca-certificates)
 dist_packages=(binutils ca-certificates jq python3 python3-venv dpkg-dev mmdebstrap)
-long_test_packages=(buildah postgresql systemd-container)
+long_test_packages=(buildah postgresql systemd-container default-jdk-headless maven)
 lint_packages=("${clang_linters[@]}" jq shellcheck python3 python3-venv nodejs npm)
 profile_packages=(linux-perf)
 fuzz_packages=(clang-14 libclang-rt-14-dev llvm-14)

@@ -60,10 +60,6 @@ if(NOT KVD_SANITIZE)
   add_executable(drill_split_tables split_tables.cc)
   target_link_libraries(drill_split_tables PRIVATE kvd_warnings kvd_storage)
 
-  add_test(NAME drill_hung_disk COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/hung_disk.py
-    --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(drill_hung_disk PROPERTIES LABELS drill TIMEOUT 300)
-
   function(kvd_engine_drill drill form timeout)
     add_test(NAME drill_${drill}_${form} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/engine_drill.py
       ${drill} ${ARGN} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
@@ -76,4 +72,18 @@ if(NOT KVD_SANITIZE)
   kvd_busy_tests(2 drill_ damage_short crashes_short)
   kvd_long_tests(damage drill_ damage_long)
   kvd_long_tests(crashes drill_ crashes_long)
+endif()
+
+# Faults as real clients see them. One client loads libkvd into Python, which has no sanitizer's runtime.
+if(NOT KVD_SANITIZE)
+  function(kvd_real_clients_drill name script timeout)
+    add_test(NAME drill_${name} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/real_clients/${script}.py ${ARGN}
+      --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_BINARY_DIR}/tests/conformance)
+    set_tests_properties(drill_${name} PROPERTIES LABELS drill TIMEOUT ${timeout} SKIP_RETURN_CODE 77)
+  endfunction()
+  kvd_real_clients_drill(real_clients_short run 600 --short)
+  kvd_real_clients_drill(real_clients_long run 1800)
+  kvd_real_clients_drill(api_server api_server 1200)
+  kvd_long_tests(real-clients drill_ real_clients_long)
+  kvd_long_tests(kubernetes drill_ api_server)
 endif()

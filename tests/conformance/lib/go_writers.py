@@ -8,8 +8,10 @@ import sys
 from lib import releases, suites
 from lib.cluster import clean_environment, die_with_parent, wait_until
 
+WRITERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "writers.go")
 
-def build(args):
+
+def build(args, source=WRITERS):
     """The path of the program. It has the module files of etcd's build, and so uses the packages compiled for that."""
     module = os.path.join(os.path.dirname(releases.program("3.7", "etcd", build=False)), "module")
     # One for each test, because tests run side by side.
@@ -17,7 +19,7 @@ def build(args):
     os.makedirs(directory, exist_ok=True)
     for name in ("go.mod", "go.sum"):
         shutil.copy(os.path.join(module, name), directory)
-    shutil.copy(os.path.join(os.path.dirname(os.path.abspath(__file__)), "writers.go"), directory)
+    shutil.copy(source, directory)
     suites.go(directory, "build", "-o", "writers", ".")
     suites.go(directory, "vet", ".")
     return os.path.join(directory, "writers")
