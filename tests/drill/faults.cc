@@ -24,7 +24,6 @@ struct Control {
   std::atomic<uint64_t> delay_seed;  // not 0: threads sleep at random before locks, and in place of a yield
   std::atomic<uint64_t> over_quota;  // not 0: write() to a file other than the log output fails with EDQUOT
   std::atomic<uint64_t> writeback_errno;  // not 0: a sync_file_range() that waits fails with it
-  std::atomic<uint64_t> sync_millis;      // fdatasync() takes so long, or until this is lowered
 };
 
 const Control* control = nullptr;
@@ -104,13 +103,6 @@ int sync_file_range(int fd, off64_t offset, off64_t bytes, unsigned flags) {
     return Real<sync_file_range>("sync_file_range")(fd, offset, bytes, flags);
   errno = error;
   return -1;
-}
-
-int fdatasync(int fd) {
-  const timespec pause{0, 10'000'000};
-  for (uint64_t waited = 0; control != nullptr && waited < control->sync_millis; waited += 10)
-    nanosleep(&pause, nullptr);
-  return Real<fdatasync>("fdatasync")(fd);
 }
 
 int pthread_mutex_lock(pthread_mutex_t* mutex) noexcept {

@@ -25,9 +25,9 @@ class FaultyMember(Member):
     def command(self):
         return ["env", f"LD_PRELOAD={self.library}", f"DRILL_FAULTS={self.control_path}", *super().command()]
 
-    def set_faults(self, unreadable=(0, 0, 0), delay_seed=0, over_quota=False, writeback_errno=0, sync_millis=0):
+    def set_faults(self, unreadable=(0, 0, 0), delay_seed=0, over_quota=False, writeback_errno=0):
         """`unreadable`: inode, first byte, end. Takes effect at once, and replaces all earlier faults."""
-        self.control[:56] = struct.pack("7Q", *unreadable, delay_seed, over_quota, writeback_errno, sync_millis)
+        self.control[:48] = struct.pack("6Q", *unreadable, delay_seed, over_quota, writeback_errno)
 
     def serve(self, client):
         """Starts the member. True once it serves, False if it exits."""
