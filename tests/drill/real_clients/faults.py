@@ -16,6 +16,7 @@ from stage import PATIENCE, ROOT_PASSWORD
 SLOW_SYNC_SECONDS = 0.4
 STALL_SECONDS = 3.8
 LINK_MEGABITS = 50
+FEW_ENTRIES = ("--snapshot-count=100", "--snapshot-catchup-entries=50")
 
 
 class Fault:
@@ -211,7 +212,7 @@ class Return(Fault):
 
     title = "the member returns after 120 MB of overwrites"
     has_grace = False  # its absence has begun long before
-    flags = ("--snapshot-count=100", "--snapshot-catchup-entries=50", "--quota-backend-bytes=48000000")
+    flags = (*FEW_ENTRIES, "--quota-backend-bytes=48000000")
 
     def prepare(self):
         self.stage.take_down(self.victim)
@@ -233,6 +234,7 @@ class Return(Fault):
 class NeededReturn(Return):
     title = "the same over 50 Mbit/s, and another member is killed"
     has_grace = True
+    flags = FEW_ENTRIES  # no small quota: compactions wait for the watches, and those for the slow link
 
     def strike(self):
         follower = next(member for member in self.stage.others if not self.stage.leads(member))
