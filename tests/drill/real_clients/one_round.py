@@ -26,7 +26,7 @@ class Timing:
 # The defaults of the members. They give up a write after 7 s.
 USUAL = Timing(election=1, grace=5, watched=13, period=0.5, timeout=7, lease=10)
 # For a machine that runs many tests at once: no delay of a few seconds changes the result.
-PATIENT = Timing(election=3, grace=15, watched=21, period=0.5, timeout=21, lease=30)
+PATIENT = Timing(election=3, grace=15, watched=21, period=1, timeout=21, lease=30)
 
 
 @dataclasses.dataclass

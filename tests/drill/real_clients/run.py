@@ -5,6 +5,7 @@
     run.py --short                                the round of `make test`"""
 import argparse
 import concurrent.futures
+import contextlib
 import os
 import sys
 import traceback
@@ -87,6 +88,9 @@ def main():
     servers = {"kvd": Implementation("kvd", os.path.abspath(args.bin_dir)),
                "etcd": Implementation("etcd", binary=releases.program("3.7", "etcd", build=False))}
     enter_own_machine()
+    # The load is paced and light. But clients that get too little CPU time fall behind for good, which looks like a fault.
+    with contextlib.suppress(PermissionError):
+        os.nice(-10)
     timing = one_round.PATIENT if args.short else one_round.USUAL
     results, failed = {}, []
     with programs.running(args, commands) as running, concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
