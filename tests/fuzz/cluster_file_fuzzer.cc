@@ -43,7 +43,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                         "\nclient-ca: |\n  " + client_ca)
                                        .value();
   ClusterFile written = usual;
-  written.founders = file->founders;
+  written.members = file->members;
   file = Read(written.Text());
   Must(file.ok() && file->Text() == written.Text());
   return 0;

@@ -3,15 +3,28 @@
 // Thread-safety: functions of their arguments; they block.
 #pragma once
 
+#include <map>
 #include <string>
+#include <vector>
 
+#include "server/config/cluster_file.h"
 #include "server/config/config.h"
+#include "server/membership/member.h"
 
 namespace kvd::ctl {
 
 // The usual path of a cluster file if it exists and is within reach of this user; otherwise empty.
 std::string FindClusterFile();
-// From the file, and from the service's kvd.env beside it. `name` may be empty. Errors: kInvalidArgument.
-absl::StatusOr<server::Config> LocalMember(const std::string& cluster_file, const std::string& name = "");
+// The variables in the service's kvd.env beside this file, as NAME=VALUE. Errors: those of reading it.
+absl::StatusOr<std::vector<std::string>> ServiceEnvironment(const std::string& cluster_file);
+// From the file, and from that kvd.env. `overrides`: variables in the place of those there. Errors: kInvalidArgument.
+absl::StatusOr<server::Config> LocalMember(const std::string& cluster_file,
+                                           const std::map<std::string, std::string>& overrides = {});
+
+// The members that the data of this member know. Empty if it has no data of a cluster with TLS, or was removed.
+std::vector<server::Member> TodaysMembers(const server::Config& member);
+// The client URLs of the voters among `today`; if there is none, those of the members in the file.
+std::vector<std::string> VoterEndpoints(const std::vector<server::Member>& today,
+                                        const server::ClusterFile& file);
 
 }  // namespace kvd::ctl

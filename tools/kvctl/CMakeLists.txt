@@ -65,6 +65,7 @@ add_library(kvctl_lib STATIC
   srv_lookup.cc
   status/cluster_facts.cc
   status/cluster_report.cc
+  status/file_facts.cc
   status/leader_facts.cc
   status/load_report.cc
   status/member_page.cc

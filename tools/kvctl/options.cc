@@ -47,13 +47,19 @@ absl::Status GlobalOptions::UseClusterFile(const FlagSet& flags) {
   if (cluster_file.empty()) return absl::OkStatus();
   const absl::StatusOr<server::ClusterFile> file = server::ClusterFile::Read(cluster_file);
   if (!file.ok()) return is_named || !has_endpoints ? file.status() : absl::OkStatus();
+  // A file that is named beside --endpoints gives only the certificates.
+  const server::Config local =
+      is_named && has_endpoints ? server::Config() : LocalMember(cluster_file).value_or(server::Config());
+  const std::vector<server::Member> today = TodaysMembers(local);
   std::vector<std::string> members;
-  if (!is_named)
-    members = server::ToStrings(LocalMember(cluster_file).value_or(server::Config()).advertise_client_urls);
-  for (const auto& [name, address] : file->founders) {
-    if (std::ranges::count(members, address.ClientUrl()) == 0) members.push_back(address.ClientUrl());
+  if (!is_named) members = server::ToStrings(local.advertise_client_urls);
+  for (const std::string& endpoint : VoterEndpoints(today, *file)) {
+    if (std::ranges::count(members, endpoint) == 0) members.push_back(endpoint);
   }
   if (!has_endpoints) endpoints = members;
+  for (const auto& [name, address] : file->members) members.push_back(address.ClientUrl());
+  for (const server::Member& member : today)
+    members.insert(members.end(), member.client_urls.begin(), member.client_urls.end());
   // Other endpoints may be those of another cluster.
   const auto is_member = [&members](const std::string& endpoint) {
     return std::ranges::count(members, base::StrCat("https://", base::UrlParts(endpoint).authority)) > 0;

@@ -5,6 +5,6 @@ kvd_compile_together(kvd_proxy asio)
 kvd_optimize_less(kvd_proxy)
 
 add_executable(kvd main.cc)
-target_link_libraries(kvd PRIVATE kvd_warnings kvd_proxy kvd_server_member kvd_allocator)
+target_link_libraries(kvd PRIVATE kvd_warnings kvd_cli kvd_proxy kvd_server_member kvd_allocator)
 kvd_precompiled(std kvd)
 kvd_program(kvd)

@@ -3,11 +3,13 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "local_member.h"
 #include "proxy_commands.h"
 #include "server/member/run_member.h"
 
@@ -20,11 +22,37 @@ extern "C" {
 [[gnu::used]] const char* malloc_conf = "background_thread:true,dirty_decay_ms:1000";
 }
 
+namespace {
+
+// `kvd --check-config` without any setting means the member of this machine, if the service is installed.
+bool TakeSettingsOfService(const std::vector<std::string>& args, std::vector<std::string>& env) {
+  const auto is_setting = [](const std::string& name) {
+    return name.starts_with("ETCD_") || name.starts_with("KVD_");
+  };
+  if (args.size() != 1 || (args[0] != "--check-config" && args[0] != "-check-config") ||
+      std::ranges::any_of(env, is_setting))
+    return true;
+  const absl::StatusOr<std::vector<std::string>> service =
+      kvd::ctl::ServiceEnvironment(kvd::server::kUsualClusterFile);
+  if (absl::IsNotFound(service.status())) return true;
+  if (!service.ok()) {
+    std::fprintf(stderr, "kvd: cannot read the settings of the service: %s\n",
+                 std::string(service.status().message()).c_str());
+    return false;
+  }
+  std::fputs("Checking the settings of the service, from /etc/kvd/kvd.env.\n", stderr);
+  env.insert(env.begin(), service->begin(), service->end());
+  return true;
+}
+
+}  // namespace
+
 int main(int argc, char** argv) {
   std::vector<std::string> args(argv + 1, argv + argc);
   if (const std::optional<int> ended = kvd::proxy::RunProxyCommand(args)) return *ended;
   std::vector<std::string> env;
   for (char** variable = environ; *variable != nullptr; ++variable) env.emplace_back(*variable);
+  if (!TakeSettingsOfService(args, env)) return 1;
   kvd::server::ParseResult parsed = kvd::server::ParseCommandLine(args, env);
   if (parsed.action == kvd::server::ParseResult::Action::kExit) {
     std::fputs(parsed.out.c_str(), stdout);

@@ -14,6 +14,7 @@ add_library(kvutl_lib STATIC
   new_member.cc
   offline_member.cc
   print_facts.cc
+  restored_cluster.cc
   salvage_command.cc
   salvage_replay.cc
   snapshot_commands.cc

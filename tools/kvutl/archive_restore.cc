@@ -20,6 +20,7 @@
 #include "server/archive/recovery_plan.h"
 #include "server/archive/restored_revision.h"
 #include "server/archive/target.h"
+#include "server/disk/log_membership.h"
 #include "server/restore/repeated_revisions.h"
 #include "server/restore/restored_member.h"
 #include "server/restore/staged_directory.h"
@@ -85,7 +86,8 @@ class RestoreMomentCommand final : public Command {
     const absl::StatusOr<bool> due = member_.AwaitTurn();
     if (!due.ok()) return FailedWith(due.status());
     if (!*due) return Success();
-    const absl::StatusOr<server::RestoredIdentity> identity = member_.Identity();
+    const absl::StatusOr<server::RestoredIdentity> identity = member_.Identity(
+        member_.IsOwnArchive(archive_.url()) ? ArchivedMembers([this] { return NewestMembers(); }) : nullptr);
     if (!identity.ok()) return FailedWith(identity.status());
     const absl::Status restored = Restore(*wanted, *identity, streams);
     return restored.ok() ? Success() : FailedWith(restored);
@@ -108,6 +110,32 @@ class RestoreMomentCommand final : public Command {
       wanted.now = archive::ToWallTime(base::SystemClock().Wall());
     }
     return wanted;
+  }
+
+  // A replay of its own, because the wanted point in time may have machines that are gone.
+  absl::StatusOr<std::vector<server::Member>> NewestMembers() const {
+    struct Reader final : server::ReplayObserver {
+      absl::Status OnEnd(const storage::Store& store) override {
+        members = server::MembersIn(store).members;
+        return absl::OkStatus();
+      }
+      std::vector<server::Member> members;
+    } reader;
+    base::FileSystem& fs = base::PosixFileSystem();
+    // It is never published, and only lends its place on the data's volume.
+    server::StagedDirectory scratch(member_.data_dir(), member_.wal_dir(), fs, member_.in_place());
+    absl::Status ready = scratch.CheckFree();
+    if (ready.ok()) ready = scratch.Begin();
+    if (!ready.ok()) return ready;
+    const absl::StatusOr<std::unique_ptr<archive::Target>> from = archive_.Open();
+    if (!from.ok()) return from.status();
+    archive::RecoveryPlanner planner(**from);
+    base::ThreadExecutor apply("apply"), background("background");
+    const absl::StatusOr<server::Recovered> recovered = server::Recover(
+        planner, archive::Wanted(), {.compare = false, .make_backup = false, .observer = &reader},
+        {fs, scratch.member_dir()}, {apply, background}, GoOnUnlessInterrupted);
+    if (!recovered.ok()) return recovered.status();
+    return std::move(reader.members);
   }
 
   absl::Status Restore(const archive::Wanted& wanted, const server::RestoredIdentity& identity,

@@ -1,20 +1,45 @@
-// init, client.
+// init, cluster-file, client.
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <filesystem>
 
+#include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "base/file_system.h"
 #include "base/hex.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/strings.h"
+#include "base/url_parts.h"
 #include "command.h"
+#include "local_member.h"
+#include "new_member.h"
 #include "server/archive/target.h"
 #include "server/config/cluster_file.h"
 #include "server/config/config.h"
+#include "server/config/own_place.h"
 
 namespace kvd::utl {
 namespace {
 
 using server::ClusterFile;
+
+absl::Status MakeCas(ClusterFile& file) {
+  for (const auto& [ca, label] :
+       {std::pair(&file.peer_ca, "peer-ca"), std::pair(&file.client_ca, "client-ca")}) {
+    const absl::StatusOr<std::string> pem =
+        net::MakeCa(base::StrCat("kvd ", label, " ", base::HexId(base::SystemSeed())));
+    if (!pem.ok()) return pem.status();
+    ca->label = label;
+    ca->pem = *pem;
+  }
+  return absl::OkStatus();
+}
+
+std::vector<server::Member> MembersInData(const std::string& cluster_file) {
+  return ctl::TodaysMembers(ctl::LocalMember(cluster_file).value_or(server::Config()));
+}
 
 class InitCommand final : public Command {
  public:
@@ -28,13 +53,7 @@ class InitCommand final : public Command {
   Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
     if (args.empty()) return Fail(ctl::kExitBadArgs, "init needs NAME=ADDRESS for each member");
     ClusterFile file;
-    for (const std::string& member : args) {
-      const size_t equal = member.find('=');
-      if (equal == std::string::npos) return Fail(ctl::kExitBadArgs, member + " is not NAME=ADDRESS");
-      if (const absl::Status added = file.AddFounder(member.substr(0, equal), member.substr(equal + 1));
-          !added.ok())
-        return Fail(ctl::kExitBadArgs, std::string(added.message()));
-    }
+    if (Exit wrong = AddMembers(args, file); !wrong.ok()) return wrong;
     if (const absl::Status written = Write(file); !written.ok()) return FailedWith(written);
     if (args.size() % 2 == 0)
       streams.err << "Warning: " << args.size() << " members survive no more failures than "
@@ -60,16 +79,12 @@ class InitCommand final : public Command {
         return valid;
       file.settings["backup-to"] = archive_;
     }
-    for (const auto& [ca, label] :
-         {std::pair(&file.peer_ca, "peer-ca"), std::pair(&file.client_ca, "client-ca")}) {
-      const absl::StatusOr<std::string> pem = net::MakeCa(base::StrCat("kvd ", label, " ", file.token));
-      if (!pem.ok()) return pem.status();
-      *ca = {.label = label, .pem = *pem, .lifetime = absl::ToChronoSeconds(lifetime_)};
-    }
+    file.peer_ca.lifetime = file.client_ca.lifetime = absl::ToChronoSeconds(lifetime_);
+    if (absl::Status made = MakeCas(file); !made.ok()) return made;
     if (absl::Status written = base::WriteFileAtomically(fs, path_, file.Text()); !written.ok())
       return written;
     const server::ParseResult member =
-        server::ParseCommandLine({"--cluster-file=" + path_, "--name=" + file.founders.begin()->first}, {});
+        server::ParseCommandLine({"--cluster-file=" + path_, "--name=" + file.members.begin()->first}, {});
     if (member.problems.empty()) return absl::OkStatus();
     fs.Remove(path_).IgnoreError();
     return absl::InvalidArgumentError(member.problems.front().message);
@@ -78,6 +93,70 @@ class InitCommand final : public Command {
   std::string path_ = "cluster.yaml";
   std::string archive_;
   absl::Duration lifetime_ = absl::Hours(24 * 90);
+};
+
+class ClusterFileCommand final : public Command {
+ public:
+  void DefineFlags(FlagSet& flags) override {
+    flags.String("cluster-file", &path_, "the file of this machine");
+    flags.String("output", &output_, "the file to write or replace; standard output if there is none", 'o');
+    flags.Bool("new-cas", &new_cas_, "replace both CAs, so that no certificate of the old ones is accepted");
+  }
+
+  Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
+    ClusterFile added;
+    if (Exit wrong = AddMembers(args, added); !wrong.ok()) return wrong;
+    absl::StatusOr<ClusterFile> file = ClusterFile::Read(path_);
+    if (!file.ok()) return FailedWith(file.status());
+    const absl::StatusOr<ClusterFile::Members> members = VotersWith(added.members);
+    absl::Status status = members.ok() ? file->ListInstead(*members) : members.status();
+    if (status.ok() && new_cas_) status = MakeCas(*file);
+    if (status.ok() && !output_.empty()) status = Write(file->Text());
+    if (!status.ok()) return FailedWith(status);
+    if (output_.empty() && !(streams.out << file->Text() << std::flush))
+      return FailedWith(absl::UnavailableError("cannot write to the standard output"));
+    return Success();
+  }
+
+ private:
+  absl::StatusOr<ClusterFile::Members> VotersWith(const ClusterFile::Members& added) const {
+    // The data show a removal a moment after its command has returned.
+    constexpr int kAttempts = 10;
+    absl::Status taken;
+    for (int attempt = 0; attempt < kAttempts; ++attempt, absl::SleepFor(absl::Milliseconds(300))) {
+      ClusterFile list;
+      list.members = server::AddressesOfVoters(MembersInData(path_));
+      if (list.members.empty())
+        return absl::FailedPreconditionError(
+            "this machine has no data of a member, so it does not know today's members; run the command on "
+            "one");
+      taken = absl::OkStatus();
+      for (const auto& entry : added) {
+        // The new machine replaces a member at its address.
+        std::erase_if(list.members, [&entry](const auto& voter) { return voter.second == entry.second; });
+        const std::string url = entry.second.ClientUrl();
+        taken.Update(list.AddMember(entry.first, std::string(base::UrlParts(url).authority)));
+      }
+      if (taken.ok()) return list.members;
+    }
+    return absl::FailedPreconditionError(
+        base::StrCat(taken.message(), "; choose another one, or remove that member first"));
+  }
+
+  absl::Status Write(const std::string& text) const {
+    // The service must still be able to read its file.
+    struct stat old {};
+    const bool existed = stat(output_.c_str(), &old) == 0;
+    if (absl::Status written = base::WriteFileAtomically(base::PosixFileSystem(), output_, text);
+        !written.ok())
+      return written;
+    if (!existed || chown(output_.c_str(), old.st_uid, old.st_gid) == 0) return absl::OkStatus();
+    return absl::ErrnoToStatus(errno, "cannot give " + output_ + " its former owner");
+  }
+
+  std::string path_ = server::kUsualClusterFile;
+  std::string output_;
+  bool new_cas_ = false;
 };
 
 class ClientCommand final : public Command {
@@ -108,9 +187,7 @@ class ClientCommand final : public Command {
       if (written.ok()) written = base::WriteFileAtomically(fs, stem + suffix, text);
     }
     if (!written.ok()) return FailedWith(written);
-    std::string servers;
-    for (const auto& [name, address] : file->founders)
-      servers += (servers.empty() ? "" : ",") + address.ClientUrl();
+    const std::string servers = absl::StrJoin(ctl::VoterEndpoints(MembersInData(path_), *file), ",");
     streams.out << "--etcd-servers=" << servers << "\n--etcd-cafile=" << stem
                 << "-ca.pem\n--etcd-certfile=" << stem << ".pem\n--etcd-keyfile=" << stem << ".key\n";
     return Success();
@@ -127,6 +204,9 @@ class ClientCommand final : public Command {
 std::vector<CommandEntry> ClusterCommands() {
   return {{"init", "NAME=ADDRESS...", "write the one file that all machines of a new cluster need",
            [] { return std::make_unique<InitCommand>(); }},
+          {"cluster-file", "[NAME=ADDRESS...]",
+           "on a member: print the cluster file with today's voters and new machines",
+           [] { return std::make_unique<ClusterFileCommand>(); }},
           {"client", "NAME", "issue the certificate of a client, and print the flags for kube-apiserver",
            [] { return std::make_unique<ClientCommand>(); }}};
 }

@@ -11,9 +11,15 @@ const ctl::Manual& KvutlManual() {
           "kvutl check /var/lib/kvd",
       .groups =
           {
-              {"A new cluster",
+              {"Clusters with a cluster file",
                {{"init", "kvutl init m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3",
                  "An address is HOST or HOST:PORT. Peers use the port after that of clients."},
+                {"cluster-file",
+                 "kvutl cluster-file m4=10.0.0.4 --output m4.yaml\n"
+                 "kvutl cluster-file --output /etc/kvd/cluster.yaml",
+                 "The output has the keys of the cluster. The command changes no member: a new machine "
+                 "joins\n"
+                 "when it starts with the file."},
                 {"client", "kvutl client apiserver --output /etc/kubernetes/pki",
                  "With authentication on, NAME is the user. A second call replaces the files."}}},
               {"Backup files",

@@ -1,13 +1,17 @@
 #include "new_member.h"
 
+#include <cstdlib>
 #include <map>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "cluster_seed.h"
 #include "local_member.h"
+#include "server/config/own_place.h"
 #include "server/disk/data_version.h"
 #include "server/membership/peers_file.h"
 #include "server/restore/restore_backup.h"
@@ -19,6 +23,10 @@ void NewMemberFlags::Define(FlagSet& flags) {
   flags.String(
       "cluster-file", &cluster_file_,
       "the defaults of the other flags; /etc/kvd/cluster.yaml if that exists, unless they name a cluster");
+  flags.StringList(
+      "members", &members_,
+      "with a cluster file: NAME=ADDRESS of each machine of the restored cluster, in the place of "
+      "today's voters");
   flags.String("data-dir", &data_dir_, "the new data directory; NAME.etcd if there is none");
   flags.String("wal-dir", &wal_dir_, "directory for the log; within --data-dir if there is none");
   flags.Bool("in-place", &in_place_,
@@ -48,10 +56,37 @@ Exit NewMemberFlags::TakeDefaultsOfMember() {
   if (!flags_->Changed("cluster-file") && !flags_->Changed("initial-cluster") &&
       !flags_->Changed("initial-advertise-peer-urls"))
     cluster_file_ = ctl::FindClusterFile();
+  const bool names_cluster = flags_->Changed("initial-cluster") || flags_->Changed("initial-cluster-token") ||
+                             flags_->Changed("initial-advertise-peer-urls") || seeds_;
+  if (flags_->Changed("members") && (cluster_file_.empty() || names_cluster || members_.empty()))
+    return Fail(ctl::kExitBadArgs,
+                "--members needs a list and a cluster file, and excludes the --initial flags");
   if (cluster_file_.empty()) return Success();
-  const absl::StatusOr<server::Config> member =
-      ctl::LocalMember(cluster_file_, flags_->Changed("name") ? name_ : "");
+  server::ClusterFile given;
+  if (Exit wrong = AddMembers(members_, given); !wrong.ok()) return wrong;
+  std::map<std::string, std::string> overrides;
+  if (flags_->Changed("name")) overrides["ETCD_NAME"] = name_;
+  if (!given.members.empty()) {
+    const absl::StatusOr<server::Place> own = flags_->Changed("name") && given.members.contains(name_)
+                                                  ? server::FindOwnPlace({}, given.members, name_)
+                                                  : server::FindLocalEntry(given.members);
+    if (!own.ok())
+      return Fail(ctl::kExitBadArgs, base::StrCat("--members: ", own.status().message(),
+                                                  "; behind NAT, pass the --name of this machine"));
+    overrides.emplace("ETCD_NAME", own->name);
+    overrides["ETCD_INITIAL_ADVERTISE_PEER_URLS"] = own->address.PeerUrl();
+  }
+  const absl::StatusOr<server::Config> member = ctl::LocalMember(cluster_file_, overrides);
   if (!member.ok()) return FailedWith(member.status());
+  if (!names_cluster) {
+    cluster_ = {*member, in_place_ && !data_dir_.empty() ? data_dir_ : member->data_dir, given.members,
+                overrides.contains("ETCD_NAME")};
+    // As for --from, the credentials of an object store come from the environment of this command.
+    cluster_->member.s3_access = server::S3AccessFrom([](const char* variable) {
+      const char* value = std::getenv(variable);
+      return std::string(value == nullptr ? "" : value);
+    });
+  }
   if (peer_tls_.Empty()) peer_tls_ = member->peer_tls;
   const std::map<std::string, std::string> defaults = {
       {"name", member->name},
@@ -116,7 +151,19 @@ absl::StatusOr<server::Config> NewMemberFlags::MemberConfig() const {
   return config;
 }
 
-absl::StatusOr<server::RestoredIdentity> NewMemberFlags::Identity() const {
+bool NewMemberFlags::IsOwnArchive(const std::string& url) const {
+  const auto path = [](absl::string_view text) {
+    return absl::StripSuffix(absl::StripPrefix(text, "file://"), "/");
+  };
+  return cluster_ && path(url) == path(cluster_->member.backup_to);
+}
+
+absl::StatusOr<server::RestoredIdentity> NewMemberFlags::Identity(const ArchivedMembers& archived) const {
+  if (cluster_) {
+    RestoredCluster cluster = *cluster_;
+    cluster.archived = archived;
+    return IdentityOf(cluster);
+  }
   absl::StatusOr<server::Config> config = MemberConfig();
   if (!config.ok()) return config.status();
   if (seeds_) {
@@ -133,6 +180,17 @@ absl::StatusOr<bool> NewMemberFlags::AwaitTurn() const {
   const absl::StatusOr<server::Config> config = MemberConfig();
   if (!config.ok()) return config.status();
   return AwaitSeeding(*config);
+}
+
+Exit AddMembers(const std::vector<std::string>& members, server::ClusterFile& file) {
+  for (const std::string& member : members) {
+    const size_t equal = member.find('=');
+    if (equal == std::string::npos) return Fail(ctl::kExitBadArgs, member + " is not NAME=ADDRESS");
+    if (const absl::Status added = file.AddMember(member.substr(0, equal), member.substr(equal + 1));
+        !added.ok())
+      return Fail(ctl::kExitBadArgs, std::string(added.message()));
+  }
+  return Success();
 }
 
 void LogMembers(const server::RestoredIdentity& identity) {

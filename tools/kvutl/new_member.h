@@ -4,9 +4,11 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "command.h"
+#include "restored_cluster.h"
 #include "server/config/config.h"
 #include "server/restore/restored_member.h"
 
@@ -23,7 +25,9 @@ class NewMemberFlags {
   bool in_place() const { return in_place_; }
   // How much the operator wants the revision to be raised; nothing if the restore chooses.
   std::optional<int64_t> given_raise() const { return given_raise_; }
-  absl::StatusOr<server::RestoredIdentity> Identity() const;
+  // Whether this is the archive that the member of the cluster file writes.
+  bool IsOwnArchive(const std::string& url) const;
+  absl::StatusOr<server::RestoredIdentity> Identity(const ArchivedMembers& archived = nullptr) const;
   // Whether there is something to restore. Always, except with --seed-cluster, which may wait (cluster_seed.h).
   absl::StatusOr<bool> AwaitTurn() const;
 
@@ -34,6 +38,8 @@ class NewMemberFlags {
 
   FlagSet* flags_ = nullptr;
   std::string cluster_file_;
+  std::vector<std::string> members_;
+  std::optional<RestoredCluster> cluster_;  // with a cluster file, unless the flags name a cluster
   std::string data_dir_, wal_dir_;
   std::string name_ = "default";
   std::string initial_cluster_ = "default=http://localhost:2380";
@@ -46,6 +52,9 @@ class NewMemberFlags {
   bool seeds_ = false;
   server::TlsConfig peer_tls_;
 };
+
+// Adds each NAME=ADDRESS to the members of the file.
+Exit AddMembers(const std::vector<std::string>& members, server::ClusterFile& file);
 
 // For the log, after a restore.
 void LogMembers(const server::RestoredIdentity& identity);

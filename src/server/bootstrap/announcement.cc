@@ -46,7 +46,7 @@ void Announcement::Publish(const char* path, FounderState from, const std::strin
 
 void Announcement::NoteCaller(const net::HttpRequest& request) {
   const absl::StatusOr<Member> caller = CallerOf(request);
-  if (!caller.ok() || caller->id != cluster_id_) return;
+  if (!caller.ok() || (caller->id != cluster_id_ && !has_own_ca_)) return;
   const absl::StatusOr<Urls> urls = ParseUrls(caller->peer_urls);
   if (!urls.ok()) return;
   const base::MutexLock lock(mutex_);
@@ -54,6 +54,11 @@ void Announcement::NoteCaller(const net::HttpRequest& request) {
     // A request must not make this member connect to a Unix domain socket, unless this cluster uses them.
     if (callers_.size() < kMaxCallers && (unix_peers_ || !url.IsUnix())) callers_.insert(url.ToString());
   }
+}
+
+void Announcement::SetObstacle(const std::string& obstacle) {
+  const base::MutexLock lock(mutex_);
+  obstacle_ = obstacle;
 }
 
 std::vector<std::string> Announcement::Callers() const {
@@ -67,9 +72,19 @@ absl::StatusOr<std::shared_ptr<Announcement>> Announcement::Create(const Config&
                                                                    uint64_t cluster_id) {
   const bool unix_peers = std::any_of(config.advertise_peer_urls.begin(), config.advertise_peer_urls.end(),
                                       [](const Url& url) { return url.IsUnix(); });
-  std::shared_ptr<Announcement> made(new Announcement(cluster_id, unix_peers, ListenPolicyOf(config)));
+  std::shared_ptr<Announcement> made(
+      new Announcement(cluster_id, unix_peers, config.peer_tls.issuer.has_value(), ListenPolicyOf(config)));
   made->Publish(kWaitingPath, FounderState::kWaiting, cluster);
   made->Publish(kReadyPath, FounderState::kReady, cluster);
+  made->door_.RegisterHttp("GET", std::string(kObstaclePath),
+                           [self = made.get()](const std::shared_ptr<net::HttpCall>& call) {
+                             net::HttpResponse response;
+                             {
+                               const base::MutexLock lock(self->mutex_);
+                               response.body = net::Message(self->obstacle_);
+                             }
+                             call->Reply(std::move(response));
+                           });
   made->door_.SetHttpFilter([self = made.get()](const std::shared_ptr<net::HttpCall>& call) {
     self->NoteCaller(call->request());
     // Tells this member's status 404 from that of a proxy (net/client/routes.h).

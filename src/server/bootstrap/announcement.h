@@ -1,4 +1,4 @@
-// The peer port of a member of --initial-cluster that has no data (cluster_wait.h). It tells the other founders
+// The peer port of a member that has no data (cluster_wait.h). It tells the other founders
 // the state of this one, and notes the running members that connect. Only this folder includes it.
 //
 // Threads: has one of its own. Create and the destructor block briefly. The other methods are thread-safe.
@@ -35,12 +35,14 @@ class Announcement final : public Announcer {
                                                               uint64_t cluster_id);
 
   void SetState(FounderState state) override { state_.store(state); }
+  void SetObstacle(const std::string& obstacle) override;
   std::vector<std::string> Callers() const override;
 
  private:
-  Announcement(uint64_t cluster_id, bool unix_peers, const net::ListenPolicy& listen)
+  Announcement(uint64_t cluster_id, bool unix_peers, bool has_own_ca, const net::ListenPolicy& listen)
       : cluster_id_(cluster_id),
         unix_peers_(unix_peers),
+        has_own_ca_(has_own_ca),
         door_(threads_, {.listen = listen, .max_connections = 64}) {}
 
   void Publish(const char* path, FounderState from, const std::string& cluster);
@@ -48,9 +50,11 @@ class Announcement final : public Announcer {
 
   const uint64_t cluster_id_;
   const bool unix_peers_;  // this member has a peer URL on a Unix domain socket
+  const bool has_own_ca_;  // so each caller is of this cluster, whichever founders its file has
   std::atomic<FounderState> state_{FounderState::kNone};
   mutable base::Mutex mutex_;
   std::set<std::string> callers_ ABSL_GUARDED_BY(mutex_);
+  std::string obstacle_ ABSL_GUARDED_BY(mutex_);
   net::IoThreads threads_{1, "form"};
   net::FrontDoor door_;
 };

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "base/cause.h"
 #include "base/check.h"
@@ -498,6 +499,12 @@ absl::StatusOr<BootstrapResult> Start(const Config& config, const BootstrapEnvir
 }
 
 }  // namespace
+
+std::string DescribeSilence(const Config& config, const std::string& who, const absl::Status& error) {
+  const bool has_other_ca = config.peer_tls.issuer && absl::StrContains(error.message(), "unknown authority");
+  return base::StrCat(who, has_other_ca ? " has another cluster file (" : " does not respond (",
+                      error.message(), ")");
+}
 
 absl::StatusOr<std::vector<Member>> InitialMembers(const Config& config) {
   return MembersOf(StaticMap(config), config.initial_cluster_token);

@@ -66,11 +66,13 @@ struct Announced {
   bool ready = false;   // kReady; otherwise kWaiting
 };
 
-// The peer port of such a member. Its first state is kNone.
+// The peer port of such a member, and of any member with a cluster file and no data. Its first state is kNone.
 class Announcer {
  public:
   virtual ~Announcer() = default;
   virtual void SetState(FounderState state) = 0;
+  // What the member waits for, for `kvctl status`.
+  virtual void SetObstacle(const std::string& /*obstacle*/) {}
   // The peer URLs of the running members of the cluster that have sent a Raft request or a notice
   // (server/node/cluster/founder_notices.h) so far.
   virtual std::vector<std::string> Callers() const = 0;
@@ -116,6 +118,8 @@ struct BootstrapEnvironment {
   // The discovery service that the settings name.
   std::function<std::unique_ptr<DiscoveryService>(const Config& config)> discovery;
   std::function<absl::Status(Duration)> pause;
+  // Tells the service manager what the start waits for.
+  std::function<void(const std::string& obstacle)> report_wait = [](const std::string&) {};
   // How long a step is repeated while a name does not resolve or a network is unreachable.
   Duration patience{0};
   // An error if something other than a member shows that the cluster has existed.
@@ -130,6 +134,9 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
 // a member's data, from which it restarts. REQUIRES: Validate(config) is OK.
 absl::StatusOr<BootstrapResult> Bootstrap(const Config& config, bool has_data,
                                           const BootstrapEnvironment& environment);
+
+// For the operator: that the member at `who` does not respond on its peer port, with the cause in `error`.
+std::string DescribeSilence(const Config& config, const std::string& who, const absl::Status& error);
 
 // For a start without data: kFailedPrecondition if a member with --read-replica would found a cluster.
 absl::Status CheckReadReplicaJoins(const Config& config);

@@ -18,12 +18,14 @@ constexpr Duration kJoinTimeout = std::chrono::seconds(15);
 
 ClusterSearch::ClusterSearch(const Config& config, const UrlsMap& founders,
                              const BootstrapEnvironment& environment)
-    : environment_(environment),
+    : config_(config),
+      environment_(environment),
       own_urls_(ToStrings(config.advertise_peer_urls)),
       skipped_(own_urls_.begin(), own_urls_.end()) {
   for (const auto& [name, urls] : founders) {
     for (const Url& url : urls) (name == config.name ? skipped_ : listed_).insert(url.ToString());
   }
+  Learn(config.listed_peers);
 }
 
 void ClusterSearch::Learn(const std::vector<std::string>& peer_urls) {
@@ -45,10 +47,14 @@ absl::StatusOr<std::vector<ClusterSearch::View>> ClusterSearch::Survey() {
   std::vector<std::string> urls(listed_.begin(), listed_.end());
   urls.insert(urls.end(), unlisted_.begin(), unlisted_.end());
   std::vector<View> views;
+  silence_.clear();
   for (const std::string& url : urls) {
     absl::StatusOr<RemoteCluster> cluster = environment_.fetch_cluster({url}, kSurveyTimeout);
     if (absl::IsCancelled(cluster.status())) return cluster.status();
-    if (!cluster.ok()) continue;
+    if (!cluster.ok()) {
+      base::StrAppend(&silence_, "; ", DescribeSilence(config_, "a member", cluster.status()));
+      continue;
+    }
     const Member* own = FindOwn(*cluster);
     if (own != nullptr && used_ids_.insert(own->id).second) former_id_ = own->id;
     for (const Member& member : cluster->members) {

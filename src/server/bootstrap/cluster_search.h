@@ -1,7 +1,7 @@
 // Finds the running cluster of a member without data, and requests a new ID from it (cluster_wait.h). It remembers
 // every member that it has learned of. Only this folder includes it.
 //
-// Thread-compatible; Survey and Join block. Ownership: borrows the environment.
+// Thread-compatible; Survey and Join block. Ownership: borrows the settings and the environment.
 #pragma once
 
 #include <cstdint>
@@ -31,6 +31,9 @@ class ClusterSearch {
   // The learned URLs that --initial-cluster does not list.
   const std::set<std::string>& unlisted() const { return unlisted_; }
 
+  // Why the members that have not responded to the last Survey did not.
+  const std::string& silence() const { return silence_; }
+
   // Queries all known members, and learns the members that they name. Errors: kCancelled.
   absl::StatusOr<std::vector<View>> Survey();
   // Requests a new ID from the members of `views`, in turn. Errors: kCancelled; kFailedPrecondition if all of them
@@ -42,13 +45,15 @@ class ClusterSearch {
   const Member* FindOwn(const RemoteCluster& cluster) const;
   absl::StatusOr<Admission> JoinAt(const View& view);
 
+  const Config& config_;
   const BootstrapEnvironment& environment_;
   const std::vector<std::string> own_urls_;
   std::set<std::string> listed_;    // of the other founders
   std::set<std::string> skipped_;   // this member's own, as advertised and as listed
   std::set<std::string> unlisted_;  // never shrinks
-  std::set<uint64_t> used_ids_;     // that a view has had for this member's URLs
-  uint64_t former_id_ = 0;          // the last new one of them
+  std::string silence_;
+  std::set<uint64_t> used_ids_;  // that a view has had for this member's URLs
+  uint64_t former_id_ = 0;       // the last new one of them
 };
 
 }  // namespace kvd::server::bootstrap_internal

@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "server/bootstrap/cluster_search.h"
 #include "server/bootstrap/founding_record.h"
+#include "server/bootstrap/url_matcher.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {
@@ -47,6 +48,8 @@ class ClusterWait {
       if (outcome->obstacle != reported) {
         reported = outcome->obstacle;
         KVD_LOG(kInfo, "waiting for the cluster of --initial-cluster", {"reason", reported});
+        environment_.report_wait(reported);
+        if (announcer_ != nullptr) announcer_->SetObstacle(reported);
       }
       // The library's log has only warnings.
       if (config_.library.is_embedded && ++rounds >= kRoundsBeforeWarning &&
@@ -69,7 +72,8 @@ class ClusterWait {
     if (!last_peers.ok()) return last_peers.status();
     has_left_ = last_peers->has_value();
     if (has_left_) search_.Learn(**last_peers);
-    if (founding_.local_id == 0) return absl::OkStatus();
+    // The members in its cluster file may all be gone. Those of today call a member that has lost its data.
+    if (founding_.local_id == 0 && !config_.HasClusterFile()) return absl::OkStatus();
     const absl::StatusOr<bool> ready = record_.IsReady(founding_.cluster_id, founding_.local_id);
     if (!ready.ok()) return ready.status();
     ready_ = *ready && !has_left_;
@@ -95,6 +99,9 @@ class ClusterWait {
     const absl::StatusOr<std::vector<ClusterSearch::View>> views = search_.Survey();
     if (!views.ok()) return views.status();
     Announce();
+    absl::StatusOr<std::string> doubt = DoubtOwnUrl(*views);
+    if (!doubt.ok()) return doubt.status();
+    if (!doubt->empty()) return Outcome{*std::move(doubt)};
     if (!views->empty()) {
       quiet_rounds_ = 0;
       return Enter(*views);
@@ -105,10 +112,39 @@ class ClusterWait {
                                   "new cluster instead, delete ", config_.MemberDir(), kSetAside,
                                   " and restart")};
     }
-    if (founding_.local_id == 0) return Outcome{"no member of --initial-cluster runs"};
-    return Outcome{base::StrCat("the cluster exists, but its members at ",
-                                absl::StrJoin(search_.unlisted(), ","),
-                                " do not respond; if their data are deleted too, restart this member")};
+    if (founding_.local_id == 0) return Outcome{"no member of the cluster is found" + search_.silence()};
+    return Outcome{base::StrCat(
+        "the cluster exists, but its members at ", absl::StrJoin(search_.unlisted(), ","),
+        " do not respond; if their data are deleted too, restart this member", search_.silence())};
+  }
+
+  // A machine without an entry in its cluster file is named by its address. It must not join beside the member that has
+  // a host name for the same address. Returns an obstacle, or nothing.
+  absl::StatusOr<std::string> DoubtOwnUrl(const std::vector<ClusterSearch::View>& views) const {
+    const Urls& own = config_.advertise_peer_urls;
+    if (!config_.HasClusterFile() || own.front().IsUnix() || config_.name != own.front().Hostname())
+      return "";
+    for (const std::string& url : config_.listed_peers) {
+      if (url != Join(own) && UrlMatcher(environment_).Same({url}, ToStrings(own)))
+        return absl::FailedPreconditionError(
+            base::StrCat(url, " of the cluster file now leads to this machine; start it again"));
+    }
+    for (const Member& member : views.empty() ? std::vector<Member>() : views.front().cluster.members) {
+      // A single view may be out of date.
+      const auto has_it = [&member](const ClusterSearch::View& view) {
+        return std::ranges::count(view.cluster.members, member.id, &Member::id) > 0;
+      };
+      if (member.peer_urls == ToStrings(own) || !std::ranges::all_of(views, has_it)) continue;
+      UrlMatcher matcher(environment_);
+      if (matcher.Same(member.peer_urls, ToStrings(own)))
+        return base::StrCat("this machine is the member ", member.name,
+                            ", which its cluster file lacks; give it the output of `kvutl cluster-file` on "
+                            "another member, and restart it");
+      if (!matcher.failure().ok())
+        return base::StrCat("cannot tell whether this machine is the member ", member.name, ": ",
+                            matcher.failure().message(), "; correct the name, or remove that member");
+    }
+    return "";
   }
 
   // Whether the running member has founded the cluster, and does not know of a start of this one.
@@ -145,7 +181,7 @@ class ClusterWait {
       const absl::StatusOr<Announced> theirs = environment_.fetch_announcement(ToStrings(urls), kAsk);
       if (absl::IsCancelled(theirs.status())) return theirs.status();
       if (!theirs.ok()) {
-        if (silent.empty()) silent = name;
+        if (silent.empty()) silent = DescribeSilence(config_, "member \"" + name + "\"", theirs.status());
       } else if (theirs->cluster != cluster_) {
         quiet_rounds_ = 0;
         return Outcome{
@@ -160,8 +196,7 @@ class ClusterWait {
     const bool in_ready_majority = ready_ && 2 * (others_ready + 1) > founding_.founders.size();
     if (!silent.empty() && !in_ready_majority) {
       quiet_rounds_ = 0;
-      return Outcome{base::StrCat("member \"", silent, "\" does not respond", is_new_->ok() ? "" : "; ",
-                                  is_new_->message())};
+      return Outcome{base::StrCat(silent, is_new_->ok() ? "" : "; ", is_new_->message())};
     }
     if (quiet_rounds_ < kQuietRounds) {
       ++quiet_rounds_;
@@ -187,7 +222,7 @@ class ClusterWait {
   const std::string cluster_;  // as announced
   FoundingRecord record_;
   ClusterSearch search_;
-  std::shared_ptr<Announcer> announcer_;  // null unless this member is a founder
+  std::shared_ptr<Announcer> announcer_;  // null unless this member is a founder, or has a cluster file
   bool has_left_ = false;
   // Since this member last had a log, it has seen every other founder without one.
   bool ready_ = false;

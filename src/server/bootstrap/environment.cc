@@ -2,6 +2,7 @@
 #include <memory>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/str_replace.h"
 #include "base/cause.h"
 #include "base/file_system.h"
 #include "base/json.h"
@@ -13,6 +14,7 @@
 #include "server/bootstrap/discovery.h"
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
+#include "server/config/sd_notify.h"
 #include "server/membership/founders.h"
 #include "server/membership/read_replicas.h"
 
@@ -226,6 +228,11 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
     return NewDiscoveryService(settings, *loop, tls);
   };
   environment.pause = [loop](Duration time) { return loop->Pause(time); };
+  if (!config.library.is_embedded) {
+    environment.report_wait = [](const std::string& obstacle) {
+      SdNotify("STATUS=Waiting: " + absl::StrReplaceAll(obstacle, {{"\n", " "}})).IgnoreError();
+    };
+  }
   environment.patience = kPatienceWithNetwork;
   return environment;
 }

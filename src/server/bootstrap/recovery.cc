@@ -10,9 +10,19 @@ bool IsLocal(const Config& config, const Member& member, uint64_t local_id) {
   return local_id != 0 ? member.id == local_id : member.name == config.name;
 }
 
+bool JoinsFromFile(const Config& config) {
+  return config.HasClusterFile() && config.initial_cluster_state == ClusterState::kAuto;
+}
+
 }  // namespace
 
 std::string RecoverCommand(const Config& config, const std::vector<Member>& members, uint64_t local_id) {
+  if (JoinsFromFile(config)) {
+    const auto move = [](const std::string& dir) {
+      return base::StrCat("mv -T --backup=numbered ", dir, " ", dir, ".broken");
+    };
+    return (config.wal_dir.empty() ? "" : move(config.WalDir()) + " && ") + move(config.MemberDir());
+  }
   std::vector<std::string> endpoints;
   for (const Member& member : members) {
     if (IsLocal(config, member, local_id)) continue;
@@ -31,7 +41,9 @@ std::string HowToRecover(const Config& config, const std::vector<Member>& member
   if (!alone) {
     base::StrAppend(&text, "; to get the member back while the others serve: `",
                     RecoverCommand(config, members, local_id),
-                    "`, which moves the data directory aside and shows how to start it again");
+                    JoinsFromFile(config)
+                        ? "`; its next start joins them"
+                        : "`, which moves the data directory aside and shows how to start it again");
   }
   base::StrAppend(&text, alone ? "; " : "; if there are no others: ");
   if (can_salvage) {

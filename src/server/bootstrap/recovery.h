@@ -12,8 +12,8 @@
 
 namespace kvd::server {
 
-// "kvctl --endpoints=… member recover m1 --data-dir=…". `members`: the known members of the cluster;
-// `local_id`: this member's ID, or 0 if it is not known.
+// "kvctl --endpoints=… member recover m1 --data-dir=…", or with a cluster file the command that moves the data aside.
+// `members`: the known members of the cluster; `local_id`: this member's ID, or 0 if it is not known.
 std::string RecoverCommand(const Config& config, const std::vector<Member>& members, uint64_t local_id);
 
 // The part of an error message after the description of the damage: how to recover the member if the others

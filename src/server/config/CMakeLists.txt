@@ -12,6 +12,7 @@ kvd_part(server config
     given_values.cc
     help.cc
     input_text.cc
+    own_place.cc
     parse.cc
     reports.cc
     sd_notify.cc
@@ -21,8 +22,8 @@ kvd_part(server config
     validation.cc
     variables.cc
     yaml_tree.cc
-  DEPS kvd_net_tls absl::status absl::statusor absl::strings absl::span
-  PRIVATE_DEPS kvd_base kvd_server_membership kvd_net_dns absl::time PkgConfig::YAML OpenSSL::Crypto)
+  DEPS kvd_net_tls kvd_server_membership absl::status absl::statusor absl::strings absl::span
+  PRIVATE_DEPS kvd_base kvd_net_dns absl::time PkgConfig::YAML OpenSSL::Crypto)
 
 find_package(Git QUIET)
 set(KVD_GIT_SHA "not available")

@@ -1,12 +1,8 @@
 #include "server/config/cluster_file.h"
 
-#include <ifaddrs.h>
-#include <netdb.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <set>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
@@ -14,7 +10,6 @@
 #include "base/json_text.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
-#include "net/dns/host_lookup.h"
 #include "server/config/config.h"
 #include "server/config/input_text.h"
 #include "server/config/yaml_tree.h"
@@ -30,40 +25,6 @@ bool IsWord(std::string_view text, std::string_view signs) {
   return !text.empty() && std::ranges::all_of(text, [signs](char c) {
     return absl::ascii_isalnum(c) || signs.find(c) != std::string_view::npos;
   });
-}
-
-std::string NumericHost(const sockaddr* address) {
-  char text[NI_MAXHOST];
-  const bool is_ip = address != nullptr && (address->sa_family == AF_INET || address->sa_family == AF_INET6);
-  return is_ip && getnameinfo(address, sizeof(sockaddr_in6), text, sizeof text, nullptr, 0, NI_NUMERICHOST) ==
-                      0
-             ? text
-             : "";
-}
-
-// Debian gives the name of a machine the address 127.0.1.1.
-bool IsOwnAddress(const std::string& address) {
-  bool found = address.starts_with("127.");
-  ifaddrs* all = nullptr;
-  if (getifaddrs(&all) != 0) return found;
-  for (const ifaddrs* one = all; one != nullptr; one = one->ifa_next)
-    found |= NumericHost(one->ifa_addr) == address;
-  freeifaddrs(all);
-  return found;
-}
-
-// Sends nothing. Empty if there is no route.
-std::string SourceFor(const std::string& address) {
-  addrinfo* target = nullptr;
-  if (getaddrinfo(address.c_str(), "2380", nullptr, &target) != 0) return "";
-  sockaddr_storage source{};
-  socklen_t size = sizeof source;
-  const int probe = socket(target->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (connect(probe, target->ai_addr, target->ai_addrlen) == 0)
-    getsockname(probe, reinterpret_cast<sockaddr*>(&source), &size);
-  close(probe);
-  freeaddrinfo(target);
-  return NumericHost(reinterpret_cast<sockaddr*>(&source));
 }
 
 absl::Status TakeEntry(const std::string& key, const YamlNode& value, ClusterFile& file) {
@@ -84,7 +45,7 @@ absl::Status TakeEntry(const std::string& key, const YamlNode& value, ClusterFil
       if (entry.value->kind != YamlNode::Kind::kScalar) return WrongFile(Quoted(name), " needs one value");
       if (key == "settings") {
         file.settings[name] = entry.value->text;
-      } else if (absl::Status added = file.AddFounder(name, entry.value->text); !added.ok()) {
+      } else if (absl::Status added = file.AddMember(name, entry.value->text); !added.ok()) {
         return added;
       }
     }
@@ -108,7 +69,7 @@ absl::Status ParseClusterFile(const std::string& text, ClusterFile& file) {
       return WrongFile("line ", entry.line, ": ", taken.message());
   }
   for (const auto& [key, is_missing] :
-       {std::pair("token", file.token.empty()), std::pair("members", file.founders.empty()),
+       {std::pair("token", file.token.empty()), std::pair("members", file.members.empty()),
         std::pair("peer-ca", file.peer_ca.pem.empty()), std::pair("client-ca", file.client_ca.pem.empty())}) {
     if (is_missing) return WrongFile("it has no ", key, ", and may be cut off");
   }
@@ -126,7 +87,7 @@ std::string ClusterFile::Address::ClientUrl() const {
   return base::StrCat("https://", host.find(':') == std::string::npos ? host : "[" + host + "]", ":", port);
 }
 
-absl::Status ClusterFile::AddFounder(const std::string& name, const std::string& address) {
+absl::Status ClusterFile::AddMember(const std::string& name, const std::string& address) {
   if (!IsWord(name, "-_."))
     return WrongFile("the name ", Quoted(name), " may have only letters, digits, -, _ and .");
   const std::string bracketed =
@@ -137,12 +98,12 @@ absl::Status ClusterFile::AddFounder(const std::string& name, const std::string&
       !IsWord(parts.host, "-.:") || parts.host.find_first_not_of("0.:") == std::string_view::npos ||
       found.port == 0 || found.port == UINT16_MAX)
     return WrongFile("the address of ", name, " must be HOST or HOST:PORT, not ", Quoted(address));
-  for (const auto& [other, at] : founders) {
+  for (const auto& [other, at] : members) {
     if (other == name) return WrongFile("two members have the name ", name);
     if (at.host == found.host && std::abs(at.port - found.port) < 2)
       return WrongFile(other, " and ", name, " have the same address");
   }
-  founders[name] = found;
+  members[name] = found;
   return absl::OkStatus();
 }
 
@@ -169,8 +130,7 @@ std::string ClusterFile::Text() const {
   };
   add("token", token);
   text += "members:\n";
-  for (const auto& [name, address] : founders)
-    add("  " + name, base::UrlParts(address.ClientUrl()).authority);
+  for (const auto& [name, address] : members) add("  " + name, base::UrlParts(address.ClientUrl()).authority);
   text += "settings:\n";
   for (const auto& [name, value] : settings) add("  " + name, value);
   add("certificate-lifetime", absl::FormatDuration(absl::FromChrono(peer_ca.lifetime)));
@@ -181,32 +141,29 @@ std::string ClusterFile::Text() const {
   return text;
 }
 
-absl::StatusOr<ClusterFile::Place> ClusterFile::FindOwn(const std::string& name) const {
-  // The address of a name may change, and one behind NAT cannot be bound.
-  const auto place = [](const std::string& member, const Address& at) {
-    return Place{member, at, IsOwnAddress(at.host) ? at.host : "0.0.0.0"};
-  };
-  if (founders.contains(name)) return place(name, founders.at(name));
-  std::set<std::string> local;
-  absl::Status resolved;
-  Address further;
-  for (const auto& [founder, at] : founders) {
-    const net::HostLookup::Result addresses = net::AwaitAddresses(at.host, /*interrupt_fd=*/-1);
-    resolved.Update(addresses.status());
-    for (const std::string& address : addresses.value_or(std::vector<std::string>())) {
-      if (name.empty() && IsOwnAddress(address)) local.insert(founder);
-      if (further.host.empty()) further = {SourceFor(address), at.port};
-    }
+std::string ClusterFile::InitialCluster(const Members& members) {
+  std::string text;
+  for (const auto& [name, at] : members)
+    base::StrAppend(&text, text.empty() ? "" : ",", name, "=", at.PeerUrl());
+  return text;
+}
+
+absl::Status ClusterFile::ListInstead(const Members& today) {
+  if (today == members) return absl::OkStatus();
+  const absl::StatusOr<UrlsMap> first =
+      ParseInitialCluster(settings.try_emplace("initial-cluster", InitialCluster(members)).first->second);
+  if (!first.ok()) return first.status();
+  // A name is no part of an ID. So a founder that has left gives way to a member that takes its name.
+  UrlsMap founders;
+  for (const auto& [name, urls] : *first) {
+    const bool has_left = !today.contains(name) || today.at(name).PeerUrl() != Join(urls);
+    std::string label = has_left && !name.starts_with("former-") ? "former-" + name : name;
+    for (size_t i = 0; i <= first->size() && founders.contains(label); ++i) label += "-";
+    founders[label] = urls;
   }
-  if (local.size() == 1) return place(*local.begin(), founders.at(*local.begin()));
-  if (!local.empty())
-    return WrongFile(
-        "several members of the cluster file have an address of this machine; choose one with --name");
-  if (name.empty() && !resolved.ok())
-    return WrongFile("cannot tell whether this machine is in the cluster file: ", resolved.message(),
-                     "; --name decides it");
-  if (further.host.empty()) return WrongFile("this machine has no route to a member of the cluster file");
-  return place(name.empty() ? further.host : name, further);
+  settings["initial-cluster"] = ToString(founders);
+  members = today;
+  return absl::OkStatus();
 }
 
 }  // namespace kvd::server

@@ -1,4 +1,4 @@
-// The file of `kvutl init`, which is the same on all machines of a cluster (docs/production.md).
+// The file of `kvutl init` (docs/production.md). Its members found the cluster, and lead a machine without data to it.
 //
 // Thread-safety: values, and functions of their arguments that may block. Errors: kInvalidArgument, with the path and the
 // cause. No error has a part of a key.
@@ -22,23 +22,21 @@ struct ClusterFile {
 
     std::string ClientUrl() const;
     std::string PeerUrl() const { return Address{host, port + 1}.ClientUrl(); }
+    friend bool operator==(const Address&, const Address&) = default;
   };
-  struct Place {
-    std::string name;
-    Address address;
-    std::string listen_host;
-  };
+  using Members = std::map<std::string, Address>;  // by name
 
   // Also kNotFound. Refuses a file that all users can read or write.
   static absl::StatusOr<ClusterFile> Read(const std::string& path);
   std::string Text() const;
-  absl::Status AddFounder(const std::string& name, const std::string& address);
-  // The founder with this name, or without a name the one with an address of this machine. Any other machine gets the
-  // address from which it reaches the founders, also as its default name.
-  absl::StatusOr<Place> FindOwn(const std::string& name) const;
+  absl::Status AddMember(const std::string& name, const std::string& address);
+  // Replaces `members`. The founders stay in the setting initial-cluster, because the cluster's ID follows from them.
+  absl::Status ListInstead(const Members& today);
+  // As the value of --initial-cluster.
+  static std::string InitialCluster(const Members& members);
 
   std::string token;
-  std::map<std::string, Address> founders;
+  Members members;                              // the founders, unless `settings` has initial-cluster
   std::map<std::string, std::string> settings;  // defaults of flags, by their names
   net::Issuer peer_ca, client_ca;
 };

@@ -1,8 +1,12 @@
 // --cluster-file: the defaults of a member's settings.
+#include <algorithm>
+
 #include "base/strings.h"
 #include "server/config/cluster_file.h"
 #include "server/config/flag.h"
 #include "server/config/input_text.h"
+#include "server/config/own_place.h"
+#include "server/membership/peers_file.h"
 
 namespace kvd::server::config_internal {
 namespace {
@@ -25,6 +29,31 @@ void UseIssuer(net::Issuer ca, const Urls& advertised, TlsConfig& tls, Draft& dr
   tls.client_cert_auth = true;
 }
 
+// The data directory is known before the name only if it is given.
+std::vector<Member> StoredMembers(const Draft& draft, const std::map<std::string, std::string>& settings) {
+  std::string data_dir = draft.config.data_dir;
+  if (!draft.sources.contains("data-dir") && settings.contains("data-dir"))
+    data_dir = settings.at("data-dir");
+  if (data_dir.empty()) data_dir = draft.config.name + ".etcd";
+  return ReadPeers(base::PosixFileSystem(), MemberPath(data_dir));
+}
+
+// Without the file, a port that has no setting of its own would serve the data on localhost without TLS.
+void CheckNeedsNoFile(const std::string& path, Draft& draft) {
+  const std::vector<Member> members = StoredMembers(draft, {});
+  const auto loses_tls = [&](const char* flag, std::vector<std::string> Member::*urls) {
+    return !members.empty() && !draft.sources.contains(flag) &&
+           std::ranges::all_of(members, [urls](const Member& member) {
+             return !(member.*urls).empty() && (member.*urls).front().starts_with("https://");
+           });
+  };
+  if (loses_tls("listen-peer-urls", &Member::peer_urls) ||
+      loses_tls("listen-client-urls", &Member::client_urls))
+    draft.Refuse(base::StrCat("the cluster file ", path,
+                              " is missing, and the data are those of a cluster with TLS. Copy the file from "
+                              "another member"));
+}
+
 }  // namespace
 
 void ApplyClusterFile(Draft& draft) {
@@ -33,21 +62,30 @@ void ApplyClusterFile(Draft& draft) {
   const std::string path = config.cluster_file.substr(is_optional ? 1 : 0);
   if (path.empty()) return;
   const absl::StatusOr<ClusterFile> file = ClusterFile::Read(path);
-  if (is_optional && absl::IsNotFound(file.status())) return;
-  const absl::StatusOr<ClusterFile::Place> own =
-      file.ok() ? file->FindOwn(draft.sources.contains("name") ? config.name : "") : file.status();
+  if (is_optional && absl::IsNotFound(file.status())) return CheckNeedsNoFile(path, draft);
+  if (!file.ok()) return draft.Refuse(std::string(file.status().message()));
+  // The port for clients does not follow from a peer URL that the operator has chosen.
+  constexpr char kOwnUrls[] = "initial-advertise-peer-urls";
+  const bool has_own_urls = draft.sources.contains(kOwnUrls) || file->settings.contains(kOwnUrls);
+  absl::StatusOr<Place> own =
+      FindOwnPlace(has_own_urls ? ClusterFile::Members() : AddressesOf(StoredMembers(draft, file->settings)),
+                   file->members, draft.sources.contains("name") ? config.name : "");
+  if (!own.ok() && draft.sources.contains(kOwnUrls) && draft.sources.contains("name")) {
+    // The machines in the file may all be gone.
+    const ClusterFile::Members given =
+        AddressesOf({{0, ToStrings(config.advertise_peer_urls), false, config.name, {}}});
+    if (!given.empty()) own = FindOwnPlace({}, given, config.name);
+  }
   if (!own.ok()) return draft.Refuse(std::string(own.status().message()));
-  std::string founders;
-  for (const auto& [name, at] : file->founders)
-    base::StrAppend(&founders, founders.empty() ? "" : ",", name, "=", at.PeerUrl());
+  for (const auto& [name, at] : file->members) config.listed_peers.push_back(at.PeerUrl());
   const ClusterFile::Address listen{own->listen_host, own->address.port};
   std::map<std::string, std::string> settings = file->settings;
   settings.insert({{"name", own->name},
                    {"listen-client-urls", listen.ClientUrl()},
                    {"listen-peer-urls", listen.PeerUrl()},
                    {"advertise-client-urls", own->address.ClientUrl()},
-                   {"initial-advertise-peer-urls", own->address.PeerUrl()},
-                   {"initial-cluster", founders},
+                   {kOwnUrls, own->address.PeerUrl()},
+                   {"initial-cluster", ClusterFile::InitialCluster(file->members)},
                    {"initial-cluster-token", file->token},
                    {"initial-cluster-state", "auto"}});
   for (const auto& [name, value] : settings) {

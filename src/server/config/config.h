@@ -106,6 +106,7 @@ struct Config : Settings {
 
   std::optional<uint64_t> memory_limit;  // bytes; 0: no limit; nothing: a part of the machine's memory
   ClusterState initial_cluster_state = ClusterState::kNew;
+  std::vector<std::string> listed_peers;  // the peer URLs of the members in the cluster file
   DiscoveryConfig discovery;
   Duration auto_compaction_period{0};     // periodic mode; 0: off
   int64_t auto_compaction_revisions = 0;  // revision mode; 0: off
@@ -114,6 +115,7 @@ struct Config : Settings {
   LogRotation log_rotation;
   uint64_t scrub_rate = uint64_t{8} << 20;  // bytes per second
 
+  bool HasClusterFile() const { return !listed_peers.empty(); }
   // Whether --v2-deprecation lets the member go on without the data of etcd's v2 API.
   bool MayDropV2Data() const;
   // Whether the members of a new cluster find each other through a discovery service.

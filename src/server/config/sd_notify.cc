@@ -42,4 +42,8 @@ absl::Status SdNotify(std::string_view state) {
   return path == nullptr ? absl::OkStatus() : SdNotify(path, state);
 }
 
+bool HasServiceManager() {
+  return std::getenv("NOTIFY_SOCKET") != nullptr;
+}
+
 }  // namespace kvd::server

@@ -15,4 +15,7 @@ absl::Status SdNotify(std::string_view socket_path, std::string_view state);
 // environment.
 absl::Status SdNotify(std::string_view state);
 
+// Whether $NOTIFY_SOCKET is set. As thread-safe as the above.
+bool HasServiceManager();
+
 }  // namespace kvd::server

@@ -6,6 +6,7 @@
 #include "base/crc32c.h"
 #include "base/random.h"
 #include "base/strings.h"
+#include "server/disk/log_membership.h"
 #include "server/lease/lease_record.h"
 #include "storage/store.h"
 
@@ -31,6 +32,15 @@ uint64_t OriginOf(const storage::Store& store) {
   return std::max<uint64_t>((uint64_t{store.HashKv(0).hash} << 32) | tables, 1);
 }
 
+// A restore can keep a cluster ID that does not follow from its members. Only the origin then tells a machine that was
+// restored with other members.
+uint64_t OriginWithMembers(const MemberDisk::State& state) {
+  std::vector<uint64_t> ids;
+  for (const Member& member : MembersIn(*state.store).members) ids.push_back(member.id);
+  const uint64_t of_members = ids.empty() ? state.cluster_id : ClusterIdOf(std::move(ids));
+  return std::max<uint64_t>(OriginOf(*state.store) ^ of_members ^ state.cluster_id, 1);
+}
+
 }  // namespace
 
 uint64_t NewestHistoryIn(const storage::Store& store) {
@@ -47,7 +57,7 @@ std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state) {
   if (state.hard.term > 1) return std::nullopt;
   const bool joins = state.log->LastIndex() == 0;
   if (joins) return HistoryState{.blank = true};
-  return HistoryState{.origin = OriginOf(*state.store),
+  return HistoryState{.origin = OriginWithMembers(state),
                       .first_generation = GenerationAfter(NewestHistoryIn(*state.store)),
                       .blank = true};
 }

@@ -6,6 +6,7 @@
 #include "server/bootstrap/founding_record.h"
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
+#include "server/membership/member_files.h"
 #include "server/replica/offline_machine.h"
 
 namespace kvd::server {
@@ -34,6 +35,7 @@ Config ForRejoining(Config config, base::FileSystem& fs) {
   if (urls.empty()) return config;
   config.initial_cluster = ToString(UrlsMap{{"others-than-" + config.name, urls}});
   config.initial_cluster_state = ClusterState::kAuto;
+  config.listed_peers.clear();
   config.discovery_url.clear();
   config.discovery.endpoints.clear();
   return config;
@@ -71,6 +73,8 @@ absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool w
                               const std::vector<Member>& members) {
   if (ReadFailover(fs, config.MemberDir()).state() == FailoverRecord::REJOINS)
     return DataDir(config, fs).SetAside({});
+  if (was_removed && config.HasClusterFile())
+    return base::WriteFileAtomically(fs, MemberPath(config.data_dir, file_name::kRemoved), "");
   return was_removed && (config.initial_cluster_state == ClusterState::kAuto || !config.library.join.empty())
              ? DataDir(config, fs).SetAside(members)
              : absl::OkStatus();

@@ -22,7 +22,8 @@ absl::Status RaiseForFailover(MemberDisk::State state, base::Clock& clock);
 // The last step of each start.
 absl::Status FinishFailover(const Config& config, base::FileSystem& fs);
 
-// After a stop: sets the data aside if the next start is to join again. `members`: the last known ones.
+// After a stop: sets the data aside if the next start is to join again. A removed member with a cluster file keeps
+// them instead, and gets the empty file member/removed, which bars its start. `members`: the last known ones.
 absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,
                               const std::vector<Member>& members);
 

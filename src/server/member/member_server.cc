@@ -209,6 +209,14 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectMemoryMetrics(memory, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectDigestMetrics(*node, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRepairMetrics(sink); });
+  if (config.HasClusterFile()) {
+    const size_t founders = ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size();
+    metrics.AddCollector([listed = std::max(founders, config.listed_peers.size())](base::MetricSink& sink) {
+      sink.Gauge("kvd_cluster_file_members",
+                 "The members in this member's cluster file, or its founders if they are more.",
+                 static_cast<double>(listed));
+    });
+  }
   threads.MeasureDelaysIn(metrics);
   const uint64_t capacity = std::min<uint64_t>(
       config.library.volume_bytes, config.quota_backend_bytes > 0 ? config.quota_backend_bytes : INT64_MAX);

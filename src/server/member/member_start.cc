@@ -19,6 +19,7 @@
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
 #include "server/membership/member_files.h"
+#include "server/membership/peers_file.h"
 #include "server/node/snapshot_checks.h"
 #include "server/restore/staged_directory.h"
 #include "storage/store.h"
@@ -49,6 +50,12 @@ absl::Status CheckForcedWithoutData(const Config& config) {
 
 absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const std::vector<Member>& members,
                             uint64_t member_id) {
+  if (fs.Exists(MemberPath(config.data_dir, file_name::kRemoved)).value_or(false)) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "this member was removed from its cluster, and stays out; disable its service. To join again without "
+        "its data: `",
+        RecoverCommand(config, {}, 0), "`"));
+  }
   const absl::StatusOr<FailoverRecord> record = TryReadFailover(fs, config.MemberDir());
   if (!record.ok()) {
     return absl::FailedPreconditionError(absl::StrCat(
@@ -313,6 +320,12 @@ absl::StatusOr<MemberStart::Opened> MemberStart::Open() {
     new_files_.clear();  // they may be those of another process
   }
   if (!state.ok()) return state.status();
+  if (!has_data_ && config_.HasClusterFile()) {
+    // The running member writes this file only once it has caught up.
+    std::vector<Member> members = how->members;
+    for (Member& member : members) member.name = member.id == how->local_id ? config_.name : member.name;
+    if (absl::Status saved = WritePeers(fs, config_.MemberDir(), members); !saved.ok()) return saved;
+  }
   return Opened{*std::move(how), *std::move(state), std::move(credentials_)};
 }
 
@@ -325,6 +338,11 @@ absl::Status MemberStart::Finish() {
   if (absl::Status ended = DataDir(config_, *environment_.fs).EndFounding(); !ended.ok()) return ended;
   if (absl::Status removed = RemoveLostLogMarker(disk_.file_system(), config_.MemberDir()); !removed.ok())
     return removed;
+  if (config_.force_new_cluster) {
+    const absl::Status removed =
+        disk_.file_system().Remove(MemberPath(config_.data_dir, file_name::kRemoved));
+    if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
+  }
   if (absl::Status finished = FinishFailover(config_, disk_.file_system()); !finished.ok()) return finished;
   // After a restore that was killed when the data were whole. The name matters only if they are lost later.
   OldData(config_.data_dir, config_.WalDir(), !config_.wal_dir.empty(), disk_.file_system())

@@ -58,8 +58,8 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;
   if (members_join) node.founders.members = InitialMembers(config).value_or(std::vector<Member>());
-  node.founders.is_open = config.library.is_open;
   node.founders.token = config.library.token;
+  node.founders.is_open = config.library.is_open || (members_join && config.HasClusterFile());
   // A static cluster may have members of etcd, which clear a checkpoint only with the feature gate.
   node.lease_checkpoints = config.features.lease_checkpoint || config.library.is_open ||
                            (config.library.is_embedded && members_join);

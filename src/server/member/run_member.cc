@@ -21,11 +21,13 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/bootstrap/bootstrap.h"
 #include "server/config/sd_notify.h"
 #include "server/member/config_check.h"
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
+#include "server/membership/peers_file.h"
 
 // Protobuf 22 has replaced this header by Abseil's logging.
 #if GOOGLE_PROTOBUF_VERSION < 4022000
@@ -67,6 +69,7 @@ absl::Status InitLoggingFrom(const ParseResult& parsed) {
 void LogCauseOfExit(const Config& config, std::string_view error) {
   const std::string cause = WithoutUrlPasswords(std::string(error));
   KVD_LOG(kFatal, cause);
+  SdNotify("STATUS=" + cause.substr(0, cause.find('\n'))).IgnoreError();
   if (IsTerminal("stderr") &&
       std::none_of(config.log_outputs.begin(), config.log_outputs.end(), IsTerminal)) {
     std::fputs(base::StrCat("kvd: ", cause, "\n").c_str(), stderr);
@@ -128,6 +131,11 @@ class StopEvents {
   int signal_fd() const { return signal_fd_; }
   // The member has ended by itself. Any thread.
   void SetEnded() const { eventfd_write(end_fd_, 1); }
+  // Whether one of the two comes within this time.
+  bool Comes(std::chrono::milliseconds time) const {
+    pollfd fds[] = {{signal_fd_, POLLIN, 0}, {end_fd_, POLLIN, 0}};
+    return poll(fds, 2, static_cast<int>(time.count())) > 0;
+  }
   // Blocks until one of the two has come. Returns the signal, or 0.
   int Wait() const {
     pollfd fds[] = {{signal_fd_, POLLIN, 0}, {end_fd_, POLLIN, 0}};
@@ -146,18 +154,38 @@ void NotifyReady() {
   if (absl::Status notified = SdNotify("READY=1"); !notified.ok()) {
     KVD_LOG(kWarn, "failed to notify systemd for readiness", {"error", notified});
   }
+  SdNotify("STATUS=").IgnoreError();
+}
+
+// Tells systemd why a member with data does not serve yet. Returns when it does, or is to stop.
+void ReportWaitForQuorum(const Config& config, const StopEvents& stop, const std::atomic<bool>& ready) {
+  if (!HasServiceManager()) return;
+  while (!ready && !stop.Comes(std::chrono::seconds(2)) && !ready) {
+    const absl::StatusOr<BootstrapEnvironment> network = SystemBootstrapEnvironment(config, stop.signal_fd());
+    if (!network.ok()) return;
+    std::string obstacle = "this member has no leader yet, or is catching up";
+    for (const Member& member : ReadPeers(base::PosixFileSystem(), config.MemberDir())) {
+      if (member.name == config.name || member.is_learner) continue;
+      const absl::Status asked = network->fetch_cluster(member.peer_urls, std::chrono::seconds(1)).status();
+      if (!asked.ok()) obstacle += "; " + DescribeSilence(config, "member \"" + member.name + "\"", asked);
+    }
+    if (!ready) network->report_wait(obstacle);
+  }
+  // The last report may have come after that of NotifyReady.
+  if (ready) SdNotify("STATUS=").IgnoreError();
 }
 
 // Returns the exit code.
 int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, const StopEvents& stop,
                     int* signal_out) {
-  std::atomic<bool> failed{false};
+  std::atomic<bool> failed{false}, ready{false};
   std::string fatal;  // written before `failed` is set
   MemberServer::Options options;
   options.descriptors = descriptors;
   options.memory = PrepareMemory(config.memory_limit);
   options.cancel_fd = stop.signal_fd();
-  options.on_ready = [&config] {
+  options.on_ready = [&config, &ready] {
+    ready = true;
     LogPage(config);
     NotifyReady();
   };
@@ -171,6 +199,7 @@ int RunUntilStopped(const Config& config, const DescriptorShares& descriptors, c
     LogCauseOfExit(config, base::FromAbsl(member.status().message()));
     return 1;
   }
+  if (member.ok()) ReportWaitForQuorum(config, stop, ready);
   *signal_out = stop.Wait();
   if (*signal_out != 0) {
     KVD_LOG(kInfo, "received signal; shutting down", {"signal", strsignal(*signal_out)});

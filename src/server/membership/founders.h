@@ -18,6 +18,8 @@ struct ClusterView;  // server/membership/cluster.h
 
 // On the peer port of a founder without data: see server/node/cluster/founder_notices.h.
 inline constexpr std::string_view kFounderNoticePath = "/members/running";
+// On the peer port of a member without data: what it waits for, as text.
+inline constexpr std::string_view kObstaclePath = "/members/obstacle";
 
 // The field of a request to join that has Founders::token.
 inline constexpr char kJoinTokenField[] = "clusterToken";
@@ -26,7 +28,7 @@ struct Founders {
   std::vector<Member> members =
       {};  // with the IDs that they have in a new cluster; empty without the setting
 
-  bool is_open = false;  // there are none, and any member may join
+  bool is_open = false;  // any member may join
   // If set, a member that joins with another token is refused.
   std::string token = {};
 

@@ -18,6 +18,7 @@
 #include "server/disk/member_disk.h"
 #include "server/lease/lease_record.h"
 #include "server/membership/member_files.h"
+#include "server/membership/peers_file.h"
 #include "server/membership/version.h"
 #include "server/requests/alarm.h"
 #include "server/restore/staged_directory.h"
@@ -196,6 +197,9 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
       BuildDatabase(backup, identity, raise, options, target.data_dir(), fs, sorting, go_on);
   if (!revisions.ok()) return revisions;
   if (absl::Status log = BuildLog(identity, options.wal_dir, fs); !log.ok()) return log;
+  if (identity.has_cluster_file) {
+    if (absl::Status saved = WritePeers(fs, options.member_dir, identity.members); !saved.ok()) return saved;
+  }
   DataVersion version;
   version.kvd = std::string(KvdVersion());
   version.member_id = identity.member_id;

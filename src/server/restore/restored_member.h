@@ -31,6 +31,7 @@ struct RestoredIdentity {
   uint64_t member_id = 0;
   uint64_t cluster_id = 0;
   std::vector<Member> members;
+  bool has_cluster_file = false;  // its start then takes its name and address from member/peers
 };
 
 struct RestoredRevisions {

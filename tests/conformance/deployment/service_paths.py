@@ -1,6 +1,6 @@
 """The systemd unit lets kvd write wherever the docs put the data, the log, the archive and the audit log.
 
-A member then runs with these settings in a directory tree in which only the unit's writable paths can be written.
+A member then runs with these settings in a directory tree in which only the directories of installing.md can be written.
 """
 import os
 import pathlib
@@ -22,11 +22,17 @@ def read(path):
 
 
 def writable_paths():
+    """The directories that installing.md gives to the user kvd. The unit must leave them writable."""
     unit = read("deploy/systemd/kvd.service")
-    assert "\nProtectSystem=strict\n" in unit
-    parents = {"StateDirectory": "/var/lib/", "LogsDirectory": "/var/log/", "ReadWritePaths": ""}
-    return {parents[key] + word.removeprefix("-")
-            for key, words in re.findall(rf"^({'|'.join(parents)})=(.*)$", unit, re.MULTILINE) for word in words.split()}
+    # With ReadWritePaths, systemd does not start the service while one of the volumes fails.
+    assert "\nProtectSystem=full\n" in unit and "\nReadWritePaths=" not in unit
+    section = read("docs/installing.md").split("## Where the service can write")[1].split("\n## ")[0]
+    rows = dict(re.findall(r"^\| `(/\S+)` \|.*\| (\w+)[^|]*\|$", section, re.MULTILINE))
+    parents = {"StateDirectory": "/var/lib/", "LogsDirectory": "/var/log/"}
+    created = {parents[key] + name for key, name in re.findall(rf"^({'|'.join(parents)})=(.*)$", unit, re.MULTILINE)}
+    assert created == {path for path, creator in rows.items() if creator == "systemd"}, rows
+    assert not any(re.match(r"/(usr|boot|efi|etc|home|root|tmp|var/tmp)/", path) for path in rows), rows
+    return set(rows)
 
 
 def settings_in(text):
@@ -36,7 +42,6 @@ def settings_in(text):
 def check_docs(writable):
     """Returns the settings of the table in installing.md."""
     section = read("docs/installing.md").split("## Where the service can write")[1].split("\n## ")[0]
-    assert set(re.findall(r"^\| `(/\S+)` \|", section, re.MULTILINE)) == writable
     table = dict(settings_in(section))
     assert table == dict(settings_in(read("deploy/systemd/kvd.env"))) and len(table) == 4, table
     for page in [*pathlib.Path(ROOT, "docs").glob("*.md"), pathlib.Path(ROOT, "README.md")]:

@@ -47,7 +47,6 @@ def installing(args, cluster):
         machine.run(f"cp {first.directory}/archive {folder}.tar.gz")
         machine.run(install if machine is first else install.removesuffix(page.take("systemctl enable")))
     first.until(page.take("kvctl endpoint health"), says="is healthy")
-    first.edit(page.take("systemctl edit kvd"), page.block("[Service]"))
     first.run("systemctl stop kvd; rm -r /var/lib/kvd")
 
     def for_member(machine):
@@ -73,6 +72,7 @@ def installing(args, cluster):
 def config_file(args, cluster):
     page = guide.Page("config-file.md")
     page.names_only("kvctl migrate --settings")
+    page.leave("guides/production_guide.py", "kvd --check-config")
     certificates = services.make_certificates(cluster)
     for machine in cluster:
         machine.provide(*services.tools(args))
@@ -172,7 +172,8 @@ def archive(args, cluster):
     first.run("kvctl del /what --prefix")
     first.run(f"kvctl undo --prefix /what --to-time {now} --from /mnt/backup/kvd --yes", says="created 1")
     for job in ("30 * * * * root ", "0 * * * * root "):
-        first.run(page.block(job).removeprefix(job).replace("\\%", "%").replace(" /backup/", " /mnt/backup/"))
+        first.run(page.block(job).removeprefix(job).replace("\\%", "%").replace(" /backup/", " /mnt/backup/"),
+                  ETCDCTL_ENDPOINTS=",".join(f"{machine.address}:2379" for machine in cluster))
     first.run("kvctl del /what --prefix; kvutl snapshot status /mnt/backup/kvd-??.db")
     on_all(cluster, "systemctl stop kvd")
     for machine in cluster:

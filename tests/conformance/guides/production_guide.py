@@ -1,6 +1,6 @@
 """docs/production.md and the recipes of docs/recovery.md, on machines with the package's files.
 
-recipes: the setup, a lost disk, a restore, a lost quorum and a lost machine.
+recipes: the setup, a lost disk, a restore, a lost quorum, a lost machine and a removed member.
 survivors: a failover with authentication, in which a voter and a read replica survive.
 site: a real API server, whose first site is cut off.
 expiry: certificates that last 30 s.
@@ -42,7 +42,12 @@ class Site:
         by_address = {machine.address: machine for machine in self.machines}
         for line in script.splitlines():
             program, *words = shlex.split(line)
-            if program == "ssh":
+            if " | ssh " in line:
+                source, remote = line.split(" | ssh ")
+                host, command = remote.split(" ", 1)
+                at.run(f"{source} > {self.shared}/piped")
+                by_address[host].run(f"cat {self.shared}/piped | {command}")
+            elif program == "ssh":
                 by_address[words[0]].run(" ".join(words[1:]))
             elif program == "scp":
                 host, path = words[1].split(":")
@@ -56,11 +61,12 @@ class Site:
         first = self.machines[0]
         assert self.follow(first, self.production.take_block("kvutl init", {"kvutl init": f"kvutl init {flags}"})) == 7
         first.run("kvctl put precious data")
-        assert first.run(self.production.take("kvutl client")) == self.production.block("$ kvutl client").split("\n", 1)[1]
+        printed = first.run(self.production.take("kvutl client apiserver"))
+        assert printed == self.production.block("$ kvutl client").split("\n", 1)[1]
         expect_voters(first, 3)
 
     def add_replica(self):
-        self.follow(self.machines[0], self.production.take_block("scp cluster.yaml 10.0.0.4"))
+        self.follow(self.machines[0], self.production.take_block("ssh 10.0.0.4 'echo"))
         self.machines[3].until("kvctl member list", says="read replica")
 
     def fail_over(self, at):
@@ -71,7 +77,8 @@ class Site:
 
 def expect_voters(at, count):
     at.until(f"test $(kvctl member list | grep -c ', started, .*false') = {count}")
-    at.until("kvctl status", says="The cluster is healthy")
+    at.until("kvctl status" + ("" if count >= 3 else " || test $? = 1"),
+             says="The cluster is healthy" if count >= 3 else f"has not got its voters back: it has {count} of")
     at.run("kvctl get precious", says="data")
 
 
@@ -124,7 +131,7 @@ def recipes(site):
     settings = m1.run("cat /etc/kvd/*")
     lose(m2, m3)
     expect_output(site.recovery, "kvctl failover", site.fail_over(m1))
-    assert site.follow(m1, site.recovery.take_block("scp /etc/kvd/cluster.yaml 10.0.0.2")) == 4
+    assert site.follow(m1, site.recovery.take_block("kvutl cluster-file m2")) == 4
     expect_voters(m3, 3)
     m1.run("systemctl restart kvd")
     expect_voters(m1, 3)
@@ -136,7 +143,17 @@ def recipes(site):
     m1.until(removal)  # refused for 5 s after the restart above
     assert site.follow(m1, rest) == 2
     expect_voters(m4, 3)
+    assert "10.0.0.3" not in m4.until("kvutl client app") + m4.until("kvctl endpoint health")
     testing.step("a lost machine: three commands")
+
+    m1.until("kvctl member remove m2")
+    wait_until("the removed member is refused", lambda: "stays out" in m2.journal(), 120)
+    m2.run("test -d /var/lib/kvd/member/wal")
+    expect_voters(m1, 2)
+    m4.run("kvd --check-config", says="name: m4 ")
+    m4.run("systemctl stop kvd; mv /etc/kvd/cluster.yaml .; systemctl start kvd", code=1)
+    assert "cluster.yaml is missing" in m4.journal().splitlines()[-1]
+    testing.step("a removed member stays out, and a member without its file does not start")
 
 
 def survivors(site):
@@ -189,8 +206,7 @@ def second_site(site):
         api.kubectl("create", "configmap", "reunited")
         for voter in voters[:2]:
             voter.run("systemctl stop kvd; mv /var/lib/kvd/member /root")
-        replica.run("sed -i 's/m3: \"10.0.0.3/10.0.0.4: \"10.0.0.4/' /etc/kvd/cluster.yaml; systemctl restart kvd")
-        site.follow(replica, site.recovery.take_block("scp /etc/kvd/cluster.yaml 10.0.0.2", {"10.0.0.3": "10.0.0.1"}))
+        site.follow(replica, site.recovery.take_block("kvutl cluster-file m2", {"m3=": "m1=", "10.0.0.3": "10.0.0.1"}))
         expect_voters(replica, 3)
         testing.step("the old site takes no write, and joins again")
     finally:

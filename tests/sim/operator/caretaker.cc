@@ -75,14 +75,23 @@ void Caretaker::Judge(Machine& machine, const Machine::Exit& exit) {
   if (kind == EndKind::kPowerLoss) return world_.Count(Occurrence::kStartInterrupted);
   if (kind == EndKind::kRefused) {
     world_.Count(Occurrence::kStartRefused);
-    if (!absl::StrContains(exit.end.why.message(), " member recover ")) return;
+    if (!absl::StrContains(exit.end.why.message(),
+                           fleet_.has_cluster_file() ? "member.broken" : " member recover "))
+      return;
   }
   world_.Count(kind == EndKind::kRefused   ? Occurrence::kAdviceAtStart
                : kind == EndKind::kRemoved ? Occurrence::kRemoved
                                            : Occurrence::kAdviceLater);
+  if (kind == EndKind::kRemoved && fleet_.has_cluster_file()) {
+    world_.Count(Occurrence::kStaysOut, machine.name());
+    if (!machine.disk().fs().Exists("/data/member/removed").value_or(false))
+      world_.verdict().Fail("stays out",
+                            absl::StrCat(machine.name(), " has not kept its data and its removal"));
+  }
   if (machine.care.suspect) {
     const bool rejoins_by_itself =
-        kind == EndKind::kFailover || (kind == EndKind::kRemoved && fleet_.is_auto());
+        kind == EndKind::kFailover ||
+        (kind == EndKind::kRemoved && fleet_.is_auto() && !fleet_.has_cluster_file());
     (rejoins_by_itself ? machine.care.joining : machine.care.to_recover) = true;
   } else if (!exit.was_suspect) {
     world_.verdict().Fail("false alarm", absl::StrCat(machine.name(), " exits: ", exit.end.why.message()));

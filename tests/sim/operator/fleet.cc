@@ -28,6 +28,9 @@ server::Config DrawSettings(base::Random& random) {
     config.backup_to = absl::StrCat("file://", kArchiveDirectory);
     config.backup_sync_interval = std::chrono::seconds(1);
   }
+  // Machine::Settings fills the list.
+  if (config.initial_cluster_state == server::ClusterState::kAuto && random.Chance(0.5))
+    config.cluster_file = "cluster.yaml";
   return config;
 }
 
@@ -48,8 +51,8 @@ Fleet::Fleet(World& world)
   const size_t size = DrawSize(random);
   for (size_t i = 0; i < size; ++i) machines_.emplace_back(surroundings_, i).flags.url = NewUrl();
   for (Machine& machine : machines_) SetFounderFlags(machine, "first");
-  world.Note(
-      absl::StrCat(size, " machines", is_auto() ? ", state auto" : "", has_archive() ? ", an archive" : ""));
+  world.Note(absl::StrCat(size, " machines", is_auto() ? ", state auto" : "",
+                          has_cluster_file() ? ", a cluster file" : "", has_archive() ? ", an archive" : ""));
 }
 
 std::string Fleet::NewUrl() {

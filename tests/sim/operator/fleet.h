@@ -27,6 +27,7 @@ class Fleet {
   base::MemFileSystem& archive() { return archive_; }
   bool has_archive() const { return !surroundings_.common.backup_to.empty(); }
   // Whether the members have --initial-cluster-state=auto.
+  bool has_cluster_file() const { return !surroundings_.common.cluster_file.empty(); }
   bool is_auto() const { return surroundings_.common.initial_cluster_state == server::ClusterState::kAuto; }
   std::deque<Machine>& machines() { return machines_; }
   size_t majority() const { return machines_.size() / 2 + 1; }

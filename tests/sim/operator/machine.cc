@@ -19,6 +19,11 @@ server::Config Machine::Settings() const {
   config.advertise_peer_urls = {*server::ParseUrl(flags.url)};
   config.advertise_client_urls = {*server::ParseUrl(absl::StrCat("http://", name_, ".invalid:2379"))};
   config.initial_cluster = flags.initial_cluster;
+  if (!config.cluster_file.empty()) {
+    for (const auto& [name, urls] :
+         server::ParseInitialCluster(flags.initial_cluster).value_or(server::UrlsMap()))
+      config.listed_peers.push_back(server::Join(urls));
+  }
   config.initial_cluster_token = flags.token;
   config.initial_cluster_state = flags.state;
   config.force_new_cluster = flags.force_new_cluster;

@@ -15,6 +15,7 @@
 //   second cluster    a history begins only where the operator has chosen a founding, a restore or a forced cluster
 //   restore           a restore builds the data that clients saw at that revision
 //   old ID            under state `auto`, a wiped member gets a new ID
+//   stays out         with a cluster file, a removed member keeps its data, and records its removal
 //   refused start     a refused start leaves the data directory as it was
 //   false alarm       only a member that the step has damaged, removed or left in a minority exits
 //   no advice         such a member serves again or exits, if its data name a majority of the serving members

@@ -80,6 +80,8 @@ std::string_view NameOf(Occurrence what) {
       return "outcome: a running member names kvctl member recover";
     case Occurrence::kRemoved:
       return "outcome: a removed member exits";
+    case Occurrence::kStaysOut:
+      return "outcome: a removed member with a cluster file keeps its data";
     case Occurrence::kSilent:
       return "outcome: a member that knows too few of the others waits";
     case Occurrence::kAccepted:

@@ -47,6 +47,7 @@ enum class Occurrence {
   kAdviceAtStart,
   kAdviceLater,
   kRemoved,
+  kStaysOut,
   kSilent,
   kAccepted,
   kRevisionRepeated,

@@ -50,6 +50,21 @@ TEST(ClusterReport, AnotherMemberRespondsAtTheEndpoint_IsNotHealthy) {
   EXPECT_THAT(Judge(facts).problems.at(0).what, HasSubstr("m3 is unknown: member 1 responds"));
 }
 
+TEST(ClusterReport, ClusterFile_NamesItsRecipeAndMissingVoters) {
+  ClusterFacts facts = Three();
+  facts.members[0].members_in_file = 5;
+  EXPECT_THAT(Judge(facts).problems, IsEmpty()) << "five voters may shrink to three";
+  EXPECT_EQ(Judge(facts).spare_voters, 1U);
+  Silence(facts.members[2]);
+  EXPECT_EQ(Judge(facts).spare_voters, 0U);
+  EXPECT_THAT(Judge(facts).problems.at(0).next, HasSubstr("`kvctl member remove m3`"));
+  facts.members.pop_back();
+  EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
+  EXPECT_THAT(Judge(facts).problems.at(0).what, HasSubstr("it has 2 of 5"));
+  Silence(facts.members[1]);
+  EXPECT_EQ(Judge(facts).spare_voters, std::nullopt);
+}
+
 TEST(ClusterReport, DamagedDatabase_IsNotHealthy) {
   ClusterFacts facts = Three();
   facts.members[1].is_damaged = true;

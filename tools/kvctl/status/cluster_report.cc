@@ -22,6 +22,7 @@ class Judgement {
  public:
   explicit Judgement(const ClusterFacts& facts) : facts_(facts) {
     for (const MemberFacts& member : facts.members) {
+      members_in_file_ = std::max(members_in_file_, member.members_in_file);
       if (member.is_learner) continue;
       ++voters_;
       if (member.status) ++answering_voters_;
@@ -32,7 +33,11 @@ class Judgement {
     CheckHistories();
     CheckService();
     CheckAlarms();
+    for (const ClusterReport::Problem& problem : facts_.waiting)
+      Add(State::kNeedsAttention, problem.what, problem.next);
     CheckMembers();
+    CheckVoters();
+    CheckFile();
     CheckSpace();
     CheckVersions();
     Summarize();
@@ -45,6 +50,14 @@ class Judgement {
   void Add(State state, std::string what, std::string next) {
     report_.state = std::max(report_.state, state);
     report_.problems.push_back({std::move(what), std::move(next)});
+  }
+
+  bool HasFile() const { return members_in_file_ > 0 || !facts_.listed_peers.empty(); }
+
+  // How a stopped member gets new data.
+  std::string Recover(const std::string& member) const {
+    return HasFile() ? "follow \"A disk is lost\" in docs/recovery.md"
+                     : absl::StrCat("`kvctl member recover ", member, "`");
   }
 
   // Such members refuse one another. Clients that reach both get different data.
@@ -64,8 +77,10 @@ class Judgement {
     Add(State::kDown,
         absl::StrCat("The members are of different histories, and have different data: ",
                      absl::StrJoin(groups, ", "), "."),
-        "Only some of them were restored, have failed over, or were started with --force-new-cluster. "
-        "Stop those with the wrong data, then `kvctl member recover NAME` for each.");
+        absl::StrCat(
+            "Only some of them were restored, have failed over, or were started with --force-new-cluster. "
+            "Stop those with the wrong data, then ",
+            Recover("NAME"), " for each."));
   }
 
   void CheckService() {
@@ -105,14 +120,15 @@ class Judgement {
     }
     const auto member = std::find_if(facts_.members.begin(), facts_.members.end(),
                                      [id](const MemberFacts& facts) { return facts.id == id; });
-    const std::string recover = absl::StrCat("`kvctl member recover ", base::HexId(id), "`.");
+    const std::string recover = Recover(base::HexId(id)) + ".";
     const std::string what =
         absl::StrCat("Member ", base::HexId(id), " has other data than the majority (alarm CORRUPT)");
     if (member != facts_.members.end() && member->status) {
       Add(State::kDown, absl::StrCat(what, ": the cluster takes no writes."),
           absl::StrCat("Stop this member, then ", recover));
     } else {
-      Add(State::kNeedsAttention, absl::StrCat(what, " and has stopped."), absl::StrCat("Run ", recover));
+      Add(State::kNeedsAttention, absl::StrCat(what, " and has stopped."),
+          absl::StrCat(HasFile() ? "Now " : "Run ", recover));
     }
   }
 
@@ -150,7 +166,9 @@ class Judgement {
       }
       if (member.is_learner && !member.is_read_replica) {
         Add(State::kNeedsAttention, absl::StrCat(name, " is a learner: it has no vote yet."),
-            absl::StrCat("When it has caught up: `kvctl member promote ", base::HexId(member.id), "`."));
+            HasFile() ? "It gets one when it has caught up, and the others reach its peer port."
+                      : absl::StrCat("When it has caught up: `kvctl member promote ", base::HexId(member.id),
+                                     "`."));
       }
     }
   }
@@ -189,11 +207,48 @@ class Judgement {
                               " does not respond: ", member.error),
                  absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ", name, "`."));
     }
+    const std::string replace =
+        HasFile() ? absl::StrCat("`kvctl member remove ", name,
+                                 "`, and go on with \"A machine is lost\" in docs/recovery.md.")
+                  : absl::StrCat("`kvctl member replace ", name, " --peer-urls=URL-OF-THE-NEW-ONE`.");
     Add(State::kNeedsAttention,
         absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error),
-        absl::StrCat(
-            "Start it. If it exits again, its log says why. If its machine is lost: `kvctl member replace ",
-            name, " --peer-urls=URL-OF-THE-NEW-ONE`."));
+        facts_.reports.contains(member.id)
+            ? "It runs, and other members reach it. Check that its port for clients is open."
+            : "Start it. If it exits again, its log says why. If its machine is lost: " + replace);
+  }
+
+  void CheckVoters() {
+    const auto responding =
+        static_cast<size_t>(std::ranges::count_if(facts_.members, [](const MemberFacts& member) {
+          const uint64_t id = member.status ? member.status->header().member_id() : 0;
+          return !member.is_learner && member.status && (id == 0 || id == member.id);
+        }));
+    const size_t quorum = voters_ / 2 + 1;
+    if (responding >= quorum && facts_.read_error.empty()) report_.spare_voters = responding - quorum;
+    // A cluster may shrink on purpose, but below three voters it survives nothing.
+    const size_t had = std::max(members_in_file_, facts_.listed_peers.size());
+    const char* const add = "Add a machine: see \"More or fewer machines\" in docs/production.md.";
+    if (voters_ < std::min<size_t>(had, 3)) {
+      Add(State::kNeedsAttention,
+          absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."), add);
+    } else if (HasFile() && voters_ % 2 == 0) {
+      Add(State::kWell, absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."),
+          add);
+    }
+  }
+
+  void CheckFile() {
+    const auto listed =
+        static_cast<size_t>(std::ranges::count_if(facts_.members, [this](const MemberFacts& member) {
+          return !member.is_learner &&
+                 std::ranges::find_first_of(member.peer_urls, facts_.listed_peers) != member.peer_urls.end();
+        }));
+    if (facts_.listed_peers.empty() || 2 * listed > voters_) return;
+    Add(State::kWell,
+        absl::StrCat("The cluster file of this machine lists only ", listed, " of the ", voters_,
+                     " voters. A machine without data may not find the cluster with a copy of it."),
+        "On a member, `kvutl cluster-file --output /etc/kvd/cluster.yaml` updates it without a restart.");
   }
 
   void CheckSpace() {
@@ -241,6 +296,7 @@ class Judgement {
   const ClusterFacts& facts_;
   size_t voters_ = 0;
   size_t answering_voters_ = 0;
+  size_t members_in_file_ = 0;
   ClusterReport report_;
 };
 
@@ -276,8 +332,13 @@ ClusterReport Judge(const ClusterFacts& facts) {
 }
 
 void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream& out) {
-  out << report.summary << "\n\n";
-  // Scripts take the history from the end of a line.
+  // Scripts compare the first line, find the table in the third, and take the history from the end of a line.
+  out << report.summary << "\n";
+  if (const std::optional<size_t> spare = report.spare_voters) {
+    out << "It survives the failure of " << (*spare == 0 ? "no" : std::to_string(*spare)) << " more "
+        << (*spare > 1 ? "voters." : "voter.");
+  }
+  out << "\n";
   std::vector<std::vector<std::string>> rows = {
       {"name", "endpoint", "role", "version", "data", "revision", "program", "ID", "history"}};
   for (const MemberFacts& member : facts.members) {

@@ -31,19 +31,11 @@ struct MemberFacts {
   bool is_damaged = false;
   std::vector<uint64_t> unreached = {};  // voters that respond to this command, but not to this voter
   bool has_failed = false;               // `error` does not show that it is down
+  size_t members_in_file = 0;            // 0: it has no cluster file, or is of kvd 0.4
 };
 
 // The name, or the ID if the member has never started.
 std::string NameOf(const MemberFacts& member);
-
-struct ClusterFacts {
-  std::vector<MemberFacts> members;
-  std::vector<etcdserverpb::AlarmMember> alarms;
-  std::string read_error;                          // of a linearizable read; empty: it succeeded
-  std::map<uint64_t, kvdpb::Report> reports = {};  // by member; none of etcd or of kvd before 0.4
-  // Servers that respond at a given endpoint, but not as one of `members`. The endpoint is their name.
-  std::vector<MemberFacts> unlisted = {};
-};
 
 struct ClusterReport {
   enum class State { kWell, kNeedsAttention, kDown };
@@ -54,7 +46,20 @@ struct ClusterReport {
 
   State state = State::kWell;
   std::string summary;
-  std::vector<Problem> problems;  // the most urgent first
+  std::optional<size_t> spare_voters;  // how many more may fail; nothing without a quorum
+  std::vector<Problem> problems;       // the most urgent first
+};
+
+struct ClusterFacts {
+  std::vector<MemberFacts> members;
+  std::vector<etcdserverpb::AlarmMember> alarms;
+  std::string read_error;                          // of a linearizable read; empty: it succeeded
+  std::map<uint64_t, kvdpb::Report> reports = {};  // by member; none of etcd or of kvd before 0.4
+  // Servers that respond at a given endpoint, but not as one of `members`. The endpoint is their name.
+  std::vector<MemberFacts> unlisted = {};
+  // From the cluster file of this machine (file_facts.h).
+  std::vector<ClusterReport::Problem> waiting = {};
+  std::vector<std::string> listed_peers = {};
 };
 
 ClusterReport Judge(const ClusterFacts& facts);

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "status/cluster_facts.h"
+#include "status/file_facts.h"
 #include "status/leader_facts.h"
 
 namespace kvd::ctl {
@@ -17,7 +18,14 @@ class ClusterStatusCommand final : public Command {
  public:
   Exit Run(Session& session, const std::vector<std::string>&) override {
     ClusterFacts facts;
-    if (Exit exit = AskCluster(session, &facts); !exit.ok()) return exit;
+    if (Exit exit = AskCluster(session, &facts); !exit.ok()) {
+      std::string waiting;
+      for (const ClusterReport::Problem& problem :
+           AskWaitingMembers(session.options(), session.options().endpoints))
+        waiting += "\n" + problem.what;
+      return waiting.empty() ? exit : Fail(exit.code, "no member serves yet." + waiting);
+    }
+    AddFileFacts(session.options(), facts);
     const ClusterReport report = Judge(facts);
     Print(facts, report, session.out());
     session.out() << DescribePriorities(facts);

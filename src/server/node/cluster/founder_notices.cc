@@ -46,7 +46,7 @@ void FounderNotices::Send() {
 
 void FounderNotices::WarnOfUnlisted(const ClusterView& view) {
   const size_t unlisted = founders_.CountUnlisted(view);
-  const bool too_many = !founders_.Outnumber(unlisted);
+  const bool too_many = !founders_.is_open && !founders_.Outnumber(unlisted);
   if (std::exchange(warned_, too_many) || !too_many) return;
   KVD_LOG(
       kWarn,

@@ -77,7 +77,7 @@ void JoinRequests::ServeBecomeReplica(const PeerRequest& request, PeerReceiver::
 void JoinRequests::Admit(const Member& sender, PeerReceiver::Respond respond) {
   const std::shared_ptr<const ClusterView> view = cluster_.View();
   const Member* known = FindByPeerUrls(*view, sender.peer_urls);
-  if (sender.is_read_replica && founders_.Lists(sender.peer_urls)) {
+  if (sender.is_read_replica && !founders_.is_open && founders_.Lists(sender.peer_urls)) {
     return respond(
         {412, "its --initial-cluster lists this member as a voter; start it without --read-replica"});
   }

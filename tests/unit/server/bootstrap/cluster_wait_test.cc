@@ -127,6 +127,46 @@ TEST_F(ClusterWaitTest, Founder_OneOtherIsMissingOrDiffers_WritesNothing) {
   EXPECT_FALSE(*fs_.Exists("/data"));
 }
 
+TEST_F(ClusterWaitTest, ClusterFile_ListsAnotherMachine_FoundsNothing) {
+  config_.listed_peers = {kM1, kM2, kM4};
+  std::string obstacle;
+  environment_.report_wait = [&obstacle](const std::string& text) { obstacle = text; };
+  OthersAnnounce(true);
+  EXPECT_EQ(Start(), "interrupted");
+  EXPECT_THAT(obstacle, HasSubstr("connection refused"));
+  running_[kM4] = founded_;
+  joins_[kM4] = Joined();
+  EXPECT_EQ(Start(), "joins as 201");
+}
+
+TEST_F(ClusterWaitTest, ClusterFile_AllListedMachinesAreGone_JoinsTheMemberThatCalls) {
+  config_.name = "m9";
+  config_.initial_cluster = "m2=http://10.0.0.2:2380";
+  config_.listed_peers = {kM2};
+  running_[kM4] = founded_;
+  joins_[kM4] = Joined();
+  EXPECT_EQ(Start(), "interrupted");
+  port_->callers = {kM4};
+  EXPECT_EQ(Start(), "joins as 201");
+}
+
+TEST_F(ClusterWaitTest, ClusterFile_AMemberHasANameForThisAddress_DoesNotJoinBesideIt) {
+  config_.name = "10.0.0.1";
+  config_.initial_cluster = "m2=http://10.0.0.2:2380";
+  config_.listed_peers = {kM2};
+  running_[kM2] = RemoteCluster{1, {{7, {"http://host:2380"}, false, "m7", {}}}};
+  joins_[kM2] = Joined();
+  absl::StatusOr<std::vector<std::string>> addresses = absl::NotFoundError("no such host");
+  environment_.resolve = [&addresses](const std::string& host) {
+    return host == "host" ? addresses : absl::StatusOr<std::vector<std::string>>(std::vector{host});
+  };
+  EXPECT_EQ(Start(), "interrupted");
+  addresses = std::vector<std::string>{"10.0.0.1"};
+  EXPECT_EQ(Start(), "interrupted");
+  addresses = std::vector<std::string>{"10.0.0.7"};
+  EXPECT_EQ(Start(), "joins as 201");
+}
+
 TEST_F(ClusterWaitTest, Founder_FoundsOnlyWhenAllOthersAreReady) {
   BecomeReadyAndCrash();
   OthersAnnounce(true);
