@@ -6,14 +6,15 @@ from lib.bootstrap import Process
 from lib.cluster import wait_until
 
 
-def debian_archive(work):
+def debian_archive(work, name="debian", packages=()):
     """The path of a tar file with the system. Needs a Debian mirror the first time."""
-    archive = os.path.join(work, "debian.tar")
+    archive = os.path.join(work, f"{name}.tar")
     if not os.path.exists(archive):
         os.makedirs(work, exist_ok=True)
-        unfinished = os.path.join(work, "unfinished-debian.tar")  # mmdebstrap decides by the ending that it writes an archive
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,adduser",
-                        "bookworm", unfinished], check=True, timeout=900)
+        unfinished = os.path.join(work, f"unfinished-{os.getpid()}.tar")  # by this ending, mmdebstrap writes an archive
+        included = ",".join(["systemd", "systemd-sysv", "dbus", "adduser", *packages])
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", f"--include={included}", "bookworm", unfinished],
+                       check=True, timeout=900)
         os.rename(unfinished, archive)
     return archive
 

@@ -30,11 +30,15 @@ def source(version):
     return directory
 
 
-def server(version):
-    """Builds it the first time, which takes as long as `make run`."""
-    binary = os.path.join(ROOT, "build", "older", COMMITS[version], "build", "release", "bin", "kvd")
-    if not os.access(binary, os.X_OK):
+def programs(version, *names):
+    """The directory with these programs of the release. Builds them the first time, which takes as long as `make run`."""
+    binaries = os.path.join(ROOT, "build", "older", COMMITS[version], "build", "release", "bin")
+    if not all(os.access(os.path.join(binaries, name), os.X_OK) for name in names):
         directory = source(version)
         subprocess.run(["cmake", "--preset", "release"], cwd=directory, check=True)
-        subprocess.run(["cmake", "--build", "build/release", "--target", "kvd"], cwd=directory, check=True)
-    return Implementation("kvd", binary=binary)
+        subprocess.run(["cmake", "--build", "build/release", "--target", *names], cwd=directory, check=True)
+    return binaries
+
+
+def server(version):
+    return Implementation("kvd", binary=os.path.join(programs(version, "kvd"), "kvd"))
