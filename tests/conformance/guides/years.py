@@ -323,6 +323,7 @@ def live(cluster, scene, package):
     cluster.secure()
     if scene == "released":
         cluster.lose(cluster.living[2:])
+        cluster.lost.pop().scrap()  # with the program of 0.4.0, it would join again at its next boot
         new, = cluster.buy(1)
         cluster.follow(cluster.living[0], "kvctl member remove m3\nscp /etc/kvd/cluster.yaml 10.0.0.4:/etc/kvd/\n"
                        "ssh 10.0.0.4 systemctl enable --now kvd", {4: new}, 3)
