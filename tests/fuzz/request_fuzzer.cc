@@ -66,6 +66,8 @@ void FuzzPut(std::string_view bytes) {
   Must(args.key == wire.key() && args.value == wire.value() && args.lease == wire.lease() &&
        args.prev_kv == wire.prev_kv() && args.ignore_value == wire.ignore_value() &&
        args.ignore_lease == wire.ignore_lease());
+  wire.DiscardUnknownFields();
+  Must(server::IsPlainPut(bytes) == (wire.SerializeAsString() == bytes));
   (void)server::CheckPut(args);
   Must(server::CostOf(args) > args.key.size() + args.value.size());
 }

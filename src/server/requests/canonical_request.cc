@@ -4,11 +4,32 @@
 #include "server/requests/parse_request.h"
 
 namespace kvd::server {
+namespace {
+
+// Protobuf would copy the value three times.
+std::string EncodePlainPut(const storage::PutArgs& put) {
+  using etcdserverpb::PutRequest;
+  std::string out;
+  if (!put.key.empty()) AppendBytesField(out, PutRequest::kKeyFieldNumber, put.key);
+  if (!put.value.empty()) AppendBytesField(out, PutRequest::kValueFieldNumber, put.value);
+  AppendInt64Field(out, PutRequest::kLeaseFieldNumber, put.lease);
+  AppendBoolField(out, PutRequest::kPrevKvFieldNumber, put.prev_kv);
+  AppendBoolField(out, PutRequest::kIgnoreValueFieldNumber, put.ignore_value);
+  AppendBoolField(out, PutRequest::kIgnoreLeaseFieldNumber, put.ignore_lease);
+  return out;
+}
+
+}  // namespace
 
 std::optional<std::string_view> CanonicalRequest(const RequestView& request, std::string* buffer) {
   const RequestField field = request.field();
-  if (field == RequestField::kPut || request.txn() != nullptr) return request.bytes();
-  if (field == RequestField::kTxn) return std::nullopt;
+  if (request.result() != Decoded::kOk) return std::nullopt;
+  if (field == RequestField::kTxn) return request.bytes();
+  if (field == RequestField::kPut) {
+    if (IsPlainPut(request.bytes())) return request.bytes();
+    *buffer = EncodePlainPut(*request.put());
+    return *buffer;
+  }
   // All other requests are small, so protobuf encodes them again.
   etcdserverpb::InternalRaftRequest entry;
   std::string bytes;

@@ -29,22 +29,29 @@ void ReadHeader(std::string_view bytes, LogRequest* out) {
   }
 }
 
+void AppendEntryHeader(std::string& out, uint64_t id, const Caller& caller) {
+  if (caller.user.empty()) {
+    AppendLength(out, kEntryHeader, 1 + base::VarintSize(id));
+    AppendVarintField(out, kHeaderId, id);
+    return;
+  }
+  std::string header;
+  AppendVarintField(header, kHeaderId, id);
+  AppendBytesField(header, kHeaderUser, caller.user);
+  AppendUint64Field(header, kHeaderAuthRevision, caller.auth_revision);
+  AppendBytesField(out, kEntryHeader, header);
+}
+
 }  // namespace
 
 std::string EncodeLogEntry(uint64_t id, RequestField field, std::string_view request, const Caller& caller) {
   std::string out;
   out.reserve(request.size() + 32);
-  AppendBytesField(out, static_cast<uint32_t>(field), request);
-  if (caller.user.empty()) {
-    AppendLength(out, kEntryHeader, 1 + base::VarintSize(id));
-    AppendVarintField(out, kHeaderId, id);
-    return out;
-  }
-  std::string header;
-  AppendVarintField(header, kHeaderId, id);
-  AppendBytesField(header, kHeaderUser, caller.user);
-  AppendVarintField(header, kHeaderAuthRevision, caller.auth_revision);
-  AppendBytesField(out, kEntryHeader, header);
+  // An encoder writes the fields in the order of their numbers.
+  const auto number = static_cast<uint32_t>(field);
+  if (number > kEntryHeader) AppendEntryHeader(out, id, caller);
+  AppendBytesField(out, number, request);
+  if (number < kEntryHeader) AppendEntryHeader(out, id, caller);
   return out;
 }
 

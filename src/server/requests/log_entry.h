@@ -1,5 +1,5 @@
 // The data of a log entry: one request and who makes it, as an etcdserverpb.InternalRaftRequest (ETCD:
-// api/etcdserverpb/raft_internal.proto). The request's bytes go into the log as the client sent them.
+// api/etcdserverpb/raft_internal.proto). The request's bytes go into the log unchanged (canonical_request.h).
 //
 // Thread-safety: pure functions.
 #pragma once

@@ -4,7 +4,6 @@
 #include <array>
 #include <optional>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "base/check.h"
@@ -28,9 +27,13 @@ constexpr size_t kLeastFieldBytes = 2;
 
 // The declared fields of a message, as bits. Field 64 has bit 0, since there is no field 0.
 struct Shape {
-  uint64_t numbers;
-  uint64_t strings;          // and messages
-  uint64_t never_empty = 0;  // the strings that an encoder leaves out when they are empty
+  uint64_t numbers = 0;
+  uint64_t strings = 0;  // and messages
+  // Parts of the two sets above.
+  uint64_t booleans = 0;
+  uint64_t enums = 0;
+  uint64_t one_of = 0;  // no other field has a number between them
+  uint64_t lists = 0;
 };
 constexpr uint64_t Bit(uint32_t field) {
   return uint64_t{1} << (field % 64);
@@ -38,25 +41,39 @@ constexpr uint64_t Bit(uint32_t field) {
 constexpr uint64_t Bits(uint32_t first, uint32_t last) {
   return Bit(last + 1) - Bit(first);
 }
-constexpr Shape kTxnShape{0, Bits(1, 3)};
-constexpr Shape kOperationShape{0, Bits(1, 4)};
-constexpr Shape kCompareShape{Bits(1, 2) | Bits(4, 6) | Bit(8), Bit(3) | Bit(7) | Bit(64), Bit(3) | Bit(64)};
-constexpr Shape kRangeShape{Bits(3, 13), Bits(1, 2), Bits(1, 2)};
-constexpr Shape kPutShape{Bits(3, 6), Bits(1, 2), Bits(1, 2)};
-constexpr Shape kDeleteShape{Bit(3), Bits(1, 2), Bits(1, 2)};
+constexpr Shape kTxnShape{.strings = Bits(1, 3), .lists = Bits(1, 3)};
+constexpr Shape kOperationShape{.strings = Bits(1, 4), .one_of = Bits(1, 4)};
+constexpr Shape kCompareShape{.numbers = Bits(1, 2) | Bits(4, 6) | Bit(8),
+                              .strings = Bit(3) | Bit(7) | Bit(64),
+                              .enums = Bits(1, 2),
+                              .one_of = Bits(4, 8)};
+constexpr Shape kRangeShape{
+    .numbers = Bits(3, 13), .strings = Bits(1, 2), .booleans = Bits(7, 9), .enums = Bits(5, 6)};
+constexpr Shape kPutShape{.numbers = Bits(3, 6), .strings = Bits(1, 2), .booleans = Bits(4, 6)};
+constexpr Shape kDeleteShape{.numbers = Bit(3), .strings = Bits(1, 2), .booleans = Bit(3)};
+
+// Whether an encoder writes this field after the field `before`, which is 0 at the start of a message.
+bool IsPlainField(const FieldReader& field, uint32_t before, const Shape& shape) {
+  const uint64_t bit = Bit(field.field());
+  const uint64_t declared = field.type() == WireType::kVarint   ? shape.numbers
+                            : field.type() == WireType::kLength ? shape.strings
+                                                                : 0;
+  if (field.field() > 64 || (declared & bit) == 0) return false;
+  if ((shape.lists & bit) != 0) return field.field() >= before;
+  if (field.field() <= before) return false;
+  if ((shape.one_of & bit) != 0) return (shape.one_of & Bit(before)) == 0;
+  const auto value = static_cast<int64_t>(field.varint());  // of a field with a length, the length
+  if ((shape.booleans & bit) != 0) return value == 1;
+  return value != 0 && ((shape.enums & bit) == 0 || value == static_cast<int32_t>(value));
+}
 
 // Calls `take` with each field until it returns false. True if it has taken all, and the message is plain.
 template <typename Take>
 bool ReadPlain(std::string_view message, const Shape& shape, Take take) {
   size_t shortest = 0;
   FieldReader field(message);
-  while (field.Next()) {
-    const uint64_t strings = field.bytes().empty() ? shape.strings & ~shape.never_empty : shape.strings;
-    const uint64_t declared = field.type() == WireType::kVarint   ? shape.numbers
-                              : field.type() == WireType::kLength ? strings
-                                                                  : 0;
-    if (field.field() > 64 || (declared & Bit(field.field())) == 0 || !take(field)) return false;
-    // Of a field with a length, varint() is the length.
+  for (uint32_t before = 0; field.Next(); before = field.field()) {
+    if (!IsPlainField(field, before, shape) || !take(field)) return false;
     shortest += base::VarintSize(uint64_t{field.field()} << 3) + base::VarintSize(field.varint()) +
                 field.bytes().size();
   }
@@ -85,7 +102,7 @@ uint32_t OperandOf(CompareTarget target) {
 }
 
 bool ReadCompare(std::string_view message, storage::CompareArgs* out) {
-  std::optional<FieldReader> operand;  // the operands are a oneof, of which the last one counts
+  std::optional<FieldReader> operand;
   const bool plain = ReadPlain(message, kCompareShape, [&](const FieldReader& field) {
     switch (field.field()) {
       case Compare::kResultFieldNumber:
@@ -157,9 +174,8 @@ class PlainDecoder {
   }
 
   bool ReadOperation(std::string_view message, int64_t depth, storage::TxnOp* out) {
-    return ReadPlain(message, kOperationShape, [&](const FieldReader& field) {
-      return std::holds_alternative<std::monostate>(out->request) && ReadRequest(field, depth, out);
-    });
+    return ReadPlain(message, kOperationShape,
+                     [&](const FieldReader& field) { return ReadRequest(field, depth, out); });
   }
 
   bool ReadRequest(const FieldReader& field, int64_t depth, storage::TxnOp* out) {
@@ -173,7 +189,7 @@ class PlainDecoder {
         return true;
       }
       case RequestOp::kRequestPutFieldNumber:
-        return IsPlain(bytes, kPutShape) && ReadPut(bytes, &out->request.emplace<storage::PutArgs>());
+        return IsPlainPut(bytes) && ReadPut(bytes, &out->request.emplace<storage::PutArgs>());
       case RequestOp::kRequestDeleteRangeFieldNumber:
         return IsPlain(bytes, kDeleteShape) &&
                ReadDeleteRange(bytes, &out->request.emplace<storage::DeleteRangeArgs>());
@@ -229,6 +245,10 @@ class FieldBudget {
 };
 
 }  // namespace
+
+bool IsPlainPut(std::string_view bytes) {
+  return IsPlain(bytes, kPutShape);
+}
 
 DecodedTxn DecodeTxn(std::string_view bytes, const TxnLimits& limits) {
   DecodedTxn txn;

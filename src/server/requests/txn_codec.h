@@ -1,9 +1,9 @@
 // The decoder of transactions. It does not copy keys and values.
 //
-// It reads *plain* bytes itself: only declared fields with their declared types, one request in each operation, no
-// empty string that an encoder would leave out, and the shortest form of each number. Every decoder reads these
-// alike. Protobuf parses all other bytes, and encodes them again. So protobuf's rules decide what an unusual log
-// entry does, in every version of kvd.
+// It reads *plain* bytes itself. These are exactly the bytes that protobuf's encoder writes: only declared fields with
+// their declared types, in the order of their numbers, none repeated unless it is a list, no default value, and the
+// shortest form of each number. Every decoder reads these alike. Protobuf parses all other bytes, and encodes them
+// again. So protobuf's rules decide what an unusual log entry does, in every version of kvd.
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -51,6 +51,9 @@ struct DecodedTxn {
 };
 // The bytes must outlive the result.
 DecodedTxn DecodeTxn(std::string_view bytes, const TxnLimits& limits = {});
+
+// Whether the bytes are a PutRequest in its plain form.
+bool IsPlainPut(std::string_view bytes);
 
 // The number of comparisons and operations, without decoding any; an upper bound for bytes that are not plain. Nothing
 // if they are too many for --max-txn-ops (CheckTxn), or nested too deeply.

@@ -36,6 +36,17 @@ TEST(LogEntry, Encoded_IsWhatProtobufReads_AndDecodesToTheSame) {
   }
 }
 
+TEST(LogEntry, Encoded_HasTheBytesThatProtobufWrites) {
+  for (const RequestField field : {RequestField::kPut, RequestField::kAuthEnable}) {
+    for (const Caller& caller : {Caller{}, Caller{"ann", 0}, Caller{"ann", 7}}) {
+      const std::string bytes = EncodeLogEntry(5, field, "", caller);
+      InternalRaftRequest message;
+      ASSERT_TRUE(message.ParseFromString(bytes));
+      EXPECT_EQ(bytes, message.SerializeAsString());
+    }
+  }
+}
+
 // Members of etcd before 3.1 have no header: the ID is a field of the entry.
 TEST(LogEntry, IdOfTheHeader_HasPrecedence) {
   InternalRaftRequest message;

@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "base/random.h"
 #include "etcdserverpb/rpc.pb.h"
+#include "server/requests/canonical_request.h"
 #include "server/requests/request_view.h"
 #include "support/request_messages.h"
 
@@ -89,10 +90,36 @@ TEST(DecodeTxn, RandomEncodings_HaveTheFieldsThatProtobufParses) {
     ++(decoded.result != Decoded::kOk ? malformed : decoded.plain != nullptr ? encoded_again : plain);
     if (decoded.result != Decoded::kOk) continue;
     ASSERT_TRUE(HaveEqualFields(decoded.args, storage::ToArgs(parsed))) << absl::BytesToHexString(bytes);
-    ASSERT_TRUE(oddness > 0 || decoded.plain == nullptr)
-        << "a declared field is unknown: " << parsed.DebugString();
+    parsed.DiscardUnknownFields();
+    const std::string encoded = parsed.SerializeAsString();
+    ASSERT_EQ(decoded.plain == nullptr, bytes == encoded) << absl::BytesToHexString(bytes);
+    ASSERT_EQ(DecodeTxn(encoded).plain, nullptr) << absl::BytesToHexString(encoded);
   }
   for (const int count : {plain, encoded_again, malformed}) EXPECT_GT(count, 2000);
+}
+
+template <typename Request>
+void ExpectLoggedAsProtobufEncodes(RequestField field) {
+  int compared = 0;
+  for (uint64_t seed = 0; seed < 20'000; ++seed) {
+    const std::string bytes =
+        RandomEncoder(seed, 0.03 * static_cast<double>(seed % 4)).Message(*Request::descriptor(), 4);
+    const RequestView request = RequestView::FromClient(field, bytes);
+    Request parsed;
+    if (request.result() != Decoded::kOk || !parsed.ParseFromString(bytes)) continue;
+    parsed.DiscardUnknownFields();
+    std::string buffer;
+    ASSERT_EQ(CanonicalRequest(request, &buffer), parsed.SerializeAsString())
+        << absl::BytesToHexString(bytes);
+    ++compared;
+  }
+  EXPECT_GT(compared, 10'000);
+}
+
+TEST(CanonicalRequest, RandomEncodings_AreLoggedAsProtobufEncodesThem) {
+  ExpectLoggedAsProtobufEncodes<etcdserverpb::PutRequest>(RequestField::kPut);
+  ExpectLoggedAsProtobufEncodes<etcdserverpb::DeleteRangeRequest>(RequestField::kDeleteRange);
+  ExpectLoggedAsProtobufEncodes<TxnRequest>(RequestField::kTxn);
 }
 
 TEST(DecodeTxn, PlainBytes_AreNotCopied) {
