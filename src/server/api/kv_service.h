@@ -36,6 +36,8 @@ class KvService {
   Error Check(const RequestView& txn) const;
   // REQUIRES: Check has passed.
   void RunTxn(net::UnaryCall call, RequestView request, const Caller& caller);
+  void ProposeTxn(const net::UnaryCall& call, const RequestView& request, const Caller& caller);
+  void ConfirmRefusal(net::UnaryCall call, RequestView request, const Caller& caller);
 
   Gate& gate_;
   base::Executor& lists_;
