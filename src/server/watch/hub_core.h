@@ -230,7 +230,9 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   void SendDue(Stream& stream, const ResponseBatch& empty);
   bool ReadPrevious(const DueEvents::Watch& watch);
   void FallBehind(const DueEvents::Watch& watch, Watcher::State state);
-  int64_t AppendResponse(const DueEvents::Watch& watch, ResponseBatch& responses);
+  int64_t RevisionOfDue(uint32_t event) const;
+  uint32_t EndOfResponse(const DueEvents::Watch& watch, uint32_t first);
+  int64_t AppendResponse(Watcher& watcher, uint32_t first, uint32_t end, ResponseBatch& responses);
   const base::SharedBytes& PieceFor(const Watcher& watcher, EncodedEvent& event);
   void SendHead(Stream& stream, int64_t revision, const ResponseHead& head);
   void SendProgress(Stream& stream, int64_t id);

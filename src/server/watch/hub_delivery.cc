@@ -14,6 +14,8 @@ namespace {
 constexpr size_t kSendBytes = size_t{256} * 1024;
 // What an event takes besides its bytes.
 constexpr size_t kEventOverhead = 96;
+// The events of one response. With its other fields, it stays within the 4 MiB that gRPC's clients take by default.
+constexpr size_t kMostEventBytes = (size_t{4} << 20) - 256;
 
 // Counts the events of one delivery as waiting for clients. Each stream that still has to send some of them
 // holds it.
@@ -137,7 +139,16 @@ void WatchHub::Core::SendDue(Stream& stream, const ResponseBatch& empty) {
       FallBehind(watch, Watcher::State::kBehind);
       continue;
     }
-    events += AppendResponse(watch, responses);
+    uint32_t first = watch.first_event;
+    for (uint32_t end = EndOfResponse(watch, first); end != DueEvents::kNone;
+         end = EndOfResponse(watch, first)) {
+      if (!responses.empty()) stream.sink->Send(std::exchange(responses, empty));
+      // Some clients resume a watch after the revision in the header.
+      ResponseBatch part = empty.WithHeader(EncodeHeader(headers_, RevisionOfDue(end) - 1));
+      events += AppendResponse(*watch.watcher, std::exchange(first, end), end, part);
+      stream.sink->Send(std::move(part));
+    }
+    events += AppendResponse(*watch.watcher, first, DueEvents::kNone, responses);
     if (responses.size() > most) stream.sink->Send(std::exchange(responses, empty));
   }
   if (!responses.empty()) stream.sink->Send(std::move(responses));
@@ -161,22 +172,37 @@ bool WatchHub::Core::ReadPrevious(const DueEvents::Watch& watch) {
   return true;
 }
 
+int64_t WatchHub::Core::RevisionOfDue(uint32_t event) const {
+  return batch_[due_.event(event).position].event().revision.main;
+}
+
 void WatchHub::Core::FallBehind(const DueEvents::Watch& watch, Watcher::State state) {
-  const auto revision_of = [this](uint32_t event) {
-    return batch_[due_.event(event).position].event().revision.main;
-  };
-  int64_t next = revision_of(watch.first_event);
-  if (KVD_MUTANT("slow_watch_loses_batch")) next = revision_of(watch.last_event) + 1;
+  int64_t next = RevisionOfDue(watch.first_event);
+  if (KVD_MUTANT("slow_watch_loses_batch")) next = RevisionOfDue(watch.last_event) + 1;
   SetState(*watch.watcher, state, next);
 }
 
-// Appends a watcher's response, or its fragments. Returns the number of events.
-int64_t WatchHub::Core::AppendResponse(const DueEvents::Watch& watch, ResponseBatch& responses) {
-  Watcher& watcher = *watch.watcher;
+// The first event that the response which begins with `first` has no room for; kNone if all fit. A response has
+// whole revisions, and at least one.
+uint32_t WatchHub::Core::EndOfResponse(const DueEvents::Watch& watch, uint32_t first) {
+  if (first == watch.last_event) return DueEvents::kNone;
+  size_t bytes = 0;
+  uint32_t revision_start = first;
+  for (uint32_t e = first; e != DueEvents::kNone; e = due_.event(e).next) {
+    if (RevisionOfDue(e) != RevisionOfDue(revision_start)) revision_start = e;
+    bytes += PieceFor(*watch.watcher, batch_[due_.event(e).position]).size();
+    if (bytes > kMostEventBytes && revision_start != first) return revision_start;
+  }
+  return DueEvents::kNone;
+}
+
+// Appends a response, or its fragments, with the events from `first` to before `end`. Returns their number.
+int64_t WatchHub::Core::AppendResponse(Watcher& watcher, uint32_t first, uint32_t end,
+                                       ResponseBatch& responses) {
   int64_t events = 0;
   size_t bytes = 0;  // of the events of this response so far
   responses.Begin(watcher.id);
-  for (uint32_t e = watch.first_event; e != DueEvents::kNone; e = due_.event(e).next) {
+  for (uint32_t e = first; e != end; e = due_.event(e).next) {
     const base::SharedBytes& piece = PieceFor(watcher, batch_[due_.event(e).position]);
     if (watcher.has(Watcher::kFragment) && bytes > 0 &&
         (bytes + piece.size() >= options_.fragment_bytes || KVD_BUGGIFY("watch/fragment early"))) {

@@ -29,6 +29,11 @@ class ResponseBatch {
   explicit ResponseBatch(base::SharedBytes header, std::shared_ptr<const void> counter = nullptr)
       : header_(std::move(header)), counter_(std::move(counter)) {}
 
+  // An empty batch with the same counter.
+  ResponseBatch WithHeader(base::SharedBytes header) const {
+    return ResponseBatch(std::move(header), counter_);
+  }
+
   // Starts the next response, for this watch.
   void Begin(int64_t watch_id);
   // Adds an encoded field to the last response. Takes no memory if the response before it has the same

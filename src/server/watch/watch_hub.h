@@ -6,7 +6,8 @@
 // store, watchers continue from the new history, or end if their revision is compacted there.
 //
 // Guarantees: no event is lost, repeated or reordered. All events of one revision come in one response, or in
-// consecutive fragments of one. The memory per stream is at most Options::max_queued_bytes and one slice.
+// consecutive fragments of one. A response has more than 4 MiB only if one revision has.
+// The memory per stream is at most Options::max_queued_bytes and one slice.
 // Only a revision with more previous records than Options::max_previous_bytes takes more. It is read alone,
 // when there is memory for it. A watch for which there is none for ten seconds ends, with the reason.
 //

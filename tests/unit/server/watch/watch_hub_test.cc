@@ -473,6 +473,36 @@ TEST_F(WatchHubTest, ManyPreviousValuesAreReadInSlices) {
   EXPECT_EQ(hub_->stats().unsynced_watchers, 0);
 }
 
+TEST_F(WatchHubTest, Response_ExceedsFourMebibytes_OnlyIfOneRevisionDoes) {
+  constexpr size_t kLimit = size_t{4} << 20;
+  // The sizes of the old values, with one deletion for each.
+  for (const std::vector<size_t>& sizes :
+       {std::vector<size_t>(9, 500'000), {600'000, 3'700'000, 10}, {10, 5'000'000, 10}}) {
+    for (const bool from_history : {false, true}) {
+      for (size_t i = 0; i < sizes.size(); ++i) Put("k" + std::to_string(i), std::string(sizes[i], 'x'));
+      Settle();
+      const int64_t first = store_->current_revision() + 1;
+      TestClient client(*hub_);
+      const auto watch = [&] {
+        client.Create({.key = "k", .range_end = "l", .start = first, .prev_kv = true});
+        Settle();
+      };
+      if (!from_history) watch();
+      for (size_t i = 0; i < sizes.size(); ++i) Delete("k" + std::to_string(i));
+      Settle();
+      if (from_history) watch();
+      int64_t next = first;
+      for (const auto& response : client.sink().received) {
+        if (response.events().empty()) continue;
+        EXPECT_TRUE(response.ByteSizeLong() <= kLimit || response.events_size() == 1);
+        for (const auto& event : response.events()) EXPECT_EQ(event.kv().mod_revision(), next++);
+        EXPECT_EQ(response.header().revision(), next - 1);
+      }
+      EXPECT_EQ(next - first, static_cast<int64_t>(sizes.size()));
+    }
+  }
+}
+
 class WatchMemoryTest : public WatchTest {
  protected:
   // Four keys with values of 1000 bytes are deleted at once. There is memory for one of them.
