@@ -6,6 +6,7 @@ kvd_part(server disk
     database_import.cc
     databases.cc
     etcd_directory.cc
+    etcd_members.cc
     force_new_cluster.cc
     history_state.cc
     incoming_files.cc

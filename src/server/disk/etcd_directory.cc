@@ -1,9 +1,7 @@
 #include "server/disk/etcd_directory.h"
 
 #include <algorithm>
-#include <map>
 #include <optional>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -18,6 +16,7 @@
 #include "raft/membership.h"
 #include "raftpb/raft.pb.h"
 #include "server/disk/conf_state_codec.h"
+#include "server/disk/etcd_members.h"
 #include "server/disk/log_records.h"
 #include "server/disk/member_disk.h"
 #include "server/membership/member_files.h"
@@ -41,10 +40,9 @@ struct DatabaseHead {
   raft::Term term = 0;  // 0: not known. Databases of etcd 3.4 do not have it
   Version newest;       // of storage and cluster; 0.0.0 before etcd 3.5
   bool has_storage_version = false;
-  std::map<uint64_t, Member> members;
-  std::set<uint64_t> removed;
+  ImportedMembers rows;
 
-  bool Knows(uint64_t id) const { return members.contains(id) || removed.contains(id); }
+  bool Knows(uint64_t id) const { return HasBeenMember(rows, id); }
 };
 
 void ReadMeta(std::string_view key, std::string_view value, DatabaseHead* head) {
@@ -60,35 +58,22 @@ void ReadMeta(std::string_view key, std::string_view value, DatabaseHead* head) 
   }
 }
 
-void ReadMember(std::string_view /*key*/, std::string_view value, DatabaseHead* head) {
-  absl::StatusOr<Member> member = MemberFromJson(value);
-  if (!member.ok()) return;
-  const uint64_t id = member->id;
-  head->members[id] = *std::move(member);
-}
-
-void ReadRemoved(std::string_view key, std::string_view /*value*/, DatabaseHead* head) {
-  if (const absl::StatusOr<uint64_t> id = ParseHexId(key); id.ok()) head->removed.insert(*id);
-}
-
 absl::StatusOr<DatabaseHead> ReadHead(base::FileSystem& fs, const std::string& path) {
   absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(path, base::FileSystem::Mode::kRead);
   if (!file.ok()) return file.status();
   absl::StatusOr<std::unique_ptr<ImageReader>> database = ImageReader::Open(**file);
   if (!database.ok()) return database.status();
   DatabaseHead head;
-  using Read = void (*)(std::string_view, std::string_view, DatabaseHead*);
-  for (auto [bucket, read] : {std::pair<const char*, Read>{"meta", ReadMeta},
-                              {"cluster", ReadMeta},
-                              {"members", ReadMember},
-                              {"members_removed", ReadRemoved}}) {
-    const absl::Status done =
-        (*database)->ForEach(bucket, [&, read = read](std::string_view key, std::string_view value) {
-          read(key, value, &head);
-          return absl::OkStatus();
-        });
+  for (const char* bucket : {"meta", "cluster"}) {
+    const absl::Status done = (*database)->ForEach(bucket, [&](std::string_view key, std::string_view value) {
+      ReadMeta(key, value, &head);
+      return absl::OkStatus();
+    });
     if (!done.ok() && !absl::IsNotFound(done)) return done;
   }
+  absl::StatusOr<ImportedMembers> rows = ReadMemberRows(fs, path);
+  if (!rows.ok()) return rows.status();
+  head.rows = *std::move(rows);
   return head;
 }
 
@@ -166,118 +151,79 @@ std::optional<raftpb::Snapshot> ReadNewestMembersFile(base::FileSystem& fs, cons
   return std::nullopt;
 }
 
-void ReplayV2(const DatabaseHead& head, const std::vector<raft::Entry>& entries, V2Keys* keys) {
-  if (head.term == 0) keys->UseRulesOfEtcd34();
-  for (const raft::Entry& entry : entries) {
-    if (entry.type == raft::EntryType::kConfChange && entry.index <= head.index) {
-      const std::optional<raft::ConfChange> change = raft::DecodeConfChange(entry.data.view());
-      if (!change || !head.Knows(change->node)) continue;  // etcd has refused it
-    }
-    keys->Apply(entry);
+// What etcd builds its v2 store from at a start.
+struct V2Source {
+  std::string store;                 // of a *.snap file; may be empty
+  std::vector<raft::Entry> entries;  // that follow it
+  bool has_gap = false;              // between the two, so that the store may be out of date
+};
+
+// `at_marker`: the *.snap file at the start of `log`.
+V2Source FindV2Source(base::FileSystem& fs, const DiskOptions& options, const LogTail& log,
+                      const std::optional<raftpb::Snapshot>& at_marker) {
+  if (at_marker) return {at_marker->data(), log.entries};
+  if (log.start.index == 0) return {"", log.entries};
+  // As etcd does, begin with an older file, or with the first entry.
+  V2Source source;
+  wal::SnapshotMarker from;
+  if (const std::optional<raftpb::Snapshot> older = ReadNewestMembersFile(fs, options)) {
+    source.store = older->data();
+    from.index = raft::Index(older->metadata().index());
+    from.term = raft::Term(older->metadata().term());
   }
+  const absl::StatusOr<wal::Contents> longer = wal::Wal::Read(fs, options.wal_dir, from);
+  source.has_gap = !longer.ok();
+  source.entries = longer.ok() ? RemoveReplaced(FromWal(longer->entries), from.term) : log.entries;
+  return source;
+}
+
+// Whether this entry changes a member that etcd has refused to add.
+bool WasRefused(const DatabaseHead& head, const raft::Entry& entry) {
+  if (entry.type != raft::EntryType::kConfChange || entry.index > head.index) return false;
+  const std::optional<raft::ConfChange> change = raft::DecodeConfChange(entry.data.view());
+  return !change || !head.Knows(change->node);
 }
 
 // The v2 store after the whole log. The last entries count too: the commit index on disk may be behind.
-// `at_marker`: the *.snap file at the start of `log`.
-V2Keys FindV2Keys(base::FileSystem& fs, const DiskOptions& options, const DatabaseHead& head,
-                  const LogTail& log, const std::optional<raftpb::Snapshot>& at_marker) {
-  V2Keys keys;
-  if (at_marker) {
-    keys = V2Keys::FromSnapshot(at_marker->data());
-  } else if (log.start.index > 0) {
-    // As etcd does, begin with an older file, or with the first entry.
-    wal::SnapshotMarker from;
-    if (const std::optional<raftpb::Snapshot> older = ReadNewestMembersFile(fs, options)) {
-      keys = V2Keys::FromSnapshot(older->data());
-      from.index = raft::Index(older->metadata().index());
-      from.term = raft::Term(older->metadata().term());
-    }
-    if (absl::StatusOr<wal::Contents> longer = wal::Wal::Read(fs, options.wal_dir, from); longer.ok()) {
-      ReplayV2(head, RemoveReplaced(FromWal(longer->entries), from.term), &keys);
-      return keys;
-    }
+V2Keys FindV2Keys(const DatabaseHead& head, const V2Source& source) {
+  V2Keys keys = V2Keys::FromSnapshot(source.store);
+  if (head.term == 0) keys.UseRulesOfEtcd34();
+  for (const raft::Entry& entry : source.entries) {
+    if (!WasRefused(head, entry)) keys.Apply(entry);
   }
-  ReplayV2(head, log.entries, &keys);
   return keys;
 }
 
-// Finds the membership after the entry `state->applied`.
-//
-// What counts is the log: the membership at its marker, and the changes after it. The rows of the database
-// give the members' names and URLs. They may belong to another membership. Those of etcd 3.4 are newer than
-// consistent_index, and after a backup was restored with 3.4 they are those of the old cluster. Those of 3.5
-// may have members that were removed long ago, and learners that have become voters.
-class MembershipFinder {
- public:
-  MembershipFinder(const DatabaseHead& head, const LogTail& log, std::optional<raftpb::Snapshot> snapshot)
-      : head_(head), conf_(log.start.conf_state) {
-    if (snapshot) {
-      if (conf_.voters.empty()) conf_ = FromWire(snapshot->metadata().conf_state());
-      for (Member& member : MembersOfV2Store(snapshot->data())) other_[member.id] = std::move(member);
-    }
-    raft::Normalize(&conf_);
-    for (const raft::Entry& entry : log.entries) {
-      if (entry.index <= head.index && entry.type != raft::EntryType::kNormal) Apply(entry);
-    }
+// The entries whose effects the database has.
+absl::Span<const raft::Entry> AppliedPart(const DatabaseHead& head, const std::vector<raft::Entry>& entries) {
+  const auto end = std::partition_point(entries.begin(), entries.end(),
+                                        [&](const raft::Entry& entry) { return entry.index <= head.index; });
+  return {entries.data(), static_cast<size_t>(end - entries.begin())};
+}
+
+// Raft's configuration at the index of the database: that of the log's marker, and the changes after it.
+raft::ConfState FindConfState(const DatabaseHead& head, const LogTail& log,
+                              const std::optional<raftpb::Snapshot>& at_marker) {
+  raft::ConfState conf = log.start.conf_state;
+  if (at_marker && conf.voters.empty()) conf = FromWire(at_marker->metadata().conf_state());
+  raft::Normalize(&conf);
+  for (const raft::Entry& entry : AppliedPart(head, log.entries)) {
+    if (entry.type == raft::EntryType::kNormal || WasRefused(head, entry)) continue;
+    const std::optional<raft::ConfChangeV2> change = raft::ConfChangeOf(entry);
+    if (!change) continue;
+    if (absl::StatusOr<raft::ConfState> next = raft::Change(conf, *change); next.ok())
+      conf = *std::move(next);
   }
-
-  const raft::ConfState& conf() const { return conf_; }
-
-  // Errors: kDataLoss if nothing tells the URLs of a member.
-  absl::StatusOr<ImportedMembers> Members() const {
-    ImportedMembers out;
-    for (uint64_t id : raft::Members(conf_)) {
-      const Member* member = Find(id);
-      if (member == nullptr) {
-        return absl::DataLossError(
-            absl::StrCat("neither etcd's database nor its log holds the URLs of member ", base::HexId(id)));
-      }
-      out.members.push_back(*member);
-      out.members.back().is_learner = raft::IsLearner(conf_, id);
-    }
-    for (uint64_t id : head_.removed) {
-      if (!raft::IsMember(conf_, id)) out.removed.push_back(id);
-    }
-    return out;
-  }
-
- private:
-  void Apply(const raft::Entry& entry) {
-    std::optional<raft::ConfChangeV2> change = raft::ConfChangeOf(entry);
-    if (!change) return;
-    if (std::optional<raft::ConfChange> single = raft::DecodeConfChange(entry.data.view());
-        single && entry.type == raft::EntryType::kConfChange &&
-        single->type != raft::ConfChangeType::kRemoveNode) {
-      // etcd refuses some changes when it applies them, such as a second member with the same URL. Each new
-      // member has a new ID, so the database does not know the ID of one that was refused.
-      if (!head_.Knows(single->node)) return;
-      absl::StatusOr<ConfChangeContext> context = ConfChangeContextFromJson(single->context);
-      if (context.ok() && !context->is_promote) other_[single->node] = std::move(context->member);
-    }
-    if (absl::StatusOr<raft::ConfState> next = raft::Change(conf_, *change); next.ok()) {
-      conf_ = *std::move(next);
-    }
-  }
-
-  const Member* Find(uint64_t id) const {
-    if (auto it = head_.members.find(id); it != head_.members.end()) return &it->second;
-    auto it = other_.find(id);
-    return it == other_.end() ? nullptr : &it->second;
-  }
-
-  const DatabaseHead& head_;
-  raft::ConfState conf_;
-  std::map<uint64_t, Member> other_;  // from the *.snap file and from the log
-};
+  return conf;
+}
 
 // Without a log only the database tells the members.
 void UseMembersOf(const DatabaseHead& head, EtcdState* state) {
-  for (const auto& [id, member] : head.members) {
-    raft::ConfState& conf = state->applied.conf_state;
-    (member.is_learner ? conf.learners : conf.voters).push_back(id);
-    state->members.members.push_back(member);
-  }
-  state->members.removed.assign(head.removed.begin(), head.removed.end());
+  raft::ConfState& conf = state->applied.conf_state;
+  for (const Member& member : head.rows.members)
+    (member.is_learner ? conf.learners : conf.voters).push_back(member.id);
+  raft::Normalize(&conf);
+  state->members = head.rows;
 }
 
 std::string FormatOf(const DatabaseHead& head) {
@@ -389,19 +335,21 @@ absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions&
     }
     return state;
   }
-  std::optional<raftpb::Snapshot> at_marker =
+  const std::optional<raftpb::Snapshot> at_marker =
       ReadMembersFile(fs, options, MembersFileName(log.start.term, log.start.index));
-  state.v2_keys = FindV2Keys(fs, options, *head, log, at_marker);
-  const MembershipFinder finder(*head, log, std::move(at_marker));
-  state.applied.conf_state = finder.conf();
+  const V2Source source = FindV2Source(fs, options, log, at_marker);
+  state.v2_keys = FindV2Keys(*head, source);
+  state.applied.conf_state = FindConfState(*head, log, at_marker);
   if (absl::Status fits = CheckBelongsToLog(options, *head, log, &state); !fits.ok()) return fits;
   state.applied.term = state.ahead_of_log ? head->term : log.TermAt(head->index);
-  if (head->index > 0 && finder.conf().voters.empty()) {
+  if (head->index > 0 && state.applied.conf_state.voters.empty()) {
     // etcd 3.4 does not write the membership into its log, and the *.snap file is lost.
     UseMembersOf(*head, &state);
     return state;
   }
-  absl::StatusOr<ImportedMembers> members = finder.Members();
+  absl::StatusOr<ImportedMembers> members =
+      TrueMembers(state.applied.conf_state, source.has_gap ? "" : source.store,
+                  AppliedPart(*head, source.entries), head->rows);
   if (!members.ok()) return members.status();
   state.members = *std::move(members);
   // A restore writes term 1, and nobody has run since. The client URLs that etcdctl 3.4 leaves in the rows are

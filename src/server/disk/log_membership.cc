@@ -7,11 +7,13 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "etcdserverpb/etcdserver.pb.h"
 #include "membershippb/membership.pb.h"
 #include "raft/conf_change.h"
 #include "raft/membership.h"
 #include "server/membership/cluster.h"
 #include "server/requests/log_entry.h"
+#include "server/requests/parse_request.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -35,6 +37,26 @@ std::vector<raft::Entry> EntriesBetween(const raft::MemoryLog& log, raft::Index 
   return entries;
 }
 
+std::optional<PublishedAttributes> AttributesIn(const raft::Entry& entry) {
+  LogRequest logged;
+  if (entry.type != raft::EntryType::kNormal || !DecodeLogEntry(entry.data.view(), &logged))
+    return std::nullopt;
+  if (logged.field == RequestField::kClusterMemberAttrSet) {
+    membershippb::ClusterMemberAttrSetRequest set;
+    if (!ParseRequest(logged.request, &set)) return std::nullopt;
+    const auto& urls = set.member_attributes().client_urls();
+    return PublishedAttributes{set.member_id(), {set.member_attributes().name(), {urls.begin(), urls.end()}}};
+  }
+  if (logged.field != RequestField::kV2Request) return std::nullopt;
+  etcdserverpb::Request put;
+  if (!ParseRequest(logged.request, &put) || put.method() != "PUT") return std::nullopt;
+  const absl::StatusOr<uint64_t> member = MemberIdFromAttributesKey(put.path());
+  if (!member.ok()) return std::nullopt;
+  absl::StatusOr<MemberAttributes> attributes = MemberAttributesFromJson(put.val());
+  if (!attributes.ok()) return std::nullopt;
+  return PublishedAttributes{*member, *std::move(attributes)};
+}
+
 LogMembership::LogMembership(raft::ConfState conf, const ImportedMembers& stored, int64_t max_learners)
     : conf_(std::move(conf)),
       removed_(stored.removed.begin(), stored.removed.end()),
@@ -44,13 +66,13 @@ LogMembership::LogMembership(raft::ConfState conf, const ImportedMembers& stored
 }
 
 void LogMembership::Apply(const raft::Entry& entry) {
-  if (entry.type == raft::EntryType::kNormal) {
-    LogRequest request;
-    if (DecodeLogEntry(entry.data.view(), &request) && request.field == RequestField::kClusterMemberAttrSet) {
-      SetAttributes(request.request);
-    }
-    return;
+  if (std::optional<PublishedAttributes> published = AttributesIn(entry)) {
+    const auto found = members_.find(published->member);
+    if (found == members_.end()) return;
+    found->second.name = std::move(published->attributes.name);
+    found->second.client_urls = std::move(published->attributes.client_urls);
   }
+  if (entry.type == raft::EntryType::kNormal) return;
   const std::optional<raft::ConfChangeV2> change = raft::ConfChangeOf(entry);
   if (!change.has_value()) return;
   // Only a change in the older form has a member for the tables.
@@ -83,16 +105,6 @@ void LogMembership::ChangeMember(const raft::ConfChange& change) {
   Member& member = members_.try_emplace(change.node, context->member).first->second;
   member.id = change.node;
   member = AfterChange(member, *context);
-}
-
-void LogMembership::SetAttributes(std::string_view request) {
-  membershippb::ClusterMemberAttrSetRequest set;
-  if (!set.ParseFromArray(request.data(), static_cast<int>(request.size()))) return;
-  const auto found = members_.find(set.member_id());
-  if (found == members_.end()) return;
-  const auto& urls = set.member_attributes().client_urls();
-  found->second.name = set.member_attributes().name();
-  found->second.client_urls.assign(urls.begin(), urls.end());
 }
 
 std::vector<Member> LogMembership::Members() const {

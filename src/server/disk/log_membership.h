@@ -6,8 +6,8 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
-#include <string_view>
 #include <vector>
 
 #include "raft/memory_log.h"
@@ -22,6 +22,13 @@ ImportedMembers MembersIn(const storage::Store& store);
 
 // The entries of the log after the index `after`, up to `last`.
 std::vector<raft::Entry> EntriesBetween(const raft::MemoryLog& log, raft::Index after, raft::Index last);
+
+struct PublishedAttributes {
+  uint64_t member = 0;
+  MemberAttributes attributes;
+};
+// What a member publishes with this entry, also in the form of etcd 3.5. Nothing for any other entry.
+std::optional<PublishedAttributes> AttributesIn(const raft::Entry& entry);
 
 class LogMembership {
  public:
@@ -39,7 +46,6 @@ class LogMembership {
  private:
   bool IsAllowed(const raft::ConfChange& change) const;
   void ChangeMember(const raft::ConfChange& change);
-  void SetAttributes(std::string_view request);
 
   raft::ConfState conf_;
   std::map<uint64_t, Member> members_;

@@ -80,21 +80,34 @@ base::Json ValueOf(const base::Json& node, std::string_view name) {
   return value.ok() && value->is_object() ? *std::move(value) : base::Json::object();
 }
 
+// The nodes in the directory /0/`name` of a store, by the member IDs that are their names.
+std::map<uint64_t, base::Json> NodesByMember(std::string_view json, std::string_view name) {
+  std::map<uint64_t, base::Json> found;
+  const absl::StatusOr<base::Json> store = base::ParseJson(json);
+  if (!store.ok() || !store->is_object() || !store->contains("Root")) return found;
+  const base::Json* nodes = Child(Child(&(*store)["Root"], "0"), name);
+  if (nodes == nullptr || !nodes->contains("Children") || !(*nodes)["Children"].is_object()) return found;
+  for (const auto& [key, node] : (*nodes)["Children"].items()) {
+    if (const absl::StatusOr<uint64_t> id = ParseHexId(key); id.ok()) found[*id] = node;
+  }
+  return found;
+}
+
 }  // namespace
+
+std::set<uint64_t> RemovedOfV2Store(std::string_view json) {
+  std::set<uint64_t> removed;
+  for (const auto& [id, node] : NodesByMember(json, "removed_members")) removed.insert(id);
+  return removed;
+}
 
 std::vector<Member> MembersOfV2Store(std::string_view json) {
   std::vector<Member> members;
-  const absl::StatusOr<base::Json> store = base::ParseJson(json);
-  if (!store.ok() || !store->is_object() || !store->contains("Root")) return members;
-  const base::Json* nodes = Child(Child(&(*store)["Root"], "0"), "members");
-  if (nodes == nullptr || !nodes->contains("Children") || !(*nodes)["Children"].is_object()) return members;
-  for (const auto& [key, node] : (*nodes)["Children"].items()) {
-    const absl::StatusOr<uint64_t> id = ParseHexId(key);
-    if (!id.ok()) continue;
+  for (const auto& [id, node] : NodesByMember(json, "members")) {
     const base::Json raft = ValueOf(node, "raftAttributes");
     const base::Json published = ValueOf(node, "attributes");
     Member member;
-    member.id = *id;
+    member.id = id;
     member.peer_urls = json_internal::GetStrings(raft, "peerURLs");
     member.is_learner = json_internal::GetBool(raft, "isLearner");
     member.name = json_internal::GetString(published, "name");

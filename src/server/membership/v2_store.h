@@ -5,6 +5,8 @@
 // Thread-safety: pure functions.
 #pragma once
 
+#include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -18,6 +20,8 @@ std::string EncodeV2Store(const ClusterView& cluster);
 
 // The members in such a store. Leaves out what is not in etcd's form.
 std::vector<Member> MembersOfV2Store(std::string_view json);
+// The IDs of its former members.
+std::set<uint64_t> RemovedOfV2Store(std::string_view json);
 
 // Members of this version and later ones have no data of v2 clients.
 inline constexpr Version kFirstVersionWithoutV2{3, 6, 0};

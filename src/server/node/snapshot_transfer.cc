@@ -10,6 +10,7 @@
 #include "base/backoff.h"
 #include "base/log.h"
 #include "base/sites.h"
+#include "server/disk/etcd_members.h"
 #include "server/disk/incoming_files.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/outgoing_files.h"
@@ -288,9 +289,17 @@ absl::Status SnapshotTransfer::Build(Incoming incoming) {
   const auto check = [&](const storage::Store& received) { return Check(message, received); };
   if (incoming.transfer == 0) {
     incoming.file.reset();
-    const absl::Status whole = CheckSnapshotFile(disk_.file_system(), message, incoming.target->path());
-    return whole.ok() ? disk_.received().Receive(incoming.target->path(), message.snapshot->meta, check)
-                      : whole;
+    const std::string& path = incoming.target->path();
+    if (absl::Status whole = CheckSnapshotFile(disk_.file_system(), message, path); !whole.ok()) return whole;
+    const raft::Snapshot& snapshot = *message.snapshot;
+    ImportOptions import;
+    if (!snapshot.meta.conf_state.voters.empty()) {
+      absl::StatusOr<ImportedMembers> members = ReadMemberRows(disk_.file_system(), path);
+      if (members.ok()) members = TrueMembers(snapshot.meta.conf_state, snapshot.data.view(), {}, *members);
+      if (!members.ok()) return members.status();
+      import.members = *std::move(members);
+    }
+    return disk_.received().Receive(path, snapshot.meta, check, std::move(import));
   }
   absl::Status arrived;
   absl::Status built =

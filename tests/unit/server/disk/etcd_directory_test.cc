@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "crash_machine.h"
 #include "etcd_files.h"
+#include "etcdserverpb/etcdserver.pb.h"
 #include "raft/memory_log.h"
 #include "storage/store.h"
 
@@ -159,6 +160,37 @@ TEST_F(EtcdDirectoryTest, Membership_IsThatOfTheLog) {
     EXPECT_THAT(MemberRows(state), ElementsAre(MemberToJson(kA), MemberToJson(kC)));
     std::string value;
     EXPECT_TRUE(state.store->GetTable(storage::Table::kMembersRemoved, "b", &value));
+  });
+}
+
+// etcd 3.5.16 writes a row when it adds the member, and never again.
+TEST_F(EtcdDirectoryTest, RowsThatWereNeverUpdated_AreReplacedByTheSnapFileAndTheLog) {
+  const Member first{kA.id, kA.peer_urls, false, "m1", {"http://a:2"}};
+  const Member moved{kB.id, {"http://b:3"}, false, "m2", {"http://b:2"}};
+  const Member added{kC.id, kC.peer_urls, true, "", {}};
+  const Member grown{kC.id, kC.peer_urls, false, "m3", {"http://c:2"}};
+  etcdserverpb::Request publish;
+  publish.set_id(1);
+  publish.set_method("PUT");
+  publish.set_path(MemberAttributesKey(kC.id));
+  publish.set_val(MemberAttributesToJson({grown.name, grown.client_urls}));
+  const raft::SnapshotMeta at{4, kTerm, {.voters = {kA.id, kB.id}}};
+  Write(EtcdMembersFileName(at),
+        EtcdMembersFile(at, {first, {kB.id, kB.peer_urls, false, "m2", moved.client_urls}}));
+  Write("db", EtcdDatabase{.members = {kA, kB, added}}.Bytes());
+  const wal::SnapshotMarker marker{4, kTerm, EncodeConfState(at.conf_state)};
+  WriteLog({EtcdChange(5, kTerm, ConfChangeType::kAddLearnerNode, added),
+            {kTerm, 6, raft::EntryType::kNormal, base::SharedBytes(publish.SerializeAsString())},
+            EtcdChange(7, kTerm, ConfChangeType::kAddNode, added, /*is_promote=*/true),
+            EtcdChange(8, kTerm, ConfChangeType::kUpdateNode, {kB.id, moved.peer_urls, false, "", {}}),
+            // etcd has refused the first of these, and has not applied the second yet.
+            EtcdChange(9, kTerm, ConfChangeType::kUpdateNode, {kA.id, kC.peer_urls, false, "", {}}),
+            Plain(10, 10).front(),
+            EtcdChange(11, kTerm, ConfChangeType::kUpdateNode, {kA.id, {"http://a:9"}, false, "", {}})},
+           &marker);
+  Starts([&](const MemberDisk::State& state) {
+    EXPECT_THAT(MemberRows(state),
+                ElementsAre(MemberToJson(first), MemberToJson(moved), MemberToJson(grown)));
   });
 }
 
