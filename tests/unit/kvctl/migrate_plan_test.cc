@@ -249,6 +249,10 @@ TEST(MigratePlan, ClustersThatNeedTheOperator) {
   state = ThreeOf(ServerProgram::kEtcd);
   state.members[1].version = "3.4.23";
   EXPECT_THAT(reason(state), HasSubstr("b runs etcd 3.4.23"));
+  state.members[1].version = "3.5.5";
+  EXPECT_THAT(reason(state), HasSubstr("install etcd 3.5.33"));
+  state.members[1].version = "3.5.6";
+  EXPECT_EQ(NextMigrateStep(state, ServerProgram::kKvd).kind, Kind::kBegin);
   state = ThreeOf(ServerProgram::kEtcd);
   state.members[1].listed.set_islearner(true);
   EXPECT_THAT(reason(state), HasSubstr("b is a learner"));

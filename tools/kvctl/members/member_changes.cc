@@ -116,12 +116,13 @@ Status MemberChanges::ClearCorrupt(uint64_t id, bool* had_alarm) {
   return status;
 }
 
-Exit MemberChanges::TryPromote(uint64_t id, std::string* waiting) {
+Exit MemberChanges::TryPromote(uint64_t id, std::string* waiting, const std::string& endpoint) {
   waiting->clear();
   etcdserverpb::MemberPromoteRequest request;
   request.set_id(id);
   etcdserverpb::MemberPromoteResponse response;
-  const Status status = client_.Call(request, &response, Retry::kWrite);
+  const Status status = endpoint.empty() ? client_.Call(request, &response, Retry::kWrite)
+                                         : client_.CallEndpoint(endpoint, request, &response);
   // With --auto-promote-learners the leader may have promoted it already.
   if (status.ok() || ErrorOf(status) == Error::kMemberNotLearner) return Success();
   if (status.code() == Code::kNotFound || ErrorOf(status) == Error::kMemberIsReadReplica) {

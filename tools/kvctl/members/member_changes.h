@@ -39,8 +39,8 @@ class MemberChanges {
   Status ClearCorrupt(uint64_t id, bool* had_alarm);
 
   // Makes a learner a voter, if it has caught up with the leader. Otherwise *waiting says what it lacks.
-  // Errors: those after which waiting does not help.
-  Exit TryPromote(uint64_t id, std::string* waiting);
+  // `endpoint`: the member to ask; empty: any. Errors: those after which waiting does not help.
+  Exit TryPromote(uint64_t id, std::string* waiting, const std::string& endpoint = "");
   // Repeats TryPromote, and calls `say` with each new reason.
   Exit Promote(uint64_t id, absl::Time deadline, absl::FunctionRef<void(const std::string&)> say);
 

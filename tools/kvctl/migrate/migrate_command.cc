@@ -461,7 +461,10 @@ class Migration {
 
   Exit Promote(const MigrateState& state, uint64_t id) {
     std::string waiting;
-    if (Exit exit = changes().TryPromote(id, &waiting); !exit.ok()) return exit;
+    // With authentication, etcd before 3.5.28 and 3.6.9 refuses a promotion that a follower has forwarded.
+    const MigrateMember* leader = state.Find(state.leader);
+    const std::string endpoint = leader == nullptr ? "" : leader->endpoint;
+    if (Exit exit = changes().TryPromote(id, &waiting, endpoint); !exit.ok()) return exit;
     if (!waiting.empty()) return WaitForNew(waiting);
     Say(base::StrCat("    ", state.replacement->old.name(), " has caught up and votes"));
     return Success();

@@ -17,6 +17,9 @@ using server::Version;
 using Kind = MigrateStep::Kind;
 
 constexpr Version kOldestEtcd{3, 5, 0};
+// Members of earlier releases of 3.5 can skip or refuse entries of the log after a crash or a received snapshot. A new
+// member would copy the data of one of them.
+constexpr Version kOldestSafeEtcd{3, 5, 6};
 // So many that one can be missing.
 constexpr size_t kFewestMembers = 3;
 // etcd's quota if no flag sets one. Close to it, the new etcd needs a larger one to take the data.
@@ -122,6 +125,12 @@ MigrateStep CheckCluster(const MigrateState& state, ServerProgram to) {
     if (member.program == ServerProgram::kEtcd && VersionOf(member.version) < kOldestEtcd) {
       return stop(base::StrCat(Label(member), " runs etcd ", member.version,
                                "; kvd joins clusters of etcd 3.5 or newer, so upgrade etcd first"));
+    }
+    if (member.program == ServerProgram::kEtcd && to == ServerProgram::kKvd &&
+        VersionOf(member.version) < kOldestSafeEtcd) {
+      return stop(base::StrCat(Label(member), " runs etcd ", member.version,
+                               ", whose members can silently get different data; install etcd 3.5.33 or a "
+                               "later 3.5 on all members first"));
     }
   }
   if (!state.downgrade_target.empty() && state.downgrade_target != state.version) {
