@@ -52,8 +52,8 @@ class CallMessages final : public Messages {
 class WatchMessages final : public Messages {
  public:
   WatchMessages(const std::shared_ptr<Connection>& shared, KeyRange keys, const WatchOptions& options,
-                std::chrono::milliseconds patience)
-      : Messages(shared, patience), keys_(std::move(keys)), options_(options) {}
+                std::chrono::milliseconds patience, Outages outages)
+      : Messages(shared, patience), keys_(std::move(keys)), options_(options), outages_(std::move(outages)) {}
 
   void RequestProgress() override {
     Post([this] { stream_->WantProgress(true); });
@@ -75,10 +75,13 @@ class WatchMessages final : public Messages {
 
   void OnLink(const Status& link) {
     const bool was_served = std::exchange(link_, link).ok();
+    outages_.on_link(link);
     if (link.ok()) return give_up_.Clear();
-    if (was_served)
-      give_up_.After(patience_,
-                     [this] { End(connection_->Explain(StatusOf(Error::kDeadlineExceeded), link_)); });
+    if (!was_served) return;
+    give_up_.After(patience_, [this] {
+      const Status why = connection_->Explain(StatusOf(Error::kDeadlineExceeded), link_);
+      if (!outages_.outlasts(why)) End(why);
+    });
   }
 
   void SetPaused(bool paused) override { stream_->SetPaused(paused); }
@@ -92,6 +95,7 @@ class WatchMessages final : public Messages {
 
   const KeyRange keys_;
   const WatchOptions options_;
+  const Outages outages_;
   Status link_;
   std::string message_;
   std::unique_ptr<WatchStream> stream_;
@@ -112,8 +116,9 @@ std::shared_ptr<Messages> Messages::OfCall(const std::shared_ptr<Connection>& sh
 }
 
 std::shared_ptr<Messages> Messages::OfWatch(const std::shared_ptr<Connection>& shared, const KeyRange& keys,
-                                            const WatchOptions& options, std::chrono::milliseconds patience) {
-  auto watch = std::make_shared<WatchMessages>(shared, keys, options, patience);
+                                            const WatchOptions& options, std::chrono::milliseconds patience,
+                                            Outages outages) {
+  auto watch = std::make_shared<WatchMessages>(shared, keys, options, patience, std::move(outages));
   watch->Launch({});
   return watch;
 }

@@ -3,6 +3,7 @@
 // Threads: the public functions are thread-safe. Ownership: see Activity.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -12,6 +13,14 @@
 
 namespace kvd::embed {
 
+// For a watch that may wait longer than its patience. Both functions run on the client's loop.
+struct Outages {
+  // OK when a member has the watch. Otherwise why none has.
+  std::function<void(const Status& link)> on_link = [](const Status&) {};
+  // Is asked once, when an outage has lasted for the patience. True: the watch waits on, without a limit.
+  std::function<bool(const Status& why)> outlasts = [](const Status&) { return false; };
+};
+
 class Messages : public Activity {
  public:
   // Both fail when no member has served them for `patience`. A call is repeated only before its first message.
@@ -20,7 +29,8 @@ class Messages : public Activity {
                                           const Limit& limit);
   // Without the responses that create the watch. See WatchStream.
   static std::shared_ptr<Messages> OfWatch(const std::shared_ptr<Connection>& shared, const KeyRange& keys,
-                                           const WatchOptions& options, std::chrono::milliseconds patience);
+                                           const WatchOptions& options, std::chrono::milliseconds patience,
+                                           Outages outages);
 
   // As Feed::Next. After the last message of a call that has succeeded, there is no value and the status is OK.
   Result<std::string> Next(const CallOptions& options) { return mailbox_->Next(options).Get(); }

@@ -14,6 +14,7 @@ add_library(kvctl_lib STATIC
   commands/interval_words.cc
   commands/kv_commands.cc
   commands/kv_requests.cc
+  commands/lasting_command.cc
   commands/lease_commands.cc
   commands/limit_commands.cc
   commands/line_parser.cc

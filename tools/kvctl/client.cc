@@ -206,7 +206,7 @@ Status Client::Stream(const std::string& endpoint, const Message& request, Messa
 
 std::shared_ptr<embed::Messages> Client::Watch(const KeyRange& keys, const WatchOptions& watch) {
   return embed::Messages::OfWatch(connection(), keys, watch,
-                                  absl::ToChronoMilliseconds(options_.command_timeout));
+                                  absl::ToChronoMilliseconds(options_.command_timeout), {});
 }
 
 Status Client::Read(embed::Messages& messages, Message* response, absl::FunctionRef<bool()> use,

@@ -62,7 +62,8 @@ Manual::Group KeyPages() {
            "kvctl watch services/ --prefix\n"
            "kvctl watch config --rev 42 --prev-kv\n"
            "kvctl watch config -- sh -c 'echo $ETCD_WATCH_KEY is $ETCD_WATCH_VALUE'",
-           "Runs until it is interrupted. If its member fails, it continues at the next endpoint."},
+           "Runs until it is interrupted. If its member fails, it continues at the next endpoint, or waits "
+           "for one."},
           {"history",
            "kvctl history config --diff\n"
            "kvctl history services/ --prefix --rev 42\n"

@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "commands/kv_requests.h"
+#include "commands/lasting_command.h"
 #include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
@@ -75,7 +76,10 @@ class LeaseListCommand final : public Command {
 
 class KeepAliveCommand final : public Command {
  public:
-  void DefineFlags(FlagSet& flags) override { flags.Bool("once", &once_, "renew once and exit"); }
+  void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
+    flags.Bool("once", &once_, "renew once and exit");
+  }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (args.size() != 1) return Fail(kExitBadArgs, "lease keep-alive command needs lease ID as argument");
@@ -93,13 +97,18 @@ class KeepAliveCommand final : public Command {
   }
 
   // Ends when the lease is gone, or when no renewal has succeeded for its whole TTL.
-  static Exit Forever(Session& session, int64_t id) {
-    absl::Time expiry = base::SteadyNow() + session.options().command_timeout;
-    while (base::SteadyNow() < expiry) {
+  Exit Forever(Session& session, int64_t id) const {
+    if (Exit exit = session.LogIn(); !exit.ok()) return exit;
+    LastingCommand lasting(session, *flags_);
+    std::optional<absl::Time> expiry;  // known after the first renewal
+    while (!expiry || base::SteadyNow() < *expiry) {
       etcdserverpb::LeaseKeepAliveResponse response;
-      const Status status = session.client().RenewLease(id, expiry - base::SteadyNow(), &response);
+      const Status status = session.client().RenewLease(
+          id, expiry ? *expiry - base::SteadyNow() : session.options().command_timeout, &response);
+      if (lasting.Repeats(status)) continue;
       if (status.code() == Code::kNotFound) break;
       if (!status.ok()) {
+        if (!expiry) return FailedCall(status, kExitBadConnection);
         absl::SleepFor(absl::Milliseconds(500));
         continue;
       }
@@ -114,6 +123,7 @@ class KeepAliveCommand final : public Command {
     return Success();
   }
 
+  FlagSet* flags_ = nullptr;
   bool once_ = false;
 };
 

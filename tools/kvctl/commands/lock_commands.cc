@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "client/recipes.h"
 #include "command.h"
+#include "commands/lasting_command.h"
 #include "kvd/async_client.h"
 #include "process.h"
 
@@ -14,17 +15,15 @@ namespace {
 constexpr std::chrono::milliseconds kLookForSignal{100};
 
 // Waits for the lock or the leadership, or for a signal.
-Exit Acquire(Session& session, const std::string& name, const std::string& value, int64_t ttl,
-             std::unique_ptr<Claim>* claim) {
+Exit Acquire(Session& session, LastingCommand& lasting, const std::string& name, const std::string& value,
+             int64_t ttl, std::unique_ptr<Claim>* claim) {
   if (Exit exit = session.LogIn(); !exit.ok()) return exit;
-  CatchStopSignals();
-  // Unlike the wait, the grant has --command-timeout.
   etcdserverpb::LeaseGrantRequest request;
   request.set_ttl(ttl);
   etcdserverpb::LeaseGrantResponse lease;
   const embed::Time asked = embed::Now();
-  if (const Status status = session.client().Call(request, &lease, Retry::kRead); !status.ok())
-    return FailedCall(status);
+  if (const Status status = lasting.Call(request, &lease); !status.ok()) return FailedCall(status);
+  CatchStopSignals();
   std::stop_source stop;
   auto turn =
       embed::MakePatientClaim(session.client().connection(), name, value, {kForever, stop.get_token()}, {},
@@ -40,12 +39,11 @@ Exit Acquire(Session& session, const std::string& name, const std::string& value
 }
 
 // `lost`: the error text if the key of the claim has been deleted.
-Exit ReadClaim(Session& session, const Claim& claim, const std::string& lost,
+Exit ReadClaim(LastingCommand& lasting, const Claim& claim, const std::string& lost,
                etcdserverpb::RangeResponse* found) {
   etcdserverpb::RangeRequest request;
   request.set_key(claim.key());
-  if (const Status status = session.client().Call(request, found, Retry::kRead); !status.ok())
-    return FailedCall(status);
+  if (const Status status = lasting.Call(request, found); !status.ok()) return FailedCall(status);
   return !found->kvs().empty() && found->kvs(0).create_revision() == claim.revision()
              ? Success()
              : Fail(kExitError, lost);
@@ -70,6 +68,7 @@ Exit Hold(Session& session, Claim& claim, const etcdserverpb::RangeResponse& key
 class LockCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
     flags.Int64("ttl", &ttl_, "seconds that the lock outlives this program");
   }
 
@@ -77,15 +76,16 @@ class LockCommand final : public Command {
     if (args.empty()) {
       return Fail(kExitBadArgs, "lock takes a lock name argument and an optional command to execute");
     }
+    LastingCommand lasting(session, *flags_);
     std::unique_ptr<Claim> lock;
     etcdserverpb::RangeResponse key;
-    if (Exit exit = Acquire(session, args[0], "", ttl_, &lock); !exit.ok()) return exit;
-    if (Exit exit = ReadClaim(session, *lock, "lock lost on init", &key); !exit.ok()) return exit;
+    if (Exit exit = Acquire(session, lasting, args[0], "", ttl_, &lock); !exit.ok()) return exit;
+    if (Exit exit = ReadClaim(lasting, *lock, "lock lost on init", &key); !exit.ok()) return exit;
     if (args.size() == 1) return Hold(session, *lock, key, "session expired");
     const int status =
         RunChild({args.begin() + 1, args.end()},
                  {{"ETCD_LOCK_KEY", lock->key()}, {"ETCD_LOCK_REV", base::StrCat(key.header().revision())}});
-    Exit unlocked = ReadClaim(session, *lock, "the lock was lost while the command ran", &key);
+    Exit unlocked = ReadClaim(lasting, *lock, "the lock was lost while the command ran", &key);
     if (unlocked.ok()) unlocked = Release(session, *lock);
     if (status == 0) return unlocked;
     if (!unlocked.ok()) session.err() << "Warning: " << unlocked.message << "\n";
@@ -94,12 +94,14 @@ class LockCommand final : public Command {
   }
 
  private:
+  FlagSet* flags_ = nullptr;
   int64_t ttl_ = 10;
 };
 
 class ElectCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
     flags.Bool("listen", &listen_, "show who is elected, without taking part", 'l');
     flags.Int64("ttl", &ttl_, "seconds that the leadership outlives this program");
   }
@@ -115,12 +117,17 @@ class ElectCommand final : public Command {
   }
 
  private:
-  static Exit Observe(Session& session, const std::string& name) {
+  Exit Observe(Session& session, const std::string& name) const {
     if (Exit exit = session.LogIn(); !exit.ok()) return exit;
     CatchStopSignals();
-    const auto observer = AsyncClient(session.client().connection())
-                              .Observe(name, {absl::ToChronoMilliseconds(session.options().command_timeout)})
-                              .Get();
+    LastingCommand lasting(session, *flags_);
+    const auto begin = [&] {
+      return AsyncClient(session.client().connection())
+          .Observe(name, {absl::ToChronoMilliseconds(session.options().command_timeout)})
+          .Get();
+    };
+    auto observer = begin();
+    while (lasting.Repeats(observer.status())) observer = begin();
     while (observer.ok() && !WasStopped()) {
       const Result<std::optional<KeyValue>> next = (*observer)->Next({kLookForSignal});
       if (next.status().code() == Code::kDeadlineExceeded) continue;
@@ -132,9 +139,9 @@ class ElectCommand final : public Command {
       request.set_key(leader->key);
       request.set_revision(leader->mod_revision);
       etcdserverpb::RangeResponse shown;
-      Status read = session.client().Call(request, &shown, Retry::kRead);
+      Status read = lasting.Call(request, &shown);
       request.clear_revision();
-      if (read.is_compacted()) read = session.client().Call(request, &shown, Retry::kRead);
+      if (read.is_compacted()) read = lasting.Call(request, &shown);
       shown.clear_count();
       if (!read.ok() || !session.printer().Get(shown).ok()) break;
       session.out().flush();
@@ -144,15 +151,17 @@ class ElectCommand final : public Command {
 
   Exit Campaign(Session& session, const std::string& name, const std::string& value) const {
     constexpr char kLost[] = "elect: session expired";
+    LastingCommand lasting(session, *flags_);
     std::unique_ptr<Claim> leadership;
     etcdserverpb::RangeResponse key;
-    if (Exit exit = Acquire(session, name, value, ttl_, &leadership); !exit.ok()) return exit;
-    if (Exit exit = ReadClaim(session, *leadership, kLost, &key); !exit.ok()) return exit;
+    if (Exit exit = Acquire(session, lasting, name, value, ttl_, &leadership); !exit.ok()) return exit;
+    if (Exit exit = ReadClaim(lasting, *leadership, kLost, &key); !exit.ok()) return exit;
     return Hold(session, *leadership, key, kLost);
   }
 
+  FlagSet* flags_ = nullptr;
   bool listen_ = false;
-  int64_t ttl_ = 10;
+  int64_t ttl_ = 60;
 };
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include "base/notification.h"
 #include "base/strings.h"
 #include "command.h"
+#include "commands/lasting_command.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "password_prompt.h"
 
@@ -105,6 +106,7 @@ class Destination {
 class MirrorCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
     flags.String("prefix", &prefix_, "only keys with this prefix");
     flags.Int64("rev", &revision_, "copy only the changes from this revision on");
     flags.Uint64("max-txn-ops", &max_txn_ops_, "changes in one transaction at the destination");
@@ -132,15 +134,16 @@ class MirrorCommand final : public Command {
     if (!client.ok()) return Fail(kExitBadArgs, std::string(client.status().message()));
     if (Exit exit = session.LogIn(); !exit.ok()) return exit;
 
+    LastingCommand source(session, *flags_);
     Reporter reporter(session.out());
     Destination destination(**client, session, reporter, max_txn_ops_);
     int64_t next = revision_;
     if (next <= 1) {
-      if (Status status = CopyAll(session.client(), destination, &next); !status.ok()) {
+      if (Status status = CopyAll(source, destination, &next); !status.ok()) {
         return FailedCall(status);
       }
     }
-    return FailedCall(Follow(session, destination, next));
+    return FailedCall(Follow(session, source, destination, next));
   }
 
  private:
@@ -164,14 +167,14 @@ class MirrorCommand final : public Command {
   }
 
   // Copies the keys as they are at one revision. *next becomes the revision after it.
-  Status CopyAll(Client& source, Destination& destination, int64_t* next) const {
+  Status CopyAll(LastingCommand& source, Destination& destination, int64_t* next) const {
     RangeRequest request;
     request.set_key(prefix_.empty() ? std::string(1, '\0') : prefix_);
     request.set_range_end(base::PrefixRangeEnd(prefix_));
     request.set_limit(kPageKeys);
     while (true) {
       RangeResponse page;
-      if (Status status = source.Call(request, &page, Retry::kRead); !status.ok()) {
+      if (Status status = source.Call(request, &page); !status.ok()) {
         return status;
       }
       if (request.revision() == 0) request.set_revision(page.header().revision());
@@ -186,10 +189,11 @@ class MirrorCommand final : public Command {
   }
 
   // Returns why it cannot go on.
-  Status Follow(Session& session, Destination& destination, int64_t next) const {
+  Status Follow(Session& session, LastingCommand& source, Destination& destination, int64_t next) const {
     Status failed;
     WatchResponse response;
-    const auto watch = session.client().Watch(KeyRange::Prefix(prefix_), {.from_revision = next});
+    const auto watch = source.Watch(KeyRange::Prefix(prefix_), {.from_revision = next},
+                                    LastingCommand::WithoutLeader::kWait);
     const Status ended = session.client().Read(*watch, &response,
                                                [&] { return (failed = Apply(response, destination)).ok(); });
     if (!failed.ok()) return failed;
@@ -214,6 +218,7 @@ class MirrorCommand final : public Command {
     return destination.Commit();
   }
 
+  FlagSet* flags_ = nullptr;
   std::string prefix_;
   std::string dest_prefix_;
   bool no_dest_prefix_ = false;

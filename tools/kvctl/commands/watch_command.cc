@@ -2,14 +2,17 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <optional>
 #include <string>
 #include <thread>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_join.h"
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "client/messages.h"
 #include "command.h"
+#include "commands/lasting_command.h"
 #include "commands/line_parser.h"
 #include "go_format.h"
 #include "process.h"
@@ -117,14 +120,20 @@ class WatchCommand final : public Command {
         return exit;
     }
     if (Exit exit = session.LogIn(); !exit.ok()) return exit;
+    const absl::Cleanup end_reports = [this] { lasting_.reset(); };
     if (interactive_) return Interactive(session);
-    const Status status = Follow(session, *session.client().Watch(order.keys, order.options), order);
+    const Status status = Follow(session, *Begin(session, order), order);
     if (command_failed_) return Fail(kExitError, "");
     if (status.code() == Code::kDeadlineExceeded) return FailedCall(status, kExitBadConnection);
     return Fail(kExitInterrupted, "watch is canceled by the server");
   }
 
  private:
+  std::shared_ptr<embed::Messages> Begin(Session& session, const WatchOrder& order) {
+    if (!lasting_) lasting_.emplace(session, *flags_);
+    return lasting_->Watch(order.keys, order.options, LastingCommand::WithoutLeader::kEnd);
+  }
+
   // This thread reads lines from stdin, and each watch has a thread that prints.
   Exit Interactive(Session& session) {
     Exit exit = Success();
@@ -157,7 +166,7 @@ class WatchCommand final : public Command {
     WatchOrder order;
     if (Exit exit = line_words.Build(*args, flags.args_before_dash(), session.env(), &order); !exit.ok())
       return exit;
-    const std::shared_ptr<embed::Messages> watch = session.client().Watch(order.keys, order.options);
+    const std::shared_ptr<embed::Messages> watch = Begin(session, order);
     watches_.emplace_back(watch, [this, &session, watch, order] { (void)Follow(session, *watch, order); });
     return Success();
   }
@@ -199,6 +208,7 @@ class WatchCommand final : public Command {
   base::Mutex output_;
   std::vector<std::pair<std::shared_ptr<embed::Messages>, std::thread>> watches_;
   bool command_failed_ = false;
+  std::optional<LastingCommand> lasting_;  // from the first watch until the end of Run
 };
 
 }  // namespace
