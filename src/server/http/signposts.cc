@@ -4,8 +4,10 @@
 #include <string>
 #include <string_view>
 
+#include "base/log.h"
 #include "base/strings.h"
 #include "net/front_door.h"
+#include "net/log_limit.h"
 #include "server/http/v2/v3_call.h"
 
 namespace kvd::server {
@@ -35,9 +37,17 @@ std::string RootAdvice(bool has_gateway) {
 
 void RegisterSignposts(net::FrontDoor& door, bool has_gateway) {
   // Clients of v2 show the message. It has no errorCode, which they could take for a missing key.
+  const auto log_limit = std::make_shared<net::LogLimit>();
   for (const char* path : {"/v2", "/v2/"}) {
-    door.RegisterHttp("", path, [has_gateway](const std::shared_ptr<net::HttpCall>& call) {
-      call->Reply(V2Message(404, V2Advice(call->request().path, has_gateway)));
+    door.RegisterHttp("", path, [has_gateway, log_limit](const std::shared_ptr<net::HttpCall>& call) {
+      const net::HttpRequest& request = call->request();
+      const std::string advice = V2Advice(request.path, has_gateway);
+      // A client that tries all endpoints notices nothing until the last etcd is gone.
+      if (log_limit->Allow(call->executor().clock().Monotonic())) {
+        KVD_LOG(kWarn, "refused a request for etcd's v2 API", {"remote-addr", request.peer},
+                {"reason", advice});
+      }
+      call->Reply(V2Message(404, advice));
     });
   }
   door.RegisterHttp("", "/", [has_gateway](const std::shared_ptr<net::HttpCall>& call) {
