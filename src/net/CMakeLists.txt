@@ -1,5 +1,6 @@
 kvd_room(net
   SOURCES
+    body_stream.cc
     connection.cc
     connection_memory.cc
     front_door.cc
@@ -21,9 +22,14 @@ kvd_room(net
     timer_wheel.cc
     tls_transport.cc
     transport.cc
+    websocket.cc
   DEPS kvd_base kvd_net_http kvd_net_tls absl::any_invocable absl::flat_hash_map absl::flat_hash_set absl::statusor
   PRIVATE_DEPS kvd_asio kvd_net_dns absl::strings PkgConfig::NGHTTP2 ZLIB::ZLIB)
 
 foreach(part client dns http peer startup tls)
   add_subdirectory(${part})
 endforeach()
+
+# Beast's templates take long to optimise, and this file only copies bytes.
+set_source_files_properties(websocket.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+  COMPILE_OPTIONS "$<$<CONFIG:Release>:-O1;-g0;$<$<CXX_COMPILER_ID:Clang>:-mllvm;-inline-threshold=25>>")

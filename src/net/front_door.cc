@@ -261,6 +261,11 @@ void FrontDoor::RegisterHttp(std::string_view method, std::string_view path, Htt
   impl_->config->router.AddHttp(method, path, std::move(handler));
 }
 
+void FrontDoor::StreamHttpBodies(std::string_view path) {
+  KVD_CHECK(!impl_->started, "handlers are registered before Start");
+  impl_->config->router.StreamBodies(path);
+}
+
 void FrontDoor::SetHttpFilter(HttpFilter filter) {
   KVD_CHECK(!impl_->started, "the filter is set before Start");
   impl_->config->router.SetHttpFilter(std::move(filter));

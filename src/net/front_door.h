@@ -113,6 +113,9 @@ class FrontDoor {
   // matches, and 405 if the path is registered for other methods only. A handler for GET also gets HEAD. A
   // path with "//", "." or ".." is redirected to its clean form.
   void RegisterHttp(std::string_view method, std::string_view path, HttpHandler handler);
+  // The handler gets requests for exactly this path that announce no length as soon as their heads have arrived, with
+  // HttpRequest::body_stream.
+  void StreamHttpBodies(std::string_view path);
   // Sets the filter that sees every plain HTTP request before its handler. There can be one filter.
   void SetHttpFilter(HttpFilter filter);
   // There can be one filter. Set it before Start.

@@ -2,15 +2,18 @@
 
 #include <algorithm>
 #include <optional>
+#include <span>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "base/strings.h"
+#include "net/body_stream.h"
 #include "net/http/http_body_reader.h"
 #include "net/http/http_wire.h"
 #include "net/http/request_head.h"
 #include "net/http/request_target.h"
 #include "net/http_responder.h"
+#include "net/websocket.h"
 
 namespace kvd::net {
 namespace {
@@ -19,6 +22,8 @@ namespace {
 constexpr size_t kMaxAheadBytes = size_t{64} * 1024;
 // The next request is not parsed while this much of earlier responses is unsent.
 constexpr size_t kMaxUnsentBytes = size_t{64} * 1024;
+// A WebSocket is not read while this much is unsent.
+constexpr size_t kMaxUnsentSocketBytes = size_t{1} << 20;
 
 int HttpStatusOfHeadError(const absl::Status& error) {
   if (absl::IsResourceExhausted(error)) return 431;
@@ -26,7 +31,7 @@ int HttpStatusOfHeadError(const absl::Status& error) {
   return absl::IsFailedPrecondition(error) ? 505 : 400;
 }
 
-class Http1Session final : public Session, public WheelTimer {
+class Http1Session final : public Session, public WheelTimer, private WebSocket::Host {
  public:
   explicit Http1Session(Connection& connection)
       : connection_(connection),
@@ -45,7 +50,7 @@ class Http1Session final : public Session, public WheelTimer {
     ended_ = true;
     // For a handler that asks, a client that closes its sending side has left: nothing else tells that its
     // socket is closed while there is nothing to send.
-    if (call_ != nullptr) return !call_->on_cancelled;
+    if (call_ != nullptr) return !call_->on_cancelled && websocket_ == nullptr;
     return !pending_.empty() || (turn_over_ && !in_.empty());
   }
   void Produce(OutBuffer& out) override {
@@ -55,6 +60,7 @@ class Http1Session final : public Session, public WheelTimer {
     pending_.MoveTo(out, n);
     if (call_ != nullptr) {
       call_->Sent(n, connection_.thread());
+      if (websocket_ != nullptr) websocket_->Continue();
     } else if (!parsing_ && !closing_) {
       ArmTimer(
           connection_.config().options.http1_idle_timeout);  // the client is still reading the last response
@@ -66,7 +72,9 @@ class Http1Session final : public Session, public WheelTimer {
     return in_.size() >= kMaxAheadBytes || !connection_.memory().MayReceive();
   }
   ConnectionLoad load() const override {
-    return {in_.size() + head_reader_.held_bytes() + body_.size() + call_bytes_ + pending_.size(),
+    const size_t streamed = (body_stream_ == nullptr ? 0 : body_stream_->held_bytes()) +
+                            (websocket_ == nullptr ? 0 : websocket_->held_bytes());
+    return {in_.size() + head_reader_.held_bytes() + body_.size() + streamed + call_bytes_ + pending_.size(),
             pending_.size()};
   }
   size_t HeldByCallsBefore(base::Nanos time) const override {
@@ -78,6 +86,7 @@ class Http1Session final : public Session, public WheelTimer {
     ParseRequests();
   }
   void EndLargeRequests() override {
+    if (body_stream_ != nullptr) body_stream_->EndIfLarge();
     if (!parsing_ || closing_ || body_.size() <= base::MemoryBudget::kSmallBytes) return;
     connection_.memory().budget().Refuse(base::MemoryBudget::Refusal::kRequest);
     Refuse({.status = 503});
@@ -85,6 +94,10 @@ class Http1Session final : public Session, public WheelTimer {
   }
   void Drain() override {
     draining_ = true;
+    if (websocket_ != nullptr && !call_->on_cancelled) {  // it waits for its first message
+      websocket_->Close();
+      return OnSocketClosed();
+    }
     if (call_ != nullptr || parsing_ || !in_.empty()) return;
     // A client cannot tell whether a request had an effect if the connection ends under it. So a client that is
     // active gets one more response, which says "Connection: close".
@@ -99,6 +112,7 @@ class Http1Session final : public Session, public WheelTimer {
   void Lost() override {
     Disarm();
     *alive_ = nullptr;
+    EndStream();
     if (const std::shared_ptr<HttpCallShared> call = std::move(call_)) call->Cancel();
   }
 
@@ -123,7 +137,17 @@ class Http1Session final : public Session, public WheelTimer {
   Refusal ReadHead(std::string_view* bytes);
   Refusal ReadBody(std::string_view* bytes);
   Refusal MeetExpectation(const HttpHead& head);
+  bool StreamsBody();
   void Begin();
+  std::shared_ptr<BodyStream> BeginStream();
+  void FeedStream();
+  void EndStream();
+  absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(const HttpRequest& request,
+                                                              std::string_view protocol);
+  size_t TakeSocketInput(std::span<char> to) override;
+  void OnSocketOutput(std::string bytes) override;
+  void OnSocketText(std::string_view text) override { body_stream_->Append(text); }
+  void OnSocketClosed() override;
   void Refuse(const Refusal& refusal);
   void Head(HttpResponse response, bool whole);
   void Body(Message part);
@@ -152,6 +176,10 @@ class Http1Session final : public Session, public WheelTimer {
   std::shared_ptr<HttpCallShared> call_;  // the request that is being answered; null: none
   size_t call_body_bytes_ = 0;
   size_t call_bytes_ = 0;  // of its body, and of what its handler has announced
+  // For a call that reads its request while it arrives. The bytes come from the chunks, or from the WebSocket.
+  std::shared_ptr<BodyStream> body_stream_;
+  std::optional<HttpBodyReader> chunks_;  // unset after the last one
+  std::shared_ptr<WebSocket> websocket_;
   bool head_only_ = false;
   bool keep_alive_ = true;
   bool http10_ = false;
@@ -189,6 +217,10 @@ class Http1Session::Sink final : public HttpSink {
   void WhenRoom(base::Task task) override { thread_.Post(std::move(task)); }
   void Expect(size_t bytes) override {
     if (*session_ != nullptr) (*session_)->Expect(bytes);
+  }
+  absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(const HttpRequest& request,
+                                                              std::string_view protocol) override {
+    return (*session_)->AcceptWebSocket(request, protocol);
   }
 
  private:
@@ -266,13 +298,14 @@ void Http1Session::ParseRequests() {
     }
     std::string_view rest = std::string_view(in_).substr(used);
     Refusal refused = body_reader_ ? Refusal() : ReadHead(&rest);
-    if (refused.status == 0 && body_reader_) refused = ReadBody(&rest);
+    const bool streams = refused.status == 0 && StreamsBody();
+    if (refused.status == 0 && body_reader_ && !streams) refused = ReadBody(&rest);
     used = in_.size() - rest.size();
     if (refused.status != 0) {
       Refuse(refused);
       break;
     }
-    if (body_reader_ && body_reader_->done()) {
+    if (streams || (body_reader_ && body_reader_->done())) {
       const base::Nanos dispatched = connection_.thread().Now();
       Begin();
       turn_time_ += connection_.thread().Now() - dispatched;
@@ -285,6 +318,80 @@ void Http1Session::ParseRequests() {
   }
   in_.erase(0, used);
   in_parse_ = false;
+  if (body_stream_ != nullptr) FeedStream();
+}
+
+bool Http1Session::StreamsBody() {
+  return body_reader_ && !body_reader_->done() && !body_reader_->announced() &&
+         connection_.config().router.StreamsBody(head_reader_.head().target);
+}
+
+std::shared_ptr<BodyStream> Http1Session::BeginStream() {
+  body_stream_ = std::make_shared<BodyStream>(connection_.thread(), connection_.config().options,
+                                              connection_.memory().budget(), [this] {
+                                                ParseRequests();
+                                                connection_.OutputReady();  // and reads on
+                                              });
+  return body_stream_;
+}
+
+void Http1Session::FeedStream() {
+  if (websocket_ != nullptr) return websocket_->Continue();
+  std::string_view rest = in_;
+  while (chunks_ && body_stream_->has_room()) {
+    const absl::StatusOr<std::string_view> piece = chunks_->Next(&rest);
+    if (piece.ok()) body_stream_->Append(*piece);
+    if (!piece.ok() || chunks_->done()) {
+      body_stream_->End(piece.status());
+      keep_alive_ = keep_alive_ && piece.ok();
+      chunks_.reset();
+    } else if (piece->empty()) {
+      break;
+    }
+  }
+  in_.erase(0, in_.size() - rest.size());
+}
+
+void Http1Session::EndStream() {
+  if (chunks_ || websocket_ != nullptr) keep_alive_ = false;  // no next request can be found
+  chunks_.reset();
+  websocket_ = nullptr;
+  if (const std::shared_ptr<BodyStream> body = std::move(body_stream_)) body->Detach();
+}
+
+absl::StatusOr<std::shared_ptr<BodyStream>> Http1Session::AcceptWebSocket(const HttpRequest& request,
+                                                                          std::string_view protocol) {
+  if (http10_ || chunks_)
+    return absl::InvalidArgumentError("a WebSocket needs HTTP/1.1, and a request without a body");
+  absl::StatusOr<std::shared_ptr<WebSocket>> socket = WebSocket::Accept(
+      connection_.thread(), *this, request, protocol, connection_.config().options.max_http_body_bytes);
+  if (!socket.ok()) return socket.status();
+  websocket_ = *std::move(socket);
+  return BeginStream();
+}
+
+// Pings cause output, so a client that does not read is not read either.
+size_t Http1Session::TakeSocketInput(std::span<char> to) {
+  if (in_.empty() || !body_stream_->has_room() || pending_.size() >= kMaxUnsentSocketBytes) return 0;
+  const size_t size = in_.copy(to.data(), to.size());
+  in_.erase(0, size);
+  connection_.OutputReady();  // and reads on
+  return size;
+}
+
+void Http1Session::OnSocketOutput(std::string bytes) {
+  call_->queued += bytes.size();
+  pending_.Append(Message(std::move(bytes)));
+  connection_.OutputReady();
+}
+
+void Http1Session::OnSocketClosed() {
+  EndStream();
+  closing_ = true;
+  in_.clear();
+  call_bytes_ = 0;
+  std::exchange(call_, nullptr)->Cancel();
+  connection_.OutputReady();
 }
 
 void Http1Session::Begin() {
@@ -307,6 +414,10 @@ void Http1Session::Begin() {
   http10_ = head.http10;
   head_only_ = request.method == "HEAD";
   chunked_ = false;
+  if (StreamsBody()) {
+    chunks_ = std::move(body_reader_);
+    request.body_stream = BeginStream();
+  }
   ForgetRequest();
   call_ = std::make_shared<HttpCallShared>();
   DispatchHttp(connection_.config().router, connection_.thread(), std::move(request), call_,
@@ -329,7 +440,12 @@ void Http1Session::Refuse(const Refusal& refusal) {
 
 void Http1Session::Head(HttpResponse response, bool whole) {
   if (call_ == nullptr) return;
-  keep_alive_ = keep_alive_ && !draining_ && !(ended_ && in_.empty());
+  if (websocket_ != nullptr) {
+    Body(std::move(response.body));
+    if (whole) EndResponse();
+    return;
+  }
+  keep_alive_ = keep_alive_ && !draining_ && !(ended_ && in_.empty()) && !(whole && chunks_);
   bool bodyless = response.status < 200 || response.status == 204 || response.status == 304;
   std::string head = base::StrCat(http10_ ? "HTTP/1.0 " : "HTTP/1.1 ", response.status, " ",
                                   HttpStatusText(response.status), "\r\n");
@@ -357,6 +473,12 @@ void Http1Session::Head(HttpResponse response, bool whole) {
 
 void Http1Session::Body(Message part) {
   if (call_ == nullptr || head_only_ || part.size() == 0) return;
+  if (websocket_ != nullptr) {
+    // The frames count instead of the text. Otherwise the writer of a long line would wait for its beginning to be sent.
+    websocket_->Write(part.Join());
+    call_->Sent(part.size(), connection_.thread());
+    return connection_.ChargeMemory();
+  }
   if (chunked_) pending_.AppendCopy(base::StrCat(absl::Hex(part.size()), "\r\n"));
   pending_.Append(std::move(part));
   if (chunked_) pending_.AppendCopy(std::string_view("\r\n"));
@@ -366,6 +488,8 @@ void Http1Session::Body(Message part) {
 void Http1Session::EndResponse() {
   if (call_ == nullptr) return;
   if (chunked_ && !head_only_) pending_.AppendCopy(std::string_view("0\r\n\r\n"));
+  if (websocket_ != nullptr) websocket_->Close();
+  EndStream();
   call_.reset();
   call_bytes_ = 0;
   if (!keep_alive_ || draining_) {

@@ -113,7 +113,8 @@ bool Http2Stream::OnHeader(std::string_view name, std::string_view value) {
 
 // Reports what the request takes to the session, beyond Http2Session::kStreamBytes.
 void Http2Stream::CountInput() {
-  const size_t bytes = headers_.list_bytes() + assembler_.message().size() + held_.size() + body_.size();
+  const size_t bytes = headers_.list_bytes() + assembler_.message().size() + held_.size() + body_.size() +
+                       (call_.body_stream == nullptr ? 0 : call_.body_stream->held_bytes());
   session_->AddInput(static_cast<ptrdiff_t>(bytes) - static_cast<ptrdiff_t>(call_.input_bytes));
   call_.input_bytes = bytes;
 }
@@ -294,6 +295,10 @@ void Http2Stream::TakeData(std::string_view data) {
       return;
     case Mode::kHttp:
       if (response_.finishing()) break;  // answered before the request was complete
+      if (call_.body_stream != nullptr) {
+        call_.streamed_bytes += data.size();
+        return call_.body_stream->Append(data);
+      }
       body_.append(data);
       if (body_.size() > session_->options().max_http_body_bytes) {
         call_.http = std::make_shared<HttpCallShared>();
@@ -410,7 +415,9 @@ bool Http2Stream::HasRoom() const {
 
 void Http2Stream::OnRequestEnd() {
   call_.request_ended = true;
-  if (call_.mode == Mode::kHttp) {
+  if (call_.body_stream != nullptr) {
+    call_.body_stream->End(absl::OkStatus());
+  } else if (call_.mode == Mode::kHttp) {
     SetUnfinished(false);
     if (session_->MayBegin()) {
       DispatchHttpRequest();
@@ -477,6 +484,7 @@ void Http2Stream::OnClosed() {
   if (!complete) call_.cancelled.store(true, std::memory_order_relaxed);
   if (call_.grpc != nullptr) Report();
   response_.Detach();
+  if (const std::shared_ptr<BodyStream> body = std::move(call_.body_stream)) body->Detach();
   session_->AddInput(-static_cast<ptrdiff_t>(call_.input_bytes));
   session_->AddLasting(-static_cast<ptrdiff_t>(call_.lasting_bytes));
   SetUnfinished(false);
@@ -688,12 +696,15 @@ void Http2Stream::StartHttp() {
   call_.mode = Mode::kHttp;
   const Connection& connection = session_->connection();
   if (connection.listen().http && connection.config().methods.Find(headers_.path()) == nullptr) {
-    if (!HasMemory(/*bidi=*/false)) {
+    const bool streams =
+        connection.config().router.StreamsBody(headers_.path()) && !headers_.Find("content-length");
+    if (!HasMemory(/*bidi=*/streams)) {
       memory_->Refuse(base::MemoryBudget::Refusal::kCall);
       return RefuseHttp(503);
     }
-    SetUnfinished(true);
+    SetUnfinished(!streams);
     if (HasHttpToken(headers_.Find("expect").value_or(""), "100-continue")) response_.HttpContinue();
+    if (streams) StreamHttpBody();
     return;
   }
   HttpResponse response;
@@ -703,6 +714,15 @@ void Http2Stream::StartHttp() {
   response.body = Message(base::StrCat("invalid gRPC request content-type \"", type, "\"\n"));
   HttpHead(std::move(response), true);
   DropRequest();
+}
+
+void Http2Stream::StreamHttpBody() {
+  response_.SetUnlimited();
+  call_.body_stream = std::make_shared<BodyStream>(*thread_, session_->options(), *memory_, [this] {
+    CountInput();
+    Consume(std::exchange(call_.streamed_bytes, 0));
+  });
+  DispatchHttpRequest();
 }
 
 void Http2Stream::DispatchHttpRequest() {
@@ -716,6 +736,7 @@ void Http2Stream::DispatchHttpRequest() {
   });
   if (request.host.empty()) request.host = std::string(request.Header("host"));
   request.body = std::move(body_);
+  request.body_stream = call_.body_stream;
   request.peer = *call_.peer;
   request.certificate_name = certificate_name();
   request.received = call_.received;

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "base/memory_budget.h"
+#include "net/body_stream.h"
 #include "net/grpc_call.h"
 #include "net/grpc_wire.h"
 #include "net/http2_response.h"
@@ -84,6 +85,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void EndIfLate(base::Nanos now);
   // Ends an incomplete request that takes much, if memory is short.
   void EndIfLarge() {
+    if (call_.body_stream != nullptr) call_.body_stream->EndIfLarge();
     if (call_.unfinished && !response_.finishing() && IsLarge() && !memory_->HasRoomForLarge())
       RefuseForMemory();
   }
@@ -166,6 +168,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void OnMessage();
   void BeginCall();
   void DeliverEnd();
+  void StreamHttpBody();
   void DispatchHttpRequest();
   void RefuseHttp(int status);
   void SetUnfinished(bool unfinished);
@@ -227,6 +230,8 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     std::shared_ptr<StreamHandler> handler;
     base::Task on_cancelled;
     std::shared_ptr<HttpCallShared> http;
+    std::shared_ptr<BodyStream> body_stream;  // instead of body_
+    size_t streamed_bytes = 0;                // for which the client's window is not renewed yet
     std::atomic<bool> cancelled{false};
     std::atomic<bool> paused{false};
     bool waits_for_room = false;  // the session will call OnRoom

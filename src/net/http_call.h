@@ -13,11 +13,14 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/executor.h"
 #include "net/message.h"
 
 namespace kvd::net {
+
+class BodyStream;  // net/body_stream.h
 
 using HttpHeaders = std::vector<std::pair<std::string, std::string>>;
 
@@ -29,6 +32,8 @@ struct HttpRequest {
   std::string host;     // Host or :authority, or the host of a target that is a whole URL
   HttpHeaders headers;  // names in lower case
   std::string body;
+  // Set instead of `body` if the handler reads the body while it arrives (FrontDoor::StreamHttpBodies).
+  std::shared_ptr<BodyStream> body_stream;
   std::string peer;              // "address:port"
   std::string certificate_name;  // as in CallContext (net/grpc_call.h)
   bool secure = false;           // true if the connection uses TLS
@@ -38,6 +43,7 @@ struct HttpRequest {
   std::string_view Header(std::string_view name) const;
   // All values of a query parameter in their order, percent-decoded.
   std::vector<std::string> Query(std::string_view name) const;
+  bool AsksForWebSocket() const;
 };
 
 struct HttpResponse {
@@ -86,6 +92,13 @@ class HttpCall {
   virtual bool HasRoom() const = 0;
   virtual void WhenRoom(base::Task task) = 0;
   virtual void Expect(size_t bytes) = 0;
+  // Makes the connection a WebSocket, and returns the client's messages, each followed by a line feed. Each line of the
+  // response's body becomes a message; its status and headers are dropped. `protocol`: the subprotocol to name; may be
+  // empty. To be called only while the handler runs, before the response.
+  // Errors: kInvalidArgument for a request that is no valid handshake. The call then needs an ordinary response.
+  virtual absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(std::string_view /*protocol*/) {
+    return absl::InvalidArgumentError("a WebSocket needs HTTP/1.1");
+  }
 };
 
 using HttpHandler = absl::AnyInvocable<void(std::shared_ptr<HttpCall> call) const>;

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "net/http/http_wire.h"
+#include "net/http/request_head.h"
 #include "net/http/request_target.h"
 
 namespace kvd::net {
@@ -87,6 +88,9 @@ class HttpCallImpl final : public HttpCall {
   bool HasRoom() const override { return sink_->HasRoom(); }
   void WhenRoom(base::Task task) override { sink_->WhenRoom(std::move(task)); }
   void Expect(size_t bytes) override { sink_->Expect(bytes); }
+  absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(std::string_view protocol) override {
+    return sink_->AcceptWebSocket(request_, protocol);
+  }
 
  private:
   enum class State { kOpen, kBody, kDone };
@@ -164,6 +168,10 @@ std::string_view HttpRequest::Header(std::string_view name) const {
     if (key == name) return value;
   }
   return {};
+}
+
+bool HttpRequest::AsksForWebSocket() const {
+  return HasHttpToken(Header("upgrade"), "websocket") && HasHttpToken(Header("connection"), "upgrade");
 }
 
 std::vector<std::string> HttpRequest::Query(std::string_view name) const {

@@ -49,6 +49,10 @@ class HttpSink {
   virtual bool HasRoom() const = 0;
   virtual void WhenRoom(base::Task task) = 0;
   virtual void Expect(size_t bytes) = 0;
+  virtual absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(const HttpRequest& /*request*/,
+                                                                      std::string_view /*protocol*/) {
+    return absl::InvalidArgumentError("a WebSocket needs HTTP/1.1");
+  }
 };
 
 // Sets the path and query of `request` from its target. Then calls the filter, and the handler that is

@@ -15,6 +15,10 @@ void Router::AddHttp(std::string_view method, std::string_view path, HttpHandler
   http_.insert(place, HttpRoute{std::string(method), std::string(path), std::move(handler)});
 }
 
+bool Router::StreamsBody(std::string_view target) const {
+  return std::find(streamed_.begin(), streamed_.end(), target.substr(0, target.find('?'))) != streamed_.end();
+}
+
 Router::HttpMatch Router::FindHttp(std::string_view method, std::string_view path) const {
   HttpMatch match;
   std::string_view matched;  // the path of the longest match; only its methods count

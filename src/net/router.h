@@ -16,6 +16,10 @@ class Router {
  public:
   void AddHttp(std::string_view method, std::string_view path, HttpHandler handler);
 
+  void StreamBodies(std::string_view path) { streamed_.emplace_back(path); }
+  // `target`: as it was sent.
+  bool StreamsBody(std::string_view target) const;
+
   void SetHttpFilter(HttpFilter filter) { http_filter_ = std::move(filter); }
   // Null if no filter was set.
   const HttpFilter& http_filter() const { return http_filter_; }
@@ -35,6 +39,7 @@ class Router {
 
   HttpFilter http_filter_;
   std::vector<HttpRoute> http_;  // longest path first
+  std::vector<std::string> streamed_;
 };
 
 }  // namespace kvd::net

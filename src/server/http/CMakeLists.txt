@@ -16,6 +16,7 @@ kvd_part(server http
     health_metrics.cc
     http_endpoints.cc
     signposts.cc
+    gateway/arriving_messages.cc
     gateway/gateway.cc
     gateway/go_json.cc
     gateway/json_body.cc
@@ -25,6 +26,7 @@ kvd_part(server http
     gateway/openapi.cc
     gateway/routes.cc
     gateway/status_json.cc
+    gateway/websocket_login.cc
     ui/ui_pages.cc
     v2/v2_members.cc
     v2/v2_stats.cc

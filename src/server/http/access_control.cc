@@ -12,6 +12,7 @@
 namespace kvd::server {
 namespace {
 
+constexpr int kForbidden = 403;
 constexpr int kMisdirectedRequest = 421;
 
 bool AllowsAll(const std::vector<std::string>& list) {
@@ -25,7 +26,20 @@ std::string_view HostOf(std::string_view authority) {
   return authority.find(':', colon + 1) == std::string_view::npos ? authority.substr(0, colon) : authority;
 }
 
+void RefuseAccess(net::HttpCall& call, int status, std::string text) {
+  call.Reply({.status = status,
+              .headers = {{"Content-Type", "text/plain; charset=utf-8"}},
+              .body = std::move(text)});
+}
+
 }  // namespace
+
+bool IsTrustedOrigin(const net::HttpRequest& request, const std::vector<std::string>& origins) {
+  const std::string_view origin = request.Header("origin");
+  const size_t scheme = origin.find("://");
+  return origin.empty() || (scheme != std::string_view::npos && (origin.substr(scheme + 3) == request.host ||
+                                                                 absl::c_linear_search(origins, origin)));
+}
 
 void ControlAccess(net::FrontDoor& door, std::vector<std::string> hosts, std::vector<std::string> origins) {
   const bool any_host = AllowsAll(hosts);
@@ -40,13 +54,19 @@ void ControlAccess(net::FrontDoor& door, std::vector<std::string> hosts, std::ve
         KVD_LOG(kWarn, "rejecting HTTP request to prevent DNS rebinding attacks",
                 {"host", host.substr(0, net::LogLimit::kMaxTextBytes)});
       }
-      net::HttpResponse refusal;
-      refusal.status = kMisdirectedRequest;
-      refusal.headers.emplace_back("Content-Type", "text/plain; charset=utf-8");
-      refusal.body = std::string(
-          "the Host header of the request is not allowed here: use TLS, or add the name to "
-          "--host-whitelist\n");
-      call->Reply(std::move(refusal));
+      RefuseAccess(*call, kMisdirectedRequest,
+                   "the Host header of the request is not allowed here: use TLS, or add the name to "
+                   "--host-whitelist\n");
+      return true;
+    }
+    // A browser lets every page read the messages of a WebSocket.
+    if (!any_origin && request.AsksForWebSocket() && !IsTrustedOrigin(request, origins)) {
+      if (log_limit->Allow(call->executor().clock().Monotonic())) {
+        KVD_LOG(kWarn, "rejecting a WebSocket of an origin that --cors does not list",
+                {"origin", request.Header("origin").substr(0, net::LogLimit::kMaxTextBytes)});
+      }
+      RefuseAccess(*call, kForbidden,
+                   "the Origin header of the WebSocket is not allowed here: add it to --cors\n");
       return true;
     }
     const std::string_view origin = any_origin ? "*" : request.Header("origin");

@@ -72,8 +72,8 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
   http_.RegisterVariables(door_, descriptors.limit);
   ControlAccess(door_, config.host_whitelist, config.cors);
   if (config.enable_grpc_gateway) {
-    gateway_ =
-        std::make_unique<Gateway>(door_.methods(), threads.lists, GatewayOptions{config.MaxReceiveBytes()});
+    gateway_ = std::make_unique<Gateway>(door_.methods(), threads.lists,
+                                         GatewayOptions{config.MaxReceiveBytes(), config.cors});
     gateway_->Register(door_);
     recent_load_ = std::make_unique<RecentLoad>(methods_, gate.maintenance().LogSyncs(), threads.background);
     RegisterUiPages(door_, [&load = *recent_load_] { return load.Json(); });

@@ -4,6 +4,9 @@
 // A request is translated into the message of its gRPC method (routes.h), and goes to the handler that serves
 // gRPC calls. The translation works from the descriptions of the messages; no method has code here.
 //
+// Each path also takes a WebSocket, whose messages are those of the request and of the response. The methods with a
+// stream of requests also read an HTTP body without a length while it arrives.
+//
 // etcd's gateway is one gRPC client, whose connection all requests share: --max-concurrent-streams limits
 // them together, and one client can take all places. Here each client connection has this limit for itself.
 //
@@ -36,6 +39,7 @@ struct JsonCallSetup;
 
 struct GatewayOptions {
   uint64_t max_message_bytes = UINT32_MAX;  // of a request after its translation
+  std::vector<std::string> origins = {};    // --cors
 };
 
 class Gateway {
@@ -59,6 +63,8 @@ class Gateway {
   using Messages = absl::StatusOr<std::vector<std::string>>;
 
   void Start(const Binding& binding, const JsonCallSetup& setup, Messages messages) const;
+  void StartArriving(const Binding& binding, const JsonCallSetup& setup,
+                     std::shared_ptr<net::BodyStream> body) const;
 
   const net::MethodTable& methods_;
   base::Executor& lists_;

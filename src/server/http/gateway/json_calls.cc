@@ -14,6 +14,7 @@
 #include "net/grpc_call.h"
 #include "net/grpc_wire.h"
 #include "net/io_threads.h"
+#include "server/http/gateway/arriving_messages.h"
 #include "server/http/gateway/json_body.h"
 
 namespace kvd::server {
@@ -30,6 +31,7 @@ class JsonCall : public Call {
   // The client sends metadata as headers with a prefix. Its token may also come as Authorization.
   std::optional<std::string_view> metadata(std::string_view key) const override {
     constexpr std::string_view kMetadataPrefix = "grpc-metadata-";
+    if (!token_.empty() && key == "authorization") return token_;
     for (const auto& [name, value] : http_->request().headers) {
       const std::string_view header = name;
       const bool is_token = key == "authorization" && header == key;
@@ -56,6 +58,7 @@ class JsonCall : public Call {
         methods_(*setup.methods),
         method_(*setup.method),
         deadline_(setup.deadline),
+        token_(setup.token),
         body_(JsonBody::New(setup.http, *setup.response, form)) {}
 
   // Answers DEADLINE_EXCEEDED when the deadline passes, and then runs `cancel`, unless this call is destroyed
@@ -102,6 +105,7 @@ class JsonCall : public Call {
   const net::MethodTable& methods_;
   const net::GrpcMethod& method_;
   const base::Nanos deadline_;
+  const std::string token_;
   const std::shared_ptr<JsonBody> body_;
   std::atomic<bool> late_{false};  // the deadline has passed
 
@@ -209,9 +213,11 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
                              public net::WriteEvents,
                              public std::enable_shared_from_this<JsonStreamCall> {
  public:
-  JsonStreamCall(const JsonCallSetup& setup, std::vector<std::string> requests)
+  JsonStreamCall(const JsonCallSetup& setup, std::vector<std::string> requests,
+                 std::shared_ptr<ArrivingMessages> arriving)
       : JsonCall(setup, JsonBody::Form::kLines),
-        requests_(std::make_move_iterator(requests.begin()), std::make_move_iterator(requests.end())) {}
+        requests_(std::make_move_iterator(requests.begin()), std::make_move_iterator(requests.end())),
+        arriving_(std::move(arriving)) {}
 
   void Start() {
     size_t request_bytes = 0;
@@ -270,14 +276,36 @@ class JsonStreamCall final : public JsonCall<net::StreamCall>,
       handler_->OnMessage(request);
     }
     delivering_ = false;
-    if (handler_ != nullptr && !paused_ && !std::exchange(half_closed_, true)) handler_->OnHalfClose();
+    if (handler_ == nullptr || paused_) return;
+    if (arriving_ == nullptr) {
+      if (!std::exchange(half_closed_, true)) handler_->OnHalfClose();
+    } else if (!std::exchange(reading_, true)) {
+      arriving_->Read(
+          [self = shared_from_this()](ArrivingMessages::Next next) { self->OnNext(std::move(next)); });
+    }
+  }
+
+  void OnNext(ArrivingMessages::Next next) {
+    if (!next.ok()) {
+      return Finish(static_cast<net::StatusCode>(next.status().code()), std::string(next.status().message()));
+    }
+    reading_ = false;
+    if (std::optional<std::string>& message = *next) {
+      method_.stats->Of(net::IoThreads::CurrentNumber()).Receive(message->size());
+      requests_.push_back(*std::move(message));
+    } else {
+      arriving_ = nullptr;
+    }
+    Deliver();
   }
 
   // For the I/O thread.
   std::deque<std::string> requests_;
+  std::shared_ptr<ArrivingMessages> arriving_;   // null if no more requests follow
   std::string request_;                          // of a method that takes only one
   std::shared_ptr<net::StreamHandler> handler_;  // null after OnClosed
   bool delivering_ = false;
+  bool reading_ = false;  // from arriving_
   bool half_closed_ = false;
 
   std::atomic<bool> paused_{false};
@@ -290,7 +318,11 @@ void StartJsonUnaryCall(const JsonCallSetup& setup, std::string request) {
 }
 
 void StartJsonStreamCall(const JsonCallSetup& setup, std::vector<std::string> requests) {
-  std::make_shared<JsonStreamCall>(setup, std::move(requests))->Start();
+  std::make_shared<JsonStreamCall>(setup, std::move(requests), nullptr)->Start();
+}
+
+void StartJsonStreamCall(const JsonCallSetup& setup, std::shared_ptr<ArrivingMessages> requests) {
+  std::make_shared<JsonStreamCall>(setup, std::vector<std::string>(), std::move(requests))->Start();
 }
 
 void RefuseJsonCall(const JsonCallSetup& setup, net::StatusCode code, std::string message) {

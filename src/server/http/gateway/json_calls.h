@@ -20,6 +20,8 @@ class Descriptor;
 
 namespace kvd::server {
 
+class ArrivingMessages;
+
 // What the kinds of calls have in common.
 struct JsonCallSetup {
   std::shared_ptr<net::HttpCall> http;
@@ -27,12 +29,15 @@ struct JsonCallSetup {
   const net::GrpcMethod* method;
   const google::protobuf::Descriptor* response;  // the type of the answers
   base::Nanos deadline;                          // as in net::CallContext
+  std::string token = {};  // of a WebSocket; if set, it replaces the header Authorization
 };
 
 // `request` is the encoded message.
 void StartJsonUnaryCall(const JsonCallSetup& setup, std::string request);
 // `requests` are the encoded messages of the client: exactly one for a server stream.
 void StartJsonStreamCall(const JsonCallSetup& setup, std::vector<std::string> requests);
+// For a method that takes a stream, whose messages the client is still sending.
+void StartJsonStreamCall(const JsonCallSetup& setup, std::shared_ptr<ArrivingMessages> requests);
 // Ends a call that no handler will see.
 void RefuseJsonCall(const JsonCallSetup& setup, net::StatusCode code, std::string message);
 
