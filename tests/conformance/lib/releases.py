@@ -6,6 +6,8 @@ from lib.cluster import Implementation
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 RELEASES = {"3.5": "3.5.36", "3.6": "3.6.17", "3.7": "3.7.4"}
+# Early patch releases that clusters still run. They can be named wherever a key of RELEASES can.
+OLD_RELEASES = ("3.5.6", "3.5.16", "3.5.21", "3.6.0")
 
 
 def go():
@@ -16,9 +18,10 @@ def go():
 def program(release, name, build=True):
     """The path of etcd, etcdctl or etcdutl. `build`: whether to build what is not there, which takes minutes. Short tests
     rely on `make etcd` instead."""
-    path = os.path.join(ROOT, "build", "etcd", RELEASES[release], name)
-    assert build or os.access(path, os.X_OK), f"etcd {RELEASES[release]} is not built; run `make etcd`"
-    subprocess.run(["scripts/build-etcd.sh", RELEASES[release]], cwd=ROOT, check=True)
+    version = release if release in OLD_RELEASES else RELEASES[release]
+    path = os.path.join(ROOT, "build", "etcd", version, name)
+    assert build or os.access(path, os.X_OK), f"etcd {version} is not built; run `make etcd`"
+    subprocess.run(["scripts/build-etcd.sh", version], cwd=ROOT, check=True)
     return path
 
 
