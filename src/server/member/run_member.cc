@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
+#include "server/config/input_text.h"
 #include "server/config/sd_notify.h"
 #include "server/member/config_check.h"
 #include "server/member/descriptors.h"
@@ -34,7 +35,6 @@
 #include <google/protobuf/stubs/logging.h>
 #else
 #include "absl/log/globals.h"
-#include "server/config/input_text.h"
 #endif
 
 namespace kvd::server {
