@@ -595,8 +595,13 @@ void RaftDriver::UpdateFollowers(base::Nanos now) {
   for (const raft::NodeId id : status.conf_state.voters) {
     if (id == status.id || !status.peers.empty()) continue;
     Follower& voter = followers_.try_emplace(id, Follower{0, until}).first->second;
-    voter = transport_.ActiveSince(id) ? Follower{status.applied, until}
-                                       : Follower{voter.needs_after, voter.needs_until};
+    if (!transport_.ActiveSince(id)) {
+      voter = {voter.needs_after, voter.needs_until, 0, now};
+    } else if (voter.needs_after == 0 || voter.behind_since == base::Nanos(0) ||
+               now - voter.behind_since >= options_.request_timeout) {
+      // One that has just returned is still behind, and the leader may fail before it has caught up.
+      voter = {status.applied, until};
+    }
   }
   for (const raft::PeerStatus& peer : status.peers) {
     if (peer.id == status.id) continue;
