@@ -339,8 +339,7 @@ absl::Status MemberStart::Finish() {
   if (absl::Status removed = RemoveLostLogMarker(disk_.file_system(), config_.MemberDir()); !removed.ok())
     return removed;
   if (config_.force_new_cluster) {
-    const absl::Status removed =
-        disk_.file_system().Remove(MemberPath(config_.data_dir, file_name::kRemoved));
+    absl::Status removed = disk_.file_system().Remove(MemberPath(config_.data_dir, file_name::kRemoved));
     if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
   }
   if (absl::Status finished = FinishFailover(config_, disk_.file_system()); !finished.ok()) return finished;
