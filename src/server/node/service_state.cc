@@ -142,8 +142,9 @@ void ServiceState::Check() {
   const base::Nanos stalled = stalled_for();
   const Replica& replica = node_.replica();
   const bool is_out = phase() == ServicePhase::kOutOfService;
-  const bool should_follow = replica.is_leader() && (is_out || node_.repair().wanted());
   const bool lacks_space = node_.options().leaves_without_space && node_.space().disk_nearly_full();
+  // A leader without disk space keeps no log for a follower, whose snapshots would then repeat.
+  const bool should_follow = replica.is_leader() && (is_out || lacks_space || node_.repair().wanted());
   // Over a slow link a member makes steady progress, and only its writes show how late it is.
   const bool waits = stalled > election_ / 2 ||
                      (replica.has_leader() && replica.proposals().LongestWait(Now()) > election_ / 2);
