@@ -1,6 +1,6 @@
 // Makes sure that no process of a shared store gets less than its options ask for, also after a takeover.
 //
-// Each option stands for one byte of the empty file shared/options, at the checksum of its text. A process holds a read
+// Each option maps to one byte of the empty file shared/options, at the checksum of its text. A process holds a read
 // lock on the bytes of its options. The serving process also holds write locks on all other bytes. So a process cannot
 // ask for what the serving one lacks, and cannot serve while another one asks for what it lacks. The kernel releases
 // the locks of a process that is killed. The texts must stay the same in later releases.
@@ -34,7 +34,7 @@ class SharedOptions {
  private:
   void Add(const std::string& name, const std::string& value);
   bool LockOthers(int type) const;
-  // The length 0 stands for all further bytes.
+  // A length of 0 locks all bytes from `first` on.
   bool Lock(int type, int64_t first, int64_t length) const;
 
   std::map<int64_t, std::string> names_;  // by their byte

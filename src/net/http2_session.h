@@ -181,7 +181,7 @@ class Http2Session final : public Session, public WheelTimer {
 
   // The shutdown has two steps. The first GOAWAY still accepts all streams, so requests that are already on
   // their way are served. It is followed by a ping. When the ping's answer arrives, the second GOAWAY refuses
-  // new streams, except those that have come with that answer.
+  // new streams, except the streams that arrive together with that response.
   enum class Draining { kNo, kNoticeSent, kNoticeSeen, kFinal } draining_ = Draining::kNo;
   int32_t last_stream_ = INT32_MAX;  // of the last GOAWAY; no later stream may have an effect
 

@@ -35,7 +35,7 @@ class LogView {
   // asks again at each RaftCore::HasReady.
   virtual void CompactedEntries(NodeId /*follower*/, Index /*low*/, uint64_t /*max_bytes*/,
                                 std::vector<Entry>* /*out*/) const {}
-  // Whether CompactedEntries has entries from `low` on for kNoNode, which stands for this member's own state machine.
+  // Whether CompactedEntries has entries from `low` on for this member's own state machine (kNoNode).
   // Begins to read them otherwise.
   virtual bool HasCompacted(Index /*low*/) const { return false; }
   // Whether a snapshot takes fewer bytes than the entries after `index`.

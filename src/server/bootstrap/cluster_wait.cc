@@ -72,7 +72,7 @@ class ClusterWait {
     if (!last_peers.ok()) return last_peers.status();
     has_left_ = last_peers->has_value();
     if (has_left_) search_.Learn(**last_peers);
-    // The members in its cluster file may all be gone. Those of today call a member that has lost its data.
+    // The members in its cluster file may all be gone. The current members call one that has lost its data.
     if (founding_.local_id == 0 && !config_.HasClusterFile()) return absl::OkStatus();
     const absl::StatusOr<bool> ready = record_.IsReady(founding_.cluster_id, founding_.local_id);
     if (!ready.ok()) return ready.status();
