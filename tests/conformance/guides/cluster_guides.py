@@ -1,5 +1,6 @@
 """The commands of the pages for operators do what the pages say, on the cluster of docs/bootstrapping.md. Every link in the
-docs has its target, docs/README.md lists every page, and each page with commands has a test.
+docs has its target, docs/README.md lists every page, and each page with commands has a test. docs/metrics.md is up to date, and
+has each metric of a running member.
 
 long: also docs/troubleshooting.md, whose commands wait for a quorum that is lost.
 """
@@ -8,7 +9,9 @@ import contextlib
 import os
 import pathlib
 import re
+import subprocess
 import sys
+import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import guide, testing
@@ -61,6 +64,17 @@ def check_tests():
     testing.step(f"each of the {len(with_commands)} pages with commands has a test")
 
 
+def check_metrics(url):
+    page = (DOCS / "metrics.md").read_text(encoding="utf-8")
+    reference = subprocess.check_output([f"{ROOT}/scripts/metric-reference.py"], text=True)
+    assert reference == page, "run scripts/metric-reference.py again"
+    with urllib.request.urlopen(f"{url}/metrics", timeout=30) as response:
+        served = re.findall(r"^# HELP (\w+) (.*)\n# TYPE \1 (\w+)$", response.read().decode(), re.MULTILINE)
+    missing = [name for name, text, kind in served if f"| `{name}` | {kind} | {text} |" not in page]
+    assert len(served) > 100 and not missing, (len(served), missing)
+    testing.step(f"docs/metrics.md is up to date, and has the {len(served)} metrics of a running member")
+
+
 def start_members(stack, scratch):
     page = (DOCS / "bootstrapping.md").read_text(encoding="utf-8").replace("\\\n", "")
     own, cluster = re.search(r"^(kvd --name m1 --data-dir .*)(--initial-cluster .*)$", page, re.MULTILINE).groups()
@@ -81,6 +95,7 @@ def check_cluster(environment, scratch, length):
         guide.check("bootstrapping.md", environment, scratch, at_least=1)
         # Profiles take half a minute, and need Go and a browser.
         guide.check("monitoring.md", environment, scratch, [("curl -o profile", "#"), ("go tool pprof", "#")], at_least=3)
+        check_metrics(f"http://{HOSTS[0]}:2379")
         guide.check("limits.md", first, scratch, at_least=1)
         guide.check("upgrading.md", first, scratch, at_least=2)
         guide.check("networking.md", environment, scratch, [guide.mortal("kvd gateway"), ("etcd grpc-proxy", "#")], at_least=1)
