@@ -1,4 +1,4 @@
-"""Runs the programs in docs/embedding-python.md and docs/embedding-c.md.
+"""Runs the programs in README.md, docs/embedding-python.md and docs/embedding-c.md.
 
 Each block is a whole program. A comment at the end of a line that prints is its output. The commands of docs/embedding-c.md
 get their paths from the build tree; library/library_install.py tests pkg-config.
@@ -17,10 +17,10 @@ from lib.cluster import free_port
 from lib.releases import ROOT
 
 
-def programs(language):
-    with open(f"{ROOT}/docs/embedding-{language}.md") as page:
+def programs(path, language, at_least):
+    with open(f"{ROOT}/{path}", encoding="utf-8") as page:
         found = re.findall(rf"^```{language}\n(?!# web.py)(.*?)^```$", page.read(), re.MULTILINE | re.DOTALL)
-    assert len(found) >= 3
+    assert len(found) >= at_least
     for program in found:
         for address in set(re.findall(r"127\.0\.0\.1:\d+", program)):
             program = program.replace(address, f"127.0.0.1:{free_port()}")
@@ -43,7 +43,8 @@ def check(language, program, environment):
 
 def main():
     environment = registry.environment_of_tree(testing.arguments(__doc__))
-    found = [*programs("python"), *programs("c")]
+    found = [*programs("README.md", "python", 1), *programs("docs/embedding-python.md", "python", 3),
+             *programs("docs/embedding-c.md", "c", 3)]
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(lambda one: check(*one, environment), found))
     testing.step(f"{len(found)} programs print what their pages say")
