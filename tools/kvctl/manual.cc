@@ -68,8 +68,8 @@ Manual::Group KeyPages() {
            "kvctl history config --diff\n"
            "kvctl history services/ --prefix --rev 42\n"
            "kvctl history --namespace shop --from file:///mnt/backup/kvd",
-           "`--from` takes an archive or a backup file. An archive reaches behind compactions, and has the\n"
-           "time and the user of each change."},
+           "`--from` takes an archive or a backup file. An archive also covers compacted revisions, and\n"
+           "has the time and the user of each change."},
           {"undo",
            "kvctl undo --prefix services/ --before-delete\n"
            "kvctl undo --namespace shop --before-delete --from file:///mnt/backup/kvd\n"

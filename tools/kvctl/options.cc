@@ -18,8 +18,9 @@ void GlobalOptions::Define(FlagSet& flags) {
   flags.String("write-out", &write_out, "output format (fields, json, protobuf, simple, table, yaml)", 'w');
   flags.Bool("hex", &hex, "print keys and values as \\xNN, and IDs in hexadecimal");
   flags.Duration("dial-timeout", &dial_timeout, "time to connect to one endpoint");
-  flags.Duration("command-timeout", &command_timeout,
-                 "time for a short command; if set, also for the first contact of a lasting one");
+  flags.Duration(
+      "command-timeout", &command_timeout,
+      "timeout of a short command; if set, also of the first contact of a command that keeps running");
   flags.Duration("keepalive-time", &keepalive_time, "time between pings on a connection");
   flags.Duration("keepalive-timeout", &keepalive_timeout, "time that a ping waits for its response");
   flags.Int64("max-request-bytes", &max_request_bytes, "largest request to send; 0: no limit");

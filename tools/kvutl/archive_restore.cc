@@ -71,8 +71,8 @@ class RestoreMomentCommand final : public Command {
     archive_.Define(flags);
     flags.String("to-time", &to_time_,
                  "the point in time, such as 2026-12-17T04:00Z; the newest one if there is none");
-    flags.Int64("to-revision", &to_revision_, "the state after this revision, instead of --to-time");
-    flags.String("timeline", &timeline_, "the part of the archive, as `kvctl backup list` names it");
+    flags.Int64("to-revision", &to_revision_, "restore the state after this revision, instead of --to-time");
+    flags.String("timeline", &timeline_, "the timeline of the archive, as `kvctl backup list` names it");
     flags.Bool("skip-hash-check", &skip_hash_check_,
                "restore a state that differs from the hashes that the cluster recorded");
     member_.Define(flags);

@@ -43,14 +43,15 @@ class VerifyCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags_ = &flags;
     archive_.Define(flags);
-    flags.String("timeline", &timeline_, "the part of the archive, as `kvctl backup list` names it");
+    flags.String("timeline", &timeline_, "the timeline of the archive, as `kvctl backup list` names it");
     flags.Bool("all", &all_, "replay from every base, and fail for a gap or a damaged file anywhere");
     flags.Duration("max-age", &max_age_,
                    "fail if the newest state in the archive is older; no limit if not set");
     flags.Bool("allow-no-hashes", &allow_no_hashes_,
                "succeed for an archive that replays but has no hashes, as one of kvd 0.2.0");
-    flags.String("scratch-dir", &scratch_parent_,
-                 "where to replay, with twice the size of the database free; $TMPDIR or /tmp if not set");
+    flags.String(
+        "scratch-dir", &scratch_parent_,
+        "directory for the replay, with twice the size of the database free; $TMPDIR or /tmp if not set");
   }
 
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {

@@ -45,9 +45,9 @@ class InitCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags.String("output", &path_, "the file to write; it must not exist", 'o');
-    flags.String("backup-to", &archive_, "the target of the archive, as for kvd");
+    flags.String("backup-to", &archive_, "the URL of the archive, as for kvd's --backup-to");
     flags.Duration("certificate-lifetime", &lifetime_,
-                   "of the certificates that members sign and renew for themselves");
+                   "lifetime of the certificates that members sign and renew for themselves");
   }
 
   Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
@@ -164,7 +164,7 @@ class ClientCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags.String("cluster-file", &path_, "the file of `kvutl init`");
     flags.String("output", &directory_, "the directory for the three files", 'o');
-    flags.Duration("lifetime", &lifetime_, "of the certificate");
+    flags.Duration("lifetime", &lifetime_, "lifetime of the certificate");
   }
 
   Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {

@@ -287,7 +287,8 @@ std::vector<CommandEntry> DirectoryCommands() {
        [] { return std::make_unique<CheckCommand>(); }},
       {"defrag", "--data-dir DIR", "free the disk space of deleted data",
        [] { return std::make_unique<DefragCommand>(); }},
-      {"migrate", "--data-dir DIR --target-version X.Y", "say how to go on with another version of etcd",
+      {"migrate", "--data-dir DIR --target-version X.Y",
+       "show the steps that move the data to another version of etcd",
        [] { return std::make_unique<MigrateCommand>(); }},
   };
 }

@@ -20,9 +20,9 @@ namespace kvd::utl {
 
 void NewMemberFlags::Define(FlagSet& flags) {
   flags_ = &flags;
-  flags.String(
-      "cluster-file", &cluster_file_,
-      "the defaults of the other flags; /etc/kvd/cluster.yaml if that exists, unless they name a cluster");
+  flags.String("cluster-file", &cluster_file_,
+               "the cluster file, which gives the defaults of the other flags; /etc/kvd/cluster.yaml if that "
+               "exists, unless the flags name a cluster");
   flags.StringList(
       "members", &members_,
       "with a cluster file: NAME=ADDRESS of each machine of the restored cluster, in the place of "

@@ -45,11 +45,11 @@ KVD_SETTING("memory-mlock", kMember, kKept, bool, memory_mlock, false,
 KVD_SETTING("quota-backend-bytes", kMember, kActive, int64_t, quota_backend_bytes, 0,
     "Space quota of the database in bytes; 0 or less: none, only the disk limits it.")
 KVD_SETTING("no-space-auto-disarm", kMember, kActive, bool, no_space_auto_disarm, true,
-    "Whether the NOSPACE alarm goes by itself once there is space; etcd's waits for \"alarm disarm\".")
+    "Whether the NOSPACE alarm ends by itself once there is space; in etcd it waits for \"alarm disarm\".")
 KVD_SETTING("no-space-compaction", kMember, kActive, bool, no_space_compaction, true,
     "Whether the leader compacts what is older than ten minutes while there is no space.")
 KVD_SETTING("self-repair", kMember, kActive, bool, self_repair, true,
-    "Whether a member whose database is damaged replaces it by a snapshot of another member.")
+    "Whether a member whose database is damaged replaces it by a copy from another voter.")
 KVD_FLAG("memory-limit", kMember, kActive, CUSTOM(SetMemoryLimit, GetMemoryLimit),
     "Memory of the process, such as 4GiB; requests beyond it are refused. Empty: 70% of the machine's or "
     "container's; 0: no limit.")
@@ -57,11 +57,11 @@ KVD_SETTING("client-threads", kMember, kActive, uint32_t, client_threads, 0,
     "Threads that serve client connections, at most 16. 0: half of the CPUs that the cgroup's quota and the "
     "affinity mask allow.")
 KVD_SETTING("backend-bbolt-freelist-type", kMember, kKept, std::string, backend_bbolt_freelist_type, "map",
-    "Of etcd's bbolt; kvd has no free list.")
+    "Type of the free list of etcd's database, bbolt; kvd has no free list.")
 KVD_SETTING("backend-batch-interval", kMember, kKept, Duration, backend_batch_interval, {},
-    "Of etcd's bbolt; kvd commits each batch of entries at once.")
+    "Time between two commits of etcd's database, bbolt; kvd commits each batch of entries at once.")
 KVD_SETTING("backend-batch-limit", kMember, kKept, int64_t, backend_batch_limit, 0,
-    "Of etcd's bbolt; kvd commits each batch of entries at once.")
+    "Operations in one commit of etcd's database, bbolt; kvd commits each batch of entries at once.")
 KVD_SETTING("max-txn-ops", kMember, kActive, uint64_t, max_txn_ops, 128,
     "Operations allowed in one transaction.")
 KVD_SETTING("max-request-bytes", kMember, kActive, uint64_t, max_request_bytes, 1'572'864,
@@ -106,6 +106,9 @@ KVD_SETTING("initial-cluster-token", kClustering, kActive, std::string, initial_
     "Tells clusters with equal URLs apart; a part of the IDs.")
 KVD_SETTING("advertise-client-urls", kClustering, kActive, Urls, advertise_client_urls, {},
     "This member's client URLs, as clients reach them.")
+KVD_SETTING("cluster-file", kClustering, kActive, std::string, cluster_file, {},
+    "The file of `kvutl init`. It gives this member its name, URLs and certificates. With a leading -, "
+    "a missing file is ignored.")
 KVD_SETTING("strict-reconfig-check", kClustering, kActive, bool, strict_reconfig_check, true,
     "Refuse changes of members that would lose the quorum.")
 KVD_SETTING("pre-vote", kClustering, kKept, bool, pre_vote, true,
@@ -152,7 +155,7 @@ KVD_SETTING("discovery", kClustering, kActive, std::string, discovery_url, {},
 KVD_SETTING("discovery-proxy", kClustering, kActive, std::string, discovery_proxy, {},
     "HTTP proxy towards the service of --discovery.")
 KVD_FLAG("discovery-fallback", kClustering, kActive, CUSTOM(SetFallback, GetNothing),
-    "What a member does that the discovered cluster has no place for: only \"exit\" is known.")
+    "What a member does if the discovered cluster is full: only \"exit\" is known.")
 KVD_SETTING("discovery-srv", kClustering, kActive, std::string, discovery_srv, {},
     "DNS domain whose SRV records name the members.")
 KVD_SETTING("discovery-srv-name", kClustering, kActive, std::string, discovery_srv_name, {},
@@ -204,8 +207,6 @@ KVD_FLAG("peer-auto-tls", kSecurity, kActive, FIELD(peer_tls.auto_tls),
     "Serve peers with a certificate made at the start.")
 KVD_FLAG("peer-skip-client-san-verification", kSecurity, kActive, FIELD(peer_tls.skip_client_san_verification),
     "Do not check the names in peers' certificates.")
-KVD_SETTING("cluster-file", kClustering, kActive, std::string, cluster_file, {},
-    "The file of `kvutl init`. It gives this member its name, URLs and certificates. -PATH: only if it exists.")
 KVD_SETTING("self-signed-cert-validity", kSecurity, kActive, uint64_t, self_signed_cert_validity_years, 1,
     "Years that a certificate made at the start is valid.")
 KVD_SETTING("cipher-suites", kSecurity, kActive, Strings, cipher_suites, {},
@@ -221,17 +222,18 @@ KVD_SETTING("host-whitelist", kSecurity, kActive, Strings, host_whitelist, {"*"}
 KVD_SETTING("audit-log", kSecurity, kActive, std::string, audit_log, {},
     "File to which each request is written as a line of JSON: who, what, from where, result.")
 KVD_SETTING("audit-log-requests", kSecurity, kActive, std::string, audit_log_requests, "all",
-    "Requests in the audit log: all but health checks, or only writes, logins and refused ones.", "all|writes")
+    "Requests in the audit log. all: all but health checks; writes: writes, logins, backups and "
+    "refused requests.", "all|writes")
 
 KVD_SETTING("backup-to", kBackup, kActive, std::string, backup_to, {},
     "Archive for point-in-time restores: file:///DIRECTORY, which all members share, or "
     "s3://BUCKET/PREFIX?endpoint=URL&region=REGION.")
 KVD_SETTING("backup-sync-interval", kBackup, kActive, Duration, backup_sync_interval, std::chrono::seconds(10),
-    "Time between two writes to the archive: what is lost at most if all members are lost.")
+    "Time between two writes to the archive. If all members are lost, at most the writes of this time are lost.")
 KVD_SETTING("backup-base-interval", kBackup, kActive, Duration, backup_base_interval, std::chrono::hours(24),
     "Time between two copies of the whole database in the archive; a restore starts from one.")
 KVD_SETTING("backup-retention", kBackup, kActive, Duration, backup_retention, std::chrono::hours(24 * 7),
-    "How far back the archive reaches, with a unit: 168h. Older parts are removed. 0: nothing is.")
+    "How far back the archive reaches, with a unit: 168h. Older files are removed; 0: all are kept.")
 // Empty: the archive is not encrypted.
 KVD_SETTING("backup-encryption-key-file", kBackup, kActive, std::string, backup_encryption_key_file, {},
     "File with the key that the archive is encrypted with, as `openssl rand -hex 32` makes it.")
@@ -282,7 +284,7 @@ KVD_SETTING("distributed-tracing-instance-id", kTracing, kActive, std::string, d
     "Instance ID in traces.")
 KVD_SETTING("distributed-tracing-sampling-rate", kTracing, kActive, int64_t, distributed_tracing_sampling_rate,
     0,
-    "Samples of a million spans.")
+    "Spans that are sampled out of each million.")
 
 KVD_SETTING("corrupt-check-time", kFeatures, kActive, Duration, corrupt_check_time, {},
     "Time between two comparisons of the members' data; 0: none.")
@@ -293,9 +295,9 @@ KVD_SETTING("digest-check-interval", kFeatures, kActive, Duration, digest_check_
     std::chrono::seconds(2),
     "Time between two comparisons of this member's digest with those of the others; 0: none.")
 KVD_SETTING("scrub-interval", kFeatures, kActive, Duration, scrub_interval, std::chrono::hours(24),
-    "Time between two checks of all files of the database and the log; 0: none.")
+    "Time between two scrubs, which verify all files of the database and the log; 0: none.")
 KVD_FLAG("scrub-rate", kFeatures, kActive, CUSTOM(SetScrubRate, GetScrubRate),
-    "Bytes per second that this check reads, such as 8MiB; 0: no limit.")
+    "Bytes per second that the scrub reads, such as 8MiB; 0: no limit.")
 KVD_SETTING("compaction-batch-limit", kFeatures, kActive, int64_t, compaction_batch_limit, 1000,
     "Revisions removed in one step of a compaction.")
 KVD_SETTING("compaction-sleep-interval", kFeatures, kActive, Duration, compaction_sleep_interval,
@@ -309,11 +311,11 @@ KVD_SETTING("warning-apply-duration", kFeatures, kActive, Duration, warning_appl
     "Time after which applying a request is logged as slow.")
 KVD_SETTING("bootstrap-defrag-threshold-megabytes", kFeatures, kKept, uint64_t,
     bootstrap_defrag_threshold_megabytes, 0,
-    "Of etcd's bbolt; kvd never needs defragmentation.")
+    "Free space above which etcd defragments at its start; kvd needs no defragmentation.")
 KVD_SETTING("max-learners", kFeatures, kActive, int64_t, max_learners, 1,
     "Learners allowed in the cluster.")
 KVD_SETTING("auto-promote-learners", kFeatures, kActive, bool, auto_promote_learners, false,
-    "Whether the leader makes a learner a voter as soon as it has caught up; etcd's waits for \"member "
+    "Whether the leader makes a learner a voter as soon as it has caught up; etcd waits for \"member "
     "promote\".")
 KVD_SETTING("read-replica", kFeatures, kActive, bool, read_replica, false,
     "Join as a member that serves clients, never votes, and does not count against --max-learners.")
@@ -325,9 +327,10 @@ KVD_SETTING("catch-up-time", kFeatures, kActive, Duration, catch_up_time, std::c
     "How long the log on disk is kept for an absent member; 0: members catch up from memory or a snapshot, as in etcd.")
 
 KVD_SETTING("force-new-cluster", kUnsafe, kActive, bool, force_new_cluster, false,
-    "Make a cluster of this member alone, with its data; also where its log is lost.")
+    "Make this member the only voter of its cluster, with its data; also if its log is lost.")
 KVD_SETTING("skip-start-checks", kUnsafe, kActive, Strings, skip_start_checks, {},
-    "Checks of a start that only warn: member, cluster, bootstrapped, versions, corruption, lost-log, leader, archive.")
+    "Start checks that warn instead of refusing the start: member, cluster, bootstrapped, versions, corruption, "
+    "lost-log, leader, archive.")
 KVD_SETTING("unsafe-no-fsync", kUnsafe, kActive, bool, unsafe_no_fsync, false,
     "Never wait for the disk; a crash of the machine loses data.")
 KVD_SETTING("v2-deprecation", kUnsafe, kActive, std::string, v2_deprecation, "write-only",

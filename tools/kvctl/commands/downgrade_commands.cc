@@ -42,7 +42,8 @@ std::vector<CommandEntry> DowngradeCommands() {
        [] { return std::make_unique<DowngradeCommand>(DowngradeRequest::CANCEL, "cancel"); }},
       {"downgrade enable", "VERSION", "prepare the cluster for members of an older version",
        [] { return std::make_unique<DowngradeCommand>(DowngradeRequest::ENABLE, "enable"); }},
-      {"downgrade validate", "VERSION", "check whether the cluster can be prepared for it",
+      {"downgrade validate", "VERSION",
+       "check whether the cluster can be prepared for members of this version",
        [] { return std::make_unique<DowngradeCommand>(DowngradeRequest::VALIDATE, "validate"); }},
   };
 }

@@ -151,7 +151,7 @@ class HashKvCommand final : public EndpointCommand {
 }  // namespace
 
 void EndpointCommand::DefineFlags(FlagSet& flags) {
-  flags.Bool("cluster", &cluster_, "all client addresses of the members, not --endpoints");
+  flags.Bool("cluster", &cluster_, "use the client URLs of all members instead of --endpoints");
 }
 
 Exit EndpointCommand::Endpoints(Session& session, std::vector<std::string>* endpoints) const {

@@ -92,7 +92,7 @@ class DelCommand final : public Command {
 class CompactionCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
-    flags.Bool("physical", &physical_, "wait until every member has given up the old revisions");
+    flags.Bool("physical", &physical_, "wait until the old revisions are removed from the database");
   }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
@@ -117,7 +117,7 @@ class CompactionCommand final : public Command {
 
 std::vector<CommandEntry> KvCommands() {
   return {
-      {"compaction", "REVISION", "forget the revisions up to this one",
+      {"compaction", "REVISION", "remove the history before this revision",
        [] { return std::make_unique<CompactionCommand>(); }},
       {"del", "KEY [RANGE_END]", "delete a key or an interval of keys",
        [] { return std::make_unique<DelCommand>(); }},

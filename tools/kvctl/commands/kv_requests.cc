@@ -164,7 +164,7 @@ void DelWords::DefineFlags(FlagSet& flags) {
   flags.Bool("prefix", &prefix_, "every key with this prefix");
   flags.Bool("from-key", &from_key_, "every key from this one on");
   flags.Bool("prev-kv", &prev_kv_, "show the records that are deleted");
-  flags.Bool("range", &range_, "delete an interval without a pause");
+  flags.Bool("range", &range_, "delete an interval without the warning and the pause before it");
 }
 
 Exit DelWords::Build(const std::vector<std::string>& args, etcdserverpb::DeleteRangeRequest* request) const {

@@ -131,7 +131,7 @@ class KeepAliveCommand final : public Command {
 
 std::vector<CommandEntry> LeaseCommands() {
   return {
-      {"lease grant", "TTL", "make a lease of so many seconds",
+      {"lease grant", "TTL", "create a lease that expires after TTL seconds",
        [] { return std::make_unique<GrantCommand>(); }},
       {"lease keep-alive", "ID", "renew a lease until it is revoked, or kvctl is interrupted",
        [] { return std::make_unique<KeepAliveCommand>(); }},

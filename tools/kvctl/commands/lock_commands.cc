@@ -170,7 +170,7 @@ std::vector<CommandEntry> LockCommands() {
   return {
       {"elect", "NAME [VALUE]", "campaign to lead, or watch who leads",
        [] { return std::make_unique<ElectCommand>(); }},
-      {"lock", "NAME [COMMAND...]", "hold a lock, perhaps while a command runs",
+      {"lock", "NAME [COMMAND...]", "hold a lock, or run a command while holding it",
        [] { return std::make_unique<LockCommand>(); }},
   };
 }

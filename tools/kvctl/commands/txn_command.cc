@@ -60,7 +60,7 @@ void WarnOfUnreadInput(Session& session) {
 class TxnCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
-    flags.Bool("interactive", &interactive_, "say what is to be entered", 'i');
+    flags.Bool("interactive", &interactive_, "prompt for the comparisons and the requests", 'i');
   }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {

@@ -36,7 +36,7 @@ class WatchWords {
     flags.Int64("rev", &revision_, "revision to start at");
     flags.Bool("prev-kv", &prev_kv_, "show the record that each event replaces");
     flags.Bool("progress-notify", &progress_notify_,
-               "show how far the watcher has come while nothing happens");
+               "show the watch's current revision from time to time while no key changes");
   }
 
   // `args`: the result of Parse; `dash`: args_before_dash(). The key can also come from the environment.

@@ -26,7 +26,7 @@ class TopCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags.Bool("once", &once_, "print one table, as without a terminal");
     flags.Duration("interval", &interval_, "time between two tables");
-    flags.Uint64("most", &most_, "clients and prefixes to show, of each");
+    flags.Uint64("most", &most_, "number of clients, and of prefixes, to show");
     flags.String("etcd-prefix", &etcd_prefix_, k8s::kEtcdPrefixHelp);
   }
   bool prints_yaml() const override { return true; }

@@ -103,7 +103,7 @@ class KubernetesSurvey {
 class UsageCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
-    flags.Uint64("most", &most_, "parts to show, the largest first; at most 1000");
+    flags.Uint64("most", &most_, "number of prefixes to show, the largest first; at most 1000");
     flags.String("etcd-prefix", &etcd_prefix_, k8s::kEtcdPrefixHelp);
   }
   bool prints_yaml() const override { return true; }

@@ -23,12 +23,12 @@ void SourceFlags::Define(FlagSet& flags) {
   flags.String("namespace", &namespace_, "a Kubernetes namespace with all its objects");
   flags.String("etcd-prefix", &etcd_prefix_, k8s::kEtcdPrefixHelp);
   archive_.Define(flags);
-  flags.String("timeline", &timeline_, "the part of the archive, as `kvctl backup list` names it");
+  flags.String("timeline", &timeline_, "the timeline of the archive, as `kvctl backup list` names it");
   flags.Bool("other-cluster", &other_cluster_,
              "accept an archive or a backup file of another cluster, or from before a restore");
   flags.Bool("skip-hash-check", &skip_hash_check_,
              "accept an archive or a backup file whose hashes differ or are missing");
-  flags.String("scratch-dir", &scratch_dir_, "where temporary files go; $TMPDIR or /tmp if not set");
+  flags.String("scratch-dir", &scratch_dir_, "directory for temporary files; $TMPDIR or /tmp if not set");
 }
 
 Exit SourceFlags::Check() const {

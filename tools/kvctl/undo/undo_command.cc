@@ -49,7 +49,8 @@ class UndoCommand final : public Command {
     flags.Bool("include-generated", &options_.include_generated,
                "also write the pods, endpoints, events and Leases that Kubernetes makes by itself");
     flags.StringList("force", &forced_,
-                     "write the Kubernetes objects that the plan leaves out for these reasons");
+                     "write the Kubernetes objects that the plan leaves out for these reasons: undecodable, "
+                     "addressTaken, ownerMissing, replaced, unmergeable");
     flags.Bool("controllers-restarted", &restarted_,
                "kube-controller-manager has been restarted since the deletion");
     flags.Duration("settle", &settle_,

@@ -80,9 +80,10 @@ void CollectConsensus(const Node& node, NodeSink sink) {
   sink.Gauge("kvd_server_members_of_other_history",
              "Members that this one refuses, because they have another history or have lost their log.",
              static_cast<double>(node.history().refused_members()));
-  sink.Gauge("kvd_server_apply_level",
-             "The changed rules of what log entries do that are in force, since all members have them.",
-             node.version().apply_level());
+  sink.Gauge(
+      "kvd_server_apply_level",
+      "The version of the rules for applying log entries that is in force, because all members have it.",
+      node.version().apply_level());
   sink.Counter("kvd_raft_refused_messages_total",
                "Raft messages from other members that a correct member does not send, and that were ignored.",
                replica.driver().refused_messages());
@@ -108,9 +109,10 @@ void CollectLeadership(const Leadership& leadership, NodeSink sink) {
              std::chrono::duration<double>(state.wait).count());
   sink.Counter("kvd_leader_priority_transfers_total",
                "Transfers to a member with a higher priority that this member has begun.", state.transfers);
-  sink.Counter("kvd_leader_priority_failures_total",
-               "Such transfers that have failed, and checks before them that the other member has failed.",
-               state.failures);
+  sink.Counter(
+      "kvd_leader_priority_failures_total",
+      "Transfers for a priority that have failed, including failed checks of the other member before them.",
+      state.failures);
   sink.Gauge("kvd_leader_hold_seconds",
              "For how much longer this leader ignores priorities after move-leader.",
              std::chrono::duration<double>(state.hold).count());
@@ -171,10 +173,12 @@ void CollectStore(const Node& node, NodeSink sink) {
                "Free bytes on the volume of the database or of the log, whichever has fewer.", *free);
   }
   sink.Gauge("etcd_mvcc_db_total_size_in_bytes",
-             "Total size of the underlying database physically allocated in bytes.", node.space().db_size());
-  sink.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes",
-             "Total size of the underlying database logically in use in bytes.", node.space().db_size());
-  sink.Gauge("kvd_database_disk_bytes", "Bytes of the files of the database, with its garbage.",
+             "Uncompressed bytes of the retained records and the leases, which the quota counts.",
+             node.space().db_size());
+  sink.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "The same value as etcd_mvcc_db_total_size_in_bytes.",
+             node.space().db_size());
+  sink.Gauge("kvd_database_disk_bytes",
+             "Bytes of the files of the database, including deleted data that are not freed yet.",
              store.engine_sizes().disk_bytes);
   sink.Gauge("etcd_mvcc_db_open_read_transactions", "Reads under way that hold old revisions.",
              store.open_reads());
@@ -230,7 +234,9 @@ void CollectSnapshotWork(const Node& node, NodeSink sink) {
   sink.Histogram("etcd_snap_db_save_total_duration_seconds",
                  "How long it takes to build the database of a received snapshot.", stats.built_seconds);
   sink.Histogram("etcd_snap_db_fsync_duration_seconds",
-                 "The same: the files of the database are synced as they are written.", stats.synced_seconds);
+                 "How long it takes to build the database of a received snapshot, whose files are synced as "
+                 "they are written.",
+                 stats.synced_seconds);
   sink.Gauge("etcd_server_snapshot_apply_in_progress_total",
              "1 while a received snapshot replaces the database.", stats.installing.value());
 }
@@ -261,7 +267,7 @@ void CollectWatches(const Node& node, NodeSink sink) {
   sink.Seconds("etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds",
                "How long it takes to hand the events of a commit to all watches.", timings.deliveries);
   sink.Seconds("etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds",
-               "The same for each event sent.", timings.events);
+               "How long it takes to hand one event to a watch.", timings.events);
   sink.Seconds("etcd_debugging_server_watch_send_loop_control_stream_duration_seconds",
                "How long it takes to create or cancel a watch.", timings.requests);
   sink.Seconds("etcd_debugging_server_watch_send_loop_progress_duration_seconds",
@@ -280,11 +286,12 @@ void CollectMemoryMetrics(const base::MemoryBudget& memory, base::MetricSink& si
                static_cast<double>(memory.limit()));
   }
   sink.Gauge("kvd_memory_requests_bytes",
-             "Memory that requests and responses take, without those of few bytes.",
+             "Memory that requests and responses take, not counting very small ones.",
              static_cast<double>(memory.used()));
   using Refusal = base::MemoryBudget::Refusal;
   for (const Refusal what : {Refusal::kRequest, Refusal::kAnswer, Refusal::kCall, Refusal::kConnection}) {
-    sink.Counter("kvd_memory_refusals_total", "What was refused or ended because memory was short.",
+    sink.Counter("kvd_memory_refusals_total",
+                 "Calls and connections that were refused or ended because memory was short.",
                  static_cast<double>(memory.refusals(what)), {{"refused", base::MemoryBudget::NameOf(what)}});
   }
 }
@@ -331,7 +338,7 @@ void CollectRequestMetrics(const Node& node, Gate& gate, base::MetricSink& sink)
   const ProposalTable::Stages& stages = replica.proposals().stages();
   const auto stage = [&](const char* name, const base::Durations& durations) {
     sink.Histogram("kvd_request_stage_seconds",
-                   "Where the time of requests goes that change something and were made here.",
+                   "How long this member's writes spend in each stage: queue, commit and apply.",
                    durations.Values(base::ExponentialBounds(0.0001, 2, 20)), {{"stage", name}});
   };
   stage("queue", stages.queue);
