@@ -148,8 +148,9 @@ def main():
     for seed in range(args.seed, args.seed + args.rounds // DAMAGES_PER_STORE):
         one_store(Implementation("kvd", os.path.abspath(args.bin_dir)), seed, outcomes)
     step(f"salvage: {dict(outcomes)}")
-    # A command that always refuses, or doubts everything, would pass the checks above.
-    assert 3 * outcomes["whole"] > args.rounds > 3 * outcomes["refused"], outcomes
+    # A command that always refuses, or doubts everything, would pass the checks above. RocksDB's files differ from run to
+    # run, and so do the shares: about 40 % are whole and 15 % refused. The limits are five standard deviations from these.
+    assert 8 * outcomes["whole"] > args.rounds > 2 * outcomes["refused"], outcomes
 
 
 if __name__ == "__main__":
