@@ -1,20 +1,29 @@
 #include "storage/engine/rocks_guards.h"
 
+#include <rocksdb/system_clock.h>
+
 #include <cerrno>
 #include <filesystem>
 #include <span>
 #include <system_error>
 #include <utility>
 
+#include "base/log.h"
+
 namespace kvd::storage {
 namespace {
 
 constexpr int kReadAttempts = 3;
+constexpr int kMostDescriptorWaits = 200;
+constexpr int kDescriptorWaitMicros = 50'000;
 
 // RocksDB keeps only the text of an error number.
+bool HasErrno(const rocksdb::IOStatus& status, int number) {
+  return status.IsIOError() && status.ToString().ends_with(std::generic_category().message(number));
+}
+
 rocksdb::IOStatus QuotaAsNoSpace(rocksdb::IOStatus status) {
-  if (!status.IsIOError() || !status.ToString().ends_with(std::generic_category().message(EDQUOT)))
-    return status;
+  if (!HasErrno(status, EDQUOT)) return status;
   rocksdb::IOStatus full = rocksdb::IOStatus::NoSpace(status.getState());
   full.SetRetryable(true);
   return full;
@@ -76,12 +85,31 @@ class FixedSizeFile final : public rocksdb::FSRandomAccessFileOwnerWrapper {
 
 }  // namespace
 
+rocksdb::IOStatus RocksGuards::AwaitDescriptor(absl::FunctionRef<rocksdb::IOStatus()> open) {
+  rocksdb::IOStatus opened = open();
+  while ((HasErrno(opened, EMFILE) || HasErrno(opened, ENFILE)) && waits_ < kMostDescriptorWaits) {
+    if (waits_++ == 0)
+      KVD_LOG(kWarn, "the database waits for a free file descriptor", {"error", opened.ToString()});
+    rocksdb::SystemClock::Default()->SleepForMicroseconds(kDescriptorWaitMicros);
+    opened = open();
+  }
+  if (opened.ok()) waits_ = 0;
+  return opened;
+}
+
+rocksdb::IOStatus RocksGuards::NewDirectory(const std::string& path, const rocksdb::IOOptions& options,
+                                            std::unique_ptr<rocksdb::FSDirectory>* directory,
+                                            rocksdb::IODebugContext* debug) {
+  return AwaitDescriptor([&] { return target()->NewDirectory(path, options, directory, debug); });
+}
+
 rocksdb::IOStatus RocksGuards::NewRandomAccessFile(const std::string& path,
                                                    const rocksdb::FileOptions& options,
                                                    std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
                                                    rocksdb::IODebugContext* debug) {
   uint64_t size = 0;
-  rocksdb::IOStatus opened = target()->NewRandomAccessFile(path, options, file, debug);
+  rocksdb::IOStatus opened =
+      AwaitDescriptor([&] { return target()->NewRandomAccessFile(path, options, file, debug); });
   if (opened.ok()) opened = target()->GetFileSize(path, {}, &size, debug);
   if (opened.ok()) *file = std::make_unique<FixedSizeFile>(std::move(*file), path, size);
   return opened;
@@ -102,7 +130,8 @@ rocksdb::IOStatus RocksGuards::DeleteFile(const std::string& path, const rocksdb
 rocksdb::IOStatus RocksGuards::NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                                std::unique_ptr<rocksdb::FSWritableFile>* file,
                                                rocksdb::IODebugContext* debug) {
-  rocksdb::IOStatus opened = target()->NewWritableFile(path, options, file, debug);
+  rocksdb::IOStatus opened =
+      AwaitDescriptor([&] { return target()->NewWritableFile(path, options, file, debug); });
   if (opened.ok()) *file = std::make_unique<QuotaFile>(std::move(*file));
   return QuotaAsNoSpace(std::move(opened));
 }
