@@ -144,14 +144,18 @@ class ClusterFileCommand final : public Command {
   }
 
   absl::Status Write(const std::string& text) const {
-    // The service must still be able to read its file.
+    base::FileSystem& fs = base::PosixFileSystem();
     struct stat old {};
-    const bool existed = stat(output_.c_str(), &old) == 0;
-    if (absl::Status written = base::WriteFileAtomically(base::PosixFileSystem(), output_, text);
-        !written.ok())
-      return written;
-    if (!existed || chown(output_.c_str(), old.st_uid, old.st_gid) == 0) return absl::OkStatus();
-    return absl::ErrnoToStatus(errno, "cannot give " + output_ + " its former owner");
+    if (stat(output_.c_str(), &old) != 0) return base::WriteFileAtomically(fs, output_, text);
+    // The service must be able to read its file at all times, so the new one gets its owner first.
+    const std::string next = output_ + ".next";
+    absl::Status status = base::WriteFileAtomically(fs, next, text);
+    if (status.ok() && chown(next.c_str(), old.st_uid, old.st_gid) != 0)
+      status = absl::ErrnoToStatus(errno, "cannot give " + output_ + " its former owner");
+    if (status.ok()) status = fs.Rename(next, output_);
+    if (status.ok()) return fs.SyncDir(std::filesystem::absolute(output_).parent_path());
+    fs.Remove(next).IgnoreError();
+    return status;
   }
 
   std::string path_ = server::kUsualClusterFile;

@@ -50,11 +50,20 @@ uint64_t IdInArchive(const server::Config& member) {
   if (member.backup_to.empty()) return 0;
   const absl::StatusOr<std::unique_ptr<server::archive::Target>> target =
       server::archive::OpenTarget(member.backup_to, base::PosixFileSystem(), {.s3 = member.s3_access});
-  if (!target.ok()) return 0;
+  using Timelines = absl::StatusOr<std::vector<server::archive::TimelineName>>;
+  const Timelines timelines =
+      target.ok() ? server::archive::ListTimelines(**target) : Timelines(target.status());
+  if (!timelines.ok()) {
+    // A backup file has to be usable without the archive.
+    KVD_LOG(kWarn,
+            "cannot list the archive, so the cluster's ID comes from the old data or the cluster file; check "
+            "that "
+            "each machine reports the same cluster",
+            {"archive", member.backup_to}, {"error", timelines.status()});
+    return 0;
+  }
   std::set<uint64_t> ids;
-  for (const server::archive::TimelineName& name :
-       server::archive::ListTimelines(**target).value_or(std::vector<server::archive::TimelineName>()))
-    ids.insert(name.cluster_id);
+  for (const server::archive::TimelineName& name : *timelines) ids.insert(name.cluster_id);
   return ids.size() == 1 ? *ids.begin() : 0;
 }
 
