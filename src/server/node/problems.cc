@@ -112,7 +112,8 @@ void Problems::OfPeers(const Add& add) const {
   if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
     add(base::StrCat("and the member at ", rival,
                      " have both taken over in a failover, and take different writes"),
-        "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members.");
+        "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members. With a "
+        "cluster file, follow \"A disk is lost\" in docs/recovery.md for them instead.");
   }
   std::set<uint64_t> receivers;
   for (const auto& [to, sent, bytes] : node_.snapshots().Sending()) {

@@ -160,7 +160,7 @@ absl::Status HistoryKeeper::Refuse(uint64_t peer, Kinship kinship, const Greetin
         kinship != Kinship::kPeerLogLost) {
       KVD_LOG(kError,
               "refusing a member of another history; run `kvctl member recover` for the one that is in the "
-              "minority",
+              "minority, or with a cluster file follow `kvctl status`",
               {"reason", ReasonOf(kinship)}, {"remote-peer-id", base::HexId(peer)},
               {"local-history", base::HexId(state_.id)}, {"remote-history", base::HexId(theirs.id)});
     }

@@ -11,6 +11,9 @@ function alarmProblem(alarm, members) {
   const name = members.find((member) => member.id === id)?.name ?? id;
   if (alarm.alarm === "CORRUPT") {
     if (id === "0") return problem('The members have different data, and no majority agrees. See "Members with different data" in the recovery guide.');
+    if (members.some((member) => member.figure("kvd_cluster_file_members") > 0)) {
+      return problem(`${name} has other data than the majority. Stop it, then follow "A disk is lost" in the recovery guide.`);
+    }
     return problem(`${name} has other data than the majority. Stop it, then run:`, `kvctl member recover ${id}`);
   }
   const revision = Math.max(...members.map((member) => member.figure("etcd_debugging_mvcc_current_revision"))) || "REVISION";
