@@ -149,7 +149,7 @@ def main():
         one_store(Implementation("kvd", os.path.abspath(args.bin_dir)), seed, outcomes)
     step(f"salvage: {dict(outcomes)}")
     # A command that always refuses, or doubts everything, would pass the checks above. RocksDB's files differ from run to
-    # run, and so do the shares: about 40 % are whole and 15 % refused. The limits are five standard deviations from these.
+    # run, and so do the shares: about a third are whole, and a fifth refused. The limits are far from both.
     assert 8 * outcomes["whole"] > args.rounds > 2 * outcomes["refused"], outcomes
 
 

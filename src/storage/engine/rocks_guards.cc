@@ -1,11 +1,11 @@
 #include "storage/engine/rocks_guards.h"
 
-#include <rocksdb/system_clock.h>
-
 #include <cerrno>
+#include <chrono>
 #include <filesystem>
 #include <span>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 #include "base/log.h"
@@ -15,7 +15,7 @@ namespace {
 
 constexpr int kReadAttempts = 3;
 constexpr int kMostDescriptorWaits = 200;
-constexpr int kDescriptorWaitMicros = 50'000;
+constexpr std::chrono::milliseconds kDescriptorWait{50};
 
 // RocksDB keeps only the text of an error number.
 bool HasErrno(const rocksdb::IOStatus& status, int number) {
@@ -90,7 +90,7 @@ rocksdb::IOStatus RocksGuards::AwaitDescriptor(absl::FunctionRef<rocksdb::IOStat
   while ((HasErrno(opened, EMFILE) || HasErrno(opened, ENFILE)) && waits_ < kMostDescriptorWaits) {
     if (waits_++ == 0)
       KVD_LOG(kWarn, "the database waits for a free file descriptor", {"error", opened.ToString()});
-    rocksdb::SystemClock::Default()->SleepForMicroseconds(kDescriptorWaitMicros);
+    std::this_thread::sleep_for(kDescriptorWait);
     opened = open();
   }
   if (opened.ok()) waits_ = 0;

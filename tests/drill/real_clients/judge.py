@@ -9,8 +9,7 @@ CHANCE_SECONDS = 2
 # The limits that docs/guarantees.md states: with one endpoint, these clients fail more calls than on etcd. They may fail
 # those of LIMIT_SECONDS more.
 NOT_WAITING = ("pick_first", "round_robin", "json")  # their calls fail at once while there is no connection
-LIMITS = {"slow-stall": NOT_WAITING, "io-error": NOT_WAITING, "return": NOT_WAITING, "needed-return": NOT_WAITING,
-          "no-descriptors": (*NOT_WAITING, "go", "jetcd", "libkvd")}
+LIMITS = {"slow-stall": NOT_WAITING, "io-error": NOT_WAITING, "return": NOT_WAITING, "needed-return": NOT_WAITING}
 LIMIT_SECONDS = 5
 
 
