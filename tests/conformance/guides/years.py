@@ -90,6 +90,7 @@ class Cluster:
         seed, self.has_names = SCENES[scene]
         self.center, self.package, self.random = center, package, random.Random(seed)
         self.living, self.lost, self.losses = [], [], []
+        self.has_late_machine = scene == "addresses"  # one that misses the restore after the loss of all machines
         self.unnamed = []  # they have joined with a plain copy of the file, and are named by their address
         self.writer, self.office, self.id = Writer(self), None, None
 
@@ -230,9 +231,17 @@ class Cluster:
         self.forget_names()
         new = self.buy(3)
         script = self.filled(RECOVERY.take_block("install -m 600 cluster.yaml"), dict(enumerate(new, 4)))
-        for host in new:
+        install, restore, *rest = script.splitlines()
+        timely = new[:2] if self.has_late_machine else new
+        for host in timely:
             self.office.run(f"scp cluster.yaml {self.at(host)}:")
-            last = int(re.search(r'revision-in-archive\D+(\d+)', host.run(script))[1])
+            last = int(re.search(r'revision-in-archive\D+(\d+)', host.run(f"{install}\n{restore}"))[1])
+        for line in rest:
+            on_all(timely, line)
+        if self.has_late_machine:
+            new[0].until("kvctl get any")
+            new[0].run(f"scp /etc/kvd/cluster.yaml {self.at(new[2])}:/etc/kvd/")
+            new[2].run(rest[-1])
         self.losses.append(range(last + 1, last + 10**6))
         self.living = new
 
