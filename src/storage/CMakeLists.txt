@@ -26,9 +26,12 @@ kvd_room(storage
     reading/hash.cc
     reading/history.cc
     reading/history_pass.cc
+    reading/latest_cursor.cc
     reading/list_cache.cc
+    reading/previous_records.cc
     reading/range.cc
     reading/range_reader.cc
+    reading/record_batch.cc
     records.cc
     salvage.cc
     store.cc

@@ -24,7 +24,7 @@ struct Event {
   int64_t create_revision = 0;
   int64_t version = 0;
   int64_t lease = 0;
-  // True if the key existed before this change. Store::GetAt(key, revision.main - 1) then returns the
+  // True if the key existed before this change. PreviousRecords (reading/previous_records.h) then finds the
   // previous record. Set only in events given to a StoreObserver; in events read from history, compare
   // create_revision.
   bool has_previous = false;

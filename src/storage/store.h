@@ -54,7 +54,6 @@ struct StoreOptions {
   // evict the blocks of other reads.
   uint64_t cached_read_bytes = uint64_t{64} << 20;
   // A list opens a new engine iterator after this many bytes, because an open one keeps memtables in memory.
-  // A list that is longer reads from an engine snapshot.
   uint64_t iterator_bytes = uint64_t{64} << 20;
   // A transaction that writes leaves out a range that would make its response longer than this. The range is
   // read when the response is sent, and not on the apply thread (OpResult::late_body).
@@ -64,7 +63,8 @@ struct StoreOptions {
   uint64_t max_apply_response_bytes = uint64_t{512} << 20;
   // Records with a value of at least this size lie in a table of their own (stored_record.h).
   size_t large_value_bytes = kLargeValueBytes;
-  // HintGarbage does nothing while deleted large values take less than this.
+  // HintGarbage leaves deleted large values that take less than this, and a store that has shrunk by less than a quarter
+  // of it.
   uint64_t min_garbage_bytes = uint64_t{64} << 20;
   // Memory for the records of repeated lists (list_cache.h); 0: none.
   size_t list_cache_bytes = 0;
@@ -302,8 +302,6 @@ class Store {
   RangeCost EstimateRange(const RangeArgs& args) const;
   // The size of the key's latest record; 0 if there is none. O(log n), without reading it.
   size_t RecordBytes(std::string_view key) const;
-  // The same for the record that GetAt would give.
-  size_t RecordBytesAt(std::string_view key, int64_t revision) const;
   // The size of the latest records of the interval's keys. O(log n).
   int64_t LiveBytes(const base::KeyInterval& interval) const;
   // Visits the keys of the interval in ascending order from *resume on (inclusive; empty: from the start),
@@ -382,10 +380,12 @@ class Store {
   // etcd's Defragment: compacts the engine on `executor`. Returns at once; the compaction may take minutes.
   void HintCompaction(base::Executor& executor);
   // Collects deleted large values on `executor`, if they are more than a third of all large values and more
-  // than StoreOptions::min_garbage_bytes. To be called from time to time.
+  // than StoreOptions::min_garbage_bytes. Does what HintCompaction does if sweeps have removed a third of the store, and
+  // too little is written to make the engine notice that. To be called every few seconds, on one thread.
   void HintGarbage(base::Executor& executor);
 
  private:
+  friend class PreviousRecords;
   struct Current;
   explicit Store(std::shared_ptr<StoreImpl> impl);
   // The present contents. ReplaceWith may exchange them, so a read keeps the pointer until it ends.

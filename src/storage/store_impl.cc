@@ -36,74 +36,35 @@ std::optional<View> StoreImpl::OpenView(int64_t revision, StoreError* error) con
   return PublishedState::Frozen(published_).MakeView(revision, error);
 }
 
-View StoreImpl::OpenSnapshotView() const {
-  View view;
-  latest_.CompleteFor([&] { view = SnapshotViewNow(); });
-  return view;
+View StoreImpl::OpenCurrentView() const {
+  StoreError error = StoreError::kNone;
+  std::optional<View> view = OpenView(0, &error);
+  KVD_CHECK(view.has_value(), "the current revision cannot be refused");
+  return *std::move(view);
 }
 
 View StoreImpl::OpenCompleteView() const {
   View view;
-  latest_.AwaitCompleteFor([&] { view = SnapshotViewNow(); });
+  latest_.AwaitCompleteFor([&] {
+    view = OpenCurrentView();  // no commit is published during this call
+    view.latest_complete = latest_.complete();
+    view.snapshot = engine_->TakeSnapshot();
+  });
   return view;
-}
-
-View StoreImpl::SnapshotViewNow() const {
-  const PublishedState::Frozen frozen(published_);
-  StoreError error = StoreError::kNone;
-  std::optional<View> view = frozen.MakeView(0, &error);
-  KVD_CHECK(view.has_value(), "the current revision cannot be refused");
-  view->latest_complete = latest_.complete();
-  view->snapshot = engine_->TakeSnapshot();
-  return *std::move(view);
 }
 
 std::optional<IntervalView> StoreImpl::OpenIntervalView(const RangeArgs& args, bool with_bytes,
                                                         StoreError* error) const {
+  std::optional<View> view = OpenView(args.revision, error);
+  if (!view) return std::nullopt;
   const base::KeyInterval interval = base::KeyInterval::FromRequest(args.key, args.range_end);
-  const bool reads_records = ReadsRecords(interval, args);
-  const bool use_cache = reads_records && !IsCollected(args) && SuitsListCache(interval);
-  std::optional<IntervalView> range;
-  if (reads_records && !use_cache) {
-    latest_.CompleteFor(
-        [&] { range = IntervalViewNow(args, interval, with_bytes, /*reads_latest=*/true, error); });
-  } else {
-    range = IntervalViewNow(args, interval, with_bytes, /*reads_latest=*/false, error);
-    if (range) range->view.use_list_cache = use_cache;
-  }
-  return range;
-}
-
-std::optional<IntervalView> StoreImpl::IntervalViewNow(const RangeArgs& args,
-                                                       const base::KeyInterval& interval, bool with_bytes,
-                                                       bool reads_latest, StoreError* error) const {
-  const PublishedState::Frozen frozen(published_);
-  std::optional<View> opened = frozen.MakeView(args.revision, error);
-  if (!opened) return std::nullopt;
-  IntervalView range{.view = *std::move(opened)};
-  View& view = range.view;
-  range.size = index_.Measure(view, interval, with_bytes);
-  if (!reads_latest) return range;
-  view.latest_complete = latest_.complete();
-  if (range.size.bytes > static_cast<int64_t>(options_.iterator_bytes)) {
-    view.snapshot = engine_->TakeSnapshot();
-  } else if (view.latest && view.latest_complete) {
-    // Only creates the iterator. Reading from it needs no lock.
-    IteratorOptions options = LatestRecordsOf(interval);
-    options.keep_cached = range.size.bytes <= static_cast<int64_t>(options_.cached_read_bytes);
-    range.latest = engine_->NewIterator(options);
-  }
-  return range;
+  view->use_list_cache = ReadsRecords(interval, args) && !IsCollected(args) && SuitsListCache(interval);
+  const IntervalSize size = index_.Measure(*view, interval, with_bytes);
+  return IntervalView{*std::move(view), size};
 }
 
 bool StoreImpl::SuitsListCache(const base::KeyInterval& interval) const {
-  if (KVD_BUGGIFY("storage/list without the cache")) return false;
-  const auto index = index_.Read();
-  const LiveSum live = index->SumLive(interval);
-  // Such a list walks over the index, which keeps deleted keys until a compaction. All of them may lie in this
-  // interval.
-  constexpr int64_t kDeletedKeysToWalk = 50'000;
-  return list_cache_.Fits(live) && index->keys() - index->live_keys() <= kDeletedKeysToWalk + live.keys;
+  return !KVD_BUGGIFY("storage/list without the cache") && list_cache_.Fits(index_.Read()->SumLive(interval));
 }
 
 std::optional<View> StoreImpl::ViewAt(const View& view, int64_t revision, StoreError* error) const {
@@ -132,15 +93,14 @@ View StoreImpl::ViewAfterCommit(const View& view) const {
 
 void StoreImpl::Fetch(const View& view, const KeyVersion& version,
                       absl::FunctionRef<void(std::string_view)> use) const {
-  if (view.pending && !view.pending->empty() && version.revision() >= view.pending->front().revision) {
+  if (view.IsPending(version.revision())) {
     auto it = std::lower_bound(view.pending->begin(), view.pending->end(), version.revision(),
                                [](const Event& e, const Revision& r) { return e.revision < r; });
     KVD_CHECK(it != view.pending->end() && it->revision == version.revision(), "an event is missing");
     use(it->kv.view());
     return;
   }
-  bool found = engine_->Get(RecordTableKey(version), use);
-  if (!found) engine_->damage().Report("the index names a revision that the engine does not have");
+  if (!engine_->Get(RecordTableKey(version), use)) ReportMissingRecord(*engine_);
 }
 
 void StoreImpl::ForEachLatestRecord(

@@ -40,6 +40,10 @@ inline std::string RecordTableKey(const KeyVersion& version) {
                        : RevisionTableKey(version.revision(), version.tombstone);
 }
 
+inline void ReportMissingRecord(Engine& engine) {
+  engine.damage().Report("the index names a revision that the engine does not have");
+}
+
 class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
  public:
   StoreImpl(std::unique_ptr<Engine> engine, base::Executor& background, const StoreOptions& options);
@@ -50,7 +54,7 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   // `on_closed` runs when the engine is closed.
   void OnClosed(absl::AnyInvocable<void()> on_closed) { closer_.task = std::move(on_closed); }
 
-  // --- Parts. Readers fill the caches, and complete the latest records. ---
+  // --- Parts. Readers fill the caches. ---
   Engine& engine() const { return *engine_; }
   base::Executor& background() const { return background_; }
   const StoreOptions& options() const { return options_; }
@@ -71,9 +75,8 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   // --- Views. Each function returns nothing on an error, and sets *error. ---
   // A view at `revision` (<= 0: the current one), for keys and single records.
   std::optional<View> OpenView(int64_t revision, StoreError* error) const;
-  // A view at the current revision, for the records of several intervals.
-  View OpenSnapshotView() const;
-  // The same with View::latest_complete, unless the disk is full. It may wait for a commit.
+  View OpenCurrentView() const;
+  // The same with an engine snapshot, and with View::latest_complete unless the disk is full. It may wait for a commit.
   View OpenCompleteView() const;
   // A view for one range request. `with_bytes`: the size in bytes is wanted too.
   std::optional<IntervalView> OpenIntervalView(const RangeArgs& args, bool with_bytes,
@@ -103,9 +106,6 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
     }
   };
 
-  View SnapshotViewNow() const;
-  std::optional<IntervalView> IntervalViewNow(const RangeArgs& args, const base::KeyInterval& interval,
-                                              bool with_bytes, bool reads_latest, StoreError* error) const;
   // Whether a list of the interval's records should be read through the list cache.
   bool SuitsListCache(const base::KeyInterval& interval) const;
 

@@ -76,26 +76,4 @@ bool TryUseRecord(Engine& engine, std::string_view stored, const EngineSnapshot*
   return caching == Caching::kKeep ? engine.Get(key, use, snapshot) : engine.GetOnce(key, use, snapshot);
 }
 
-void LargeRecordBatch::Append(int field, Revision revision, size_t record_size) {
-  constexpr size_t kBatchBytes = 1 << 20;  // the engine holds a second copy of a batch
-  base::AppendLength(out_, field, record_size);
-  keys_.push_back(LargeTableKey(revision));
-  gaps_.emplace_back(out_.size(), record_size);
-  out_.append(record_size, '\0');
-  if (out_.size() - gaps_.front().first >= kBatchBytes) Read();
-}
-
-void LargeRecordBatch::Read() {
-  if (keys_.empty()) return;
-  size_t filled = 0;
-  engine_.GetMany(keys_, keep_cached_, [&](size_t i, std::string_view record) {
-    if (record.size() != gaps_[i].second) return;
-    record.copy(&out_[gaps_[i].first], record.size());
-    ++filled;
-  });
-  if (filled != keys_.size()) engine_.damage().Report("the engine does not have a large record");
-  keys_.clear();
-  gaps_.clear();
-}
-
 }  // namespace kvd::storage

@@ -15,8 +15,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "storage/records.h"
@@ -69,24 +67,5 @@ void UseRecord(Engine& engine, std::string_view stored, const EngineSnapshot* sn
 // Like UseRecord, for a record that nothing protects: returns false if a sweep has removed it.
 bool TryUseRecord(Engine& engine, std::string_view stored, const EngineSnapshot* snapshot,
                   absl::FunctionRef<void(std::string_view record)> use, Caching caching = Caching::kKeep);
-
-// Reads the large records of a list in batches, into gaps that it leaves in the response. Thread-compatible.
-// REQUIRES: a pin protects the records from sweeps.
-class LargeRecordBatch {
- public:
-  LargeRecordBatch(Engine& engine, bool keep_cached, std::string& out)
-      : engine_(engine), keep_cached_(keep_cached), out_(out) {}
-  // Appends a field for the record to `out`.
-  void Append(int field, Revision revision, size_t record_size);
-  // Fills the remaining gaps, or reports damage.
-  void Read();
-
- private:
-  Engine& engine_;
-  const bool keep_cached_;
-  std::string& out_;
-  std::vector<std::string> keys_;
-  std::vector<std::pair<size_t, size_t>> gaps_;  // offset and size
-};
 
 }  // namespace kvd::storage

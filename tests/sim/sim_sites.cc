@@ -111,6 +111,7 @@ constexpr std::string_view kNames[] = {
     "storage/list without the cache",
     "storage/load one record",
     "storage/no room for a sweep",
+    "storage/one deletion",
     "storage/sweep one key",
     "wal/cached write",
     "wal/corruption found",

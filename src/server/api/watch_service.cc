@@ -49,7 +49,9 @@ net::Message Encode(const ResponseBatch& responses, size_t max_bytes, size_t* at
   net::Message message;
   std::string bytes;
   size_t left = std::min(max_bytes, responses.size());
-  bytes.reserve(left);
+  // One revision may have a gigabyte of small pieces, which a growing buffer would copy several times.
+  const bool copies_all = responses.longest_piece() < kSharedPieceBytes;
+  bytes.reserve(std::max(left, copies_all ? net::kGrpcPrefixBytes + responses.SizeOf(*at) : 0));
   do {
     const size_t size = responses.SizeOf(*at);
     char prefix[net::kGrpcPrefixBytes];

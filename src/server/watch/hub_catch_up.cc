@@ -16,6 +16,7 @@
 #include "base/mutant.h"
 #include "base/sites.h"
 #include "server/watch/hub_core.h"
+#include "storage/reading/previous_records.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -42,43 +43,33 @@ void EndBefore(size_t i, Slice& slice) {
   slice.events.erase(slice.events.begin() + static_cast<ptrdiff_t>(i), slice.events.end());
 }
 
-// Reads the previous records of the events. The slice ends after the revision that reaches max_bytes, and
-// before one that has more than max_previous.
-void AddPrevious(const storage::Store& store, const SliceQuery& query, Slice& slice) {
+// Adds the events to `previous`, and returns the size of their previous records. The slice ends after the revision that
+// reaches max_bytes, and before one that has more than max_previous.
+size_t PlanPrevious(const SliceQuery& query, Slice& slice, storage::PreviousRecords& previous) {
   std::vector<EncodedEvent>& events = slice.events;
   const auto revision_of = [&](size_t i) { return events[i].event().revision.main; };
   size_t first = 0;  // event of the present revision
   size_t before = 0;
-  size_t read = 0;
+  size_t bytes = 0;
   for (size_t i = 0; i < events.size(); ++i) {
     if (revision_of(i) != revision_of(first)) {
-      if (read >= query.max_bytes) return EndBefore(i, slice);
       first = i;
-      before = read;
+      before = bytes;
+      if (bytes >= query.max_bytes) {
+        EndBefore(i, slice);
+        break;
+      }
     }
-    const storage::Event& e = events[i].event();
-    if (e.is_create()) continue;
-    events[i].WithPrevious([&](std::string* record) {
-      const bool found = store.GetAt(e.key, e.revision.main - 1, record);
-      read += record->size();
-      return found;
-    });
-    if (read - before <= query.max_previous || query.has_room != nullptr) continue;
-    if (first > 0) return EndBefore(first, slice);
+    bytes += previous.Add(i, events[i].event());
+    if (bytes - before <= query.max_previous || query.has_room != nullptr) continue;
+    if (first > 0) {
+      EndBefore(first, slice);
+      return before;
+    }
     while (i < events.size() && revision_of(i) == revision_of(0)) ++i;
     if (i < events.size()) EndBefore(i, slice);
-    for (EncodedEvent& event : events) event.ForgetPrevious();
     slice.lacks_previous = true;
-    return;
-  }
-}
-
-// The length of a response with all events and their previous records, without the fields around them.
-size_t ResponseBytes(const storage::Store& store, const std::vector<EncodedEvent>& events) {
-  size_t bytes = 0;
-  for (const EncodedEvent& event : events) {
-    const storage::Event& e = event.event();
-    bytes += e.kv.size() + (e.is_create() ? 0 : store.RecordBytesAt(e.key, e.revision.main - 1));
+    return 0;
   }
   return bytes;
 }
@@ -109,15 +100,20 @@ Slice ReadSlice(const storage::Store& store, const SliceQuery& query) {
   slice.next_revision = history.next_revision;
   slice.events.reserve(history.events.size());
   for (storage::Event& event : history.events) slice.events.emplace_back(std::move(event));
+  storage::PreviousRecords previous(store);
+  size_t bytes = query.with_previous ? PlanPrevious(query, slice, previous) : 0;
   if (query.has_room != nullptr) {
-    const size_t bytes = ResponseBytes(store, slice.events);
+    for (const EncodedEvent& event : slice.events) bytes += event.event().kv.size();
     if (!query.has_room(bytes)) {
       slice.events.clear();
       slice.no_room_for = bytes;
       return slice;
     }
   }
-  if (query.with_previous) AddPrevious(store, query, slice);
+  if (!slice.lacks_previous) {
+    previous.Read(slice.events.size(),
+                  [&slice](size_t i, std::string_view record) { slice.events[i].SetPrevious(record); });
+  }
   for (EncodedEvent& event : slice.events) {
     if (query.without_previous || event.event().is_create()) event.WithoutPrevious();
   }

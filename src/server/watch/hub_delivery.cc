@@ -1,10 +1,12 @@
 // Sends events to watchers.
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "base/mutant.h"
 #include "base/sites.h"
 #include "server/watch/hub_core.h"
+#include "storage/reading/previous_records.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -155,21 +157,28 @@ void WatchHub::Core::SendDue(Stream& stream, const ResponseBatch& empty) {
   events_sent_.fetch_add(events, std::memory_order_relaxed);
 }
 
-// Reads the previous records of a watcher's events. Returns false if this delivery has already read
-// max_previous_bytes, or meets damage. The watcher then gets its events in slices of history.
+// Reads the previous records of a watcher's events. Returns false if this delivery reaches max_previous_bytes before the
+// last one, or meets damage. The watcher then gets its events in slices of history.
 bool WatchHub::Core::ReadPrevious(const DueEvents::Watch& watch) {
-  for (uint32_t e = watch.first_event; e != DueEvents::kNone; e = due_.event(e).next) {
-    EncodedEvent& event = batch_[due_.event(e).position];
+  std::optional<storage::PreviousRecords> stored;
+  uint32_t e = watch.first_event;
+  for (; e != DueEvents::kNone; e = due_.event(e).next) {
+    const uint32_t position = due_.event(e).position;
+    EncodedEvent& event = batch_[position];
     if (event.has_read_previous() || event.event().is_create()) continue;
-    if (previous_read_ > options_.max_previous_bytes) return false;
-    previous_read_ += event.event().previous.size();
-    const storage::DamageProbe probe;
-    PieceFor(*watch.watcher, event);
-    if (!probe.found()) continue;
-    event.ForgetPrevious();
-    return false;
+    if (previous_read_ > options_.max_previous_bytes) break;
+    if (event.event().previous.empty()) {
+      if (!stored) stored.emplace(store_);
+      previous_read_ += stored->Add(position, event.event());
+    } else {
+      previous_read_ += event.event().previous.size();
+      event.WithPrevious();
+    }
   }
-  return true;
+  const storage::DamageProbe probe;
+  if (stored)
+    stored->Read(batch_.size(), [this](size_t i, std::string_view record) { batch_[i].SetPrevious(record); });
+  return e == DueEvents::kNone && !probe.found();
 }
 
 int64_t WatchHub::Core::RevisionOfDue(uint32_t event) const {
@@ -222,12 +231,7 @@ int64_t WatchHub::Core::AppendResponse(Watcher& watcher, uint32_t first, uint32_
 const base::SharedBytes& WatchHub::Core::PieceFor(const Watcher& watcher, EncodedEvent& event) {
   // A created key has no previous record, even if the key existed before and was deleted.
   if (!watcher.has(Watcher::kPrevKv) || event.event().is_create()) return event.WithoutPrevious();
-  return event.WithPrevious([&](std::string* record) {
-    const int64_t at = event.event().revision.main - (KVD_MUTANT("prev_kv_of_itself") ? 0 : 1);
-    const bool found = store_.GetAt(event.event().key, at, record);
-    previous_read_ += record->size();
-    return found;
-  });
+  return event.WithPrevious();
 }
 
 void WatchHub::Core::SendProgress(Stream& stream, int64_t id) {

@@ -61,15 +61,14 @@ const base::SharedBytes& EncodedEvent::WithoutPrevious() {
   return without_;
 }
 
-const base::SharedBytes& EncodedEvent::WithPrevious(absl::FunctionRef<bool(std::string*)> read_previous) {
-  if (!with_.empty()) return with_;
-  if (!event_.previous.empty()) {
-    with_ = Encode(event_, event_.previous.view());
-  } else {
-    std::string previous;
-    with_ = read_previous(&previous) ? Encode(event_, previous) : WithoutPrevious();
-  }
+const base::SharedBytes& EncodedEvent::WithPrevious() {
+  if (with_.empty())
+    with_ = event_.previous.empty() ? WithoutPrevious() : Encode(event_, event_.previous.view());
   return with_;
+}
+
+void EncodedEvent::SetPrevious(std::string_view record) {
+  with_ = Encode(event_, record);
 }
 
 }  // namespace kvd::server

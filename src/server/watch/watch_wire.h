@@ -43,11 +43,11 @@ class EncodedEvent {
   const storage::Event& event() const { return event_; }
   bool is_delete() const { return event_.type == storage::Event::Type::kDelete; }
   const base::SharedBytes& WithoutPrevious();
-  // `read_previous` appends the previous record of the key and returns true, or returns false if there is
-  // none, or it is compacted. It is called at most once, and not if the event has the record.
-  const base::SharedBytes& WithPrevious(absl::FunctionRef<bool(std::string*)> read_previous);
+  // With the record of SetPrevious, or else that of the event. Without one it is WithoutPrevious.
+  const base::SharedBytes& WithPrevious();
+  // `record` is an mvccpb.KeyValue.
+  void SetPrevious(std::string_view record);
   bool has_read_previous() const { return !with_.empty(); }
-  void ForgetPrevious() { with_ = {}; }
   // Of both encoded forms.
   size_t encoded_bytes() const { return without_.size() + with_.size(); }
 

@@ -14,8 +14,14 @@ namespace {
 constexpr size_t kKeysPerLock = 128;         // keys to sweep before the index is unlocked for others
 constexpr size_t kKeysPerSlice = 20'000;     // keys to sweep in one slice
 constexpr size_t kRecordsPerSlice = 20'000;  // records to hash in one slice
-// HintGarbage collects deleted large values once they are this part of all large values.
+// A commit waits for the write of the sweep, which takes some microseconds for each deletion. The gap lets it pass.
+constexpr size_t kDeletionsPerWrite = 128;
+constexpr base::Nanos kGapBetweenWrites = std::chrono::microseconds(300);
+// HintGarbage frees dead data once they are this part of all large values, or of the whole store.
 constexpr double kGarbageShare = 1.0 / 3;
+// The engine finds dead data when about as much is written again. HintGarbage waits for that if it takes less than this
+// time. So a steady load with hourly compactions, or more frequent ones, causes no further writes.
+constexpr std::chrono::duration<double> kLongestWait = std::chrono::hours(2);
 constexpr base::Nanos kRoomRetry = std::chrono::milliseconds(500);  // until a slice without room is retried
 
 double Milliseconds(base::Nanos time) {
@@ -73,6 +79,8 @@ void Sweeper::RunSlice() {
     switch (progress) {
       case Progress::kMoreToDo:
         return Schedule(base::Nanos(store_.options().sweep_pause_ns));
+      case Progress::kMoreToWrite:
+        return Schedule(std::min(kGapBetweenWrites, base::Nanos(store_.options().sweep_pause_ns)));
       case Progress::kNoRoom:
         return Schedule(kRoomRetry);
       case Progress::kPassEnded:
@@ -85,11 +93,9 @@ void Sweeper::RunSlice() {
 Sweeper::Progress Sweeper::Advance() {
   if (!in_pass_ && !BeginPass()) return Progress::kNoRoom;
   if (!store_.compaction_hashes().ReadSlice(revision_, kRecordsPerSlice)) return Progress::kMoreToDo;
-  if (!WriteDeletions()) return Progress::kNoRoom;  // of an earlier slice that found no room
-  if (!at_end_) {
-    SweepSlice();
-    if (!WriteDeletions()) return Progress::kNoRoom;
-  }
+  if (dead_.empty() && !at_end_) SweepSlice();
+  if (!WriteDeletions()) return Progress::kNoRoom;
+  if (!dead_.empty()) return Progress::kMoreToWrite;
   if (!at_end_) return Progress::kMoreToDo;
   return EndPass() ? Progress::kPassEnded : Progress::kNoRoom;
 }
@@ -104,6 +110,7 @@ bool Sweeper::BeginPass() {
   // Latest records up to revision_ that are not in the engine yet could not be rebuilt from the history after the
   // sweep. Commits continue during this call, so a compaction that is requested meanwhile has to wait for the next pass.
   if (!store_.latest().WriteEarlier(revision_)) return false;
+  peak_bytes_ = std::max(peak_bytes_.load(), store_.index().Read()->stored_bytes());
   in_pass_ = true;
   resume_.clear();
   at_end_ = false;
@@ -129,25 +136,27 @@ void Sweeper::SweepSlice() {
     if (keys_per_lock == 1) break;
   }
   store_.stats().index_pause_ms.Observe(Milliseconds(Now() - begun));
-  if (dead.empty()) return;
-  // The memtable starts the search for a key at the place of the one before.
+  // The oldest go first, so that a crash leaves no record without its later tombstone. Also, the memtable starts the
+  // search for a key at the place of the one before.
   std::sort(dead.begin(), dead.end(),
-            [](const DeadVersion& a, const DeadVersion& b) { return a.revision < b.revision; });
-  deletions_ = store_.engine().NewBatch();
-  for (const DeadVersion& v : dead) {
-    deletions_->Delete(RevisionTableKey(v.revision, v.tombstone));
-    if (v.large) deletions_->Delete(LargeTableKey(v.revision));
-  }
+            [](const DeadVersion& a, const DeadVersion& b) { return a.revision > b.revision; });
   dropped_ += dead.size();
   dead_ = std::move(dead);
 }
 
 bool Sweeper::WriteDeletions() {
-  if (deletions_ == nullptr) return true;
+  if (dead_.empty()) return true;
   if (KVD_BUGGIFY("storage/no room for a sweep")) return false;
-  if (!store_.history_census().Remove(dead_, store_.engine(), *deletions_)) return false;
-  dead_ = {};
-  deletions_.reset();
+  const size_t count = std::min(dead_.size(), KVD_BUGGIFY("storage/one deletion") ? 1 : kDeletionsPerWrite);
+  const std::vector<DeadVersion> oldest(dead_.rbegin(), dead_.rbegin() + static_cast<ptrdiff_t>(count));
+  const std::unique_ptr<WriteBatch> deletions = store_.engine().NewBatch();
+  for (const DeadVersion& v : oldest) {
+    deletions->Delete(RevisionTableKey(v.revision, v.tombstone));
+    if (v.large) deletions->Delete(LargeTableKey(v.revision));
+  }
+  if (!store_.history_census().Remove(oldest, store_.engine(), *deletions)) return false;
+  dead_.resize(dead_.size() - count);
+  if (dead_.empty()) dead_.shrink_to_fit();
   return true;
 }
 
@@ -191,6 +200,7 @@ void Sweeper::HintCompaction(base::Executor& executor) {
     StoreStats& stats = self->store_.stats();
     const base::Nanos begun = self->Now();
     stats.defragmenting.Set(1);
+    self->peak_bytes_ = self->store_.index().Read()->stored_bytes();
     self->store_.engine().CompactRange({}, {});
     self->store_.engine().CollectGarbage(0);
     stats.defragmenting.Set(0);
@@ -198,8 +208,26 @@ void Sweeper::HintCompaction(base::Executor& executor) {
   });
 }
 
+bool Sweeper::HasShrunkQuietly(const EngineSizes& sizes) {
+  const Sample now{Now(), store_.stats().put_bytes.value()};
+  const std::optional<Sample> before = std::exchange(sample_, now);
+  if (!before || busy() || compacted_after_ == passes()) return false;
+  // A restart forgets the peak. But the files have each record at most twice.
+  const uint64_t held = std::max(peak_bytes_.load(), sizes.disk_bytes / 2);
+  const uint64_t dead = held - std::min(held, store_.index().Read()->stored_bytes());
+  const auto written = static_cast<double>(now.put_bytes - before->put_bytes);
+  return dead >= store_.options().min_garbage_bytes / 4 &&
+         static_cast<double>(dead) > kGarbageShare * static_cast<double>(held) &&
+         written * kLongestWait < static_cast<double>(dead) * (now.time - before->time);
+}
+
 void Sweeper::HintGarbage(base::Executor& executor) {
   const EngineSizes sizes = store_.engine().Sizes();
+  if (HasShrunkQuietly(sizes)) {
+    KVD_LOG(kInfo, "freeing the disk space of compacted data", {"disk-bytes", sizes.disk_bytes});
+    compacted_after_ = passes();
+    return HintCompaction(executor);
+  }
   const bool worth_it =
       sizes.garbage_bytes >= store_.options().min_garbage_bytes &&
       static_cast<double>(sizes.garbage_bytes) > kGarbageShare * static_cast<double>(sizes.separate_bytes);

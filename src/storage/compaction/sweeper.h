@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -22,7 +23,7 @@
 namespace kvd::storage {
 
 class StoreImpl;
-class WriteBatch;
+struct EngineSizes;
 
 // Threads: slices run on the background executor. Ownership: posted tasks hold a shared pointer; after Stop
 // they do nothing, so the store may be destroyed.
@@ -40,7 +41,7 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
     const base::MutexLock lock(mu_);
     return scheduled_;
   }
-  // See the functions of the same names in Store. Thread-safe.
+  // See the functions of the same names in Store.
   void HintCompaction(base::Executor& executor);
   void HintGarbage(base::Executor& executor);
   // Waits for a running slice and a running engine compaction. Later ones return without using the store.
@@ -48,9 +49,10 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
   void Stop();
 
  private:
-  enum class Progress { kMoreToDo, kNoRoom, kPassEnded };
+  enum class Progress { kMoreToDo, kMoreToWrite, kNoRoom, kPassEnded };
 
   base::Nanos Now() const;
+  bool HasShrunkQuietly(const EngineSizes& sizes);
   void Schedule(base::Nanos delay);
   void RunSlice();
   Progress Advance() ABSL_EXCLUSIVE_LOCKS_REQUIRED(slice_mu_);
@@ -68,6 +70,15 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
   base::Mutex engine_mu_;  // held during an engine compaction
   bool engine_stopped_ ABSL_GUARDED_BY(engine_mu_) = false;
   std::atomic<bool> garbage_hinted_{false};
+  // The largest size before a sweep, since the engine was last compacted as a whole. As KeyIndex::stored_bytes.
+  std::atomic<uint64_t> peak_bytes_{0};
+  // These belong to HintGarbage.
+  struct Sample {
+    base::Nanos time;
+    uint64_t put_bytes;
+  };
+  std::optional<Sample> sample_;
+  std::optional<uint64_t> compacted_after_;  // passes
 
   base::Mutex mu_;
   int64_t requested_ ABSL_GUARDED_BY(mu_) = -1;
@@ -80,9 +91,8 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
   int64_t revision_ ABSL_GUARDED_BY(slice_mu_) = -1;
   std::string resume_ ABSL_GUARDED_BY(slice_mu_);
   bool at_end_ ABSL_GUARDED_BY(slice_mu_) = false;  // the pass has reached the last key of the index
-  // Deletes versions that are already removed from the index. Null: all of them are deleted.
-  std::unique_ptr<WriteBatch> deletions_ ABSL_GUARDED_BY(slice_mu_);
-  std::vector<DeadVersion> dead_ ABSL_GUARDED_BY(slice_mu_);  // the versions of deletions_
+  // Removed from the index, but not yet from the engine. The oldest one is the last.
+  std::vector<DeadVersion> dead_ ABSL_GUARDED_BY(slice_mu_);
   bool kept_for_pins_ ABSL_GUARDED_BY(slice_mu_) = false;
   uint64_t dropped_ ABSL_GUARDED_BY(slice_mu_) = 0;
   base::Nanos started_ ABSL_GUARDED_BY(slice_mu_){0};

@@ -60,6 +60,9 @@ struct IteratorOptions {
   bool keep_cached = true;    // false: blocks that are read do not replace others in the block cache
   bool short_scan = false;    // true: reads a few hundred kilobytes at most, so reading ahead does not pay
   bool seek_to_first = true;  // false: creating the iterator reads nothing, and Seek has to come first
+  // A move that has stepped over this many deleted or overwritten entries may give up. The iterator is then invalid
+  // until the next Seek, although it has further keys. 0: no limit.
+  int most_skipped = 0;
 };
 
 // Sizes in bytes.

@@ -190,6 +190,7 @@ class RocksIterator final : public EngineIterator {
  public:
   RocksIterator(rocksdb::DB* db, Damage& damage, const IteratorOptions& options)
       : damage_(damage),
+        may_give_up_(options.most_skipped > 0),
         lower_(options.lower),
         upper_(options.upper),
         lower_slice_(lower_),
@@ -202,6 +203,7 @@ class RocksIterator final : public EngineIterator {
     // kvd writes no range deletions. With their handling on, RocksDB before 8.7 skips the rest of a level without
     // an error if it cannot read the first block of a file.
     read.ignore_range_deletions = true;
+    read.max_skippable_internal_keys = static_cast<uint64_t>(options.most_skipped);
     if (!options.keep_cached && !options.short_scan) {
       read.readahead_size = lower_.size() > sizeof(Table) ? kSliceReadaheadBytes : kTableReadaheadBytes;
     }
@@ -224,10 +226,13 @@ class RocksIterator final : public EngineIterator {
 
  private:
   void CheckStatus() {
-    if (!it_->Valid()) Succeeded(damage_, "iterate", it_->status());
+    if (it_->Valid()) return;
+    const rocksdb::Status status = it_->status();
+    if (!may_give_up_ || !status.IsIncomplete()) Succeeded(damage_, "iterate", status);
   }
 
   Damage& damage_;
+  const bool may_give_up_;
   const std::string lower_;
   const std::string upper_;
   const rocksdb::Slice lower_slice_;
@@ -360,6 +365,7 @@ class RocksEngine : public Engine {
                absl::FunctionRef<void(size_t, std::string_view)> use) override {
     rocksdb::ReadOptions read;
     read.fill_cache = keep_cached;
+    read.ignore_range_deletions = true;  // there are none, and the check has a cost for each key
     const std::vector<rocksdb::Slice> slices(keys.begin(), keys.end());
     std::vector<rocksdb::PinnableSlice> values(keys.size());
     std::vector<rocksdb::Status> found(keys.size());

@@ -22,6 +22,7 @@ using key_index_internal::Leaf;
 using key_index_internal::MaskBelow;
 using key_index_internal::Node;
 using key_index_internal::SumOf;
+using key_index_internal::TurnedOf;
 
 namespace {
 
@@ -30,12 +31,56 @@ uint64_t StoredBytes(std::string_view key, const KeyVersion& version) {
   return 17 + 16 + (version.tombstone ? key.size() + 3 : version.record_bytes);
 }
 
+// As the revision of a walk: it skips no deleted key.
+constexpr int64_t kAllKeys = -1;
+
+// One call of KeyIndex::CountAt.
+struct Counting {
+  int64_t revision;
+  size_t keys_left;
+  int64_t& count;
+  std::string& resume_at;
+
+  // Counts the keys in [from, to); an empty string is no bound. False if it has stopped.
+  bool In(const Node* node, std::string_view from, std::string_view to) {
+    if (node->leaf) return InLeaf(*static_cast<const Leaf*>(node), from, to);
+    const auto* inner = static_cast<const Inner*>(node);
+    const int first = from.empty() ? 0 : inner->ChildFor(from);
+    const int last = to.empty() ? inner->n - 1 : inner->ChildFor(to);
+    for (int i = first; i <= last; ++i) {
+      const std::string_view lower = i == first ? from : std::string_view();
+      const std::string_view upper = i == last ? to : std::string_view();
+      if (lower.empty() && upper.empty() && inner->turned[i] <= revision) {
+        count += inner->below[i].keys;
+      } else if (!In(inner->children[i], lower, upper)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  bool InLeaf(const Leaf& leaf, std::string_view from, std::string_view to) {
+    const int begin = from.empty() ? 0 : leaf.LowerBound(from);
+    const int end = to.empty() ? leaf.n : leaf.LowerBound(to);
+    if (begin >= end) return true;
+    if (keys_left == 0) {
+      resume_at.assign(leaf.entries[begin]->key());
+      return false;
+    }
+    keys_left -= std::min(keys_left, static_cast<size_t>(end - begin));
+    for (int i = begin; i < end; ++i) __builtin_prefetch(leaf.entries[i]);
+    for (int i = begin; i < end; ++i) count += leaf.entries[i]->ExistsAt(revision) ? 1 : 0;
+    return true;
+  }
+};
+
 }  // namespace
 
 struct KeyIndex::Tree {
   Node* root = new Leaf;
   int64_t keys = 0;
   LiveSum live;
+  int64_t turned = 0;  // Inner::turned of the root
   uint64_t hash_sum = 0;
   int64_t unhashed = 0;
   size_t entry_bytes = 0;
@@ -132,6 +177,15 @@ struct KeyIndex::Tree {
     live += change;
   }
 
+  // A key on this path is created or deleted.
+  void Turn(const Path& path, int64_t revision) {
+    for (int d = 0; d < path.depth; ++d) {
+      int64_t& last = path.inner[d]->turned[path.child[d]];
+      last = std::max(last, revision);
+    }
+    turned = std::max(turned, revision);
+  }
+
   // Adds the entry to hash_sum and unhashed (`sign` 1), or subtracts it (-1).
   void CountHash(const Entry& entry, int64_t sign) {
     if (!entry.live()) return;
@@ -196,12 +250,25 @@ struct KeyIndex::Tree {
     return sum += SumOf(leaf, leaf->LowerBound(key));
   }
 
-  // Calls visit(entry) for entries >= from, ascending, until it returns false.
+  // The entries of the leaf that may exist at the revision, as a mask.
+  static uint64_t Candidates(const Leaf* leaf, int64_t leaf_turned, int64_t revision) {
+    return leaf_turned <= revision ? leaf->live : MaskBelow(leaf->n);
+  }
+  static bool IsEmptyAt(const Inner* inner, int child, int64_t revision) {
+    return inner->below[child].keys == 0 && inner->turned[child] <= revision;
+  }
+
+  // Calls visit(entry) for entries >= from, ascending, until it returns false. May skip those that do not exist at
+  // `revision`.
   template <typename Visit>
-  static bool VisitFrom(const Node* node, std::string_view from, const Visit& visit) {
+  static bool VisitFrom(const Node* node, int64_t node_turned, int64_t revision, std::string_view from,
+                        const Visit& visit) {
     if (node->leaf) {
       const auto* leaf = static_cast<const Leaf*>(node);
-      for (int i = from.empty() ? 0 : leaf->LowerBound(from); i < leaf->n; ++i) {
+      const int first = from.empty() ? 0 : leaf->LowerBound(from);
+      for (uint64_t left = Candidates(leaf, node_turned, revision) & ~MaskBelow(first); left != 0;
+           left &= left - 1) {
+        const int i = std::countr_zero(left);
         // Entries and their versions are scattered in memory. Without this, a walk waits for each in turn.
         if (i + 8 < leaf->n) __builtin_prefetch(leaf->entries[i + 8]);
         if (i + 4 < leaf->n) __builtin_prefetch(leaf->entries[i + 4]->versions().end() - 1);
@@ -210,25 +277,29 @@ struct KeyIndex::Tree {
       return true;
     }
     const auto* inner = static_cast<const Inner*>(node);
-    for (int i = inner->ChildFor(from), first = i; i < inner->n; ++i) {
-      if (!VisitFrom(inner->children[i], i == first ? from : std::string_view(), visit)) return false;
+    for (int i = inner->ChildFor(from); i < inner->n; ++i, from = {}) {
+      if (IsEmptyAt(inner, i, revision)) continue;
+      if (!VisitFrom(inner->children[i], inner->turned[i], revision, from, visit)) return false;
     }
     return true;
   }
 
   // The same for entries < below (empty: all), descending.
   template <typename Visit>
-  static bool VisitBelow(const Node* node, std::string_view below, const Visit& visit) {
+  static bool VisitBelow(const Node* node, int64_t node_turned, int64_t revision, std::string_view below,
+                         const Visit& visit) {
     if (node->leaf) {
       const auto* leaf = static_cast<const Leaf*>(node);
-      for (int i = below.empty() ? leaf->n : leaf->LowerBound(below); i > 0; --i) {
-        if (!visit(leaf->entries[i - 1])) return false;
+      const uint64_t candidates = Candidates(leaf, node_turned, revision);
+      for (int i = below.empty() ? leaf->n : leaf->LowerBound(below); i-- > 0;) {
+        if ((candidates >> i & 1) != 0 && !visit(leaf->entries[i])) return false;
       }
       return true;
     }
     const auto* inner = static_cast<const Inner*>(node);
-    for (int i = below.empty() ? inner->n - 1 : inner->ChildFor(below); i >= 0; --i) {
-      if (!VisitBelow(inner->children[i], std::exchange(below, {}), visit)) return false;
+    for (int i = below.empty() ? inner->n - 1 : inner->ChildFor(below); i >= 0; --i, below = {}) {
+      if (IsEmptyAt(inner, i, revision)) continue;
+      if (!VisitBelow(inner->children[i], inner->turned[i], revision, below, visit)) return false;
     }
     return true;
   }
@@ -237,12 +308,12 @@ struct KeyIndex::Tree {
   // is that of KeyIndex::Walk.
   static constexpr size_t kStop = SIZE_MAX;
   template <typename Visit>
-  bool VisitSome(const base::KeyInterval& interval, std::string_view resume, size_t most, const Visit& visit,
-                 std::string* resume_at) const {
+  bool VisitSome(const base::KeyInterval& interval, std::string_view resume, int64_t revision, size_t most,
+                 const Visit& visit, std::string* resume_at) const {
     if (interval.empty()) return true;
     size_t seen = 0;
     bool more = false;
-    VisitFrom(root, std::max(resume, interval.start()), [&](const Entry* entry) {
+    VisitFrom(root, turned, revision, std::max(resume, interval.start()), [&](const Entry* entry) {
       if (interval.Before(entry->key())) return false;
       if (seen >= most) {
         resume_at->assign(entry->key());
@@ -313,7 +384,7 @@ struct KeyIndex::Tree {
         node_bytes += sizeof(Inner);
         for (size_t k = i; k < std::min(i + kLoadFanout, level.size()); ++k) {
           inner->InsertChild(inner->n, k == i ? std::string() : std::string(level[k].second), level[k].first,
-                             SumOf(level[k].first));
+                             SumOf(level[k].first), TurnedOf(level[k].first));
         }
         above.emplace_back(inner, level[i].second);
       }
@@ -322,6 +393,7 @@ struct KeyIndex::Tree {
     delete static_cast<Leaf*>(root);
     root = level[0].first;
     live = SumOf(root);
+    turned = TurnedOf(root);
   }
 
  private:
@@ -350,17 +422,18 @@ struct KeyIndex::Tree {
     if (depth == 0) {
       auto* inner = new Inner;
       node_bytes += sizeof(Inner);
-      inner->InsertChild(0, std::string(), left, SumOf(left));
-      inner->InsertChild(1, std::move(key), right, SumOf(right));
+      inner->InsertChild(0, std::string(), left, SumOf(left), turned);
+      inner->InsertChild(1, std::move(key), right, SumOf(right), turned);
       root = inner;
       return;
     }
     Inner* parent = path.inner[depth - 1];
     int at = path.child[depth - 1];
     const LiveSum moved = SumOf(right);
+    const int64_t both_turned = parent->turned[at];
     parent->below[at] -= moved;
     if (parent->n < kFanout) {
-      parent->InsertChild(at + 1, std::move(key), right, moved);
+      parent->InsertChild(at + 1, std::move(key), right, moved, both_turned);
       return;
     }
     bool at_end = at == kFanout - 1;
@@ -370,14 +443,14 @@ struct KeyIndex::Tree {
     std::string separator = parent->keys[split];
     for (int i = split; i < kFanout; ++i) {
       sibling->InsertChild(sibling->n, i == split ? std::string() : std::move(parent->keys[i]),
-                           parent->children[i], parent->below[i]);
+                           parent->children[i], parent->below[i], parent->turned[i]);
       parent->keys[i].clear();
     }
     parent->n = split;
     if (at >= split) {
-      sibling->InsertChild(at - split + 1, std::move(key), right, moved);
+      sibling->InsertChild(at - split + 1, std::move(key), right, moved, both_turned);
     } else {
-      parent->InsertChild(at + 1, std::move(key), right, moved);
+      parent->InsertChild(at + 1, std::move(key), right, moved, both_turned);
     }
     InsertSibling(path, depth - 1, parent, sibling, std::move(separator));
   }
@@ -398,12 +471,14 @@ LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version, uint32
     entry->Push(version);
     entry->hash = hash;
     tree_->CountHash(*entry, 1);
+    tree_->Turn(path, version.mod_main);
     tree_->Insert(path, entry);
     return entry->sum();
   }
   Entry* entry = path.leaf->entries[path.at];
   KVD_CHECK(entry->data()[entry->count - 1].revision() < version.revision(), "a key's revisions must ascend");
   const LiveSum before = entry->sum();
+  if (entry->live() == version.tombstone) tree_->Turn(path, version.mod_main);
   tree_->entry_bytes -= entry->bytes();
   tree_->CountHash(*entry, -1);
   entry->Push(version);
@@ -486,6 +561,19 @@ LiveSum KeyIndex::SumLive(const base::KeyInterval& interval) const {
   return sum -= tree_->SumBelow(interval.start());
 }
 
+bool KeyIndex::CountAt(const base::KeyInterval& interval, std::string_view resume, int64_t revision,
+                       size_t max_keys, int64_t* count, std::string* resume_at) const {
+  if (interval.empty()) return true;
+  if (interval.is_single()) {
+    const Entry* entry = tree_->Find(interval.start());
+    if (entry != nullptr && entry->ExistsAt(revision)) ++*count;
+    return true;
+  }
+  return Counting{revision, max_keys, *count, *resume_at}.In(
+      tree_->root, std::max(resume, interval.start()),
+      interval.is_open() ? std::string_view() : interval.end());
+}
+
 int64_t KeyIndex::live_keys() const {
   return tree_->live.keys;
 }
@@ -504,7 +592,7 @@ bool KeyIndex::Walk(const base::KeyInterval& interval, std::string_view resume, 
                     absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,
                     std::string* resume_at) const {
   return tree_->VisitSome(
-      interval, resume, max_keys,
+      interval, resume, revision, max_keys,
       [&](const Entry* entry) {
         const KeyVersion* v = entry->At(revision);
         return v == nullptr || v->tombstone || visit(entry->key(), *v) ? 1 : Tree::kStop;
@@ -519,7 +607,7 @@ bool KeyIndex::WalkBack(const base::KeyInterval& interval, int64_t revision, siz
   std::string end = std::exchange(*below, {});
   if (end.empty() && !interval.is_open())
     end = interval.is_single() ? std::string(interval.start()) + '\0' : std::string(interval.end());
-  Tree::VisitBelow(tree_->root, end, [&](const Entry* entry) {
+  Tree::VisitBelow(tree_->root, tree_->turned, revision, end, [&](const Entry* entry) {
     const KeyVersion* v = entry->At(revision);
     if (entry->key() < interval.start() || (v != nullptr && !v->tombstone && !visit(entry->key(), *v)))
       return false;
@@ -534,7 +622,7 @@ bool KeyIndex::WalkVersions(
     absl::FunctionRef<void(std::string_view key, absl::Span<const KeyVersion> versions)> visit,
     std::string* resume_at) const {
   return tree_->VisitSome(
-      interval, resume, max_versions,
+      interval, resume, kAllKeys, max_versions,
       [&](const Entry* entry) {
         visit(entry->key(), entry->versions());
         return size_t{entry->count};
@@ -554,7 +642,7 @@ void KeyIndex::WalkUnhashed(std::string_view resume, size_t max_keys, size_t max
                             std::string* resume_at) const {
   size_t bytes = 0;
   tree_->VisitSome(
-      base::KeyInterval::All(), resume, max_keys,
+      base::KeyInterval::All(), resume, kAllKeys, max_keys,
       [&](const Entry* entry) -> size_t {
         if (!entry->live() || entry->hash != kNotHashed) return 1;
         visit(entry->key(), entry->versions().back());
@@ -615,7 +703,7 @@ bool KeyIndex::Sweep(int64_t compact_revision, absl::Span<const int64_t> pins, s
   size_t looked = 0;
   bool more = false;
   std::vector<std::string_view> empty;
-  Tree::VisitFrom(tree_->root, resume, [&](Entry* entry) {
+  Tree::VisitFrom(tree_->root, tree_->turned, kAllKeys, resume, [&](Entry* entry) {
     if (looked == max_keys) {
       resume_at->assign(entry->key());
       more = true;

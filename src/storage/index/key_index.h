@@ -4,7 +4,8 @@
 //
 // Costs: a key with one version takes about 80 bytes besides the key's own; each further version takes 32.
 // Lookup, CountLive and SumLive are O(log n), since each inner node has the sums of its subtrees. A walk is
-// O(1) per key.
+// O(1) per key. Each inner node also knows when a key of a subtree was last created or deleted. So a walk skips keys that
+// were deleted before its revision, and a count examines only the leaves in which keys were created or deleted since.
 //
 // Thread-safety: thread-compatible. SharedIndex (shared_index.h) has its lock.
 #pragma once
@@ -34,12 +35,13 @@ struct KeyVersion {
   uint32_t mod_sub = 0;
   // The size of the record, so that the length of a list is known before any record is read. kLongRecord:
   // this size or more. 0 for a tombstone.
-  uint32_t record_bytes : 29 = 0;
+  uint32_t record_bytes : 28 = 0;
   bool tombstone : 1 = false;
   bool leased : 1 = false;
-  bool large : 1 = false;  // the record lies in the table kLarge (stored_record.h)
+  bool large : 1 = false;     // the record lies in the table kLarge (stored_record.h)
+  bool replaced : 1 = false;  // the index has a newer version of the key; set by the index
 
-  static constexpr uint32_t kLongRecord = (uint32_t{1} << 29) - 1;
+  static constexpr uint32_t kLongRecord = (uint32_t{1} << 28) - 1;
 
   Revision revision() const { return {mod_main, mod_sub}; }
   // The size of the record as a `kvs` field of a RangeResponse.
@@ -104,13 +106,17 @@ class KeyIndex {
   int64_t CountLive(const base::KeyInterval& interval) const;
   // Their number and size. O(log n), and reads up to 64 keys at either end of the interval.
   LiveSum SumLive(const base::KeyInterval& interval) const;
+  // Adds the number of keys that exist at `revision` to *count, from `resume` on. `max_keys` limits the keys that it has to
+  // examine; that and the result are as in Walk. REQUIRES: the revision is pinned, or not compacted.
+  bool CountAt(const base::KeyInterval& interval, std::string_view resume, int64_t revision, size_t max_keys,
+               int64_t* count, std::string* resume_at) const;
   int64_t live_keys() const;
   // All keys, including deleted ones whose versions are not swept yet.
   int64_t keys() const;
 
   // Visits the keys of the interval that exist at `revision`, in ascending order from `resume` (inclusive;
-  // empty: from the start of the interval). Stops when `visit` returns false, or after `max_keys` keys,
-  // deleted ones included. Returns false if it stopped because of `max_keys`; *resume_at is then the next
+  // empty: from the start of the interval). Stops when `visit` returns false, or after it has examined
+  // `max_keys` keys. Returns false if it stopped because of `max_keys`; *resume_at is then the next
   // key.
   bool Walk(const base::KeyInterval& interval, std::string_view resume, int64_t revision, size_t max_keys,
             absl::FunctionRef<bool(std::string_view key, const KeyVersion& version)> visit,

@@ -84,6 +84,7 @@ struct Entry {
   }
   void Push(const KeyVersion& version) {
     if (count == capacity) Reserve(NextCapacity());
+    if (count > 0) data()[count - 1].replaced = true;
     data()[count++] = version;
   }
   // Frees memory after versions were removed.
@@ -91,6 +92,16 @@ struct Entry {
     if (capacity > 1 && count <= capacity / 4) Reserve(std::max<uint32_t>(count, 1));
   }
 
+  // The last revision that has created or deleted the key.
+  int64_t Turned() const {
+    const KeyVersion* v = data() + count - 1;
+    while (v != data() && v[-1].tombstone == v->tombstone) --v;
+    return v->mod_main;
+  }
+  bool ExistsAt(int64_t revision) const {
+    const KeyVersion* v = At(revision);
+    return v != nullptr && !v->tombstone;
+  }
   // The newest version with mod_main <= revision, or null.
   const KeyVersion* At(int64_t revision) const {
     if (count == 0) return nullptr;
@@ -185,7 +196,8 @@ struct Leaf : Node {
 
 struct Inner : Node {
   Inner() : Node(false) {}
-  LiveSum below[kFanout];  // sums over the subtree of children[i]
+  LiveSum below[kFanout];   // sums over the subtree of children[i]
+  int64_t turned[kFanout];  // no key of that subtree was created or deleted after this revision
   Node* children[kFanout];
   std::string
       keys[kFanout];  // for i > 0: keys[i] <= all keys of children[i], and > all keys of children[i - 1]
@@ -196,15 +208,17 @@ struct Inner : Node {
                             keys) -
            1;
   }
-  void InsertChild(int at, std::string key, Node* child, const LiveSum& sum) {
+  void InsertChild(int at, std::string key, Node* child, const LiveSum& sum, int64_t child_turned) {
     for (int i = n; i > at; --i) {
       keys[i] = std::move(keys[i - 1]);
       children[i] = children[i - 1];
       below[i] = below[i - 1];
+      turned[i] = turned[i - 1];
     }
     keys[at] = std::move(key);
     children[at] = child;
     below[at] = sum;
+    turned[at] = child_turned;
     ++n;
   }
   void EraseChild(int at) {
@@ -212,6 +226,7 @@ struct Inner : Node {
       keys[i] = std::move(keys[i + 1]);
       children[i] = children[i + 1];
       below[i] = below[i + 1];
+      turned[i] = turned[i + 1];
     }
     --n;
     keys[n].clear();
@@ -233,6 +248,16 @@ inline LiveSum SumOf(const Node* node) {
   LiveSum sum;
   for (int i = 0; i < inner->n; ++i) sum += inner->below[i];
   return sum;
+}
+
+// For Inner::turned. Reads each entry of a leaf.
+inline int64_t TurnedOf(const Node* node) {
+  int64_t last = 0;
+  for (int i = 0; i < node->n; ++i) {
+    last = std::max(last, node->leaf ? static_cast<const Leaf*>(node)->entries[i]->Turned()
+                                     : static_cast<const Inner*>(node)->turned[i]);
+  }
+  return last;
 }
 
 }  // namespace kvd::storage::key_index_internal

@@ -8,7 +8,8 @@
 namespace kvd::storage {
 namespace {
 
-constexpr size_t kKeysPerWalk = 256;  // keys to visit before the index is unlocked for others
+constexpr size_t kKeysPerWalk = 256;    // keys to visit before the index is unlocked for others
+constexpr size_t kKeysPerCount = 2048;  // the same for a count, which takes less time for each
 // What a key takes in memory while it is sorted: CollectedSource::Key, and the bytes of a longer key.
 constexpr int64_t kSortedKeyBytes = 128;
 
@@ -60,11 +61,15 @@ int64_t SharedIndex::Count(const View& view, const base::KeyInterval& interval) 
   int64_t count = Measure(view, interval, /*with_bytes=*/false).keys;
   if (count >= 0) return count;
   count = 0;
-  ForEachLive(view, interval, [&count](std::string_view, const KeyVersion&) {
-    ++count;
-    return true;
-  });
+  std::string resume, next;
+  while (!Read()->CountAt(interval, resume, view.read_revision, kKeysPerCount, &count, &next))
+    std::swap(resume, next);
   return count;
+}
+
+int64_t SharedIndex::unpublished() const {
+  base::ReaderLock lock(mu_);
+  return static_cast<int64_t>(unpublished_.size());
 }
 
 std::optional<KeyVersion> SharedIndex::FindLive(const View& view, std::string_view key) const {
@@ -100,6 +105,7 @@ LiveSum SharedIndex::SumPast(const base::KeyInterval& interval, int64_t revision
   constexpr size_t kCountedKeys = 1100;
   constexpr int64_t kManyKeys = 1 << 20;
   constexpr int64_t kManyBytes = int64_t{1} << 32;
+  if (index_.CountLive(interval) > static_cast<int64_t>(kCountedKeys)) return {kManyKeys, kManyBytes};
   LiveSum sum;
   std::string rest;
   const bool all = index_.Walk(

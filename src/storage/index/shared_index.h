@@ -59,8 +59,11 @@ class SharedIndex {
   bool has_leased_keys() const { return has_leased_keys_.load(std::memory_order_relaxed); }
   // The size of the interval in the view.
   IntervalSize Measure(const View& view, const base::KeyInterval& interval, bool with_bytes) const;
-  // The number of keys that exist in the interval. Walks over them if the index's sums do not tell.
+  // The number of keys that exist in the interval. Its cost follows the keys that were created or deleted there
+  // since the view's revision.
   int64_t Count(const View& view, const base::KeyInterval& interval) const;
+  // The number of changes in the present batch. A read of an interval may have to examine them all.
+  int64_t unpublished() const;
   // The version of `key` that exists in the view.
   std::optional<KeyVersion> FindLive(const View& view, std::string_view key) const;
   // Visits the keys of the interval that exist in the view, in ascending order, until `visit` returns false.

@@ -122,7 +122,7 @@ EventHistory Store::Events(const base::KeyInterval& interval, const EventQuery& 
         },
         snapshot.get());
     if (!found) {
-      impl->engine().damage().Report("the index names a revision that the engine does not have");
+      ReportMissingRecord(impl->engine());
       return history;
     }
     budget.Scanned();

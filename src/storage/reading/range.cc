@@ -77,7 +77,10 @@ std::unique_ptr<RangeCursor> Store::OpenRange(const RangeArgs& args, StoreError*
 
 RangeCost Store::EstimateRange(const RangeArgs& args) const {
   if (args.range_end.empty()) return {.keys_before = 1, .keys_given = 1};
-  return Impl()->index().CostOf(args, /*with_bytes=*/false);
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  RangeCost cost = impl->index().CostOf(args, /*with_bytes=*/false);
+  cost.keys_before += impl->index().unpublished();
+  return cost;
 }
 
 size_t Store::RecordBytes(std::string_view key) const {
@@ -109,15 +112,6 @@ bool Store::VisitSpace(const base::KeyInterval& interval, std::string* resume,
         visit(key, space);
       },
       resume);
-}
-
-size_t Store::RecordBytesAt(std::string_view key, int64_t revision) const {
-  std::shared_ptr<StoreImpl> impl = Impl();
-  StoreError error;
-  std::optional<View> view = impl->OpenView(revision, &error);
-  if (!view) return 0;
-  std::optional<KeyVersion> version = impl->index().FindLive(*view, key);
-  return version ? version->record_bytes : 0;
 }
 
 bool Store::GetAt(std::string_view key, int64_t revision, std::string* record) const {

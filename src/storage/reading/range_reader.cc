@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/protobuf_wire.h"
+#include "storage/reading/record_batch.h"
 #include "storage/store_impl.h"
 
 namespace kvd::storage {
@@ -67,15 +68,6 @@ KeyValueView WithoutValue(std::string_view record) {
   return kv;
 }
 
-// Faster than DecodeKeyValue, because the field comes before the value.
-int64_t ModRevisionOf(std::string_view record) {
-  constexpr uint32_t kModRevisionField = 3;
-  for (base::FieldReader fields(record); fields.Next();) {
-    if (fields.field() == kModRevisionField) return static_cast<int64_t>(fields.varint());
-  }
-  return 0;
-}
-
 void AppendKv(const KeyValueView& kv, std::string* out) {
   base::AppendLength(*out, kKvsField, KeyValueSize(kv));
   AppendKeyValue(*out, kv);
@@ -100,9 +92,10 @@ void ReserveFor(absl::Span<const KeyVersion> versions, size_t max_size, std::str
   out->reserve(size + kSpareBytes);
 }
 
-void FetchKv(const RangeQuery& query, const KeyVersion& version, std::string* out) {
-  query.store.Fetch(query.view, version,
-                    [out](std::string_view record) { base::AppendBytesField(*out, kKvsField, record); });
+std::string_view ValueOf(std::string_view record) {
+  KeyValueView kv;
+  DecodeKeyValue(record, &kv);
+  return kv.value;
 }
 
 }  // namespace
@@ -125,15 +118,6 @@ bool ListsAllRecords(const base::KeyInterval& interval, const RangeArgs& args) {
   return ReadsRecords(interval, args) && args.limit <= 0 && !IsCollected(args);
 }
 
-IteratorOptions LatestRecordsOf(const base::KeyInterval& interval) {
-  IteratorOptions options;
-  options.lower = TableKey(Table::kLatest, interval.start());
-  options.upper = interval.is_open() ? TableEnd(Table::kLatest) : TableKey(Table::kLatest, interval.end());
-  options.short_scan = true;
-  options.seek_to_first = false;
-  return options;
-}
-
 RangeQuery::RangeQuery(const StoreImpl& s, View v, const RangeArgs& a)
     : store(s),
       view(std::move(v)),
@@ -147,88 +131,7 @@ RangeQuery::RangeQuery(const StoreImpl& s, View v, const RangeArgs& a)
       }()),
       interval(base::KeyInterval::FromRequest(key, range_end)) {}
 
-// --- LatestSource ---
-
-LatestSource::LatestSource(const RangeQuery& query, std::unique_ptr<EngineIterator> iterator)
-    : query_(query),
-      iterator_(std::move(iterator)),
-      next_(TableKey(Table::kLatest, query.interval.start())) {}
-
-std::unique_ptr<EngineIterator> LatestSource::NewIterator() const {
-  const StoreImpl& store = query_.store;
-  IteratorOptions options = LatestRecordsOf(query_.interval);
-  options.snapshot = query_.view.snapshot.get();
-  options.keep_cached = query_.keep_cached;
-  if (options.snapshot != nullptr) return store.engine().NewIterator(options);
-  const PublishedState::Frozen frozen(store.published());
-  const bool changed = store.published().revision() != query_.view.read_revision;
-  return changed || !store.latest().complete() ? nullptr : store.engine().NewIterator(options);
-}
-
-bool LatestSource::Open() {
-  if (positioned_) return true;
-  if (iterator_ == nullptr) iterator_ = NewIterator();
-  if (iterator_ == nullptr) return false;
-  iterator_->Seek(next_);
-  positioned_ = true;
-  return true;
-}
-
-size_t LatestSource::Next(size_t max_keys, size_t max_size, std::string* out) {
-  Tally read;
-  size_t last_bytes = 0;
-  LargeRecordBatch large(query_.store.engine(), query_.keep_cached, *out);
-  for (; read.records < max_keys && out->size() < max_size; iterator_->Next()) {
-    if (!iterator_->Valid()) {
-      FailIncompleteRead(query_.store.engine(), "list", read, {.records = max_keys});
-      break;
-    }
-    const std::string_view stored = iterator_->value();
-    if (IsReference(stored)) {
-      StoredRecord record;
-      KVD_CHECK(DecodeStored(stored, &record), "a reference to a large record does not decode");
-      large.Append(kKvsField, record.revision(), record.record_size);
-      last_bytes = record.record_size;
-      read.Add(record.kv.mod_revision);
-    } else {
-      base::AppendBytesField(*out, kKvsField, stored);
-      last_bytes = stored.size();
-      read.Add(ModRevisionOf(stored));
-    }
-  }
-  large.Read();
-  if (read.records == 0) return 0;
-  KeyValueView last;
-  DecodeKeyValue(std::string_view(*out).substr(out->size() - last_bytes), &last);
-  CompareWithIndex(read, last.key);
-  next_.replace(1, std::string::npos, last.key).push_back('\0');
-  return read.records;
-}
-
-void LatestSource::CompareWithIndex(Tally read, std::string_view last_key) const {
-  Tally expected;
-  bool same_end = false;
-  query_.store.index().ForEachLive(
-      query_.view, query_.interval,
-      [&](std::string_view key, const KeyVersion& version) {
-        expected.Add(version.mod_main);
-        if (expected.records < read.records) return true;
-        same_end = key == last_key;
-        return false;
-      },
-      next_key());
-  if (read != expected || !same_end) FailIncompleteRead(query_.store.engine(), "list", read, expected);
-}
-
-void LatestSource::ReleaseIterator() {
-  positioned_ = false;
-  iterator_.reset();
-}
-
 // --- IndexSource ---
-
-IndexSource::IndexSource(const RangeQuery& query, std::string first_key)
-    : query_(query), resume_(std::move(first_key)) {}
 
 void IndexSource::LoadKeys(size_t wanted) {
   versions_.clear();
@@ -263,77 +166,42 @@ std::string_view IndexSource::KeyAt(size_t i) const {
 }
 
 size_t IndexSource::Next(size_t max_keys, size_t max_size, std::string* out) {
+  struct Uncached {
+    Revision revision;
+    size_t begin, end;  // of its field in `out`
+  };
+  std::vector<Uncached> uncached;
+  ListCache* const cache = query_.view.use_list_cache ? &query_.store.list_cache() : nullptr;
+  RecordBatch history(query_.store, query_.view, query_.keep_cached, *out);
+  const auto append = [out](std::string_view record) { base::AppendBytesField(*out, kKvsField, record); };
   size_t keys = 0;
-  LargeRecordBatch large(query_.store.engine(), query_.keep_cached, *out);
-  while (keys < max_keys && out->size() < max_size) {
+  while (keys < max_keys && out->size() < max_size && !DamageProbe::Found()) {
     if (next_ == versions_.size()) {
       LoadKeys(max_keys - keys);
       if (keys == 0 && !query_.args.keys_only)
         ReserveFor(absl::MakeConstSpan(versions_).subspan(0, max_keys), max_size, out);
     }
     KVD_CHECK(next_ < versions_.size(), "the index has fewer keys than it counted");
-    const size_t appended = AppendSome(max_keys - keys, max_size, large, out);
+    const auto wanted = absl::MakeConstSpan(versions_).subspan(next_, max_keys - keys);
+    size_t appended = cache != nullptr ? cache->Append(wanted, max_size, out) : 0;
+    if (appended == 0) {
+      const size_t begin = out->size();
+      if (query_.args.keys_only) {
+        AppendKv(KeyOnly(KeyAt(next_), wanted[0]), out);
+      } else if (!latest_.Find(KeyAt(next_), wanted[0], query_.keep_cached, append)) {
+        history.Append(kKvsField, wanted[0]);
+      }
+      if (cache != nullptr) uncached.push_back({wanted[0].revision(), begin, out->size()});
+      appended = 1;
+    }
     next_ += appended;
     keys += appended;
   }
-  large.Read();
+  history.Read();
+  if (cache == nullptr || DamageProbe::Found()) return keys;
+  for (const auto& [revision, begin, end] : uncached)
+    cache->Add(revision, std::string_view(*out).substr(begin, end - begin));
   return keys;
-}
-
-size_t IndexSource::AppendSome(size_t max_keys, size_t max_size, LargeRecordBatch& large, std::string* out) {
-  const KeyVersion& version = versions_[next_];
-  if (query_.args.keys_only) {
-    AppendKv(KeyOnly(KeyAt(next_), version), out);
-  } else if (!query_.view.use_list_cache) {
-    if (version.large && version.record_bytes < KeyVersion::kLongRecord && !query_.interval.is_single() &&
-        query_.view.pending == nullptr) {
-      large.Append(kKvsField, version.revision(), version.record_bytes);
-    } else {
-      AppendRecord(KeyAt(next_), version, out);
-    }
-  } else {
-    ListCache& cache = query_.store.list_cache();
-    const size_t found = cache.Append(absl::MakeConstSpan(versions_).subspan(next_, max_keys), max_size, out);
-    if (found > 0) return found;
-    const size_t begin = out->size();
-    AppendRecord(KeyAt(next_), version, out);
-    if (out->size() > begin) cache.Add(version.revision(), std::string_view(*out).substr(begin));
-  }
-  return 1;
-}
-
-// Most records of a list are the latest ones of their keys, also at an old revision. An iterator over the
-// latest records finds them in order, much faster than one lookup for each.
-void IndexSource::AppendRecord(std::string_view key, const KeyVersion& version, std::string* out) {
-  // The engine's table does not have the most recent changes yet.
-  const LatestRecords::Found recent = query_.store.latest().Find(key);
-  if (recent.answer == LatestRecords::Answer::kLive && recent.mod_revision == version.mod_main) {
-    return base::AppendBytesField(*out, kKvsField, recent.record.view());
-  }
-  const bool try_latest = recent.answer == LatestRecords::Answer::kUnknown && !query_.interval.is_single() &&
-                          query_.view.pending == nullptr && !version.large;
-  if (!try_latest || !AppendLatest(key, version, out)) FetchKv(query_, version, out);
-}
-
-// False if the latest record of the key is not the wanted version.
-bool IndexSource::AppendLatest(std::string_view key, const KeyVersion& version, std::string* out) {
-  constexpr int kSteps = 8;  // keys to step over before a seek is faster
-  const std::string wanted = TableKey(Table::kLatest, key);
-  if (latest_ == nullptr) {
-    IteratorOptions options = LatestRecordsOf(query_.interval);
-    options.snapshot = query_.view.snapshot.get();
-    options.keep_cached = query_.keep_cached;
-    latest_ = query_.store.engine().NewIterator(options);
-    latest_->Seek(wanted);
-  }
-  for (int i = 0; i < kSteps && latest_->Valid() && latest_->key() < wanted; ++i) latest_->Next();
-  if (latest_->Valid() && latest_->key() < wanted) latest_->Seek(wanted);
-  if (!latest_->Valid() || latest_->key() != wanted) return false;
-  StoredRecord stored;
-  DecodeStored(latest_->value(), &stored);
-  if (stored.large || stored.kv.mod_revision != version.mod_main) return false;
-  base::AppendBytesField(*out, kKvsField, latest_->value());
-  return true;
 }
 
 // --- CollectedSource ---
@@ -403,29 +271,40 @@ void CollectedSource::Sort(size_t keep) {
   keys_.resize(keep);
 }
 
-// Reads all records, but keeps only the best ones in memory: the first `keep` keys are a heap, with the last
-// one of their order at its front.
+// Reads all records, but keeps only the best ones in memory: a heap, with the last one of their order at its front.
 void CollectedSource::SortByValue(size_t keep) {
-  const auto before = OrderBy(query_.args, [](const Key& key) {
-    KeyValueView kv;
-    DecodeKeyValue(key.record, &kv);
-    return kv.value;
-  });
-  const auto begin = keys_.begin();
-  const auto end = begin + static_cast<ptrdiff_t>(keep);
-  for (auto key = begin; key != keys_.end(); ++key) {
-    query_.store.Fetch(query_.view, key->version,
-                       [&key](std::string_view record) { key->record.assign(record); });
-    if (key < end) {
-      std::push_heap(begin, key + 1, before);
-    } else if (keep > 0 && before(*key, *begin)) {
-      std::pop_heap(begin, end, before);
-      std::swap(*key, *(end - 1));
-      std::push_heap(begin, end, before);
+  const auto before = OrderBy(query_.args, [](const Key& key) { return ValueOf(key.record); });
+  std::vector<Key> best;
+  const auto offer = [&](Key& key, std::string_view record) {
+    if (best.size() == keep) {
+      const std::string_view value = ValueOf(record), last = ValueOf(best.front().record);
+      if (value == last ? key.key > best.front().key : !IsBefore(query_.args, value, last)) return;
+      std::pop_heap(best.begin(), best.end(), before);
+      best.pop_back();
     }
-    if (key >= end) std::string().swap(key->record);  // an assignment would keep the memory
+    best.push_back({std::move(key.key), key.version, std::string(record)});
+    std::push_heap(best.begin(), best.end(), before);
+  };
+  LatestCursor latest(query_.store, query_.interval);
+  std::vector<Key*> others;
+  std::vector<KeyVersion> versions;  // of others
+  for (Key& key : keys_) {
+    const auto use = [&](std::string_view record) { offer(key, record); };
+    if (query_.view.IsPending(key.version.revision())) {
+      query_.store.Fetch(query_.view, key.version, use);
+    } else if (!latest.Find(key.key, key.version, /*keep_cached=*/true, use)) {
+      others.push_back(&key);
+      versions.push_back(key.version);
+    }
   }
-  std::sort_heap(begin, end, before);
+  size_t read = 0;
+  ReadRecords(query_.store.engine(), versions, /*keep_cached=*/true, [&](size_t i, std::string_view record) {
+    offer(*others[i], record);
+    ++read;
+  });
+  if (read < versions.size()) ReportMissingRecord(query_.store.engine());
+  std::sort_heap(best.begin(), best.end(), before);
+  keys_ = std::move(best);
 }
 
 uint64_t CollectedSource::total_bytes() const {
@@ -440,6 +319,7 @@ uint64_t CollectedSource::total_bytes() const {
 
 size_t CollectedSource::Next(size_t max_keys, size_t max_size, std::string* out) {
   size_t keys = 0;
+  RecordBatch history(query_.store, query_.view, query_.keep_cached, *out);
   for (; keys < max_keys && out->size() < max_size; ++keys) {
     const Key& key = keys_[next_++];
     if (query_.args.keys_only) {
@@ -447,9 +327,10 @@ size_t CollectedSource::Next(size_t max_keys, size_t max_size, std::string* out)
     } else if (!key.record.empty()) {
       base::AppendBytesField(*out, kKvsField, key.record);
     } else {
-      FetchKv(query_, key.version, out);
+      history.Append(kKvsField, key.version);
     }
   }
+  history.Read();
   return keys;
 }
 
@@ -461,10 +342,10 @@ RangeReader::RangeReader(const StoreImpl& store, IntervalView view, const RangeA
       query_(store, std::move(view.view), args),
       known_bytes_(view.size.bytes),
       count_(view.size.keys >= 0 ? view.size.keys : store.index().Count(query_.view, query_.interval)) {
-  if (!args.count_only && count_ > 0) ChooseSource(std::move(view.latest));
+  if (!args.count_only && count_ > 0) ChooseSource();
 }
 
-void RangeReader::ChooseSource(std::unique_ptr<EngineIterator> latest) {
+void RangeReader::ChooseSource() {
   const RangeArgs& args = query_.args;
   if (IsCollected(args)) {
     const auto& collected = source_.emplace<CollectedSource>(query_);
@@ -474,20 +355,7 @@ void RangeReader::ChooseSource(std::unique_ptr<EngineIterator> latest) {
   }
   more_ = args.limit > 0 && count_ > args.limit;
   total_ = left_ = more_ ? args.limit : count_;
-  if (ReadsRecords(query_.interval, args) && LatestShowsView()) {
-    source_.emplace<LatestSource>(query_, std::move(latest));
-  } else {
-    source_.emplace<IndexSource>(query_);
-  }
-}
-
-bool RangeReader::LatestShowsView() {
-  View& view = query_.view;
-  if (view.latest && view.pending != nullptr && view.pending->empty()) {
-    // The writer reads before the first change of its batch. No other thread can add changes meanwhile.
-    view.latest_complete = query_.store.latest().WriteAll();
-  }
-  return view.latest && view.latest_complete;
+  source_.emplace<IndexSource>(query_);
 }
 
 bool RangeReader::Prepare(StoreError* error) {
@@ -516,7 +384,10 @@ size_t RangeReader::Next(size_t max_keys, size_t max_bytes, std::string* out) {
   const auto left = static_cast<size_t>(left_);
   constexpr size_t kNoLimit = std::numeric_limits<size_t>::max();
   const size_t max_size = max_bytes == 0 || max_bytes > kNoLimit - before ? kNoLimit : before + max_bytes;
-  const size_t keys = ReadFromSource(max_keys == 0 ? left : std::min(max_keys, left), max_size, out);
+  const size_t wanted = max_keys == 0 ? left : std::min(max_keys, left);
+  auto* const index = std::get_if<IndexSource>(&source_);
+  const size_t keys = index != nullptr ? index->Next(wanted, max_size, out)
+                                       : std::get<CollectedSource>(source_).Next(wanted, max_size, out);
   left_ = DamageProbe::Found() ? 0 : left_ - static_cast<int64_t>(keys);
   given_bytes_ += out->size() - before;
   query_.keep_cached = given_bytes_ < query_.store.options().cached_read_bytes;
@@ -524,18 +395,8 @@ size_t RangeReader::Next(size_t max_keys, size_t max_bytes, std::string* out) {
   return keys;
 }
 
-size_t RangeReader::ReadFromSource(size_t max_keys, size_t max_size, std::string* out) {
-  if (auto* latest = std::get_if<LatestSource>(&source_)) {
-    if (latest->Open()) return latest->Next(max_keys, max_size, out);
-    source_.emplace<IndexSource>(query_, latest->next_key());
-  }
-  if (auto* index = std::get_if<IndexSource>(&source_)) return index->Next(max_keys, max_size, out);
-  return std::get<CollectedSource>(source_).Next(max_keys, max_size, out);
-}
-
 void RangeReader::ReleaseIterator() {
   released_at_ = given_bytes_;
-  if (auto* latest = std::get_if<LatestSource>(&source_)) latest->ReleaseIterator();
   if (auto* index = std::get_if<IndexSource>(&source_)) index->ReleaseIterator();
 }
 

@@ -1,16 +1,13 @@
 // Reads the answer to a range request from a view, in slices.
 //
-// There are three ways to read, with a class for each. RangeReader::ChooseSource picks one:
+// The key index says which versions the response has, so no read can be incomplete or meet a deleted key. There are two
+// ways to get them:
 //
-//  - LatestSource: whole records of an interval at the current revision, in key order. It walks over the
-//    engine's table kLatest. It serves lists that do not suit the list cache. It compares each slice
-//    with the key index.
-//  - IndexSource: other requests in key order. It walks over the key index, and looks up each record in the
-//    list cache (list_cache.h) or in the engine.
-//  - CollectedSource: requests that sort or filter. It collects all keys from the index first, and then looks
-//    up the records.
+//  - IndexSource: requests in key order. It walks over the index while it reads.
+//  - CollectedSource: requests that sort or filter. It collects all keys from the index first.
 //
-// A LatestSource becomes an IndexSource if the store changes while its iterator is released.
+// A record comes from the list cache (list_cache.h), from the latest records (latest_cursor.h), or else from the history
+// (record_batch.h).
 //
 // Thread-compatible. Must be destroyed before the store, unless it owns it.
 #pragma once
@@ -23,11 +20,10 @@
 #include <vector>
 
 #include "base/key_interval.h"
-#include "storage/history_census.h"
 #include "storage/index/key_index.h"
+#include "storage/reading/latest_cursor.h"
 #include "storage/reading/view.h"
 #include "storage/store.h"
-#include "storage/stored_record.h"
 
 namespace kvd::storage {
 
@@ -50,8 +46,6 @@ bool ReadsRecords(const base::KeyInterval& interval, const RangeArgs& args);
 // True if the response is every record of the interval in key order. The index knows the size of such a
 // response.
 bool ListsAllRecords(const base::KeyInterval& interval, const RangeArgs& args);
-// For an iterator over the interval's part of the table kLatest. It is not positioned.
-IteratorOptions LatestRecordsOf(const base::KeyInterval& interval);
 
 // A request and the view that it reads. The reader and its source share it.
 struct RangeQuery {
@@ -65,49 +59,21 @@ struct RangeQuery {
   const std::string range_end;
   const RangeArgs args;
   const base::KeyInterval interval;
-  bool keep_cached = true;  // IteratorOptions::keep_cached of new iterators
-};
-
-class LatestSource {
- public:
-  // `iterator` as in IntervalView; null: opened when needed.
-  LatestSource(const RangeQuery& query, std::unique_ptr<EngineIterator> iterator);
-  // Opens the iterator, if it is not open. False if the store has changed since the view was opened: the rest
-  // has to be read with an IndexSource from next_key() on.
-  bool Open();
-  std::string next_key() const { return next_.substr(1); }
-  // Appends up to `max_keys` records, until `out` has `max_size` bytes or more. Returns their number.
-  // REQUIRES: Open() has returned true, and `max_keys` keys are left. The other sources have the same
-  // function.
-  size_t Next(size_t max_keys, size_t max_size, std::string* out);
-  void ReleaseIterator();
-
- private:
-  std::unique_ptr<EngineIterator> NewIterator() const;
-  // Aborts unless the index has the same records from next_ up to `last_key`.
-  void CompareWithIndex(Tally read, std::string_view last_key) const;
-
-  const RangeQuery& query_;
-  std::unique_ptr<EngineIterator> iterator_;
-  bool positioned_ = false;  // the iterator is at the next key
-  std::string next_;         // the engine key after the last record that was returned
+  bool keep_cached = true;  // as in IteratorOptions
 };
 
 class IndexSource {
  public:
-  // Starts at `first_key`; empty: at the start of the interval.
-  explicit IndexSource(const RangeQuery& query, std::string first_key = {});
+  explicit IndexSource(const RangeQuery& query) : query_(query), latest_(query.store, query.interval) {}
+  // Appends up to `max_keys` records, until `out` has `max_size` bytes or more. Returns their number.
+  // REQUIRES: `max_keys` keys are left. CollectedSource has the same function.
   size_t Next(size_t max_keys, size_t max_size, std::string* out);
-  void ReleaseIterator() { latest_.reset(); }
+  void ReleaseIterator() { latest_.ReleaseIterator(); }
 
  private:
   // Loads at least one more key from the index, if there is one, and about `wanted`.
   void LoadKeys(size_t wanted);
   std::string_view KeyAt(size_t i) const;
-  // Appends between one and `max_keys` of the loaded keys, and returns their number.
-  size_t AppendSome(size_t max_keys, size_t max_size, LargeRecordBatch& large, std::string* out);
-  void AppendRecord(std::string_view key, const KeyVersion& version, std::string* out);
-  bool AppendLatest(std::string_view key, const KeyVersion& version, std::string* out);
 
   const RangeQuery& query_;
   std::vector<KeyVersion> versions_;  // loaded from the index
@@ -116,7 +82,7 @@ class IndexSource {
   size_t next_ = 0;                   // in versions_
   std::string resume_;                // the key from which to load the next ones
   bool exhausted_ = false;
-  std::unique_ptr<EngineIterator> latest_;  // follows the keys through the table kLatest
+  LatestCursor latest_;
 };
 
 class CollectedSource {
@@ -128,7 +94,6 @@ class CollectedSource {
   bool more() const { return more_; }
   uint64_t total_bytes() const;
   size_t Next(size_t max_keys, size_t max_size, std::string* out);
-  void ReleaseIterator() {}
 
  private:
   struct Key {
@@ -166,10 +131,7 @@ class RangeReader final : public RangeCursor {
   void AppendAll(std::string* out);
 
  private:
-  void ChooseSource(std::unique_ptr<EngineIterator> latest);
-  // The engine's table kLatest has every record that the view shows.
-  bool LatestShowsView();
-  size_t ReadFromSource(size_t max_keys, size_t max_size, std::string* out);
+  void ChooseSource();
 
   const std::shared_ptr<const StoreImpl> owner_;
   RangeQuery query_;
@@ -180,7 +142,7 @@ class RangeReader final : public RangeCursor {
   int64_t left_ = 0;          // keys still to return
   uint64_t given_bytes_ = 0;  // returned so far
   uint64_t released_at_ = 0;  // given_bytes_ when the iterator was released last
-  std::variant<std::monostate, LatestSource, IndexSource, CollectedSource> source_;
+  std::variant<std::monostate, IndexSource, CollectedSource> source_;
 };
 
 }  // namespace kvd::storage

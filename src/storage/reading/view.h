@@ -32,11 +32,15 @@ struct View {
   bool use_list_cache = false;
   // The changes of the present batch, if this is a view of the writer. Null for readers.
   const std::vector<Event>* pending = nullptr;
-  // The engine's state at `current`, for long reads and reads of several intervals. Null: reads use the
-  // present state of the engine, where the pin protects the history.
+  // The engine's state at `current`, for passes over a whole table. Other reads use the present
+  // state of the engine, where the pin protects the history.
   std::shared_ptr<EngineSnapshot> snapshot;
   Pins::Pin pin;
 
+  // Whether the record of this revision is in `pending`, and not in the engine.
+  bool IsPending(Revision revision) const {
+    return pending != nullptr && !pending->empty() && revision >= pending->front().revision;
+  }
   // A copy without a pin, for use while this view exists.
   View Unpinned() const {
     View copy;
@@ -61,9 +65,6 @@ struct IntervalSize {
 struct IntervalView {
   View view;
   IntervalSize size = {};
-  // Reads the interval's latest records at `view.current`. Not positioned. Null if another way of reading is
-  // better, or if the records are not complete.
-  std::unique_ptr<EngineIterator> latest = nullptr;
 };
 
 }  // namespace kvd::storage

@@ -8,8 +8,6 @@ namespace {
 
 // A slice has this many records, and takes a millisecond at most.
 constexpr size_t kLatestSlice = 256;
-// CompleteFor writes the rest at once after this many slices, since commits may add records as fast as it writes them.
-constexpr int kMaxSlices = 200;
 
 }  // namespace
 
@@ -43,20 +41,6 @@ bool LatestTable::WriteEarlier(int64_t revision) {
     }
     std::this_thread::yield();
   }
-}
-
-void LatestTable::CompleteFor(absl::FunctionRef<void()> open) {
-  // In slices, so that a commit waits only for the current one.
-  for (int slices = 0; !complete(); ++slices) {
-    if (committing_ || !mu_.TryLock()) break;
-    const bool is_last = slices == kMaxSlices || records_.unwritten() <= 2 * kLatestSlice;
-    const bool written = is_last ? WriteRest() : WriteSlice();
-    const bool opens = is_last || !written;
-    if (opens) open();
-    mu_.Unlock();
-    if (opens) return;
-  }
-  open();
 }
 
 void LatestTable::AwaitCompleteFor(absl::FunctionRef<void()> open) {

@@ -7,7 +7,6 @@
 // engine.
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -24,18 +23,6 @@ namespace kvd::storage {
 
 class LatestTable {
  public:
-  // The writer holds one during a commit. The engine would queue a reader's write to the table behind the commit's.
-  class Committing {
-   public:
-    explicit Committing(LatestTable& table) : table_(table) { table_.committing_ = true; }
-    ~Committing() { table_.committing_ = false; }
-    Committing(const Committing&) = delete;
-    Committing& operator=(const Committing&) = delete;
-
-   private:
-    LatestTable& table_;
-  };
-
   LatestTable(Engine& engine, const LatestRecords::Options& options);
 
   // As in LatestRecords. These three never wait for the engine.
@@ -52,10 +39,7 @@ class LatestTable {
   bool WriteAll();
   // Writes all changes up to `revision` that were added before the call. Commits continue meanwhile.
   bool WriteEarlier(int64_t revision = INT64_MAX);
-  // Calls `open`, if possible while the table is complete. It is not if the engine has no disk space, or if another
-  // thread writes to the table or commits: the caller then makes no further write, and so does not wait for theirs.
-  void CompleteFor(absl::FunctionRef<void()> open);
-  // The same, but waits for other threads.
+  // Calls `open` while the table is complete, unless the engine has no disk space. No change is added meanwhile.
   void AwaitCompleteFor(absl::FunctionRef<void()> open);
 
  private:
@@ -64,7 +48,6 @@ class LatestTable {
   bool WriteTaken() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
   Engine& engine_;
-  std::atomic<bool> committing_ = false;
   base::Mutex mu_;  // for the functions of records_ that change what is unwritten
   LatestRecords records_;
   const std::unique_ptr<WriteBatch> batch_ ABSL_PT_GUARDED_BY(mu_);

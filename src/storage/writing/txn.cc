@@ -399,7 +399,7 @@ OpResult ApplyBatch::Txn(const TxnArgs& request, Answer answer) {
 
 std::unique_ptr<AnswerCursor> Store::OpenTxn(std::shared_ptr<const TxnArgs> request) const {
   std::shared_ptr<StoreImpl> impl = Impl();
-  View view = impl->OpenSnapshotView();
+  View view = impl->OpenCurrentView();
   return std::make_unique<TxnReader>(std::move(impl), std::move(view), std::move(request));
 }
 
@@ -415,6 +415,7 @@ RangeCost Store::EstimateTxn(const TxnArgs& request) const {
     }
   }
   Add(Max(branches[0], branches[1]), &sum);
+  sum.keys_before += impl->index().unpublished();
   return sum;
 }
 
@@ -424,7 +425,7 @@ RangeCost Store::EstimateApply(const TxnArgs& request) const {
 
 void Store::ReadTxn(const TxnArgs& request, OpResult* result) const {
   std::shared_ptr<StoreImpl> impl = Impl();
-  const View view = impl->OpenSnapshotView();
+  const View view = impl->OpenCurrentView();
   size_t before = result->body.size();
   Evaluator evaluator(*impl, nullptr, view, /*wants_answer=*/true);
   result->error = evaluator.Run(request, result);

@@ -8,6 +8,7 @@
 #include "base/sites.h"
 #include "storage/compaction/sweeper.h"
 #include "storage/reading/range_reader.h"
+#include "storage/reading/record_batch.h"
 
 namespace kvd::storage {
 namespace {
@@ -184,24 +185,22 @@ int64_t Writer::Delete(const base::KeyInterval& interval, std::string* prev_kvs)
   }
   const View view = ViewNow();
   int64_t deleted = 0;
+  std::optional<RecordBatch> previous;
+  if (prev_kvs != nullptr) previous.emplace(store_, view, /*keep_cached=*/true, *prev_kvs);
   auto remove = [&](std::string_view key, const KeyVersion& old) {
-    if (prev_kvs != nullptr) {
-      store_.Fetch(view, old,
-                   [prev_kvs](std::string_view r) { base::AppendBytesField(*prev_kvs, kPrevKvsField, r); });
-    }
+    if (previous) previous->Append(kPrevKvsField, old);
     AppendTombstone(key, old);
     ++deleted;
   };
   if (interval.is_single()) {
     if (std::optional<KeyVersion> old = store_.index().FindLive(view, interval.start()))
       remove(interval.start(), *old);
-    return deleted;
   }
   // In slices: a copy of all keys could take as much memory as the index.
   constexpr size_t kSliceKeys = 1024;
   std::vector<std::pair<std::string, KeyVersion>> doomed;
   std::string from, next;
-  for (bool complete = false; !complete; std::swap(from, next)) {
+  for (bool complete = interval.is_single(); !complete; std::swap(from, next)) {
     doomed.clear();
     complete = store_.index().Read()->Walk(
         interval, from, view.read_revision, kSliceKeys,
@@ -212,6 +211,7 @@ int64_t Writer::Delete(const base::KeyInterval& interval, std::string* prev_kvs)
         &next);
     for (const auto& [key, old] : doomed) remove(key, old);
   }
+  if (previous) previous->Read();
   return deleted;
 }
 
@@ -270,7 +270,6 @@ bool Writer::Commit(AppliedState applied) {
 
 // Returns false if the engine has no room. The caller waits without a lock, so that backups can begin.
 bool Writer::WriteAndPublish() {
-  const LatestTable::Committing committing(store_.latest());
   if (!store_.latest().WriteDue(events_.size())) return false;
   const PublishedState::BetweenCommits commit(store_.published());
   if (!store_.engine().TryWrite(*batch_)) return false;

@@ -24,8 +24,8 @@ kvd_test(storage_test
   LABELS unit threads)
 
 kvd_test(storage_checks_test
-  SOURCES block_cache_test.cc digest_test.cc history_pass_test.cc rocks_manifest_test.cc rocks_verify_test.cc
-    rocks_writeback_test.cc storage_test_util.cc
+  SOURCES block_cache_test.cc digest_test.cc history_pass_test.cc read_cost_test.cc rocks_manifest_test.cc
+    rocks_verify_test.cc rocks_writeback_test.cc storage_test_util.cc
   DEPS kvd_storage kvd_base
   LABELS unit threads)
 

@@ -68,7 +68,7 @@ TEST(Commit, WhileTheEngineWrites_ReadersSeeTheLastCommitWithoutWaiting) {
 }
 
 // The engine would queue such a write behind the commit's.
-TEST(Commit, WhileTheEngineWrites_AListDoesNotCompleteTheLatestTable) {
+TEST(Commit, AList_DuringOrAfterIt_DoesNotWrite) {
   EngineHome home(EngineKind::kRocks);
   base::ThreadExecutor background("background");
   auto owned = std::make_unique<FaultyEngine>(home.Open());
@@ -82,7 +82,7 @@ TEST(Commit, WhileTheEngineWrites_AListDoesNotCompleteTheLatestTable) {
   CommitBothKeys(*store, "2");
   EXPECT_EQ(writes, 1);
   EXPECT_EQ(ListedValues(*store, {.key = "a", .range_end = "z"}), "22");
-  EXPECT_EQ(writes, 2) << "between commits a list completes the table";
+  EXPECT_EQ(writes, 1);
   engine.after_write = nullptr;
 }
 

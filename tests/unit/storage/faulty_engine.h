@@ -21,8 +21,6 @@ class FaultyEngine final : public Engine {
   std::function<void()> after_write;
   // Iterators skip the keys for which this is true, and report no error. Get still finds them.
   std::function<bool(std::string_view key)> hidden;
-  // Iterators read this earlier state, as if the level with the newer records were missing.
-  const EngineSnapshot* stale = nullptr;
   // TryWrite fails, as on a full disk.
   bool is_full = false;
 
@@ -41,9 +39,7 @@ class FaultyEngine final : public Engine {
     return engine_->GetPersisted(key, value);
   }
   std::unique_ptr<EngineIterator> NewIterator(const IteratorOptions& options) override {
-    IteratorOptions used = options;
-    if (stale != nullptr) used.snapshot = stale;
-    return std::make_unique<Skipping>(*this, engine_->NewIterator(used));
+    return std::make_unique<Skipping>(*this, engine_->NewIterator(options));
   }
   std::unique_ptr<EngineSnapshot> TakeSnapshot() override { return engine_->TakeSnapshot(); }
   void Flush() override { engine_->Flush(); }

@@ -28,7 +28,7 @@ class IncompleteScanDeathTest : public ::testing::Test {
     for (int i = 100; i < 160; ++i) batch.Put({.key = "k" + std::to_string(i), .value = "v", .lease = 1});
     for (int i = 0; i < 5; ++i) batch.Put({.key = "hot", .value = std::to_string(i)});
     batch.Commit({.index = ++index_, .term = 1});
-    List(0);  // writes the latest records
+    store_->OpenFullHash();  // writes the latest records
     store_->Flush();
   }
   void TearDown() override { store_.reset(); }
@@ -54,9 +54,10 @@ class IncompleteScanDeathTest : public ::testing::Test {
     batch.Commit({.index = ++index_, .term = 1});
     world_.RunFor(std::chrono::seconds(10));
   }
-  void List(int64_t limit) {
+  std::string List(int64_t limit) {
     OpResult result;
     store_->Range({.key = "a", .range_end = "z", .limit = limit}, &result);
+    return result.body;
   }
   // Stops after every record, as the reader of a snapshot does after some.
   void ReadImageInSteps() {
@@ -113,22 +114,33 @@ TEST_F(IncompleteScanDeathTest, ReadsAfterACompaction_CompactedLiveRecordMissing
   EXPECT_DEATH(CatchUp(64, 1000), kIncomplete);
 }
 
-TEST_F(IncompleteScanDeathTest, List_KeyMissing_AbortsAlsoWithALimit) {
+TEST_F(IncompleteScanDeathTest, List_LatestRecordSkipped_HasItFromTheHistory) {
+  ASSERT_TRUE(Open().ok());  // empties the caches
+  const std::string all = List(0), page = List(10);
   for (const char* key : {"Lhot", "Lk103", "Lk108"}) {
     Hide(key);
-    EXPECT_DEATH(List(0), kIncomplete) << key;
-    EXPECT_DEATH(List(10), kIncomplete) << key;
+    EXPECT_EQ(List(0), all) << key;
+    EXPECT_EQ(List(10), page) << key;
   }
+  const std::unique_ptr<WriteBatch> batch = engine_->NewBatch();
+  batch->Delete(At(10));  // of k108
+  engine_->Write(*batch);
+  EXPECT_DEATH(List(0), "the index names a revision that the engine does not have");
 }
 
-TEST_F(IncompleteScanDeathTest, List_OlderVersionOfTheSameSize_Aborts) {
-  const std::unique_ptr<EngineSnapshot> before = engine_->TakeSnapshot();
+TEST_F(IncompleteScanDeathTest, List_OlderVersionOfTheSameSize_IsNotTaken) {
   ApplyBatch batch = store_->BeginApply();
   batch.Put({.key = "hot", .value = "5"});
   batch.Commit({.index = ++index_, .term = 1});
-  engine_->stale = before.get();
-  EXPECT_DEATH(List(0), kIncomplete);
-  engine_->stale = nullptr;
+  store_->Flush();
+  const std::string all = List(0);
+  ASSERT_TRUE(Open().ok());
+  std::string older;
+  ASSERT_TRUE(store_->GetAt("hot", 66, &older));
+  const std::unique_ptr<WriteBatch> stale = engine_->NewBatch();
+  stale->Put("Lhot", older);
+  engine_->Write(*stale);
+  EXPECT_EQ(List(0), all);
 }
 
 TEST_F(IncompleteScanDeathTest, ReadsOfOtherTables_RowMissing_Abort) {

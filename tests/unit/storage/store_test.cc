@@ -263,8 +263,7 @@ TEST_P(StoreTest, SortedByValue_WithALimit_KeepsFewRecordsInMemory) {
     const int rank = i % 2 == 0 ? 500 + i : 500 - i;
     Put("k" + std::to_string(100 + i), std::to_string(rank) + std::string(kValueBytes, 'v'));
   }
-  // The first list writes the latest records to the engine, which is in memory here.
-  EXPECT_GT(Range({.key = "k100", .range_end = "k101"}).size(), kValueBytes);
+  store_->OpenFullHash();  // writes the latest records to the engine, which is in memory here
   ResetPeakMemory();
   const uint64_t before = PeakMemory();
   auto first = [this](SortOrder order) {
@@ -1297,7 +1296,7 @@ TEST_P(StoreTest, Builder_RefusesRecordsThatAreNotInEtcdsFormat) {
 
 TEST_P(StoreTest, Open_RefusesTablesThatContradictEachOther) {
   Put("a", "1");
-  Range({.key = "a", .range_end = "b"});  // completes the table of latest records
+  store_->OpenFullHash();  // completes the table of latest records
   auto batch = engine_->NewBatch();
   batch->Delete("La");
   engine_->Write(*batch);

@@ -119,20 +119,15 @@ TEST(WatchWire, EventPiecesAreEventsFields) {
   mvccpb::KeyValue previous;
   previous.set_key("key");
   previous.set_value(std::string(200, 'p'));
-  int reads = 0;
-  const auto read = [&](std::string* out) {
-    ++reads;
-    return previous.AppendToString(out);
-  };
+  put.SetPrevious(previous.SerializeAsString());
   ResponseBatch responses(EncodeHeader(FixedHeader(), 8));
   responses.Begin(7);
   responses.Append(put.WithoutPrevious());
-  responses.Append(put.WithPrevious(read));
-  responses.Append(put.WithPrevious(read));
-  responses.Append(gone.WithPrevious([](std::string*) { return false; }));
+  responses.Append(put.WithPrevious());
+  responses.Append(put.WithPrevious());
+  responses.Append(gone.WithPrevious());
   const std::string bytes = Encoded(responses).at(0);
   const auto parsed = Parse(bytes);
-  EXPECT_EQ(reads, 1);
   ASSERT_EQ(parsed.events_size(), 4);
   EXPECT_EQ(parsed.events(0).kv().value(), std::string(300, 'v'));
   EXPECT_FALSE(parsed.events(0).has_prev_kv());
@@ -146,7 +141,7 @@ TEST(WatchWire, PiecesAreEncodedOnce) {
   EncodedEvent put(MakeEvent(storage::Event::Type::kPut, "v"));
   const char* at = put.WithoutPrevious().data();
   EXPECT_EQ(put.WithoutPrevious().data(), at);
-  EXPECT_EQ(put.WithPrevious([](std::string*) { return false; }).data(), at);
+  EXPECT_EQ(put.WithPrevious().data(), at);
 }
 
 }  // namespace
