@@ -160,6 +160,9 @@ void LogWriter::WriteQueued() {
   if (took > kSlowSync) {
     KVD_LOG(kWarn, "slow fdatasync", {"took", absl::StrCat(took.count() / 1000000, "ms")},
             {"expected-duration", "1s"});
+  } else if (slow_in_a_row_ == 1) {
+    KVD_LOG(kInfo, "writes have waited for the disk of the log",
+            {"took", absl::StrCat(took.count() / 1000000, "ms")});
   }
 
   std::vector<raft::Message> messages;
