@@ -87,6 +87,7 @@ WATCH = "watch, 10 k watchers"
 BESIDE = "p99 of puts beside"
 MEMORY = "memory, 1 M keys × 256 B"
 FAILOVER = "leader killed → first acknowledged write"
+READS = {"pages": 0.05, "queue": 0.05, "compacted_queue": 0.5, "overwritten": 0.5, "deletion": 0.5, "replay": 0.5, "top": 0.5}
 
 LINES = [
     *(line for size in ("1k", "4k", "10k") for line in kubernetes_lines(size)),
@@ -121,11 +122,20 @@ LINES = [
     compared(MEMORY, "resident after a restart", "million", "restart_1m", "resident_mib", 0.25),
     *(compared("2 GB", f"{measure.replace('_', ' ')}: {what}", "lifecycle", measure, figure, goal)
       for what, figure, goals in (
-          ("time", "took_seconds", {"new_member": 0.5, "backup": 1, "restore": 1, "cold_restart": 0.5, "first_list": 0.5}),
+          ("time", "took_seconds", {"new_member": 0.5, "backup": 1, "restore": 1, "cold_restart": 0.5, "first_list": 0.5,
+                                    "first_list_in_large_pages": 0.5}),
           ("bytes", "moved_mib", {"new_member": 0.5, "backup": 1}))
       for measure, goal in goals.items()),
     *(Line("10 GB against 1 GB", f"{step.replace('_', ' ')}: time per GB", "lifecycle-growth",
            grown("took_seconds", f"{step}_1gb", f"{step}_10gb", per=10), 1.3, False, measure=f"{step}_10gb")
       for step in ("new_member", "backup", "restore", "cold_restart", "first_list")),
+    *(line for row, goal in READS.items() for line in (
+        compared(row.replace("_", " "), "CPU", "reads", f"{row}_large", "cpu_seconds", goal),
+        Line(row.replace("_", " "), "CPU, against a tenth of the keys", "reads",
+             grown("cpu_seconds", f"{row}_small", f"{row}_large"), 12, False, measure=f"{row}_large"))),
+    Line("pages of a million keys", "time beside writes, against an idle store", "busy-pages",
+         grown("took_seconds", "idle_pages", "busy_pages"), 2, False, measure="busy_pages"),
+    at_most("10,000 updates a second", "p99", "hyperscale", "updates", "p99_us", 100_000, " µs"),
+    at_most("10,000 updates a second", "longest pause", "hyperscale", "updates", "max_us", 500_000, " µs"),
     compared(FAILOVER, "time", "failover", "failover_gap", "gap_ms", 0.3),
 ]

@@ -32,6 +32,7 @@ class Work:
     compact_seconds: float
     series_seconds: float = 0
     du: bool = True
+    writers: int = 50
 
 
 class DiskUsage:
@@ -76,7 +77,7 @@ def updates(session: Session, work: Work) -> dict[str, Any]:
         report = session.run(
             "kubernetes", "--keys", work.objects, "--value", work.value_bytes, "--rate", work.rate, "--seconds",
             work.seconds, "--warmup", work.warmup, "--compact-every", work.compact_seconds, "--series",
-            work.series_seconds, all_members=True, timeout=work.seconds + work.warmup + 600)
+            work.series_seconds, "--writers", work.writers, all_members=True, timeout=work.seconds + work.warmup + 600)
     for count in ("errors", "missing", "wrong_events"):
         if report[count] > 0:
             raise Failed(f"{session.system}: {count}: {report[count]} {report.get('first_error', '')}")

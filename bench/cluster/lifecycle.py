@@ -1,6 +1,7 @@
 """How fast a large database moves: to a new member, into a backup and back, and from the disk after a restart."""
 import contextlib
 import json
+import math
 import os
 import pathlib
 import shutil
@@ -18,7 +19,8 @@ from lib.cluster import Member, wait_until
 from lib.slow_link import LinkedMember
 
 PODS_PER_GB = 122_000  # each with an event
-PAGE = 500
+PAGES = {"first_list": 500, "first_list_in_large_pages": 10_000}  # keys
+PAGE = PAGES["first_list"]
 PATIENCE = 1800  # seconds
 REVISION = "etcd_debugging_mvcc_current_revision"
 
@@ -123,25 +125,31 @@ def growth(session: Session, scale: float, gigabytes: int) -> None:
 
 
 def start_cold(session: Session, member: Member, pods: int) -> None:
-    evict(session)
-    with timed(session, "cold_restart"):
-        member.start()
-        member.wait_healthy(PATIENCE)
-    with timed(session, "first_list"):
-        report = session.run("list", "--shape", "paged", "--keys", pods, "--page", PAGE, "--calls", pods // PAGE,
-                             timeout=PATIENCE)
-        if report["errors"] or report["lists"] != 1:
-            raise Failed(f"{session.system}: the list is incomplete: {report}")
+    """etcd counts the remaining keys for each page, so small pages alone would flatter kvd."""
+    for name, page in PAGES.items():
+        if member.alive():
+            member.stop(PATIENCE)
+        evict(session)
+        with timed(session, "cold_restart"):
+            member.start()
+            member.wait_healthy(PATIENCE)
+        with timed(session, name):
+            report = session.run("list", "--shape", "paged", "--keys", pods, "--page", page, "--calls", math.ceil(pods / page),
+                                 timeout=PATIENCE)
+            if report["errors"] or report["lists"] != 1:
+                raise Failed(f"{session.system}: the list is incomplete: {report}")
 
 
 def hyperscale(session: Session, scale: float) -> None:
     """One member with the objects that EKS publishes for 100,000 nodes: 900,000 Pods and nine million small objects, 13 GB.
-    Then 100,000 of them get 10,000 updates of 1 kB a second, with a watch and compactions."""
+    Then 100,000 of them get 10,000 updates of 1 kB a second, with a watch and compactions: from 50 writers, and from 250. Each
+    writer waits for its response, so 50 keep that rate only while an update takes less than 5 ms."""
     (member,) = session.cluster.members
     pods = fill(session, 7.38 * scale, events=10)
-    session.keep("updates", kubernetes_work.updates(session, kubernetes_work.Work(1024, 10_000, 40 * scale, 1, pods // 9, 15)))
+    for name, writers in (("updates", 50), ("updates_of_250_writers", 250)):
+        work = kubernetes_work.Work(1024, 10_000, 40 * scale, 1, pods // 9, 15, writers=writers)
+        session.keep(name, kubernetes_work.updates(session, work))
     join(session, member)
-    member.stop(PATIENCE)
     start_cold(session, member, pods)
 
 
@@ -151,9 +159,11 @@ def replacement(session: Session, scale: float) -> None:
     pods = fill(session, 3 * scale)
     leader = cluster.leader()
     seconds = 20 + 80 * scale
-    words = session.words("put", "--keys", pods, "--value", 10_000, "--rate", 1000, "--seconds", seconds, "--warmup", 0)
+    old = cluster.follower()
+    staying = ",".join(str(member.process.pid) for member in cluster.members if member is not old)
+    words = session.words("put", "--keys", pods, "--value", 10_000, "--rate", 1000, "--seconds", seconds, "--warmup", 0,
+                          "--pids", staying)
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as load, LinkedMember(cluster, "new", 40e6) as new:
-        old = cluster.follower()
         members.until_settled(cluster, "member", "remove", old.name)
         old.kill()
         cluster.members.remove(old)

@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdio>
+#include <cstdlib>
 #include <fstream>
 #include <sstream>
 
@@ -62,6 +64,10 @@ double OwnCpuSeconds() {
 }
 
 void ReportUse(const ProcessUse& before, const ProcessUse& after, double operations, Report* report) {
+  if (after.cpu_seconds < before.cpu_seconds || after.written_bytes < before.written_bytes) {
+    std::fprintf(stderr, "kvbench: a server of --pids has exited during the measure\n");
+    std::exit(1);
+  }
   const double cpu = after.cpu_seconds - before.cpu_seconds;
   const auto written = static_cast<double>(after.written_bytes - before.written_bytes);
   report->Number("cpu_seconds", cpu);

@@ -4,8 +4,8 @@
   publish.py [--from DIRECTORY] [SCENARIO...]    default: all scenarios in build/bench
 
 Each of these scenarios replaces its section of bench/results/table.md. The other sections stay, with the version on
-which they were measured. The plots are drawn again. "kubernetes" and "control-plane" also replace their paragraphs
-of README.md.
+which they were measured. The plots are drawn again. "kubernetes" and "control-plane" also replace their tables
+in README.md.
 """
 import argparse
 import os
@@ -17,7 +17,6 @@ import textwrap
 from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-import budget
 import report
 from scenarios import SCENARIOS
 from session import Failed
@@ -30,40 +29,46 @@ def sections_of(text: str) -> dict[str, str]:
     return {part.split()[1]: part.rstrip() + "\n" for part in re.split(r"^(?=## )", text, flags=re.MULTILINE)[1:]}
 
 
-def factor(result: dict[str, Any], measure: str, figure: str) -> str:
-    """kvd's figure over etcd's."""
-    ratios = budget.compared("", "", result["scenario"], measure, figure, 1).values(result["rounds"])
-    if not ratios:
-        raise Failed(f"the README needs {figure} of {measure} for kvd and etcd")
-    return f"{statistics.median(ratios):.2g}"
+# For each scenario: the beginning of its paragraph in the README, and the rows of the table below it. A row has its label,
+# measure, figure, the divisor for its unit, and the unit.
+HEADLINES = {
+    "kubernetes": ("With Kubernetes' updates of 4 kB objects, watches and compactions", [
+        ("at full load: writes a second", "4k_saturated", "ops_per_second", 1, ""),
+        ("at full load: CPU time per write", "4k_saturated", "cpu_us_per_op", 1, " µs"),
+        ("at 1,000 writes a second: CPU time per write", "4k_1000", "cpu_us_per_op", 1, " µs"),
+        ("at 1,000 writes a second: p99 latency", "4k_1000", "p99_us", 1000, " ms"),
+        ("at 1,000 writes a second: peak memory of a member", "4k_1000", "member_peak_mib", 1, " MiB")]),
+    "control-plane": ("Under a real control plane of Kubernetes 1.34 with 300 simulated nodes", [
+        ("CPU time", "control_plane", "cpu_seconds", 1, " s"),
+        ("peak memory of a member", "control_plane", "member_peak_mib", 1, " MiB")]),
+}
 
 
-def headline(work: dict[str, Any]) -> str:
-    text = (f"of 4 kB objects, watches and compactions, kvd makes "
-            f"{factor(work, '4k_saturated', 'ops_per_second')} times as many writes a second as {work['versions']['etcd']}, "
-            f"with {factor(work, '4k_saturated', 'cpu_us_per_op')} times the CPU per write")
-    if not report.overloaded(work["rounds"], "4k_1000"):
-        text += (f". At 1,000 writes a second for both, it has {factor(work, '4k_1000', 'cpu_us_per_op')} times the CPU, "
-                 f"{factor(work, '4k_1000', 'p99_us')} times the p99 latency and "
-                 f"{factor(work, '4k_1000', 'member_peak_mib')} times the memory")
-    return text
-
-
-def plane_headline(plane: dict[str, Any]) -> str:
-    return f"kvd needs {factor(plane, 'control_plane', 'cpu_seconds')} times the CPU of {plane['versions']['etcd']}"
+def headline(result: dict[str, Any]) -> str:
+    """The paragraph of a scenario, and its table."""
+    opening, rows = HEADLINES[result["scenario"]]
+    failed = f"; failed runs: {len(result['failed'])}" if result["failed"] else ""
+    machine = f"{result['machine']['cpu']}, {result['machine']['cores']} cores"
+    lines = [textwrap.fill(f"{opening} ({machine}; {report.extent(result)}{failed}):", 128), "",
+             f"| | {result['versions']['kvd']} | {result['versions']['etcd']} |", "|---|---:|---:|"]
+    for label, measure, figure, divisor, unit in rows:
+        found = [report.figures(result["rounds"], system, measure, figure) for system in ("kvd", "etcd")]
+        if not all(found):
+            raise Failed(f"the README needs {figure} of {measure} for kvd and etcd")
+        if not report.overloaded(result["rounds"], measure):
+            kvd, etcd = (report.number(statistics.median(values) / divisor) + unit for values in found)
+            lines.append(f"| {label} | {kvd} | {etcd} |")
+    return "\n".join(lines)
 
 
 def with_headlines(readme: str, results: Results) -> str:
-    """Each scenario has its own paragraph, so that the README agrees with the table whichever of them is published."""
-    for name, opening, rest in (("kubernetes", "With Kubernetes' updates", headline),
-                                ("control-plane", "Under a real control plane", plane_headline)):
-        if result := results.get(name):
-            old = re.findall(rf"^{opening} .*?(?=\n\n)", readme, flags=re.MULTILINE | re.DOTALL)
+    """Each scenario has its own table, so that the README agrees with the results whichever of them is published."""
+    for name, (opening, _) in HEADLINES.items():
+        if name in results:
+            old = re.findall(rf"^{re.escape(opening)} .*?\n\n\|.*?(?=\n\n)", readme, flags=re.MULTILINE | re.DOTALL)
             if len(old) != 1:
-                raise Failed(f'README.md needs one paragraph that begins with "{opening}"')
-            failed = f"; failed runs: {len(result['failed'])}" if result["failed"] else ""
-            conditions = f"{result['versions']['kvd']} on {result['machine']['cores']} cores; {report.extent(result)}{failed}"
-            readme = readme.replace(old[0], textwrap.fill(f"{opening} {rest(result)} ({conditions}).", 128))
+                raise Failed(f'README.md needs one paragraph that begins with "{opening}", and a table after it')
+            readme = readme.replace(old[0], headline(results[name]))
     return readme
 
 

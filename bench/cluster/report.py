@@ -41,8 +41,10 @@ HEADERS = {
 NOT_COMPARED = ("operations", "ratio")
 NEED_EQUAL_RATES = ("peak_mib", "member_peak_mib", "written_bytes_per_op", "written_per_payload", "directory_peak_mib")
 REPLACED_BY = {"peak_mib": "member_peak_mib", "written_bytes_per_op": "written_per_payload"}
-ONLY_IN = {"max_us": ("kubernetes", "slow-disk", "growth", "flat"), "resident_mib": ("idle", "million", "ten-million", "large"),
-           **dict.fromkeys(("operations", "cpu_seconds", "written_mib"), ("control-plane",))}
+ONLY_IN = {"max_us": ("kubernetes", "slow-disk", "growth", "flat", "reads", "hyperscale"),
+           "resident_mib": ("idle", "million", "ten-million", "large"),
+           "cpu_seconds": ("control-plane", "reads", "busy-pages"),
+           **dict.fromkeys(("operations", "written_mib"), ("control-plane",))}
 
 
 def load(directory):

@@ -14,6 +14,7 @@ import urllib.request
 import control_plane_work
 import kubernetes_work
 import lifecycle
+import reads
 from session import MIB, QUOTA, Failed, Session, show
 from lib.cluster import clean_environment, die_with_parent
 
@@ -132,20 +133,23 @@ def curve(session, scale):
                          "--streams", streams, *window(1 * scale, 0.2))
 
 
-def lists(session, scale):
-    """100,000 keys of 256 bytes on one member."""
-    keys = ["--keys", 100_000]
-    session.run("fill", *keys)
-    old = session.revision()
-    session.run("fill", *keys)
+def lists(session, scale, count, suffix):
+    """100,000 keys of 256 bytes on one member, and 10,000. Each was written twice, in a scattered order. Another client
+    makes 20 puts a second."""
+    keys, client = ["--keys", count], reads.Client(session)
+    old = client.scatter(b"/registry/bench/", count, 256)
+    client.scatter(b"/registry/bench/", count, 256)
     session.settle()
     brief = window(2 * scale, 0.5)
-    session.take("list_unary", "list", *keys, *brief)
-    session.take("list_paged", "list", *keys, "--shape", "paged", *brief)
-    if session.streams_lists():
-        session.take("list_stream", "list", *keys, "--shape", "stream", *brief)
-    session.take("list_old_revision", "list", *keys, "--revision", old, *brief)
-    session.take("list_keys_only", "list", *keys, "--shape", "keys", *brief)
+    with reads.beside_writer(session):
+        session.take("list_unary" + suffix, "list", *keys, *brief)
+        session.take("list_paged" + suffix, "list", *keys, "--shape", "paged", *brief)
+        if session.streams_lists():
+            session.take("list_stream" + suffix, "list", *keys, "--shape", "stream", *brief)
+        session.take("list_old_revision" + suffix, "list", *keys, "--revision", old, *brief)
+        session.take("list_keys_only" + suffix, "list", *keys, "--shape", "keys", *brief)
+    if suffix:
+        return
     session.take("slow_readers", "slow-reader", *keys, "--connections", 16, "--seconds", 2)
     if session.streams_lists():
         session.take("slow_readers_stream", "slow-reader", *keys, "--connections", 16, "--seconds", 2, "--stream")
@@ -333,7 +337,9 @@ SCENARIOS = {
     "hot": Scenario(hot, 3),
     "users": Scenario(users, 3),
     "values": Scenario(values, 3, parts=[(name,) for name in VALUES]),
-    "list": Scenario(lists, 1),
+    "list": Scenario(lists, 1, parts=[(10_000, "_10k"), (100_000, "")]),
+    "reads": Scenario(reads.reads, 1, parts=[(size,) for size in reads.SIZES]),
+    "busy-pages": Scenario(reads.busy_pages, 1, systems=("kvd",)),
     "watch": Scenario(watch, 3),
     "lease": Scenario(leases, 3),
     "during": Scenario(during, 3),

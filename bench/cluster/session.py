@@ -120,12 +120,8 @@ class Session:
         return float(sum(m.memory_bytes() for m in self.cluster.members) / MIB)
 
     def cpu_seconds(self) -> float:
-        total = 0
-        for member in self.cluster.members:
-            with open(f"/proc/{member.process.pid}/stat") as stat:
-                fields = stat.read().rpartition(")")[2].split()
-            total += int(fields[11]) + int(fields[12])
-        return total / os.sysconf("SC_CLK_TCK")
+        # The clock of clock_getcpuclockid(3), which Python lacks. /proc has steps of 10 ms.
+        return sum(time.clock_gettime(~member.process.pid << 3 | 2) for member in self.cluster.members)
 
     def proc_numbers(self, file: str, name: str) -> list[int]:
         """The number after `name` in /proc/PID/`file` of each member."""

@@ -149,14 +149,14 @@ def check_publishing(results: publish.Results) -> None:
         assert "| 1 kB, 1,000 a second: CPU per write | 1× | ≤ 0.5× | **does not hold** |" in text
         bars = table.with_name("plot.svg").read_text().count("<rect x=")
         assert bars == text.count("| holds |") + text.count("| **does not hold** |")
-        assert "0.5 times as many writes a second as etcd 3, with 0.2 times the CPU" in " ".join(readme.read_text().split())
+        assert "| kvd 9 | etcd 3 |\n|---|---:|---:|\n| at full load: writes a second | 100 | 200 |\n" in readme.read_text()
 
-        plane = result_of("control-plane", {"control_plane": {"cpu_seconds": 7}}, "kvd 9")
+        plane = result_of("control-plane", {"control_plane": {"cpu_seconds": 7, "member_peak_mib": 1}}, "kvd 9")
         plane["rounds"][0]["etcd"]["control_plane"]["cpu_seconds"] = 100
         paragraphs = readme.read_text().split("\n\n")
         publish.publish({"control-plane": plane}, root)
         changed = [new for old, new in zip(paragraphs, readme.read_text().split("\n\n"), strict=True) if old != new]
-        assert len(changed) == 1 and "0.07 times the CPU of etcd 3" in changed[0], changed
+        assert len(changed) == 2 and "| CPU time | 7 s | 100 s |" in changed[1], changed
 
         text = table.read_text()
         del results["kubernetes"]["rounds"][0]["etcd"]
@@ -205,6 +205,14 @@ def check_resuming(kvbench: str, implementation: Implementation) -> None:
     del SCENARIOS["two"]
 
 
+def check_reads(kvbench: str, implementation: Implementation) -> None:
+    """Each row checks its responses."""
+    with Session(kvbench, implementation, 1) as session:
+        vars(session)["settle"] = lambda: None
+        SCENARIOS["reads"].run(session, 0.06, "small")
+    assert session.measures.keys() == {f"{row}_small" for row in budget.READS}, session.measures
+
+
 def short(kvbench: str, implementation: Implementation) -> None:
     check_values(kvbench)
     check_drift()
@@ -226,6 +234,7 @@ def short(kvbench: str, implementation: Implementation) -> None:
             results[name] = result_of(name, briefly(kvbench, implementation, name, scale, complete), "kvd 9")
         except Unavailable as error:
             testing.skip_part(str(error))
+    check_reads(kvbench, implementation)
     check_overload(results["kubernetes"])
     check_publishing(results)
     testing.step("the scenarios of Kubernetes, and their table")

@@ -40,7 +40,7 @@ def long(_):
     del commands["make test"]
     with Scratch() as scratch:
         # One short round of a benchmark, which leaves the published results alone.
-        environment = {**os.environ, "BENCH_FLAGS": f"--scenarios tls --rounds 1 --scale 0.2 --out {scratch}"}
+        environment = {**os.environ, "BENCH_FLAGS": f"--scenarios hot --rounds 1 --scale 0.2 --out {scratch}"}
         for command in commands:
             subprocess.run(command.split(), cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, check=True)
             testing.step(command)
