@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """What a change does to speed: this tree's kvd beside the kvd of another commit, in alternating runs.
 
   compare.py REF [--scenario NAME,...] [--pairs N] [--scale X] [--seconds S] [--bin-dir DIRECTORY] [--out FILE]

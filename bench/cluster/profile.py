@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Where the time goes: flame graphs of kvd's leader under the workloads of the benchmarks.
 
   profile.py [--out DIRECTORY] [--bin-dir DIRECTORY] [WORKLOAD...]    default: all

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Puts the results of `make bench` into the repository.
 
   publish.py [--from DIRECTORY] [SCENARIO...]    default: all scenarios in build/bench

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Every subcommand of kvbench, for a moment, against one kvd (--impl etcd: an etcd): it ends well, all of its answers
 were right, and something was done. Speed is not looked at. `long`: three members, also under a real control plane.
 """
