@@ -2,7 +2,7 @@ cmake_minimum_required(VERSION 3.25)
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 include(KvdMissing)
 kvd_choose_compiler()
-project(kvd VERSION 0.4.0 LANGUAGES CXX)
+project(kvd VERSION 0.5.0 LANGUAGES CXX)
 
 # Inside another project, only the library is built.
 option(KVD_BUILD_PROGRAMS "Build kvd, kvctl and kvutl" ${PROJECT_IS_TOP_LEVEL})

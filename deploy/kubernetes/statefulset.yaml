@@ -182,7 +182,7 @@ spec:
           name: kvd-tmp
       containers:
         - name: kvd
-          image: "kvd:0.4.0"
+          image: "kvd:0.5.0"
           imagePullPolicy: IfNotPresent
           command: [etcd]
           env:

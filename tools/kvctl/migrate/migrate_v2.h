@@ -1,7 +1,7 @@
 // Looks for data of etcd's v2 API in a running cluster, for `kvctl migrate`. It only reads.
 //
 // The API does not list keys whose names begin with "_", and a member without --enable-v2 does not serve it. A
-// new member of kvd finds such data when it joins (server/member/v2_guard.h).
+// new member of kvd finds such data when it joins (server/node/v2_guard.h).
 //
 // Thread-safety: a function of its arguments. It blocks.
 #pragma once
