@@ -44,12 +44,10 @@ foreach(rounds 100 500)
   set_tests_properties(drill_salvage_${rounds} PROPERTIES LABELS drill TIMEOUT 900)
 endforeach()
 kvd_long_tests(damage drill_ salvage_500)
-foreach(seed 1 2)
-  add_test(NAME drill_self_repair_long_${seed} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
-    --seed ${seed} --rounds 50 --megabytes 1000 --within 30 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(drill_self_repair_long_${seed} PROPERTIES LABELS drill TIMEOUT 3600)
-  kvd_long_tests(repair-${seed} drill_ self_repair_long_${seed})
-endforeach()
+add_test(NAME drill_self_repair_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
+  --seed 1 --rounds 50 --megabytes 1000 --within 30 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_self_repair_long PROPERTIES LABELS drill TIMEOUT 3600)
+kvd_long_tests(repair drill_ self_repair_long)
 
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.

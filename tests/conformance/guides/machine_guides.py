@@ -34,7 +34,7 @@ def pack(args, path):
 
 def installing(args, cluster):
     page = guide.Page("installing.md")
-    page.leave("guides/readme.py", "make dist")
+    page.leave("deployment/debian_package.py", "make dist")
     page.leave("deployment/debian_package.py", "apt install", "apt purge")  # with dpkg, under a real systemd
     page.leave("deployment/container_image.py", "docker build", "docker run")  # with buildah and chroot
     page.leave("deployment/statefulset.py", "kubectl apply", "kubectl scale")

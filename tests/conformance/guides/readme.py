@@ -1,7 +1,7 @@
 """The commands of README.md do what it says.
 
-short: the commands of the programs; docs/configuration.md is up to date.
-long: the targets of make. `make test` is left out, because it runs this test.
+Of the targets of make it checks only that they exist, because CI and `make release` run them. It also checks that
+docs/configuration.md is up to date.
 """
 import os
 import re
@@ -20,10 +20,14 @@ def read(path):
         return file.read()
 
 
-def short(args):
+def main():
+    args = testing.arguments(__doc__)
     bin_dir = os.path.abspath(args.bin_dir)
     reference = subprocess.check_output([f"{ROOT}/scripts/flag-reference.py", f"{bin_dir}/kvd"], text=True)
     assert reference == read("docs/configuration.md"), "run scripts/flag-reference.py again"
+
+    named = set(re.findall(r"(?:^|`)make ([\w-]+)", read("README.md") + read("CONTRIBUTING.md"), re.MULTILINE))
+    assert named and named <= set(re.findall(r"^([\w-]+):", read("Makefile"), re.MULTILINE)), named
 
     testing.need_program("setpriv")
     testing.enter_own_network()
@@ -33,22 +37,6 @@ def short(args):
             subprocess.run(command.split(), env=environment, cwd=scratch, stdout=subprocess.DEVNULL, timeout=60, check=True)
             testing.step(command)
         guide.check("../README.md", environment, scratch, [guide.mortal("kvd --data-dir")], at_least=4)
-
-
-def long(_):
-    commands = dict.fromkeys(re.findall(r"(?:^|`)(make \w+(?: \w+=[\w,]+)*)", read("README.md"), re.MULTILINE))
-    del commands["make test"]
-    with Scratch() as scratch:
-        # One short round of a benchmark, which leaves the published results alone.
-        environment = {**os.environ, "BENCH_FLAGS": f"--scenarios hot --rounds 1 --scale 0.2 --out {scratch}"}
-        for command in commands:
-            subprocess.run(command.split(), cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, check=True)
-            testing.step(command)
-
-
-def main():
-    args = testing.arguments(__doc__, length=["short", "long"])
-    (short if args.length == "short" else long)(args)
 
 
 main()
