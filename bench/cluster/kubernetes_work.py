@@ -123,8 +123,8 @@ def drift(series: list[dict[str, float]]) -> dict[str, float]:
 
 
 def flat(session: Session, scale: float) -> None:
-    """The work of `kubernetes` at 1,500 writes of 4 kB a second for a long time. The goals compare the last third of
-    the run with the first third, after a twelfth of the run has passed."""
+    """The work of `kubernetes` at 1,500 writes of 4 kB a second for a long time. A drift is the last third of
+    the run over the first third, after a twelfth of the run has passed."""
     seconds = FLAT_SECONDS * scale
     report = updates(session, dataclasses.replace(steady(4096, 1500, seconds, OBJECTS), warmup=0, series_seconds=seconds / 60))
     session.keep("flat", report | drift(report["series"]))

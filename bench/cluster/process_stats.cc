@@ -41,13 +41,18 @@ ProcessUse ProcessStats::Sample() const {
   ProcessUse use;
   for (const std::string& pid : pids_) {
     use.cpu_seconds += CpuSeconds(pid);
+    use.written_bytes += Line("/proc/" + pid + "/io", "write_bytes:");
     const uint64_t resident = Line("/proc/" + pid + "/status", "VmRSS:") * 1024;
     const uint64_t peak = Line("/proc/" + pid + "/status", "VmHWM:") * 1024;
+    // The sums of the others could hide it. A process that has exited but is not reaped has no memory either.
+    if (resident == 0) {
+      std::fprintf(stderr, "kvbench: the process %s of --pids does not run\n", pid.c_str());
+      std::exit(1);
+    }
     use.resident_bytes += resident;
     use.peak_bytes += peak;
     use.largest_resident_bytes = std::max(use.largest_resident_bytes, resident);
     use.largest_peak_bytes = std::max(use.largest_peak_bytes, peak);
-    use.written_bytes += Line("/proc/" + pid + "/io", "write_bytes:");
   }
   return use;
 }
@@ -64,10 +69,6 @@ double OwnCpuSeconds() {
 }
 
 void ReportUse(const ProcessUse& before, const ProcessUse& after, double operations, Report* report) {
-  if (after.cpu_seconds < before.cpu_seconds || after.written_bytes < before.written_bytes) {
-    std::fprintf(stderr, "kvbench: a server of --pids has exited during the measure\n");
-    std::exit(1);
-  }
   const double cpu = after.cpu_seconds - before.cpu_seconds;
   const auto written = static_cast<double>(after.written_bytes - before.written_bytes);
   report->Number("cpu_seconds", cpu);

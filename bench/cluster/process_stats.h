@@ -24,7 +24,7 @@ struct ProcessUse {
 
 class ProcessStats {
  public:
-  // Process IDs in decimal. Missing processes count as 0.
+  // Process IDs in decimal. Sample exits the program with an error if one of them does not run.
   explicit ProcessStats(std::vector<std::string> pids) : pids_(std::move(pids)) {}
 
   bool empty() const { return pids_.empty(); }

@@ -4,7 +4,7 @@
   publish.py [--from DIRECTORY] [SCENARIO...]    default: all scenarios in build/bench
 
 Each of these scenarios replaces its section of bench/results/table.md. The other sections stay, with the version on
-which they were measured. The plots are drawn again. "kubernetes" and "control-plane" also replace their tables
+which they were measured. "kubernetes" and "control-plane" also replace their tables
 in README.md.
 """
 import argparse

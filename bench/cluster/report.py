@@ -1,6 +1,6 @@
-"""From the results of scenarios to a Markdown table and plots.
+"""From the results of scenarios to a Markdown table, and to a summary with the goals.
 
-  report.py DIRECTORY    reads DIRECTORY/*.json, writes table.md, plot.svg and latency.svg there
+  report.py DIRECTORY    reads DIRECTORY/*.json, writes table.md there
 """
 import glob
 import json
@@ -13,7 +13,6 @@ import textwrap
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import budget  # noqa: E402
-import latency_plot  # noqa: E402
 import limits  # noqa: E402
 from scenarios import SCENARIOS  # noqa: E402
 
@@ -21,11 +20,9 @@ PREAMBLE = """\
 # kvd beside etcd
 
 Each figure is the median [least–greatest] of the rounds. **behind** marks a figure of kvd that is worse than etcd's.
-Memory and bytes are compared only at equal rates.
-A goal with × is kvd over etcd in the same round, unless its row says "against". CPU and memory are sums over the members,
-unless the column names a member. Compare figures only within a scenario. `bench/README.md` has the method.
-
-![Each goal, and how far kvd is from it](plot.svg)
+Memory and bytes are compared only at equal rates. CPU and memory are sums over the members, unless the column names a
+member. Compare figures only within a scenario. Each section names the version on which it was measured.
+[Benchmarks](../README.md) has the method.
 """
 # The columns. More is better for a name that ends in "_second", less for the others.
 HEADERS = {
@@ -37,12 +34,13 @@ HEADERS = {
     "written_mib": "MiB written", "directory_peak_mib": "largest data directory, MiB", "disk_mib": "MiB on disk",
     "ready_ms": "ready after, ms", "gap_ms": "gap, ms", "ratio": "against no authentication",
     "took_seconds": "time, s", "moved_mib": "MiB sent", "snapshots": "snapshots",
+    "memory_drift": "drift of memory", "directory_drift": "drift of the data directory", "p99_drift": "drift of p99",
 }
 NOT_COMPARED = ("operations", "ratio")
 NEED_EQUAL_RATES = ("peak_mib", "member_peak_mib", "written_bytes_per_op", "written_per_payload", "directory_peak_mib")
 REPLACED_BY = {"peak_mib": "member_peak_mib", "written_bytes_per_op": "written_per_payload"}
 ONLY_IN = {"max_us": ("kubernetes", "slow-disk", "growth", "flat", "reads", "hyperscale"),
-           "resident_mib": ("idle", "million", "ten-million", "large"),
+           "resident_mib": ("idle", "million", "large"),
            "cpu_seconds": ("control-plane", "reads", "busy-pages"),
            **dict.fromkeys(("operations", "written_mib"), ("control-plane",))}
 
@@ -85,8 +83,8 @@ def verdict(line, rounds):
     if holds is None:
         return "not measured"
     if slow := overloaded(rounds, line.measure):
-        return "**does not hold**" if "kvd" in slow else "not comparable"
-    return "holds" if holds else "**does not hold**"
+        return "DOES NOT HOLD" if "kvd" in slow else "not comparable"
+    return "holds" if holds else "DOES NOT HOLD"
 
 
 def goal(line):
@@ -134,7 +132,7 @@ def measure_rows(result):
         return f"**{text} behind**" if system == "kvd" and is_behind(rounds, name, figure) else text
 
     for name in measure_names(result):
-        for system in ("kine", "etcd", "kvd"):
+        for system in ("etcd", "kvd"):
             if any(name in r.get(system, {}) for r in rounds):
                 yield [name, system, *(cell(system, name, figure) for figure in shown)]
 
@@ -181,8 +179,6 @@ def conditions(result):
 def section(result):
     """All about one scenario. It depends on no other, so publish.py can replace it alone."""
     parts = [f"## {result['scenario']}\n", textwrap.fill(" ".join(result["what"].split()), 120) + "\n", conditions(result)]
-    if goals := list(goal_rows(result)):
-        parts.append(markdown(["work", "reached", "goal", ""], goals))
     parts.append(markdown(["measure", "", *(HEADERS[figure] for figure in columns(result))], measure_rows(result)))
     if result["scenario"] == "hot":
         parts.append(markdown(["limit of the machine, without a store", "µs"], (
@@ -192,78 +188,18 @@ def section(result):
 
 def table(sections):
     """`sections`: the text of each scenario that has one, by its name."""
-    overview = []
-    for name in SCENARIOS:
-        text = sections.get(name)
-        if text is None:
-            overview.append([name, "not measured", "–"])
-            continue
-        held = text.count("| holds |")
-        goals = held + sum(text.count(f"| {said} |") for said in ("**does not hold**", "not measured", "not comparable"))
-        overview.append([f"[{name}](#{name})", re.search(r"^\*\*(.*?)\.\*\* Commit", text, re.MULTILINE)[1],
-                         f"{held} of {goals}" if goals else "–"])
-    return "\n".join([PREAMBLE, markdown(["scenario", "measured on", "goals that hold"], overview),
+    overview = [[f"[{name}](#{name})", re.search(r"^\*\*(.*?)\.\*\* Commit", sections[name], re.MULTILINE)[1]]
+                if name in sections else [name, "not measured"] for name in SCENARIOS]
+    return "\n".join([PREAMBLE, markdown(["scenario", "measured on"], overview),
                       *(sections[name] for name in SCENARIOS if name in sections)])
 
 
-# The plot: one bar for each line of the budget that compares the two, on a logarithmic axis, with the goal marked.
-
-ROW, LABEL, WIDTH, TOP = 22, 430, 520, 50
-
-
-GOAL_ROW = re.compile(r"^\| ([^|]+) \| ([\d.,e+-]+)[^|]* \| ([≥≤]) ([\d.]+)([^|]*) \| (holds|\*\*does not hold\*\*) \|$",
-                      re.MULTILINE)
-
-
-def plot(text):
-    """From the text of a table, because the repository keeps no other form of its figures."""
-    rows = []
-    for label, reached, side, wanted, unit, said in GOAL_ROW.findall(text):
-        # How many times better than the goal: above 1 holds, whichever side is good.
-        median = max(float(reached.replace(",", "")), 1e-9)
-        rows.append((label, reached + unit, median / float(wanted) if side == "≥" else float(wanted) / median,
-                     said == "holds"))
-    low, high = 0.1, 100
-
-    def x(value):
-        clipped = min(max(value, low), high)
-        return LABEL + WIDTH * (math.log(clipped) - math.log(low)) / (math.log(high) - math.log(low))
-
-    height = TOP + ROW * len(rows) + 30
-    out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{LABEL + WIDTH + 110}" height="{height}" '
-           'font-family="sans-serif" font-size="12">',
-           f'<rect width="100%" height="100%" fill="#ffffff"/>',
-           f'<text x="10" y="20" font-size="15">kvd beside etcd: each line of the budget against its goal</text>',
-           f'<text x="10" y="38" fill="#555">1 = the goal; to the right is better</text>']
-    for tick in (0.1, 0.3, 1, 3, 10, 30, 100):
-        colour = "#333333" if tick == 1 else "#dddddd"
-        out.append(f'<line x1="{x(tick):.1f}" y1="{TOP - 4}" x2="{x(tick):.1f}" y2="{height - 24}" stroke="{colour}"/>')
-        out.append(f'<text x="{x(tick):.1f}" y="{height - 8}" text-anchor="middle">{tick:g}</text>')
-    for i, (label, reached, score, holds) in enumerate(rows):
-        y = TOP + i * ROW
-        left, right = sorted((x(1), x(score)))
-        colour = "#2b8a3e" if holds else "#c92a2a"
-        label = label.replace("&", "&amp;").replace("<", "&lt;")
-        label = label if len(label) < 74 else label[:72] + "…"
-        out.append(f'<text x="{LABEL - 8}" y="{y + 14}" text-anchor="end" font-size="11">{label}</text>')
-        out.append(f'<rect x="{left:.1f}" y="{y + 3}" width="{max(right - left, 1):.1f}" height="{ROW - 7}" '
-                   f'fill="{colour}"/>')
-        out.append(f'<text x="{max(right, x(1)) + 5:.1f}" y="{y + 15}">{reached}</text>')
-    out.append("</svg>\n")
-    return "\n".join(out)
-
-
 def write(directory, results=None, kept=None):
-    """Writes the table and the plots of `results`, by default those in the directory. `kept`: sections of other scenarios."""
+    """Writes the table of `results`, by default those in the directory. `kept`: sections of other scenarios."""
     results = load(directory) if results is None else results
     text = table((kept or {}) | {name: section(result) for name, result in results.items()})
     with open(os.path.join(directory, "table.md"), "w") as file:
         file.write(text)
-    with open(os.path.join(directory, "plot.svg"), "w") as file:
-        file.write(plot(text))
-    if "curve" in results and not results["curve"].get("failed"):
-        with open(os.path.join(directory, "latency.svg"), "w") as file:
-            file.write(latency_plot.draw(results["curve"]))
     return results
 
 
@@ -274,7 +210,7 @@ def summary(results):
         for slow in overloads(result):
             yield f"  below the rate   {slow}"
         for what, reached, wanted, said in goal_rows(result):
-            yield f"  {said.strip('*'):15}  {reached:28} goal {wanted:10} {what}"
+            yield f"  {said:15}  {reached:28} goal {wanted:10} {what}"
         for measure in measure_names(result):
             if behind := [HEADERS[figure] for figure in columns(result) if is_behind(result["rounds"], measure, figure)]:
                 yield f"  behind etcd      {measure}: {'; '.join(behind)}"

@@ -2,15 +2,15 @@
 """kvd beside etcd: the same work on both, in alternating rounds, on this machine.
 
   run.py [--full | --scenarios NAME,...] [--rounds N] [--seconds S] [--scale X] [--out DIRECTORY]
-         [--bin-dir DIRECTORY] [--only kvd|etcd|kine] [--commit ID] [--resume] [--fixed-rate-seconds S]
+         [--bin-dir DIRECTORY] [--only kvd|etcd] [--commit ID] [--resume] [--fixed-rate-seconds S]
 
 Each scenario starts one cluster of one system at a time on loopback, with real fsync and a data directory of its own,
 which goes when it ends; in odd rounds etcd comes first. Without arguments a selection of about an hour runs, with
 --seconds 30 of about twenty minutes. --full runs everything (about seven hours, and 35 GB of disk). Results:
-DIRECTORY/<scenario>.json, table.md and plots, where what other runs have left for other scenarios stays (default:
-build/bench). publish.py copies them to the repository's table.
+DIRECTORY/<scenario>.json and table.md, where what other runs have left for other scenarios stays (default:
+build/bench). publish.py copies them to the repository's table. The output ends with the goals of budget.py.
 
-etcd 3.7 and kine are built first, which needs Go. Without Go, the etcd of the machine is used.
+etcd 3.7 is built first, which needs Go. Without Go, the etcd of the machine is used.
 """
 import argparse
 import os
@@ -31,12 +31,11 @@ from lib.cluster import Implementation  # noqa: E402
 from lib.releases import RELEASES  # noqa: E402
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-KINE = "0.17.6"
 # Scenario and rounds.
 SELECTION = [("kubernetes", 1), ("control-plane", 1), ("slow-disk", 1), ("lease", 1), ("lifecycle", 1),
              ("hot", 3), ("list", 2), ("reads", 1), ("watch", 2), ("during", 1), ("million", 1), ("failover", 2),
              ("idle", 1)]
-FULL = [(name, {"growth": 3, "flat": 1, "idle": 3, "ten-million": 1, "large": 1, "lifecycle": 3, "replacement": 1,
+FULL = [(name, {"growth": 3, "flat": 1, "idle": 3, "large": 1, "lifecycle": 3, "replacement": 1,
                 "lifecycle-growth": 3, "hyperscale": 1, "reads": 3, "busy-pages": 3}.get(name, 5)) for name in SCENARIOS]
 
 
@@ -58,9 +57,6 @@ def output(*command, cwd=None):
 def versions(implementations):
     said = {}
     for implementation in implementations:
-        if implementation.name == "kine":
-            said["kine"] = f"kine {KINE}"  # a build from the module does not know its version
-            continue
         lines = output(implementation.binary, "--version").splitlines()
         # kvd names the etcd that it stands for first, and then itself.
         own = [line for line in lines if line.startswith("kvd Version")] or lines[:1]
@@ -76,15 +72,13 @@ def commit():
 
 
 def implementation_of(name, args):
-    """etcd and kine are built from their Go modules. None if kine cannot be built."""
+    """etcd is built from its Go modules."""
     if name == "kvd":
         return Implementation(name, args.bin_dir)
-    version = {"etcd": RELEASES["3.7"], "kine": KINE}[name]
-    build = ["scripts/build-etcd.sh"] if name == "etcd" else ["scripts/build-go-program.sh", name]
-    if subprocess.run([*build, version], cwd=ROOT, check=False).returncode == 0:
-        return Implementation(name, binary=os.path.join(ROOT, "build", name, version, name))
-    print("run.py: using the etcd of this machine instead" if name == "etcd" else "run.py: leaving kine out", flush=True)
-    return Implementation(name) if name == "etcd" else None
+    if subprocess.run(["scripts/build-etcd.sh", RELEASES["3.7"]], cwd=ROOT, check=False).returncode == 0:
+        return Implementation(name, binary=os.path.join(ROOT, "build", name, RELEASES["3.7"], name))
+    print("run.py: using the etcd of this machine instead", flush=True)
+    return Implementation(name)
 
 
 def limits_of_machine(name, args):
@@ -150,7 +144,7 @@ def arguments():
                         help="replaces --seconds for those runs of kubernetes that have a fixed rate")
     parser.add_argument("--out", default=os.path.join(ROOT, "build", "bench"))
     parser.add_argument("--bin-dir", default=os.path.join(ROOT, "build", "release", "bin"))
-    parser.add_argument("--only", choices=("kvd", "etcd", "kine"))
+    parser.add_argument("--only", choices=("kvd", "etcd"))
     parser.add_argument("--commit", help="what kvd was built from, where that is not this tree")
     parser.add_argument("--resume", action="store_true",
                         help="keep the runs in DIRECTORY and make only the missing ones; needs the same programs and duration")
@@ -175,7 +169,7 @@ def main():
         if unknown:
             sys.exit(f"run.py: no such scenario: {', '.join(unknown)}; there are {', '.join(SCENARIOS)}")
     needed = dict.fromkeys(system for name, _ in plan for system in SCENARIOS[name].systems if args.only in (None, system))
-    implementations = list(filter(None, (implementation_of(system, args) for system in needed)))
+    implementations = [implementation_of(system, args) for system in needed]
     for implementation in implementations:
         if not implementation.available():
             sys.exit(f"run.py: there is no {implementation.name} ({implementation.binary})")
@@ -193,7 +187,7 @@ def main():
             print(f"run.py: {name}: {error}", file=sys.stderr)
             failed.append(name)
     print("\n".join(report.summary(report.write(args.out))))
-    print(f"written: {os.path.relpath(args.out)}/table.md, plots and a JSON file for each scenario")
+    print(f"written: {os.path.relpath(args.out)}/table.md and a JSON file for each scenario")
     if failed:
         sys.exit(f"run.py: failed: {', '.join(failed)}")
 

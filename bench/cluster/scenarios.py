@@ -114,25 +114,6 @@ def values(session: Session, scale: float, name: str) -> None:
     session.take(name, *VALUES[name], *window(4 * scale))
 
 
-def apiserver(session, scale):
-    """The requests of a kube-apiserver: half of them conditional writes of 1 KiB, the others mostly lists of 100 keys."""
-    report = session.take("apiserver", "apiserver", "--keys", 10_000, "--value", 1024, "--connections", 8, "--streams", 8,
-                          *window(3 * scale))
-    # When a deleted key is created again, kine answers with its current revision, which may be that of a later write.
-    if report["conflicts"] > 0 and session.system != "kine":
-        raise Failed(f"{session.system}: apiserver: {report['conflicts']} comparisons failed")
-
-
-def curve(session, scale):
-    """Latency against throughput: more and more calls in flight."""
-    session.run("fill", "--keys", 10_000)
-    session.settle()
-    for command in ("get", "put"):
-        for connections, streams in ((1, 1), (4, 1), (4, 4), (8, 8), (16, 16)):
-            session.take(f"{command}_{connections * streams}", command, "--keys", 10_000, "--connections", connections,
-                         "--streams", streams, *window(1 * scale, 0.2))
-
-
 def lists(session, scale, count, suffix):
     """100,000 keys of 256 bytes on one member, and 10,000. Each was written twice, in a scattered order. Another client
     makes 20 puts a second."""
@@ -231,15 +212,6 @@ def million(session, scale):
     restart(session, session.cluster.members[0], "restart_1m_killed", "kill")
 
 
-def ten_million(session, scale):
-    """One member with 10,000,000 keys of 64 bytes."""
-    report = session.run("fill", "--keys", 10_000_000, "--value", 64, "--batch", 100, "--connections", 4, "--streams", 8,
-                         timeout=900)
-    report["resident_mib"] = session.resident_mib()
-    session.keep("fill_10m", report)
-    restart(session, session.cluster.members[0], "restart_10m", "stop")
-
-
 def failover(session, scale):
     """The leader is killed under load."""
     leader = session.cluster.leader()
@@ -332,8 +304,6 @@ SCENARIOS = {
     "growth": Scenario(kubernetes_work.growth, 3, systems=("kvd",), tls=True, seconds=kubernetes_work.SECONDS,
                        parts=[(1,), (10,)]),
     "flat": Scenario(kubernetes_work.flat, 3, systems=("kvd",), tls=True, seconds=kubernetes_work.FLAT_SECONDS),
-    "apiserver-single": Scenario(apiserver, 1, systems=("kvd", "etcd", "kine")),
-    "curve": Scenario(curve, 3, tls=True),
     "hot": Scenario(hot, 3),
     "users": Scenario(users, 3),
     "values": Scenario(values, 3, parts=[(name,) for name in VALUES]),
@@ -346,6 +316,5 @@ SCENARIOS = {
     "failover": Scenario(failover, 3),
     "idle": Scenario(idle, 3),
     "million": Scenario(million, 1),
-    "ten-million": Scenario(ten_million, 1),
     "large": Scenario(large, 1, systems=("kvd",), quota=LARGE_QUOTA),
 }

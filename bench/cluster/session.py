@@ -1,4 +1,4 @@
-"""One cluster of kvd, etcd or kine on loopback, and kvbench pointed at it."""
+"""One cluster of kvd or etcd on loopback, and kvbench pointed at it."""
 import json
 import os
 import shutil
@@ -10,9 +10,8 @@ from collections.abc import Sequence
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "conformance"))
-from lib.bootstrap import accepts
 from lib.certificates import Authority, TlsCluster, TlsMember, both_sides
-from lib.cluster import Cluster, Implementation, Member, clean_environment
+from lib.cluster import Cluster, Implementation, clean_environment
 
 MIB = 1 << 20
 QUOTA = "8589934592"  # etcd's ceiling
@@ -24,17 +23,6 @@ class Failed(Exception):
 
 class Unavailable(Failed):
     """This machine lacks a program or a permission that a scenario needs."""
-
-
-class KineMember(Member):
-    """kine with SQLite and its default settings."""
-
-    def command(self) -> list[str]:
-        return ["env", "-C", self.cluster.directory, os.path.abspath(self.implementation.binary), "--listen-address",
-                self.endpoint, "--metrics-bind-address", "0"]
-
-    def healthy(self) -> bool:
-        return bool(accepts(self.client_port))
 
 
 class SlowDiskMember(TlsMember):
@@ -81,8 +69,6 @@ class Session:
             self.cluster = Cluster(implementation, members, flags)
         if sync_delay_ms:
             self.cluster.found([SlowDiskMember(self.cluster, f"m{i}", sync_delay_ms) for i in range(members)])
-        if self.system == "kine":
-            self.cluster.found([KineMember(self.cluster, "kine")])
 
     def __enter__(self) -> "Session":
         self.cluster.__enter__()

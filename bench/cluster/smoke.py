@@ -74,6 +74,10 @@ def refuses(kvbench, cluster):
                   ["kubernetes", "--endpoints", cluster.endpoints, "--value", "10"], ["pods"]):
         result = subprocess.run([kvbench, *words], capture_output=True, text=True, timeout=60)
         assert result.returncode != 0 and result.stderr, words
+    with subprocess.Popen(["sleep", "0.3"]) as brief:
+        result = subprocess.run([kvbench, "put", "--endpoints", cluster.endpoints, *SMALL, "--seconds", "1", "--warmup", "0",
+                                 "--pids", f"{cluster.members[0].process.pid},{brief.pid}"], capture_output=True, text=True, timeout=60)
+    assert result.returncode == 1 and "does not run" in result.stderr and not result.stdout, result
     wrong = run(kvbench, cluster, "list", ["--keys", str(KEYS + 1), *BRIEF])
     assert wrong["errors"] > 0 and wrong["operations"] == 0, wrong
 

@@ -120,7 +120,7 @@ def check_overload(measured: dict[str, Any]) -> None:
         assert ("p99" in publish.headline(result)) != is_slow
         assert verdicts() == (["not comparable"] * 5 if is_slow else ["holds"] * 5)
     result["rounds"][0]["kvd"]["4k_1000"]["ops_per_second"] = 900
-    assert verdicts() == ["**does not hold**"] * 5
+    assert verdicts() == ["DOES NOT HOLD"] * 5
 
 
 def check_publishing(results: publish.Results) -> None:
@@ -145,10 +145,10 @@ def check_publishing(results: publish.Results) -> None:
         assert after == before | {name: report.section(result) for name, result in results.items()}
         assert all("not measured" not in after[name] and "kvd 9" in after[name] for name in results), text
         assert after["kubernetes"].count("behind") == 1 and "| **100 behind** |" in after["kubernetes"], text
-        assert "| 4 kB, 1,000 a second: CPU per write | 0.2× | ≤ 0.5× | holds |" in text
-        assert "| 1 kB, 1,000 a second: CPU per write | 1× | ≤ 0.5× | **does not hold** |" in text
-        bars = table.with_name("plot.svg").read_text().count("<rect x=")
-        assert bars == text.count("| holds |") + text.count("| **does not hold** |")
+        goals = [" ".join(line.split()) for line in report.summary(results)]
+        assert "holds 0.2× goal ≤ 0.5× 4 kB, 1,000 a second: CPU per write" in goals, goals
+        assert "DOES NOT HOLD 1× goal ≤ 0.5× 1 kB, 1,000 a second: CPU per write" in goals, goals
+        assert "| goal |" not in text
         assert "| kvd 9 | etcd 3 |\n|---|---:|---:|\n| at full load: writes a second | 100 | 200 |\n" in readme.read_text()
 
         plane = result_of("control-plane", {"control_plane": {"cpu_seconds": 7, "member_peak_mib": 1}}, "kvd 9")
