@@ -4,7 +4,7 @@ PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)
 
-.PHONY: run programs build test test-all release-check proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
+.PHONY: run programs build test test-all release-check release proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
 
 run: programs
 	scripts/run-local-cluster.sh --bin $(BUILD)/bin
@@ -33,17 +33,21 @@ test:
 	$(MAKE) build etcd
 	scripts/run-tests.sh $(BUILD) -LE long
 
-# The tests of `make test` and the long ones, part by part. Some parts: make test-all PARTS="cluster backup"
+# The tests of `make test` and the long ones. Some parts or single tests: make test-all PARTS="cluster conformance_patroni"
 test-all:
 	scripts/install-deps.sh test-all
 	$(MAKE) build etcd
-	scripts/run-long-tests.sh $(BUILD) $(PARTS)
+	scripts/run-steps.py --build-dir $(BUILD) $(STEP_FLAGS) $(PARTS)
 
 # The tests that compile kvd again: packages, other compilers and systems, older releases, planted bugs.
 release-check:
 	$(MAKE) test-all PARTS=release
 
-# The test suites of etcd and Kubernetes on kvd. Writes docs/compatibility.md.
+# Each step of a release that has not passed on this version. CONTRIBUTING.md has the procedure.
+release:
+	$(MAKE) test-all STEP_FLAGS=--missing
+
+# The test suites of etcd and Kubernetes, and etcd's robustness checker, on kvd. Needs root. Writes docs/compatibility.md.
 proof: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd
 	scripts/install-deps.sh test

@@ -4,11 +4,13 @@
 # failure, also one of a process whose exit code no test looks at.
 #
 #   scripts/run-tests.sh BUILD_DIR [CTEST_ARGUMENT...]       SLOTS=1 runs one test at a time (cmake/KvdSchedule.cmake)
+#
+# RESULTS names another folder than `results`, so that several runs can share a build.
 set -euo pipefail
 scripts=$(dirname "$0")
 build=$(realpath -e "$1")
 shift
-results=$build/results
+results=$build/${RESULTS:-results}
 rm -rf "$results"
 mkdir "$results"
 

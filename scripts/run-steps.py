@@ -1,0 +1,172 @@
+#!/usr/bin/python3
+"""Runs the long tests and the other steps of a release, and keeps the result of each step.
+
+  run-steps.py [NAME...]             runs these parts or steps; without a name, the parts of `make test-all`
+  run-steps.py --missing [NAME...]   runs only the steps that have not passed on this version; without a name, of all parts
+  run-steps.py --status [NAME...]    runs nothing, and prints the same summary
+
+A step is one long test or one command. A failed step does not stop the others, and a skipped test counts as failed. The
+exit code is 0 if each chosen step has passed. Results and logs stay in BUILD_DIR/steps/VERSION.
+
+Several of these commands can run at once. Each leaves out a step that another one is running, and a benchmark waits until it
+is alone. The programs must be built.
+"""
+import argparse
+import contextlib
+import fcntl
+import json
+import os
+import pathlib
+import shlex
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from typing import NamedTuple
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+# They take hours, or write files of the repository.
+ONLY_FOR_A_RELEASE = ("dist", "release", "proof", "bench")
+
+
+class Step(NamedTuple):
+    part: str
+    name: str
+    command: list[str]
+
+
+class Result(NamedTuple):
+    outcome: str  # "passed", "FAILED", "unfinished" or "not run"
+    seconds: int = 0
+    commit: str = ""
+
+
+def output(*command: str) -> str:
+    return subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+
+
+def all_steps(build: pathlib.Path, records: pathlib.Path) -> list[Step]:
+    def tests(part: str, name: str, *selection: str) -> Step:
+        return Step(part, name, ["scripts/run-tests.sh", str(build), *selection])
+
+    def benchmark(scenario: str, *duration: str) -> Step:
+        out = records / f"bench_{scenario}"
+        measure = ["bench/cluster/run.py", f"--scenarios={scenario}", "--rounds=3", *duration, "--resume", f"--out={out}",
+                   f"--bin-dir={build / 'bin'}"]
+        publish = ["bench/cluster/publish.py", f"--from={out}"]
+        return Step("bench", out.name, ["sh", "-c", f"{shlex.join(measure)} && {shlex.join(publish)}"])
+
+    long_tests = [tests(label.removeprefix("part-"), test["name"], "-R", f"^{test['name']}$")
+                  for test in json.loads(output("ctest", "--test-dir", str(build), "--show-only=json-v1"))["tests"]
+                  for one in test.get("properties", []) if one["name"] == "LABELS"
+                  for label in one["value"] if label.startswith("part-")]
+    proof = ["/usr/bin/python3", "tests/conformance/compatibility/proof.py", "all", "--bin-dir", str(build / "bin"),
+             "--work-dir", str(build / "tests" / "conformance")]
+    return [
+        tests("short", "short", "-LE", "long"),
+        *sorted((step for step in long_tests if step.part != "release"), key=lambda step: step.part),
+        *(Step("sanitizers", preset, ["scripts/run-sanitizers.sh", preset]) for preset in ("asan-ubsan", "tsan")),
+        Step("dist", "dist", ["make", "dist"]),
+        *(step for step in long_tests if step.part == "release"),
+        Step("proof", "proof", proof),
+        benchmark("kubernetes", "--seconds=60", "--fixed-rate-seconds=45"),
+        benchmark("control-plane", "--seconds=90"),
+    ]
+
+
+class Records:
+    """The folder with a result, a log and a lock for each step."""
+
+    def __init__(self, directory: pathlib.Path) -> None:
+        self.directory = directory
+        directory.mkdir(parents=True, exist_ok=True)
+
+    def read(self, step: Step) -> Result:
+        try:
+            return Result(**json.loads((self.directory / f"{step.name}.json").read_text()))
+        except FileNotFoundError:
+            return Result("not run")
+
+    def write(self, step: Step, result: Result) -> None:
+        new = self.directory / f"{step.name}.new"
+        new.write_text(json.dumps(result._asdict()))
+        new.replace(new.with_suffix(".json"))
+
+    def log(self, step: Step) -> pathlib.Path:
+        return self.directory / f"{step.name}.log"
+
+    @contextlib.contextmanager
+    def claim(self, step: Step) -> Iterator[bool]:
+        """Yields False if another process runs the step."""
+        with open(self.directory / f"{step.name}.lock", "w") as own, open(self.directory / "lock", "w") as machine:
+            try:
+                fcntl.flock(own, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                yield False
+                return
+            fcntl.flock(machine, fcntl.LOCK_EX if step.part == "bench" else fcntl.LOCK_SH)
+            yield True
+
+
+def run(step: Step, records: Records) -> None:
+    commit = output("git", "describe", "--always", "--dirty", "--exclude=*")
+    print(f"=== {step.part}: {step.name}; the output is in {os.path.relpath(records.log(step))}", flush=True)
+    # An interrupted step must not keep the result of an earlier run.
+    records.write(step, Result("unfinished", 0, commit))
+    start = time.monotonic()
+    with open(records.log(step), "w") as log:
+        environment = {**os.environ, "CI": "true", "RESULTS": f"results-{step.name}"}
+        code = subprocess.run(step.command, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log,
+                              stderr=subprocess.STDOUT, check=False).returncode
+    result = Result("passed" if code == 0 else "FAILED", round(time.monotonic() - start), commit)
+    records.write(step, result)
+    if code != 0:
+        print(*records.log(step).read_text(errors="replace").splitlines()[-40:], sep="\n")
+    print(f"=== {step.name}: {result.outcome} in {result.seconds} s", flush=True)
+
+
+def summarize(steps: list[Step], records: Records) -> bool:
+    """Prints a line for each part, and one for each step that has not passed. True if all have passed."""
+    results = [(step, records.read(step)) for step in steps]
+    for part in dict.fromkeys(step.part for step in steps):
+        own = [result for step, result in results if step.part == part]
+        passed = sum(result.outcome == "passed" for result in own)
+        commits = " ".join(dict.fromkeys(result.commit for result in own if result.commit))
+        print(f"{part:<13} {passed:>2} of {len(own):>2} passed {sum(result.seconds for result in own):>6} s  {commits}")
+    missing = [f"{result.outcome}: {step.name}" for step, result in results if result.outcome != "passed"]
+    print(*missing or ["each step has passed"], sep="\n")
+    return not missing
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="NAME")
+    parser.add_argument("--build-dir", type=pathlib.Path, default=ROOT / "build" / "release")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--missing", action="store_true")
+    mode.add_argument("--status", action="store_true")
+    args = parser.parse_args()
+    build = args.build_dir.resolve()
+    version = output(str(build / "bin" / "kvd"), "--version").partition("kvd Version: ")[2].split()[0]
+    records = Records(build / "steps" / version)
+    steps = all_steps(build, records.directory)
+    for name in args.names:
+        if not any(name in (step.part, step.name) for step in steps):
+            parser.error(f'there is no part or step "{name}"; the parts are: {" ".join(dict.fromkeys(s.part for s in steps))}')
+    if args.names:
+        steps = list({step.name: step for name in args.names for step in steps if name in (step.part, step.name)}.values())
+    elif not (args.missing or args.status):
+        steps = [step for step in steps if step.part not in ONLY_FOR_A_RELEASE]
+
+    for step in [] if args.status else steps:
+        with records.claim(step) as claimed:
+            if claimed and not (args.missing and records.read(step).outcome == "passed"):
+                run(step, records)
+    return 0 if summarize(steps, records) else 1
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit("interrupted; --missing continues")
