@@ -18,6 +18,7 @@ namespace {
 namespace image = storage::image;
 
 constexpr size_t kRevisionBytes = 17;
+constexpr uint64_t kSmallestPageBytes = 512;
 constexpr uint64_t kReportEvery = 1 << 20;
 
 // The client's key in an mvccpb.KeyValue. It is the first field, unless it is empty.
@@ -36,10 +37,16 @@ absl::StatusOr<SnapshotFacts> InspectBackup(base::FileSystem& fs, const std::str
   if (!file.ok()) return file.status();
   const auto reader = image::ImageReader::Open(**file);
   if (!reader.ok()) return reader.status();
-  if (auto checksum = image::CheckSha256(**file); !checksum.ok()) return checksum.status();
+  const absl::StatusOr<image::Sha256Trailer> checksum = image::CheckSha256(**file);
+  const absl::StatusOr<uint64_t> size = checksum.ok() ? (*file)->Size() : checksum.status();
+  if (!size.ok()) return size.status();
+  if (*checksum == image::Sha256Trailer::kNone && *size % kSmallestPageBytes != 0)
+    return absl::DataLossError(
+        base::StrCat(path, " is cut off: it ends neither with a page nor with a checksum"));
   const absl::StatusOr<std::vector<std::string>> buckets = (*reader)->Buckets();
   if (!buckets.ok()) return buckets.status();
   SnapshotFacts facts;
+  facts.has_checksum = *checksum == image::Sha256Trailer::kMatches;
   facts.total_bytes = (*reader)->size_bytes();
   absl::flat_hash_set<std::string> live;
   uint64_t unreported = 0;

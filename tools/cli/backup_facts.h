@@ -24,7 +24,13 @@ struct SnapshotFacts {
   int64_t live_keys = 0;     // keys of clients that exist
   uint64_t total_bytes = 0;  // of the database
   std::string version;       // of the cluster that wrote it; empty before 3.6
+  bool has_checksum = false;
 };
+
+inline constexpr char kNoChecksumWarning[] =
+    "Warning: the file has no checksum, so its data are not verified. It is a copy of a member's database, "
+    "or was "
+    "cut off. A restore needs --skip-hash-check.\n";
 
 // Reads the whole file, and checks its SHA-256 if it has one. Calls `on_progress` with the number of bytes
 // read since the last call; an error that it returns ends the function. Errors: kDataLoss if the file is

@@ -25,6 +25,7 @@ class StatusCommand final : public Command {
       });
     }
     if (!facts.ok()) return FailedWith(facts.status());
+    if (!facts->has_checksum) streams.err << ctl::kNoChecksumWarning;
     const auto number = [](auto value) { return base::StrCat(value); };
     PrintFacts(
         options.write_out,

@@ -53,6 +53,18 @@ TEST_F(BackupFactsTest, CountsKeysAsEtcdutlDoes) {
   EXPECT_EQ(facts->version, "3.7.0");
 }
 
+TEST_F(BackupFactsTest, CutInTheChecksum_IsRefusedOrNotVerified) {
+  Write(/*with_hash=*/true);
+  EXPECT_TRUE(InspectBackup(fs_, "/backup")->has_checksum);
+  auto file = *fs_.Open("/backup", base::FileSystem::Mode::kReadWrite);
+  for (uint64_t left = 31; left > 0; --left) {
+    ASSERT_TRUE(file->Truncate(size_ + left).ok());
+    EXPECT_THAT(std::string(InspectBackup(fs_, "/backup").status().message()), HasSubstr("is cut off"));
+  }
+  ASSERT_TRUE(file->Truncate(size_).ok());
+  EXPECT_FALSE(InspectBackup(fs_, "/backup")->has_checksum);
+}
+
 TEST_F(BackupFactsTest, DamagedFile_IsRefused) {
   Write(/*with_hash=*/true);
   auto file = *fs_.Open("/backup", base::FileSystem::Mode::kReadWrite);

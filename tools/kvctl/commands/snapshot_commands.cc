@@ -125,6 +125,7 @@ class SnapshotStatusCommand final : public Command {
     if (args.size() != 1) return Fail(kExitBadArgs, "snapshot status requires exactly one argument");
     const absl::StatusOr<SnapshotFacts> facts = InspectBackup(base::PosixFileSystem(), args[0]);
     if (!facts.ok()) return Fail(kExitError, std::string(facts.status().message()));
+    if (!facts->has_checksum) session.err() << kNoChecksumWarning;
     return session.printer().Snapshot(*facts);
   }
 };
