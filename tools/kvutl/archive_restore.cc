@@ -86,8 +86,13 @@ class RestoreMomentCommand final : public Command {
     const absl::StatusOr<bool> due = member_.AwaitTurn();
     if (!due.ok()) return FailedWith(due.status());
     if (!*due) return Success();
-    const absl::StatusOr<server::RestoredIdentity> identity = member_.Identity(
-        member_.IsOwnArchive(archive_.url()) ? ArchivedMembers([this] { return NewestMembers(); }) : nullptr);
+    ArchivedMembers archived;
+    if (member_.IsOwnArchive(archive_.url())) {
+      // Otherwise a directory that is in use would be reported as a fault of the archive.
+      if (const absl::Status free = Staged().CheckFree(); !free.ok()) return FailedWith(free);
+      archived = [this] { return NewestMembers(); };
+    }
+    const absl::StatusOr<server::RestoredIdentity> identity = member_.Identity(archived);
     if (!identity.ok()) return FailedWith(identity.status());
     const absl::Status restored = Restore(*wanted, *identity, streams);
     return restored.ok() ? Success() : FailedWith(restored);
@@ -112,6 +117,10 @@ class RestoreMomentCommand final : public Command {
     return wanted;
   }
 
+  server::StagedDirectory Staged() const {
+    return {member_.data_dir(), member_.wal_dir(), base::PosixFileSystem(), member_.in_place()};
+  }
+
   // A replay of its own, because the wanted point in time may have machines that are gone.
   absl::StatusOr<std::vector<server::Member>> NewestMembers() const {
     struct Reader final : server::ReplayObserver {
@@ -123,7 +132,7 @@ class RestoreMomentCommand final : public Command {
     } reader;
     base::FileSystem& fs = base::PosixFileSystem();
     // It is never published, and only lends its place on the data's volume.
-    server::StagedDirectory scratch(member_.data_dir(), member_.wal_dir(), fs, member_.in_place());
+    server::StagedDirectory scratch = Staged();
     absl::Status ready = scratch.CheckFree();
     if (ready.ok()) ready = scratch.Begin();
     if (!ready.ok()) return ready;
@@ -141,7 +150,7 @@ class RestoreMomentCommand final : public Command {
   absl::Status Restore(const archive::Wanted& wanted, const server::RestoredIdentity& identity,
                        Streams streams) {
     base::FileSystem& fs = base::PosixFileSystem();
-    server::StagedDirectory target(member_.data_dir(), member_.wal_dir(), fs, member_.in_place());
+    server::StagedDirectory target = Staged();
     if (absl::Status free = target.CheckFree(); !free.ok()) return free;
     const absl::StatusOr<std::unique_ptr<archive::Target>> from = archive_.Open();
     if (!from.ok()) return from.status();

@@ -58,9 +58,17 @@ class InitCommand final : public Command {
     if (args.size() % 2 == 0)
       streams.err << "Warning: " << args.size() << " members survive no more failures than "
                   << args.size() - 1 << ".\n";
-    streams.out << "Wrote " << path_ << ". It has the keys of the cluster: keep it secret, and keep a copy.\n"
+    streams.out << "Wrote " << path_
+                << ". It has the private keys of the cluster's CAs: keep it secret, and keep a copy.\n"
                 << "Copy it to " << server::kUsualClusterFile
                 << " on each machine, and start the service kvd there.\n";
+    std::error_code unknown;
+    if (std::filesystem::exists(server::kUsualClusterFile, unknown) &&
+        !std::filesystem::equivalent(path_, server::kUsualClusterFile, unknown)) {
+      streams.err
+          << "Warning: " << server::kUsualClusterFile
+          << " of this machine belongs to another cluster. Do not replace it while you need that cluster.\n";
+    }
     return Success();
   }
 

@@ -17,9 +17,8 @@ const ctl::Manual& KvutlManual() {
                 {"cluster-file",
                  "kvutl cluster-file m4=10.0.0.4 --output m4.yaml\n"
                  "kvutl cluster-file --output /etc/kvd/cluster.yaml",
-                 "The output has the keys of the cluster. The command changes no member: a new machine "
-                 "joins\n"
-                 "when it starts with the file."},
+                 "The output has the private keys of the cluster's CAs. The command changes no member:\n"
+                 "a new machine joins when it starts with the file."},
                 {"client", "kvutl client apiserver --output /etc/kubernetes/pki",
                  "With authentication on, NAME is the user. A second call replaces the files."}}},
               {"Backup files",

@@ -76,7 +76,9 @@ absl::StatusOr<Addresses> TodaysVoters(const OldMember& old, const ArchivedMembe
   const absl::StatusOr<std::vector<server::Member>> newest = archived();
   if (absl::IsCancelled(newest.status())) return newest.status();
   if (!newest.ok()) {
-    KVD_LOG(kWarn, "cannot read the newest members from the archive", {"error", newest.status()});
+    KVD_LOG(kWarn,
+            "the archive does not give the newest voters; using those of the old data or the cluster file",
+            {"error", newest.status()});
     return old.voters;
   }
   Addresses voters = server::AddressesOfVoters(*newest);

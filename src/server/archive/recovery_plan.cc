@@ -19,11 +19,13 @@ constexpr WallTime kFutureToleranceMs = 300'000;
 // Nothing: the timeline has no answer, and an earlier one is asked.
 using PlanIfAny = std::optional<absl::StatusOr<RecoveryPlan>>;
 
-std::string Nearest(const Timeline& timeline, const Range& range) {
+// `before`: the wanted point lies before the range. Its end may then have the very mistake that is to be undone.
+std::string Nearest(const Timeline& timeline, const Range& range, bool before = false) {
   return base::StrCat("; the nearest part of the archive reaches from ", ShownTime(range.first.time),
                       " (revision ", range.first.revision, ") to ", ShownTime(range.last.time), " (revision ",
-                      range.last.revision, "), and its newest revision is restored with --to-revision ",
-                      range.last.revision, " --timeline ", timeline.directory());
+                      range.last.revision, "), and its ", before ? "oldest" : "newest",
+                      " revision is restored with --to-revision ",
+                      (before ? range.first : range.last).revision, " --timeline ", timeline.directory());
 }
 
 absl::Status NoBase(const Target& target) {
@@ -352,7 +354,7 @@ absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, boo
                          *wanted.revision, " --timeline ", timeline.directory()));
       }
       if (plan) return *std::move(plan);
-      earliest = Nearest(timeline, *range);
+      earliest = Nearest(timeline, *range, /*before=*/true);
     }
     if (!wanted.time && wanted.revision && BeginsAtOrBefore(**listed, *wanted.revision))
       lost_in = timeline.directory();

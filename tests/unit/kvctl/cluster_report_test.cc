@@ -102,6 +102,14 @@ TEST(ClusterReport, OneMemberDown_TheClusterWorks) {
               HasSubstr("m2 at http://10.0.0.2:2379 does not respond: connection refused"));
 }
 
+TEST(ClusterReport, MemberHasNotStartedAfterARestore_SaysSo) {
+  ClusterFacts facts = Three();
+  Silence(facts.members[1]);
+  facts.members[1].endpoint = facts.members[1].error = "";
+  EXPECT_EQ(Judge(facts).problems.at(0).what,
+            "m2 has not started since the cluster was founded or restored.");
+}
+
 void RaiseCorrupt(ClusterFacts& facts, uint64_t member) {
   etcdserverpb::AlarmMember& alarm = facts.alarms.emplace_back();
   alarm.set_memberid(member);

@@ -201,18 +201,20 @@ class Judgement {
                  absl::StrCat("Start it at ", absl::StrJoin(member.peer_urls, ","),
                               ", or `kvctl member remove ", name, "`."));
     }
+    // A member publishes its client URLs at its first start in a history.
+    const std::string silence =
+        member.endpoint.empty()
+            ? absl::StrCat(name, " has not started since the cluster was founded or restored.")
+            : absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error);
     if (member.is_read_replica) {
-      return Add(State::kNeedsAttention,
-                 absl::StrCat("The read replica ", name, " at ", member.endpoint,
-                              " does not respond: ", member.error),
+      return Add(State::kNeedsAttention, "The read replica " + silence,
                  absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ", name, "`."));
     }
     const std::string replace =
         HasFile() ? absl::StrCat("`kvctl member remove ", name,
                                  "`, and go on with \"A machine is lost\" in docs/recovery.md.")
                   : absl::StrCat("`kvctl member replace ", name, " --peer-urls=URL-OF-THE-NEW-ONE`.");
-    Add(State::kNeedsAttention,
-        absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error),
+    Add(State::kNeedsAttention, silence,
         facts_.reports.contains(member.id)
             ? "It runs, and other members reach it. Check that its port for clients is open."
             : "Start it. If it exits again, its log says why. If its machine is lost: " + replace);
@@ -335,8 +337,9 @@ void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream&
   // Scripts compare the first line, find the table in the third, and take the history from the end of a line.
   out << report.summary << "\n";
   if (const std::optional<size_t> spare = report.spare_voters) {
-    out << "It survives the failure of " << (*spare == 0 ? "no" : std::to_string(*spare)) << " more "
-        << (*spare > 1 ? "voters." : "voter.");
+    out << (*spare == 0 ? "It does not survive the failure of another voter."
+                        : absl::StrCat("It survives the failure of ", *spare, " more ",
+                                       *spare > 1 ? "voters." : "voter."));
   }
   out << "\n";
   std::vector<std::vector<std::string>> rows = {
