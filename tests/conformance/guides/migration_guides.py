@@ -114,7 +114,8 @@ def migrate(args, cluster):
                "kvctl endpoint hashkv", "kvctl --endpoints=A-MEMBER", "etcdutl snapshot restore")
     page.leave(None, "podman push", "crictl ps")
     page.leave("compatibility/kvutl.py", "kvutl export")
-    page.names_only("kvctl migrate", "systemctl stop", "kvd --check-config")
+    page.names_only("kvctl migrate", "systemctl stop", "kvd --check-config", "kvctl snapshot save")
+    page.leave("migration/old_releases.py", "make test-all")
     certificates = services.make_certificates(cluster)
     hosts = {machine.name: Host(page, machine, cluster, machine is cluster[-1]) for machine in cluster}
     for machine in cluster:
