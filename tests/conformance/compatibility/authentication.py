@@ -48,7 +48,7 @@ TRANSACTIONS = [
 def forms(result):
     """What is said, without what differs from cluster to cluster. Lines that then are equal count once."""
     text = "\n".join(line for line in (result.stdout + result.stderr).splitlines() if not line.startswith('{"level"'))
-    text = re.sub(r"127\.0\.0\.1:\d+|\b[0-9a-f]{12,16}\b|\b\d{6,}\b|took .*|m\d, http\S+, http\S+|, \d+, \d+$", "X", text)
+    text = re.sub(r"127\.0\.0\.1:\d+|\b[0-9a-f]{12,16}\b|\b\d{6,}\b|took .*|remaining\(\d+s\)|m\d, http\S+, http\S+|, \d+, \d+$", "X", text)
     return result.returncode, "\n".join(dict.fromkeys(text.splitlines()))
 
 

@@ -78,11 +78,12 @@ class Writer:
     def check(self, losses):
         """`losses`: ranges of revisions that a recipe has named. They spare the writes of earlier steps."""
         wait_until("a write", self.put, PATIENCE, 0.5)
+        due = set(self.acknowledged)  # within a step, the writer goes on during the read
         stored = self.cluster.office.until(f"{self.cluster.client()} get app/ --prefix --print-value-only").split()
-        for key in self.acknowledged.keys() - stored:
+        for key in due.difference(stored):
             revision = self.acknowledged.pop(key)
             assert key not in self.checked and any(revision in loss for loss in losses), f"{key} of revision {revision} is lost"
-        self.checked = set(self.acknowledged)
+        self.checked = due.intersection(stored)
 
 
 class Cluster:
