@@ -29,6 +29,8 @@ constexpr base::Nanos kRefusalLogInterval = std::chrono::seconds(1);
 constexpr base::Nanos kHeartbeatLogInterval = std::chrono::seconds(1);
 // A commit index that no write has taken to disk gets a write of its own after so many ticks.
 constexpr int kIdleTicksBeforeSave = 5;
+// As in etcd. Without the entries that follow its snapshot, a follower under steady writes needs the next one.
+constexpr base::Nanos kKeepAfterSnapshot = std::chrono::seconds(30);
 constexpr uint64_t kUnappliedPageBytes = 64 << 10;
 
 std::string RoundToken(uint64_t round) {
@@ -607,12 +609,14 @@ void RaftDriver::UpdateFollowers(base::Nanos now) {
     if (peer.id == status.id) continue;
     Follower& follower = followers_.try_emplace(peer.id, Follower{0, until}).first->second;
     // While entries come without a pause, a follower is always a little behind. What counts is that it gets ahead.
-    if (peer.match >= status.last_index || peer.match > follower.match)
-      follower = {peer.match, until, peer.match};
+    if (peer.match >= status.last_index || peer.match > follower.match) {
+      const bool is_close = peer.match + options_.catch_up_entries >= status.last_index;
+      follower = {peer.match, is_close ? until : std::max(until, follower.needs_until), peer.match};
+    }
     if (peer.state == raft::ProgressState::kSnapshot) {
       follower.needs_after =
           KVD_MUTANT("log_trimmed_under_snapshot") ? raft::Index(UINT64_MAX) : peer.next - 1;
-      follower.needs_until = until;
+      follower.needs_until = std::max(until, now + kKeepAfterSnapshot);
     }
     const bool behind = peer.match < status.last_index;
     if (behind && follower.behind_since == base::Nanos(0)) follower.behind_since = now;

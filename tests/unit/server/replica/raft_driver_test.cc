@@ -240,6 +240,18 @@ TEST_F(SnapshotUnderLoad, FollowerCatchesUpWithOneSnapshot) {
   EXPECT_GE(follower().driver().commit() + 100, leader().driver().commit());
 }
 
+TEST_F(SnapshotUnderLoad, NoCatchUpTime_FollowerStillNeedsOneSnapshot) {
+  Start({.catch_up_entries = 50, .catch_up_time = base::Nanos(0), .trim_every = 10});
+  follower().Isolate(true);
+  Write(1000);
+  leader().snapshot_time = std::chrono::seconds(3);
+  follower().Isolate(false);
+  Write(8000);
+  EXPECT_EQ(leader().snapshots(), 1);
+  EXPECT_GE(follower().driver().commit() + 100, leader().driver().commit());
+  EXPECT_LT(leader().log_bytes(), 30'000u) << "the log is short again";
+}
+
 // A follower that returns within catch_up_time gets its entries from the log.
 TEST_F(SnapshotUnderLoad, FollowerThatReturnsSoon_NeedsNoSnapshot) {
   RaftDriver::Options options;
