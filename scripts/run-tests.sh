@@ -11,6 +11,7 @@ scripts=$(dirname "$0")
 build=$(realpath -e "$1")
 shift
 results=$build/${RESULTS:-results}
+unset RESULTS  # some tests run this script themselves
 rm -rf "$results"
 mkdir "$results"
 
