@@ -48,8 +48,8 @@ OldMember ReadOldMember(const std::string& data_dir) {
 // The ID of the only cluster in the member's archive; otherwise 0.
 uint64_t IdInArchive(const server::Config& member) {
   if (member.backup_to.empty()) return 0;
-  const absl::StatusOr<std::unique_ptr<server::archive::Target>> target =
-      server::archive::OpenTarget(member.backup_to, base::PosixFileSystem(), {.s3 = member.s3_access});
+  const absl::StatusOr<std::unique_ptr<server::archive::Target>> target = server::archive::OpenTarget(
+      member.backup_to, base::PosixFileSystem(), {.s3 = member.s3_access, .key_file = ""});
   using Timelines = absl::StatusOr<std::vector<server::archive::TimelineName>>;
   const Timelines timelines =
       target.ok() ? server::archive::ListTimelines(**target) : Timelines(target.status());
