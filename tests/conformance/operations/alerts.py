@@ -5,6 +5,7 @@ stand for a minute, and a quarter of a minute for an hour.
 Of the thirteen, etcdDatabaseHighFragmentationRatio is only evaluated: kvd gives the space of deleted data back by itself, so
 it has no cause that stays."""
 import os
+import pathlib
 import re
 import signal
 import socket
@@ -189,22 +190,28 @@ class Drill:
         self.fires("etcdGRPCRequestsSlow")
 
     def slow_disk(self):
-        """Each sync of a follower takes longer than a second: of its log, and of the files of its database."""
+        """Each sync of a follower takes longer than a second. A slow log would spare the database, so they take turns."""
         testing.need_program("strace")
-        follower = self.cluster.follower()
-        with subprocess.Popen(["strace", "--follow-forks", "--quiet=all", "--output", "/dev/null",
-                               "--attach", str(follower.process.pid), "--trace", "fsync,fdatasync",
+        self.delay_syncs("", "etcdHighFsyncDurations")
+        self.delay_syncs("rocksdb", "etcdHighCommitDurations")
+
+    def delay_syncs(self, thread_prefix, alert):
+        threads = [name.parent.name for name in pathlib.Path(f"/proc/{self.cluster.follower().process.pid}/task").glob("*/comm")
+                   if name.read_text().startswith(thread_prefix)]
+        with subprocess.Popen(["strace", "--quiet=all", "--output", "/dev/null",
+                               "--attach", ",".join(threads), "--trace", "fsync,fdatasync",
                                "--inject", "fsync,fdatasync:delay_exit=1200000"]) as slowed:
             stop = threading.Event()
 
             def write():
                 while not stop.wait(0.7):  # slowly: the quota is for another alert
-                    self.puts(self.cluster.leader(), 50, 100_000)
+                    # Few writes, so that more than one in a hundred meets a stall of the database.
+                    self.puts(self.cluster.leader(), 5, 1_000_000)
 
             writer = threading.Thread(target=write)
             writer.start()
             try:
-                self.fires("etcdHighFsyncDurations", "etcdHighCommitDurations", timeout=120)
+                self.fires(alert, timeout=120)
             finally:
                 stop.set()
                 slowed.terminate()
@@ -217,7 +224,8 @@ class Drill:
             self.puts(self.cluster.leader(), 2000, VALUE_BYTES, first=number)
             number += 2000
         self.fires("etcdDatabaseQuotaLowSpace", "etcdExcessiveDatabaseGrowth")
-        self.cluster.etcdctl("--command-timeout=60s", "del", "fill", "fim", timeout=70)
+        for first in range(0, number, 10_000):  # one request for all would exceed the time limit of a busy member
+            self.cluster.etcdctl("--command-timeout=60s", "del", f"fill{first:07}", f"fill{first + 10_000:07}", timeout=70)
         self.shrink()
         wait_until("the alarm NOSPACE has ended", lambda: not self.cluster.etcdctl("alarm", "list").stdout, 60, pause=1)
 
