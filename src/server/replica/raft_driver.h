@@ -62,7 +62,8 @@ class RaftDriver {
     // A log in memory of more bytes is cut to half, whoever needs it.
     uint64_t max_log_bytes = 64 << 20;
     // The log keeps the entries that a member lacks, unless that member has made no progress for this time, or is
-    // absent and would get a snapshot. 0: none are sent from the disk.
+    // absent and would get a snapshot. 0: none are sent from the disk. The entries after a snapshot
+    // stay in memory for at least 30 s, unless its receiver catches up or max_log_bytes is reached.
     base::Nanos catch_up_time = std::chrono::minutes(10);
     // Entries applied between two trims of the log in memory.
     uint64_t trim_every = 1000;
