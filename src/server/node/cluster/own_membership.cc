@@ -61,15 +61,15 @@ void OwnMembership::Publish() {
   for (const std::string& url : options_.client_urls)
     request.mutable_member_attributes()->add_client_urls(url);
   cluster_.Propose(RequestField::kClusterMemberAttrSet, request.SerializeAsString(), std::nullopt,
-                   [this](ApplyOutcome&& outcome) {
+                   [this, attempt = ++attempts_](ApplyOutcome&& outcome) {
                      if (outcome.error == Error::kOk) {
                        BecomeReady();
                      } else if (outcome.error != Error::kStopped && !ready()) {
                        KVD_LOG(kWarn, "failed to publish local member to cluster through raft",
                                {"error", ErrorText(outcome.error)});
-                       background_.PostAfter(kPublishRetry, [this] {
+                       background_.PostAfter(kPublishRetry, [this, attempt] {
                          background_role_.AssertHeld();
-                         publishing_ = false;
+                         if (attempt == attempts_) publishing_ = false;
                        });
                      }
                    });

@@ -77,6 +77,8 @@ class OwnMembership {
 
   base::ThreadRole background_role_;
   bool publishing_ ABSL_GUARDED_BY(background_role_) = false;
+  // Each snapshot starts a further attempt to publish. Only the latest one is retried.
+  uint64_t attempts_ ABSL_GUARDED_BY(background_role_) = 0;
   // Members that say that they belong to another cluster.
   std::set<uint64_t> in_other_cluster_ ABSL_GUARDED_BY(background_role_);
   // Members that say that this one was removed, with the time of their latest answer.

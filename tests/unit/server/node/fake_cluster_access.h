@@ -25,7 +25,7 @@ class FakeClusterAccess final : public ClusterAccess {
   void Propose(RequestField field, std::string_view request, std::optional<raft::Term> only_in,
                ApplyCallback done) override {
     proposals.push_back({field, std::string(request), only_in});
-    done(ApplyOutcome());
+    apply(std::move(done));
   }
   void LinearizableRead(AppliedWaiters::Callback done) override { read(std::move(done)); }
   void AwaitKnownCommits(AppliedWaiters::Callback done) override { done(Error::kOk); }
@@ -38,6 +38,7 @@ class FakeClusterAccess final : public ClusterAccess {
   }
 
   RaftDriver::State state;
+  std::function<void(ApplyCallback)> apply = [](auto done) { done(ApplyOutcome()); };
   std::function<void(AppliedWaiters::Callback)> read = [](auto done) { done(Error::kOk); };
   absl::StatusOr<PeerAnswer> answer = absl::NotFoundError("no leader");
   std::vector<Proposal> proposals;

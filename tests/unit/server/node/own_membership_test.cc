@@ -181,5 +181,25 @@ TEST_F(OtherClusterTest, SaidWhileAnotherMemberIsConnected_StopsThisOneAtAMajori
   EXPECT_EQ(failed_, 1);
 }
 
+using PublicationTest = ToldRemovedTest;
+
+TEST_F(PublicationTest, ProposalsTimeOutAfterSeveralSnapshots_RetriesOneAtATime) {
+  StartClusterOf(3);
+  cluster_.state.leader = 2;
+  cluster_.apply = [this](ApplyCallback done) {
+    background_->PostAfter(seconds(7), [done = std::move(done)]() mutable {
+      ApplyOutcome outcome;
+      outcome.error = Error::kTimeout;
+      std::move(done)(std::move(outcome));
+    });
+  };
+  for (int second = 0; second < 80; ++second) {
+    if (second < 5) own_.OnSnapshot();
+    background_->Post([this] { own_.Publish(); });
+    world_.RunFor(seconds(1));
+  }
+  EXPECT_EQ(cluster_.proposals.size(), 5u + 9u) << "one for each snapshot, then one every 8 s";
+}
+
 }  // namespace
 }  // namespace kvd::server
