@@ -41,7 +41,9 @@ case "${1:-build}" in
   image) wanted=("${program_packages[@]}" ca-certificates) ;;
   build) wanted=("${build_packages[@]}") ;;
   test) wanted=("${build_packages[@]}" "${test_packages[@]}") ;;
-  test-all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}") ;;
+  # All at once: a later installation could update the headers of libc while another step compiles.
+  test-all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
+     "${sanitizer_packages[@]}") ;;
   dist) wanted=("${build_packages[@]}" "${dist_packages[@]}") ;;
   lint) wanted=("${build_packages[@]}" "${lint_packages[@]}") ;;
   editor) wanted=("${build_packages[@]}" "${lint_packages[@]}" clangd) ;;
