@@ -3,7 +3,7 @@
 short  no false alarm for some seconds; a member with a changed value goes out of service, and returns once its data agree or
        the operator has repaired it; two members that differ both serve and report it; the scrub finds damage in the log and the
        database; the alerts for all these
-long   no false alarm under load with compactions, leases, users, restarts and snapshots, for --seconds (3600)
+long   no false alarm under load with compactions, leases, users, restarts and snapshots, for --seconds (1500)
 etcd   the same with a fourth member of etcd 3.7, which leads in every second round"""
 import argparse
 import collections
