@@ -285,8 +285,7 @@ class Migration {
       case Kind::kCatchUp:
         return WaitForNew(step.reason);
       case Kind::kFinish:
-        if (Exit exit = CompareData(state); !exit.ok()) return exit;
-        return Forget();
+        return FinishMember(state);
       case Kind::kFreeVersion:
         return Downgrade(state, etcdserverpb::DowngradeRequest::CANCEL);
     }
@@ -314,6 +313,18 @@ class Migration {
     put.set_value(ReplacementToJson(replacement));
     etcdserverpb::TxnResponse response;
     return Change(request, &response);
+  }
+
+  // A member of etcd applies nothing while it hashes its data, and as the leader it renews no lease meanwhile. So a
+  // comparison can outlast the lock. No member is missing now, and the run continues as a new one would.
+  Exit FinishMember(const MigrateState& state) {
+    Exit exit = CompareData(state);
+    if (exit.ok()) exit = Forget();
+    lock_.Release();
+    stopped_.clear();
+    started_.clear();
+    dropped_ = false;
+    return exit;
   }
 
   // Leaves a record that another run has written since the last look.

@@ -51,11 +51,16 @@ std::string LockDoesNotEnd() {
 }  // namespace
 
 MigrateLock::~MigrateLock() {
-  released_.Notify();
+  ends_.Notify();
   if (renewer_.joinable()) renewer_.join();
+  Release();
+}
+
+void MigrateLock::Release() {
+  held_ = false;
   if (lease_ == 0) return;
   etcdserverpb::LeaseRevokeRequest request;
-  request.set_id(lease_);
+  request.set_id(lease_.exchange(0));
   etcdserverpb::LeaseRevokeResponse response;
   // If the revocation fails, the lease expires by itself.
   for (int attempt = 0; attempt < kReleaseAttempts; ++attempt) {
@@ -195,7 +200,7 @@ void MigrateLock::Renew() {
   GlobalOptions options = options_;
   options.discovery_srv.clear();
   std::unique_ptr<Client> client;
-  while (!released_.WaitForNotificationWithTimeout(kRenewLockEvery)) {
+  while (!ends_.WaitForNotificationWithTimeout(kRenewLockEvery)) {
     std::vector<std::string> endpoints;
     {
       base::MutexLock lock(mutex_);
@@ -206,7 +211,7 @@ void MigrateLock::Renew() {
       options.endpoints = std::move(endpoints);
       client = Client::Create(options).value_or(nullptr);
     }
-    if (client == nullptr) continue;
+    if (client == nullptr || lease_ == 0) continue;
     etcdserverpb::LeaseKeepAliveResponse response;
     (void)client->RenewLease(lease_, kLockRenewalTimeout, &response);
   }

@@ -39,6 +39,8 @@ class MigrateLock {
   // NOSPACE prevents a new lock. The verdict then is kGoOn, unless another run has the lock. Returns the status of
   // an RPC that fails. Hold can be repeated after an error.
   Status Hold(Verdict* verdict);
+  // Gives the lock up, also one that has expired. The next Hold takes it as a new run would.
+  void Release();
   // For the operator; empty before the verdict kRefused.
   const std::string& refusal() const { return refusal_; }
 
@@ -66,7 +68,7 @@ class MigrateLock {
   std::atomic<int64_t> lease_{0};
   base::Mutex mutex_;
   std::vector<std::string> endpoints_ ABSL_GUARDED_BY(mutex_);
-  base::Notification released_;
+  base::Notification ends_;
   std::thread renewer_;
 };
 
