@@ -147,7 +147,10 @@ def main() -> int:
     mode.add_argument("--status", action="store_true")
     args = parser.parse_args()
     build = args.build_dir.resolve()
-    version = output(str(build / "bin" / "kvd"), "--version").partition("kvd Version: ")[2].split()[0]
+    kvd = build / "bin" / "kvd"
+    if not kvd.exists():
+        parser.error(f"{kvd} does not exist; run `make build etcd` first")
+    version = output(str(kvd), "--version").partition("kvd Version: ")[2].split()[0]
     records = Records(build / "steps" / version)
     steps = all_steps(build, records.directory)
     for name in args.names:
