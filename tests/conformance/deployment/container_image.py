@@ -91,9 +91,10 @@ def main():
                 wait_until("kubeadm's probes succeed", lambda: is_ok(METRICS + "/readyz") and is_ok(METRICS + "/livez"), 30, 0.2)
                 etcdctl = [CHROOT, root, "etcdctl", "--endpoints=https://10.0.0.1:2379", f"--cacert={PKI}/ca.crt",
                            f"--cert={PKI}/client.crt", f"--key={PKI}/client.key"]
-                for command in (["put", "color", "green"], ["get", "color"], ["endpoint", "health"]):
+                for command in (["put", "color", "green"], ["endpoint", "health"], ["get", "color"]):
                     result = subprocess.run([*etcdctl, *command], capture_output=True, text=True, timeout=30, env=IN_IMAGE)
                     assert result.returncode == 0, (command, result.stdout, result.stderr, member.log()[-2000:])
+                assert result.stdout == "color\ngreen\n", result.stdout
                 testing.step("kubeadm's command line starts a member from the image; its probes and etcdctl succeed")
             finally:
                 member.stop()
