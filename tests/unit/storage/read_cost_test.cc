@@ -33,7 +33,8 @@ TEST(IndexCost, WalksAndCounts_ExamineOnlyWhatHasTurnedSinceTheirRevision) {
     if (i != kKeys / 2) index.Append(NumberedKey(i), {.mod_main = 3, .tombstone = i < kKeys - 10'000});
   }
   index.Append(NumberedKey(kKeys - 5'000), {.mod_main = 4, .tombstone = true});
-  const auto interval = base::KeyInterval::Between("k", NumberedKey(kKeys - 9'999));
+  const std::string end = NumberedKey(kKeys - 9'999);
+  const auto interval = base::KeyInterval::Between("k", end);
   int64_t seen = 0;
   const auto see = [&seen](std::string_view, const KeyVersion&) { return ++seen > 0; };
   std::string next;
