@@ -272,10 +272,11 @@ class Recorded {
     for (Op& op : first) {
       if (op.returned && *op.returned >= cut) op.returned.reset();
     }
-    if (sim::CheckLinearizable(*sim::AsRegisterOps(first)) == sim::WglResult::kNotLinearizable) {
+    const sim::WglResult result = sim::CheckLinearizable(*sim::AsRegisterOps(first));
+    if (result == sim::WglResult::kNotLinearizable) {
       verdict_.Fail("linearizable", "no order explains the first operations");
     }
-    checked_.general = first.size();
+    if (result != sim::WglResult::kGaveUp) checked_.general = first.size();
   }
 
   sim::Verdict& verdict_;

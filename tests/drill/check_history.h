@@ -17,7 +17,7 @@ struct Checked {
   size_t unanswered = 0;
   int64_t revision = 0;
   size_t watch_events = 0;
-  size_t general = 0;  // operations in the general check of linearizability
+  size_t general = 0;  // operations in the general check of linearizability; 0 if its search gave up
 };
 
 // Checkers: those of history_checker.h and watch_checker.h; "format" (a line that is none), "agreement" (two

@@ -53,6 +53,12 @@ std::optional<State> Step(const State& before, const RegisterOp& op) {
   return after;
 }
 
+// The revision at which an operation with a response must take effect.
+int64_t RevisionBefore(const RegisterOp& op) {
+  const bool writes = op.kind == RegisterOp::Kind::kPut || (op.kind != RegisterOp::Kind::kGet && op.found);
+  return writes ? op.revision - 1 : op.revision;
+}
+
 // Searches in a linked list of all calls and returns, sorted by time. An operation that is placed in the
 // order is removed from the list, and inserted again when the search goes back.
 class Search {
@@ -78,8 +84,9 @@ class Search {
       if (moments[i].is_return) returns_[moments[i].op] = i + 1;
     }
     nodes_[0] = {0, false, moments.size(), moments.empty() ? 0 : size_t{1}};
-    answered_ = static_cast<size_t>(
-        std::count_if(ops.begin(), ops.end(), [](const RegisterOp& op) { return op.returned.has_value(); }));
+    for (const RegisterOp& op : ops) {
+      if (op.returned) due_.insert(RevisionBefore(op));
+    }
   }
 
   WglResult Run() {
@@ -88,13 +95,16 @@ class Search {
     std::set<std::pair<std::vector<bool>, State>> seen;
     State state;
     size_t at = nodes_[0].next;
-    while (answered_ > 0) {
+    while (!due_.empty()) {
       if (steps_left_-- == 0) return WglResult::kGaveUp;
       bool back = at == 0 || nodes_[at].is_return;
       if (!back) {
         size_t op = nodes_[at].op;
         std::optional<State> after = Step(state, ops_[op]);
-        if (after) {
+        // An operation without a response matters only if it writes a revision that no response accounts for.
+        // Trying it elsewhere would double the search for each of them.
+        if (after &&
+            (ops_[op].returned || (after->revision > state.revision && after->revision <= *due_.begin()))) {
           done[op] = true;
           if (seen.emplace(done, *after).second) {
             chosen.emplace_back(at, std::move(state));
@@ -138,17 +148,17 @@ class Search {
   void Lift(size_t call) {
     Unlink(call);
     Unlink(returns_[nodes_[call].op]);
-    if (ops_[nodes_[call].op].returned) --answered_;
+    if (const RegisterOp& op = ops_[nodes_[call].op]; op.returned) due_.erase(due_.find(RevisionBefore(op)));
   }
   void Unlift(size_t call) {
-    if (ops_[nodes_[call].op].returned) ++answered_;
+    if (const RegisterOp& op = ops_[nodes_[call].op]; op.returned) due_.insert(RevisionBefore(op));
     Relink(returns_[nodes_[call].op]);
     Relink(call);
   }
 
   const std::vector<RegisterOp>& ops_;
   uint64_t steps_left_;
-  size_t answered_ = 0;          // operations with a response that are not placed yet
+  std::multiset<int64_t> due_;   // RevisionBefore of each operation with a response that is not placed yet
   std::vector<Node> nodes_;      // [0] is the head; next == 0 is the end
   std::vector<size_t> returns_;  // the node of each operation's return
 };

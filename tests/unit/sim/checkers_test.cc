@@ -117,6 +117,23 @@ TEST_F(Checkers, AStaleRead_IsFound) {
   EXPECT_EQ(JudgeGenerally(), WglResult::kNotLinearizable);
 }
 
+TEST_F(Checkers, ManyWritesWithoutResponse_DoNotExhaustTheSearch) {
+  Put("a", 1, 2, 3);
+  Put("a", 4, 5, 6);
+  Get("a", 7, 8, 9);
+  std::vector<RegisterOp> ops = *AsRegisterOps(ops_);
+  for (int i = 0; i < 60; ++i) {
+    RegisterOp& lost = ops.emplace_back();
+    lost.kind = i % 2 == 0 ? RegisterOp::Kind::kPut : RegisterOp::Kind::kDelete;
+    lost.key = std::to_string(i);
+  }
+  EXPECT_EQ(CheckLinearizable(ops, 1000), WglResult::kLinearizable);
+  ops[2].revision += 1;  // one of them has taken effect before the read
+  EXPECT_EQ(CheckLinearizable(ops, 1000), WglResult::kLinearizable);
+  ops[2].got = ops[0].value;
+  EXPECT_EQ(CheckLinearizable(ops, 10'000), WglResult::kNotLinearizable);
+}
+
 TEST_F(Checkers, AWrongValue_IsFound) {
   Put("a", 1, 2, 3);
   Get("a", 4, 5, 6).range_answer.mutable_kvs(0)->set_value("other");
