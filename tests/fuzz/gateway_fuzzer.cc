@@ -13,7 +13,6 @@
 
 namespace {
 
-namespace pb = etcdserverpb;
 namespace server = kvd::server;
 using kvd::fuzz::Must;
 
@@ -47,13 +46,13 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (is_object && value.ok()) Must(split == value->size());
   if (is_json) Must(value.ok() && text.find_first_not_of(" \t\r\n") == std::string_view::npos);
   if (!value.ok() || value->empty()) return 0;
-  Translate<pb::RangeRequest>(*value);
-  Translate<pb::PutRequest>(*value);
-  Translate<pb::TxnRequest>(*value);
-  Translate<pb::WatchRequest>(*value);
-  Translate<pb::LeaseGrantRequest>(*value);
-  Translate<pb::MemberUpdateRequest>(*value);
-  Translate<pb::AuthUserAddRequest>(*value);
-  Translate<pb::AuthRoleGrantPermissionRequest>(*value);
+  Translate<etcdserverpb::RangeRequest>(*value);
+  Translate<etcdserverpb::PutRequest>(*value);
+  Translate<etcdserverpb::TxnRequest>(*value);
+  Translate<etcdserverpb::WatchRequest>(*value);
+  Translate<etcdserverpb::LeaseGrantRequest>(*value);
+  Translate<etcdserverpb::MemberUpdateRequest>(*value);
+  Translate<etcdserverpb::AuthUserAddRequest>(*value);
+  Translate<etcdserverpb::AuthRoleGrantPermissionRequest>(*value);
   return 0;
 }
