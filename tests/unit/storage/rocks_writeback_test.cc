@@ -20,6 +20,7 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr uint64_t kFileBytes = uint64_t{32} << 20;
+constexpr uint64_t kValueBytes = uint64_t{16} << 10;
 
 struct Steps final : base::Clock {
   base::Nanos Monotonic() const override { return waited; }
@@ -77,7 +78,7 @@ void WriteTable(Steps& steps) {
   RocksWriteback::SetSteps(options);
   rocksdb::SstFileWriter writer(rocksdb::EnvOptions(options), options);
   ASSERT_TRUE(writer.Open(home.path() + "/1.sst").ok());
-  const std::string value(16 << 10, 'v');
+  const std::string value(kValueBytes, 'v');
   for (uint64_t i = 0; i < kFileBytes / value.size(); ++i)
     ASSERT_TRUE(writer.Put(std::to_string(1'000'000 + i), value).ok());
   ASSERT_TRUE(writer.Finish().ok());
@@ -87,7 +88,8 @@ TEST(RocksWriteback, OnAFastDisk_WritesSmallSteps) {
   Steps steps;
   steps.latency = milliseconds(2);
   WriteTable(steps);
-  EXPECT_LE(steps.largest, RocksWriteback::kStepBytes);
+  // A step ends at a block of the table, rounded to a page. RocksDB 9 splits a block to fill its buffer.
+  EXPECT_LE(steps.largest, RocksWriteback::kStepBytes + 2 * kValueBytes);
   EXPECT_GE(steps.end, kFileBytes * 9 / 10);
 }
 
