@@ -21,8 +21,8 @@ PREAMBLE = """\
 
 Each figure is the median [least–greatest] of the rounds. **behind** marks a figure of kvd that is worse than etcd's.
 Memory and bytes are compared only at equal rates. CPU and memory are sums over the members, unless the column names a
-member. Compare figures only within a scenario. Each section names the version on which it was measured.
-[Benchmarks](../README.md) has the method.
+member. Compare figures only within a scenario. Each section names the commit on which it was measured, and the version
+that the program reported. A commit between two releases can report either one. [Benchmarks](../README.md) has the method.
 """
 # The columns. More is better for a name that ends in "_second", less for the others.
 HEADERS = {
