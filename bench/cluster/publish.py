@@ -32,12 +32,13 @@ def sections_of(text: str) -> dict[str, str]:
 # For each scenario: the beginning of its paragraph in the README, and the rows of the table below it. A row has its label,
 # measure, figure, the divisor for its unit, and the unit.
 HEADLINES = {
-    "kubernetes": ("With Kubernetes' updates of 4 kB objects, watches and compactions", [
-        ("at full load: writes a second", "4k_saturated", "ops_per_second", 1, ""),
-        ("at full load: CPU time per write", "4k_saturated", "cpu_us_per_op", 1, " µs"),
-        ("at 1,000 writes a second: CPU time per write", "4k_1000", "cpu_us_per_op", 1, " µs"),
-        ("at 1,000 writes a second: p99 latency", "4k_1000", "p99_us", 1000, " ms"),
-        ("at 1,000 writes a second: peak memory of a member", "4k_1000", "member_peak_mib", 1, " MiB")]),
+    "kubernetes": ("With Kubernetes' updates, watches and compactions", [
+        ("4 kB at full load: writes a second", "4k_saturated", "ops_per_second", 1, ""),
+        ("4 kB at full load: CPU time per write", "4k_saturated", "cpu_us_per_op", 1, " µs"),
+        # On two slow cores, etcd does not sustain this rate with larger objects.
+        ("1 kB at 1,000 writes a second: CPU time per write", "1k_1000", "cpu_us_per_op", 1, " µs"),
+        ("1 kB at 1,000 writes a second: p99 latency", "1k_1000", "p99_us", 1000, " ms"),
+        ("1 kB at 1,000 writes a second: peak memory of a member", "1k_1000", "member_peak_mib", 1, " MiB")]),
     "control-plane": ("Under a real control plane of Kubernetes 1.34 with 300 simulated nodes", [
         ("CPU time", "control_plane", "cpu_seconds", 1, " s"),
         ("peak memory of a member", "control_plane", "member_peak_mib", 1, " MiB")]),

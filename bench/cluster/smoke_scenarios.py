@@ -108,18 +108,18 @@ def check_overload(measured: dict[str, Any]) -> None:
     result = copy.deepcopy(measured)
 
     def verdicts() -> list[str]:
-        return [row[-1] for row in report.goal_rows(result) if row[0].startswith("4 kB, 1,000")]
+        return [row[-1] for row in report.goal_rows(result) if row[0].startswith("1 kB, 1,000")]
 
     for figure in ("cpu_us_per_op", "p99_us", "p999_us", "member_peak_mib", "directory_peak_mib"):
-        result["rounds"][0]["etcd"]["4k_1000"][figure] *= 10
-    result["rounds"][0]["kvd"]["4k_1000"]["ops_per_second"] = 1000
+        result["rounds"][0]["etcd"]["1k_1000"][figure] *= 10
+    result["rounds"][0]["kvd"]["1k_1000"]["ops_per_second"] = 1000
     for reached, is_slow in ((998, False), (842, True)):
-        result["rounds"][0]["etcd"]["4k_1000"]["ops_per_second"] = reached
+        result["rounds"][0]["etcd"]["1k_1000"]["ops_per_second"] = reached
         text = report.section(result)
-        assert ("etcd in 4k_1000" in text) == is_slow and "kvd in 4k_" not in text, text
+        assert ("etcd in 1k_1000" in text) == is_slow and "kvd in 1k_" not in text, text
         assert ("p99" in publish.headline(result)) != is_slow
         assert verdicts() == (["not comparable"] * 5 if is_slow else ["holds"] * 5)
-    result["rounds"][0]["kvd"]["4k_1000"]["ops_per_second"] = 900
+    result["rounds"][0]["kvd"]["1k_1000"]["ops_per_second"] = 900
     assert verdicts() == ["DOES NOT HOLD"] * 5
 
 
@@ -149,7 +149,7 @@ def check_publishing(results: publish.Results) -> None:
         assert "holds 0.2× goal ≤ 0.5× 4 kB, 1,000 a second: CPU per write" in goals, goals
         assert "DOES NOT HOLD 1× goal ≤ 0.5× 1 kB, 1,000 a second: CPU per write" in goals, goals
         assert "| goal |" not in text
-        assert "| kvd 9 | etcd 3 |\n|---|---:|---:|\n| at full load: writes a second | 100 | 200 |\n" in readme.read_text()
+        assert "| kvd 9 | etcd 3 |\n|---|---:|---:|\n| 4 kB at full load: writes a second | 100 | 200 |\n" in readme.read_text()
 
         plane = result_of("control-plane", {"control_plane": {"cpu_seconds": 7, "member_peak_mib": 1}}, "kvd 9")
         plane["rounds"][0]["etcd"]["control_plane"]["cpu_seconds"] = 100
