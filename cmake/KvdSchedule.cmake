@@ -4,6 +4,8 @@
 #
 # kvd_long_tests(PART PREFIX NAME...): `make test` leaves them out, and `make test-all PARTS=PART` runs them, one at a time.
 # A part should take at most 30 minutes. The part `release` has the tests that compile kvd again.
+#
+# kvd_allow_for_sanitizers(): an instrumented build triples the time limits of the tests that this folder has added so far.
 
 function(kvd_busy_tests slots prefix)
   list(TRANSFORM ARGN PREPEND "${prefix}")
@@ -16,6 +18,17 @@ function(kvd_long_tests part prefix)
     if(TEST ${prefix}${name} OR NOT KVD_SANITIZE)
       set_property(TEST ${prefix}${name} APPEND PROPERTY LABELS long part-${part})
       set_property(TEST ${prefix}${name} PROPERTY RUN_SERIAL TRUE)
+    endif()
+  endforeach()
+endfunction()
+
+function(kvd_allow_for_sanitizers)
+  get_directory_property(names TESTS)
+  foreach(name ${names})
+    get_test_property(${name} TIMEOUT seconds)
+    if(KVD_SANITIZE AND seconds)
+      math(EXPR seconds "${seconds} * 3")
+      set_property(TEST ${name} PROPERTY TIMEOUT ${seconds})
     endif()
   endforeach()
 endfunction()

@@ -27,9 +27,6 @@ function(kvd_conformance_test script timeout)
   if(ARGN)
     set(name ${script}_${suffix})
   endif()
-  if(KVD_SANITIZE)
-    math(EXPR timeout "${timeout} * 3")
-  endif()
   file(GLOB path */${script}.py)
   list(FILTER path EXCLUDE REGEX "/lib/[^/]*$")
   add_test(NAME conformance_${name}
@@ -276,3 +273,5 @@ kvd_long_tests(digests conformance_ digest_check_long)
 kvd_long_tests(digests-etcd conformance_ digest_check_etcd)
 kvd_long_tests(release conformance_ arm64 container_image_dist container_image_dockerfile debian_package empty_root
   library_install_wheel library_install_git library_install_cmake library_install_debian13 library_install_conda)
+
+kvd_allow_for_sanitizers()

@@ -85,3 +85,5 @@ if(NOT KVD_SANITIZE)
   kvd_long_tests(real-clients drill_ real_clients_long)
   kvd_long_tests(kubernetes drill_ api_server)
 endif()
+
+kvd_allow_for_sanitizers()

@@ -60,3 +60,5 @@ if(NOT KVD_MUTANTS AND NOT KVD_SANITIZE)
   set_tests_properties(sim_mutants_quick PROPERTIES LABELS sim TIMEOUT 1500)
   kvd_long_tests(release sim_ mutants_quick)
 endif()
+
+kvd_allow_for_sanitizers()
