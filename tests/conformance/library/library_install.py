@@ -136,9 +136,11 @@ def debian13(_, directory):
     run("mmdebstrap", "--quiet", "--variant=minbase", "--include=python3,openssl", "trixie", root)
     copy_source(f"{root}/src/kvd")
     shutil.copy("/etc/hosts", f"{root}/etc/hosts")
+    # The root must be a mount point, because a test makes a mount namespace. It has neither this machine's compiler nor its
+    # directories for temporary files.
     run("unshare", "--mount", "bash", "-ec",
-        'mount -t proc proc "$0/proc"; mount --rbind /dev "$0/dev"; exec chroot "$0" bash -ec "$1"', root,
-        f"unset CXX; cd /src/kvd; scripts/install-deps.sh; {BUILD_AND_TEST}")
+        'mount --bind "$0" "$0"; mount -t proc proc "$0/proc"; mount --rbind /dev "$0/dev"; exec chroot "$0" bash -ec "$1"',
+        root, f"unset CXX TMPDIR TEST_TMPDIR; cd /src/kvd; scripts/install-deps.sh; {BUILD_AND_TEST}")
     testing.step("Debian 13 builds kvd, and the unit tests pass")
 
 
