@@ -2,15 +2,14 @@
 # Builds kvd-sim with the planted bugs in a tree of its own, looks for each with seeds 1 to SEEDS, and prints who found
 # it and after how many seeds. Fails if one is not found, or if the same build without any finds something.
 #
-#   mutants.sh [SEEDS]      ONLY=pattern: those whose name matches
-#   mutants.sh --quick      the few whose names the list marks with a star, with 60 seeds each
+#   mutants.sh [SEEDS]            ONLY=pattern: those whose name matches
+#   mutants.sh --quick [SEEDS]    the few whose names the list marks with a star
 set -uo pipefail
 cd "$(dirname "$0")/../.."
 quick=0
 if [[ ${1:-} == --quick ]]; then
   quick=1
   shift
-  set -- 60
 fi
 seeds=${1:-2000}
 [[ -f build/mutants/build.ninja ]] || cmake --preset mutants > /dev/null || exit 1
