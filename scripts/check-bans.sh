@@ -28,9 +28,9 @@ ban '(system|high_resolution)_clock\b|\bclock_gettime\(|\bgettimeofday\(|[^_a-zA
   'src/base/clock\.cc' 'the monotonic clock for durations, and base::Clock::Wall for labels' src tools
 ban 'steady_clock::now|\bSteadyNow\(' 'src/base/steady_time\.h|src/client/|src/embed/' 'ask the base::Clock that was given' src
 ban '(==|!=|find\(|_with\(|Contains\(.*,) ?"etcdserver: ' 'src/server/errors/' 'server::ErrorFromText' src tools
-# RocksDB waits for the result of each call to its file system, and never runs in the simulation.
+# Calls to the machine's file system block anyway, and never run in the simulation.
 ban 'sleep_(for|until)\(|\bu?sleep\(|\bnanosleep\(|\babsl::SleepFor\(' \
-  'src/client/|src/embed/|src/storage/engine/rocks_guards\.cc' 'base::Executor::PostAfter' src
+  'src/client/|src/embed/|src/base/io_error\.cc' 'base::Executor::PostAfter' src
 ban '\bgetenv\(' 'src/server/config/sd_notify\.cc|src/net/tls/system_cas\.cc|src/client/channel/connector\.cc|tools/' 'settings come through server/config' src tools
 ban '\bunordered_(map|set)<|\b(flat|node)_hash_(map|set)<' - 'ordered containers: a walk must not depend on a hash' src/raft
 ban '\bthrow\b' - 'absl::Status' src

@@ -7,6 +7,8 @@ kvd_room(base
     durations.cc
     executor.cc
     file_system.cc
+    held_paths.cc
+    io_error.cc
     json.cc
     json_text.cc
     key_interval.cc

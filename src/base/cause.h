@@ -1,4 +1,4 @@
-// Why a connection has failed, where the code of an absl::Status is too coarse. Thread-safety: pure functions.
+// Why a call has failed, where the code of an absl::Status is too coarse. Thread-safety: pure functions.
 #pragma once
 
 #include <string>
@@ -20,14 +20,18 @@ struct Cause {
 
 inline constexpr Cause kConnectionRefused{"refused"};  // the host runs, and nothing listens at the port
 inline constexpr Cause kUnreachable{
-    "unreachable"};  // no address, no route, or no response to a connection attempt
+    "unreachable"};                          // no address, no route, or no response to a connection attempt
+inline constexpr Cause kFailedSync{"sync"};  // of the log; the kernel may have dropped written data
 
-// Keeps the code and the cause.
-inline absl::Status Prefixed(const std::string& prefix, const absl::Status& error) {
-  absl::Status longer(error.code(), prefix + std::string(error.message()));
+// These two keep the code, the cause and the error number.
+inline absl::Status Reworded(const absl::Status& error, const std::string& message) {
+  absl::Status longer(error.code(), message);
   error.ForEachPayload(
       [&longer](absl::string_view name, const absl::Cord& value) { longer.SetPayload(name, value); });
   return longer;
+}
+inline absl::Status Prefixed(const std::string& prefix, const absl::Status& error) {
+  return Reworded(error, prefix + std::string(error.message()));
 }
 
 }  // namespace kvd::base

@@ -22,6 +22,8 @@
 #include <utility>
 
 #include "base/direct_io.h"
+#include "base/held_paths.h"
+#include "base/io_error.h"
 #include "base/lent_thread.h"
 #include "base/strings.h"
 
@@ -48,33 +50,8 @@ class NoSignalsIfLent {
   sigset_t before_ = {};
 };
 
-absl::StatusCode CodeOf(int error) {
-  switch (error) {
-    case ENOENT:
-      return absl::StatusCode::kNotFound;
-    case EEXIST:
-      return absl::StatusCode::kAlreadyExists;
-    case ENOSPC:
-    case EDQUOT:
-    case EMFILE:
-    case ENFILE:
-      return absl::StatusCode::kResourceExhausted;
-    case EACCES:
-    case EPERM:
-    case EROFS:
-      return absl::StatusCode::kPermissionDenied;
-    case EWOULDBLOCK:
-      return absl::StatusCode::kUnavailable;
-    case EIO:
-      return absl::StatusCode::kDataLoss;
-    default:
-      return absl::StatusCode::kInternal;
-  }
-}
-
 absl::Status ErrorOf(std::string_view operation, const std::string& path, int error) {
-  return absl::Status(CodeOf(error),
-                      StrCat(operation, " ", path, ": ", std::generic_category().message(error)));
+  return IoError(StrCat(operation, " ", path), error);
 }
 
 // Repeats a system call while a signal interrupts it. Returns its result; errno is set if that is -1.
@@ -87,8 +64,25 @@ auto Retry(Call call) {
   return result;
 }
 
+constinit IoRetry read_retry;
+
+// As Retry, for a call that changes nothing. It also waits for the device, but not for descriptors or disk space:
+// callers have other work meanwhile.
+template <typename Call>
+auto RetryRead(Call call) {
+  decltype(call()) result = -1;
+  int error = 0;
+  read_retry.Run([&] {
+    result = Retry(call);
+    error = result == -1 ? errno : 0;
+    return FaultOf(error) == IoFault::kDevice ? error : 0;
+  });
+  errno = error;
+  return result;
+}
+
 // True if so few file descriptors are left that they are reserved for files that are written. Without a
-// descriptor for its log or database the process must end, while a failed read only fails a request. Reserved
+// descriptor for its log or database the member must stop, while a failed read only fails a request. Reserved
 // are an eighth of all descriptors, for the database (server/member/descriptors.cc), and some for the log.
 // The system always gives out the lowest free number, so `fd` tells how many are in use.
 bool IsReservedForWriting(int fd) {
@@ -129,7 +123,7 @@ class PosixFile final : public File, public DirectIo {
   }
   absl::StatusOr<uint64_t> Size() const override {
     struct stat st;
-    if (fstat(fd_, &st) == -1) return Error("stat");
+    if (RetryRead([&] { return fstat(fd_, &st); }) == -1) return Error("stat");
     return static_cast<uint64_t>(st.st_size);
   }
   absl::StatusOr<uint64_t> Id() const override {
@@ -166,8 +160,8 @@ absl::Status PosixFile::ReadAt(uint64_t offset, size_t n, std::string* out) cons
   out->resize(n);
   size_t done = 0;
   while (done < n) {
-    ssize_t got =
-        Retry([&] { return pread(fd_, out->data() + done, n - done, static_cast<off_t>(offset + done)); });
+    ssize_t got = RetryRead(
+        [&] { return pread(fd_, out->data() + done, n - done, static_cast<off_t>(offset + done)); });
     if (got == -1) return Error("read");
     if (got == 0) break;
     done += static_cast<size_t>(got);
@@ -231,7 +225,12 @@ class PosixFileLock final : public FileLock {
   const pid_t owner_ = getpid();
 };
 
-class PosixFileSystemImpl final : public FileSystem {
+absl::Status SyncOpenDirectory(int fd, const std::string& path) {
+  // EINVAL means that this file system cannot sync directories. That is no failure of the disk.
+  return fsync(fd) == 0 || errno == EINVAL ? absl::OkStatus() : ErrorOf("fsync", path, errno);
+}
+
+class PosixFileSystemImpl : public FileSystem {
  public:
   absl::StatusOr<std::unique_ptr<File>> Open(const std::string& path, Mode mode) override {
     int flags = O_CLOEXEC;
@@ -249,7 +248,10 @@ class PosixFileSystemImpl final : public FileSystem {
         flags |= O_RDWR | O_CREAT | O_EXCL;
         break;
     }
-    int fd = Retry([&] { return open(path.c_str(), flags, 0600); });
+    const auto at = Resolve(path, mode == Mode::kRead ? Access::kRead : Access::kChange);
+    if (!at.ok()) return at.status();
+    const auto open_file = [&] { return open(at->name.c_str(), flags, 0600); };
+    int fd = mode == Mode::kRead ? RetryRead(open_file) : Retry(open_file);
     if (fd == -1) return ErrorOf("open", path, errno);
     if (mode == Mode::kRead && IsReservedForWriting(fd)) {
       close(fd);
@@ -259,18 +261,26 @@ class PosixFileSystemImpl final : public FileSystem {
   }
 
   absl::Status Rename(const std::string& from, const std::string& to) override {
-    if (rename(from.c_str(), to.c_str()) == -1) return ErrorOf("rename", StrCat(from, " to ", to), errno);
+    const auto source = Resolve(from, Access::kChange);
+    const auto target = source.ok() ? Resolve(to, Access::kChange) : source;
+    if (!target.ok()) return target.status();
+    if (rename(source->name.c_str(), target->name.c_str()) == -1)
+      return ErrorOf("rename", StrCat(from, " to ", to), errno);
     return absl::OkStatus();
   }
 
   absl::Status Remove(const std::string& path) override {
-    if (remove(path.c_str()) == -1) return ErrorOf("remove", path, errno);
+    const auto at = Resolve(path, Access::kChange);
+    if (!at.ok()) return at.status();
+    if (remove(at->name.c_str()) == -1) return ErrorOf("remove", path, errno);
     return absl::OkStatus();
   }
 
   absl::Status RemoveAll(const std::string& path) override {
+    const auto at = Resolve(path, Access::kChange);
+    if (!at.ok()) return at.status();
     std::error_code error;
-    std::filesystem::remove_all(path, error);
+    std::filesystem::remove_all(at->name, error);
     if (error) return ErrorOf("remove", path, error.value());
     return absl::OkStatus();
   }
@@ -280,7 +290,9 @@ class PosixFileSystemImpl final : public FileSystem {
     for (const auto& part : std::filesystem::path(path)) {
       std::string parent = made.empty() ? "." : made.string();
       made /= part;
-      if (mkdir(made.c_str(), 0700) == 0) {
+      const auto at = Resolve(made, Access::kChange);
+      if (!at.ok()) return at.status();
+      if (mkdir(at->name.c_str(), 0700) == 0) {
         if (absl::Status s = SyncDir(parent); !s.ok()) return s;
         continue;
       }
@@ -294,18 +306,20 @@ class PosixFileSystemImpl final : public FileSystem {
   }
 
   absl::Status SyncDir(const std::string& path) override {
-    int fd = Retry([&] { return open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
+    const auto at = Resolve(path, Access::kRead);
+    if (!at.ok()) return at.status();
+    int fd = RetryRead([&] { return open(at->name.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
     if (fd == -1) return ErrorOf("open", path, errno);
-    const int result = fsync(fd);
-    const int error = errno;
+    absl::Status synced = SyncOpenDirectory(fd, path);
     close(fd);
-    // EINVAL means that this file system cannot sync directories. That is no failure of the disk.
-    if (result == -1 && error != EINVAL) return ErrorOf("fsync", path, error);
-    return absl::OkStatus();
+    return synced;
   }
 
   absl::StatusOr<std::vector<std::string>> List(const std::string& dir) override {
-    DIR* d = opendir(dir.c_str());
+    const auto at = Resolve(dir, Access::kRead);
+    if (!at.ok()) return at.status();
+    DIR* d = nullptr;
+    RetryRead([&] { return (d = opendir(at->name.c_str())) == nullptr ? -1 : 0; });
     if (d == nullptr) return ErrorOf("list", dir, errno);
     std::vector<std::string> names;
     errno = 0;
@@ -321,8 +335,10 @@ class PosixFileSystemImpl final : public FileSystem {
   }
 
   absl::StatusOr<bool> Exists(const std::string& path) override {
+    const auto at = Resolve(path, Access::kRead);
+    if (!at.ok()) return at.status();
     struct stat st;
-    if (stat(path.c_str(), &st) == 0) return true;
+    if (RetryRead([&] { return stat(at->name.c_str(), &st); }) == 0) return true;
     if (errno == ENOENT || errno == ENOTDIR) return false;
     return ErrorOf("stat", path, errno);
   }
@@ -340,7 +356,9 @@ class PosixFileSystemImpl final : public FileSystem {
   }
 
   absl::StatusOr<std::unique_ptr<FileLock>> Lock(const std::string& path) override {
-    int fd = Retry([&] { return open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600); });
+    const auto at = Resolve(path, Access::kChange);
+    if (!at.ok()) return at.status();
+    int fd = Retry([&] { return open(at->name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600); });
     if (fd == -1) return ErrorOf("open", path, errno);
     int result;
     do {
@@ -362,6 +380,25 @@ class PosixFileSystemImpl final : public FileSystem {
       return ErrorOf("lock", path, EWOULDBLOCK);
     return lock;
   }
+
+  bool is_real() const override { return true; }
+};
+
+class StoreFileSystem final : public PosixFileSystemImpl {
+ public:
+  absl::Status Hold(const std::string& path) override { return held_.Hold(path); }
+  void Release(const std::string& path) override { held_.Release(path); }
+  absl::Status CheckHeld() override { return held_.Check(); }
+  absl::StatusOr<ResolvedPath> Resolve(const std::string& path, Access access) override {
+    return held_.Resolve(path, access);
+  }
+  absl::Status SyncDir(const std::string& path) override {
+    const std::shared_ptr<const int> fd = held_.DescriptorOf(path);
+    return fd == nullptr ? PosixFileSystemImpl::SyncDir(path) : SyncOpenDirectory(*fd, path);
+  }
+
+ private:
+  HeldPaths held_;
 };
 
 }  // namespace
@@ -369,6 +406,10 @@ class PosixFileSystemImpl final : public FileSystem {
 FileSystem& PosixFileSystem() {
   static PosixFileSystemImpl* const fs = new PosixFileSystemImpl;
   return *fs;
+}
+
+std::unique_ptr<FileSystem> NewStoreFileSystem() {
+  return std::make_unique<StoreFileSystem>();
 }
 
 absl::StatusOr<std::string> ReadFile(FileSystem& fs, const std::string& path) {

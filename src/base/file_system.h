@@ -1,12 +1,12 @@
 // The file system interface of the log and of snapshots. There are two implementations: POSIX, and a model in
 // memory that can simulate power loss, damage, errors and a full disk (tests/support/mem_file_system.h).
 //
-// Errors: an absl::Status with the path and the system's text. Short writes, EINTR and EAGAIN are retried
-// inside.
+// Errors: an absl::Status with the path, the system's text and the error number (io_error.h). Short writes, EINTR and
+// EAGAIN are retried inside. So are, for a limited time, reads that the device fails.
 //
 //   kNotFound           ENOENT
 //   kAlreadyExists      EEXIST
-//   kResourceExhausted  no space, or no file descriptor left
+//   kResourceExhausted  no disk space, file descriptor or kernel memory left
 //   kPermissionDenied   EACCES, EPERM, EROFS
 //   kUnavailable        somebody else holds the lock
 //   kDataLoss           EIO
@@ -55,6 +55,12 @@ class FileLock {
   virtual ~FileLock() = default;
 };
 
+// A path to give to the system. It is valid while this object lives.
+struct ResolvedPath {
+  std::string name;
+  std::shared_ptr<const void> directory;
+};
+
 // Thread-safety: thread-safe.
 class FileSystem {
  public:
@@ -64,6 +70,7 @@ class FileSystem {
     kCreate,     // to read and write; created if it does not exist
     kCreateNew,  // to read and write; error kAlreadyExists if it exists
   };
+  enum class Access { kRead, kChange };
 
   virtual ~FileSystem() = default;
   virtual absl::StatusOr<std::unique_ptr<File>> Open(const std::string& path, Mode mode) = 0;
@@ -84,10 +91,28 @@ class FileSystem {
   // Takes an exclusive lock on a file (flock, as etcd does for its WAL), which is created if it does not
   // exist. kUnavailable if this or another process holds the lock. The holder may remove the file.
   virtual absl::StatusOr<std::unique_ptr<FileLock>> Lock(const std::string& path) = 0;
+  // Whether the paths are those of this machine.
+  virtual bool is_real() const { return false; }
+
+  // --- These have an effect in a file system from NewStoreFileSystem (held_paths.h). ---
+
+  // Binds `path` to the directory or locked file that it names now, unless it is held already. While any held path
+  // names something else, no file can be created, renamed or removed. Reads stay with the held directories. SyncDir
+  // of a held directory needs no free descriptor.
+  virtual absl::Status Hold(const std::string& /*path*/) { return absl::OkStatus(); }
+  virtual void Release(const std::string& /*path*/) {}
+  // kFailedPrecondition if a held path was moved, replaced or deleted. Other errors leave that unknown.
+  virtual absl::Status CheckHeld() { return absl::OkStatus(); }
+  // For code that calls the system by itself, as RocksDB does. Errors: as CheckHeld.
+  virtual absl::StatusOr<ResolvedPath> Resolve(const std::string& path, Access /*access*/) {
+    return ResolvedPath{path, nullptr};
+  }
 };
 
 // The machine's own file system. Never destroyed.
 FileSystem& PosixFileSystem();
+// The same for the files of one store, which can hold its directories.
+std::unique_ptr<FileSystem> NewStoreFileSystem();
 
 // The whole content of a file.
 absl::StatusOr<std::string> ReadFile(FileSystem& fs, const std::string& path);

@@ -7,10 +7,10 @@
 #include <cerrno>
 #include <cstdint>
 #include <string_view>
-#include <system_error>
 #include <utility>
 
 #include "base/direct_io.h"
+#include "base/io_error.h"
 #include "base/strings.h"
 
 namespace kvd::base {
@@ -62,21 +62,24 @@ class UncachedFile final : public File {
       void* start = buffer->data();
       size_t space = buffer->size();
       std::align(kDirectAlignment, length, start, space);
-      const ssize_t got =
-          TEMP_FAILURE_RETRY(pread(direct_, start, length, static_cast<off_t>(offset - skipped)));
+      ssize_t got = 0;
+      const int error = retry_.Run([&] {
+        got = TEMP_FAILURE_RETRY(pread(direct_, start, length, static_cast<off_t>(offset - skipped)));
+        // After EINVAL (another alignment) or ENOMEM, a plain read can succeed.
+        return got >= 0 || errno == EINVAL || errno == ENOMEM ? 0 : errno;
+      });
+      if (error != 0)
+        return WithErrno(absl::DataLossError(IoError("read " + path(), error).message()), error);
       if (got >= 0) {
         const std::string_view bytes(static_cast<const char*>(start), static_cast<size_t>(got));
         return bytes.substr(std::min(skipped, bytes.size()), n);
-      }
-      // After EINVAL (another alignment) or ENOMEM, a plain read can succeed.
-      if (const int error = errno; error != EINVAL && error != ENOMEM) {
-        return absl::DataLossError(StrCat("read ", path(), ": ", std::generic_category().message(error)));
       }
     }
     if (absl::Status plain = plain_->ReadAt(offset, n, buffer); !plain.ok()) return plain;
     return std::string_view(*buffer);
   }
 
+  static inline constinit IoRetry retry_;
   const std::unique_ptr<File> plain_;
   const int direct_;
   const ReadPace pace_;

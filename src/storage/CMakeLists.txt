@@ -6,6 +6,7 @@ kvd_room(storage
     engine/damage.cc
     engine/empty_engine.cc
     engine/rocks_cache_purger.cc
+    engine/rocks_calls.cc
     engine/rocks_engine.cc
     engine/rocks_files.cc
     engine/rocks_guards.cc

@@ -7,6 +7,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "base/executor.h"
+#include "base/io_error.h"
 #include "base/log.h"
 #include "base/sites.h"
 #include "storage/compaction/sweeper.h"
@@ -233,7 +234,8 @@ absl::StatusOr<std::unique_ptr<Store>> Store::Open(std::unique_ptr<Engine> engin
   // The engine also knows what the thread of the HistoryLoader has found.
   if (const std::string failure = impl->engine().damage().failure(); !failure.empty())
     return absl::UnavailableError("storage: " + failure);
-  if (const std::string error = impl->engine().damage().error(); !error.empty()) return Damaged(error);
+  if (const std::string error = impl->engine().damage().error(); !error.empty())
+    return base::WithErrno(Damaged(error), impl->engine().damage().error_number());
   if (!status.ok()) return status;
   return std::unique_ptr<Store>(new Store(std::move(impl)));
 }

@@ -130,6 +130,14 @@ void Store::ForgetDamage() {
   Impl()->engine().damage().Forget();
 }
 
+Damage::Unreadable Store::unreadable() const {
+  return Impl()->engine().damage().unreadable();
+}
+
+bool Store::ForgetUnreadable(const Damage::Unreadable& intact) {
+  return Impl()->engine().damage().ForgetUnreadable(intact);
+}
+
 void Store::StopWaiting() {
   Impl()->writer().StopWaiting();
 }

@@ -29,6 +29,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/key_interval.h"
+#include "storage/engine/damage.h"
 #include "storage/engine/engine.h"
 #include "storage/event.h"
 #include "storage/records.h"
@@ -348,6 +349,9 @@ class Store {
   // An I/O error that is no damage; empty: none. The store has to be opened again after it.
   std::string failure() const;
   void ForgetDamage();
+  // As those of Damage.
+  Damage::Unreadable unreadable() const;
+  bool ForgetUnreadable(const Damage::Unreadable& intact);
   // As Engine::Files and Engine::VerifyFile.
   std::vector<std::string> Files() const;
   absl::Status VerifyFile(const std::string& path, absl::FunctionRef<bool(size_t bytes)> pace) const;

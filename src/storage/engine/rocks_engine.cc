@@ -28,10 +28,12 @@
 
 #include "base/check.h"
 #include "base/crc32c.h"
+#include "base/io_error.h"
 #include "base/log.h"
 #include "base/mutex.h"
 #include "storage/engine/damage.h"
 #include "storage/engine/rocks_cache_purger.h"
+#include "storage/engine/rocks_calls.h"
 #include "storage/engine/rocks_files.h"
 #include "storage/engine/rocks_guards.h"
 #include "storage/engine/rocks_open.h"
@@ -51,7 +53,7 @@ std::string_view ToView(const rocksdb::Slice& s) {
   return std::string_view(s.data(), s.size());
 }
 
-// Whether the error says nothing about the stored bytes. RocksGuards reports bytes that stay unreadable as corruption.
+// Whether the error says nothing about the stored bytes. RocksCalls reports bytes that stay unreadable as corruption.
 bool IsSystemError(const rocksdb::Status& status) {
   return status.IsIOError() && !status.IsPathNotFound();
 }
@@ -109,14 +111,15 @@ bool IsFull(const rocksdb::Status& status) {
 class DiskListener final : public rocksdb::EventListener {
  public:
   // `files`: where deleted files wait; null: nowhere.
-  explicit DiskListener(std::shared_ptr<RocksFiles> files) : files_(std::move(files)) {}
+  DiskListener(std::shared_ptr<RocksCalls> calls, std::shared_ptr<RocksFiles> files)
+      : calls_(std::move(calls)), files_(std::move(files)) {}
 
   void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* status) override {
     if (!IsFull(*status) || status->severity() >= rocksdb::Status::kFatalError) {
       if (reason != rocksdb::BackgroundErrorReason::kCompaction || !status->IsCorruption())
         return Fail(*status);
       // The compaction has changed nothing. With the error, RocksDB would refuse all writes.
-      return damage_.Note("compaction: " + std::exchange(*status, rocksdb::Status::OK()).ToString());
+      return damage().Note("compaction: " + std::exchange(*status, rocksdb::Status::OK()).ToString());
     }
     if (files_ != nullptr) files_->MakeRoom();
     if (full_.exchange(true)) return;
@@ -130,10 +133,13 @@ class DiskListener final : public rocksdb::EventListener {
     recovered_.NotifyAll();
   }
   bool was_full() const { return full_; }
-  Damage& damage() { return damage_; }
+  Damage& damage() { return calls_->damage(); }
+  base::FileSystem& paths() { return calls_->paths(); }
   // RocksDB refuses all further writes.
   void Fail(const rocksdb::Status& status) {
-    NoteError(damage_, "write", status);
+    // A flush reads its new file. If that read fails, the files that stay are intact.
+    if (!damage().unreadable().files.empty()) damage().Fail("write: " + status.ToString());
+    NoteError(damage(), "write", status);
     failed_ = true;
   }
   bool failed() const { return failed_; }
@@ -152,8 +158,8 @@ class DiskListener final : public rocksdb::EventListener {
   }
 
  private:
+  const std::shared_ptr<RocksCalls> calls_;
   const std::shared_ptr<RocksFiles> files_;
-  Damage damage_;
   std::atomic<bool> failed_{false};
   std::atomic<bool> full_{false};
   std::atomic<bool> had_recovery_{false};
@@ -458,9 +464,9 @@ class RocksEngine : public Engine {
     const std::unique_ptr<rocksdb::Checkpoint> checkpoint(raw);
     if (status.ok()) status = checkpoint->CreateCheckpoint(directory, /*log_size_for_flush=*/UINT64_MAX);
     if (!status.ok()) return absl::InternalError(status.ToString());
-    absl::Status verified = VerifyRocksCheckpoint(directory);
-    if (absl::IsDataLoss(verified)) verified = VerifyRocksCheckpoint(directory);  // a read may fail only once
-    if (absl::IsDataLoss(verified)) damage().Report(std::string(verified.message()));
+    std::string name;
+    absl::Status verified = VerifyRocksCheckpoint(disk_->paths(), directory, &name);
+    if (absl::IsDataLoss(verified)) ReportFile(base::JoinPath(db_->GetName(), name), verified);
     return verified;
   }
   std::vector<std::string> Files() override { return LiveFiles().first; }
@@ -472,15 +478,22 @@ class RocksEngine : public Engine {
       const auto [files, manifest] = LiveFiles();
       if (std::find(files.begin(), files.end(), path) == files.end()) return absl::OkStatus();
       if (failures == 2) break;
-      verified = VerifyRocksFile(path, manifest, pace);
+      const auto at = disk_->paths().Resolve(path, base::FileSystem::Access::kRead);
+      verified = at.ok() ? VerifyRocksFile(at->name, manifest, pace) : at.status();
       if (!absl::IsDataLoss(verified) && !absl::IsNotFound(verified)) return verified;
     }
-    damage().Report(std::string(verified.message()));
+    ReportFile(path, verified);
     return verified;
   }
 
  private:
   using KeySpan = std::pair<std::string, std::string>;  // both inclusive
+
+  void ReportFile(const std::string& path, const absl::Status& error) {
+    const std::string text(error.message());
+    damage().NoteUnreadable(path, base::ErrnoOf(error), text);
+    damage().Report(text);
+  }
 
   bool Wrote(const rocksdb::Status& status) {
     if (!status.ok() && !IsFull(status)) disk_->Fail(status);
@@ -748,16 +761,14 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   return o;
 }
 
-absl::Status OpenError(const std::string& path, const rocksdb::Status& status) {
-  std::string text = path + ": " + status.ToString();
-  // RocksDB has one code for a failed read of its manifest, a failed write and too many open files.
-  const bool unreadable = status.IsPathNotFound() || (text.find("While reading") != std::string::npos &&
-                                                      text.ends_with(": Input/output error"));
-  if (status.IsCorruption() || unreadable) return absl::DataLossError(text);
+absl::Status OpenError(const std::string& path, const rocksdb::Status& status, RocksCalls& calls) {
+  const std::string text = path + ": " + (status.ok() ? "its files cannot be examined" : status.ToString());
+  if (const int number = calls.damage().error_number(); number != 0)
+    return base::WithErrno(absl::DataLossError(text), number);
+  if (calls.passing_errno() != 0) return base::WithErrno(absl::InternalError(text), calls.passing_errno());
+  if (status.IsCorruption() || status.IsPathNotFound()) return absl::DataLossError(text);
   if (status.IsInvalidArgument()) return absl::NotFoundError(text);
-  if (status.IsIOError() && text.find("/LOCK: ") != std::string::npos)
-    return absl::FailedPreconditionError(text);
-  return absl::InternalError(text);
+  return status.IsBusy() ? absl::FailedPreconditionError(text) : absl::InternalError(text);
 }
 
 size_t CountFiles(const std::string& directory) {
@@ -774,11 +785,12 @@ size_t CountFiles(const std::string& directory) {
 bool HasAllValues(rocksdb::DB& db) {
   rocksdb::ColumnFamilyMetaData meta;
   db.GetColumnFamilyMetaData(&meta);
-  return std::all_of(meta.blob_files.begin(), meta.blob_files.end(), [](const rocksdb::BlobMetaData& file) {
-    std::error_code error;
-    const uintmax_t size = std::filesystem::file_size(file.blob_file_path + "/" + file.blob_file_name, error);
-    return !error && size == file.blob_file_size;
-  });
+  return std::all_of(
+      meta.blob_files.begin(), meta.blob_files.end(), [&db](const rocksdb::BlobMetaData& file) {
+        uint64_t size = 0;
+        return db.GetEnv()->GetFileSize(file.blob_file_path + "/" + file.blob_file_name, &size).ok() &&
+               size == file.blob_file_size;
+      });
 }
 
 // Opens the newest state of which all files are there and complete. RocksDB removes the files that are newer.
@@ -796,22 +808,24 @@ rocksdb::Status OpenEarlierState(const rocksdb::Options& options, const std::str
 
 absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOptions& options,
                                       bool for_loading) {
+  const auto calls =
+      std::make_shared<RocksCalls>(options.paths != nullptr ? *options.paths : base::PosixFileSystem());
   // RocksDB would create the directory too, but logs an error first.
-  if (std::error_code ignored; options.create_if_missing) std::filesystem::create_directory(path, ignored);
+  if (options.create_if_missing) calls->CreateDirIfMissing(path, {}, nullptr).PermitUncheckedError();
   rocksdb::DB* raw = nullptr;
   std::shared_ptr<RocksFiles> files;
-  std::shared_ptr<rocksdb::FileSystem> file_system = rocksdb::FileSystem::Default();
+  std::shared_ptr<rocksdb::FileSystem> file_system = calls;
   std::unique_ptr<RocksTrial> trial;
   if (options.on_trial) {
-    trial =
-        std::make_unique<RocksTrial>(RocksTrial{path, options, std::make_shared<TrialFiles>(path), 0, {}});
+    trial = std::make_unique<RocksTrial>(
+        RocksTrial{path, options, std::make_shared<TrialFiles>(calls, path), 0, {}});
     file_system = trial->files;
   } else if (options.background != nullptr && options.copies != nullptr && !for_loading) {
-    file_system = files = std::make_shared<RocksFiles>(*options.background, options.copies);
+    file_system = files = std::make_shared<RocksFiles>(calls, *options.background, options.copies);
   }
   if (!for_loading) file_system = std::make_shared<RocksWriteback>(file_system, base::SystemClock());
   std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(std::make_shared<RocksGuards>(file_system));
-  auto disk = std::make_shared<DiskListener>(files);
+  auto disk = std::make_shared<DiskListener>(calls, files);
   rocksdb::Options rocks = MakeOptions(options, env.get(), disk);
   if (!for_loading) RocksWriteback::SetSteps(rocks);
   // If RocksDB opens a database without a limit of open files, reads of these files skip the lookup in its
@@ -823,17 +837,20 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
       !for_loading;  // new files have no ID before they are in the manifest
   rocksdb::Status status = OpenRocksDatabase(rocks, path, &raw);
   if (options.is_copy && (!status.ok() || !HasAllValues(*raw))) {
+    if (status.ok()) delete raw;
+    // The earlier state would discard files that are only out of reach.
+    if (calls->passing_errno() != 0 || !calls->damage().error().empty())
+      return OpenError(path, status, *calls);
     KVD_LOG(kInfo, "the database was copied while it was in use; opening the state from before the copy",
             {"path", path}, {"missing", status.ToString()});
-    if (status.ok()) delete raw;
     status = OpenEarlierState(rocks, path, &raw);
   }
-  if (!status.ok()) return OpenError(path, status);
+  if (!status.ok()) return OpenError(path, status, *calls);
   if (limit_later) {
     status = raw->SetDBOptions({{"max_open_files", std::to_string(options.max_open_files)}});
     if (!status.ok()) {
       delete raw;
-      return OpenError(path, status);
+      return OpenError(path, status, *calls);
     }
   }
   if (files != nullptr) files->Watch(path);

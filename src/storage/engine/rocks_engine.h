@@ -11,6 +11,7 @@
 namespace kvd::base {
 class CopyWatch;
 class Executor;
+class FileSystem;
 }  // namespace kvd::base
 
 namespace kvd::storage {
@@ -46,13 +47,16 @@ struct RocksOptions {
   bool on_trial = false;
   // How many data files stay open. A read of a closed file has to open it first. -1: all.
   int max_open_files = -1;
+  // Resolves the paths (base/held_paths.h), and must outlive the engine. Null: they are used as they are.
+  base::FileSystem* paths = nullptr;
 };
 
 // Such as "7.8". Patch releases do not change the files.
 std::string RocksVersion();
 
 // Opens the database in the directory `path`. At most one thread may write at a time.
-// Errors: kFailedPrecondition if another process has it open, kNotFound, kDataLoss, kInternal.
+// Errors: kFailedPrecondition if another process has it open, kNotFound, kDataLoss, kInternal. An I/O error
+// has its number (base/io_error.h).
 absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(const std::string& path, const RocksOptions& options);
 
 // Creates a database that a StoreBuilder fills faster than one from OpenRocksEngine (bulk_loader.h). The

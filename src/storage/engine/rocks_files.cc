@@ -2,14 +2,11 @@
 
 #include <string_view>
 
-#include "base/file_system.h"
-
 namespace kvd::storage {
 
-RocksFiles::RocksFiles(base::Executor& executor, const std::shared_ptr<base::CopyWatch>& copies)
-    : FileSystemWrapper(rocksdb::FileSystem::Default()),
-      copies_(copies),
-      remover_(base::PosixFileSystem(), &executor, copies) {}
+RocksFiles::RocksFiles(const std::shared_ptr<RocksCalls>& calls, base::Executor& executor,
+                       const std::shared_ptr<base::CopyWatch>& copies)
+    : FileSystemWrapper(calls), copies_(copies), remover_(calls->paths(), &executor, copies) {}
 
 void RocksFiles::Watch(const std::string& directory) {
   remover_.Watch(directory);

@@ -13,13 +13,15 @@
 
 #include "base/copy_watch.h"
 #include "base/late_remover.h"
+#include "storage/engine/rocks_calls.h"
 
 namespace kvd::storage {
 
 class RocksFiles final : public rocksdb::FileSystemWrapper {
  public:
   // `executor` removes the files, and must outlive the database.
-  RocksFiles(base::Executor& executor, const std::shared_ptr<base::CopyWatch>& copies);
+  RocksFiles(const std::shared_ptr<RocksCalls>& calls, base::Executor& executor,
+             const std::shared_ptr<base::CopyWatch>& copies);
 
   // To be called when the database in this directory is open.
   void Watch(const std::string& directory);

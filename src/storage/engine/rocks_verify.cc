@@ -224,13 +224,13 @@ absl::Status VerifyRocksFile(const std::string& path, const RocksManifest& manif
   return is_manifest ? VerifyManifest(**file, manifest.bytes) : VerifyCurrent(**file, manifest.name);
 }
 
-absl::Status VerifyRocksCheckpoint(const std::string& directory) {
-  const auto names = base::PosixFileSystem().List(directory);
+absl::Status VerifyRocksCheckpoint(base::FileSystem& fs, const std::string& directory, std::string* last) {
+  const auto names = fs.List(directory);
   if (!names.ok()) return names.status();
   for (const std::string& name : *names) {
     if (!name.ends_with(".sst") && !name.ends_with(".blob")) continue;
-    const auto file =
-        base::PosixFileSystem().Open(base::JoinPath(directory, name), base::FileSystem::Mode::kRead);
+    *last = name;
+    const auto file = fs.Open(base::JoinPath(directory, name), base::FileSystem::Mode::kRead);
     const absl::StatusOr<uint64_t> size = file.ok() ? (*file)->Size() : file.status();
     if (!size.ok()) return size.status();
     absl::Status verified =

@@ -23,7 +23,8 @@ struct RocksManifest {
 // need them. Errors: kDataLoss for damage; kNotFound; kCancelled; others if the file cannot be opened.
 absl::Status VerifyRocksFile(const std::string& path, const RocksManifest& manifest, base::ReadPace pace);
 
-// Verifies the tables and blob files of a checkpoint, through the page cache.
-absl::Status VerifyRocksCheckpoint(const std::string& directory);
+// Verifies the tables and blob files of a checkpoint, through the page cache. *last gets the name of the file
+// that an error is about.
+absl::Status VerifyRocksCheckpoint(base::FileSystem& fs, const std::string& directory, std::string* last);
 
 }  // namespace kvd::storage

@@ -12,8 +12,8 @@ std::string FileNameOf(const std::string& path) {
 
 }  // namespace
 
-TrialFiles::TrialFiles(std::string dir)
-    : FileSystemWrapper(rocksdb::FileSystem::Default()),
+TrialFiles::TrialFiles(const std::shared_ptr<rocksdb::FileSystem>& disk, std::string dir)
+    : FileSystemWrapper(disk),
       dir_(std::move(dir)),
       memory_env_(rocksdb::NewMemEnv(rocksdb::Env::Default())),
       memory_(*memory_env_->GetFileSystem()) {}
@@ -40,7 +40,9 @@ void TrialFiles::ReleaseLock() {
 
 rocksdb::IOStatus TrialFiles::LockFile(const std::string& path, const IOOptions& options,
                                        rocksdb::FileLock** lock, Debug* debug) {
-  if (target()->FileExists(path, options, debug).ok()) {
+  IOStatus exists = target()->FileExists(path, options, debug);
+  if (!exists.ok() && !exists.IsNotFound()) return exists;
+  if (exists.ok()) {
     base::MutexLock guard(mutex_);
     if (IOStatus locked = target()->LockFile(path, options, &lock_, debug); !locked.ok()) return locked;
   }

@@ -26,7 +26,7 @@ class TrialFiles final : public rocksdb::FileSystemWrapper {
   using Debug = rocksdb::IODebugContext;
 
   // For the database in the directory `dir`.
-  explicit TrialFiles(std::string dir);
+  TrialFiles(const std::shared_ptr<rocksdb::FileSystem>& disk, std::string dir);
   ~TrialFiles() override;
   TrialFiles(const TrialFiles&) = delete;
   TrialFiles& operator=(const TrialFiles&) = delete;

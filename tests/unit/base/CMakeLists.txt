@@ -5,6 +5,7 @@ kvd_test(base_test
     durations_test.cc
     executor_test.cc
     file_system_test.cc
+    held_paths_test.cc
     json_test.cc
     json_text_test.cc
     key_interval_set_test.cc

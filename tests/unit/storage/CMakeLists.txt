@@ -15,6 +15,7 @@ kvd_test(storage_test
     metamorphic_test.cc
     model_store.cc
     records_test.cc
+    rocks_calls_test.cc
     rocks_guards_test.cc
     storage_test_util.cc
     store_test.cc

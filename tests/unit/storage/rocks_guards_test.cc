@@ -24,28 +24,6 @@ TEST(RocksGuards, DeleteFile_KeepsOnlyTheManifestInUse) {
   EXPECT_EQ(home.Files("MANIFEST-"), manifests);
 }
 
-TEST(RocksGuards, Open_WithoutAFreeDescriptor_WaitsForOne) {
-  struct Short : rocksdb::FileSystemWrapper {
-    using FileSystemWrapper::FileSystemWrapper;
-    const char* Name() const override { return "Short"; }
-    rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
-                                      std::unique_ptr<rocksdb::FSWritableFile>* file,
-                                      rocksdb::IODebugContext* debug) override {
-      if (++calls <= 3) return rocksdb::IOStatus::IOError(path, "Too many open files");
-      return target()->NewWritableFile(path, options, file, debug);
-    }
-    int calls = 0;
-  };
-  EngineHome home(EngineKind::kRocks);
-  home.Open();
-  const auto files = std::make_shared<Short>(rocksdb::FileSystem::Default());
-  RocksGuards guards(files);
-  std::unique_ptr<rocksdb::FSWritableFile> file;
-  EXPECT_TRUE(guards.NewWritableFile(home.path() + "/new", {}, &file, nullptr).ok());
-  EXPECT_FALSE(guards.NewWritableFile(home.path() + "/no/folder", {}, &file, nullptr).ok());
-  EXPECT_EQ(files->calls, 5);
-}
-
 // The newer manifest fails after its tables are open, so RocksDB tries the older one.
 TEST(RocksGuards, OpenCopy_WithAnUnusableNewerManifest_ReadsTheEarlierState) {
   EngineHome home(EngineKind::kRocks);
