@@ -9,7 +9,6 @@
 #include <boost/asio/basic_socket_acceptor.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
-#include <filesystem>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -24,6 +23,7 @@
 #include "net/io_thread.h"
 #include "net/listen.h"
 #include "net/log_limit.h"
+#include "net/socket_file.h"
 #include "net/transport.h"
 
 namespace kvd::net {
@@ -145,14 +145,14 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
     if (this->accepts) AcceptBacklog();
     boost::system::error_code ignored;
     StopListening(acceptor);
+    file.Remove();
     acceptor.close(ignored);
-    if (!path.empty()) unlink(path.c_str());
   }
 
   Impl& impl;
   const ListenOptions options;
   typename Protocol::acceptor acceptor;
-  std::string path;  // of a Unix domain socket
+  SocketFile file;
 };
 
 void FrontDoor::Impl::Accepted(StreamSocket socket, IoThread& thread, size_t index, ListenOptions listen) {
@@ -319,8 +319,7 @@ absl::Status FrontDoor::ListenUnix(const std::string& path, ListenOptions option
   if (!error) listener->acceptor.bind(stream_protocol::endpoint(path), error);
   if (!error) listener->acceptor.listen(kListenBacklog, error);
   if (error) return BindError(error, path);
-  std::error_code no_directory;  // a program with libkvd may change its working directory before Close
-  listener->path = std::filesystem::absolute(path, no_directory).string();
+  listener->file = SocketFile(path);
   impl_->listeners.push_back(std::move(listener));
   return absl::OkStatus();
 }

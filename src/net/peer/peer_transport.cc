@@ -6,7 +6,6 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/asio/post.hpp>
-#include <filesystem>
 #include <optional>
 #include <utility>
 
@@ -24,6 +23,7 @@
 #include "net/peer/peer_core.h"
 #include "net/peer/peer_session.h"
 #include "net/peer/snapshot_upload.h"
+#include "net/socket_file.h"
 #include "raftpb/raft.pb.h"
 
 namespace kvd::net {
@@ -38,11 +38,11 @@ template <typename Protocol>
 class PeerListener final : public PeerConnection {
  public:
   PeerListener(std::shared_ptr<PeerCore> core, typename Protocol::acceptor acceptor,
-               std::shared_ptr<const TlsContext> tls, std::string socket_path = "")
+               std::shared_ptr<const TlsContext> tls, SocketFile file = {})
       : core_(std::move(core)),
         acceptor_(std::move(acceptor)),
         tls_(std::move(tls)),
-        socket_path_(std::move(socket_path)) {}
+        file_(std::move(file)) {}
 
   void Start() {
     core_->Track(shared_from_this());
@@ -54,8 +54,8 @@ class PeerListener final : public PeerConnection {
     core_->Untrack(this);
     error_code ignored;
     StopListening(acceptor_);
+    file_.Remove();
     acceptor_.close(ignored);
-    if (!socket_path_.empty()) unlink(socket_path_.c_str());
   }
   void OnTick(base::Nanos) override {}
 
@@ -96,7 +96,7 @@ class PeerListener final : public PeerConnection {
   const std::shared_ptr<PeerCore> core_;
   typename Protocol::acceptor acceptor_;
   const std::shared_ptr<const TlsContext> tls_;  // null: plaintext
-  const std::string socket_path_;                // the file is removed by Close; empty for TCP
+  const SocketFile file_;                        // removed by Close
   bool closed_ = false;
   LogLimit failure_log_;
 };
@@ -174,10 +174,8 @@ absl::Status PeerTransport::ListenUnix(const std::string& path, std::shared_ptr<
   if (!ec) acceptor.bind(Protocol::endpoint(path), ec);
   if (!ec) acceptor.listen(asio::socket_base::max_listen_connections, ec);
   if (ec) return absl::UnavailableError(base::StrCat("listen unix ", path, ": ", ec.message()));
-  std::error_code no_directory;  // a program with libkvd may change its working directory before Close
-  auto listener =
-      std::make_shared<PeerListener<Protocol>>(impl_->core, std::move(acceptor), std::move(tls),
-                                               std::filesystem::absolute(path, no_directory).string());
+  auto listener = std::make_shared<PeerListener<Protocol>>(impl_->core, std::move(acceptor), std::move(tls),
+                                                           SocketFile(path));
   core.thread.Post([listener, core = impl_->core] {
     if (core->running()) listener->Start();
   });
