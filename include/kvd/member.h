@@ -110,8 +110,8 @@ class KVD_API Member {
     std::function<void(const LeaderChange& change)> on_leader = nullptr;
   };
 
-  // The disk has failed, or the data contradict each other. Going on could damage them, so the process ends
-  // when `handler` has returned. It runs on any thread, and must not call this library. There is one for the
+  // A sync of the log has failed, or the data contradict each other. Going on could damage them, so the process
+  // ends when `handler` has returned. It runs on any thread, and must not call this library. There is one for the
   // process.
   static void OnFatalError(std::function<void(const std::string& what)> handler);
 

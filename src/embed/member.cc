@@ -23,6 +23,7 @@
 #include "base/backoff.h"
 #include "base/fatal_line.h"
 #include "base/file_system.h"
+#include "base/io_error.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "client/client.h"
@@ -137,6 +138,7 @@ class MemberImpl final : public Member {
       Resign();
     StopServing();
     shared_.reset();
+    files_ = nullptr;
     fork_guard_.reset();
     config_.memory = nullptr;
     config_.shared_dir = nullptr;
@@ -237,10 +239,12 @@ class MemberImpl final : public Member {
 
   // False while another process serves the shared store, or has to.
   Result<bool> TryToServe(const Limit& limit) {
+    is_damaged_ = false;
     if (shared_) {
       absl::StatusOr<std::unique_ptr<base::FileLock>> turn =
-          base::PosixFileSystem().Lock(SharedDir(config_.config) + "/lock");
+          files_->Lock(SharedDir(config_.config) + "/lock");
       if (absl::IsUnavailable(turn.status())) {
+        if (!had_data_) HoldData();
         transport_->SetObstacle({});
         return false;
       }
@@ -261,10 +265,17 @@ class MemberImpl final : public Member {
       return started;
     }
     config_.config.force_new_cluster = false;  // for a later start of this object
+    HoldData();
     WatchForExit();
     serves_ = true;
     transport_->Attach(server_->methods(), !config_.config.unsafe_no_fsync);
     return true;
+  }
+
+  // A shared store has no data until its first process has created them.
+  void HoldData() {
+    had_data_ =
+        had_data_ || (HasLog(config_.config).value_or(false) && files_->Hold(config_.config.data_dir).ok());
   }
 
   // Takes a shared store over, brings the member to the point where it can write, and opens it again after an I/O error.
@@ -290,9 +301,7 @@ class MemberImpl final : public Member {
       const Status tried = TryToServe(limit).status();
       failures = tried.ok() ? 0 : failures + 1;
       if (tried.ok() || !limit.Check().ok()) continue;
-      // Only damage does not pass.
-      if (tried.code() == Code::kDataLoss &&
-          tried.message().find("Input/output error") == std::string::npos) {
+      if (is_damaged_) {
         events_->OnEnd(tried);
         return false;
       }
@@ -348,7 +357,8 @@ class MemberImpl final : public Member {
   Status StartServer(const Limit& limit) {
     if (cancel_.fd() < 0)
       return {Code::kResourceExhausted, "cannot make a timer: " + std::generic_category().message(errno)};
-    if (Status has_data = CheckFoundsNoStore(config_); !has_data.ok()) return has_data;
+    if (const absl::Status there = files_->CheckHeld(); !there.ok()) return FromAbsl(there);
+    if (Status has_data = CheckFoundsNoStore(config_, had_data_); !has_data.ok()) return has_data;
     if (Status free = CheckFreeDescriptors(); !free.ok()) return free;
     MemberServer::Options options;
     options.descriptors = server::ShareDescriptors(OpenFiles());
@@ -359,6 +369,9 @@ class MemberImpl final : public Member {
     options.on_end = [events = events_](const absl::Status& why) {
       absl::IsAborted(why) ? events->OnFailure(FromAbsl(why)) : events->OnEnd(FromAbsl(why));
     };
+    options.on_displacement = [transport = transport_.get()](const std::string& what) {
+      transport->SetObstacle(what.empty() ? Status() : Status(Code::kUnavailable, what));
+    };
     absl::StatusOr<std::unique_ptr<MemberServer>> started;
     cancel_.Set(limit.deadline);
     {
@@ -368,6 +381,7 @@ class MemberImpl final : public Member {
     cancel_.Set(Time::max());
     if (absl::IsCancelled(started.status()) && !limit.Check().ok())
       return GaveUpStart(limit, "joined its cluster", base::FromAbsl(started.status().message()));
+    is_damaged_ = absl::IsDataLoss(started.status()) && !base::CanPass(started.status());
     if (!started.ok()) return FromAbsl(started.status());
     const std::lock_guard lock(server_mutex_);
     server_ = *std::move(started);
@@ -380,7 +394,11 @@ class MemberImpl final : public Member {
   std::mutex mutex_;  // of Stop
   const Alarm cancel_;
   std::optional<ForkGuard> fork_guard_{std::in_place, config_.config};
-  // These two belong to tender_ while it runs.
+  // Holds the data directory, so that a later start of this object finds no other store there, and founds none.
+  std::unique_ptr<base::FileSystem> files_ = base::NewStoreFileSystem();
+  // These four belong to tender_ while it runs.
+  bool is_damaged_ = false;  // the last start has found that
+  bool had_data_ = false;
   std::unique_ptr<base::FileLock> turn_;  // to serve a shared store
   std::unique_ptr<MemberServer> server_;
   std::mutex server_mutex_;  // for changes of server_, and for its use by other threads

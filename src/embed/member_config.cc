@@ -16,6 +16,7 @@
 #include "embed/log.h"
 #include "server/config/url.h"
 #include "server/disk/repair_record.h"
+#include "server/member/failover_start.h"
 #include "server/membership/member_files.h"
 #include "server/restore/file_owner.h"
 #include "server/restore/former_directories.h"
@@ -338,11 +339,22 @@ Status RefusalOfRoot(const server::Config& config) {
                  "would lock that user out, so run this program as that user")};
 }
 
-Status CheckFoundsNoStore(const MemberConfig& member) {
+absl::StatusOr<bool> HasLog(const server::Config& config) {
+  return wal::Wal::Exists(base::PosixFileSystem(), config.WalDir());
+}
+
+Status CheckFoundsNoStore(const MemberConfig& member, bool had_data) {
   const server::Config& config = member.config;
-  if (!member.must_have_data) return {};
-  const absl::StatusOr<bool> has_log = wal::Wal::Exists(base::PosixFileSystem(), config.WalDir());
+  if (!member.must_have_data && !had_data) return {};
+  const absl::StatusOr<bool> has_log = HasLog(config);
   if (!has_log.ok() || *has_log) return FromAbsl(has_log.status());
+  if (!member.must_have_data) {
+    // A member sets its data aside to join again.
+    const absl::StatusOr<server::Config> next = server::ForRejoining(config, base::PosixFileSystem());
+    if (!next.ok() || next->initial_cluster_state == server::ClusterState::kAuto)
+      return FromAbsl(next.status());
+    return {Code::kFailedPrecondition, config.WalDir() + " was moved or deleted while it was in use"};
+  }
   return {
       Code::kFailedPrecondition,
       "this member has no data, and `join` names no other member. List the other members, or leave `join` "

@@ -34,8 +34,10 @@ inline std::string SharedDir(const server::Config& config) {
 }
 // Whether this process is root, and the store is that of another user, who could not use root's files.
 bool IsOfOtherUser(const server::Config& config);
-// kFailedPrecondition if a start would found a store although the options have addresses to join.
-Status CheckFoundsNoStore(const MemberConfig& member);
+absl::StatusOr<bool> HasLog(const server::Config& config);
+// kFailedPrecondition if a start would found a store although the options have addresses to join, or although the
+// store `had_data` while this process had it open.
+Status CheckFoundsNoStore(const MemberConfig& member, bool had_data);
 Status RefusalOfRoot(const server::Config& config);
 // Creates that directory, which only its owner can enter. Errors: kInvalidArgument; kFailedPrecondition if root would
 // create it for another user; those of the file system.

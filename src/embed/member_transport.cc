@@ -33,6 +33,7 @@ class RefusedStream final : public Stream {
 void MemberTransport::Attach(const net::MethodTable& methods, bool syncs) {
   const std::lock_guard lock(mutex_);
   if (!refuses_) current_ = &locals_.emplace_back(methods, syncs, loop_);
+  has_obstacle_ = false;  // obstacle_ stays for the calls that have waited
 }
 
 void MemberTransport::Detach(const Status& why) {
@@ -44,6 +45,7 @@ void MemberTransport::Detach(const Status& why) {
 void MemberTransport::SetObstacle(const Status& why) {
   const std::lock_guard lock(mutex_);
   obstacle_ = why;
+  has_obstacle_ = !why.ok();
 }
 
 Status MemberTransport::obstacle() {
@@ -53,13 +55,16 @@ Status MemberTransport::obstacle() {
 
 void MemberTransport::Unary(Request request, Reply reply) {
   if (Transport* const current = current_) {
-    if (current != remote_.get()) return current->Unary(std::move(request), std::move(reply));
-    return current->Unary(std::move(request), [this, done = std::move(reply)](Status status,
-                                                                              std::string response) mutable {
-      if (const Status why = status.message().starts_with(kUnreachable) ? obstacle() : Status(); !why.ok())
-        status = {status.code(), status.message() + "; " + why.message(), status.outcome_unknown()};
-      done(WithAdviceOnSpace(std::move(status)), std::move(response));
-    });
+    if (current != remote_.get() && !has_obstacle_)
+      return current->Unary(std::move(request), std::move(reply));
+    return current->Unary(
+        std::move(request), [this, done = std::move(reply)](Status status, std::string response) mutable {
+          const bool is_refused =
+              status.message().starts_with(kUnreachable) || ErrorOf(status) == Error::kOutOfService;
+          if (const Status why = is_refused ? obstacle() : Status(); !why.ok())
+            status = {status.code(), status.message() + "; " + why.message(), status.outcome_unknown()};
+          done(WithAdviceOnSpace(std::move(status)), std::move(response));
+        });
   }
   const auto held = std::make_shared<Reply>(std::move(reply));
   const std::shared_ptr<Wait> wait = waits_.Begin(request.limit, [this, held](const Status& why) {

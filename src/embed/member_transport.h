@@ -22,7 +22,7 @@ class MemberTransport final : public Transport {
   void Attach(const net::MethodTable& methods, bool syncs);
   // As LocalTransport::End.
   void Detach(const Status& why);
-  // Why this process does not run the member, for the errors of calls; OK: no reason is known. Any thread.
+  // Why the member does not run or serve in this process, for the errors of calls; OK: no reason is known. Any thread.
   void SetObstacle(const Status& why);
   Status obstacle();
   // As in LocalTransport.
@@ -46,6 +46,7 @@ class MemberTransport final : public Transport {
   std::mutex mutex_;
   bool refuses_ = false;
   Status obstacle_;
+  std::atomic<bool> has_obstacle_{false};
   std::list<LocalTransport>
       locals_;  // the former ones stay, because the handles of their streams refer to them
 };

@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/cause.h"
 #include "base/copy_watch.h"
 #include "base/file_system.h"
+#include "base/io_error.h"
 #include "base/late_remover.h"
 #include "base/log.h"
 #include "base/mutant.h"
@@ -27,6 +29,10 @@ using Mode = base::FileSystem::Mode;
 
 std::string LockPath(const std::string& dir) {
   return base::JoinPath(dir, "lock");
+}
+
+bool IsNoSpace(const absl::Status& status) {
+  return base::FaultOf(status) == base::IoFault::kNoSpace;
 }
 
 // Copies a file. Parts that are only zeros are not written.
@@ -79,12 +85,17 @@ class Wal::Impl {
   };
 
   std::string PathOf(const SegmentName& name) const { return base::JoinPath(dir_, name.ToString()); }
-  // Records a final error. kResourceExhausted becomes kDataLoss, because it would make callers try again. A
-  // sync can fail for lack of space (thin volumes, quotas, NFS), and has then lost data like any other failed
-  // sync.
+  // Records a final error. It loses its number, and kResourceExhausted becomes kDataLoss, because callers would try
+  // again.
   absl::Status Fail(const absl::Status& status) {
-    failed_ = absl::IsResourceExhausted(status) ? absl::DataLossError(status.message()) : status;
-    return failed_;
+    return failed_ = {absl::IsResourceExhausted(status) ? absl::StatusCode::kDataLoss : status.code(),
+                      status.message()};
+  }
+  // A sync can fail for lack of space (thin volumes, quotas, NFS), and has then lost data like any other failed sync.
+  absl::Status FailSync(const absl::Status& status) { return failed_ = base::kFailedSync.Mark(Fail(status)); }
+  // For a call that can be repeated.
+  absl::Status FailUnlessItCanPass(const absl::Status& status) {
+    return base::CanPass(status) ? status : Fail(status);
   }
   absl::Status LockDirectory();
   absl::Status LockSegments(const std::vector<SegmentName>& names);
@@ -98,7 +109,7 @@ class Wal::Impl {
   absl::Status EnterLastTerm(Contents& contents);
   // A copy that overlaps a direct write can have a gap that begins with a block, and would be taken for damaged.
   bool MayBeCopied(base::Nanos now);
-  // Starts a new segment. REQUIRES: the buffer is empty. After kResourceExhausted the old one is still in
+  // Starts a new segment. REQUIRES: the buffer is empty. After an error that can pass, the old one is still in
   // use.
   absl::Status Cut();
   // Writes the first records of a new segment, then gives the file its name.
@@ -177,7 +188,8 @@ absl::Status Wal::Impl::Install(PreparedSegment& segment, const SegmentName& nam
   if (absl::Status s = SyncFile(*segment.file); !s.ok()) return s;
   absl::Status named = fs_.Rename(segment.path, PathOf(name));
   if (named.ok()) source_.Replace(segment);
-  return named;
+  // The rename may have taken effect all the same, and then nothing may be added to the old segment.
+  return base::FaultOf(named) == base::IoFault::kDevice ? Fail(named) : named;
 }
 
 absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state,
@@ -227,7 +239,7 @@ absl::Status Wal::Impl::RepairTornEnd(const Scan& scan, Repair* repair) {
   if (absl::Status s = CopyFile(fs_, repair->path, repair->broken_copy); !s.ok()) {
     // A member must be able to start with a full disk. The copy is not essential: the write was never
     // acknowledged, or this log is itself a copy and the original has the write.
-    if (!absl::IsResourceExhausted(s)) return s;
+    if (!IsNoSpace(s)) return s;
     fs_.Remove(repair->broken_copy).IgnoreError();
     repair->broken_copy.clear();
   }
@@ -252,7 +264,7 @@ absl::Status Wal::Impl::RewriteTail(const Scan& scan) {
       return fs_.SyncDir(dir_);
     }
   }
-  if (!absl::IsResourceExhausted(s)) return s;
+  if (!IsNoSpace(s)) return s;
   KVD_PROBE("wal/unsynced end rewritten on a full disk");
   fs_.Remove(copy).IgnoreError();
   auto file = fs_.Open(path, Mode::kReadWrite);
@@ -270,7 +282,7 @@ absl::Status Wal::Impl::OpenTail(const Scan& scan) {
   // Truncating and allocating again fills the space after the last record with zeros.
   if (absl::Status s = (*file)->Truncate(offset_); !s.ok()) return s;
   if (absl::Status s = (*file)->Preallocate(options_.segment_bytes); !s.ok()) {
-    if (!absl::IsResourceExhausted(s)) return s;
+    if (!IsNoSpace(s)) return s;
     KVD_LOG(kWarn, "no disk space to preallocate the WAL segment", {"path", PathOf(segments_.back().name)},
             {"error", s});
   }
@@ -294,7 +306,7 @@ absl::Status Wal::Impl::EnterLastTerm(Contents& contents) {
   if (absl::Status s = Append(&state, {}); !s.ok()) return s;
   const absl::Status synced = Sync();
   // On a full disk the next successful Sync writes it, and until then the mark stays where it was.
-  return absl::IsResourceExhausted(synced) ? absl::OkStatus() : synced;
+  return IsNoSpace(synced) ? absl::OkStatus() : synced;
 }
 
 absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
@@ -332,13 +344,11 @@ absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
 
 absl::Status Wal::Impl::Cut() {
   auto segment = source_.Take();
-  if (!segment.ok()) {
-    return absl::IsResourceExhausted(segment.status()) ? segment.status() : Fail(segment.status());
-  }
+  if (!segment.ok()) return FailUnlessItCanPass(segment.status());
   // Cut the unused space off the old segment, so that a reader goes on with the new one.
   absl::Status status = file_->Truncate(offset_);
-  if (status.ok()) status = SyncFile(*file_);
-  if (!status.ok()) return Fail(status);
+  if (!status.ok()) return FailUnlessItCanPass(status);
+  if (status = SyncFile(*file_); !status.ok()) return FailSync(status);
 
   const SegmentName name{segments_.back().name.sequence + 1, last_index_ + 1};
   RecordEncoder head(encoder_.crc());
@@ -348,9 +358,9 @@ absl::Status Wal::Impl::Cut() {
   status = Install(*segment, name, head);
   if (!status.ok()) {
     source_.Discard(*std::move(segment));
-    return absl::IsResourceExhausted(status) ? status : Fail(status);
+    return FailUnlessItCanPass(status);
   }
-  if (status = SyncDirectory(); !status.ok()) return Fail(status);
+  if (status = SyncDirectory(); !status.ok()) return FailSync(status);
   segments_.push_back({name, std::move(segment->lock)});
   file_ = std::make_unique<SegmentWriter>(std::move(segment->file));
   offset_ = head.buffer().size();
@@ -359,7 +369,7 @@ absl::Status Wal::Impl::Cut() {
   WriteMark();
   // Sync the mark once per segment, so that after a power loss it is at most one segment old.
   if (!options_.no_fsync) {
-    if (status = mark_->Sync(); !status.ok()) return Fail(status);
+    if (status = mark_->Sync(); !status.ok()) return FailSync(status);
   }
   KVD_LOG(kInfo, "created a new WAL segment", {"path", PathOf(name)});
   return absl::OkStatus();
@@ -371,11 +381,11 @@ absl::Status Wal::Impl::Append(const HardState* state, absl::Span<const Entry> e
   if (encoder_.buffer().empty() &&
       (offset_ >= options_.segment_bytes || abandoned || KVD_BUGGIFY("wal/cut early"))) {
     absl::Status status = Cut();
-    if (absl::IsResourceExhausted(status)) {
+    if (base::CanPass(status)) {
       KVD_PROBE("wal/no room for a segment");
-      remover_.RemoveSoon();
+      if (IsNoSpace(status)) remover_.RemoveSoon();
       if (!no_room_reported_) {
-        KVD_LOG(kWarn, "no disk space for a new WAL segment; going on in the old one", {"error", status});
+        KVD_LOG(kWarn, "cannot create a new WAL segment; going on in the old one", {"error", status});
       }
       no_room_reported_ = true;
     } else if (!status.ok()) {
@@ -413,16 +423,16 @@ absl::Status Wal::Impl::Sync() {
   if (!failed_.ok()) return failed_;
   const std::string& buffer = encoder_.buffer();
   if (buffer.empty()) return absl::OkStatus();
-  // On a full disk a part may be written. The next attempt writes the same bytes to the same place.
+  // After an error a part may be written. The next attempt writes the same bytes to the same place.
   const base::Nanos begun = Now();
   const bool may_be_direct = !options_.no_fsync && !MayBeCopied(begun);
   if (absl::Status s = file_->Write(offset_, buffer, may_be_direct); !s.ok()) {
-    if (absl::IsResourceExhausted(s)) KVD_PROBE("wal/disk full in the middle of a write");
-    return absl::IsResourceExhausted(s) ? s : Fail(s);
+    if (IsNoSpace(s)) KVD_PROBE("wal/disk full in the middle of a write");
+    return FailUnlessItCanPass(s);
   }
   const base::Nanos written = Now();
   const bool unsynced = KVD_MUTANT("ack_before_sync");
-  if (absl::Status s = unsynced ? absl::OkStatus() : SyncFile(*file_); !s.ok()) return Fail(s);
+  if (absl::Status s = unsynced ? absl::OkStatus() : SyncFile(*file_); !s.ok()) return FailSync(s);
   stats_.writes.Observe(written - begun);
   // Alerts for a slow disk use the duration of syncs, so it includes every wait for the disk.
   const base::Nanos waits_since = file_->was_direct() ? begun : written;

@@ -183,15 +183,15 @@ class Wal {
   ~Wal();
 
   // Adds the entries, then the hard state if it is not null, to the buffer. If the current segment is full,
-  // starts a new one first. If the disk has no space for one, continues in the current segment and tries
+  // starts a new one first. After an error that can pass, continues in the current segment and tries
   // again next time. Errors: as Sync.
   absl::Status Append(const HardState* state, absl::Span<const Entry> entries);
 
   // Writes the buffer and syncs the segment. Everything appended before this call is then on disk.
   //
-  // kResourceExhausted means that the disk is full. The buffer is kept, and the caller may try again. Any
-  // other error is final, because the kernel may have discarded written data. All later calls return it
-  // again. The caller must end the process without acknowledging anything.
+  // After an error for which base::CanPass is true, the buffer is kept, and the caller may try again. Any other
+  // error is final: all later calls return it again, and the caller must acknowledge nothing more. With the cause
+  // base::kFailedSync, the kernel may have discarded written data.
   absl::Status Sync();
 
   // Appends a marker and syncs. REQUIRES: the state that the marker names is on disk. Errors: as Sync.

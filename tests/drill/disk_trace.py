@@ -38,6 +38,8 @@ RESUMED = re.compile(rb"^<\.\.\. \w+ resumed>(.*)$")
 FINISHED = re.compile(rb"^(\w+)\((.*)\) += (-?\d+|\?)")
 STRING = re.compile(rb'"((?:\\x[0-9a-f]{2})*)"')
 FD_PATH = re.compile(rb"^(?:AT_FDCWD|\d+)<((?:\\x[0-9a-f]{2}|[^>])*)>")
+OPENED = re.compile(rb"O_DIRECTORY.* = (\d+)<([^>]*)>$")
+THROUGH_DESCRIPTOR = re.compile(r"^/proc/thread-self/fd/(\d+)")
 
 
 def unhex(text):
@@ -53,6 +55,7 @@ class Trace:
     def __init__(self, path, root):
         self.root = os.path.realpath(root)
         self.calls = []
+        self.directories = {}  # by their descriptor
         unfinished = {}
         with open(path, "rb") as lines:
             for line in lines:
@@ -73,6 +76,8 @@ class Trace:
         if not match or match.group(3).startswith((b"-", b"?")):
             return
         name, args, result = match.group(1).decode(), match.group(2), int(match.group(3))
+        if opened := name == "openat" and OPENED.search(text):
+            self.directories[opened.group(1).decode()] = path_of(opened.group(2))
         call = self.decode(name, args, result)
         if call:
             self.calls.append(Call(time, *call))
@@ -87,7 +92,8 @@ class Trace:
         """Of calls that name files: absolutely, or by the directory before the name."""
         directory = FD_PATH.match(args)
         base = path_of(directory.group(1)) if directory else "/"
-        return [os.path.normpath(os.path.join(base, os.fsdecode(s))) for s in self.strings(args)]
+        names = [THROUGH_DESCRIPTOR.sub(lambda m: self.directories[m.group(1)], os.fsdecode(s)) for s in self.strings(args)]
+        return [os.path.normpath(os.path.join(base, name)) for name in names]
 
     def decode(self, name, args, result):
         if name in ("openat", "creat"):

@@ -32,7 +32,10 @@ class SickRun {
     kSlowDiskHangsOnce,
     kBriefStall,
     kIoError,
-    kLittleSpace
+    kLittleSpace,
+    kReadsFail,
+    kLogCallsFail,
+    kDirectoryMoved
   };
   static constexpr std::array kNames = {"the log hangs",
                                         "the disk hangs",
@@ -47,7 +50,10 @@ class SickRun {
                                         "a slow disk hangs once",
                                         "a brief stall",
                                         "a write of the database fails",
-                                        "little disk space"};
+                                        "little disk space",
+                                        "reads of the database fail",
+                                        "calls of the log fail",
+                                        "the directory is moved"};
   enum Companion { kWell, kDown, kBehind, kReturnsAsAnotherDies };
   static constexpr int64_t kLease = 7;
   static constexpr base::Nanos kRound = std::chrono::milliseconds(250);
@@ -61,7 +67,9 @@ class SickRun {
         raft_(verdict_),
         cluster_(Draw(seed)) {
     cluster_.SetOnFailed([this](size_t i, server::Node::End cause, const std::string& why) {
-      if (sickness_ != kIoError || cause != server::Node::End::kIoError) return verdict_.Fail("quorum", why);
+      const bool may_exit =
+          sickness_ == kIoError || (passes() && !(sickness_ == kDirectoryMoved && disk_fails_));
+      if (!may_exit || cause != server::Node::End::kIoError) return verdict_.Fail("quorum", why);
       exited_.insert(i);
     });
   }
@@ -84,6 +92,7 @@ class SickRun {
  private:
   bool is_damage() const { return sickness_ >= kOldValueDamaged && sickness_ <= kDoesNotOpen; }
   bool is_wrong() const { return sickness_ == kWrongMinority || sickness_ == kWrongMajority; }
+  bool passes() const { return sickness_ >= kReadsFail; }
   bool IsSick(size_t i) const { return std::count(sick_.begin(), sick_.end(), i) > 0; }
   bool Serves(size_t i) {
     return cluster_.alive(i) && cluster_.node(i).service().phase() == server::ServicePhase::kServing;
@@ -138,7 +147,8 @@ class SickRun {
          Await(kRound, [] { return false; })) {
       for (const size_t i : std::exchange(exited_, {})) cluster_.Kill(i);
       for (const size_t i : sick_) {
-        if (!cluster_.alive(i)) cluster_.Restart(i);
+        if (!cluster_.alive(i) && disk_fails_) cluster_.TryRestart(i).IgnoreError();
+        if (!cluster_.alive(i) && !disk_fails_) cluster_.Restart(i);
         if (fills_disks_) cluster_.SetDiskRoom(i, 0);
       }
       const size_t i = random_.Below(cluster_.size());
@@ -201,6 +211,7 @@ class SickRun {
     if (sickness_ == kBriefStall) return StallBriefly();
     if (companion_ != kWell) cluster_.Kill(order_.back());
     Load(Seconds(3));
+    if (passes()) FailForAWhile();
     for (const size_t i : sick_) Infect(i);
     Load(std::chrono::milliseconds(random_.Below(3000)));
     if (companion_ == kReturnsAsAnotherDies) cluster_.Kill(order_[1]);
@@ -238,8 +249,35 @@ class SickRun {
     fills_disks_ = sickness_ == kDiskFull;
     if (is_damage()) cluster_.DamageValues(i, sickness_ == kLiveValueDamaged ? "live-value" : "old-value");
     if (sickness_ == kDoesNotOpen || (is_wrong() && random_.Chance(0.3))) cluster_.Kill(i);
-    if (sickness_ != kLiveValueDamaged) return;
-    // A member that took the damaged value for an equal one would get other data.
+    if (sickness_ == kLiveValueDamaged) CompareValue(i);
+  }
+
+  void FailForAWhile() {
+    using Op = base::MemFileSystem::Op;
+    constexpr std::array kCalls = {Op::kOpen,     Op::kWrite,  Op::kPreallocate,
+                                   Op::kTruncate, Op::kRename, Op::kRemove};
+    constexpr std::array kErrors = {EIO, EMFILE, ENOSPC};
+    const Op call = kCalls[random_.Below(kCalls.size())];
+    const int error = kErrors[random_.Below(kErrors.size())];
+    const auto set = [&](bool fails) {
+      disk_fails_ = fails;
+      for (const size_t i : sick_) {
+        if (sickness_ == kReadsFail) cluster_.DamageValues(i, fails ? "live-value" : "", error);
+        if (sickness_ == kLogCallsFail) cluster_.FailLogCalls(i, call, fails ? error : 0);
+        if (sickness_ == kDirectoryMoved) cluster_.SetDirectoryMoved(i, fails);
+      }
+    };
+    set(true);
+    if (sickness_ == kReadsFail && random_.Chance(0.7)) CompareValue(sick_[0]);
+    if (sickness_ == kReadsFail && repairs_itself_ && random_.Chance(0.3)) cluster_.Kill(sick_.back());
+    Load(Seconds(random_.Between(1, 6)));
+    for (const size_t i : sick_)
+      Expect(sickness_ != kDirectoryMoved || !Serves(i), "out of the way", i, "serves");
+    set(false);
+  }
+
+  // A member that took an unreadable value for an equal one would get other data.
+  void CompareValue(size_t i) {
     etcdserverpb::TxnRequest txn;
     etcdserverpb::Compare& compare = *txn.add_compare();
     compare.set_key("setting");
@@ -259,7 +297,7 @@ class SickRun {
 
   void Check(size_t i) {
     server::Node& node = cluster_.node(i);
-    const bool damaged = is_damage() && IsSick(i);
+    const bool damaged = (is_damage() || sickness_ == kReadsFail) && IsSick(i);
     Expect(damaged || node.repair().record().repairs == 0, "right copies", i, "has replaced its database");
     Expect(!is_wrong() || Has(i, "owner", OwnerAt(i)), "right copies", i, "has lost its data");
     if (sickness_ == kAllStall) return Expect(Serves(i), "out of the way", i, "has left");
@@ -274,7 +312,7 @@ class SickRun {
       Expect(Serves(i) != should_leave, "out of the way", i,
              should_leave ? "serves" : "is needed, and has left");
     } else if (sickness_ > kAllStall) {
-      Expect(Serves(i), "patience", i, "has not returned");
+      Expect(Serves(i) || (damaged && node.repair().running()), "patience", i, "has not returned");
     } else if (!damaged || node.repair().wanted()) {
       if (sickness_ > kDiskFull) CheckMemory(i);
       Expect(!node.replica().is_leader(), "out of the way", i, "leads");
@@ -331,6 +369,7 @@ class SickRun {
   const Sickness sickness_;
   const Companion companion_;
   bool repairs_itself_ = false;
+  bool disk_fails_ = false;   // during FailForAWhile
   bool fills_disks_ = false;  // again and again, or a member could live on the segments that it removes
   Verdict verdict_;
   RaftChecker raft_;

@@ -1,7 +1,7 @@
 // One run in which members of a cluster of three or five get sick and stay so: a disk hangs or is full, a database is
-// damaged, or has wrong data. Some faults pass: a brief stall, one I/O error, a hang of a slow disk.
-// Another member may be down or behind meanwhile. The logs of a majority keep working,
-// unless all members stall. Checks, from some seconds after the last fault on:
+// damaged, or has wrong data. Some faults pass: a brief stall, I/O errors, a hang of a slow disk, a moved directory.
+// Another member may be down or behind meanwhile. The logs of a majority keep working, unless all members stall or the
+// fault passes. Checks, from some seconds after the last fault on:
 //
 //   quorum        each write at a healthy member succeeds within a second
 //   right copies  no database is replaced unless it is damaged, or the operator has named it

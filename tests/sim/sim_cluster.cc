@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/io_error.h"
 #include "base/strings.h"
 #include "member_services.h"
 #include "raft_checker.h"
@@ -259,7 +260,12 @@ absl::Status SimCluster::OnDiskOp(size_t i, base::MemFileSystem::Op op, const st
   if (m.dying) return absl::OkStatus();
   if (op == Op::kRead && !m.unreadable.empty() && path == m.unreadable) {
     m.injected = true;
-    return absl::DataLossError(base::StrCat("read ", path, ": Input/output error"));
+    return base::IoError("read " + path, EIO);
+  }
+  if (path.find("/wal/") != std::string::npos) {
+    if (op == m.log_fault.first && m.log_fault.second != 0) return base::IoError(path, m.log_fault.second);
+    if (absl::Status held = m.fs->CheckHeld(); !held.ok() && (op == Op::kRename || op == Op::kRemove))
+      return held;
   }
   if (op == Op::kRead || op == Op::kList) return absl::OkStatus();
   if (m.node != nullptr && m.dies_in > 0 && --m.dies_in == 0) {
@@ -269,7 +275,7 @@ absl::Status SimCluster::OnDiskOp(size_t i, base::MemFileSystem::Op op, const st
   }
   if (op == Op::kSync && m.sync_fails_in > 0 && --m.sync_fails_in == 0) {
     m.injected = true;
-    return absl::DataLossError(base::StrCat("sync ", path, ": Input/output error"));
+    return base::IoError("sync " + path, EIO);
   }
   return absl::OkStatus();
 }
@@ -367,8 +373,8 @@ void SimCluster::Hang(size_t i, bool log, bool database) {
   members_[i].files_latency->hangs = log && database;
 }
 
-void SimCluster::DamageValues(size_t i, const std::string& text) {
-  for (const auto& [path, disk] : members_[i].engines) storage::DamageValues(*disk, text);
+void SimCluster::DamageValues(size_t i, const std::string& text, int error) {
+  for (const auto& [path, disk] : members_[i].engines) storage::DamageValues(*disk, text, error);
 }
 
 void SimCluster::FailDatabaseWrites(size_t i) {

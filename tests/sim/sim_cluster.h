@@ -156,9 +156,13 @@ class SimCluster {
   // Stops the threads that would wait for a hung disk, or lets them go on.
   void Hang(size_t i, bool log, bool database);
   // As storage::DamageValues, for the databases that the member has now.
-  void DamageValues(size_t i, const std::string& text);
+  void DamageValues(size_t i, const std::string& text, int error = 0);
   // As storage::FailWrites.
   void FailDatabaseWrites(size_t i);
+  // Each `op` on a file of the log fails with this error number; 0: none does.
+  void FailLogCalls(size_t i, base::MemFileSystem::Op op, int error) { members_[i].log_fault = {op, error}; }
+  // While the member's directory is moved, no file of its log can be renamed or removed.
+  void SetDirectoryMoved(size_t i, bool moved) { members_[i].fs->SetDisplaced(moved); }
   // Limits the free space of a member's disk. nullopt: no limit.
   void SetDiskRoom(size_t i, std::optional<uint64_t> bytes);
   // Flips a bit in the synced part of the last log segment of a member that is down. False if there is no
@@ -241,6 +245,7 @@ class SimCluster {
     uint64_t dies_in = 0;
     base::MemFileSystem::CrashOptions dies_how;
     uint64_t sync_fails_in = 0;
+    std::pair<base::MemFileSystem::Op, int> log_fault;
     std::string unreadable;  // a path
     bool injected = false;
     bool disk_has_lied = false;

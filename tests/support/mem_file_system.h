@@ -7,6 +7,7 @@
 // Thread-safety: thread-safe.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -48,6 +49,8 @@ class MemFileSystem : public FileSystem {
   void SetLyingSync(bool lying);
   // Makes everything durable that has been written, as a disk does with its cache after some time.
   void MakeDurable();
+  // While set, CheckHeld fails.
+  void SetDisplaced(bool displaced) { displaced_ = displaced; }
   // Damages a file: flips one bit in its current and in its durable content.
   absl::Status FlipBit(const std::string& path, uint64_t offset, int bit);
 
@@ -61,10 +64,14 @@ class MemFileSystem : public FileSystem {
   absl::StatusOr<bool> Exists(const std::string& path) override;
   absl::StatusOr<uint64_t> FreeBytes(const std::string& path) override;
   absl::StatusOr<std::unique_ptr<FileLock>> Lock(const std::string& path) override;
+  absl::Status CheckHeld() override {
+    return displaced_ ? absl::FailedPreconditionError("the directory was moved") : absl::OkStatus();
+  }
 
  private:
   struct State;
   std::shared_ptr<State> state_;
+  std::atomic<bool> displaced_{false};
 };
 
 }  // namespace kvd::base

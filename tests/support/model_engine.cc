@@ -33,10 +33,12 @@ class ModelDisk {
   uint64_t flushed ABSL_GUARDED_BY(mu) = 0;  // the last batch before the last flush; a crash keeps it
   std::multiset<uint64_t> snapshots ABSL_GUARDED_BY(mu);  // the batch numbers of all engine snapshots
   std::string damaged ABSL_GUARDED_BY(mu);                // as for DamageValues; empty: no damage
+  int read_error ABSL_GUARDED_BY(mu) = 0;
   bool fails_writes ABSL_GUARDED_BY(mu) = false;
 
   bool CanRead(const std::string& value, Damage& damage) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
     if (damaged.empty() || value.find(damaged) == std::string::npos) return true;
+    if (read_error != 0) damage.NoteUnreadable("values", read_error, "a read has failed");
     damage.Report("checksum mismatch");
     return false;
   }
@@ -302,9 +304,10 @@ void FailWrites(ModelDisk& disk) {
   disk.fails_writes = true;
 }
 
-void DamageValues(ModelDisk& disk, std::string text) {
+void DamageValues(ModelDisk& disk, std::string text, int error) {
   base::MutexLock lock(disk.mu);
   disk.damaged = std::move(text);
+  disk.read_error = error;
 }
 
 }  // namespace kvd::storage

@@ -21,7 +21,8 @@ std::unique_ptr<Engine> OpenModelEngine(std::shared_ptr<ModelDisk> disk, uint64_
                                         base::FileSystem* files = nullptr);
 
 // From now on, values that contain `text` cannot be read from this disk.
-void DamageValues(ModelDisk& disk, std::string text);
+// With an `error` number the reads fail, and the values are intact once `text` is empty again.
+void DamageValues(ModelDisk& disk, std::string text, int error = 0);
 // The engine that has this disk open takes no more writes, as after a failed sync.
 void FailWrites(ModelDisk& disk);
 

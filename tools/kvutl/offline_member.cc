@@ -52,7 +52,7 @@ absl::StatusOr<Owner> OwnerOf(const std::string& data_dir) {
 OfflineMember::OfflineMember(server::DiskOptions options)
     : options_(std::move(options)),
       idle_(std::make_unique<IdleExecutor>()),
-      disk_(options_, base::PosixFileSystem(), *idle_) {}
+      disk_(options_, *files_, *idle_) {}
 
 absl::StatusOr<std::unique_ptr<OfflineMember>> OfflineMember::Open(const std::string& data_dir,
                                                                    const std::string& wal_dir,

@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/executor.h"
+#include "base/file_system.h"
 #include "server/disk/disk_options.h"
 #include "server/disk/member_disk.h"
 #include "server/restore/former_directories.h"
@@ -50,6 +51,7 @@ class OfflineMember {
 
   const server::DiskOptions options_;
   const std::unique_ptr<base::Executor> idle_;
+  const std::unique_ptr<base::FileSystem> files_ = base::NewStoreFileSystem();
   server::MemberDisk disk_;
   server::MemberDisk::Contents contents_;
 };

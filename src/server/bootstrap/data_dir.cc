@@ -1,5 +1,6 @@
 #include <sys/stat.h>
 
+#include "base/cause.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -14,7 +15,7 @@ using bootstrap_internal::FoundingRecord;
 using bootstrap_internal::kSetAside;
 
 absl::Status Annotated(std::string_view what, const absl::Status& status) {
-  return absl::Status(status.code(), base::ToAbsl(base::StrCat(what, ": ", status.message())));
+  return base::Prefixed(base::StrCat(what, ": "), status);
 }
 
 // Checks that a file can be created and removed.
@@ -69,7 +70,7 @@ absl::Status DataDir::Prepare() {
     return Annotated("cannot access data directory", status);
   }
   if (absl::Status status = CheckEntries(config_, fs_); !status.ok()) return status;
-  if (created_.empty() && &fs_ == &base::PosixFileSystem()) WarnOfPermissions(config_.data_dir);
+  if (created_.empty() && fs_.is_real()) WarnOfPermissions(config_.data_dir);
   for (const std::string& dir : {config_.MemberDir(), config_.SnapDir()}) {
     if (absl::Status status = Create(dir); !status.ok()) {
       return Annotated("cannot access member directory", status);

@@ -93,6 +93,7 @@ absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std
   if (options_.open_engine) return options_.open_engine(PathOf(number), create);
   storage::RocksOptions engine = EngineOptions(options_, create);
   engine.background = &background_;
+  engine.paths = &fs_;
   engine.copies = copies_;
   engine.is_copy = is_copy_;
   engine.on_trial = on_trial;
@@ -139,6 +140,8 @@ absl::Status Databases::Activate(const std::string& number, const std::string& f
   absl::Status renamed = fs_.Rename(file, base::JoinPath(options_.backend_dir, file_name::kActive));
   if (!renamed.ok()) return renamed;
   if (absl::Status synced = fs_.SyncDir(options_.backend_dir); !synced.ok()) return synced;
+  if (const std::string replaced = active(); !replaced.empty()) fs_.Release(PathOf(replaced));
+  if (absl::Status held = fs_.Hold(PathOf(number)); !held.ok()) return held;
   base::MutexLock lock(mutex_);
   active_ = number;
   return absl::OkStatus();

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/cause.h"
+#include "base/io_error.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/disk/conf_state_codec.h"
@@ -50,8 +52,9 @@ const wal::SnapshotMarker* NewestUpTo(uint64_t index, const std::vector<wal::Sna
 }
 
 absl::Status NoTakeover(const DiskOptions& options, const absl::Status& why) {
-  return {why.code(), base::StrCat("the data of etcd in ", options.member_dir,
-                                   " cannot be taken over, and are unchanged: ", why.message())};
+  return base::Prefixed(
+      base::StrCat("the data of etcd in ", options.member_dir, " cannot be taken over, and are unchanged: "),
+      why);
 }
 
 }  // namespace
@@ -72,6 +75,7 @@ absl::Status Inspection::Lock() {
     if (!lock.ok()) return lock.status();
     found_.log_lock = *std::move(lock);
   }
+  if (absl::Status held = HoldLog(parts_.fs, options); !held.ok()) return held;
   absl::StatusOr<std::string> path = FindEtcdDatabase(parts_.fs, options);
   if (!path.ok() || path->empty()) return path.status();
   etcd_database_ = *std::move(path);
@@ -194,7 +198,9 @@ absl::Status Inspection::FindDatabase() {
 
 absl::Status Inspection::UseStore(std::unique_ptr<storage::Store> store) {
   found_.store = std::move(store);
+  const storage::DamageProbe probe;
   found_.stored = MembersIn(*found_.store);
+  if (probe.found()) return probe.status();
   const storage::AppliedState applied = found_.store->applied();
   found_.applied = {raft::Index(applied.index), raft::Term(applied.term), {}};
   if (applied.index > 0 && !ConfStateFromJson(found_.store->conf_state(), &found_.applied.conf_state)) {
@@ -223,6 +229,7 @@ absl::Status Inspection::ReadWholeLog() {
     return absl::NotFoundError(base::StrCat("there is no database of a member in ", options.member_dir));
   }
   absl::StatusOr<wal::Contents> log = wal::Wal::Read(parts_.fs, options.wal_dir, wal::SnapshotMarker());
+  if (base::CanPass(log.status())) return log.status();
   // After a received snapshot, the log may have other entries up to its index, or none.
   const auto is_gap = [&log](const wal::SnapshotMarker& marker) {
     return marker.index > log->entries.size() ||

@@ -22,6 +22,18 @@ absl::StatusOr<std::unique_ptr<base::FileLock>> LockLog(base::FileSystem& fs, co
       base::StrCat("another process uses this data directory: ", lock.status().message()));
 }
 
+absl::Status HoldExisting(base::FileSystem& fs, const std::vector<std::string>& paths) {
+  for (const std::string& path : paths) {
+    if (absl::Status held = fs.Hold(path); !held.ok() && !absl::IsNotFound(held)) return held;
+  }
+  return fs.CheckHeld();
+}
+
+// The lock shows that a directory was emptied and filled again.
+absl::Status HoldLog(base::FileSystem& fs, const DiskOptions& options) {
+  return HoldExisting(fs, {options.member_dir, options.wal_dir, base::JoinPath(options.wal_dir, "lock")});
+}
+
 bool HasLogElsewhere(const DiskOptions& options) {
   const std::string within = base::JoinPath(options.member_dir, file_name::kLog);
   std::error_code missing;

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -18,6 +19,10 @@ namespace kvd::server {
 
 // Takes the lock of the log, whose file is created if it is missing. Errors: kUnavailable if another process holds it.
 absl::StatusOr<std::unique_ptr<base::FileLock>> LockLog(base::FileSystem& fs, const std::string& wal_dir);
+// As base::FileSystem::Hold, for the paths that exist.
+absl::Status HoldExisting(base::FileSystem& fs, const std::vector<std::string>& paths);
+// The same for the member's directory, that of its log, and the lock.
+absl::Status HoldLog(base::FileSystem& fs, const DiskOptions& options);
 
 // Whether --wal-dir names another place than the usual one.
 bool HasLogElsewhere(const DiskOptions& options);

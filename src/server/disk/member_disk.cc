@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/executor.h"
 #include "base/file_system.h"
+#include "base/io_error.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/disk/etcd_directory.h"
@@ -173,6 +174,7 @@ absl::Status MemberDisk::Examine(Inspection& inspection) {
   State& state = inspected_ = State();
   state.conf_state = found.applied.conf_state;
   if (found.source == Source::kNone) state.unusable = std::string(found.unusable.message());
+  state.may_open_later = found.source == Source::kNone && base::CanPass(found.unusable);
   absl::Status status = found.has_log
                             ? LoadLog(found.log, found.from, found.applied.index, options_.wal_dir, state)
                             : FindIdsWithoutLog(inspection);
@@ -233,7 +235,16 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Open() {
     if (const absl::StatusOr<const State*> inspected = Inspect(); !inspected.ok()) return inspected.status();
   }
   const std::unique_ptr<Inspection> inspection = std::move(inspection_);
-  return CarryOut(*inspection);
+  const storage::DamageProbe probe;
+  absl::StatusOr<State> state = CarryOut(*inspection);
+  if (probe.found()) return probe.status();
+  return state;
+}
+
+absl::Status MemberDisk::Hold() {
+  absl::Status held = HoldLog(fs_, options_);
+  held.Update(HoldExisting(fs_, {options_.backend_dir, databases_.PathOf(databases_.active())}));
+  return held;
 }
 
 absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
@@ -356,7 +367,9 @@ absl::StatusOr<bool> MemberDisk::HasState() {
   if (!*has_database) return HasEtcdState();
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.OpenOnTrial(databases_.active());
   if (!store.ok()) return store.status();
+  const storage::DamageProbe probe;
   known_members_ = MembersIn(**store).members;
+  if (probe.found()) return probe.status();
   return (*store)->applied().index > 0;
 }
 
@@ -391,6 +404,8 @@ absl::Status MemberDisk::CheckLogNotLost() {
 }
 
 absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<DataVersion>& found) {
+  if (storage::DamageProbe::Found())
+    return absl::DataLossError("the history cannot be read from the database");
   version_.kvd = options_.program_version;
   version_.member_id = state.member_id;
   version_.cluster_id = state.cluster_id;

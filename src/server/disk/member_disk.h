@@ -64,6 +64,7 @@ class MemberDisk {
     bool is_new = false;                  // Create has made the directory
     // Why the database does not open. If not empty, `store` has no data, and is at the marker of the log.
     std::string unusable;
+    bool may_open_later = false;  // `unusable` is an I/O error that can pass
   };
 
   // The database with which a member continues.
@@ -120,6 +121,9 @@ class MemberDisk {
   // log holds all entries from the first one on. If etcd has written the directory, takes over its data.
   // Calls Inspect if the caller has not. Errors: those of Inspect, after which nothing has changed; those of writing.
   absl::StatusOr<State> Open();
+  // After Create or Open: holds the directories that exist, and the lock of the log (base::FileSystem::Hold).
+  // They cannot be removed through the file system afterwards.
+  absl::Status Hold();
   // After Inspect or Open: whether files of an etcd are still there, so that etcd could go on with them.
   bool has_etcd_files() const { return etcd_lock_ != nullptr; }
   // After Open, once nothing else can end the start: moves the files of an etcd to member/etcd-before/.

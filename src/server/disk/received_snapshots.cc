@@ -175,7 +175,7 @@ absl::StatusOr<bool> ReceivedSnapshots::Recover(const raft::SnapshotMeta& meta) 
   const std::string kept = base::JoinPath(
       options_.snap_dir, absl::StrFormat("%016x%s", uint64_t{meta.index}, base::ToAbsl(kKeptSuffix)));
   absl::StatusOr<bool> exists = fs_.Exists(kept);
-  if (!exists.ok() || !*exists) return false;
+  if (!exists.ok() || !*exists) return exists;
   absl::Status built = Receive(kept, meta, [](const storage::Store&) { return absl::OkStatus(); });
   if (!built.ok()) return built;
   return true;

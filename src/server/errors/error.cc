@@ -155,9 +155,11 @@ Error ErrorFromText(std::string_view text) {
   for (const Row& row : kRows) {
     if (row.text == text) return row.error;
   }
-  // etcd's peer port leaves the prefix out, version 0.1 adds a reason, and gRPC has a size limit of its own.
+  // etcd's peer port leaves the prefix out, version 0.1 and libkvd add a reason, and gRPC has a size limit of its own.
   if (text == "mvcc: required revision is a future revision") return Error::kFutureRevision;
-  if (text.starts_with(ErrorText(Error::kLearnerNotReady))) return Error::kLearnerNotReady;
+  for (const Error error : {Error::kLearnerNotReady, Error::kOutOfService}) {
+    if (text.starts_with(ErrorText(error))) return error;
+  }
   if (text.find("larger than max") != std::string_view::npos) return Error::kRequestTooLarge;
   return Error::kInternal;
 }

@@ -110,7 +110,8 @@ int CheckConfig(const ParseResult& parsed) {
     // The checks log their own warnings, such as that of a certificate that expires.
     base::InitLogging({.level = base::LogLevel::kWarn, .format = base::LogOptions::Format::kText})
         .IgnoreError();
-    for (const absl::Status& result : CheckMachine(AfterFailover(parsed.config, base::PosixFileSystem()))) {
+    const absl::StatusOr<Config> config = AfterFailover(parsed.config, base::PosixFileSystem());
+    for (const absl::Status& result : config.ok() ? CheckMachine(*config) : std::vector{config.status()}) {
       std::string message = WithoutUrlPasswords(std::string(result.message()));
       if (result.ok() || std::find(problems.begin(), problems.end(), message) != problems.end()) continue;
       problems.push_back(std::move(message));

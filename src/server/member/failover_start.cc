@@ -18,18 +18,21 @@ std::string AsideDir(const Config& config) {
 
 }  // namespace
 
-Config AfterFailover(Config config, base::FileSystem& fs) {
-  const FailoverRecord::State state = ReadFailover(fs, config.MemberDir()).state();
+absl::StatusOr<Config> AfterFailover(Config config, base::FileSystem& fs) {
+  const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, config.MemberDir());
+  if (!record.ok()) return record.status();
+  const FailoverRecord::State state = record->state();
   if (state == FailoverRecord::PENDING) config.force_new_cluster = true;
   if (state == FailoverRecord::PENDING || state == FailoverRecord::SUCCESSOR) config.read_replica = false;
   return config;
 }
 
-Config ForRejoining(Config config, base::FileSystem& fs) {
-  const FailoverRecord record = ReadFailover(fs, AsideDir(config));
-  const Urls urls = record.state() == FailoverRecord::REJOINS
-                        ? ParseUrls(std::vector<std::string>(record.successor_urls().begin(),
-                                                             record.successor_urls().end()))
+absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs) {
+  const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, AsideDir(config));
+  if (!record.ok()) return record.status();
+  const Urls urls = record->state() == FailoverRecord::REJOINS
+                        ? ParseUrls(std::vector<std::string>(record->successor_urls().begin(),
+                                                             record->successor_urls().end()))
                               .value_or(Urls())
                         : config.library.join;
   if (urls.empty()) return config;
@@ -56,23 +59,25 @@ absl::Status RaiseForFailover(MemberDisk::State state, base::Clock& clock) {
 }
 
 absl::Status FinishFailover(const Config& config, base::FileSystem& fs) {
-  FailoverRecord record = ReadFailover(fs, config.MemberDir());
-  if (record.state() == FailoverRecord::PENDING) {
-    record.set_state(FailoverRecord::SUCCESSOR);
-    return WriteFailover(fs, config.MemberDir(), record);
+  absl::StatusOr<FailoverRecord> record = ReadFailover(fs, config.MemberDir());
+  if (!record.ok()) return record.status();
+  if (record->state() == FailoverRecord::PENDING) {
+    record->set_state(FailoverRecord::SUCCESSOR);
+    return WriteFailover(fs, config.MemberDir(), *record);
   }
   // A superseded member gets here only with --force-new-cluster.
-  if (record.state() >= FailoverRecord::SUPERSEDED) return WriteFailover(fs, config.MemberDir(), {});
+  if (record->state() >= FailoverRecord::SUPERSEDED) return WriteFailover(fs, config.MemberDir(), {});
   record = ReadFailover(fs, AsideDir(config));
-  if (record.state() != FailoverRecord::REJOINS) return absl::OkStatus();
-  record.set_state(FailoverRecord::SUPERSEDED);
-  return WriteFailover(fs, AsideDir(config), record);
+  if (!record.ok() || record->state() != FailoverRecord::REJOINS) return record.status();
+  record->set_state(FailoverRecord::SUPERSEDED);
+  return WriteFailover(fs, AsideDir(config), *record);
 }
 
 absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,
                               const std::vector<Member>& members) {
-  if (ReadFailover(fs, config.MemberDir()).state() == FailoverRecord::REJOINS)
-    return DataDir(config, fs).SetAside({});
+  const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, config.MemberDir());
+  if (!record.ok()) return record.status();
+  if (record->state() == FailoverRecord::REJOINS) return DataDir(config, fs).SetAside({});
   if (was_removed && config.HasClusterFile())
     return base::WriteFileAtomically(fs, MemberPath(config.data_dir, file_name::kRemoved), "");
   return was_removed && (config.initial_cluster_state == ClusterState::kAuto || !config.library.join.empty())

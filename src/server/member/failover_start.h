@@ -1,6 +1,6 @@
 // What a failover (node/cluster/failover.h) changes in the start and the stop of a member.
 //
-// Thread-safety: functions of their arguments; they block.
+// Thread-safety: functions of their arguments; they block. Errors: those of the file system.
 #pragma once
 
 #include <vector>
@@ -12,9 +12,9 @@
 namespace kvd::server {
 
 // The settings to run with. A chosen member starts as with --force-new-cluster, and is a voter from then on.
-Config AfterFailover(Config config, base::FileSystem& fs);
+absl::StatusOr<Config> AfterFailover(Config config, base::FileSystem& fs);
 // The settings with which a member without data finds its cluster. A survivor asks only the successor.
-Config ForRejoining(Config config, base::FileSystem& fs);
+absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs);
 
 // Applies the whole log of a forced member, raises the revision beyond all that the old history can reach, and closes
 // `state`. It can be repeated after a crash.

@@ -29,6 +29,7 @@
 #include "server/member/memory_watch.h"
 #include "server/member/part_options.h"
 #include "server/membership/version.h"
+#include "server/node/disk_watch.h"
 #include "server/node/integrity/file_scrub.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
@@ -64,7 +65,8 @@ struct MemberServer::Impl {
 
   const Config config;
   const Options options;
-  base::FileSystem& fs = base::PosixFileSystem();
+  const std::shared_ptr<base::FileSystem> files = base::NewStoreFileSystem();
+  base::FileSystem& fs = *files;
   base::MetricRegistry metrics;
   base::MemoryBudget memory{options.memory.limit};
   MemberThreads threads{config.client_threads};
@@ -165,7 +167,8 @@ void ListClockDifferences(const Node& node, const PeerLink& peers, const Problem
 }  // namespace
 
 absl::Status MemberServer::Impl::Start() {
-  absl::StatusOr<std::unique_ptr<archive::Target>> backup_target = BackupWriter::OpenTarget(config, fs);
+  absl::StatusOr<std::unique_ptr<archive::Target>> backup_target =
+      BackupWriter::OpenTarget(config, base::PosixFileSystem());
   if (!backup_target.ok()) return backup_target.status();
   disk = std::make_unique<MemberDisk>(DiskOptionsOf(config, options.descriptors, options.memory), fs,
                                       threads.background);
@@ -196,6 +199,7 @@ absl::Status MemberServer::Impl::Start() {
     if (options.on_ready) options.on_ready();
   };
   events.on_end = std::bind_front(&Impl::End, this);
+  events.on_displacement = options.on_displacement;
   const uint64_t last_term = state->log->TermAt(state->log->LastIndex()).value_or(0);
   node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), *disk,
                                 std::move(*state), how->members, *peers, std::move(events));
@@ -303,7 +307,9 @@ MemberServer::~MemberServer() = default;
 
 absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& config,
                                                                   const Options& options) {
-  auto impl = std::make_unique<Impl>(AfterFailover(config, base::PosixFileSystem()), options);
+  absl::StatusOr<Config> settings = AfterFailover(config, base::PosixFileSystem());
+  if (!settings.ok()) return settings.status();
+  auto impl = std::make_unique<Impl>(*std::move(settings), options);
   if (absl::Status started = impl->Start(); !started.ok()) return started;
   return std::unique_ptr<MemberServer>(new MemberServer(std::move(impl)));
 }
@@ -339,6 +345,7 @@ bool MemberServer::Prepare(const std::function<void()>& done) {
 
 std::string MemberServer::Obstacle() const {
   const Node& node = *impl_->node;
+  if (std::string displacement = node.disk_watch().displacement(); !displacement.empty()) return displacement;
   if (node.replica().has_leader()) {
     const Error refused = impl_->refused_step;
     return refused == Error::kOk ? "it is catching up" : std::string(ErrorText(refused));
@@ -366,7 +373,9 @@ bool MemberServer::Stop() {
   const Config config = impl_->config;
   const bool was_removed = impl_->removed;
   const std::vector<Member> members = impl_->node->cluster().View()->Members();
+  const std::shared_ptr<base::FileSystem> files = impl_->files;
   impl_.reset();
+  if (absl::IsFailedPrecondition(files->CheckHeld())) return true;  // the path has other data, or none
   if (absl::Status moved = SetAsideToRejoin(config, base::PosixFileSystem(), was_removed, members);
       !moved.ok()) {
     KVD_LOG(kError, "cannot set the data of the removed member aside", {"error", moved});

@@ -16,8 +16,8 @@
 //   - the limit of open files: Options::descriptors is this member's share of it;
 //   - Abseil's detection of deadlocks, which costs time in every lock of a Debian build.
 //
-// Members share RocksDB's background threads, and the process_* metrics describe the whole process. If the
-// disk fails while the log is written, the process ends (abort): nothing that depends on that write may get
+// Members share RocksDB's background threads, and the process_* metrics describe the whole process. If a
+// sync of the log fails, the process ends (abort): nothing that depends on that write may get
 // out, and only the end of the process makes sure of this.
 //
 // Thread-safety: thread-compatible. Start and Stop block.
@@ -59,6 +59,8 @@ class MemberServer {
     // The member has ended by itself, and is to be stopped. OK: it was removed from the cluster. Otherwise,
     // why it cannot go on. kAborted: after an I/O error, and a new start may succeed.
     std::function<void(const absl::Status& why)> on_end = nullptr;
+    // Unlike those, it comes for each change: what has happened to the data directory; empty: it is back in its place.
+    std::function<void(const std::string& what)> on_displacement = nullptr;
   };
 
   // Starts the member that `config` describes (REQUIRES: Validate(config) is OK) and returns when it takes

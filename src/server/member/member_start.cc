@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "base/cause.h"
 #include "base/file_system.h"
+#include "base/io_error.h"
 #include "base/log.h"
 #include "base/mutant.h"
 #include "server/bootstrap/member_network.h"
@@ -50,13 +52,16 @@ absl::Status CheckForcedWithoutData(const Config& config) {
 
 absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const std::vector<Member>& members,
                             uint64_t member_id) {
-  if (fs.Exists(MemberPath(config.data_dir, file_name::kRemoved)).value_or(false)) {
+  const absl::StatusOr<bool> was_removed = fs.Exists(MemberPath(config.data_dir, file_name::kRemoved));
+  if (!was_removed.ok()) return was_removed.status();
+  if (*was_removed) {
     return absl::FailedPreconditionError(absl::StrCat(
         "this member was removed from its cluster, and stays out; disable its service. To join again without "
         "its data: `",
         RecoverCommand(config, {}, 0), "`"));
   }
   const absl::StatusOr<FailoverRecord> record = TryReadFailover(fs, config.MemberDir());
+  if (base::CanPass(record.status())) return record.status();
   if (!record.ok()) {
     return absl::FailedPreconditionError(absl::StrCat(
         record.status().message(),
@@ -124,8 +129,11 @@ absl::Status MemberStart::WithAdvice(const absl::Status& status) const {
   if (!absl::IsDataLoss(status)) return status;
   const std::vector<Member>& known = disk_.known_members();
   const std::vector<Member> members = PeersOrStored(disk_.file_system(), config_.MemberDir(), known);
-  return {status.code(), absl::StrCat(status.message(), HowToRecover(config_, members, 0, !known.empty(),
-                                                                     disk_.HasBothParts()))};
+  const char* const first =
+      base::CanPass(status) ? "; the data may be intact, so check the disk and start again first" : "";
+  return base::Reworded(
+      status, absl::StrCat(status.message(), first,
+                           HowToRecover(config_, members, 0, !known.empty(), disk_.HasBothParts())));
 }
 
 // Whether the member restarts from what its data directory holds. kDataLoss if a part of that is lost.
@@ -165,6 +173,9 @@ absl::Status MemberStart::CheckData() {
   if (!inspected.ok()) return inspected.status();
   const MemberDisk::State& state = **inspected;
   const std::vector<Member>& members = disk_.known_members();
+  const absl::StatusOr<FailoverRecord> failover = ReadFailover(disk_.file_system(), config_.MemberDir());
+  if (!failover.ok()) return failover.status();
+  fails_over_ = failover->state() == FailoverRecord::PENDING;
   for (const Url& url : members.size() == 1 ? config_.library.join : Urls()) {
     const absl::StatusOr<RemoteCluster> other =
         environment_.fetch_cluster({url.ToString()}, std::chrono::seconds(1));
@@ -190,23 +201,21 @@ absl::Status MemberStart::CheckData() {
   if (status.ok() && (*store)->applied().index > 0) status = CheckTables(**store, config_.max_learners);
   if (!status.ok()) return WithAdvice(status);
   if (!config_.force_new_cluster) return CompareWithPeers(state, **store);
+  const storage::DamageProbe probe;
   absl::StatusOr<std::vector<std::string>> entries =
       PlanEndOfAlarms(config_, state.member_id, **store, *state.log);
+  if (probe.found()) return WithAdvice(probe.status());
   if (!entries.ok()) return entries.status();
   for (std::string& data : *entries) disk_.AddForcedEntry(std::move(data));
   // Last, so that the others have little time to elect a leader before this member runs.
   std::vector<Member> others = members;
   // Another failover may have chosen a read replica meanwhile.
-  for (Member& other : others) other.is_learner &= !FailsOver();
+  for (Member& other : others) other.is_learner &= !fails_over_;
   status = CheckOthersHaveNoLeader(config_, state.member_id, state.cluster_id, others, environment_);
-  if (!FailsOver() || !absl::IsFailedPrecondition(status)) return status;
+  if (!fails_over_ || !absl::IsFailedPrecondition(status)) return status;
   return absl::FailedPreconditionError(absl::StrCat(
       "the failover would split the cluster: the other members have a leader. To cancel it, delete ",
       base::JoinPath(config_.MemberDir(), file_name::kFailover)));
-}
-
-bool MemberStart::FailsOver() const {
-  return ReadFailover(disk_.file_system(), config_.MemberDir()).state() == FailoverRecord::PENDING;
 }
 
 absl::Status MemberStart::CompareWithPeers(const MemberDisk::State& state,
@@ -243,6 +252,7 @@ absl::Status MemberStart::Check() {
   if (!environment.ok()) return environment.status();
   environment_ = *std::move(environment);
   if (!simulation_) {
+    environment_.fs = &disk_.file_system();
     environment_.check_founding = [this](uint64_t cluster, uint64_t member) {
       return CheckArchiveBeforeFounding(config_, disk_.file_system(), cluster, member);
     };
@@ -275,8 +285,9 @@ absl::Status MemberStart::CheckAlone() {
 absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
   // A member that waits for the others of a new cluster serves its peer URLs itself.
   if (!has_data_ && config_.initial_cluster_state == ClusterState::kAuto) ports_.ReleaseForPeers();
-  absl::StatusOr<BootstrapResult> how =
-      Bootstrap(ForRejoining(config_, disk_.file_system()), has_data_, environment_);
+  const absl::StatusOr<Config> config = ForRejoining(config_, disk_.file_system());
+  if (!config.ok()) return config.status();
+  absl::StatusOr<BootstrapResult> how = Bootstrap(*config, has_data_, environment_);
   if (!how.ok()) return how;
   if (how->mode == StartMode::kNew) {
     if (absl::Status is_new = environment_.check_founding(how->cluster_id, how->local_id); !is_new.ok())
@@ -296,7 +307,7 @@ absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& h
       break;
   }
   absl::StatusOr<MemberDisk::State> state = disk_.Open();
-  if (state.ok() && FailsOver()) {
+  if (state.ok() && fails_over_) {
     if (absl::Status raised = RaiseForFailover(*std::move(state), clock_); !raised.ok()) return raised;
     state = disk_.Open();
   }
@@ -332,6 +343,7 @@ absl::StatusOr<MemberStart::Opened> MemberStart::Open() {
 absl::Status MemberStart::Finish() {
   new_files_.clear();
   new_directories_.clear();
+  if (absl::Status held = disk_.Hold(); !held.ok()) return held;
   if (KVD_MUTANT("start_writes_before_refusal")) {
     if (absl::Status usable = CheckPathsAndPorts(); !usable.ok()) return usable;
   }

@@ -72,7 +72,6 @@ class MemberStart {
   absl::StatusOr<bool> HasData();
   absl::StatusOr<const MemberDisk::State*> InspectOwnData();
   absl::Status CheckData();
-  bool FailsOver() const;
   absl::Status CompareWithPeers(const MemberDisk::State& state, const storage::Store& store) const;
   absl::Status WithAdvice(const absl::Status& status) const;
   absl::StatusOr<BootstrapResult> DecideHowToStart();
@@ -87,6 +86,7 @@ class MemberStart {
   Credentials credentials_;
   BootstrapEnvironment environment_;
   bool has_data_ = false;
+  bool fails_over_ = false;
   // To be removed after a failure.
   std::vector<NewFiles> new_files_;
   std::vector<NewFiles>

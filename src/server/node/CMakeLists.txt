@@ -27,6 +27,7 @@ kvd_part(server node
     leadership/leader_hold.cc
     leadership/leader_message.cc
     leadership/leadership.cc
+    disk_watch.cc
     lease_keeper.cc
     log_trimmer.cc
     node.cc

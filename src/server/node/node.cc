@@ -4,12 +4,14 @@
 #include <cstdlib>
 #include <future>
 
+#include "base/cause.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/strings.h"
 #include "server/disk/lost_log_marker.h"
 #include "server/membership/member_files.h"
+#include "server/node/disk_watch.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/peers/heartbeat_filter.h"
 #include "server/node/peers/leader_calls.h"
@@ -223,6 +225,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                             .on_removed = [this] { events_.on_end(End::kRemoved, ""); },
                             .on_failed = EndWith(End::kOtherHistory)},
       cluster_, network, *access_, executors.apply, executors.background);
+  disk_watch_ = std::make_unique<DiskWatch>(
+      *this, disk, state.may_open_later, DiskWatch::Events{EndWith(End::kIoError), events_.on_displacement});
   repair_ = std::make_unique<Repair>(*this, disk, network, state.unusable);
   service_ = std::make_unique<ServiceState>(*this, network, *v2_guard_, executors.consensus);
   problems_ = std::make_unique<Problems>(*this, network);
@@ -282,7 +286,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   options.driver.on_tick = [this] { service_->Check(); };
   options.driver.snapshot_bytes = [this] { return space_->db_size() + options_.limits.snapshot_cost_bytes; };
   options.driver.on_unreadable = [this](raft::Index index) {
-    events_.on_end(End::kIoError, base::StrCat("entry ", index, " cannot be read from the log"));
+    disk_watch_->Fail(base::StrCat("entry ", index, " cannot be read from the log"));
   };
   options.driver.on_lost_log = [this, &disk](raft::NodeId leader, raft::Index last_index) {
     const std::string why = LostLogMessage(member_id_, leader, last_index);
@@ -321,7 +325,8 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   hooks.on_removed = [this] { own_membership_->OnRemoved(); };
   hooks.install_snapshot = [this](const raft::Snapshot& snapshot) { return InstallSnapshot(snapshot); };
   hooks.on_log_failure = [this](const absl::Status& status) {
-    events_.on_end(End::kDiskFailed, status.ToString());
+    const std::string why(status.message());
+    base::kFailedSync.Of(status) ? events_.on_end(End::kDiskFailed, why) : disk_watch_->Fail(why);
   };
   return std::make_unique<Replica>(std::move(options),
                                    Replica::Executors{executors_.consensus, executors_.log, executors_.apply,
@@ -330,6 +335,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
 }
 
 absl::Status Node::Load() {
+  if (absl::Status loaded = failover_->Load(); !loaded.ok()) return loaded;
   if (absl::Status loaded = v2_guard_->Load(); !loaded.ok() || replica_->applier().halted()) return loaded;
   limits_->Load();
   return LoadTables(machine());
@@ -389,12 +395,12 @@ void Node::AbandonLogSegment(uint64_t sequence) {
 
 void Node::Housekeep() {
   if (replica_->stopped()) return;
-  if (const std::string failure = store_->failure(); !failure.empty()) events_.on_end(End::kIoError, failure);
+  executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });
   replica_->ExpireRequests();
+  if (!disk_watch_->Check()) return;
   space_->Check();
   repair_->Check();
   snapshots_->RemoveAbandoned();
-  executors_.background.PostAfter(kHousekeeping, [this] { Housekeep(); });
   // The other parts would act on a state that is empty or half applied.
   if (replica_->applier().halted()) return;
   role_->Check(own_membership_->ready());
@@ -432,7 +438,7 @@ bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
   const absl::Status installed =
       snapshots_->Install(snapshot, /*keep=*/repairs || trust() >= Trust::kInDoubt);
   if (!installed.ok()) {
-    events_.on_end(End::kDiskFailed, installed.ToString());
+    disk_watch_->Fail(std::string(installed.message()));
     return false;
   }
   own_membership_->OnSnapshot();

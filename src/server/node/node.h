@@ -67,6 +67,7 @@
 
 namespace kvd::server {
 
+class DiskWatch;
 class Leadership;
 class V2Guard;
 
@@ -75,10 +76,10 @@ class Node final : public PeerReceiver, public HeaderSource {
   // Why a member has to stop.
   enum class End {
     kRemoved,  // from the cluster, and the other members know it
-    // The log or a received snapshot cannot be written. The process must stop at once: nothing that the node still
+    // A sync of the log has failed. The process must stop at once: nothing that the node still
     // does may reach a client or another member.
     kDiskFailed,
-    kIoError,       // of its database or of a read of its log; the next start applies the log again
+    kIoError,       // any other one that has not passed; the next start applies the log again
     kLostLog,       // it lacks entries that it has acknowledged, so it could vote twice in a term
     kOtherHistory,  // its data are not those of the others' cluster
     kFailover,      // its next start takes over, or joins the member that has
@@ -88,6 +89,8 @@ class Node final : public PeerReceiver, public HeaderSource {
   struct Events {
     std::function<void()> on_ready;  // once: the member has caught up, and serves clients
     std::function<void(End cause, const std::string& message)> on_end;
+    std::function<void(const std::string&)> on_displacement =
+        nullptr;  // each change of DiskWatch::displacement
   };
 
   // `members`: the cluster as it is known now. The log may name others.
@@ -136,6 +139,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   const Integrity& integrity() const { return *integrity_; }
   Trust trust() const { return integrity_->trust(); }
   Failover& failover() const { return *failover_; }
+  const DiskWatch& disk_watch() const { return *disk_watch_; }
   Repair& repair() const { return *repair_; }
   ServiceState& service() const { return *service_; }
   Problems& problems() const { return *problems_; }
@@ -226,6 +230,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<HistoryKeeper> history_;
   std::unique_ptr<OwnMembership> own_membership_;
   std::unique_ptr<V2Guard> v2_guard_;
+  std::unique_ptr<DiskWatch> disk_watch_;
   std::unique_ptr<Repair> repair_;
   std::unique_ptr<ServiceState> service_;
   std::unique_ptr<Problems> problems_;

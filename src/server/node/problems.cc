@@ -10,6 +10,7 @@
 #include "base/utf8.h"
 #include "kvdpb/care.pb.h"
 #include "server/node/cluster/failover.h"
+#include "server/node/disk_watch.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
@@ -50,9 +51,17 @@ kvdpb::Report Problems::Own() const {
     problem.set_what(valid(base::StrCat(NameOf(node_.member_id()), " ", what, ".")));
     problem.set_next(valid(next));
   };
-  OfData(add);
-  OfDisk(add);
-  if (node_.service().phase() == ServicePhase::kOutOfService) {
+  const std::string displacement = node_.disk_watch().displacement();
+  if (!displacement.empty()) {
+    add("has lost its data directory, and writes nothing: " + displacement,
+        "Move the directory back, or restart the member to use what is at that path now. If the data are "
+        "deleted and "
+        "no other member has them, first try `kvctl snapshot save FILE`.");
+  } else {
+    OfData(add);
+    OfDisk(add);
+  }
+  if (node_.service().phase() == ServicePhase::kOutOfService && displacement.empty()) {
     add("is out of service: it votes, and sends clients to other members",
         "It returns by itself when the cause is gone and it has caught up.");
   }
@@ -64,7 +73,12 @@ kvdpb::Report Problems::Own() const {
 void Problems::OfData(const Add& add) const {
   const Repair& repair = node_.repair();
   const std::string command = base::StrCat("`kvctl member repair ", NameOf(node_.member_id()), "`");
-  if (const std::string damage = repair.damage(); !damage.empty()) {
+  if (const std::string damage = repair.damage(); !damage.empty() && node_.disk_watch().awaits_reads()) {
+    add("cannot read its database: " + damage,
+        "Check the disk. The member verifies the files again, and continues if they are intact. If the error "
+        "stays "
+        "and no other member has the data: stop it, and run `kvutl salvage`.");
+  } else if (!damage.empty()) {
     add("has a damaged database: " + damage,
         base::StrCat("Check the disk. If no repair runs: ", command,
                      ". If no other member has the data: stop it, and run `kvutl salvage`."));

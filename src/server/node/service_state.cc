@@ -10,6 +10,7 @@
 #include "kvdpb/care.pb.h"
 #include "server/disk/log_membership.h"
 #include "server/node/cluster/silent_peers.h"
+#include "server/node/disk_watch.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
@@ -27,6 +28,7 @@ constexpr int kTimeoutsWithoutQuorum = 3;
 constexpr base::Nanos kBeforeLeaving = std::chrono::milliseconds(2500);
 // With a very short election timeout, ordinary syncs would count as stalls.
 constexpr base::Nanos kShortestStall = std::chrono::milliseconds(250);
+constexpr const char* kDisplaced = "its data directory was moved, replaced or deleted";
 constexpr std::string_view kFlawOfData = "its data are damaged, or differ from those of another member";
 
 // While authentication is off, users and roles decide nothing.
@@ -113,6 +115,7 @@ kvdpb::Report ServiceState::Describe() const {
 ServiceState::Verdict ServiceState::Judge() const {
   using kvdpb::Report;
   if (withdrawn_) return {Report::UNABLE, "it is stopping"};
+  if (!node_.disk_watch().displacement().empty()) return {Report::UNABLE, kDisplaced};
   if (node_.replica().applier().halted() || node_.repair().running()) return {Report::UNABLE, kFlawOfData};
   if (stalled_for() > std::max(election_ / 2, kShortestStall)) return {Report::UNABLE, "its disk is slow"};
   if (node_.trust() == Trust::kDiffers) return {Report::DIFFERS, kFlawOfData};
@@ -285,7 +288,8 @@ void ServiceState::CheckQuorum() {
 }
 
 void ServiceState::Publish() {
-  const char* const bad_data = node_.repair().running()             ? "its database is being replaced"
+  const char* const bad_data = !node_.disk_watch().displacement().empty() ? kDisplaced
+                               : node_.repair().running()                 ? "its database is being replaced"
                                : node_.replica().applier().halted() ? "its database cannot apply the log"
                                : node_.trust() == Trust::kDiffers   ? "it is fenced"
                                                                     : nullptr;

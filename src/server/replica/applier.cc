@@ -692,6 +692,7 @@ void Applier::BeginSnapshot(const std::shared_ptr<const raft::Snapshot>& snapsho
 void Applier::InstallSnapshot(const raft::Snapshot& snapshot) {
   if (!hooks_.install_snapshot(snapshot)) {
     failed_ = true;
+    halted_ = true;
     return;
   }
   halted_ = false;

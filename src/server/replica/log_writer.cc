@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "base/io_error.h"
 #include "base/lent_thread.h"
 #include "base/log.h"
 #include "base/mutant.h"
@@ -63,14 +64,23 @@ base::Nanos LogWriter::slow_writes() const {
 
 LogWriter::Outcome LogWriter::Check(const absl::Status& status) {
   if (status.ok()) return Outcome::kWritten;
-  if (status.code() == absl::StatusCode::kResourceExhausted) {
+  const base::IoFault fault = base::FaultOf(status);
+  if (fault == base::IoFault::kNoSpace) {
     if (!waiting_for_space_) {
       KVD_LOG(kError, "the disk of the log is full; writes wait until there is space", {"error", status});
     }
     waiting_for_space_ = true;
     return Outcome::kNoSpace;
   }
-  KVD_LOG(kError, "the log cannot be written; what was written may be lost", {"error", status});
+  if (fault != base::IoFault::kOther) {
+    const base::Nanos now = executor_.clock().Monotonic();
+    if (!failing_since_) {
+      KVD_LOG(kWarn, "a write of the log has failed; trying again", {"error", status});
+      failing_since_ = now;
+    }
+    if (now - *failing_since_ < base::RetryTime(fault)) return Outcome::kLater;
+  }
+  KVD_LOG(kError, "the log cannot be written; no further write is acknowledged", {"error", status});
   KVD_PROBE("log/sync failed");
   failed_ = true;
   callbacks_.on_failure(status);
@@ -129,6 +139,7 @@ void LogWriter::WriteQueued() {
     if (scheduled_) executor_.Post([this] { WriteQueued(); });
   }
   if (writing_.empty() || failed_) return;
+  if (suspended_) return Pause(Outcome::kLater);
   base::Nanos start = executor_.clock().Monotonic();
 
   bool sync = false;
@@ -143,6 +154,7 @@ void LogWriter::WriteQueued() {
   if (sync) {
     if (Outcome o = Check(wal_.Sync()); o != Outcome::kWritten) return Pause(o);
   }
+  failing_since_.reset();
   if (waiting_for_space_) {
     KVD_LOG(kInfo, "the disk of the log has space again");
     waiting_for_space_ = false;
@@ -178,8 +190,8 @@ void LogWriter::WriteQueued() {
 
 void LogWriter::Pause(Outcome outcome) {
   if (outcome == Outcome::kFailed) return;
-  KVD_PROBE("log/full disk");
-  no_space_.store(true, std::memory_order_release);
+  if (outcome == Outcome::kNoSpace) KVD_PROBE("log/full disk");
+  no_space_.store(outcome == Outcome::kNoSpace, std::memory_order_release);
   last_entries_ = 0;  // more entries could not be written either
   // Each new job comes here too, and must not add attempts of its own.
   if (std::exchange(will_retry_, true)) return;
@@ -202,6 +214,7 @@ void LogWriter::Checkpoint(raft::SnapshotMeta marker) {
       keeps_more_ = wal_.ReleaseTo(released_, keep_after_);
     } else {
       waiting_for_space_ = false;
+      failing_since_.reset();
     }
   });
 }
@@ -232,8 +245,8 @@ void LogWriter::SaveCommit(raft::Index commit) {
     const wal::HardState hard = ToWal(hard_);
     absl::Status status = wal_.Append(&hard, {});
     if (status.ok()) status = wal_.Sync();
-    // On a full disk the next job writes the index.
-    if (!absl::IsResourceExhausted(status)) Check(status);
+    // If the error passes, the next job writes the index.
+    if (!base::CanPass(status)) Check(status);
   });
 }
 

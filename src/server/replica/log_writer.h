@@ -2,9 +2,9 @@
 // share the next sync. Messages that may leave only after the sync are sent from here, which saves a detour
 // through the consensus executor.
 //
-// A failed write or sync is final: nothing is acknowledged afterwards, and the process must stop. (Linux
-// drops the pages of a failed sync, so a second sync would succeed and prove nothing.) A full disk is not a
-// failure: the jobs stay queued, in order, until there is room.
+// After a failed write the jobs stay queued, in order, while the error can pass (base/io_error.h). A failed sync is
+// final: nothing is acknowledged afterwards. (Linux drops the pages of a failed sync, so a second sync would succeed
+// and prove nothing.)
 //
 // Thread-safety: Submit is called by one thread at a time (RaftDriver, on the consensus executor); the rest
 // by any thread. Ownership: borrows the log, the executor and the transport.
@@ -48,7 +48,7 @@ class LogWriter {
   struct Callbacks {
     // Jobs are durable and their messages sent; gets the acknowledgement of the last one.
     absl::AnyInvocable<void(const raft::Persisted&)> on_persisted;
-    // The log has failed for good. Called once; the process must stop.
+    // The log has failed for good. Called once, with an error as of wal::Wal::Sync; the member must stop.
     absl::AnyInvocable<void(const absl::Status&)> on_failure;
   };
 
@@ -69,6 +69,9 @@ class LogWriter {
   // For an orderly stop: writes the last hard state and syncs. `done` runs on the log executor.
   void Finish(absl::AnyInvocable<void()> done);
 
+  // While it is suspended, jobs stay queued.
+  void Suspend(bool suspended) { suspended_ = suspended; }
+
   // Keeps the entries after `index` on disk while there is disk space. To be called several times a second.
   void KeepAfter(raft::Index index);
   wal::EntryIndex& entries();
@@ -87,12 +90,12 @@ class LogWriter {
   const wal::Wal& log() const { return wal_; }
 
  private:
-  enum class Outcome { kWritten, kNoSpace, kFailed };
+  enum class Outcome { kWritten, kNoSpace, kLater, kFailed };
 
   void WriteQueued();
   Outcome Write(const Job& job) ABSL_EXCLUSIVE_LOCKS_REQUIRED(log_role_);
   Outcome Check(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(log_role_);
-  // After kNoSpace: tries again later. After kFailed: does nothing any more.
+  // After kFailed: does nothing any more. Otherwise tries again later.
   void Pause(Outcome outcome) ABSL_EXCLUSIVE_LOCKS_REQUIRED(log_role_);
   absl::Status SaveMarker(const raft::SnapshotMeta& marker) ABSL_EXCLUSIVE_LOCKS_REQUIRED(log_role_);
 
@@ -111,6 +114,7 @@ class LogWriter {
   size_t encoded_ ABSL_GUARDED_BY(log_role_) = 0;
   size_t last_entries_ ABSL_GUARDED_BY(log_role_) = 0;  // in the previous write
   bool waiting_for_space_ ABSL_GUARDED_BY(log_role_) = false;
+  std::optional<base::Nanos> failing_since_ ABSL_GUARDED_BY(log_role_);  // for another reason than disk space
   bool will_retry_ ABSL_GUARDED_BY(log_role_) = false;
   bool failed_ ABSL_GUARDED_BY(log_role_) = false;
   raft::HardState hard_ ABSL_GUARDED_BY(log_role_);       // the newest one
@@ -123,6 +127,7 @@ class LogWriter {
   std::atomic<raft::Index> keep_after_{0};
   std::atomic<bool> keeps_more_{false};  // than this member needs
   std::atomic<bool> no_space_{false};
+  std::atomic<bool> suspended_{false};
   std::atomic<bool> is_slow_{false};
   int slow_in_a_row_ ABSL_GUARDED_BY(log_role_) = 0;
   std::atomic<base::Nanos> slow_write_{};

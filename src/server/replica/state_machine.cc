@@ -1,6 +1,7 @@
 #include "server/replica/state_machine.h"
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 
@@ -24,9 +25,9 @@ TableRows RowsOf(const storage::Store& store, storage::Table table) {
   return rows;
 }
 
-void LoadAlarms(const storage::Store& store, Alarms& alarms) {
+void LoadAlarms(const TableRows& rows, Alarms& alarms) {
   alarms.Reset();
-  for (const auto& [key, value] : RowsOf(store, storage::Table::kAlarm)) {
+  for (const auto& [key, value] : rows) {
     Alarms::Alarm alarm;
     if (!Alarms::Decode(key, &alarm)) {
       KVD_LOG(kWarn, "ignoring an alarm in the store that cannot be read", {"size", key.size()});
@@ -44,16 +45,24 @@ void LoadAlarms(const storage::Store& store, Alarms& alarms) {
 
 absl::Status LoadTables(const storage::Store& store, Cluster& cluster, Alarms& alarms, AuthStore& auth,
                         absl::FunctionRef<void(const LeaseRecord&)> on_lease) {
+  // No part gets a table that was read only in part. Without its users, a member would admit every client.
+  using storage::Table;
+  const storage::DamageProbe probe;
+  std::map<Table, TableRows> rows;
+  for (const Table table : {Table::kMembers, Table::kMembersRemoved, Table::kCluster, Table::kAlarm,
+                            Table::kAuth, Table::kAuthUsers, Table::kAuthRoles, Table::kLease}) {
+    rows[table] = RowsOf(store, table);
+  }
+  if (probe.found()) return probe.status();
   absl::Status loaded =
-      cluster.Load(RowsOf(store, storage::Table::kMembers), RowsOf(store, storage::Table::kMembersRemoved),
-                   RowsOf(store, storage::Table::kCluster));
+      cluster.Load(rows.at(Table::kMembers), rows.at(Table::kMembersRemoved), rows.at(Table::kCluster));
   if (!loaded.ok()) return loaded;
-  LoadAlarms(store, alarms);
-  loaded = auth.Load([&store](AuthTable table, AuthStore::Visit visit) {
-    store.ForEachInTable(BatchAuthTables::TableOf(table), visit);
+  LoadAlarms(rows.at(Table::kAlarm), alarms);
+  loaded = auth.Load([&rows](AuthTable table, AuthStore::Visit visit) {
+    for (const auto& [key, value] : rows.at(BatchAuthTables::TableOf(table))) visit(key, value);
   });
   if (!loaded.ok()) return loaded;
-  for (const auto& [key, value] : RowsOf(store, storage::Table::kLease)) {
+  for (const auto& [key, value] : rows.at(Table::kLease)) {
     absl::StatusOr<LeaseRecord> record = DecodeLeaseRecord(value);
     if (!record.ok()) return record.status();
     if (record->id < 0 && KVD_MUTANT("lease_that_cannot_be_loaded")) return absl::DataLossError("planted");
@@ -66,9 +75,10 @@ absl::Status LoadTables(const StateMachine& machine) {
   absl::Status loaded = LoadTables(machine.store, machine.cluster, machine.alarms, machine.auth,
                                    [&machine](const LeaseRecord& lease) { machine.lessor.Recover(lease); });
   if (!loaded.ok()) return loaded;
+  const storage::DamageProbe probe;
   machine.store.ForEachLeasedKey(
       [&machine](std::string_view key, int64_t lease) { machine.lessor.Attach(lease, key); });
-  return absl::OkStatus();
+  return probe.status();
 }
 
 }  // namespace kvd::server

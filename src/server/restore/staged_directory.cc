@@ -32,7 +32,7 @@ std::string ParentOf(const std::string& path) {
 
 // The spelling that all names of a place have in common, whether it exists or not.
 std::string CanonicalIn(const base::FileSystem& fs, const std::string& path) {
-  if (&fs != &base::PosixFileSystem()) return WithoutSlash(path);
+  if (!fs.is_real()) return WithoutSlash(path);
   std::error_code error;
   const std::filesystem::path whole = std::filesystem::absolute(path, error);
   const std::filesystem::path found = std::filesystem::weakly_canonical(whole, error);
@@ -41,7 +41,7 @@ std::string CanonicalIn(const base::FileSystem& fs, const std::string& path) {
 
 bool IsLinkIn(const base::FileSystem& fs, const std::string& path) {
   std::error_code ignored;
-  return &fs == &base::PosixFileSystem() && std::filesystem::is_symlink(path, ignored);
+  return fs.is_real() && std::filesystem::is_symlink(path, ignored);
 }
 
 bool IsAtOrBelow(const std::string& path, const std::string& dir) {
@@ -111,15 +111,20 @@ bool StagedDirectory::AwaitsLog() const {
 absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, const std::string& wal_dir,
                                                  base::FileSystem& fs) {
   const StagedDirectory place(data_dir, wal_dir, fs);
-  const bool has_member = fs.Exists(place.member_).value_or(false);
+  absl::Status unknown;
+  const auto exists = [&](const std::string& path) {
+    const absl::StatusOr<bool> found = fs.Exists(path);
+    unknown.Update(found.status());
+    return found.value_or(false);
+  };
+  const bool has_member = exists(place.member_);
   const std::string aside = base::JoinPath(place.data_dir_, file_name::kBeforeUnfinishedRestore);
-  if ((!has_member || place.AwaitsLog()) && fs.Exists(aside).value_or(false)) {
+  if ((!has_member || place.AwaitsLog()) && exists(aside)) {
     return absl::FailedPreconditionError(
         base::StrCat("a restore into ", data_dir,
                      " still runs or was interrupted. Repeat it. The old data are in ", aside));
   }
-  if (has_member ? !place.AwaitsLog() : !fs.Exists(place.building_member_).value_or(false))
-    return absl::OkStatus();
+  if (has_member ? !place.AwaitsLog() : !exists(place.building_member_)) return unknown;
   return absl::FailedPreconditionError(
       base::StrCat("a restore into ", data_dir, " still runs or was interrupted. Repeat it, or delete ",
                    has_member ? place.member_ : place.building_member_, " to start without its data"));
@@ -172,7 +177,7 @@ absl::Status StagedDirectory::CheckReplaceable() {
       fs_.Exists(base::JoinPath(member_, file_name::kDatabases)).value_or(true) && !AwaitsLog())
     return absl::FailedPreconditionError(base::StrCat(
         "wal-dir \"", given_wal_, "\" cannot be read: correct it, or create it if the log is lost"));
-  if (!given_wal_.empty() && &fs_ == &base::PosixFileSystem()) {
+  if (!given_wal_.empty() && fs_.is_real()) {
     if (absl::Status own = CheckStoppedWithOwnLog(DiskOptionsFor(data_dir_, given_wal_)); !own.ok())
       return own;
   }
@@ -212,7 +217,7 @@ absl::Status StagedDirectory::CreateWithParents(const std::string& dir) {
 
 // One user runs the member, so the database and the log get the same owner.
 void StagedDirectory::FindOwner() {
-  if (&fs_ != &base::PosixFileSystem()) return;
+  if (!fs_.is_real()) return;
   std::optional<FileOwner> found = OtherOwnerOf(member_);
   if (!found.has_value()) found = OtherOwnerOf(data_dir_);
   if (!found.has_value() && !final_wal_.empty()) found = OtherOwnerOf(final_wal_);

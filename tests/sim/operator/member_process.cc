@@ -34,7 +34,7 @@ MemberProcess::MemberProcess(const ProcessSurroundings& surroundings, size_t mac
     : surroundings_(surroundings),
       world_(surroundings.network.world()),
       machine_(machine),
-      config_(server::AfterFailover(std::move(config), disk.fs())),
+      config_(server::AfterFailover(std::move(config), disk.fs()).value()),
       disk_(disk),
       obstacle_(obstacle),
       random_(seed),

@@ -30,10 +30,28 @@ class NoDescriptors {
   rlimit before_{};
 };
 
-TEST(IoError, NoDescriptorForAFlush_TheStoreOpensAgainWithItsKeysLeasesAndWatches) {
+class IoError : public testing::Test {
+  void SetUp() override {
 #if defined(__SANITIZE_ADDRESS__)
-  GTEST_SKIP() << "UBSan opens a pipe to check an object's type, and reports a valid object if it cannot";
+    GTEST_SKIP() << "UBSan opens a pipe to check an object's type, and reports a valid object if it cannot";
 #endif
+  }
+};
+
+TEST_F(IoError, NoDescriptorWhenTheLogBeginsAFile_TheWriteSucceeds) {
+  const Directory directory;
+  const auto member = Must(kvd::Member::Start({.data_dir = directory / "data"}));
+  const std::string prepared = directory / "data/member/wal/next.tmp";
+  const std::string megabyte(1'000'000, 'v');
+  for (int i = 0; i < 31; ++i) Must(member->client().Put("key", megabyte, 0, kPatient));
+  ASSERT_TRUE(
+      Eventually([&] { return std::filesystem::exists(prepared) && !std::filesystem::is_empty(prepared); }));
+  const NoDescriptors none;
+  for (int i = 0; i < 2; ++i) Must(member->client().Put("key", megabyte, 0, kPatient));
+  EXPECT_FALSE(std::filesystem::exists(prepared));
+}
+
+TEST_F(IoError, NoDescriptorForAFlush_TheStoreOpensAgainWithItsKeysLeasesAndWatches) {
   const Directory directory;
   const auto member = Must(kvd::Member::Start({.data_dir = directory / "data"}));
   kvd::Client& client = member->client();

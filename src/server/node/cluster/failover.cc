@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_join.h"
+#include "base/io_error.h"
 #include "base/strings.h"
 #include "server/membership/founders.h"
 #include "server/membership/member_files.h"
@@ -21,8 +22,9 @@ absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::
   return record;
 }
 
-FailoverRecord ReadFailover(base::FileSystem& fs, const std::string& member_dir) {
-  return TryReadFailover(fs, member_dir).value_or(FailoverRecord());
+absl::StatusOr<FailoverRecord> ReadFailover(base::FileSystem& fs, const std::string& member_dir) {
+  const absl::StatusOr<FailoverRecord> record = TryReadFailover(fs, member_dir);
+  return record.ok() || base::CanPass(record.status()) ? record : FailoverRecord();
 }
 
 absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir,
@@ -44,8 +46,13 @@ Failover::Failover(Node& node, PeerNetwork& network, base::FileSystem& fs, std::
       network_(network),
       fs_(fs),
       member_dir_(std::move(member_dir)),
-      on_end_(std::move(on_end)),
-      record_(ReadFailover(fs, member_dir_)) {}
+      on_end_(std::move(on_end)) {}
+
+absl::Status Failover::Load() {
+  const absl::StatusOr<FailoverRecord> record = ReadFailover(fs_, member_dir_);
+  if (record.ok()) record_ = *record;
+  return record.status();
+}
 
 std::string Failover::Refusal() const {
   if (has_ended_) return "a failover is under way";

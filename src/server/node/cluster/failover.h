@@ -22,8 +22,9 @@ using kvdpb::FailoverRecord;
 
 // Returns an empty record if the file does not exist. Errors: kDataLoss if it cannot be parsed; file system errors.
 absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir);
-// Returns an empty record after an error too. A start without --force-new-cluster reports that error.
-FailoverRecord ReadFailover(base::FileSystem& fs, const std::string& member_dir);
+// Fails only with an error that can pass, and returns an empty record after the others. A start without
+// --force-new-cluster reports those.
+absl::StatusOr<FailoverRecord> ReadFailover(base::FileSystem& fs, const std::string& member_dir);
 absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir, const FailoverRecord& record);
 // Why a member with this record exits.
 std::string FailoverMessage(const FailoverRecord& record);
@@ -34,6 +35,8 @@ class Failover {
   Failover(Node& node, PeerNetwork& network, base::FileSystem& fs, std::string member_dir,
            std::function<void(const FailoverRecord&)> on_end);
 
+  // Before the other calls. Errors: as ReadFailover.
+  absl::Status Load();
   void Request(const kvdpb::FailoverRequest& request,
                std::function<void(const kvdpb::FailoverResponse&)> done);
   // peer_path::kSuccessor.
@@ -54,7 +57,7 @@ class Failover {
   base::FileSystem& fs_;
   const std::string member_dir_;
   const std::function<void(const FailoverRecord&)> on_end_;
-  const FailoverRecord record_;  // at the start
+  FailoverRecord record_;  // at the start
   mutable base::Mutex mutex_;
   std::string rival_ ABSL_GUARDED_BY(mutex_);
   base::Nanos rival_seen_ ABSL_GUARDED_BY(mutex_){0};

@@ -173,6 +173,13 @@ void HistoryKeeper::Adopt(uint64_t id) {
   if (state_.id == 0) state_.id = id;
 }
 
+bool HistoryKeeper::AdoptStoredId() {
+  const storage::DamageProbe probe;
+  const uint64_t newest = NewestHistoryIn(parts_.store);
+  if (!probe.found()) Adopt(newest);
+  return !probe.found();
+}
+
 uint64_t HistoryKeeper::InLease(uint32_t generation) const {
   const ErrorOr<Lessor::Info> lease = parts_.lessor.TimeToLive(LeaseOfGeneration(generation), false);
   return lease.ok() ? HistoryOfLease(lease->id, lease->granted_ttl_s) : 0;
@@ -209,7 +216,7 @@ void HistoryKeeper::FindIdInOldData() {
     base::MutexLock lock(mutex_);
     if (!replaying_) return;
   }
-  Adopt(NewestHistoryIn(parts_.store));
+  if (!AdoptStoredId()) return;
   base::MutexLock lock(mutex_);
   replaying_ = false;
 }
@@ -293,8 +300,7 @@ bool HistoryKeeper::JoinerHasItsHistory() {
     return false;
   }
   // If there is no ID yet, it will be marked as late.
-  Adopt(NewestHistoryIn(parts_.store));
-  return true;
+  return AdoptStoredId();
 }
 
 bool HistoryKeeper::AnyMemberHasRun() const {
@@ -320,8 +326,8 @@ void HistoryKeeper::KeepLease() {
   const HistoryState now = state();
   if (now.id == 0) {
     if (GrantsAreRefused()) return;
-    const uint64_t found = now.origin != 0 ? InLease(now.first_generation) : NewestHistoryIn(parts_.store);
-    if (found != 0) return Adopt(found);
+    if (now.origin != 0) Adopt(InLease(now.first_generation));
+    if ((now.origin == 0 && !AdoptStoredId()) || state().id != 0) return;
     return ProposeGrant(
         MakeHistoryId(std::max(now.first_generation, 1U), /*named_late=*/true, random_.Next()));
   }

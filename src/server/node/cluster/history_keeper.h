@@ -96,6 +96,8 @@ class HistoryKeeper {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Does nothing if the ID is known.
   void Adopt(uint64_t id);
+  // False if the store cannot be read.
+  bool AdoptStoredId();
   // The history in the lease of this generation; 0 if there is none.
   uint64_t InLease(uint32_t generation) const;
   bool Replayed() const;

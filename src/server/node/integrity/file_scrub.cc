@@ -174,10 +174,11 @@ absl::Status FileScrub::VerifyLogSegment(const std::string& path) {
   wal::SegmentName::Parse(ScrubFileName(path), &name);
   if (damaged_segment_ && name.sequence <= *damaged_segment_) return absl::OkStatus();
   const auto pace = [this](size_t bytes) { return Pace(bytes); };
-  const auto open = [this, &pace](const std::string& file) {
+  const auto open = [this, &pace](const std::string& file) -> absl::StatusOr<std::unique_ptr<base::File>> {
     const base::CopyWatch::Own own(options_.copies, file);
-    const bool has_page_cache = &fs_ == &base::PosixFileSystem();
-    return has_page_cache ? base::OpenUncached(file, pace) : fs_.Open(file, base::FileSystem::Mode::kRead);
+    if (!fs_.is_real()) return fs_.Open(file, base::FileSystem::Mode::kRead);
+    const absl::StatusOr<base::ResolvedPath> at = fs_.Resolve(file, base::FileSystem::Access::kRead);
+    return at.ok() ? base::OpenUncached(at->name, pace) : at.status();
   };
   const base::CopyWatch::Own own_mark(options_.copies, wal::kSyncedMarkName);
   const auto verify = [&] { return wal::VerifySegment(fs_, options_.wal_dir, name, open); };

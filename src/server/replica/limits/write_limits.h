@@ -42,7 +42,7 @@ class WriteLimits final : public storage::StoreObserver {
   WriteLimits(const storage::Store& store, const AuthStore& auth, const base::Clock& clock)
       : store_(store), auth_(auth), clock_(clock) {}
 
-  // Reads the limits from the store. Before the first request.
+  // Reads the limits from the store. Before the first request, or on the apply executor.
   void Load();
 
   // Whether a client's request may be proposed. If so, and if a limit counts it, *done is replaced by a callback that
