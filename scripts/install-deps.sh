@@ -23,7 +23,7 @@ else
 fi
 program_packages=("${library_packages[@]}" mold make git libjemalloc-dev)
 build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
-test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace iproute2 util-linux e2fsprogs prometheus haproxy monit
+test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace libseccomp2 libc-l10n iproute2 util-linux e2fsprogs prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-websocket python3-yaml groff-base ca-certificates)
 dist_packages=(binutils ca-certificates jq python3 python3-venv dpkg-dev mmdebstrap)
 long_test_packages=(buildah postgresql systemd-container default-jdk-headless maven)

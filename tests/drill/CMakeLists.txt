@@ -86,4 +86,20 @@ if(NOT KVD_SANITIZE)
   kvd_long_tests(kubernetes drill_ api_server)
 endif()
 
+# Failed file calls and moved directories, in a server and in the library.
+if(NOT KVD_SANITIZE)
+  function(kvd_files_drill name script timeout)
+    add_test(NAME drill_${name} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/files/${script}.py ${ARGN}
+      --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(drill_${name} PROPERTIES LABELS drill TIMEOUT ${timeout} SKIP_RETURN_CODE 77
+      ENVIRONMENT "KVD_LIBRARY=$<TARGET_FILE:kvd_embed>;PYTHONDONTWRITEBYTECODE=1")
+  endfunction()
+  kvd_files_drill(moved_directory moved_directory 600)
+  kvd_files_drill(io_errors_known io_errors 900 --known)
+  kvd_files_drill(io_errors_short io_errors 900 --rounds 8)
+  kvd_files_drill(io_errors_long io_errors 3600)
+  kvd_files_drill(io_errors_lasting io_errors 3600 --seed 2 --seconds 12 --rounds 30)
+  kvd_long_tests(io-errors drill_ io_errors_long io_errors_lasting)
+endif()
+
 kvd_allow_for_sanitizers()

@@ -24,12 +24,13 @@ NOTIF_RECV, NOTIF_SEND, CONTINUE = 0xC0502100, 0xC0182101, 1
 NOTIFICATION = struct.Struct("QIIiIQ6Q")
 
 
-def install_filter():
-    """For the calling thread, and the processes that it starts. Returns the listener, or -1."""
-    seccomp, fsync, fdatasync = SYSTEM_CALLS[platform.machine()]
+def install_filter(calls=None):
+    """For the calling thread, and the processes that it starts. `calls` replace the syncs. Returns the listener, or -1."""
+    seccomp, *syncs = SYSTEM_CALLS[platform.machine()]
+    calls = calls or syncs
     load, jump_if_equal, give = 0x20, 0x15, 0x06
-    program = [(load, 0, 0, 0), (jump_if_equal, 2, 0, fsync), (jump_if_equal, 1, 0, fdatasync), (give, 0, 0, RET_ALLOW),
-               (give, 0, 0, RET_USER_NOTIF)]
+    program = [(load, 0, 0, 0), *((jump_if_equal, len(calls) - at, 0, call) for at, call in enumerate(calls)),
+               (give, 0, 0, RET_ALLOW), (give, 0, 0, RET_USER_NOTIF)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *line) for line in program))
     # As with a real disk, only SIGKILL interrupts a sync.
     return ctypes.CDLL(None).syscall(seccomp, SET_MODE_FILTER, NEW_LISTENER | WAIT_KILLABLE,
