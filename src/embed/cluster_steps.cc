@@ -1,5 +1,7 @@
 #include "embed/cluster_steps.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 #include "client/codec.h"
 #include "client/lease_keeper.h"
@@ -68,10 +70,11 @@ Status TryRemoval(const std::shared_ptr<Connection>& connection, const std::func
       admin.ListMembers(/*serializable=*/false, limit.Rest()).Get();
   const Result<MemberStatus> own = members.ok() ? admin.GetStatus(limit.Rest()).Get() : members.status();
   if (!own.ok()) return own.status();
-  std::vector<MemberInfo> others = *members;
-  std::erase_if(others,
-                [&](const MemberInfo& member) { return member.is_learner || member.id == own->member_id; });
-  if (others.empty()) return {Code::kFailedPrecondition, "the last voter cannot leave; stop it instead"};
+  const auto is_other_voter = [&](const MemberInfo& member) {
+    return !member.is_learner && member.id != own->member_id;
+  };
+  if (std::ranges::none_of(*members, is_other_voter))
+    return {Code::kFailedPrecondition, "the last voter cannot leave; stop it instead"};
   // The leases go first, so a refusal must be known before. Only an administrator may list the users.
   if (const Result<Admin::Names> users = admin.ListUsers(limit.Rest()).Get(); !users.ok())
     return users.status();
@@ -81,10 +84,6 @@ Status TryRemoval(const std::shared_ptr<Connection>& connection, const std::func
   if (!calls.ok()) return calls.status();
   for (Future<Status>& call : *calls) {
     if (Status revoked = call.Get(); !revoked.ok()) return revoked;
-  }
-  // A leader that is removed costs the others an election, and their writes under way.
-  for (const MemberInfo& other : others) {
-    if (!own->is_leader || admin.MoveLeader(other.id, limit.Rest()).Get().ok()) break;
   }
   const Status removed = admin.RemoveMember(own->member_id, limit.Rest()).Get();
   return removed.code() == Code::kNotFound ? Status() : removed;

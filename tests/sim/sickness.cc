@@ -10,6 +10,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "raft_checker.h"
 #include "server/node/integrity/repair.h"
+#include "server/node/leadership/handover.h"
 #include "sim_cluster.h"
 #include "verdict.h"
 
@@ -79,6 +80,7 @@ class SickRun {
     if (!verdict_.failed()) FallSick();
     Load(Seconds(sickness_ == kDiskFull || sickness_ == kLittleSpace ? 25 : 15));
     Observe();
+    if (!verdict_.failed()) ReplaceLeader();
     if (!verdict_.failed()) Cure();
     RunResult result;
     result.failed = verdict_.failed();
@@ -318,6 +320,20 @@ class SickRun {
       Expect(!node.replica().is_leader(), "out of the way", i, "leads");
       Expect(!Serves(i) || (damaged && !node.replica().applier().halted()), "out of the way", i, "serves");
     }
+  }
+
+  void ReplaceLeader() {
+    const size_t leader = cluster_.Leader().value_or(sick_[0]);
+    const auto is_well = [&](size_t i) { return i != leader && cluster_.alive(i) && !IsSick(i); };
+    if (sickness_ == kAllStall || IsSick(leader) || std::ranges::none_of(order_, is_well)) return;
+    const auto leads = [&](size_t i) {
+      return i != leader && cluster_.alive(i) && cluster_.node(i).replica().is_leader();
+    };
+    cluster_.node(leader).handover().Replace(cluster_.id(leader), [](bool) {});
+    Expect(Await(Seconds(5), [&] { return std::ranges::any_of(order_, leads); }), "successor", leader,
+           "still leads");
+    for (const size_t i : sick_)
+      Expect(!leads(i) || Serves(i), "successor", i, "is out of service, and leads");
   }
 
   void CheckMemory(size_t i) {

@@ -6,6 +6,7 @@
 //   quorum        each write at a healthy member succeeds within a second
 //   right copies  no database is replaced unless it is damaged, or the operator has named it
 //   out of the way  a sick member does not lead, and does not serve unless it can. A healthy one serves. If all stall, all serve
+//   successor     a leader that is replaced hands over to a fit voter, if there is one
 //   patience      a stall of up to 4 s takes no member out, and no stall fails a write. After a passing fault it serves
 //   memory        a member that applies nothing keeps a bounded part of its log in memory
 //   lease         a lease that a client renews stays

@@ -11,6 +11,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
 #include "server/node/node.h"
+#include "server/node/unapplied_auth.h"
 #include "server/requests/kv_requests.h"
 #include "server/requests/methods.h"
 #include "storage/store.h"
@@ -77,7 +78,9 @@ bool Gate::auth_in_doubt() const {
 }
 
 void Gate::FindUnappliedAuthChange(std::function<void(bool found)> done) const {
-  node_.service().FindUnappliedAuthChange(std::move(done));
+  node_.replica().driver().WithLog([this, report = std::move(done)](const raft::MemoryLog& log) {
+    report(HasUnappliedAuthChange(node_, log));
+  });
 }
 
 bool Gate::HasAppliedWholeLog() const {

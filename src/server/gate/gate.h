@@ -68,7 +68,7 @@ class Gate {
   Phase phase() const;
   void ObservePhase(std::function<void(Phase)> on_change);
   bool auth_in_doubt() const;
-  // As in ServiceState.
+  // As HasUnappliedAuthChange (node/unapplied_auth.h). `done` runs on the consensus executor.
   void FindUnappliedAuthChange(std::function<void(bool found)> done) const;
   // What a call gets that this member does not serve in its phase.
   // As in ServiceState.

@@ -22,11 +22,13 @@ kvd_part(server node
     integrity/repair.cc
     integrity/scrub_progress.cc
     integrity/state_digest.cc
+    leadership/handover.cc
     leadership/leader_candidacy.cc
     leadership/leader_choice.cc
     leadership/leader_hold.cc
     leadership/leader_message.cc
     leadership/leadership.cc
+    leadership/successor.cc
     disk_watch.cc
     lease_keeper.cc
     log_trimmer.cc
@@ -41,7 +43,9 @@ kvd_part(server node
     snapshot_checks.cc
     snapshot_transfer.cc
     space_guard.cc
+    unapplied_auth.cc
     v2_guard.cc
+    voter_reports.cc
   DEPS kvd_base kvd_raft kvd_storage kvd_server_auth kvd_server_disk kvd_server_lease kvd_server_membership kvd_server_replica
     kvd_server_requests kvd_server_watch absl::synchronization absl::function_ref
   PRIVATE_DEPS kvd_server_config kvd_wal kvd_storage_image kvd_net kvd_net_peer kvd_proto)

@@ -12,6 +12,8 @@
 #include "server/disk/lost_log_marker.h"
 #include "server/membership/member_files.h"
 #include "server/node/disk_watch.h"
+#include "server/node/integrity/repair.h"
+#include "server/node/leadership/handover.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/peers/heartbeat_filter.h"
 #include "server/node/peers/leader_calls.h"
@@ -158,12 +160,14 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
   replica_ = MakeReplica(disk, state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
+  voter_reports_ = std::make_unique<VoterReports>(*this, network);
+  handover_ = std::make_unique<Handover>(*this, network, *voter_reports_);
 
   members_ = std::make_unique<MembershipChanges>(
       MembershipChanges::Options{.strict_reconfig_check = options_.settings.strict_reconfig_check,
                                  .auto_promote_learners = options_.auto_promote_learners,
                                  .election_timeout = options_.ElectionTimeout()},
-      cluster_, *replica_, network, *access_, executors.consensus, executors.background);
+      cluster_, *replica_, network, *access_, *handover_, executors.consensus, executors.background);
   role_ = std::make_unique<ReadReplicaRole>(
       ReadReplicaRole::Options{.enabled = options_.settings.read_replica,
                                .apply_level = options_.apply_level,
@@ -228,7 +232,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   disk_watch_ = std::make_unique<DiskWatch>(
       *this, disk, state.may_open_later, DiskWatch::Events{EndWith(End::kIoError), events_.on_displacement});
   repair_ = std::make_unique<Repair>(*this, disk, network, state.unusable);
-  service_ = std::make_unique<ServiceState>(*this, network, *v2_guard_, executors.consensus);
+  service_ = std::make_unique<ServiceState>(*this, *voter_reports_, *v2_guard_, executors.consensus);
   problems_ = std::make_unique<Problems>(*this, network);
   peer_requests_ = std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
                                                                       .cluster = cluster_,
@@ -353,14 +357,12 @@ void Node::Start() {
 
 void Node::HandOver(base::Nanos limit) {
   service_->Withdraw();
-  const uint64_t preferred = leadership_->Withdraw();
+  leadership_->Withdraw();
   if (!replica_->is_leader()) return;
-  const uint64_t successor = preferred != 0 ? preferred : replica_->SuccessorOf(member_id_);
-  if (successor == 0) return;
   auto done = std::make_shared<std::promise<void>>();
   std::future<void> finished = done->get_future();
-  replica_->MoveLeader(successor, [this, done](Error error) {
-    if (error != Error::kOk) return done->set_value();
+  handover_->Replace(member_id_, [this, done](bool ok) {
+    if (!ok) return done->set_value();
     executors_.background.PostAfter(kRelayTime, [done] { done->set_value(); });
   });
   finished.wait_for(limit);

@@ -1,12 +1,13 @@
 // A member of the cluster without its servers for clients: the replica, and the parts that keep it going.
 // This is the only place that knows all of them; they know one another only through the interfaces that they
-// get, except repair(), service() and problems(), which judge the whole node. The program and the simulation
-// differ only in the disk, the executors and the network that they pass.
+// get, except repair(), service(), handover() and problems(), which judge the whole node. The program and the
+// simulation differ only in the disk, the executors and the network that they pass.
 //
 //   replica()         requests, log, consensus and state machine
 //   members()         changes of the membership
 //   leases()          expiry and renewal of leases
 //   leadership()      the preferred leader, and an operator's transfers
+//   handover()        replaces a leader that stops, is removed or is not fit
 //   space()           quota and disk
 //   limits()          limits for the keys with a prefix, and for the writes of a user
 //   version()         version and apply level of the cluster
@@ -68,6 +69,7 @@
 namespace kvd::server {
 
 class DiskWatch;
+class Handover;
 class Leadership;
 class V2Guard;
 
@@ -120,6 +122,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   const LeaseKeeper& leases() const { return *leases_; }
   Leadership& leadership() { return *leadership_; }
   const Leadership& leadership() const { return *leadership_; }
+  Handover& handover() { return *handover_; }
   SpaceGuard& space() { return *space_; }
   const SpaceGuard& space() const { return *space_; }
   const ClusterVersion& version() const { return *version_; }
@@ -215,6 +218,8 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<RaftTransport> transport_;
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<Access> access_;
+  std::unique_ptr<VoterReports> voter_reports_;
+  std::unique_ptr<Handover> handover_;
   std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<ReadReplicaRole> role_;
   std::unique_ptr<Failover> failover_;

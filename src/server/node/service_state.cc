@@ -1,22 +1,19 @@
 #include "server/node/service_state.h"
 
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 #include "base/log.h"
 #include "base/mutant.h"
-#include "base/strings.h"
 #include "kvdpb/care.pb.h"
-#include "server/disk/log_membership.h"
 #include "server/node/cluster/silent_peers.h"
 #include "server/node/disk_watch.h"
 #include "server/node/integrity/repair.h"
+#include "server/node/leadership/handover.h"
 #include "server/node/node.h"
-#include "server/node/peers/peer_paths.h"
+#include "server/node/unapplied_auth.h"
 #include "server/node/v2_guard.h"
 #include "server/replica/fence.h"
-#include "server/requests/log_entry.h"
 
 namespace kvd::server {
 namespace {
@@ -31,47 +28,11 @@ constexpr base::Nanos kShortestStall = std::chrono::milliseconds(250);
 constexpr const char* kDisplaced = "its data directory was moved, replaced or deleted";
 constexpr std::string_view kFlawOfData = "its data are damaged, or differ from those of another member";
 
-// While authentication is off, users and roles decide nothing.
-bool ChangesPermissions(RequestField field, bool auth_enabled) {
-  switch (field) {
-    case RequestField::kAuthEnable:
-      return true;
-    case RequestField::kAuthDisable:
-    case RequestField::kAuthUserAdd:
-    case RequestField::kAuthUserDelete:
-    case RequestField::kAuthUserChangePassword:
-    case RequestField::kAuthUserGrantRole:
-    case RequestField::kAuthUserRevokeRole:
-    case RequestField::kAuthRoleAdd:
-    case RequestField::kAuthRoleDelete:
-    case RequestField::kAuthRoleGrantPermission:
-    case RequestField::kAuthRoleRevokePermission:
-      return auth_enabled;
-    default:
-      return false;
-  }
-}
-
-// The member may have enforced such an entry before a crash, without having saved its commit index.
-bool HasUnappliedAuthChange(const Node& node, const raft::MemoryLog& log) {
-  const raft::Index applied(node.replica().applier().applied_index());
-  if (applied + 1 < log.FirstIndex()) return true;  // some entries are only on disk
-  const bool auth_enabled = node.auth().enabled();
-  for (const raft::Entry& entry : EntriesBetween(log, applied, log.LastIndex())) {
-    LogRequest request;
-    if (entry.type == raft::EntryType::kNormal && DecodeLogEntry(entry.data.view(), &request) &&
-        ChangesPermissions(request.field, auth_enabled)) {
-      return true;
-    }
-  }
-  return false;
-}
-
 }  // namespace
 
-ServiceState::ServiceState(Node& node, PeerNetwork& network, V2Guard& v2_guard, base::Executor& consensus)
+ServiceState::ServiceState(Node& node, VoterReports& reports, V2Guard& v2_guard, base::Executor& consensus)
     : node_(node),
-      network_(network),
+      reports_(reports),
       v2_guard_(v2_guard),
       consensus_(consensus),
       election_(node.options().ElectionTimeout()) {}
@@ -88,12 +49,6 @@ void ServiceState::OnReady() {
 
 bool ServiceState::auth_in_doubt() const {
   return phase() == ServicePhase::kWithoutQuorum ? unapplied_auth_.load() : !node_.own_membership().ready();
-}
-
-void ServiceState::FindUnappliedAuthChange(std::function<void(bool found)> done) const {
-  node_.replica().driver().WithLog([this, report = std::move(done)](const raft::MemoryLog& log) {
-    report(HasUnappliedAuthChange(node_, log));
-  });
 }
 
 base::Nanos ServiceState::stalled_for() const {
@@ -157,14 +112,15 @@ void ServiceState::Check() {
   const auto works = [is_out](const Voter& voter) {
     return is_out || voter.fitness != kvdpb::Report::UNABLE;
   };
-  behind_ = ready_ && MostServing([&](const Voter& voter) { return voter.outruns && works(voter); }) &&
+  behind_ = ready_ &&
+            MostServing([&](const Voter& voter) { return goals_[voter.id].missed && works(voter); }) &&
             !KVD_MUTANT("stalled_member_serves");
   if (KVD_MUTANT("all_stalled_members_leave") && ready_ && stalled > election_) behind_ = true;
   lacks_space_ = ready_ && lacks_space && MajorityHasSpace();
   others_serve_ = CountServing([](const Voter&) { return true; }) > 0 &&
                   node_.time_without_leader() < kTimeoutsWithoutQuorum * election_;
   if (should_follow || (replica.is_leader() && stalled > election_ && MostServing(works)))
-    HandOver(Describe());
+    node_.handover().YieldToFitter();
   if (!ready_) CheckQuorum();
   Publish();
 }
@@ -173,14 +129,11 @@ void ServiceState::Check() {
 // whether a goal is open.
 bool ServiceState::FollowGoals() {
   bool is_open = false;
-  for (auto& [id, voter] : voters_) {
-    const bool reached = applied_ >= voter.goal;
-    if (reached || Now() >= voter.goal_until) {
-      voter.outruns = !reached;
-      voter.goal = voter.applied;
-      voter.goal_until = Now() + election_ + kBeforeLeaving;
-    }
-    is_open = is_open || (applied_ < voter.goal && Now() < voter.valid_until);
+  for (const auto& [id, voter] : reports_.voters()) {
+    Goal& goal = goals_[id];
+    const bool reached = applied_ >= goal.index;
+    if (reached || Now() >= goal.until) goal = {voter.applied, Now() + election_ + kBeforeLeaving, !reached};
+    is_open = is_open || (applied_ < goal.index && Now() < voter.valid_until);
   }
   return is_open;
 }
@@ -188,39 +141,12 @@ bool ServiceState::FollowGoals() {
 void ServiceState::AskVoters() {
   if (Now() < next_question_) return;
   next_question_ = Now() + election_ / 4;
-  for (const Member& member : node_.cluster().View()->Members()) {
-    if (member.id == node_.member_id() || member.is_learner || std::exchange(voters_[member.id].asking, true))
-      continue;
-    network_.Ask(member.peer_urls, {"GET", std::string(peer_path::kState), {}, election_},
-                 [this, id = member.id](const absl::StatusOr<PeerAnswer>& response) {
-                   consensus_.Post([this, id, response] { OnResponse(id, response); });
-                 });
-  }
-}
-
-void ServiceState::OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response) {
-  Voter& voter = voters_[id];
-  voter.asking = false;
-  const auto take = [&](uint64_t applied, int fitness, bool serves) {
-    voter.valid_until = Now() + 2 * election_;
-    voter.applied = applied;
-    voter.fitness = fitness;
-    voter.serves = serves;
-  };
-  if (const std::optional<kvdpb::Report> report = Decode(id, response)) {
-    take(report->applied_index(), report->fitness(), report->serves());
-  } else if (response.ok() && response->status == 404) {
-    // etcd and kvd before 0.4 say nothing. They are taken to apply the committed entries that they have.
-    take(node_.replica().state().commit, kvdpb::Report::FIT, true);
-    for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
-      if (lag.follower == id && lag.time > election_ / 2) voter.fitness = kvdpb::Report::UNABLE;
-    }
-  }
+  reports_.Ask();
 }
 
 int ServiceState::CountServing(absl::FunctionRef<bool(const Voter&)> counts) const {
   int count = 0;
-  for (const auto& [id, voter] : voters_) {
+  for (const auto& [id, voter] : reports_.voters()) {
     if (Now() < voter.valid_until && voter.serves && counts(voter)) ++count;
   }
   return count;
@@ -238,25 +164,6 @@ bool ServiceState::MajorityHasSpace() const {
     return voter.fitness == kvdpb::Report::FIT || (lacks_space_ && voter.fitness == kvdpb::Report::UNABLE);
   };
   return CountServing(has_space) > voters / 2;
-}
-
-// Proposals wait during a transfer, so one that fails is not repeated at once.
-void ServiceState::HandOver(const kvdpb::Report& own) {
-  if (Now() < next_handover_ || KVD_MUTANT("sick_member_leads")) return;
-  std::optional<std::tuple<bool, int, uint64_t, uint64_t>> best;
-  for (const auto& [id, voter] : voters_) {
-    if (Now() >= voter.valid_until || voter.fitness >= own.fitness() || !network_.ActiveSince(id)) continue;
-    const std::tuple rank(id != last_successor_, -voter.fitness, voter.applied, id);
-    if (!best || rank > *best) best = rank;
-  }
-  if (!best) return;
-  last_successor_ = std::get<3>(*best);
-  next_handover_ = Now() + 2 * election_;
-  KVD_LOG(kWarn, "another member is fitter; giving up the leadership",
-          {"successor", base::HexId(last_successor_)},
-          {"fitness", kvdpb::Report::Fitness_Name(own.fitness())},
-          {"stalled-for-ms", stalled_for() / std::chrono::milliseconds(1)});
-  node_.replica().driver().TransferLeadership(last_successor_, [](raft::TransferResult) {});
 }
 
 // The member's data must be those of its cluster at some point in time, and the newest that it knows of.

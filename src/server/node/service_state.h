@@ -3,7 +3,7 @@
 // and appending.
 //
 // A member that waits for its disk or its link, or lacks disk space, asks the other voters about their state
-// (peer_path::kState). It leaves only if they do better. Nothing here uses the disk, or an executor that does.
+// (voter_reports.h). It leaves only if they do better. Nothing here uses the disk, or an executor that does.
 //
 // Thread-safety: Check on the consensus executor; the rest on any thread. Ownership: borrows everything; the executors
 // must have stopped before it is destroyed.
@@ -22,6 +22,7 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "server/node/peers/peer_network.h"
+#include "server/node/voter_reports.h"
 #include "server/requests/service_phase.h"
 
 namespace kvdpb {
@@ -35,7 +36,7 @@ class V2Guard;
 
 class ServiceState {
  public:
-  ServiceState(Node& node, PeerNetwork& network, V2Guard& v2_guard, base::Executor& consensus);
+  ServiceState(Node& node, VoterReports& reports, V2Guard& v2_guard, base::Executor& consensus);
 
   // `on_change` is called when phase() or leaves_clients_to_others() has changed, and must not block.
   void Observe(std::function<void(ServicePhase)> on_change);
@@ -53,9 +54,6 @@ class ServiceState {
   std::string_view flaw() const { return Judge().why; }
   // Whether the member may have enforced other users and roles before its start than it knows now.
   bool auth_in_doubt() const;
-  // Whether the log has a change of users or roles that is not applied. Other members may have committed it. `done`
-  // runs on the consensus executor.
-  void FindUnappliedAuthChange(std::function<void(bool found)> done) const;
   // How long the log or the database has had work without finishing any.
   base::Nanos stalled_for() const;
   // Without the problems.
@@ -64,16 +62,12 @@ class ServiceState {
   std::optional<kvdpb::Report> Decode(uint64_t member, const absl::StatusOr<PeerAnswer>& response) const;
 
  private:
-  struct Voter {
-    bool asking = false;
-    base::Nanos valid_until{0};
-    uint64_t applied = 0;
-    int fitness = 0;
-    bool serves = false;
-    // This member has to apply what the voter had applied, by that time.
-    uint64_t goal = 0;
-    base::Nanos goal_until{0};
-    bool outruns = false;  // the last goal was missed
+  using Voter = VoterReports::Voter;
+  // This member has to apply what a voter had applied, by that time.
+  struct Goal {
+    uint64_t index = 0;
+    base::Nanos until{0};
+    bool missed = false;  // the goal before this one
   };
   struct Verdict {
     int fitness = 0;  // a kvdpb::Report::Fitness
@@ -82,28 +76,24 @@ class ServiceState {
 
   Verdict Judge() const;
   void AskVoters();
-  void OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response);
   bool FollowGoals();
   int CountServing(absl::FunctionRef<bool(const Voter&)> counts) const;
   bool MostServing(absl::FunctionRef<bool(const Voter&)> counts) const;
   bool MajorityHasSpace() const;
-  void HandOver(const kvdpb::Report& own);
   void CheckQuorum();
   void Publish();
   base::Nanos Now() const { return consensus_.clock().Monotonic(); }
 
   Node& node_;
-  PeerNetwork& network_;
+  VoterReports& reports_;
   V2Guard& v2_guard_;
   base::Executor& consensus_;
   const base::Nanos election_;
 
   // Consensus executor.
-  std::map<uint64_t, Voter> voters_;
-  raft::Index applied_ = 0;  // at the last Check
+  std::map<uint64_t, Goal> goals_;  // by voter
+  raft::Index applied_ = 0;         // at the last Check
   base::Nanos next_question_{0};
-  base::Nanos next_handover_{0};
-  uint64_t last_successor_ = 0;
 
   std::atomic<base::Nanos> apply_waits_since_{};  // 0: it does not wait
   std::atomic<bool> ready_{false};

@@ -269,26 +269,6 @@ void Replica::AwaitTransfer(uint64_t target, base::Nanos deadline, absl::AnyInvo
   });
 }
 
-uint64_t Replica::SuccessorOf(uint64_t leader) const {
-  uint64_t best = 0;
-  std::pair<bool, base::Nanos> best_rank{true, base::Nanos::max()};
-  const std::vector<RaftDriver::Lag> lags = driver_.Lags();
-  const std::shared_ptr<const ClusterView> view = cluster_.View();
-  for (const auto& [id, member] : view->members) {
-    if (id == leader || member.is_learner) continue;
-    const std::optional<base::Nanos> since = id == member_id() ? base::Nanos(0) : transport_.ActiveSince(id);
-    if (!since) continue;
-    const bool behind = std::any_of(lags.begin(), lags.end(), [this, voter = id](const RaftDriver::Lag& lag) {
-      return lag.follower == voter && (lag.time > 2 * options_.driver.tick || lag.entries > kMaxApplyGap);
-    });
-    if (const std::pair<bool, base::Nanos> rank{behind, *since}; rank < best_rank) {
-      best_rank = rank;
-      best = id;
-    }
-  }
-  return best;
-}
-
 // --- Changes of the state. ---
 
 void Replica::OnStateChange(const RaftDriver::State& state) {

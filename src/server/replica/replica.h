@@ -124,9 +124,6 @@ class Replica {
 
   // Errors: kNotLeader, kBadLeaderTransferee, kTimeoutLeaderTransfer.
   void MoveLeader(uint64_t target, absl::AnyInvocable<void(Error)> done);
-  // The voter, other than `leader`, that has been reachable for the longest time; 0 if there is none. A leader
-  // prefers the voters that keep up with its log.
-  uint64_t SuccessorOf(uint64_t leader) const;
 
   // --- Status. ---
 

@@ -14,6 +14,7 @@
 #include "server/membership/read_replicas.h"
 #include "server/membership/second_voter.h"
 #include "server/node/cluster/read_replica_support.h"
+#include "server/node/leadership/handover.h"
 #include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {
@@ -72,13 +73,14 @@ PeerAnswer PromoteAnswer(Error error, const std::vector<Member>& members) {
 }  // namespace
 
 MembershipChanges::MembershipChanges(const Options& options, const Cluster& members, Replica& replica,
-                                     const PeerNetwork& network, ClusterAccess& cluster,
+                                     const PeerNetwork& network, ClusterAccess& cluster, Handover& handover,
                                      base::Executor& consensus, base::Executor& background)
     : options_(options),
       members_(members),
       replica_(replica),
       network_(network),
       cluster_(cluster),
+      handover_(handover),
       consensus_(consensus),
       background_role_(background) {}
 
@@ -253,14 +255,10 @@ void MembershipChanges::Remove(uint64_t id, Callback done) {
   if (id != replica_.driver().leader()) {
     return Propose(raft::ConfChangeType::kRemoveNode, id, {}, std::move(done));
   }
-  const bool can_lead = id != replica_.member_id() && !members_.View()->IsLocalLearner();
-  const uint64_t successor = can_lead ? replica_.member_id() : replica_.SuccessorOf(id);
-  if (successor != 0) {
-    KVD_LOG(kInfo, "the leader is to be removed; it hands over first", {"leader", base::HexId(id)},
-            {"successor", base::HexId(successor)});
-    replica_.driver().TransferLeadership(successor, [](raft::TransferResult) {});
-  }
-  RemoveLeader(id, Now() + options_.election_timeout, std::move(done));
+  KVD_LOG(kInfo, "the leader is to be removed; it hands over first", {"leader", base::HexId(id)});
+  handover_.Replace(id, [this, id, done = std::move(done)](bool ok) mutable {
+    RemoveLeader(id, ok ? Now() + options_.election_timeout : Now(), std::move(done));
+  });
 }
 
 // Waits until another member leads, but not beyond the deadline: a leader can be removed as well.

@@ -25,6 +25,8 @@
 
 namespace kvd::server {
 
+class Handover;
+
 class MembershipChanges {
  public:
   struct Options {
@@ -36,8 +38,8 @@ class MembershipChanges {
   using Callback = absl::AnyInvocable<void(Error, std::vector<Member> members)>;
 
   MembershipChanges(const Options& options, const Cluster& members, Replica& replica,
-                    const PeerNetwork& network, ClusterAccess& cluster, base::Executor& consensus,
-                    base::Executor& background);
+                    const PeerNetwork& network, ClusterAccess& cluster, Handover& handover,
+                    base::Executor& consensus, base::Executor& background);
 
   // An ID for a new member with these URLs that no member has or had.
   uint64_t NewMemberId(const std::vector<std::string>& peer_urls) const;
@@ -91,6 +93,7 @@ class MembershipChanges {
   Replica& replica_;
   const PeerNetwork& network_;
   ClusterAccess& cluster_;
+  Handover& handover_;
   base::Executor& consensus_;
   base::Counter promotions_;
   base::CounterFamily failed_promotions_{

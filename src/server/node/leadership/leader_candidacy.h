@@ -51,8 +51,8 @@ class LeaderCandidacy {
 
   // To be called at least four times a second.
   void Check();
-  // This member stops, and is never fit again. False if that was known.
-  bool Withdraw() { return !withdrawn_.exchange(true, std::memory_order_acq_rel); }
+  // This member stops, and is never fit again.
+  void Withdraw() { withdrawn_.store(true, std::memory_order_release); }
   bool withdrawn() const { return withdrawn_.load(std::memory_order_acquire); }
   // Responds to an offer: writes and applies an entry without an effect, and then calls `done`. If that has failed or
   // was slow, this member is not fit in `done`.

@@ -1,7 +1,6 @@
 #include "server/node/leadership/leader_choice.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "base/mutant.h"
 
@@ -29,16 +28,13 @@ void LeaderChoice::OnFailure(uint64_t member, base::Nanos now) {
   found->second.since = now;
 }
 
-uint64_t LeaderChoice::Best(base::Nanos wait, base::Nanos now, Allows allows) const {
-  const auto rank = [](const Candidate& candidate) {
-    return std::pair(!candidate.failed, candidate.report.priority);
-  };
-  const Candidate* best = nullptr;
+std::vector<Successor> LeaderChoice::Stable(base::Nanos wait, base::Nanos now, Allows allows) const {
+  std::vector<Successor> stable;
   for (const auto& [id, candidate] : candidates_) {
-    if (!IsStable(candidate, now) || now - candidate.since < wait) continue;
-    if ((best == nullptr || rank(candidate) > rank(*best)) && allows(candidate.report)) best = &candidate;
+    if (IsStable(candidate, now) && now - candidate.since >= wait && allows(candidate.report))
+      stable.push_back({.id = id, .failed = candidate.failed, .priority = candidate.report.priority});
   }
-  return best == nullptr ? 0 : best->report.from;
+  return stable;
 }
 
 uint64_t LeaderChoice::Choose(base::Nanos wait, base::Nanos now, Allows allows) const {

@@ -7,10 +7,12 @@
 
 #include <cstdint>
 #include <map>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "base/clock.h"
 #include "server/node/leadership/leader_message.h"
+#include "server/node/leadership/successor.h"
 
 namespace kvd::server {
 
@@ -28,8 +30,12 @@ class LeaderChoice {
   void OnFailure(uint64_t member, base::Nanos now);
   void Clear() { candidates_.clear(); }
 
-  // The member with the highest priority among those that have been stable for `wait`; 0 if there is none.
-  uint64_t Best(base::Nanos wait, base::Nanos now, Allows allows) const;
+  // The members that have been stable for `wait`.
+  std::vector<Successor> Stable(base::Nanos wait, base::Nanos now, Allows allows) const;
+  // The best of these; 0 if there is none.
+  uint64_t Best(base::Nanos wait, base::Nanos now, Allows allows) const {
+    return ChooseSuccessor(Stable(wait, now, allows));
+  }
   // The same, but 0 while a member with a higher priority is about to qualify. That saves a second transfer.
   uint64_t Choose(base::Nanos wait, base::Nanos now, Allows allows) const;
 

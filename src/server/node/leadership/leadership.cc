@@ -1,7 +1,6 @@
 #include "server/node/leadership/leadership.h"
 
 #include <algorithm>
-#include <chrono>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -10,11 +9,6 @@
 #include "base/sites.h"
 
 namespace kvd::server {
-namespace {
-
-constexpr base::Nanos kSuccessorLag = std::chrono::milliseconds(200);
-
-}  // namespace
 
 Leadership::Leadership(const Settings& settings, base::Nanos election_timeout, LeaderHealth health,
                        const LeaderCandidacy::Parts& parts)
@@ -45,14 +39,10 @@ void Leadership::Move(uint64_t target, LeaderHold::Done done) {
              });
 }
 
-uint64_t Leadership::Withdraw() {
-  if (!candidacy_.Withdraw()) return 0;
-  const uint64_t successor = successor_.load(std::memory_order_acquire);
-  // Reports show only after seconds that a member hangs.
-  for (const RaftDriver::Lag& lag : parts_.replica.driver().Lags()) {
-    if (lag.follower == successor && lag.time > kSuccessorLag) return 0;
-  }
-  return parts_.network.ActiveSince(successor) ? successor : 0;
+uint64_t Leadership::StablePriority(uint64_t voter) const {
+  base::MutexLock lock(mutex_);
+  const auto found = std::ranges::find(stable_, voter, &Successor::id);
+  return found == stable_.end() || found->failed ? 0 : found->priority;
 }
 
 void Leadership::Check() {
@@ -61,8 +51,10 @@ void Leadership::Check() {
   hold_.Check();
   if (const uint64_t target = under_way_ ? 0 : Due(); target != 0) Offer(target);
   const auto can_lead = [this](const LeaderMessage& report) { return CanLead(report); };
-  successor_.store(Leads() ? choice_.Best(delay_, Now(), can_lead) : 0, std::memory_order_release);
+  std::vector<Successor> stable;
+  if (Leads()) stable = choice_.Stable(delay_, Now(), can_lead);
   base::MutexLock lock(mutex_);
+  stable_ = std::move(stable);
   state_.problem = candidacy_.problem();
   state_.wait = backoff_.Wait(Now());
   state_.hold = hold_.left();

@@ -16,6 +16,7 @@
 #include <atomic>
 #include <cstdint>
 #include <string_view>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "base/mutex.h"
@@ -39,9 +40,10 @@ class Leadership {
   void Serve(const PeerRequest& request, PeerReceiver::Respond respond);
   // An operator's transfer, as LeaderHold::Move. `done` gets no time if this member knows of no priority.
   void Move(uint64_t target, LeaderHold::Done done);
-  // This member stops. From now on it neither gets nor gives the leadership for a priority. If it leads, the first
-  // call returns the stable voter with the highest priority as its successor. Otherwise 0: that voter may have failed.
-  uint64_t Withdraw();
+  // This member stops. From now on it neither gets nor gives the leadership for a priority.
+  void Withdraw() { candidacy_.Withdraw(); }
+  // As of the last Check. 0 unless this member leads, `voter` is stable, and no transfer to it has failed in this term.
+  uint64_t StablePriority(uint64_t voter) const;
 
   // As of the last Check, except for the counters.
   struct State {
@@ -71,8 +73,7 @@ class Leadership {
   const base::Nanos delay_;
   const base::Nanos silence_limit_;
   const LeaderCandidacy::Parts parts_;
-  std::atomic<bool> knows_priorities_;  // of itself or of another voter
-  std::atomic<uint64_t> successor_{0};
+  std::atomic<bool> knows_priorities_;     // of itself or of another voter
   std::atomic<bool> transferring_{false};  // for a priority
 
   base::ThreadRole background_role_;
@@ -87,6 +88,7 @@ class Leadership {
 
   mutable base::Mutex mutex_;
   State state_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Successor> stable_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::server

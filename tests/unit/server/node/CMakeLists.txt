@@ -9,6 +9,10 @@ kvd_test(server_node_availability_test
   SOURCES availability_test.cc
   DEPS kvd_sim
   LABELS unit sim)
+kvd_test(server_node_handover_test
+  SOURCES handover_test.cc
+  DEPS kvd_sim
+  LABELS unit sim)
 kvd_test(server_node_etcd_entries_test
   SOURCES etcd_entries_test.cc
   DEPS kvd_sim kvd_proto

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server/membership/second_voter.h"
+#include "server/node/leadership/handover.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/replica/fence.h"
@@ -72,20 +73,6 @@ TEST(Transfer, PutsOnEveryMember_EachTakesEffectOnce) {
     for (const auto& put : puts) ASSERT_TRUE(put->finished && put->outcome.error == Error::kOk);
     EXPECT_EQ(cluster.node(leader).store().current_revision(), before + 150);
   }
-}
-
-TEST(Transfer, AFollowerIsStuck_AnotherOneIsTheSuccessor) {
-  SimCluster cluster({.members = 3, .seed = 3});
-  ASSERT_TRUE(cluster.WaitForLeader());
-  cluster.RunFor(seconds(3));
-  const size_t leader = cluster.Leader().value_or(0);
-  const Replica& replica = cluster.node(leader).replica();
-  const uint64_t first_choice = replica.SuccessorOf(cluster.id(leader));
-  const size_t stuck = cluster.id((leader + 1) % 3) == first_choice ? (leader + 1) % 3 : (leader + 2) % 3;
-  cluster.Pause(stuck, seconds(5));
-  ASSERT_EQ(PutOn(cluster, leader), Error::kOk);
-  cluster.RunFor(milliseconds(500));
-  EXPECT_EQ(replica.SuccessorOf(cluster.id(leader)), cluster.id(3 - leader - stuck));
 }
 
 // One of the two followers becomes the leader itself.
@@ -337,8 +324,9 @@ TEST_F(PreferredLeader, HeldLeaderStops_ThePreferredMemberIsItsSuccessor) {
   cluster_->RunFor(seconds(2));
   EXPECT_TRUE(Move(0, 0).has_value());
   ExpectNoChange();
-  EXPECT_EQ(node(0).leadership().Withdraw(), cluster_->id(1));
-  EXPECT_EQ(node(0).leadership().Withdraw(), 0u);
+  node(0).leadership().Withdraw();
+  node(0).handover().Replace(cluster_->id(0), [](bool) {});
+  EXPECT_TRUE(Leads(1, seconds(1)));
 }
 
 TEST_F(PreferredLeader, NoPriorities_NoHoldIsStatedAndBadMessagesAreRefused) {

@@ -1,0 +1,116 @@
+#include "server/node/leadership/handover.h"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <utility>
+
+#include "base/log.h"
+#include "base/mutant.h"
+#include "base/strings.h"
+#include "kvdpb/care.pb.h"
+#include "server/node/leadership/leadership.h"
+#include "server/node/node.h"
+
+namespace kvd::server {
+namespace {
+
+// A voter that hangs must leave most of a stop's 1.5 s for the transfer.
+constexpr base::Nanos kReportsLimit = std::chrono::milliseconds(300);
+constexpr base::Nanos kReportsPoll = std::chrono::milliseconds(2);
+// A leader that has more entries than this to apply refuses writes.
+constexpr uint64_t kMostEntriesBehind = 5000;
+constexpr int kTimeoutsToForgetFailure = 10;
+
+}  // namespace
+
+base::Nanos Handover::Now() const {
+  return node_.consensus().clock().Monotonic();
+}
+
+void Handover::Replace(uint64_t leader, Done done) {
+  node_.consensus().Post([this, leader, then = std::move(done)]() mutable {
+    if (!KVD_MUTANT("successor_is_not_asked")) reports_.Ask();
+    AwaitReports(leader, Now() + kReportsLimit, std::move(then));
+  });
+}
+
+void Handover::AwaitReports(uint64_t leader, base::Nanos deadline, Done done) {
+  if (node_.replica().driver().leader() != leader) return done(true);
+  const bool waits = std::ranges::any_of(reports_.voters(), [&](const auto& voter) {
+    return voter.first != leader && voter.second.asking && network_.ActiveSince(voter.first).has_value();
+  });
+  if (waits && Now() < deadline) {
+    node_.consensus().PostAfter(kReportsPoll, [this, leader, deadline, then = std::move(done)]() mutable {
+      AwaitReports(leader, deadline, std::move(then));
+    });
+    return;
+  }
+  const uint64_t target = ChooseSuccessor(VotersBeside(leader));
+  if (target == 0) return done(false);
+  if (leader == node_.member_id()) return Transfer(target, std::move(done));
+  node_.replica().driver().TransferLeadership(target, [](raft::TransferResult) {});
+  done(true);
+}
+
+void Handover::YieldToFitter() {
+  // Proposals wait during a transfer, so one that fails is not repeated at once.
+  if (Now() < begun_at_ + 2 * node_.options().ElectionTimeout() || KVD_MUTANT("sick_member_leads")) return;
+  const kvdpb::Report::Fitness own = node_.service().Describe().fitness();
+  std::vector<Successor> voters = VotersBeside(node_.member_id());
+  std::erase_if(voters, [own](const Successor& voter) { return !voter.responds || voter.fitness >= own; });
+  const uint64_t target = ChooseSuccessor(voters);
+  if (target == 0) return;
+  KVD_LOG(kWarn, "another member is fitter; giving up the leadership", {"successor", base::HexId(target)},
+          {"fitness", kvdpb::Report::Fitness_Name(own)},
+          {"stalled-for-ms", node_.service().stalled_for() / std::chrono::milliseconds(1)});
+  Transfer(target, [](bool) {});
+}
+
+std::vector<Successor> Handover::VotersBeside(uint64_t leader) const {
+  std::vector<Successor> voters;
+  for (const Member& member : node_.cluster().View()->Members()) {
+    if (member.id == leader || member.is_learner) continue;
+    if (member.id == node_.member_id()) {
+      const kvdpb::Report own = node_.service().Describe();
+      voters.push_back({.id = member.id, .fitness = own.fitness(), .serves = own.serves()});
+    } else if (const std::optional<base::Nanos> since = network_.ActiveSince(member.id)) {
+      voters.push_back(DescribeOther(member.id, *since));
+    }
+  }
+  return voters;
+}
+
+Successor Handover::DescribeOther(uint64_t id, base::Nanos connected_since) const {
+  Successor voter{
+      .id = id, .priority = node_.leadership().StablePriority(id), .connected_since = connected_since};
+  voter.failed =
+      id == unconfirmed_ && Now() < begun_at_ + kTimeoutsToForgetFailure * node_.options().ElectionTimeout();
+  voter.keeps_up = std::ranges::none_of(node_.replica().driver().Lags(), [&](const RaftDriver::Lag& lag) {
+    return lag.follower == id &&
+           (lag.time > 2 * node_.options().heartbeat || lag.entries > kMostEntriesBehind);
+  });
+  const auto found = reports_.voters().find(id);
+  voter.responds = found != reports_.voters().end() && Now() < found->second.valid_until;
+  if (!voter.responds) {
+    // A voter that takes entries may only be far away.
+    voter.fitness = voter.keeps_up ? kvdpb::Report::FIT : kvdpb::Report::UNABLE;
+    return voter;
+  }
+  const VoterReports::Voter& report = found->second;
+  voter.fitness = report.fitness;
+  voter.serves = report.serves;
+  if (report.applied + kMostEntriesBehind < node_.replica().driver().commit()) voter.keeps_up = false;
+  return voter;
+}
+
+void Handover::Transfer(uint64_t target, Done done) {
+  unconfirmed_ = target;
+  begun_at_ = Now();
+  node_.replica().MoveLeader(target, [this, then = std::move(done)](Error error) mutable {
+    if (error == Error::kOk) unconfirmed_ = 0;
+    then(error == Error::kOk);
+  });
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,49 @@
+// Moves the leadership away from a leader that stops, is to be removed, or is not fit. It collects what this member
+// knows of each voter, and ChooseSuccessor (successor.h) decides. Nothing here uses the disk, or an executor that does.
+//
+// Thread-safety: Replace on any thread; YieldToFitter and all callbacks on the consensus executor. Ownership: borrows
+// everything; the executors must have stopped before it is destroyed.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "base/clock.h"
+#include "server/node/leadership/successor.h"
+#include "server/node/voter_reports.h"
+
+namespace kvd::server {
+
+class Node;
+
+class Handover {
+ public:
+  // False: no other voter is connected, or the transfer has failed. Only the leader itself awaits the transfer. Another
+  // member gets true when it has asked for one.
+  using Done = absl::AnyInvocable<void(bool ok)>;
+
+  Handover(Node& node, const PeerNetwork& network, VoterReports& reports)
+      : node_(node), network_(network), reports_(reports) {}
+
+  // `leader` is about to go, so even a voter that is not fit is better than none. First asks the voters for their
+  // state, which takes up to 300 ms. Begins no transfer if `leader` no longer leads then.
+  void Replace(uint64_t leader, Done done);
+  // This member leads, and hands over if a voter has reported that it is fitter. May be called at each heartbeat.
+  void YieldToFitter();
+
+ private:
+  void AwaitReports(uint64_t leader, base::Nanos deadline, Done done);
+  std::vector<Successor> VotersBeside(uint64_t leader) const;
+  Successor DescribeOther(uint64_t id, base::Nanos connected_since) const;
+  void Transfer(uint64_t target, Done done);
+  base::Nanos Now() const;
+
+  Node& node_;
+  const PeerNetwork& network_;
+  VoterReports& reports_;
+  uint64_t unconfirmed_ = 0;                   // the target of the last transfer, unless that has succeeded
+  base::Nanos begun_at_ = base::Nanos::min();  // of the last transfer
+};
+
+}  // namespace kvd::server

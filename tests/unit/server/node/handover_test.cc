@@ -1,0 +1,134 @@
+// Who leads next, for each cause of a handover. Each case runs with each follower as the right choice.
+
+#include "server/node/leadership/handover.h"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "sim_cluster.h"
+
+namespace kvd::server {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+// Member 0 leads.
+class NextLeader : public ::testing::TestWithParam<size_t> {
+ protected:
+  static size_t right() { return GetParam(); }
+  static size_t wrong() { return 3 - GetParam(); }
+  Node& node(size_t member) { return cluster_->node(member); }
+
+  void Start(std::optional<size_t> preferred = std::nullopt) {
+    sim::SimCluster::Options options;
+    if (preferred) {
+      options.priorities = {9, 0, 0};
+      options.priorities[*preferred] = 5;
+    }
+    cluster_ = std::make_unique<sim::SimCluster>(options);
+    ASSERT_TRUE(cluster_->WaitForLeader());
+    node(cluster_->Leader().value_or(0)).replica().MoveLeader(cluster_->id(0), [](Error) {});
+    cluster_->RunFor(seconds(15));
+    ASSERT_EQ(cluster_->Leader(), 0U);
+  }
+  void FillDisk(size_t member) {
+    cluster_->SetDiskRoom(member, 10 << 20);
+    ASSERT_TRUE(cluster_->RunUntil([&] { return node(member).space().disk_nearly_full(); }));
+  }
+  bool Replace() {
+    std::optional<bool> result;
+    node(0).handover().Replace(cluster_->id(0), [&result](bool ok) { result = ok; });
+    EXPECT_TRUE(cluster_->RunUntil([&] { return result.has_value(); }));
+    return result.value_or(false);
+  }
+  void RemoveLeaderAt(size_t member) {
+    node(member).members().Remove(cluster_->id(0), [](Error, const std::vector<Member>&) {});
+  }
+  // A wrong choice would hand over again, so only the first one counts.
+  void ExpectRightChoice() {
+    const auto leads = [this](size_t member) {
+      return cluster_->alive(member) && node(member).replica().is_leader();
+    };
+    ASSERT_TRUE(cluster_->RunUntil([&] { return leads(1) || leads(2); }, milliseconds(900)));
+    EXPECT_TRUE(leads(right()));
+  }
+
+  std::unique_ptr<sim::SimCluster> cluster_;
+};
+
+INSTANTIATE_TEST_SUITE_P(Follower, NextLeader, ::testing::Values(1, 2));
+
+TEST_P(NextLeader, StopBesideAFullDisk_IsTheHealthyVoter) {
+  Start();
+  FillDisk(wrong());
+  EXPECT_TRUE(Replace());
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, StopBesideAPreferredVoterThatStopsToo_IsTheOtherVoter) {
+  Start(wrong());
+  node(wrong()).service().Withdraw();
+  EXPECT_TRUE(Replace());
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, StopBesideAStuckVoter_IsTheOtherVoter) {
+  Start();
+  cluster_->Pause(wrong(), seconds(5));
+  cluster_->Put(0, "key", "value");
+  cluster_->RunFor(milliseconds(500));
+  EXPECT_TRUE(Replace());
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, StopWithoutAHealthyVoter_IsTheSickOne) {
+  Start();
+  FillDisk(right());
+  cluster_->Kill(wrong());
+  EXPECT_TRUE(Replace());
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, StopAfterAFailedTransfer_IsTheOtherVoter) {
+  Start();
+  FillDisk(right());
+  // While nothing is written, a voter that hangs looks better than one with a full disk.
+  cluster_->Pause(wrong(), seconds(20));
+  EXPECT_FALSE(Replace());
+  EXPECT_TRUE(Replace());
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, RemovalAtTheLeader_IsTheHealthyVoter) {
+  Start();
+  FillDisk(wrong());
+  RemoveLeaderAt(0);
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, RemovalAtASickFollower_IsTheHealthyVoter) {
+  Start();
+  FillDisk(wrong());
+  RemoveLeaderAt(wrong());
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, RemovalBesideAPriority_IsThePreferredVoter) {
+  Start(right());
+  RemoveLeaderAt(0);
+  ExpectRightChoice();
+}
+
+TEST_P(NextLeader, SickLeaderBesideAPriority_IsThePreferredVoter) {
+  Start(right());
+  FillDisk(0);
+  ExpectRightChoice();
+}
+
+}  // namespace
+}  // namespace kvd::server
