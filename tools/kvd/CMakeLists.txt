@@ -1,4 +1,4 @@
-add_library(kvd_proxy STATIC endpoint_picker.cc gateway_endpoints.cc proxy_commands.cc tcp_gateway.cc)
+add_library(kvd_proxy STATIC client_opening.cc endpoint_picker.cc gateway_endpoints.cc proxy_commands.cc tcp_gateway.cc)
 target_link_libraries(kvd_proxy PRIVATE
   kvd_warnings kvd_asio kvd_base kvd_cli kvd_net kvd_net_client kvd_net_dns kvd_net_tls kvd_server_config)
 kvd_compile_together(kvd_proxy asio)

@@ -11,11 +11,14 @@
 #include <chrono>
 #include <memory>
 #include <optional>
+#include <set>
+#include <string>
 #include <utility>
 
 #include "absl/functional/any_invocable.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "client_opening.h"
 #include "endpoint_picker.h"
 #include "net/client/dial.h"
 #include "net/listen.h"
@@ -30,6 +33,11 @@ using boost::system::error_code;
 
 constexpr base::Nanos kDialTimeout = std::chrono::seconds(5);
 constexpr base::Nanos kAcceptPause = std::chrono::milliseconds(100);
+// A member that closes a gRPC connection within this time has turned it away. It covers a TLS handshake.
+constexpr base::Nanos kTurnAwayTime = std::chrono::seconds(2);
+// Short, because a healthy member also turns a client away that has a wrong certificate.
+constexpr base::Nanos kPassOverTime = std::chrono::seconds(10);
+constexpr size_t kMostOpeningBytes = 4096;
 
 // Each client takes two descriptors. A gateway without a free one would take its endpoints for unreachable.
 long MostClients(size_t endpoints) {
@@ -50,41 +58,94 @@ class Relay : public std::enable_shared_from_this<Relay> {
     net::TuneSocket(client_.base());
   }
 
-  void Start(net::Socket member) {
+  // The member has closed a new gRPC connection. `again` is this relay if it can start with another member, or null.
+  using TurnedAway = absl::AnyInvocable<void(const std::shared_ptr<Relay>& again)>;
+
+  void Start(net::Socket member, TurnedAway turned_away) {
     member_.emplace(std::move(member));
-    Copy(client_, *member_, upward_);
-    Copy(*member_, client_, downward_);
+    turned_away_ = std::move(turned_away);
+    started_ = base::SystemClock().Monotonic();
+    directions_ = 2;
+    closing_ = is_turned_away_ = false;
+    ReadMember();
+    if (opening_.empty()) return ReadClient();
+    WriteMember(opening_.copy(upward_.data(), upward_.size()));
   }
 
  private:
   using Buffer = std::array<char, size_t{32} * 1024>;
 
-  // Reads only after the last write has ended, so a slow reader slows its writer down.
-  void Copy(net::Socket& from, net::Socket& to, Buffer& buffer) {
-    auto on_read = [self = shared_from_this(), &from, &to, &buffer](error_code error, size_t bytes) {
-      // A client that has sent everything still gets its response.
-      if (error == asio::error::eof && &from == &self->client_) return to.ShutdownSend();
-      if (error) return self->Close();
-      to.AsyncWriteAll(asio::buffer(buffer.data(), bytes),
-                       [self, &from, &to, &buffer](error_code failed, size_t) {
-                         if (!failed) return self->Copy(from, to, buffer);
-                         // A member that takes no more may have sent its reason, which the other direction still delivers.
-                         if (&to == &self->client_) self->Close();
-                       });
-    };
-    from.async_read_some(asio::buffer(buffer), std::move(on_read));
+  // Each direction reads only after its last write has ended, so a slow reader slows its writer down.
+  void ReadClient() {
+    client_.async_read_some(asio::buffer(upward_),
+                            [this, self = shared_from_this()](error_code error, size_t bytes) {
+                              if (!error) {
+                                only_opening_ = only_opening_ && opening_.size() + bytes <= kMostOpeningBytes;
+                                if (only_opening_) opening_.append(upward_.data(), bytes);
+                                return WriteMember(bytes);
+                              }
+                              if (error != asio::error::operation_aborted) client_ended_ = true;
+                              if (error != asio::error::eof || closing_) return Close();
+                              // A client that has sent everything still gets its response.
+                              member_->ShutdownSend();
+                              EndDirection();
+                            });
   }
 
+  void WriteMember(size_t bytes) {
+    if (closing_) return EndDirection();
+    member_->AsyncWriteAll(asio::buffer(upward_.data(), bytes),
+                           [this, self = shared_from_this()](error_code failed, size_t) {
+                             // A member that takes no more may have sent its reason, which the other direction still delivers.
+                             if (failed || closing_) return EndDirection();
+                             ReadClient();
+                           });
+  }
+
+  void ReadMember() {
+    member_->async_read_some(asio::buffer(downward_), [this, self = shared_from_this()](error_code error,
+                                                                                        size_t bytes) {
+      if (error || closing_) {
+        is_turned_away_ = base::SystemClock().Monotonic() < started_ + kTurnAwayTime;
+        return Close();
+      }
+      only_opening_ = false;
+      client_.AsyncWriteAll(asio::buffer(downward_.data(), bytes), [this, self](error_code failed, size_t) {
+        if (failed || closing_) return Close();
+        ReadMember();
+      });
+    });
+  }
+
+  // Ends the calling direction, and interrupts the other one. The client's socket closes with the relay.
   void Close() {
+    closing_ = true;
     error_code ignored;
-    client_.close(ignored);
+    client_.base().cancel(ignored);
     member_->close(ignored);
+    EndDirection();
+  }
+
+  void EndDirection() {
+    if (--directions_ > 0 || !is_turned_away_ || client_ended_ || !LooksLikeGrpc(opening_)) return;
+    std::exchange(turned_away_,
+                  nullptr)(only_opening_ && IsRepeatable(opening_) ? shared_from_this() : nullptr);
   }
 
   net::Socket client_;
-  std::optional<net::Socket> member_;
   const std::shared_ptr<const int> ticket_;
   Buffer upward_, downward_;
+  std::string opening_;       // the client's first bytes
+  bool only_opening_ = true;  // no other byte has passed in either direction
+  bool client_ended_ = false;
+
+  // Of the last Start.
+  std::optional<net::Socket> member_;
+  TurnedAway turned_away_;
+  base::Nanos started_{0};
+  int directions_ = 0;  // that still copy
+  bool closing_ = false;
+  bool is_turned_away_ = false;
 };
 
 class TcpGateway {
@@ -120,7 +181,7 @@ class TcpGateway {
     if (ticket_.use_count() > most_clients_) return AcceptLater("the limit of open files allows no more");
     acceptor_.async_accept([this](error_code error, asio::ip::tcp::socket client) {
       if (error) return AcceptLater(error.message());
-      Connect(std::make_shared<Relay>(net::StreamSocket(std::move(client)), ticket_));
+      Connect(std::make_shared<Relay>(net::StreamSocket(std::move(client)), ticket_), {});
       Accept();
     });
   }
@@ -137,34 +198,66 @@ class TcpGateway {
     net::Dial::Start(io_, endpoints_[place].Url("http"), {}, kDialTimeout, std::move(done));
   }
 
-  void Connect(const std::shared_ptr<Relay>& relay) {
-    const std::optional<size_t> place = endpoints_.Pick();
-    if (!place) {
+  void Connect(const std::shared_ptr<Relay>& relay, std::set<size_t> tried) {
+    const std::optional<size_t> picked = endpoints_.Pick(tried, base::SystemClock().Monotonic());
+    if (!picked) {
       if (refusal_log_.Allow(base::SystemClock().Monotonic()))
-        KVD_LOG(kWarn, "closing a connection: no endpoint is active");
+        KVD_LOG(kWarn, "closing a connection: no endpoint accepts it");
       return;
     }
-    Dial(*place, [this, relay, tried = *place](absl::StatusOr<net::Socket> member) {
-      if (member.ok()) return relay->Start(*std::move(member));
-      if (endpoints_.SetActive(tried, false)) {
-        KVD_LOG(kWarn, "deactivated endpoint", {"address", endpoints_[tried].Address()},
-                {"error", member.status()});
-        RetryLater(tried);
-      }
-      Connect(relay);
+    if (!endpoints_.is_active(*picked)) ProbeInactive();
+    tried.insert(*picked);
+    Dial(*picked, [this, relay, tried, place = *picked](absl::StatusOr<net::Socket> member) {
+      OnDialed(place, member.status());
+      if (!member.ok()) return Connect(relay, tried);
+      relay->Start(*std::move(member), [this, tried, place](const std::shared_ptr<Relay>& again) {
+        PassOver(place);
+        if (again != nullptr) Connect(again, tried);
+      });
     });
   }
 
+  void PassOver(size_t place) {
+    const base::Nanos now = base::SystemClock().Monotonic();
+    if (pass_over_log_.Allow(now)) {
+      KVD_LOG(kWarn, "an endpoint has closed a new gRPC connection; other endpoints go first",
+              {"address", endpoints_[place].Address()});
+    }
+    endpoints_.PassOver(place, now + kPassOverTime);
+    ProbeInactive();
+  }
+
+  void OnDialed(size_t place, const absl::Status& status) {
+    if (!endpoints_.SetActive(place, status.ok())) return;
+    if (status.ok()) {
+      KVD_LOG(kInfo, "activated", {"address", endpoints_[place].Address()});
+      return;
+    }
+    KVD_LOG(kWarn, "deactivated endpoint", {"address", endpoints_[place].Address()}, {"error", status});
+    RetryLater(place);
+  }
+
+  // Clients need these endpoints before the retry delay has passed. Side by side, because some may be silent.
+  void ProbeInactive() {
+    for (size_t place = 0; place < endpoints_.size(); ++place) {
+      if (endpoints_.is_active(place) || !probing_.insert(place).second) continue;
+      Dial(place, [this, place](const absl::StatusOr<net::Socket>& member) {
+        probing_.erase(place);
+        OnDialed(place, member.status());
+      });
+    }
+  }
+
   void RetryLater(size_t place) {
+    if (!retrying_.insert(place).second) return;
     After(retry_delay_, [this, place] {
       Dial(place, [this, place](const absl::StatusOr<net::Socket>& member) {
-        if (!member.ok()) {
-          KVD_LOG(kWarn, "failed to activate endpoint (stay inactive for another interval)",
-                  {"address", endpoints_[place].Address()}, {"error", member.status()});
-          return RetryLater(place);
-        }
-        endpoints_.SetActive(place, true);
-        KVD_LOG(kInfo, "activated", {"address", endpoints_[place].Address()});
+        retrying_.erase(place);
+        OnDialed(place, member.status());
+        if (member.ok()) return;
+        KVD_LOG(kWarn, "failed to activate endpoint (stay inactive for another interval)",
+                {"address", endpoints_[place].Address()}, {"error", member.status()});
+        RetryLater(place);
       });
     });
   }
@@ -176,7 +269,8 @@ class TcpGateway {
   const base::Nanos retry_delay_;
   const long most_clients_;
   const std::shared_ptr<const int> ticket_ = std::make_shared<const int>();
-  net::LogLimit accept_log_, refusal_log_;
+  std::set<size_t> probing_, retrying_;
+  net::LogLimit accept_log_, refusal_log_, pass_over_log_;
 };
 
 }  // namespace

@@ -1,8 +1,9 @@
 // Forwards each connection to one endpoint, byte for byte, so TLS ends at the member (ETCD:
 // server/proxy/tcpproxy).
 //
-// An endpoint that cannot be reached gets no connections until an attempt after the retry delay succeeds. The
-// client's connection goes to another endpoint then, and is closed if there is none.
+// An endpoint that cannot be reached comes last until an attempt succeeds. One that closes a new gRPC connection, as
+// a member out of service does, is passed over for some seconds. A client's connection goes to one endpoint after the
+// other. It is closed when all have failed, or when its bytes cannot be sent again (client_opening.h).
 //
 // Threads: everything runs on the calling thread.
 #pragma once

@@ -80,8 +80,10 @@ def forwarding(args, directory):
                 assert stream.read()[5:] == sent
             gateway.process.terminate()
             assert gateway.process.wait(30) == 0
-        with Gateway(args, directory, f"--endpoints=127.0.0.1:{late}") as gateway:
+        with Gateway(args, directory, f"--endpoints=127.0.0.1:{late}", "--retry-delay=1h") as gateway:
             assert gateway.reached(2) == [0, 0]
+            with Echo(late):
+                assert gateway.reached(2) == [late, late]
         with Gateway(args, directory, f"--endpoints=127.0.0.1:{a.port}", prefix=["prlimit", "--nofile=64"]) as gateway:
             clients = [gateway.connect() for _ in range(60)]
             wait_until("the limit is reached", lambda: "new connections have to wait" in gateway.log(), 30)
@@ -89,6 +91,24 @@ def forwarding(args, directory):
                 with client:
                     assert int(client.recv(5, socket.MSG_WAITALL)) == a.port
     testing.step("bytes arrive unchanged, and clients beyond the limit of open files wait")
+
+
+def closed_connections(args, directory):
+    """The first endpoint reads and closes. The second one must get no request that the first may have executed."""
+    settings = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\6\4\0\0\0\0\0" + b"\0\3\0\1\1\1"
+    headers = b"\0\0\1\1\5\0\0\0\1\x83"
+    with socket.create_server(("127.0.0.1", free_port())) as first, Echo() as second:
+        first.settimeout(30)
+        endpoints = f"--endpoints=127.0.0.1:{first.getsockname()[1]},127.0.0.1:{second.port}"
+        for sent, response, expected in ((settings, b"", b"%5d" % second.port + settings), (settings, b"x", b"x"),
+                                         (settings + headers, b"", b""), (b"POST /v3/kv/put HTTP/1.1\r\n\r\n", b"", b"")):
+            with Gateway(args, directory, endpoints) as gateway, gateway.connect() as client, client.makefile("rb") as stream:
+                client.sendall(sent)
+                with first.accept()[0] as accepted:
+                    accepted.recv(len(sent), socket.MSG_WAITALL)
+                    accepted.sendall(response)
+                assert stream.read(5 + len(sent)) == expected, sent
+    testing.step("a connection that is closed before its first request goes to the next endpoint")
 
 
 def refusals(args):
@@ -176,6 +196,7 @@ def main():
     args = testing.arguments(__doc__)
     with Scratch() as directory:
         forwarding(args, directory)
+        closed_connections(args, directory)
         refusals(args)
         grpc_proxy(args, directory)
         discovery(args, directory)
