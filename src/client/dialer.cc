@@ -32,22 +32,32 @@ uint64_t Dialer::WhenConnected(Connected connected) {
 void Dialer::Avoid(uint64_t failed) {
   if (failed != route_) return;
   ++route_;
-  channel_ = nullptr;
+  if (channel_ == nullptr) return;
+  // Not on the loop: a connector holds its lock while it reads certificates.
+  dialing_->Run([this, left = std::exchange(channel_, nullptr)] { options_.endpoints->Replace(*left); });
 }
 
 void Dialer::Dial() {
   is_dialing_ = !waiting_.empty();
   if (!is_dialing_) return;
-  dialing_->Run([this, dialed = route_] {
-    loop_.Post([this, dialed,
-                connected = options_.endpoints->Connect(
-                    endpoints_[dialed % size()], base::SteadyNow() + options_.turn, stop_.get_token())] {
-      OnDialed(dialed, connected);
-    });
-  });
+  dialing_->Run(
+      [this, dialed = route_, ends_round = (failures_ + 1) % size() == 0] { Connect(dialed, ends_round); });
 }
 
-void Dialer::OnDialed(uint64_t dialed, std::shared_ptr<grpc::Channel> connected) {
+// On the thread that connects.
+void Dialer::Connect(uint64_t dialed, bool ends_round) {
+  Endpoints& members = *options_.endpoints;
+  uint64_t reached = dialed;
+  std::shared_ptr<grpc::Channel> connected =
+      members.Connect(endpoints_[reached % size()], base::SteadyNow() + options_.turn, stop_.get_token());
+  while (connected == nullptr && ends_round && reached < dialed + size()) {
+    connected = members.ConnectMarked(endpoints_[++reached % size()], base::SteadyNow() + options_.turn,
+                                      stop_.get_token());
+  }
+  loop_.Post([this, dialed, reached, connected] { OnDialed(dialed, reached, connected); });
+}
+
+void Dialer::OnDialed(uint64_t dialed, uint64_t reached, std::shared_ptr<grpc::Channel> connected) {
   if (dialed != route_) return Dial();
   if (connected == nullptr) {
     Avoid(dialed);
@@ -56,6 +66,7 @@ void Dialer::OnDialed(uint64_t dialed, std::shared_ptr<grpc::Channel> connected)
     loop_.PostAfter(kRoundPause, [this] { Dial(); });
     return;
   }
+  route_ = reached;
   channel_ = std::move(connected);
   is_dialing_ = false;
   failures_ = 0;
@@ -63,7 +74,7 @@ void Dialer::OnDialed(uint64_t dialed, std::shared_ptr<grpc::Channel> connected)
   next_diagnosis_ = Time::min();
   diagnoses_ = 0;
   const std::shared_ptr<grpc::Channel> ready = channel_;
-  for (const auto& [ticket, waiter] : std::exchange(waiting_, {})) waiter(ready, dialed);
+  for (const auto& [ticket, waiter] : std::exchange(waiting_, {})) waiter(ready, reached);
 }
 
 void Dialer::Diagnose() {

@@ -1,5 +1,8 @@
 // Chooses the member that a remote client uses, and connects to it. When a member fails, the next one is
-// tried.
+// tried. One endpoint may stand for several members, so its connection is replaced too.
+//
+// A member that is out of service turns these connections away, as those of any gRPC client. Only when no endpoint
+// accepts one, the dialer uses Endpoints::ConnectMarked. It gives that connection up at the first refusal.
 //
 // Threads: for the client's loop, except Stop. Connecting blocks, so it has a thread of its own.
 // Ownership: borrows the loop, which must have stopped before Stop.
@@ -50,7 +53,8 @@ class Dialer {
 
  private:
   void Dial();
-  void OnDialed(uint64_t dialed, std::shared_ptr<grpc::Channel> connected);
+  void Connect(uint64_t dialed, bool ends_round);
+  void OnDialed(uint64_t dialed, uint64_t reached, std::shared_ptr<grpc::Channel> connected);
   void Diagnose();
 
   RemoteOptions options_;  // only Stop changes it

@@ -1,4 +1,4 @@
-// The members that a remote client can call, each with its connector.
+// The members that a remote client can call, each with its connectors.
 //
 // Thread-safety: thread-safe.
 #pragma once
@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/mutex.h"
@@ -28,6 +29,20 @@ class Endpoints {
     const Link& link = Find(endpoint);
     return link.ok() ? (*link)->Connect(deadline, stop) : nullptr;
   }
+  // For an endpoint at which Connect has failed: reaches a member that is out of service. Such a member serves the calls
+  // that inspect or repair it, and refuses the others with the cause. Null at once if the endpoint has only been silent.
+  std::shared_ptr<grpc::Channel> ConnectMarked(const std::string& endpoint, absl::Time deadline,
+                                               const std::stop_token& stop = {}) {
+    if (const Link& usual = Find(endpoint); !usual.ok() || !(*usual)->WasRefused()) return nullptr;
+    const Link& link = Find(endpoint, /*marked=*/true);
+    return link.ok() ? (*link)->Connect(deadline, stop) : nullptr;
+  }
+  void Replace(const grpc::Channel& failed) {
+    const base::MutexLock lock(mutex_);
+    for (const auto& [key, link] : links_) {
+      if (link.ok()) (*link)->Replace(failed);
+    }
+  }
   channel::Fault WhyNot(const std::string& endpoint) {
     const Link& link = Find(endpoint);
     return link.ok() ? (*link)->WhyNot() : channel::Fault{.text = std::string(link.status().message())};
@@ -36,17 +51,21 @@ class Endpoints {
  private:
   using Link = absl::StatusOr<std::unique_ptr<channel::Connector>>;
 
-  const Link& Find(const std::string& endpoint) {
+  const Link& Find(const std::string& endpoint, bool marked = false) {
     const base::MutexLock lock(mutex_);
-    const auto [link, is_new] = links_.try_emplace(endpoint);
-    if (is_new) link->second = channel::Connector::Create(endpoint, options_);
+    const auto [link, is_new] = links_.try_emplace({endpoint, marked});
+    if (is_new) {
+      channel::Options options = options_;
+      options.marked = marked;
+      link->second = channel::Connector::Create(endpoint, options);
+    }
     return link->second;
   }
 
   const std::vector<std::string> listed_;
   const channel::Options options_;
   base::Mutex mutex_;
-  std::map<std::string, Link> links_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::pair<std::string, bool>, Link> links_ ABSL_GUARDED_BY(mutex_);
 };
 
 struct RemoteOptions {

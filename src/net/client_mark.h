@@ -1,5 +1,5 @@
-// How a server recognises kvctl and libkvd before it accepts their connection. They choose their endpoints themselves,
-// so a member that is out of service can keep serving them.
+// How kvctl and libkvd reach a member that is out of service. It accepts only gRPC connections with this mark. They
+// send the mark only after their ordinary connections have failed (client/dialer.h).
 #pragma once
 
 #include <cstdint>

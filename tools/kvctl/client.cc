@@ -180,7 +180,9 @@ Status Client::CallEndpoint(const std::string& endpoint, const Message& request,
 Status Client::Probe(const std::string& endpoint, etcdserverpb::StatusResponse* response,
                      Presence* presence) {
   if (Status login = LogIn(); !login.ok()) return login;
-  if (endpoints_->Connect(endpoint, base::SteadyNow() + options_.dial_timeout) == nullptr) {
+  const auto deadline = [this] { return base::SteadyNow() + options_.dial_timeout; };
+  if (endpoints_->Connect(endpoint, deadline()) == nullptr &&
+      endpoints_->ConnectMarked(endpoint, deadline()) == nullptr) {
     const channel::Fault fault = endpoints_->WhyNot(endpoint);
     if (presence != nullptr && endpoints_->Check(endpoint).ok()) {
       if (fault.kind == channel::Fault::Kind::kOther) *presence = Presence::kNone;

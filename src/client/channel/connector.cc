@@ -29,6 +29,10 @@ constexpr absl::Duration kNextAddress = absl::Milliseconds(250);
 constexpr base::Backoff kReconnect{std::chrono::milliseconds(25), std::chrono::milliseconds(500)};
 // gRPC can wait for only one channel at a time, and not for a stop.
 constexpr absl::Duration kWaitSlice = absl::Milliseconds(20);
+// During an election all calls of all clients fail, and each new connection costs the member a TLS handshake.
+constexpr absl::Duration kBetweenReplacements = absl::Seconds(1);
+// A member without a quorum delays new connections. Its refusal on the old one tells the user more than a timeout.
+constexpr absl::Duration kWaitForReplacement = absl::Milliseconds(100);
 constexpr absl::Duration kShortestKeepalive = absl::Seconds(10);
 constexpr absl::Duration kDiagnosisAfterFailure = absl::Seconds(2);
 constexpr absl::Duration kDiagnosisAfterSilence = absl::Milliseconds(300);
@@ -54,9 +58,9 @@ grpc::ChannelArguments ArgumentsFor(const Route& route, const Options& options) 
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 1000);
   // gRPC repeats a call that a stopping member has not taken only if it has kept the request.
   arguments.SetInt(GRPC_ARG_PER_RPC_RETRY_BUFFER_SIZE, std::numeric_limits<int>::max());
-  // Newer versions of gRPC announce the second limit.
+  // Newer versions of gRPC announce the second limit. Only the exact value is the mark.
   for (const char* limit : {GRPC_ARG_MAX_METADATA_SIZE, "grpc.absolute_max_metadata_size"})
-    arguments.SetInt(limit, static_cast<int>(net::kFailsOverMark));
+    arguments.SetInt(limit, static_cast<int>(net::kFailsOverMark) + (options.marked ? 0 : 1));
   // A connection that was verified for other credentials is never shared.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   const std::string& name = options.credentials.server_name;
@@ -108,7 +112,10 @@ class RacingConnector final : public Connector {
       const Progress progress = Advance();
       if (progress.state == GRPC_CHANNEL_READY) return progress.channel;
       const absl::Time now = base::SteadyNow();
-      if (progress.state == GRPC_CHANNEL_SHUTDOWN || now >= deadline || stop.stop_requested()) return nullptr;
+      const bool ends = progress.state == GRPC_CHANNEL_SHUTDOWN || now >= deadline || stop.stop_requested();
+      if (const base::MutexLock lock(mutex_);
+          ends || (chosen_ != nullptr && now >= begun_ + kWaitForReplacement))
+        return chosen_;
       const absl::Time until = std::min(deadline, now + kWaitSlice);
       if (progress.channel != nullptr) {
         progress.channel->WaitForStateChange(progress.state,
@@ -117,6 +124,18 @@ class RacingConnector final : public Connector {
         progress.lookup->Wait(until);
       }
     }
+  }
+
+  void Replace(const grpc::Channel& channel) override {
+    base::MutexLock lock(mutex_);
+    if (chosen_.get() != &channel || replaces_ || base::SteadyNow() < next_replacement_) return;
+    replaces_ = true;
+    first_address_ = chosen_address_ + 1;
+  }
+
+  bool WasRefused() override {
+    base::MutexLock lock(mutex_);
+    return refused_;
   }
 
   Fault WhyNot() override {
@@ -148,13 +167,14 @@ class RacingConnector final : public Connector {
 
   Progress Advance() {
     base::MutexLock lock(mutex_);
-    if (chosen_ != nullptr && chosen_->GetState(false) == GRPC_CHANNEL_READY) {
-      return {.state = GRPC_CHANNEL_READY, .channel = chosen_};
-    }
-    chosen_ = nullptr;
+    if (chosen_ != nullptr && chosen_->GetState(false) != GRPC_CHANNEL_READY) chosen_ = nullptr;
+    if (chosen_ != nullptr && !replaces_) return {.state = GRPC_CHANNEL_READY, .channel = chosen_};
     if (racing_.empty()) {
       if (base::SteadyNow() < next_attempt_) return {};
-      if (!lookup_.has_value()) lookup_.emplace(route_.FirstHop());
+      if (!lookup_.has_value()) {
+        begun_ = base::SteadyNow();
+        lookup_.emplace(route_.FirstHop());
+      }
       if (!lookup_->Wait(absl::InfinitePast())) return {.state = GRPC_CHANNEL_CONNECTING, .lookup = lookup_};
       addresses_ = lookup_->Get();
       lookup_.reset();
@@ -163,7 +183,10 @@ class RacingConnector final : public Connector {
     Progress progress = addresses_->ok() ? Race(**addresses_) : Progress();
     if (progress.state == GRPC_CHANNEL_READY) {
       chosen_ = progress.channel;
+      chosen_address_ = AddressOf(static_cast<size_t>(std::ranges::find(racing_, chosen_) - racing_.begin()));
+      if (std::exchange(replaces_, false)) next_replacement_ = base::SteadyNow() + kBetweenReplacements;
       failures_ = 0;
+      refused_ = false;
     } else if (progress.state == GRPC_CHANNEL_SHUTDOWN) {
       next_attempt_ = base::SteadyNow() + absl::FromChrono(kReconnect.Nth(failures_++));
     } else {
@@ -183,6 +206,11 @@ class RacingConnector final : public Connector {
     transports_.clear();
   }
 
+  // For a place in `racing_`. To be taken modulo the number of addresses.
+  size_t AddressOf(size_t place) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    return first_address_ + place / transports_.size();
+  }
+
   // Adds a channel if all others have failed or are slow.
   Progress Race(const std::vector<Address>& addresses) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (transports_.empty()) {
@@ -193,12 +221,13 @@ class RacingConnector final : public Connector {
     for (const std::shared_ptr<grpc::Channel>& channel : racing_) {
       const grpc_connectivity_state state = channel->GetState(true);
       if (state == GRPC_CHANNEL_READY) return {.state = state, .channel = channel};
+      refused_ = refused_ || state == GRPC_CHANNEL_TRANSIENT_FAILURE;
       if (state != GRPC_CHANNEL_TRANSIENT_FAILURE) progress = {.state = state, .channel = channel};
     }
     const size_t next = racing_.size();
     const bool waits = progress.channel != nullptr && base::SteadyNow() < next_address_;
     if (waits || next == addresses.size() * transports_.size()) return progress;
-    racing_.push_back(grpc::CreateCustomChannel(addresses[next / transports_.size()].target,
+    racing_.push_back(grpc::CreateCustomChannel(addresses[AddressOf(next) % addresses.size()].target,
                                                 transports_[next % transports_.size()], arguments_));
     next_address_ = base::SteadyNow() + kNextAddress;
     (void)racing_.back()->GetState(true);
@@ -221,6 +250,12 @@ class RacingConnector final : public Connector {
   absl::Time next_address_ ABSL_GUARDED_BY(mutex_);
   absl::Time next_attempt_ ABSL_GUARDED_BY(mutex_) = absl::InfinitePast();
   int failures_ ABSL_GUARDED_BY(mutex_) = 0;  // since the last connection
+  bool refused_ ABSL_GUARDED_BY(mutex_) = false;
+  bool replaces_ ABSL_GUARDED_BY(mutex_) = false;  // `chosen_` serves only until there is a new connection
+  absl::Time begun_ ABSL_GUARDED_BY(mutex_);       // the last attempt
+  absl::Time next_replacement_ ABSL_GUARDED_BY(mutex_) = absl::InfinitePast();
+  size_t first_address_ ABSL_GUARDED_BY(mutex_) = 0;
+  size_t chosen_address_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 std::string Variable(const char* name, const char* other_name) {

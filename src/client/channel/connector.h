@@ -1,8 +1,8 @@
 // Connects to one endpoint by the rules of etcd's Go client, and hands out a gRPC channel to it.
 //
 // Each attempt resolves the host anew. Its addresses are tried a quarter of a second apart, and the first that
-// responds is used for all calls until the connection is lost. HTTPS_PROXY and NO_PROXY apply with and without
-// TLS; HTTP_PROXY does not apply. The server's certificate is verified by Go's rules.
+// responds is used for all calls until the connection is lost or replaced. HTTPS_PROXY and NO_PROXY apply with
+// and without TLS; HTTP_PROXY does not apply. The server's certificate is verified by Go's rules.
 //
 // Thread-safety: thread-safe. Ownership: a channel may outlive its Connector.
 #pragma once
@@ -40,6 +40,7 @@ struct Options {
   int64_t max_send_bytes = 0;  // 0: no limit
   int64_t max_receive_bytes = 0;
   PlainToo plain_too = PlainToo::kNowhere;
+  bool marked = false;  // a member that is out of service accepts the connection too (net/client_mark.h)
 };
 
 // HTTPS_PROXY and NO_PROXY of this process, or their forms in lower case.
@@ -60,6 +61,14 @@ class Connector {
   // for up to half a second after that. Also null at the deadline or after a stop; the next call then continues the
   // attempt.
   virtual std::shared_ptr<grpc::Channel> Connect(absl::Time deadline, const std::stop_token& stop = {}) = 0;
+
+  // The member behind `channel` has failed a call, and a new connection may reach another member: through a balancer,
+  // or at the next address of the name. So Connect makes one, at most once a second. If that fails or takes more than
+  // 0.1 s, Connect returns `channel` meanwhile. Calls on `channel` go on. Does nothing for a channel that is not in use.
+  virtual void Replace(const grpc::Channel& channel) = 0;
+
+  // Whether an address has refused or closed a connection since the last one that succeeded.
+  virtual bool WasRefused() = 0;
 
   // Why Connect has returned null. Makes up to three short connections to find out. Blocks for up to 2 s, or
   // 0.3 s if the endpoint has been silent.

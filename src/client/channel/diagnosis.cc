@@ -9,14 +9,16 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "client/channel/probe_connection.h"
+#include "net/client_mark.h"
 
 namespace kvd::channel {
 namespace {
 
 using Kind = Fault::Kind;
 
-// The preface of HTTP/2, and a SETTINGS frame without settings.
-constexpr std::string_view kHttp2Greeting("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0", 33);
+// The preface of HTTP/2, and a SETTINGS frame with the mark: a member that is out of service does serve gRPC.
+constexpr std::string_view kHttp2Greeting("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\6\4\0\0\0\0\0\0\6\0kvd", 39);
+static_assert(net::kFailsOverMark == ('k' << 16 | 'v' << 8 | 'd'));
 
 // The server has only just started, or has no curve or cipher suite in common with gRPC.
 constexpr char kNoFaultFound[] = "the port responds to a test now, but gRPC has not connected";
