@@ -91,17 +91,25 @@ class SlowDisk(Fault):
 
 class Stall(Fault):
     title = "the disk hangs for 3.8 s"
+    seconds = STALL_SECONDS
 
     def strike(self):
         self.begin()
-        stall(self.victim)
+        stall(self.victim, self.seconds)
 
 
-def stall(member):
+class LongStall(Stall):
+    """Long enough for kvd to leave service, and shorter than the timeout of a call."""
+
+    title = "the disk hangs for 6 s"
+    seconds = 6
+
+
+def stall(member, seconds=STALL_SECONDS):
     before, member.syncs.seconds, member.syncs.longest = member.syncs.seconds, math.inf, 0
-    time.sleep(STALL_SECONDS)
+    time.sleep(seconds)
     member.syncs.seconds = before
-    assert member.syncs.longest > STALL_SECONDS / 2, "no sync has waited"
+    assert member.syncs.longest > seconds / 2, "no sync has waited"
 
 
 class SlowStall(Stall):
@@ -245,6 +253,6 @@ class NeededReturn(Return):
         self.stage.take_down(follower)
 
 
-FAULTS = {"killed": Killed, "slow-disk": SlowDisk, "stall": Stall, "slow-stall": SlowStall, "hang": Hang,
-          "filling-disk": FillingDisk, "io-error": IoError, "no-descriptors": NoDescriptors, "damage": Damage,
+FAULTS = {"killed": Killed, "slow-disk": SlowDisk, "stall": Stall, "long-stall": LongStall, "slow-stall": SlowStall,
+          "hang": Hang, "filling-disk": FillingDisk, "io-error": IoError, "no-descriptors": NoDescriptors, "damage": Damage,
           "slow-link": SlowLink, "return": Return, "needed-return": NeededReturn}

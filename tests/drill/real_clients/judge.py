@@ -1,5 +1,7 @@
-"""Compares what the clients of kvd have seen with the two yardsticks."""
+"""Compares what the clients of kvd have seen with what docs/guarantees.md publishes."""
 import collections
+
+from worker import ONE
 
 # Where the fault fails calls on etcd too, two runs differ by chance: a call is under way or not, an election takes one to
 # two election timeouts, and a client connects again earlier or later. So kvd may fail the calls of this many seconds more.
@@ -9,7 +11,7 @@ CHANCE_SECONDS = 2
 # The limits that docs/guarantees.md states: with one endpoint, these clients fail more calls than on etcd. They may fail
 # those of LIMIT_SECONDS more.
 NOT_WAITING = ("pick_first", "round_robin", "json")  # their calls fail at once while there is no connection
-LIMITS = {"slow-stall": NOT_WAITING, "io-error": NOT_WAITING, "return": NOT_WAITING, "needed-return": NOT_WAITING}
+LIMITS = dict.fromkeys(("long-stall", "slow-stall", "io-error", "return", "needed-return"), NOT_WAITING)
 LIMIT_SECONDS = 5
 
 
@@ -20,17 +22,15 @@ def describe(tally):
             + "; ".join(f"{count} times {text}" for text, count in texts) + ")")
 
 
-def misses(fault, result, killed, etcd, timing):
-    """What is wrong with a round of kvd. `killed`: the round in which that member was killed. `etcd`: the same fault on
-    etcd, or None if the fault does not pass."""
+def misses(fault, result, etcd, timing):
+    """What is wrong with a round of kvd. `etcd`: the same fault on etcd, or None if the fault does not pass."""
     found = list(result.violations)
-    costs_on_etcd = etcd and any(tally.errors for (_, has_all), tally in etcd.tallies.items() if not has_all)
+    costs_on_etcd = etcd and any(tally.errors for (_, reach), tally in etcd.tallies.items() if reach == ONE)
     for client, tally in result.tallies.items():
-        kind, has_all = client
-        if has_all:
-            allowed = len(killed.tallies[client].errors)
-            if len(tally.errors) > allowed:
-                found.append(f"{kind} with all endpoints {describe(tally)}; with the member killed, {allowed}")
+        kind, reach = client
+        if reach != ONE:
+            if tally.errors:
+                found.append(f"{kind} {reach} {describe(tally)}; none may fail")
         elif etcd:
             allowed = len(etcd.tallies[client].errors)
             seconds = LIMIT_SECONDS if kind in LIMITS.get(fault, ()) else CHANCE_SECONDS if costs_on_etcd else 0

@@ -6,9 +6,13 @@ import threading
 import time
 
 from faults import Killed
+from lib.balancer import Balancer
 from lib.cluster import wait_until
 from stage import PATIENCE, Stage, everything
-from worker import Worker
+from worker import ALL, BALANCED, ONE, Worker
+
+# The other clients have the large values. More of them would change what the slow disks and links have to bear.
+LARGEST_BALANCED_VALUE = 10_000
 
 
 @dataclasses.dataclass(frozen=True)
@@ -17,6 +21,7 @@ class Timing:
 
     election: int  # the members' election timeout
     grace: int  # from the fault's beginning, until the calls of clients with all endpoints count
+    balanced_grace: int  # the same behind one address: the balancer has to notice, and the client to connect again
     watched: int  # from the fault's beginning, until it is cured
     period: float  # between two updates of a client
     timeout: int  # of a call
@@ -24,9 +29,9 @@ class Timing:
 
 
 # The defaults of the members. They give up a write after 7 s.
-USUAL = Timing(election=1, grace=5, watched=13, period=0.5, timeout=7, lease=10)
+USUAL = Timing(election=1, grace=5, balanced_grace=8, watched=13, period=0.5, timeout=7, lease=10)
 # For a machine that runs many tests at once: no delay of a few seconds changes the result.
-PATIENT = Timing(election=3, grace=15, watched=21, period=1, timeout=21, lease=30)
+PATIENT = Timing(election=3, grace=15, balanced_grace=18, watched=21, period=1, timeout=21, lease=30)
 
 
 @dataclasses.dataclass
@@ -37,7 +42,7 @@ class Tally:
 
 @dataclasses.dataclass
 class Result:
-    tallies: dict  # by (kind of client, whether it has all endpoints)
+    tallies: dict  # by (kind of client, how it reaches the cluster)
     violations: list  # what no yardstick excuses
     restarts: int
 
@@ -54,7 +59,7 @@ class Round(contextlib.ExitStack):
         super().__init__()
         self.stage, self.programs, self.timing, self.fault = stage, programs, timing, fault
         self.workers = []
-        self.turn, self.turns = 0, 2 * len(programs)  # at least one for each worker
+        self.turn, self.turns = 0, 3 * len(programs)  # at least one for each worker
         self.violations = []
         # A program that has just started is slow, and would not catch up with the full rate.
         self.most_running = 1
@@ -86,11 +91,12 @@ class Round(contextlib.ExitStack):
         if self.workers:
             self.stage.attempt(member, "kv/compaction", revision=min(worker.watched for worker in self.workers))
 
-    def add_workers(self, members):
+    def add_workers(self, reach, members):
+        largest = LARGEST_BALANCED_VALUE if reach == BALANCED else self.fault.largest_value
         revision = self.stage.revision(self.stage.others[0])
         for kind, program in self.programs.items():
             if kind != "json" or len(members) == 1:  # an HTTP library has one URL
-                worker = Worker(program, kind, members, self.timing.timeout, self.fault.largest_value, revision)
+                worker = Worker(program, (kind, reach), members, self.timing.timeout, largest, revision)
                 self.workers = [*self.workers, worker]  # other threads iterate over the old list
 
     def unserved(self):
@@ -105,14 +111,16 @@ class Round(contextlib.ExitStack):
 
     def start_clients(self, leader):
         """Returns the time from which they work at the full rate."""
+        balancer = self.enter_context(Balancer(self.stage.cluster.members))
         self.callback(lambda: [worker.close() for worker in self.workers])
         self.every(self.timing.period / self.turns, self.tick)
         self.every(self.fault.compaction_seconds, self.compact)
         # The victim comes first, so that a client that uses one endpoint at a time begins there.
-        self.add_workers(self.stage.cluster.members)
+        self.add_workers(ALL, self.stage.cluster.members)
+        self.add_workers(BALANCED, [balancer])
         is_absent = self.stage.victim in self.stage.down
         if not is_absent:
-            self.add_workers([self.stage.victim])
+            self.add_workers(ONE, [self.stage.victim])
         unserved = self.unserved()
         assert not unserved, f"before the fault: {unserved}"
         if not is_absent:
@@ -122,7 +130,7 @@ class Round(contextlib.ExitStack):
         self.most_running, since = math.inf, time.monotonic()
         if is_absent:
             # These clients meet only the end of the absence, because their pauses between two attempts grow at random.
-            self.add_workers([self.stage.victim])
+            self.add_workers(ONE, [self.stage.victim])
         for worker, lease in zip(self.workers, leases, strict=False):
             worker.lease = lease
             worker.tick(self.most_running)
@@ -154,21 +162,22 @@ class Round(contextlib.ExitStack):
         started = self.start_clients(leader)
         fault.strike()
         time.sleep(max(0, fault.began + self.timing.watched - time.monotonic()))
-        # The yardstick is a member that stays dead. Its return is a fault of its own.
+        # The return of a killed member is a fault of its own.
         until = time.monotonic() if isinstance(fault, Killed) else math.inf
         fault.cure()
         self.violations += self.unserved()
         without_lease = self.check()
         tallies = {}
         for worker in self.workers:
-            if worker.has_all:
-                errors, count = worker.failures(fault.began + self.timing.grace * fault.has_grace, until)
+            if worker.reach != ONE:
+                grace = self.timing.grace if worker.reach == ALL else self.timing.balanced_grace
+                errors, count = worker.failures(fault.began + grace * fault.has_grace, until)
             else:
                 errors, count = worker.failures(started, math.inf)
             assert count, f"{worker} has made no call"
             if worker in without_lease:
                 errors.append((time.monotonic(), "the lease has expired"))
-            tallies[worker.kind, worker.has_all] = Tally(count, [(when - fault.began, text) for when, text in errors])
+            tallies[worker.kind, worker.reach] = Tally(count, [(when - fault.began, text) for when, text in errors])
         return Result(tallies, self.violations, stage.restarts)
 
 

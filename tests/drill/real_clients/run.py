@@ -1,7 +1,8 @@
-"""Faults, judged by what real clients see. Prints the tables of docs/guarantees.md.
+"""Faults, judged by what real clients see. Demands what docs/guarantees.md publishes.
 
     run.py                                        each fault, at the leader and at a follower
     run.py --faults stall,hang --at leader --clients jetcd
+    run.py --publish docs/guarantees.md           all faults; if they pass, writes the table of that page
     run.py --short                                the round of `make test`"""
 import argparse
 import concurrent.futures
@@ -20,7 +21,8 @@ from far_member import enter_own_machine
 from faults import FAULTS
 from lib import releases, testing
 from lib.cluster import Implementation
-from table import table
+from table import publish, table
+from worker import ALL, BALANCED, ONE
 
 PLACES = ("leader", "follower")
 
@@ -40,21 +42,24 @@ def arguments():
     add_list("--clients", programs.KINDS)
     parser.add_argument("--short", action="store_true", help="the leader's disk hangs; longer timeouts, and no jetcd")
     parser.add_argument("--jobs", type=int, default=2, help="how many rounds run at once")
-    parser.add_argument("--verbose", action="store_true", help="describe all failed calls, also those of the yardsticks")
+    parser.add_argument("--verbose", action="store_true", help="describe all failed calls, also those on etcd")
+    parser.add_argument("--publish", metavar="PAGE", help="write the table for one endpoint into this page")
     parser.add_argument("--bin-dir", default="build/release/bin")
     parser.add_argument("--work-dir", default="build/release/tests/conformance", help="where the clients are built")
     args = parser.parse_args()
     if args.short:
         args.faults, args.at = ["hang"], ["leader"]
         args.clients = [kind for kind in args.clients if kind != "jetcd"]
+    if args.publish and (args.faults, args.at, args.clients) != (list(FAULTS), list(PLACES), list(programs.KINDS)):
+        parser.error("--publish needs all faults, places and clients")
     return args
 
 
 def plan(args):
-    """The rounds, as (server, fault, place). The yardsticks of a round come before it."""
-    rounds = [("kvd", "killed", place) for place in args.at]
+    """The rounds, as (server, fault, place). That of etcd comes before that of kvd."""
+    rounds = []
     for fault in args.faults:
-        for place in args.at if fault != "killed" else ():
+        for place in args.at:
             rounds += [("etcd", fault, place)] * FAULTS[fault].passes + [("kvd", fault, place)]
     return rounds
 
@@ -63,10 +68,10 @@ def verdict(results, name, timing):
     server, fault, place = name
     if server == "etcd":
         return []
-    killed, etcd = results.get(("kvd", "killed", place)), results.get(("etcd", fault, place))
-    if not killed or (FAULTS[fault].passes and not etcd):
-        return ["a yardstick is missing"]
-    return judge.misses(fault, results[name], killed, etcd, timing)
+    etcd = results.get(("etcd", fault, place))
+    if FAULTS[fault].passes and not etcd:
+        return ["the round of etcd is missing"]
+    return judge.misses(fault, results[name], etcd, timing)
 
 
 def report(name, result, misses, verbose):
@@ -75,8 +80,8 @@ def report(name, result, misses, verbose):
     testing.step(f"{' '.join(name)}: {failed} of {calls} calls have failed, {result.restarts} restarts")
     lines = [f"MISS: {text}" for text in misses] + [text for text in result.violations if text not in misses]
     if verbose:
-        lines += [f"{kind}, {'all' if has_all else 'one'}: {judge.describe(tally)}"
-                  for (kind, has_all), tally in result.tallies.items() if tally.errors]
+        lines += [f"{kind} {reach}: {judge.describe(tally)}"
+                  for (kind, reach), tally in result.tallies.items() if tally.errors]
     for line in lines:
         print("    " + line, flush=True)
 
@@ -84,6 +89,7 @@ def report(name, result, misses, verbose):
 def main():
     args = arguments()
     testing.need_helper(args, "kvd")
+    testing.need_program("haproxy")
     commands = programs.build(args, args.clients)
     servers = {"kvd": Implementation("kvd", os.path.abspath(args.bin_dir)),
                "etcd": Implementation("etcd", binary=releases.program("3.7", "etcd", build=False))}
@@ -110,10 +116,12 @@ def main():
         finally:
             pool.shutdown(cancel_futures=True)
     print(f"\nFailed calls, with the fault at the {' / at the '.join(args.at)}; those on etcd are in brackets.")
-    for has_all in (True, False):
-        print("\n" + table(results, args.at, has_all))
+    for reach in (ALL, BALANCED, ONE):
+        print("\n" + table(results, args.at, reach))
     if failed:
         sys.exit("\nthese rounds have failed: " + ", ".join(" ".join(name) for name in failed))
+    if args.publish:
+        publish(args.publish, table(results, args.at, ONE))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,7 @@
 """The failed calls of all rounds, as the tables of docs/guarantees.md."""
+import pathlib
+import re
+
 from faults import FAULTS
 
 TITLES = {"go": "Go", "pick_first": "`pick_first`", "round_robin": "`round_robin`", "jetcd": "jetcd", "libkvd": "libkvd",
@@ -9,20 +12,28 @@ def row(*cells):
     return "| " + " | ".join(cells) + " |"
 
 
-def table(results, places, has_all):
+def table(results, places, reach):
     """`results`: by (server, fault, place). A cell has a number for each place, and those of etcd in brackets."""
     def counts(server, fault, kind):
         rounds = [results.get((server, fault, place)) for place in places]
-        return " / ".join(str(len(one.tallies[kind, has_all].errors)) if one else "–" for one in rounds)
+        return " / ".join(str(len(one.tallies[kind, reach].errors)) if one else "–" for one in rounds)
 
     def has(server, fault):
         return any((server, fault, place) in results for place in places)
 
     def cell(fault, kind):
-        return counts("kvd", fault, kind) + (f" ({counts('etcd', fault, kind)})" if has("etcd", fault) and not has_all else "")
+        return counts("kvd", fault, kind) + (f" ({counts('etcd', fault, kind)})" if has("etcd", fault) else "")
 
-    kinds = [kind for kind in TITLES if any((kind, has_all) in result.tallies for result in results.values())]
-    lines = [row("with all endpoints" if has_all else "with one endpoint", *map(TITLES.get, kinds)),
+    kinds = [kind for kind in TITLES if any((kind, reach) in result.tallies for result in results.values())]
+    lines = [row(reach, *map(TITLES.get, kinds)),
              "|---" * (len(kinds) + 1) + "|"]
     lines += [row(FAULTS[fault].title, *(cell(fault, kind) for kind in kinds)) for fault in FAULTS if has("kvd", fault)]
     return "\n".join(lines)
+
+
+def publish(path, new):
+    """Replaces the table of a page that has the same heading."""
+    page = pathlib.Path(path)
+    text, count = re.subn(re.escape(new.splitlines()[0]) + r"(\n\|.*)+", lambda _: new, page.read_text(encoding="utf-8"))
+    assert count == 1, f"{path} has {count} such tables"
+    page.write_text(text, encoding="utf-8")

@@ -11,6 +11,8 @@ from stage import PASSWORD, PREFIX, USER
 
 # 300 kB is more than gRPC's Go library keeps of a request in order to send it again.
 SIZES = [size for large in (300_000, 1_000_000, 300_000, 300_000) for size in (large, 10_000, *(100, 1000) * 3)]
+# How a client reaches the cluster: it knows each member, a balancer, or only the member that gets the fault.
+ALL, BALANCED, ONE = "with all endpoints", "behind one address", "with one endpoint"
 _sessions = itertools.count(1)
 
 
@@ -36,11 +38,12 @@ class Worker:
 
     An update takes a key that no other uses. After a failure, that key is never used again. Thread-safe."""
 
-    def __init__(self, program, kind, members, timeout, largest_value, revision):
-        self.program, self.kind, self.timeout = program, kind, timeout
+    def __init__(self, program, client, members, timeout, largest_value, revision):
+        """`client`: its kind, and how it reaches the cluster."""
+        self.program, self.timeout = program, timeout
         self.lease = None  # the ID, from when on the client has to renew it
         self.sizes = [min(size, largest_value) for size in SIZES]
-        self.has_all = len(members) > 1
+        self.kind, self.reach = client
         self.session = next(_sessions)
         self.prefix = f"{PREFIX}{self.session}/"
         self.keys, self.free_keys, self.calls = [], [], []
@@ -50,7 +53,7 @@ class Worker:
         self.last_errors = {}
         self.violations = []
         self.lock = threading.Lock()
-        program.send(self.session, "open", kind, ",".join(member.client_url for member in members), USER, PASSWORD, timeout)
+        program.send(self.session, "open", self.kind, ",".join(member.client_url for member in members), USER, PASSWORD, timeout)
 
     def close(self):
         self.program.send(self.session, "close")
@@ -113,7 +116,7 @@ class Worker:
             return "+++" in marks
 
     def __str__(self):
-        return f"{self.kind} with {'all endpoints' if self.has_all else 'one endpoint'}"
+        return f"{self.kind} {self.reach}"
 
     def is_idle(self):
         with self.lock:
