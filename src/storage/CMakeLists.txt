@@ -1,16 +1,22 @@
 kvd_room(storage
   SOURCES
     compaction/compaction_hash.cc
+    compaction/reclaimer.cc
     compaction/sweeper.cc
     engine/buffered_engine.cc
     engine/damage.cc
+    engine/disk_budget.cc
     engine/empty_engine.cc
     engine/rocks_cache_purger.cc
     engine/rocks_calls.cc
+    engine/rocks_compaction_gate.cc
     engine/rocks_engine.cc
     engine/rocks_files.cc
     engine/rocks_guards.cc
     engine/rocks_peek.cc
+    engine/rocks_reclaim.cc
+    engine/rocks_rewrite.cc
+    engine/rocks_table_plan.cc
     engine/rocks_verify.cc
     engine/rocks_writeback.cc
     engine/trial_files.cc

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/check.h"
+#include "storage/compaction/reclaimer.h"
 #include "storage/compaction/sweeper.h"
 #include "storage/store_impl.h"
 #include "storage/writing/writer.h"
@@ -30,6 +31,7 @@ void Store::ReplaceWith(std::unique_ptr<Store> other, absl::AnyInvocable<void()>
     current_->impl = next;
   }
   old->sweeper().Stop();
+  old->reclaimer().Stop();
   old.reset();
   next->writer().NotifyReplaced();
 }
@@ -153,7 +155,10 @@ absl::Status Store::VerifyFile(const std::string& path, absl::FunctionRef<bool(s
 absl::Status Store::Checkpoint(const std::string& directory) const {
   const std::shared_ptr<StoreImpl> impl = Impl();
   const DamageProbe probe;
-  if (!impl->engine().TryFlush()) return absl::ResourceExhaustedError("the database cannot be flushed");
+  const DiskBudget* const budget = impl->options().budget.get();
+  const bool fits = budget == nullptr || budget->MissingForFlush(impl->engine().Sizes().memory_bytes) == 0;
+  if (!fits || !impl->engine().TryFlush())
+    return absl::ResourceExhaustedError("the database cannot be flushed");
   return impl->engine().Checkpoint(directory);
 }
 
@@ -207,14 +212,20 @@ EngineSizes Store::engine_sizes() const {
   return Impl()->engine().Sizes();
 }
 
-void Store::HintCompaction(base::Executor& executor) {
-  std::shared_ptr<StoreImpl> impl = Impl();
-  impl->sweeper().HintCompaction(executor);
+void Store::HintCompaction(base::Executor& executor, absl::AnyInvocable<void(absl::Status)> done) {
+  Impl()->reclaimer().Request(executor, ReclaimScope::kAll, std::move(done));
 }
 
 void Store::HintGarbage(base::Executor& executor) {
-  std::shared_ptr<StoreImpl> impl = Impl();
-  impl->sweeper().HintGarbage(executor);
+  Impl()->reclaimer().HintGarbage(executor);
+}
+
+void Store::HintOverdue(base::Executor& executor) {
+  Impl()->reclaimer().Request(executor, ReclaimScope::kOverdue);
+}
+
+bool Store::reclaim_lacks_space() const {
+  return Impl()->reclaimer().lacks_space();
 }
 
 }  // namespace kvd::storage

@@ -70,7 +70,8 @@ struct StoreOptions {
   // Memory for the records of repeated lists (list_cache.h); 0: none.
   size_t list_cache_bytes = 0;
   LatestRecords::Options latest = {};
-  std::shared_ptr<StoreStats> stats = nullptr;  // null: the store has its own
+  std::shared_ptr<StoreStats> stats = nullptr;   // null: the store has its own
+  std::shared_ptr<DiskBudget> budget = nullptr;  // null: unlimited disk space
 };
 
 // The last log entry that the store has applied.
@@ -381,12 +382,18 @@ class Store {
   uint64_t size_bytes() const;
   uint64_t unflushed_bytes() const;  // about what a flush writes
   EngineSizes engine_sizes() const;
-  // etcd's Defragment: compacts the engine on `executor`. Returns at once; the compaction may take minutes.
-  void HintCompaction(base::Executor& executor);
-  // Collects deleted large values on `executor`, if they are more than a third of all large values and more
-  // than StoreOptions::min_garbage_bytes. Does what HintCompaction does if sweeps have removed a third of the store, and
-  // too little is written to make the engine notice that. To be called every few seconds, on one thread.
+
+  // --- Freeing disk space (reclaimer.h). The calls return at once, and all name the same executor for the work. ---
+  // etcd's Defragment: frees the space of all that sweeps have removed, which may take minutes. `done` may be null,
+  // and runs on `executor`. Errors: kResourceExhausted without disk space, and kUnavailable while a long read keeps the
+  // data; the work goes on later after both. kDataLoss after damage() or failure(). kAborted after ReplaceWith.
+  void HintCompaction(base::Executor& executor, absl::AnyInvocable<void(absl::Status)> done = nullptr);
+  // Frees the space of dead data if they are worth it (docs/sizing.md). To be called every few seconds, on one thread.
   void HintGarbage(base::Executor& executor);
+  // To be called while EngineSizes::compaction_overdue is set.
+  void HintOverdue(base::Executor& executor);
+  // Whether such work waits for more free disk space.
+  bool reclaim_lacks_space() const;
 
  private:
   friend class PreviousRecords;

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/sites.h"
+#include "storage/compaction/reclaimer.h"
 #include "storage/compaction/sweeper.h"
 #include "storage/reading/range_reader.h"
 #include "storage/writing/writer.h"
@@ -22,6 +23,7 @@ StoreImpl::StoreImpl(std::unique_ptr<Engine> engine, base::Executor& background,
 
 StoreImpl::~StoreImpl() {
   if (sweeper_) sweeper_->Stop();
+  if (reclaimer_) reclaimer_->Stop();
   // So that the next start has nothing to restore. If the engine has no room, the next start restores it.
   latest_.WriteAll();
 }
@@ -30,6 +32,7 @@ void StoreImpl::Begin(const MetaState& state, const std::string& conf_state) {
   published_.Publish(state, &conf_state, [&] { index_.Publish(state.revision); });
   writer_ = std::make_unique<Writer>(*this, state);
   sweeper_ = std::make_shared<Sweeper>(*this);
+  reclaimer_ = std::make_shared<Reclaimer>(*this);
 }
 
 std::optional<View> StoreImpl::OpenView(int64_t revision, StoreError* error) const {

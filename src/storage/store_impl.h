@@ -2,7 +2,7 @@
 // as a whole. Each part has its own lock. This class opens the views (view.h) that join them.
 //
 // Writer (writer.h) applies changes, RangeReader (range_reader.h) reads ranges, and Sweeper (sweeper.h) removes
-// compacted versions.
+// compacted versions. Reclaimer (reclaimer.h) frees their disk space.
 //
 // Locks, in the order of locking: a slice of the sweeper, PublishedState::BetweenCommits, the LatestTable,
 // HistoryCensus::BetweenRemovals, PublishedState::Frozen, the SharedIndex, then one of the others. A commit writes to
@@ -31,6 +31,7 @@
 
 namespace kvd::storage {
 
+class Reclaimer;
 class Sweeper;
 class Writer;
 
@@ -71,6 +72,7 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   ListCache& list_cache() const { return list_cache_; }
   Writer& writer() { return *writer_; }
   Sweeper& sweeper() { return *sweeper_; }
+  Reclaimer& reclaimer() { return *reclaimer_; }
 
   // --- Views. Each function returns nothing on an error, and sets *error. ---
   // A view at `revision` (<= 0: the current one), for keys and single records.
@@ -123,6 +125,7 @@ class StoreImpl : public std::enable_shared_from_this<StoreImpl> {
   mutable ListCache list_cache_;
   std::unique_ptr<Writer> writer_;
   std::shared_ptr<Sweeper> sweeper_;
+  std::shared_ptr<Reclaimer> reclaimer_;
 };
 
 struct Store::Current {

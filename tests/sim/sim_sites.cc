@@ -112,6 +112,7 @@ constexpr std::string_view kNames[] = {
     "storage/load one record",
     "storage/no room for a sweep",
     "storage/one deletion",
+    "storage/reclaim early",
     "storage/sweep one key",
     "wal/cached write",
     "wal/corruption found",

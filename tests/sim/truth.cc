@@ -74,7 +74,10 @@ class WatchedEngine final : public storage::Engine {
   void CompactRange(std::string_view lower, std::string_view upper) override {
     engine_->CompactRange(lower, upper);
   }
-  void CollectGarbage(double share) override { engine_->CollectGarbage(share); }
+  std::unique_ptr<storage::Reclaim> NewReclaim(storage::ReclaimScope scope,
+                                               storage::DiskBudget& budget) override {
+    return engine_->NewReclaim(scope, budget);
+  }
   absl::Status Checkpoint(const std::string& directory) override { return engine_->Checkpoint(directory); }
   void StopCompacting() override { engine_->StopCompacting(); }
   storage::EngineSizes Sizes() override { return engine_->Sizes(); }

@@ -13,6 +13,7 @@
 #include "base/crc32c.h"
 #include "base/mutex.h"
 #include "base/protobuf_wire.h"
+#include "storage/engine/disk_budget.h"
 
 namespace kvd::storage {
 
@@ -196,6 +197,24 @@ class ModelIterator final : public EngineIterator {
   bool valid_ = false;
 };
 
+// Changes nothing, but each of its steps needs disk space for a part of the data.
+class ModelReclaim final : public Reclaim {
+ public:
+  ModelReclaim(DiskBudget& budget, uint64_t bytes) : budget_(budget), step_bytes_(bytes / kSteps) {}
+  ReclaimStep Step() override {
+    const int64_t missing = static_cast<int64_t>(step_bytes_) - budget_.ForReclaim(0);
+    if (missing > 0) return {ReclaimStep::Outcome::kNoSpace, static_cast<uint64_t>(missing)};
+    const DiskBudget::Loan loan(budget_, step_bytes_);
+    return {++steps_ < kSteps ? ReclaimStep::Outcome::kMoreToDo : ReclaimStep::Outcome::kDone};
+  }
+
+ private:
+  static constexpr uint64_t kSteps = 4;
+  DiskBudget& budget_;
+  const uint64_t step_bytes_;
+  uint64_t steps_ = 0;
+};
+
 class ModelEngine final : public Engine {
  public:
   ModelEngine(std::shared_ptr<ModelDisk> disk, uint64_t flush_every)
@@ -253,7 +272,9 @@ class ModelEngine final : public Engine {
     disk_->flushed = disk_->written;
   }
   void CompactRange(std::string_view, std::string_view) override {}
-  void CollectGarbage(double) override {}
+  std::unique_ptr<Reclaim> NewReclaim(ReclaimScope, DiskBudget& budget) override {
+    return std::make_unique<ModelReclaim>(budget, Sizes().disk_bytes);
+  }
   void StopCompacting() override {}
   absl::Status Checkpoint(const std::string& directory) override {
     absl::Status status = VerifyFile("all", [](size_t) { return true; });

@@ -212,24 +212,28 @@ class DefragCommand final : public Command {
     }
     const std::string databases = (*member)->options().backend_dir;
     absl::Status done = (*member)->store().EndTrial();
-    if (done.ok()) Compact((*member)->store());
+    if (done.ok()) done = Compact((*member)->store());
     (*member)->contents().store.reset();  // closing writes too
     if (const auto owner = server::OtherOwnerOf(databases)) done.Update(server::GiveTo(*owner, databases));
     return done;
   }
 
-  void Compact(storage::Store& store) const {
-    store.Flush();
+  absl::Status Compact(storage::Store& store) const {
     const uint64_t before = store.engine_sizes().disk_bytes;
-    base::ThreadExecutor compacting("compacting");
-    store.HintCompaction(compacting);
+    absl::Status result;
     base::Notification done;
-    compacting.Post([&done] { done.Notify(); });
+    base::ThreadExecutor compacting("compacting");
+    store.HintCompaction(compacting, [&](absl::Status status) {
+      result = std::move(status);
+      done.Notify();
+    });
     done.WaitForNotification();
+    if (!result.ok()) return result;
     const uint64_t after = store.engine_sizes().disk_bytes;
     KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_},
             {"size-before", ctl::HumanBytes(before)}, {"current-db-size-bytes", after},
             {"current-db-size", ctl::HumanBytes(after)});
+    return result;
   }
 
   std::string data_dir_, wal_dir_;

@@ -164,7 +164,14 @@ void MaintenanceService::Hash(const net::UnaryCall& call, std::string_view, cons
 
 // The storage engine frees space by itself. This only makes it start soon.
 void MaintenanceService::Defragment(const net::UnaryCall& call, std::string_view, const Caller& caller) {
-  const Error error = gate_.maintenance().Defragment(caller, [call] { call.Reply(std::string()); });
+  const Error error = gate_.maintenance().Defragment(caller, [call](const absl::Status& result) {
+    if (result.ok()) return call.Reply(std::string());
+    if (absl::IsDataLoss(result)) return Fail(call, Error::kDamaged);
+    // Clients would repeat the call after kUnavailable.
+    const absl::StatusCode code =
+        absl::IsUnavailable(result) ? absl::StatusCode::kFailedPrecondition : result.code();
+    call.Fail(static_cast<net::StatusCode>(code), "etcdserver: " + std::string(result.message()));
+  });
   if (error != Error::kOk) return Fail(call, error);
   KVD_LOG(kInfo, "starting to defragment", {"note", "the backend compacts in the background"});
 }

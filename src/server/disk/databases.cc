@@ -12,6 +12,7 @@
 #include "server/disk/data_version.h"
 #include "server/membership/member_files.h"
 #include "storage/engine/buffered_engine.h"
+#include "storage/engine/disk_budget.h"
 #include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
@@ -25,14 +26,27 @@ storage::RocksOptions EngineOptions(const DiskOptions& options, bool create) {
   storage::RocksOptions out;
   out.block_cache_bytes = options.block_cache_bytes;
   out.write_buffer_bytes = options.write_buffer_bytes;
+  // A reclaim must be able to rewrite a file within the reserve.
+  out.target_file_bytes =
+      std::min(out.target_file_bytes, std::max(options.write_buffer_bytes, options.wal_segment_bytes));
   out.create_if_missing = create;
   out.max_open_files = options.max_open_files;
   return out;
 }
 
-storage::StoreOptions StoreOptionsOf(const DiskOptions& options, std::shared_ptr<storage::StoreStats> stats) {
+std::shared_ptr<storage::DiskBudget> BudgetOf(const DiskOptions& options, base::FileSystem& fs) {
+  return std::make_shared<storage::DiskBudget>(
+      storage::DiskBudget::Options{ReserveBytesOf(options), options.wal_segment_bytes, [&options, &fs] {
+                                     const absl::StatusOr<uint64_t> free = fs.FreeBytes(options.member_dir);
+                                     return free.ok() ? std::optional(*free) : std::nullopt;
+                                   }});
+}
+
+storage::StoreOptions StoreOptionsOf(const DiskOptions& options, std::shared_ptr<storage::StoreStats> stats,
+                                     std::shared_ptr<storage::DiskBudget> budget) {
   storage::StoreOptions out;
   out.stats = std::move(stats);
+  out.budget = std::move(budget);
   // As in etcd, 0 stands for the default.
   const Settings& batch = options.settings.compaction_batch_limit > 0 ? options.settings : DefaultSettings();
   out.sweep_batch_revisions = static_cast<int>(std::min<int64_t>(batch.compaction_batch_limit, INT32_MAX));
@@ -58,8 +72,13 @@ Databases::Databases(const DiskOptions& options, base::FileSystem& fs, base::Exe
       fs_(fs),
       background_(background),
       stats_(std::make_shared<storage::StoreStats>()),
+      budget_(BudgetOf(options, fs)),
       copies_(options.keep_removed > base::Nanos(0) ? std::make_shared<base::CopyWatch>(options.keep_removed)
                                                     : nullptr) {}
+
+Databases::~Databases() {
+  budget_->Close();
+}
 
 absl::StatusOr<bool> Databases::FindActive() {
   absl::StatusOr<std::string> number =
@@ -94,6 +113,7 @@ absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std
   storage::RocksOptions engine = EngineOptions(options_, create);
   engine.background = &background_;
   engine.paths = &fs_;
+  engine.budget = budget_;
   engine.copies = copies_;
   engine.is_copy = is_copy_;
   engine.on_trial = on_trial;
@@ -105,14 +125,14 @@ absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std
 absl::StatusOr<std::unique_ptr<storage::Store>> Databases::Open(const std::string& number) {
   absl::StatusOr<std::unique_ptr<storage::Engine>> engine = OpenEngine(number, /*create=*/false);
   if (!engine.ok()) return engine.status();
-  return storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_));
+  return storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_, budget_));
 }
 
 absl::StatusOr<std::unique_ptr<storage::Store>> Databases::OpenOnTrial(const std::string& number) {
   absl::StatusOr<std::unique_ptr<storage::Engine>> engine =
       OpenEngine(number, /*create=*/false, /*on_trial=*/true);
   if (!engine.ok()) return engine.status();
-  return storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_));
+  return storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_, budget_));
 }
 
 absl::StatusOr<std::unique_ptr<storage::Store>> Databases::CreateFirst() {
@@ -121,7 +141,7 @@ absl::StatusOr<std::unique_ptr<storage::Store>> Databases::CreateFirst() {
   absl::StatusOr<std::unique_ptr<storage::Engine>> engine = OpenEngine(number, /*create=*/true);
   if (!engine.ok()) return engine.status();
   absl::StatusOr<std::unique_ptr<storage::Store>> store =
-      storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_));
+      storage::Store::Open(std::move(*engine), background_, StoreOptionsOf(options_, stats_, budget_));
   if (!store.ok()) return store.status();
   absl::Status written =
       base::WriteFileAtomically(fs_, base::JoinPath(options_.backend_dir, file_name::kActive), number);
@@ -161,12 +181,12 @@ absl::Status Databases::SetAside(std::string_view number) {
 
 // A snapshot needs a file and a database.
 bool Databases::HasSpaceToKeep(std::string_view number) const {
-  uint64_t needed = ReserveBytesOf(options_);
+  uint64_t needed = 0;
   for (const std::string& name : fs_.List(PathOf(number)).value_or(std::vector<std::string>())) {
     const auto file = fs_.Open(base::JoinPath(PathOf(number), name), base::FileSystem::Mode::kRead);
     if (file.ok()) needed += 2 * (*file)->Size().value_or(0);
   }
-  return fs_.FreeBytes(options_.backend_dir).value_or(needed) >= needed;
+  return budget_->CheckSnapshot(needed).ok();
 }
 
 absl::Status Databases::RemoveOthers(const std::set<std::string>& kept) {

@@ -24,6 +24,7 @@ class Executor;
 class FileSystem;
 }  // namespace kvd::base
 namespace kvd::storage {
+class DiskBudget;
 class Store;
 struct StoreStats;
 }  // namespace kvd::storage
@@ -34,6 +35,10 @@ class Databases {
  public:
   // The arguments must outlive this object and its stores, which run compactions on `background`.
   Databases(const DiskOptions& options, base::FileSystem& fs, base::Executor& background);
+  ~Databases();
+
+  // The free space of their volume.
+  storage::DiskBudget& budget() const { return *budget_; }
 
   // The data directory is a copy, made while a member was using it. To be set before a database is opened.
   void SetIsCopy(bool is_copy) { is_copy_ = is_copy; }
@@ -77,6 +82,7 @@ class Databases {
   base::FileSystem& fs_;
   base::Executor& background_;
   const std::shared_ptr<storage::StoreStats> stats_;  // of all databases
+  const std::shared_ptr<storage::DiskBudget> budget_;
   const std::shared_ptr<base::CopyWatch> copies_;
   bool is_copy_ = false;
 

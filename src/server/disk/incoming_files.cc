@@ -6,6 +6,7 @@
 
 #include "base/crc32c.h"
 #include "base/mutant.h"
+#include "storage/engine/disk_budget.h"
 
 namespace kvd::server {
 namespace {
@@ -65,7 +66,7 @@ absl::StatusOr<uint64_t> IncomingFiles::Begin(kvdpb::DatabaseFiles listing) {
   for (const auto& [name, sum] : std::exchange(held_, kept)) {
     if (!kept.contains(name)) status.Update(fs_.RemoveAll(base::JoinPath(directory_, name)));
   }
-  status.Update(disk_.snapshots().CheckRoom(needed));
+  status.Update(disk_.databases().budget().CheckSnapshot(needed));
   if (!status.ok()) return status;
   listing_ = std::move(listing);
   at_ = 0;
@@ -74,6 +75,7 @@ absl::StatusOr<uint64_t> IncomingFiles::Begin(kvdpb::DatabaseFiles listing) {
 
 absl::Status IncomingFiles::Write(uint64_t transfer, std::string_view bytes) {
   const base::MutexLock lock(mutex_);
+  if (absl::Status space = disk_.databases().budget().CheckSnapshot(bytes.size()); !space.ok()) return space;
   return Append(transfer, bytes);
 }
 
@@ -112,8 +114,7 @@ absl::Status IncomingFiles::AppendTo(const kvdpb::DatabaseFile& listed, FileSum&
   if (complete && held.crc32c != listed.crc32c() && !KVD_MUTANT("damaged_snapshot_adopted"))
     return absl::DataLossError(listed.name() + " was damaged on its way: its checksum does not match");
   if (!complete && held.bytes % kIncomingSyncBytes >= bytes.size()) return absl::OkStatus();
-  const absl::Status synced = file_->Sync();
-  return synced.ok() ? disk_.snapshots().CheckRoom(0) : synced;
+  return file_->Sync();
 }
 
 absl::Status IncomingFiles::MoveTo(uint64_t transfer, const std::string& path) {

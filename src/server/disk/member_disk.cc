@@ -76,9 +76,9 @@ MemberDisk::MemberDisk(DiskOptions options, base::FileSystem& fs, base::Executor
     : options_(std::move(options)),
       fs_(fs),
       background_(background),
-      snapshots_(fs, options_.snap_dir, ReserveBytes()),
+      snapshots_(fs, options_.snap_dir),
       databases_(options_, fs, background),
-      received_(options_, fs, databases_, snapshots_) {}
+      received_(options_, fs, databases_) {}
 
 MemberDisk::~MemberDisk() = default;
 

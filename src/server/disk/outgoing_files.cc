@@ -1,6 +1,7 @@
 #include "server/disk/outgoing_files.h"
 
 #include <algorithm>
+#include <set>
 
 #include "base/file_system.h"
 #include "server/disk/conf_state_codec.h"
@@ -58,6 +59,16 @@ absl::Status OutgoingFiles::List(const kvdpb::DatabaseFiles& has) {
     size_bytes_ += file.bytes() - file.offset();
   }
   return absl::OkStatus();
+}
+
+uint64_t OutgoingFiles::ReplacedBytes(const storage::Store& store) const {
+  const storage::DamageProbe probe;
+  std::set<std::string> live;
+  for (const std::string& path : store.Files()) live.insert(path.substr(path.rfind('/') + 1));
+  uint64_t bytes = 0;
+  for (const kvdpb::DatabaseFile& file : listing_.files())
+    bytes += live.contains(file.name()) ? 0 : file.bytes();
+  return bytes;
 }
 
 absl::StatusOr<std::string> OutgoingFiles::Read(size_t max_bytes) {

@@ -26,6 +26,8 @@ class OutgoingFiles {
   uint64_t size_bytes() const { return size_bytes_; }  // that Read gives in all
   // The next bytes of the listed files, one file after the other; none at the end.
   absl::StatusOr<std::string> Read(size_t max_bytes);
+  // The disk space of the files that `store` has replaced since, and that only the checkpoint keeps.
+  uint64_t ReplacedBytes(const storage::Store& store) const;
 
  private:
   OutgoingFiles(base::FileSystem& fs, std::shared_ptr<const SnapshotFiles::Temporary> directory)

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/sites.h"
 #include "base/strings.h"
+#include "storage/engine/disk_budget.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -31,9 +32,8 @@ bool IsSame(const raft::SnapshotMeta& a, const raft::SnapshotMeta& b) {
 
 }  // namespace
 
-ReceivedSnapshots::ReceivedSnapshots(const DiskOptions& options, base::FileSystem& fs, Databases& databases,
-                                     const SnapshotFiles& files)
-    : options_(options), fs_(fs), databases_(databases), files_(files) {}
+ReceivedSnapshots::ReceivedSnapshots(const DiskOptions& options, base::FileSystem& fs, Databases& databases)
+    : options_(options), fs_(fs), databases_(databases) {}
 
 std::string ReceivedSnapshots::RecordPath(const Received& received) const {
   return base::JoinPath(options_.backend_dir, RecordName(received.meta, received.number));
@@ -79,7 +79,7 @@ absl::Status ReceivedSnapshots::Receive(const std::string& path, const raft::Sna
     const auto engine = databases_.OpenEngine(number, /*create=*/true);
     if (!engine.ok()) return engine.status();
     // On a full disk the engine would wait for room, which this database itself takes.
-    auto has_room = [&] { return files_.CheckRoom((*engine)->Sizes().memory_bytes); };
+    auto has_room = [&] { return databases_.budget().CheckSnapshot((*engine)->Sizes().memory_bytes); };
     const storage::DamageProbe probe;
     absl::Status imported = ImportDatabase(fs_, path, **engine, options, has_room);
     imported.Update(probe.status());

@@ -38,8 +38,7 @@ namespace kvd::server {
 class ReceivedSnapshots {
  public:
   // The arguments must outlive this object.
-  ReceivedSnapshots(const DiskOptions& options, base::FileSystem& fs, Databases& databases,
-                    const SnapshotFiles& files);
+  ReceivedSnapshots(const DiskOptions& options, base::FileSystem& fs, Databases& databases);
 
   // Builds a database from the file at `path`. `check` judges it before anything depends on it. Takes long.
   // An error leaves the member as it was: kDataLoss for a damaged file, kResourceExhausted if there is no
@@ -98,7 +97,6 @@ class ReceivedSnapshots {
   const DiskOptions& options_;
   base::FileSystem& fs_;
   Databases& databases_;
-  const SnapshotFiles& files_;
 
   base::Mutex mutex_;
   std::vector<Received> received_ ABSL_GUARDED_BY(mutex_);

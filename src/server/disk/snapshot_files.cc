@@ -36,8 +36,8 @@ SnapshotFiles::Temporary::~Temporary() {
   }
 }
 
-SnapshotFiles::SnapshotFiles(base::FileSystem& fs, std::string dir, uint64_t reserve_bytes)
-    : fs_(fs), dir_(std::move(dir)), reserve_bytes_(reserve_bytes), owner_(std::make_shared<Owner>()) {
+SnapshotFiles::SnapshotFiles(base::FileSystem& fs, std::string dir)
+    : fs_(fs), dir_(std::move(dir)), owner_(std::make_shared<Owner>()) {
   base::MutexLock lock(owner_->mutex);
   owner_->fs = &fs;
 }
@@ -50,14 +50,6 @@ SnapshotFiles::~SnapshotFiles() {
 std::shared_ptr<const SnapshotFiles::Temporary> SnapshotFiles::NewFile() {
   return std::make_shared<Temporary>(
       owner_, base::JoinPath(dir_, absl::StrCat(base::ToAbsl(kTemporaryPrefix), next_.fetch_add(1))));
-}
-
-absl::Status SnapshotFiles::CheckRoom(uint64_t bytes) const {
-  absl::StatusOr<uint64_t> free = fs_.FreeBytes(dir_);
-  if (!free.ok() || (*free >= reserve_bytes_ && *free - reserve_bytes_ >= bytes)) return absl::OkStatus();
-  return absl::ResourceExhaustedError(
-      absl::StrCat("not enough space on the disk for a snapshot: it needs ", bytes, " bytes, ", *free,
-                   " are free, and ", reserve_bytes_, " of these are kept for the log and the database"));
 }
 
 absl::Status SnapshotFiles::RemoveLeftOver() {

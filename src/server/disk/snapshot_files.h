@@ -1,5 +1,5 @@
 // The temporary files below <data-dir>/member/snap: snapshots that are being received. A file is removed when its
-// last reference goes. No file takes the space that the log and the database need.
+// last reference goes.
 //
 // Thread-safety: thread-safe. References may outlive this object; their files then stay until the next start.
 #pragma once
@@ -36,8 +36,7 @@ class SnapshotFiles {
     const std::string path_;
   };
 
-  // No file is begun that would leave less than `reserve_bytes` free on the disk.
-  SnapshotFiles(base::FileSystem& fs, std::string dir, uint64_t reserve_bytes);
+  SnapshotFiles(base::FileSystem& fs, std::string dir);
   ~SnapshotFiles();
 
   std::shared_ptr<const Temporary> NewFile();
@@ -45,8 +44,6 @@ class SnapshotFiles {
   std::shared_ptr<const Temporary> Own(const std::string& path) {
     return std::make_shared<Temporary>(owner_, path);
   }
-  // kResourceExhausted if this many more bytes would not leave the reserve free.
-  absl::Status CheckRoom(uint64_t bytes) const;
 
   // Removes the files of an earlier process. Before NewFile is called.
   absl::Status RemoveLeftOver();
@@ -54,7 +51,6 @@ class SnapshotFiles {
  private:
   base::FileSystem& fs_;
   const std::string dir_;
-  const uint64_t reserve_bytes_;
   const std::shared_ptr<Owner> owner_;
   std::atomic<uint64_t> next_{1};
 };

@@ -1,5 +1,6 @@
 #include "server/gate/maintenance_gate.h"
 
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -15,6 +16,49 @@
 #include "wal/wal.h"
 
 namespace kvd::server {
+namespace {
+
+constexpr base::Nanos kDefragmentPoll = std::chrono::milliseconds(50);
+constexpr int kFreedSpaceChecks = 30;
+constexpr int kSweepChecks = 12'000;
+
+void LogDefragmentation(const absl::Status& result) {
+  if (result.ok()) {
+    KVD_LOG(kInfo, "finished defragmenting");
+  } else {
+    KVD_LOG(kWarn, "the defragmentation is not finished", {"error", result});
+  }
+}
+
+// A compaction returns before its sweep, and a defragmentation frees only what that has removed. Without space for a
+// flush, the sweep may never end.
+void DefragmentAfterSweep(Node& node, uint64_t sweeps, int checks,
+                          absl::AnyInvocable<void(absl::Status)> done) {
+  storage::Store& store = node.store();
+  if (!store.is_sweeping() || store.sweeps() >= sweeps || checks == 0 || !node.space().CanFlush())
+    return store.HintCompaction(node.bulk(), std::move(done));
+  node.background().PostAfter(kDefragmentPoll, [&node, sweeps, checks, done = std::move(done)]() mutable {
+    DefragmentAfterSweep(node, sweeps, checks - 1, std::move(done));
+  });
+}
+
+void StartDefragmentation(Node& node, absl::AnyInvocable<void(absl::Status)> done) {
+  // The last compaction has the running pass of the sweep, or the next one.
+  node.background().Post([&node, done = std::move(done)]() mutable {
+    DefragmentAfterSweep(node, node.store().sweeps() + 2, kSweepChecks, std::move(done));
+  });
+}
+
+// Replaced files are freed in steps, so their space returns a moment after a defragmentation.
+void AwaitFreedSpace(Node& node, int checks, base::Task done) {
+  node.background().PostAfter(kDefragmentPoll, [&node, checks, done = std::move(done)]() mutable {
+    node.space().Check();
+    if (checks == 0 || !node.space().disk_nearly_full()) return done();
+    AwaitFreedSpace(node, checks - 1, std::move(done));
+  });
+}
+
+}  // namespace
 namespace {
 
 const char* EtcdNameOf(raft::Role role) {
@@ -129,19 +173,19 @@ Error MaintenanceGate::Snapshot(const Caller& caller, absl::AnyInvocable<bool()>
   return Error::kOk;
 }
 
-Error MaintenanceGate::Defragment(const Caller& caller, base::Task done) {
+Error MaintenanceGate::Defragment(const Caller& caller, absl::AnyInvocable<void(absl::Status)> done) {
   if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return refused;
-  node_.store().HintCompaction(node_.bulk());
-  if (!node_.has_no_space()) {
-    done();
+  if (!node_.has_no_space() && !node_.store().reclaim_lacks_space()) {
+    StartDefragmentation(node_, LogDefragmentation);
+    done(absl::OkStatus());
     return Error::kOk;
   }
-  // The task runs after the compaction, which has the same executor.
-  node_.bulk().Post([&node = node_, done = std::move(done)]() mutable {
-    node.background().Post([&node, done = std::move(done)]() mutable {
-      node.space().Check();
-      done();
-    });
+  StartDefragmentation(node_, [&node = node_, done = std::move(done)](absl::Status result) mutable {
+    LogDefragmentation(result);
+    // The quota does not count the data that a reader keeps.
+    if (absl::IsUnavailable(result) && !node.space().disk_nearly_full()) result = absl::OkStatus();
+    if (!result.ok()) return done(result);
+    AwaitFreedSpace(node, kFreedSpaceChecks, std::bind_front(std::move(done), result));
   });
   return Error::kOk;
 }

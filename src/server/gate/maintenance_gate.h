@@ -106,10 +106,10 @@ class MaintenanceGate {
   // errors of SnapshotImages::Get.
   Error Snapshot(const Caller& caller, absl::AnyInvocable<bool()> is_open, SnapshotImages::Done done);
 
-  // Asks the storage engine to compact its files soon.
-  // Without an error, `done` is called at once. But a member without space calls it when the space is free,
-  // because an operator's next steps are to disarm the alarm and to write.
-  Error Defragment(const Caller& caller, base::Task done);
+  // Frees the disk space of compacted data. Without an error, `done` is called at once, and the log has the result.
+  // But a member that lacks space calls it with the result, because an operator's next steps are to disarm the alarm
+  // and to write. `done` gets the errors of Store::HintCompaction.
+  Error Defragment(const Caller& caller, absl::AnyInvocable<void(absl::Status)> done);
   // `hold`: for how long priorities do not move the leadership again; nothing if none would. Errors: kNotLeader,
   // kBadLeaderTransferee, kTimeoutLeaderTransfer, and those of Gate::CheckAdmin.
   void MoveLeader(const Caller& caller, uint64_t target,

@@ -18,6 +18,7 @@
 #include "server/membership/read_replicas.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/node/snapshot_checks.h"
+#include "storage/engine/disk_budget.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -31,8 +32,12 @@ constexpr base::Nanos kReplicaSnapshotTime = std::chrono::minutes(5);
 // After a restart, the receiver reads the files that it has.
 constexpr base::Nanos kFilesTimeout = std::chrono::seconds(30);
 constexpr base::Nanos kKeepIncomingFiles = std::chrono::minutes(10);
+// A running transfer checks the disk space by itself.
+constexpr base::Nanos kLeastIncomingIdle = std::chrono::seconds(1);
 // The files of a small, busy database can be many times its records. Below this, sending records does not pay.
 constexpr uint64_t kFewGarbageBytes = 8 << 20;
+// A checkpoint may always keep this part of the reserve. Giving it up would not help.
+constexpr uint64_t kFewReplacedPart = 16;
 // Begins the context of a message whose snapshot consists of files. Their listing follows.
 constexpr std::string_view kFilesContext = "files=";
 
@@ -81,17 +86,23 @@ void SnapshotTransfer::MakeFor(const PeerAnswer& takes, raft::Message message, M
   const storage::EngineSizes sizes = machine_.store.engine_sizes();
   const bool mostly_garbage =
       sizes.disk_bytes + sizes.memory_bytes > 2 * machine_.store.size_bytes() + kFewGarbageBytes;
+  bool as_records = false;
+  {
+    base::MutexLock lock(mutex_);
+    as_records = std::exchange(transfers_[message.to].as_records, false);
+  }
   // An image needs neither the damaged parts that no record uses, nor disk space.
-  if (takes.status == 200 && has.ParseFromString(takes.body) && has.format() == disk_.databases().format() &&
-      machine_.store.damage().empty() && (!mostly_garbage || !has.files().empty())) {
+  if (!as_records && takes.status == 200 && has.ParseFromString(takes.body) &&
+      has.format() == disk_.databases().format() && machine_.store.damage().empty() &&
+      (!mostly_garbage || !has.files().empty())) {
     absl::StatusOr<OutgoingFiles> files = OutgoingFiles::Make(disk_, machine_.store, has);
     if (files.ok()) {
       KVD_PROBE("node/snapshot sent as files");
       message.context = std::string(kFilesContext) + files->listing().SerializeAsString();
       const raft::SnapshotMeta meta = files->meta();
       const uint64_t bytes = files->size_bytes();
-      auto outgoing =
-          Announce({message, bytes, std::bind_front(&OutgoingFiles::Read, *std::move(files))}, meta);
+      auto read = std::bind_front(&SnapshotTransfer::ReadFiles, this, message.to, *std::move(files));
+      auto outgoing = Announce({message, bytes, std::move(read)}, meta);
       // That can take a minute. If the receiver is etcd by now, it would take the files for its database.
       return AskForFiles(message.to, [outgoing = std::move(outgoing), done = std::move(done)](
                                          const absl::StatusOr<PeerAnswer>& again) mutable {
@@ -113,6 +124,16 @@ void SnapshotTransfer::MakeFor(const PeerAnswer& takes, raft::Message message, M
                 done(Announce({std::move(message), image.size_bytes(), std::move(read), image.membership()},
                               image.meta()));
               });
+}
+
+// A checkpoint takes no disk space at first. It grows with each file that the database replaces.
+absl::StatusOr<std::string> SnapshotTransfer::ReadFiles(uint64_t to, OutgoingFiles& files, size_t max_bytes) {
+  if (disk_.databases().budget().Surplus() >= 0 ||
+      files.ReplacedBytes(machine_.store) <= disk_.ReserveBytes() / kFewReplacedPart)
+    return files.Read(max_bytes);
+  base::MutexLock lock(mutex_);
+  transfers_[to].as_records = true;
+  return absl::ResourceExhaustedError("writes need the disk space of the checkpoint that was being sent");
 }
 
 absl::StatusOr<SnapshotTransfer::Outgoing> SnapshotTransfer::Announce(Outgoing outgoing,
@@ -206,7 +227,11 @@ void SnapshotTransfer::ServeFiles(PeerReceiver::Respond respond) {
 }
 
 void SnapshotTransfer::RemoveAbandoned() {
-  if (bulk_.clock().Monotonic() < abandoned_at_.load()) return;
+  const base::Nanos due = abandoned_at_;
+  if (due == base::Nanos::max()) return;
+  const base::Nanos idle = bulk_.clock().Monotonic() - (due - kKeepIncomingFiles);
+  if (idle < kKeepIncomingFiles && (idle < kLeastIncomingIdle || disk_.databases().budget().Surplus() >= 0))
+    return;
   abandoned_at_ = base::Nanos::max();
   bulk_.Post([this] { incoming_->Discard(); });
 }
@@ -239,7 +264,8 @@ absl::Status SnapshotTransfer::Write(Incoming& incoming, std::string_view bytes)
   if (absl::Status begun = Begin(incoming); !begun.ok()) return begun;
   if (incoming.transfer != 0) return incoming_->Write(incoming.transfer, bytes);
   // The database that is built from the file needs about as much disk space as the file.
-  if (absl::Status space = disk_.snapshots().CheckRoom(incoming.bytes); !space.ok()) return space;
+  const uint64_t needed = incoming.bytes + bytes.size();
+  if (absl::Status space = disk_.databases().budget().CheckSnapshot(needed); !space.ok()) return space;
   return incoming.file->WriteAt(std::exchange(incoming.bytes, incoming.bytes + bytes.size()), bytes);
 }
 

@@ -41,6 +41,7 @@ namespace kvd::server {
 
 class IncomingFiles;
 class MemberDisk;
+class OutgoingFiles;
 
 class SnapshotTransfer {
  public:
@@ -93,7 +94,8 @@ class SnapshotTransfer {
 
   // peer_path::kFiles.
   void ServeFiles(PeerReceiver::Respond respond);
-  // Removes the files of an interrupted transfer after ten minutes. To be called from time to time.
+  // Removes the files of an interrupted transfer after ten minutes, or when writes need their disk space. To be
+  // called several times a second.
   void RemoveAbandoned();
   // Stores the next bytes, on the caller's thread.
   absl::Status Write(Incoming& incoming, std::string_view bytes);
@@ -118,12 +120,14 @@ class SnapshotTransfer {
     raft::Index index = 0;  // of the newest image
     int failures = 0;       // in a row
     bool copying = false;
+    bool as_records = false;  // the next one, because the last checkpoint took too much disk space
     uint64_t sent = 0;
     uint64_t bytes = 0;  // 0: none is under way
   };
 
   void AskForFiles(uint64_t to, PeerNetwork::Done done);
   void MakeFor(const PeerAnswer& takes, raft::Message message, Made done);
+  absl::StatusOr<std::string> ReadFiles(uint64_t to, OutgoingFiles& files, size_t max_bytes);
   absl::StatusOr<Outgoing> Announce(Outgoing outgoing, const raft::SnapshotMeta& meta);
   absl::Status Begin(Incoming& incoming);
   absl::Status Build(Incoming incoming);

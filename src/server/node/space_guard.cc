@@ -6,7 +6,9 @@
 
 #include "base/log.h"
 #include "server/disk/member_disk.h"
+#include "storage/engine/disk_budget.h"
 #include "storage/store.h"
+#include "storage/store_stats.h"
 
 namespace kvd::server {
 namespace {
@@ -14,10 +16,6 @@ namespace {
 // The alarm ends once the database is smaller than the quota by this part of it. Otherwise the next write
 // would raise it again.
 constexpr uint64_t kSparePart = 20;
-// Writes are accepted again once so much is free beyond the reserve, as a part of the reserve.
-constexpr uint64_t kRoomPart = 4;
-// A flush may write this much more than is in memory, as a part of the reserve.
-constexpr uint64_t kFlushSparePart = 16;
 // Stands for an unknown free space: more than any disk has, and far from an overflow.
 constexpr uint64_t kUnknownBytes = uint64_t{1} << 62;
 constexpr base::Nanos kAlarmInterval = std::chrono::seconds(1);
@@ -39,6 +37,13 @@ std::optional<uint64_t> EarlyFlushBytes(uint64_t growth, const storage::EngineSi
   const uint64_t bytes = std::max({kLeastBytes, 2 * growth, tables / 3, large / 32});
   if (growth < kSlowGrowthBytes) return std::min(bytes, kMostBytesWhileSlow);
   return bytes < kMostBytes ? std::optional(bytes) : std::nullopt;
+}
+
+// An upper bound of the disk space that writes have taken. A put is in the log, the history and the latest records.
+uint64_t WrittenBytes(const storage::Store& store) {
+  constexpr uint64_t kOverheadBytes = 256;
+  const storage::StoreStats& stats = store.stats();
+  return 3 * stats.put_bytes.value() + kOverheadBytes * (stats.puts.value() + store.applied().index);
 }
 
 }  // namespace
@@ -96,9 +101,11 @@ void SpaceGuard::Check() {
   const uint64_t size = store_.size_bytes();
   db_size_.store(size, std::memory_order_release);
   judged_size_.store(IsSizeSettled() ? size : 0, std::memory_order_release);
-  CheckDisk();
+  const storage::EngineSizes sizes = store_.engine_sizes();
+  CheckDisk(sizes);
   CheckQuota();
-  FlushEarly();
+  FlushEarly(sizes);
+  if (sizes.compaction_overdue) store_.HintOverdue(bulk_);
   if (Now() >= next_garbage_) {
     next_garbage_ = Now() + kGarbageInterval;
     store_.HintGarbage(bulk_);
@@ -114,30 +121,31 @@ void SpaceGuard::RemoveUnusedFiles() {
   });
 }
 
-void SpaceGuard::CheckDisk() {
+void SpaceGuard::CheckDisk(const storage::EngineSizes& sizes) {
   const absl::StatusOr<uint64_t> free = disk_.FreeBytes();
   if (!free.ok()) return;
   disk_free_.store(std::min(*free, kUnknownBytes), std::memory_order_release);
-  // The store will write what it holds in memory, even if no further request is accepted.
-  const uint64_t unflushed = store_.unflushed_bytes();
-  const uint64_t reserve = disk_.ReserveBytes() + unflushed;
-  // A flush that runs out of space blocks the state machine until there is room again. Only the volume of the
-  // database counts here: a log that has filled its own volume can be cut after the flush.
-  const absl::StatusOr<uint64_t> for_flush = disk_.DatabaseFreeBytes();
-  const bool can_flush = !for_flush.ok() || *for_flush >= unflushed + disk_.ReserveBytes() / kFlushSparePart;
-  if (!disk_nearly_full()) {
-    if (*free >= reserve) return;
+  const bool full = !disk_.databases().budget().AdmitsPuts({.free_bytes = *free,
+                                                            .file_bytes = sizes.disk_bytes,
+                                                            .unflushed_bytes = sizes.memory_bytes,
+                                                            .written_bytes = WrittenBytes(store_)});
+  const bool was_full = disk_nearly_full_.exchange(full, std::memory_order_acq_rel);
+  if (full && !was_full) {
     KVD_LOG(kError, "the disk is nearly full: writes are refused; delete and compact, or add disk space",
-            {"free-bytes", *free}, {"needed-bytes", reserve});
-    disk_nearly_full_.store(true, std::memory_order_release);
+            {"free-bytes", *free}, {"needed-bytes", disk_.ReserveBytes() + sizes.memory_bytes});
     // Flushes while there is room: deletes need memory later, and another program may use up the rest.
-    if (can_flush) Flush();
-  } else if (*free >= reserve + disk_.ReserveBytes() / kRoomPart) {
-    KVD_LOG(kInfo, "the disk has space again: writes are taken", {"free-bytes", *free});
-    disk_nearly_full_.store(false, std::memory_order_release);
-  } else if (can_flush) {
+    if (CanFlush()) Flush();
+  } else if (full) {
     Reclaim();
+  } else if (was_full) {
+    KVD_LOG(kInfo, "the disk has space again: writes are taken", {"free-bytes", *free});
   }
+}
+
+// A flush that runs out of space blocks the state machine until there is room again. Only the volume of the
+// database counts here: a log that has filled its own volume can be cut after the flush.
+bool SpaceGuard::CanFlush() const {
+  return disk_.databases().budget().MissingForFlush(store_.unflushed_bytes()) == 0;
 }
 
 void SpaceGuard::CheckQuota() {
@@ -160,10 +168,9 @@ void SpaceGuard::CheckQuota() {
   }
 }
 
-void SpaceGuard::FlushEarly() {
+void SpaceGuard::FlushEarly(const storage::EngineSizes& sizes) {
   if (Now() < next_rate_sample_) return;
   next_rate_sample_ = Now() + kRateInterval;
-  const storage::EngineSizes sizes = store_.engine_sizes();
   const uint64_t unflushed = sizes.memory_bytes;
   const uint64_t before = std::exchange(sampled_unflushed_, unflushed);
   // Fewer bytes than before mean that the engine has flushed, so the rate is unknown.
@@ -171,7 +178,7 @@ void SpaceGuard::FlushEarly() {
   const std::optional<uint64_t> due = EarlyFlushBytes(unflushed - before, sizes);
   if (!due || unflushed < *due || flushing_early_.exchange(true)) return;
   bulk_.Post([this] {
-    if (!disk_nearly_full()) store_.TryFlush();  // otherwise CheckDisk decides
+    if (CanFlush()) store_.TryFlush();
     flushing_early_.store(false);
   });
 }
@@ -189,8 +196,9 @@ void SpaceGuard::Reclaim() {
   if (store_.compact_revision() <= 0 || sweeps == reclaimed_sweeps_ || Now() < next_reclaim_) return;
   reclaimed_sweeps_ = sweeps;
   next_reclaim_ = Now() + kReclaimInterval;
-  store_.HintCompaction(bulk_);  // flushes first
-  bulk_.Post([this] { on_flushed_(); });
+  // The log is cut first, because the reclaim may need that space.
+  if (CanFlush()) Flush();
+  store_.HintCompaction(bulk_, [this](const absl::Status&) { on_flushed_(); });
 }
 
 }  // namespace kvd::server

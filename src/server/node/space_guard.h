@@ -5,7 +5,7 @@
 // sweeps or catches up: it applies the compactions of an absence faster than it frees their space.
 //
 // Disk: when it is nearly full, this member alone refuses such requests. The rest of the disk is for deletes,
-// compaction and the log. No alarm is raised, since other members may have room.
+// compaction and the log. No alarm is raised, since other members may have room. storage::DiskBudget has the rule.
 //
 // It also removes what no longer needs its space: large values that were deleted, and databases of old
 // snapshots.
@@ -30,7 +30,8 @@
 
 namespace kvd::storage {
 class Store;
-}
+struct EngineSizes;
+}  // namespace kvd::storage
 
 namespace kvd::server {
 
@@ -62,16 +63,18 @@ class SpaceGuard {
   // The free bytes of the database's volume or that of the log, whichever has fewer. Nothing if the file system does not tell.
   std::optional<uint64_t> disk_free() const;
   bool disk_nearly_full() const { return disk_nearly_full_.load(std::memory_order_acquire); }
+  // Whether a flush fits now. Asks the file system.
+  bool CanFlush() const;
   // Whether a request that adds `cost` bytes must be refused.
   bool WouldExceed(uint64_t cost) const;
   // Proposes the NOSPACE alarm of this member if the quota is the reason; at most once a second.
   void RaiseAlarm();
 
  private:
-  void CheckDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void CheckDisk(const storage::EngineSizes& sizes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   bool IsSizeSettled() const;
   void CheckQuota() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
-  void FlushEarly() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void FlushEarly(const storage::EngineSizes& sizes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Flush();
   void Reclaim() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void ProposeAlarm(bool raise);

@@ -17,11 +17,6 @@ constexpr size_t kRecordsPerSlice = 20'000;  // records to hash in one slice
 // A commit waits for the write of the sweep, which takes some microseconds for each deletion. The gap lets it pass.
 constexpr size_t kDeletionsPerWrite = 128;
 constexpr base::Nanos kGapBetweenWrites = std::chrono::microseconds(300);
-// HintGarbage frees dead data once they are this part of all large values, or of the whole store.
-constexpr double kGarbageShare = 1.0 / 3;
-// The engine finds dead data when about as much is written again. HintGarbage waits for that if it takes less than this
-// time. So a steady load with hourly compactions, or more frequent ones, causes no further writes.
-constexpr std::chrono::duration<double> kLongestWait = std::chrono::hours(2);
 constexpr base::Nanos kRoomRetry = std::chrono::milliseconds(500);  // until a slice without room is retried
 
 double Milliseconds(base::Nanos time) {
@@ -59,13 +54,8 @@ void Sweeper::Schedule(base::Nanos delay) {
 }
 
 void Sweeper::Stop() {
-  {
-    base::MutexLock lock(slice_mu_);
-    stopped_ = true;
-  }
-  store_.engine().StopCompacting();
-  base::MutexLock lock(engine_mu_);
-  engine_stopped_ = true;
+  base::MutexLock lock(slice_mu_);
+  stopped_ = true;
 }
 
 void Sweeper::RunSlice() {
@@ -193,51 +183,8 @@ bool Sweeper::EndPass() {
   return true;
 }
 
-void Sweeper::HintCompaction(base::Executor& executor) {
-  executor.Post([self = shared_from_this()] {
-    base::MutexLock lock(self->engine_mu_);
-    if (self->engine_stopped_) return;
-    StoreStats& stats = self->store_.stats();
-    const base::Nanos begun = self->Now();
-    stats.defragmenting.Set(1);
-    self->peak_bytes_ = self->store_.index().Read()->stored_bytes();
-    self->store_.engine().CompactRange({}, {});
-    self->store_.engine().CollectGarbage(0);
-    stats.defragmenting.Set(0);
-    stats.defragment_seconds.Observe(self->Now() - begun);
-  });
-}
-
-bool Sweeper::HasShrunkQuietly(const EngineSizes& sizes) {
-  const Sample now{Now(), store_.stats().put_bytes.value()};
-  const std::optional<Sample> before = std::exchange(sample_, now);
-  if (!before || busy() || compacted_after_ == passes()) return false;
-  // A restart forgets the peak. But the files have each record at most twice.
-  const uint64_t held = std::max(peak_bytes_.load(), sizes.disk_bytes / 2);
-  const uint64_t dead = held - std::min(held, store_.index().Read()->stored_bytes());
-  const auto written = static_cast<double>(now.put_bytes - before->put_bytes);
-  return dead >= store_.options().min_garbage_bytes / 4 &&
-         static_cast<double>(dead) > kGarbageShare * static_cast<double>(held) &&
-         written * kLongestWait < static_cast<double>(dead) * (now.time - before->time);
-}
-
-void Sweeper::HintGarbage(base::Executor& executor) {
-  const EngineSizes sizes = store_.engine().Sizes();
-  if (HasShrunkQuietly(sizes)) {
-    KVD_LOG(kInfo, "freeing the disk space of compacted data", {"disk-bytes", sizes.disk_bytes});
-    compacted_after_ = passes();
-    return HintCompaction(executor);
-  }
-  const bool worth_it =
-      sizes.garbage_bytes >= store_.options().min_garbage_bytes &&
-      static_cast<double>(sizes.garbage_bytes) > kGarbageShare * static_cast<double>(sizes.separate_bytes);
-  if (!worth_it || garbage_hinted_.exchange(true)) return;
-  executor.Post([self = shared_from_this()] {
-    self->garbage_hinted_ = false;
-    base::MutexLock lock(self->engine_mu_);
-    // Collects down to half the limit, so that the next collection is not due at once.
-    if (!self->engine_stopped_) self->store_.engine().CollectGarbage(kGarbageShare / 2);
-  });
+void Sweeper::ResetPeak() {
+  peak_bytes_ = store_.index().Read()->stored_bytes();
 }
 
 }  // namespace kvd::storage

@@ -11,7 +11,6 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -23,7 +22,6 @@
 namespace kvd::storage {
 
 class StoreImpl;
-struct EngineSizes;
 
 // Threads: slices run on the background executor. Ownership: posted tasks hold a shared pointer; after Stop
 // they do nothing, so the store may be destroyed.
@@ -41,18 +39,16 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
     const base::MutexLock lock(mu_);
     return scheduled_;
   }
-  // See the functions of the same names in Store.
-  void HintCompaction(base::Executor& executor);
-  void HintGarbage(base::Executor& executor);
-  // Waits for a running slice and a running engine compaction. Later ones return without using the store.
-  // Thread-safe.
+  // The largest size before a sweep since ResetPeak, as KeyIndex::stored_bytes. Both are thread-safe.
+  uint64_t peak_bytes() const { return peak_bytes_; }
+  void ResetPeak();
+  // Waits for a running slice. Later ones return without using the store. Thread-safe.
   void Stop();
 
  private:
   enum class Progress { kMoreToDo, kMoreToWrite, kNoRoom, kPassEnded };
 
   base::Nanos Now() const;
-  bool HasShrunkQuietly(const EngineSizes& sizes);
   void Schedule(base::Nanos delay);
   void RunSlice();
   Progress Advance() ABSL_EXCLUSIVE_LOCKS_REQUIRED(slice_mu_);
@@ -64,21 +60,9 @@ class Sweeper : public std::enable_shared_from_this<Sweeper> {
 
   StoreImpl& store_;
   std::atomic<uint64_t> passes_{0};
+  std::atomic<uint64_t> peak_bytes_{0};
   base::Mutex slice_mu_;  // held while a slice runs
   bool stopped_ ABSL_GUARDED_BY(slice_mu_) = false;
-
-  base::Mutex engine_mu_;  // held during an engine compaction
-  bool engine_stopped_ ABSL_GUARDED_BY(engine_mu_) = false;
-  std::atomic<bool> garbage_hinted_{false};
-  // The largest size before a sweep, since the engine was last compacted as a whole. As KeyIndex::stored_bytes.
-  std::atomic<uint64_t> peak_bytes_{0};
-  // These belong to HintGarbage.
-  struct Sample {
-    base::Nanos time;
-    uint64_t put_bytes;
-  };
-  std::optional<Sample> sample_;
-  std::optional<uint64_t> compacted_after_;  // passes
 
   base::Mutex mu_;
   int64_t requested_ ABSL_GUARDED_BY(mu_) = -1;

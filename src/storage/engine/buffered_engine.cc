@@ -165,7 +165,9 @@ class BufferedEngine final : public Engine {
     TryDrain();
     inner_->CompactRange(lower, upper);
   }
-  void CollectGarbage(double share) override { inner_->CollectGarbage(share); }
+  std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) override {
+    return inner_->NewReclaim(scope, budget);
+  }
   void StopCompacting() override { inner_->StopCompacting(); }
   void PauseCompactions(bool paused) override { inner_->PauseCompactions(paused); }
   EngineSizes Sizes() override {

@@ -34,7 +34,7 @@ class EmptyEngine final : public Engine {
   std::unique_ptr<EngineSnapshot> TakeSnapshot() override { return std::make_unique<EngineSnapshot>(); }
   void Flush() override {}
   void CompactRange(std::string_view, std::string_view) override {}
-  void CollectGarbage(double) override {}
+  std::unique_ptr<Reclaim> NewReclaim(ReclaimScope, DiskBudget&) override { return nullptr; }
   void StopCompacting() override {}
   EngineSizes Sizes() override { return {}; }
 };

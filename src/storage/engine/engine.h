@@ -22,8 +22,11 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "storage/engine/damage.h"
+#include "storage/engine/reclaim.h"
 
 namespace kvd::storage {
+
+class DiskBudget;
 
 // Changes that take effect together. A later change of a key replaces an earlier one. Thread-compatible.
 class WriteBatch {
@@ -75,6 +78,9 @@ struct EngineSizes {
   uint64_t garbage_bytes = 0;   // those that were deleted or overwritten, but share a file with live ones
 
   uint64_t cache_bytes = 0;  // the block cache, in memory
+
+  // A compaction of the engine is due, but too large for the free disk space. A reclaim has to do it in steps.
+  bool compaction_overdue = false;
 };
 
 class Engine {
@@ -127,14 +133,12 @@ class Engine {
     Flush();
     return true;
   }
-  // Frees the disk space of deleted and overwritten keys in [lower, upper); both empty: of all keys. May take
-  // long: not for the apply thread.
+  // Merges the files that have keys in [lower, upper); both empty: all files. It ignores the free disk space, so it
+  // is for tests that need a certain layout of files.
   virtual void CompactRange(std::string_view lower, std::string_view upper) = 0;
-  // Frees the disk space of deleted large values, until they are at most `share` (0 to 1) of all large
-  // values. Rewrites one file after the other, so it needs little extra space. May take long: not for the
-  // apply thread.
-  virtual void CollectGarbage(double share) = 0;
-  // Makes CompactRange and CollectGarbage return soon, now and in all later calls.
+  // Null if the engine has no files to rewrite. REQUIRES: !on_trial().
+  virtual std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) = 0;
+  // Makes CompactRange and the steps of a reclaim return soon, now and in all later calls.
   virtual void StopCompacting() = 0;
   // While they are paused, the engine's own compactions leave processors and disk to the caller. A write,
   // flush or compaction may block until the pause ends. REQUIRES: the pause ends before the engine is destroyed.

@@ -7,7 +7,6 @@
 #include <rocksdb/rate_limiter.h>
 #include <rocksdb/slice_transform.h>
 #include <rocksdb/sst_file_manager.h>
-#include <rocksdb/sst_partitioner.h>
 #include <rocksdb/table.h>
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/version.h>
@@ -19,9 +18,6 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
-#include <iterator>
-#include <map>
-#include <optional>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -34,9 +30,12 @@
 #include "storage/engine/damage.h"
 #include "storage/engine/rocks_cache_purger.h"
 #include "storage/engine/rocks_calls.h"
+#include "storage/engine/rocks_compaction_gate.h"
 #include "storage/engine/rocks_files.h"
 #include "storage/engine/rocks_guards.h"
 #include "storage/engine/rocks_open.h"
+#include "storage/engine/rocks_reclaim.h"
+#include "storage/engine/rocks_rewrite.h"
 #include "storage/engine/rocks_verify.h"
 #include "storage/engine/rocks_writeback.h"
 #include "storage/engine/trial_files.h"
@@ -92,9 +91,6 @@ class EngineLogger final : public rocksdb::Logger {
     }
   }
 };
-
-// CollectGarbage does not rewrite a blob file with a smaller share of garbage than this.
-constexpr double kMinGarbage = 0.05;
 
 // A new iterator reads ahead in each level and in each file of level 0, and holds these bytes. A scan that begins
 // within a table is a slice of a snapshot or of a hash, and uses few of them.
@@ -324,6 +320,7 @@ class RocksEngine : public Engine {
     persisted_.read_tier = rocksdb::kPersistedTier;
     flush_.wait = true;
     flush_.allow_write_stall = true;
+    StartCompactions();
   }
   ~RocksEngine() override {
     if (trial_ != nullptr) return;
@@ -398,25 +395,16 @@ class RocksEngine : public Engine {
   }
   void CompactRange(std::string_view lower, std::string_view upper) override {
     rocksdb::Slice from = ToSlice(lower), to = ToSlice(upper);
-    Compact(CompactOptions(), lower.empty() ? nullptr : &from, upper.empty() ? nullptr : &to);
+    rocksdb::CompactRangeOptions options;
+    options.exclusive_manual_compaction = false;
+    options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+    options.canceled = &stop_compacting_;
+    NoteCompaction(
+        db_->CompactRange(options, lower.empty() ? nullptr : &from, upper.empty() ? nullptr : &to));
   }
-  void CollectGarbage(double share) override {
-    // Files with little garbage are not rewritten, since that would free almost nothing.
-    const double min_share = std::max(share / 2, kMinGarbage);
-    rocksdb::CompactRangeOptions options = CompactOptions();
-    options.blob_garbage_collection_policy = rocksdb::BlobGarbageCollectionPolicy::kForce;
-    options.blob_garbage_collection_age_cutoff = 1.0;
-    // Each round mostly leaves one file less. The limit ends the loop if an engine snapshot keeps the
-    // garbage.
-    for (size_t round = 0, limit = 0; round <= limit; ++round) {
-      rocksdb::ColumnFamilyMetaData meta;
-      db_->GetColumnFamilyMetaData(&meta);
-      if (round == 0) limit = 2 * meta.blob_files.size();
-      std::optional<KeySpan> span = MostGarbage(meta, share, min_share);
-      if (!span) return;
-      rocksdb::Slice from(span->first), to(span->second);
-      if (!Compact(options, &from, &to)) return;
-    }
+  std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) override {
+    return NewRocksReclaim(*db_, scope, budget, stop_compacting_, damage(),
+                           [this](const rocksdb::Status& status) { NoteCompaction(status); });
   }
   bool on_trial() const override { return trial_ != nullptr; }
   absl::Status EndTrial() override {
@@ -430,6 +418,7 @@ class RocksEngine : public Engine {
     db_ = std::move(opened->db);
     disk_ = std::move(opened->disk);
     env_ = std::move(opened->env);
+    StartCompactions();
     const std::unique_ptr<RocksTrial> trial = std::move(trial_);
     RocksBatch again;
     for (rocksdb::WriteBatch& write : trial->writes) {
@@ -456,6 +445,9 @@ class RocksEngine : public Engine {
     db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &sizes.memory_bytes);
     db_->GetIntProperty(rocksdb::DB::Properties::kBlockCacheUsage, &sizes.cache_bytes);
     sizes.disk_bytes += all_separate;
+    uint64_t due = 0;
+    if (gate_->lacks_space()) db_->GetIntProperty(rocksdb::DB::Properties::kCompactionPending, &due);
+    sizes.compaction_overdue = due != 0;
     return sizes;
   }
   absl::Status Checkpoint(const std::string& directory) override {
@@ -487,8 +479,6 @@ class RocksEngine : public Engine {
   }
 
  private:
-  using KeySpan = std::pair<std::string, std::string>;  // both inclusive
-
   void ReportFile(const std::string& path, const absl::Status& error) {
     const std::string text(error.message());
     damage().NoteUnreadable(path, base::ErrnoOf(error), text);
@@ -523,53 +513,15 @@ class RocksEngine : public Engine {
     return {std::move(files), std::move(manifest)};
   }
 
-  rocksdb::CompactRangeOptions CompactOptions() {
-    rocksdb::CompactRangeOptions options;
-    options.exclusive_manual_compaction = false;
-    options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
-    options.canceled = &stop_compacting_;
-    return options;
+  void StartCompactions() {
+    gate_ = &RocksCompactionGate::Of(*db_);
+    gate_->Update(*db_);
   }
-  // False if the compaction was stopped, or had no room.
-  bool Compact(const rocksdb::CompactRangeOptions& options, const rocksdb::Slice* from,
-               const rocksdb::Slice* to) {
-    if (stop_compacting_.load(std::memory_order_acquire)) return false;
-    rocksdb::Status status = db_->CompactRange(options, from, to);
-    // IsCompactionTooLarge: an earlier compaction found no room, and RocksDB expects that this one would not
-    // either.
-    const bool no_room = IsFull(status) || status.IsCompactionTooLarge();
-    if (!status.ok() && !status.IsIncomplete() && !no_room) NoteError(damage(), "compaction", status);
-    return status.ok();
-  }
-  // Chooses what CollectGarbage rewrites next: the key range of the table file that refers to the blob file
-  // with the highest share of garbage. Nothing if garbage is at most `share` of all blobs, or if no blob file
-  // has at least `min_share`. Ignores level 0, whose files span all keys and are soon compacted anyway.
-  static std::optional<KeySpan> MostGarbage(const rocksdb::ColumnFamilyMetaData& meta, double share,
-                                            double min_share) {
-    std::map<uint64_t, const rocksdb::SstFileMetaData*> keys;  // by the first blob file that they refer to
-    for (const rocksdb::LevelMetaData& level : meta.levels) {
-      if (level.level == 0) continue;
-      for (const rocksdb::SstFileMetaData& file : level.files) {
-        if (file.oldest_blob_file_number != 0) keys[file.oldest_blob_file_number] = &file;
-      }
-    }
-    uint64_t bytes = 0, garbage = 0;
-    const rocksdb::SstFileMetaData* most = nullptr;
-    double most_share = min_share;
-    for (const rocksdb::BlobMetaData& values : meta.blob_files) {
-      bytes += values.total_blob_bytes;
-      garbage += values.garbage_blob_bytes;
-      const double part =
-          static_cast<double>(values.garbage_blob_bytes) / static_cast<double>(values.total_blob_bytes + 1);
-      // The blobs of one table file lie in consecutive blob files.
-      auto after = keys.upper_bound(values.blob_file_number);
-      if (after == keys.begin() || part < most_share) continue;
-      most = std::prev(after)->second;
-      most_share = part;
-    }
-    const bool enough = static_cast<double>(garbage) > share * static_cast<double>(bytes);
-    if (!enough || !most) return std::nullopt;
-    return KeySpan(most->smallestkey, most->largestkey);
+
+  void NoteCompaction(const rocksdb::Status& status) {
+    // These say that the compaction was stopped or refused, and nothing about the files.
+    const bool refused = status.IsIncomplete() || status.IsAborted() || status.IsCompactionTooLarge();
+    if (!status.ok() && !refused && !IsFull(status)) NoteError(damage(), "compaction", status);
   }
 
   // RocksDB 11 resumes after a full disk only when no flush is scheduled, and each call of Flush schedules one. An
@@ -595,6 +547,7 @@ class RocksEngine : public Engine {
   std::shared_ptr<DiskListener> disk_;
   std::unique_ptr<rocksdb::DB> db_;
   std::unique_ptr<RocksTrial> trial_;  // null: the files are open for writing
+  RocksCompactionGate* gate_ = nullptr;
   rocksdb::WriteOptions write_;
   rocksdb::WriteOptions write_at_once_;
   rocksdb::ReadOptions persisted_;
@@ -658,38 +611,6 @@ class LoadingEngine final : public RocksEngine {
   BulkLoader loader_;
 };
 
-// Decides where compactions start a new table file:
-//  - between two tables, so that whole files of the history can be moved or deleted;
-//  - in the table kLarge after 256 KB of keys. Such a file refers to some thousand large values, so
-//    CollectGarbage can rewrite them in small steps. A file of normal size would refer to many gigabytes.
-class Partitioner final : public rocksdb::SstPartitioner {
- public:
-  const char* Name() const override { return "kvd.Partitioner"; }
-  rocksdb::PartitionerResult ShouldPartition(const rocksdb::PartitionerRequest& request) override {
-    const rocksdb::Slice& last = *request.prev_user_key;
-    const rocksdb::Slice& next = *request.current_user_key;
-    const bool ends = last.empty() || next.empty() || last[0] != next[0] ||
-                      (next[0] == kLargeTable && request.current_output_file_size >= kLargeKeysBytes);
-    return ends ? rocksdb::kRequired : rocksdb::kNotRequired;
-  }
-  bool CanDoTrivialMove(const rocksdb::Slice& smallest, const rocksdb::Slice& largest) override {
-    return !smallest.empty() && !largest.empty() && smallest[0] == largest[0];
-  }
-
- private:
-  static constexpr char kLargeTable = static_cast<char>(Table::kLarge);
-  static constexpr uint64_t kLargeKeysBytes = 256 << 10;
-};
-
-class PartitionerFactory final : public rocksdb::SstPartitionerFactory {
- public:
-  const char* Name() const override { return "kvd.PartitionerFactory"; }
-  std::unique_ptr<rocksdb::SstPartitioner> CreatePartitioner(
-      const rocksdb::SstPartitioner::Context&) const override {
-    return std::make_unique<Partitioner>();
-  }
-};
-
 rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::shared_ptr<DiskListener> disk) {
   rocksdb::Options o;
   o.env = env;
@@ -724,11 +645,12 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
   o.level0_file_num_compaction_trigger = 16;
   o.level0_slowdown_writes_trigger = 28;
   o.level0_stop_writes_trigger = 44;
-  o.sst_partitioner_factory = std::make_shared<PartitionerFactory>();
+  RocksCompactionGate::AddTo(o, in.budget);
+  SetRewriteOptions(o);
   // Also flushes: LZ4 takes less CPU time than the kernel takes to write the bytes that it saves.
   o.compression = rocksdb::kLZ4Compression;
   // RocksDB's automatic garbage collection stays off: it rewrites the oldest blobs, with garbage or not.
-  // CollectGarbage chooses better.
+  // A reclaim chooses better.
   o.enable_blob_files = true;
   o.min_blob_size = in.separate_value_bytes;
   o.blob_file_size = in.target_file_bytes;

@@ -33,6 +33,8 @@ struct RocksOptions {
   // Limits the writes of compactions while no client write waits for one. 0: no limit. Flushes are not
   // limited.
   uint64_t compaction_bytes_per_second = 128ull << 20;
+  // RocksDB starts only compactions that fit into this budget (rocks_compaction_gate.h). Null: no limit.
+  std::shared_ptr<DiskBudget> budget = nullptr;
   bool create_if_missing = true;
   // Of CreateRocksEngineForLoading: it sorts at least so many bytes of records at a time.
   uint64_t load_run_bytes = 256ull << 20;

@@ -30,6 +30,11 @@ kvd_test(storage_checks_test
   DEPS kvd_storage kvd_base
   LABELS unit threads)
 
+kvd_test(storage_reclaim_test
+  SOURCES disk_budget_test.cc reclaim_test.cc storage_test_util.cc
+  DEPS kvd_storage kvd_base
+  LABELS unit threads)
+
 add_subdirectory(image)
 
 # Its own process, since it leaves the mount namespace that it was started in.

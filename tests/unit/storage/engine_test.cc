@@ -11,6 +11,7 @@
 #include <string>
 
 #include "base/random.h"
+#include "storage/engine/disk_budget.h"
 #include "storage/engine/rocks_engine.h"
 #include "storage_test_util.h"
 #include "support/model_engine.h"
@@ -178,6 +179,12 @@ class SeparateValuesTest : public ::testing::Test {
     engine_->Flush();
     engine_->CompactRange({}, {});
   }
+  void Collect(ReclaimScope scope) {
+    DiskBudget unlimited({});
+    const std::unique_ptr<Reclaim> reclaim = engine_->NewReclaim(scope, unlimited);
+    for (int steps = 0; reclaim->Step().outcome == ReclaimStep::Outcome::kMoreToDo; ++steps)
+      ASSERT_LT(steps, 1000);
+  }
   void ExpectAllThere() {
     auto it = engine_->NewIterator({});
     for (const auto& [key, value] : values_) {
@@ -229,9 +236,9 @@ TEST_F(SeparateValuesTest, DeletedOnesAreGarbageUntilCollected) {
   EXPECT_GT(before.garbage_bytes, before.separate_bytes / 2);
   EXPECT_GE(before.disk_bytes, before.separate_bytes);
   EXPECT_LT(before.live_bytes, before.disk_bytes / 2);
-  engine_->CollectGarbage(0.95);  // there is less garbage than that
+  Collect(ReclaimScope::kOverdue);
   EXPECT_EQ(engine_->Sizes().garbage_bytes, before.garbage_bytes);
-  engine_->CollectGarbage(0.2);
+  Collect(ReclaimScope::kLargeValues);
   EngineSizes after = engine_->Sizes();
   EXPECT_LE(after.garbage_bytes, after.separate_bytes / 5 + 1);
   EXPECT_LT(after.disk_bytes, before.disk_bytes / 3);
@@ -256,7 +263,7 @@ TEST_F(SeparateValuesTest, ASnapshotKeepsItsValues_OthersAreCollected) {
   auto snapshot = engine_->TakeSnapshot();
   const std::map<std::string, std::string> all = values_;
   DeleteMost();
-  engine_->CollectGarbage(0);
+  Collect(ReclaimScope::kAll);
   for (const auto& [key, value] : all) {
     std::string found;
     ASSERT_TRUE(engine_->Get(key, &found, snapshot.get())) << key;
@@ -270,7 +277,7 @@ TEST_F(SeparateValuesTest, StopCompacting_StopsCollection) {
   DeleteMost();
   const uint64_t garbage = engine_->Sizes().garbage_bytes;
   engine_->StopCompacting();
-  engine_->CollectGarbage(0);
+  Collect(ReclaimScope::kAll);
   engine_->CompactRange({}, {});
   EXPECT_EQ(engine_->Sizes().garbage_bytes, garbage);
   ExpectAllThere();

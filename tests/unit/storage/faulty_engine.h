@@ -46,7 +46,9 @@ class FaultyEngine final : public Engine {
   void CompactRange(std::string_view lower, std::string_view upper) override {
     engine_->CompactRange(lower, upper);
   }
-  void CollectGarbage(double share) override { engine_->CollectGarbage(share); }
+  std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) override {
+    return engine_->NewReclaim(scope, budget);
+  }
   void StopCompacting() override { engine_->StopCompacting(); }
   EngineSizes Sizes() override { return engine_->Sizes(); }
 

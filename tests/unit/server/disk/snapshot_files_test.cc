@@ -12,12 +12,10 @@
 namespace kvd::server {
 namespace {
 
-using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
 constexpr char kDir[] = "/snap";
-constexpr uint64_t kReserve = 1 << 20;
 
 class SnapshotFilesTest : public ::testing::Test {
  protected:
@@ -32,7 +30,7 @@ class SnapshotFilesTest : public ::testing::Test {
   std::vector<std::string> OnDisk() { return *fs_.List(kDir); }
 
   base::MemFileSystem fs_;
-  std::unique_ptr<SnapshotFiles> files_ = std::make_unique<SnapshotFiles>(fs_, kDir, kReserve);
+  std::unique_ptr<SnapshotFiles> files_ = std::make_unique<SnapshotFiles>(fs_, kDir);
 };
 
 TEST_F(SnapshotFilesTest, TheLastReference_RemovesTheFile) {
@@ -44,20 +42,12 @@ TEST_F(SnapshotFilesTest, TheLastReference_RemovesTheFile) {
   EXPECT_THAT(OnDisk(), IsEmpty());
 }
 
-TEST_F(SnapshotFilesTest, FullDisk_HasNoRoom) {
-  EXPECT_TRUE(files_->CheckRoom(1).ok());
-  fs_.SetCapacity(kReserve);
-  absl::Status refused = files_->CheckRoom(1);
-  EXPECT_TRUE(absl::IsResourceExhausted(refused)) << refused;
-  EXPECT_THAT(std::string(refused.message()), HasSubstr("not enough space on the disk"));
-}
-
 TEST_F(SnapshotFilesTest, ReferencesMayOutliveTheOwner_AndTheNextStartRemovesTheirFiles) {
   auto file = MustWrite();
   files_.reset();
   file.reset();
   EXPECT_THAT(OnDisk(), SizeIs(1));
-  files_ = std::make_unique<SnapshotFiles>(fs_, kDir, kReserve);
+  files_ = std::make_unique<SnapshotFiles>(fs_, kDir);
   ASSERT_TRUE(files_->RemoveLeftOver().ok());
   EXPECT_THAT(OnDisk(), IsEmpty());
 }

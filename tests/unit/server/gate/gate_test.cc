@@ -326,7 +326,7 @@ TEST_F(AuthenticationOn, OnlyAnAdministratorChangesTheClusterAndMaintainsIt) {
     EXPECT_EQ(Await([&](auto done) { members.UpdateMember(caller, id, {}, done); }), error);
     EXPECT_EQ(Await([&](auto done) { members.PromoteMember(caller, id, done); }), error);
     EXPECT_EQ(Await([&](auto done) { maintenance.MoveLeader(caller, id, done); }), error);
-    EXPECT_EQ(maintenance.Defragment(caller, [] {}), error);
+    EXPECT_EQ(maintenance.Defragment(caller, [](const absl::Status&) {}), error);
     EXPECT_EQ(maintenance.HashKv(caller, 0, open, never), error);
     EXPECT_EQ(maintenance.HashAll(caller, open, never), error);
     EXPECT_EQ(maintenance.Snapshot(caller, open, never), error);

@@ -1,0 +1,306 @@
+#include "storage/engine/rocks_reclaim.h"
+
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "storage/engine/rocks_compaction_gate.h"
+#include "storage/engine/rocks_table_plan.h"
+#include "storage/records.h"
+
+namespace kvd::storage {
+namespace {
+
+using RocksProperty = rocksdb::DB::Properties;
+
+// RocksDB 7.8 cannot cancel a step, so a stop waits for this much.
+constexpr uint64_t kMostStepBytes = uint64_t{256} << 20;
+constexpr uint64_t kLeastFileBytes = uint64_t{256} << 10;
+// ReclaimScope::kLargeValues leaves this share of garbage, so that the next reclaim is not due at once.
+constexpr double kLeftGarbage = 1.0 / 6;
+// A blob file with a smaller share of garbage is rewritten only if that garbage may be a damaged value.
+constexpr double kMinGarbage = 0.05;
+// What a table needs for a record beside its key and value, or for the key and position of a large value.
+constexpr uint64_t kRecordOverheadBytes = 16;
+constexpr uint64_t kLargeKeyBytes = 64;
+// The live data of so many merges are measured if no step fits by its input.
+constexpr size_t kMostMeasured = 8;
+
+uint64_t PropertyOf(rocksdb::DB& db, const std::string& name) {
+  uint64_t value = 0;
+  db.GetIntProperty(name, &value);
+  return value;
+}
+
+// New files have other block boundaries, and so a slightly different size.
+uint64_t WithSlack(uint64_t bytes) {
+  return bytes + bytes / 32;
+}
+
+double GarbageShare(uint64_t garbage, uint64_t all) {
+  return static_cast<double>(garbage) / static_cast<double>(all + 1);
+}
+
+uint64_t DeletionsIn(TableFiles files) {
+  uint64_t deletions = 0;
+  for (const rocksdb::SstFileMetaData& file : files) deletions += file.num_deletions;
+  return deletions;
+}
+
+// The tables that may refer to one of the sorted keys' values. Level 0 refers to almost no file with garbage.
+std::vector<TableRewrite> TablesWithKeys(const RocksStepState& state, const std::vector<std::string>& keys) {
+  const auto refers = [&](const rocksdb::SstFileMetaData& file) {
+    const auto key = std::lower_bound(keys.begin(), keys.end(), file.smallestkey);
+    return file.oldest_blob_file_number != 0 && key != keys.end() && *key <= file.largestkey;
+  };
+  std::vector<TableRewrite> rewrites;
+  for (size_t level = 1; level < state.meta.levels.size(); ++level) {
+    size_t count = 0;
+    for (TableFiles files = state.meta.levels[level].files; !files.empty(); files = files.subspan(count)) {
+      count = 1;
+      if (!refers(files.front())) continue;
+      while (count < files.size() && refers(files[count]) &&
+             SizeOfTables(files.first(count + 1)) <= state.file_bytes)
+        ++count;
+      rewrites.push_back({{files.first(count)}, level});
+    }
+  }
+  return rewrites;
+}
+
+class RocksReclaim final : public Reclaim {
+ public:
+  RocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget, const std::atomic<bool>& stop,
+               const Damage& damage, std::function<void(const rocksdb::Status&)> on_error)
+      : db_(db),
+        options_(db.GetOptions()),
+        scope_(scope),
+        budget_(budget),
+        stop_(stop),
+        damage_(damage),
+        on_error_(std::move(on_error)),
+        gate_(RocksCompactionGate::Of(db)),
+        tables_(db, scope) {}
+  ~RocksReclaim() override { gate_.Release(db_); }
+
+  ReclaimStep Step() override {
+    gate_.Acquire(db_, stop_);
+    const ReclaimStep step = stop_ ? ReclaimStep{Outcome::kFailed} : StepFrom(Examine());
+    if (step.outcome != Outcome::kMoreToDo || !tables_.uses_extra_level()) gate_.Release(db_);
+    return step;
+  }
+
+ private:
+  using Outcome = ReclaimStep::Outcome;
+
+  RocksStepState Examine() {
+    RocksStepState state;
+    const uint64_t all_files = PropertyOf(db_, RocksProperty::kTotalSstFilesSize) +
+                               PropertyOf(db_, RocksProperty::kTotalBlobFileSize);
+    db_.GetColumnFamilyMetaData(&state.meta);
+    if (PropertyOf(db_, RocksProperty::kNumSnapshots) > 0)
+      state.oldest_snapshot = PropertyOf(db_, RocksProperty::kOldestSnapshotSequence);
+    state.lacks_space = gate_.lacks_space();
+    // While an iterator keeps the replaced files, steps free nothing. They then take only half of the budget.
+    const uint64_t replaced = all_files - std::min(all_files, state.meta.size + state.meta.blob_file_size);
+    available_ = budget_.ForReclaim(PropertyOf(db_, RocksProperty::kCurSizeAllMemTables)) -
+                 static_cast<int64_t>(replaced);
+    missing_.reset();
+    state.step_bytes = std::min(static_cast<uint64_t>(std::max<int64_t>(available_, 0)) / 2, kMostStepBytes);
+    state.file_bytes =
+        std::min(std::max(state.step_bytes / 4, kLeastFileBytes), options_.target_file_size_base);
+    return state;
+  }
+
+  ReclaimStep StepFrom(const RocksStepState& state) {
+    const std::vector<TableRewrite> needed = tables_.Needed(state);
+    for (const TableRewrite& rewrite : needed) {
+      if (Fits(rewrite.input_bytes())) return Run(state, {rewrite}, rewrite.input_bytes());
+    }
+    if (const std::optional<ReclaimStep> step = MergeMostlyDead(state, needed)) return *step;
+    if (const std::optional<ReclaimStep> step = MoveValues(state)) return *step;
+    if (missing_) return {Outcome::kNoSpace, *missing_};
+    const std::optional<TableRewrite> rest = tables_.Optional(state);
+    if (rest && Fits(rest->input_bytes())) return Run(state, {*rest}, rest->input_bytes());
+    return {tables_.IsPinned(state) ? Outcome::kPinned : Outcome::kDone};
+  }
+
+  bool Fits(uint64_t bytes) {
+    const int64_t missing = static_cast<int64_t>(WithSlack(bytes)) - available_;
+    if (missing > 0) missing_ = std::min(missing_.value_or(UINT64_MAX), static_cast<uint64_t>(missing));
+    return missing <= 0;
+  }
+
+  ReclaimStep Run(const RocksStepState& state, const std::vector<TableRewrite>& rewrites, uint64_t bytes,
+                  const std::vector<std::string>& moved_keys = {}) {
+    const DiskBudget::Loan loan(budget_, WithSlack(bytes));
+    for (const TableRewrite& rewrite : rewrites) {
+      if (stop_) return {Outcome::kFailed};
+      const rocksdb::Status status = RewriteTables(db_, rewrite, state.file_bytes, moved_keys);
+      // If two files share a key, RocksDB has rewritten the second one with the first, and no longer knows it.
+      if ((status.IsInvalidArgument() || status.IsAborted()) && &rewrite != rewrites.data()) continue;
+      // IsCompactionTooLarge: the disk was full before, and RocksDB demands more space until it has recovered.
+      if (status.IsNoSpace() || status.IsCompactionTooLarge()) return {Outcome::kNoSpace, WithSlack(bytes)};
+      if (!status.ok()) return Fail(status);
+    }
+    return {Outcome::kMoreToDo};
+  }
+
+  ReclaimStep Fail(const rocksdb::Status& status) {
+    on_error_(status);
+    return {Outcome::kFailed};
+  }
+
+  // A merge into the last level writes only live data. So it can fit although its input does not.
+  std::optional<ReclaimStep> MergeMostlyDead(const RocksStepState& state, std::vector<TableRewrite> merges) {
+    if (merges.empty() || state.oldest_snapshot || available_ <= 0) return std::nullopt;
+    TableRewrite everything{{}, state.meta.levels.size() - 1};
+    for (const rocksdb::LevelMetaData& level : state.meta.levels) everything.inputs.emplace_back(level.files);
+    std::erase_if(merges,
+                  [&](const TableRewrite& merge) { return merge.output_level != everything.output_level; });
+    std::stable_sort(merges.begin(), merges.end(), [](const TableRewrite& a, const TableRewrite& b) {
+      return DeletionsIn(a.inputs[0]) > DeletionsIn(b.inputs[0]);
+    });
+    merges.resize(std::min(merges.size(), kMostMeasured));
+    merges.push_back(std::move(everything));
+    for (const TableRewrite& merge : merges) {
+      const std::optional<uint64_t> bytes = MeasureOutput(state, merge);
+      if (bytes && Fits(*bytes)) return Run(state, {merge}, *bytes);
+    }
+    return std::nullopt;
+  }
+
+  // The uncompressed size of the live records in the key range of the merge. Nothing if that exceeds the budget.
+  std::optional<uint64_t> MeasureOutput(const RocksStepState& state, const TableRewrite& merge) {
+    std::set<std::string_view> bounds;
+    std::set<uint64_t> inputs;
+    for (const TableFiles files : merge.inputs) {
+      for (const rocksdb::SstFileMetaData& file : files) {
+        bounds.insert({file.smallestkey, file.largestkey});
+        inputs.insert(file.file_number);
+      }
+    }
+    const std::string_view first = *bounds.begin();
+    const std::string end = std::string(*bounds.rbegin()) + '\0';
+    // A deletion outside of the merge hides a record from the scan, but the merge writes that record.
+    uint64_t hidden = PropertyOf(db_, RocksProperty::kNumDeletesActiveMemTable) +
+                      PropertyOf(db_, RocksProperty::kNumDeletesImmMemTables);
+    for (const rocksdb::LevelMetaData& level : state.meta.levels) {
+      for (const rocksdb::SstFileMetaData& file : level.files) {
+        if (!inputs.contains(file.file_number) && file.largestkey >= first && file.smallestkey < end)
+          hidden += file.num_deletions;
+      }
+    }
+    uint64_t bytes = hidden * options_.min_blob_size;
+    // A scan of kLarge, the last table, would read the values.
+    const std::string large = TableKey(Table::kLarge, {});
+    if (end > large) {
+      for (const auto& file : state.meta.blob_files)
+        bytes += (file.total_blob_count - file.garbage_blob_count) * kLargeKeyBytes;
+    }
+    return AddLiveBytes(first, std::min(end, large), bytes);
+  }
+
+  std::optional<uint64_t> AddLiveBytes(const rocksdb::Slice& first, const rocksdb::Slice& end,
+                                       uint64_t bytes) {
+    rocksdb::ReadOptions read;
+    read.iterate_upper_bound = &end;
+    read.fill_cache = false;
+    read.ignore_range_deletions = true;  // decision 23
+    const std::unique_ptr<rocksdb::Iterator> it(db_.NewIterator(read));
+    for (it->Seek(first); it->Valid(); it->Next()) {
+      bytes += it->key().size() + it->value().size() + kRecordOverheadBytes;
+      if (std::cmp_greater(bytes, available_) || stop_) return std::nullopt;
+    }
+    return it->status().ok() ? std::optional(bytes) : std::nullopt;
+  }
+
+  // The blob files that have to go, those with the highest share of garbage first.
+  std::vector<rocksdb::BlobMetaData> WastefulBlobFiles(const RocksStepState& state) const {
+    if (scope_ == ReclaimScope::kOverdue) return {};
+    const double goal = scope_ == ReclaimScope::kAll ? 0 : kLeftGarbage;
+    const double least = std::max(goal / 2, damage_.error().empty() ? kMinGarbage : 0);
+    const auto share = [](const rocksdb::BlobMetaData& file) {
+      return GarbageShare(file.garbage_blob_bytes, file.total_blob_bytes);
+    };
+    std::vector<rocksdb::BlobMetaData> files;
+    uint64_t all = 0;
+    uint64_t garbage = 0;
+    for (const rocksdb::BlobMetaData& file : state.meta.blob_files) {
+      all += file.total_blob_bytes;
+      garbage += file.garbage_blob_bytes;
+      if (tables_.IsOld(file.blob_file_number) && !emptied_.contains(file.blob_file_number) &&
+          share(file) > least) {
+        files.push_back(file);
+      }
+    }
+    std::stable_sort(files.begin(), files.end(),
+                     [&](const auto& a, const auto& b) { return share(a) > share(b); });
+    size_t count = 0;
+    for (; count < files.size() && GarbageShare(garbage, all) > goal; ++count) {
+      all -= files[count].garbage_blob_bytes;
+      garbage -= files[count].garbage_blob_bytes;
+    }
+    files.resize(count);
+    return files;
+  }
+
+  // RocksDB deletes a blob file once all its values are garbage.
+  std::optional<ReclaimStep> MoveValues(const RocksStepState& state) {
+    std::vector<std::string> keys;
+    std::vector<uint64_t> chosen;
+    uint64_t bytes = 0;
+    for (const rocksdb::BlobMetaData& file : WastefulBlobFiles(state)) {
+      const uint64_t live = file.total_blob_bytes - file.garbage_blob_bytes;
+      if (!chosen.empty() && bytes + live > state.step_bytes) break;
+      // The first file that does not fit is examined all the same, to learn what its step lacks.
+      if (missing_ && std::cmp_greater(WithSlack(live), available_)) continue;
+      std::vector<std::string> own;
+      if (const rocksdb::Status read = ReadBlobKeys(db_, file, &own); !read.ok()) return Fail(read);
+      std::sort(own.begin(), own.end());
+      // A key of the tables before kRevision can have a newer value in another file, which is moved too.
+      const bool may_be_overwritten = !own.empty() && own.front() < TableKey(Table::kRevision, {});
+      uint64_t tables = 0;  // each replaces its input before the next one begins
+      for (const TableRewrite& rewrite : TablesWithKeys(state, own))
+        tables = std::max(tables, rewrite.input_bytes());
+      const uint64_t needed = (may_be_overwritten ? file.total_blob_bytes : live) + tables;
+      if (!Fits(bytes + needed)) continue;
+      bytes += needed;
+      keys.insert(keys.end(), own.begin(), own.end());
+      chosen.push_back(file.blob_file_number);
+    }
+    if (chosen.empty()) return std::nullopt;
+    std::sort(keys.begin(), keys.end());
+    const ReclaimStep step = Run(state, TablesWithKeys(state, keys), bytes, keys);
+    if (step.outcome == Outcome::kMoreToDo) emptied_.insert(chosen.begin(), chosen.end());
+    return step;
+  }
+
+  rocksdb::DB& db_;
+  const rocksdb::Options options_;
+  const ReclaimScope scope_;
+  DiskBudget& budget_;
+  const std::atomic<bool>& stop_;
+  const Damage& damage_;
+  const std::function<void(const rocksdb::Status&)> on_error_;
+  RocksCompactionGate& gate_;
+  RocksTablePlan tables_;
+  std::set<uint64_t> emptied_;  // blob files; an engine snapshot can keep values in them
+
+  // Of the present step.
+  int64_t available_ = 0;
+  std::optional<uint64_t> missing_;
+};
+
+}  // namespace
+
+std::unique_ptr<Reclaim> NewRocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget,
+                                         const std::atomic<bool>& stop, const Damage& damage,
+                                         std::function<void(const rocksdb::Status&)> on_error) {
+  return std::make_unique<RocksReclaim>(db, scope, budget, stop, damage, std::move(on_error));
+}
+
+}  // namespace kvd::storage

@@ -1,0 +1,25 @@
+// The reclaim (reclaim.h) of a RocksDB database. It first merges tables (rocks_table_plan.h), which shows the garbage
+// in the blob files. It then moves the live values out of the blob files with the most garbage.
+//
+// Thread-safety: as Reclaim. Ownership: borrows all arguments. Errors: `on_error` gets those of RocksDB, except for a
+// lack of disk space.
+#pragma once
+
+#include <rocksdb/db.h>
+
+#include <atomic>
+#include <functional>
+#include <memory>
+
+#include "storage/engine/damage.h"
+#include "storage/engine/disk_budget.h"
+#include "storage/engine/reclaim.h"
+
+namespace kvd::storage {
+
+// No step begins once `stop` is set. REQUIRES: `db` has a RocksCompactionGate, and the options of SetRewriteOptions.
+std::unique_ptr<Reclaim> NewRocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget,
+                                         const std::atomic<bool>& stop, const Damage& damage,
+                                         std::function<void(const rocksdb::Status&)> on_error);
+
+}  // namespace kvd::storage
