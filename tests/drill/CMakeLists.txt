@@ -49,6 +49,14 @@ add_test(NAME drill_self_repair_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURREN
 set_tests_properties(drill_self_repair_long PROPERTIES LABELS drill TIMEOUT 3600)
 kvd_long_tests(repair drill_ self_repair_long)
 
+add_test(NAME drill_disk_space_short COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/disk_space.py
+  short recipe transfers --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+add_test(NAME drill_disk_space_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/disk_space.py
+  matrix steady --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_disk_space_short PROPERTIES LABELS drill TIMEOUT 600 SKIP_RETURN_CODE 77)
+set_tests_properties(drill_disk_space_long PROPERTIES LABELS drill TIMEOUT 1800 SKIP_RETURN_CODE 77)
+kvd_long_tests(load drill_ disk_space_long)
+
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.
 if(NOT KVD_SANITIZE)
