@@ -4,6 +4,7 @@ Runs in a mount namespace of its own."""
 import argparse
 import concurrent.futures
 import contextlib
+import glob
 import itertools
 import json
 import os
@@ -27,6 +28,7 @@ from store_model import Model  # noqa: E402
 PATIENCE = 180
 FLAGS = ("--max-txn-ops=5000",)
 VALUE_SIZES = (200, 10_000, 100_000)
+LOG_BYTES = 250 * MB  # about, with the unflushed data
 NEEDS_MORE = "needs more free disk space"
 
 
@@ -60,11 +62,20 @@ class Store:
         raise AssertionError("the data do not grow")
 
     def restart(self, kvd):
-        """Flushes all data, and ends the work on them."""
+        """Flushes all data, and waits until no compaction runs that has counted on the present free space."""
         self.member.stop(PATIENCE)
         self.member.implementation = kvd
         self.member.start()
         self.member.wait_healthy(PATIENCE)
+        used = []
+        wait_until("the files stay as they are",
+                   lambda: used.append(self.used()) or (used[-4:] == used[-1:] * 4 and not self.has_other_files()), PATIENCE, pause=0.3)
+
+    def has_other_files(self):
+        """Whether the database has unfinished or replaced files."""
+        with contextlib.suppress(FileNotFoundError):
+            return sum(map(os.path.getsize, glob.glob(self.disk.path + "/member/rocksdb/1/*"))) > self.files() + MB
+        return True
 
     def leave_free(self, free):
         self.disk.grow(int(self.used() + free) // 2**20 + 1)
@@ -108,17 +119,18 @@ def store_on_volume(kvd, *flags):
 
 
 def space_returns(kvd, writer, value_bytes, percent):
-    """`percent`: how full a volume of 1 GB is. None: fewer data, and the free space of 85 %."""
+    """`percent`: how full a volume of about 1 GB is. None: fewer data, and the free space of 85 %."""
     with store_on_volume(writer) as store:
-        store.write(value_bytes, lambda: store.used() >= percent * 10 * MB if percent else store.files() >= 120 * MB)
+        store.write(value_bytes, lambda: store.files() >= (percent * 10 * MB - LOG_BYTES if percent else 120 * MB))
         store.restart(kvd)
-        store.leave_free((100 - (percent or 85)) * 10 * MB)
+        store.leave_free(store.used() * (100 - percent) / percent if percent else 150 * MB)
         full, before = store.used() / (store.used() + store.disk.free()), store.files()
         goal = store.disk.free() + 0.3 * before
         with store.no_refused_put() as free:
             store.delete_and_compact()
             wait_until("the space returns", lambda: store.disk.free() > goal and not store.metric("etcd_disk_defrag_inflight"),
                        PATIENCE, pause=0.3)
+        assert store.files() < 0.75 * before
         testing.step(f"values of {value_bytes} bytes, {full:.0%} full: the files go from {before // MB:.0f} to "
                      f"{store.files() // MB:.0f} MB; {len(free)} puts, with at least {min(free) // MB} MB free")
 

@@ -78,6 +78,26 @@ void RocksCompactionGate::Update(rocksdb::DB& db) {
   limiter_->SetMaxOutstandingTask(acquired_ || holds ? 0 : -1);
 }
 
+// Without the loan, a snapshot could take the space that the compaction is going to write.
+void RocksCompactionGate::OnCompactionBegin(rocksdb::DB* db, const rocksdb::CompactionJobInfo& job) {
+  // A single file is usually moved to the next level, which writes nothing.
+  if (budget_ == nullptr || job.input_files.size() < 2) return;
+  uint64_t bytes = 0;
+  for (const std::string& path : job.input_files) {
+    if (uint64_t size = 0; db->GetEnv()->GetFileSize(path, &size).ok()) bytes += size;
+  }
+  const base::MutexLock lock(mutex_);
+  running_.emplace(*budget_, bytes);
+}
+
+void RocksCompactionGate::OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo&) {
+  {
+    const base::MutexLock lock(mutex_);
+    running_.reset();
+  }
+  Update(*db);
+}
+
 void RocksCompactionGate::Acquire(rocksdb::DB& db, const std::atomic<bool>& stop) {
   Update(db);
   base::CondVar never;

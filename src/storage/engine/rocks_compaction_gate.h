@@ -11,6 +11,7 @@
 
 #include <atomic>
 #include <memory>
+#include <optional>
 
 #include "absl/base/thread_annotations.h"
 #include "base/mutex.h"
@@ -38,7 +39,8 @@ class RocksCompactionGate final : public rocksdb::EventListener {
 
   const char* Name() const override;
   void OnFlushBegin(rocksdb::DB* db, const rocksdb::FlushJobInfo&) override { Update(*db); }
-  void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo&) override { Update(*db); }
+  void OnCompactionBegin(rocksdb::DB* db, const rocksdb::CompactionJobInfo& job) override;
+  void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo& job) override;
 
  private:
   const std::shared_ptr<DiskBudget> budget_;
@@ -47,6 +49,7 @@ class RocksCompactionGate final : public rocksdb::EventListener {
   std::atomic<bool> lacks_space_{false};
   base::Mutex mutex_;
   bool acquired_ ABSL_GUARDED_BY(mutex_) = false;
+  std::optional<DiskBudget::Loan> running_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::storage

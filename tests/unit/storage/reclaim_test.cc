@@ -8,6 +8,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <thread>
 
 #include "base/bytes.h"
 #include "base/random.h"
@@ -167,6 +168,19 @@ TEST_F(ReclaimTest, CompactionOfRocksDoesNotFit_StepsReplaceIt) {
   EXPECT_EQ(Finish(*Begin(ReclaimScope::kOverdue)).outcome, Outcome::kDone);
   EXPECT_FALSE(engine_->Sizes().compaction_overdue);
   ExpectOnlyLiveData();
+}
+
+TEST_F(ReclaimTest, CompactionOfRocksRuns_ASnapshotDoesNotGetItsSpace) {
+  free_ = 10 * kDataBytes;
+  engine_->PauseCompactions(true);
+  Fill(2000, 5 * kFileBytes);
+  const auto snapshot_fits = [this] { return budget_->CheckSnapshot(free_ - 3 * kFileBytes).ok(); };
+  for (int i = 0; i < 6000 && snapshot_fits(); ++i)
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  EXPECT_FALSE(snapshot_fits());
+  engine_->PauseCompactions(false);
+  EXPECT_EQ(Begin(ReclaimScope::kOverdue)->Step().outcome, Outcome::kDone);
+  EXPECT_TRUE(snapshot_fits());
 }
 
 TEST_F(ReclaimTest, NothingFits_WritesDoNotStopForLevel0) {
