@@ -58,9 +58,6 @@ void AwaitFreedSpace(Node& node, int checks, base::Task done) {
   });
 }
 
-}  // namespace
-namespace {
-
 const char* EtcdNameOf(raft::Role role) {
   return role == raft::Role::kLeader      ? "StateLeader"
          : role == raft::Role::kFollower  ? "StateFollower"

@@ -218,7 +218,7 @@ void ServiceState::Publish() {
     node_.replica().driver().SetReluctant(cause != nullptr);
     if (before == ServicePhase::kOutOfService) KVD_LOG(kInfo, "this member is back in service");
     if (cause == nullptr) return;
-    KVD_LOG(kWarn, "this member is out of service; it keeps voting", {"cause", cause},
+    KVD_LOG(kWarn, "this member is out of service; it keeps voting if its log works", {"cause", cause},
             {"advice", "kvctl status"});
   }
   node_.watch_hub().EndStreams();

@@ -204,10 +204,12 @@ base::Nanos Reclaimer::End(Job& job, bool failed) {
     store_.stats().defragmenting.Set(0);
     store_.stats().defragment_seconds.Observe(Now() - job.begun);
   }
-  const std::string error = store_.engine().damage().error();
-  Report(job, !failed         ? absl::OkStatus()
-              : error.empty() ? absl::AbortedError("the database was closed or replaced")
-                              : absl::DataLossError(error));
+  const Damage& damage = store_.engine().damage();
+  const std::string error = damage.error();
+  Report(job, !failed                    ? absl::OkStatus()
+              : error.empty()            ? absl::AbortedError("the database was closed or replaced")
+              : damage.failure().empty() ? absl::DataLossError(error)
+                                         : absl::AbortedError(error));
   job_ = std::move(next_job_);
   return {};
 }
