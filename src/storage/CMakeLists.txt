@@ -18,6 +18,7 @@ kvd_room(storage
     engine/rocks_rewrite.cc
     engine/rocks_table_plan.cc
     engine/rocks_verify.cc
+    engine/rocks_writable_file.cc
     engine/rocks_writeback.cc
     engine/trial_files.cc
     history_census.cc

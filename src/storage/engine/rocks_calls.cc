@@ -1,14 +1,25 @@
 #include "storage/engine/rocks_calls.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
 #include <cerrno>
 #include <span>
 #include <utility>
 
 #include "absl/strings/str_replace.h"
 #include "base/log.h"
+#include "base/strings.h"
+#include "storage/engine/rocks_writable_file.h"
 
 namespace kvd::storage {
 namespace {
+
+rocksdb::IOStatus CallError(std::string_view call, const std::string& path, int number) {
+  const std::string text(base::IoError(base::StrCat(call, " ", path), number).message());
+  return number == ENOENT ? rocksdb::IOStatus::PathNotFound(text) : rocksdb::IOStatus::IOError(text);
+}
 
 // The operator knows the file as `path`.
 rocksdb::IOStatus WithUsualPath(rocksdb::IOStatus status, const std::string& resolved,
@@ -75,41 +86,6 @@ class RocksCalls::RandomAccessFile final : public rocksdb::FSRandomAccessFileOwn
   const uint64_t size_;
 };
 
-// Has the calls that RocksDB makes without direct I/O and without checksum handoff. None can be repeated.
-class RocksCalls::WritableFile final : public rocksdb::FSWritableFileOwnerWrapper {
- public:
-  WritableFile(std::unique_ptr<rocksdb::FSWritableFile> file, RocksCalls& calls, std::string resolved,
-               std::string path)
-      : FSWritableFileOwnerWrapper(std::move(file)),
-        calls_(calls),
-        resolved_(std::move(resolved)),
-        path_(std::move(path)) {}
-
-  using FSWritableFileOwnerWrapper::Append;
-  IOStatus Append(const rocksdb::Slice& data, const IOOptions& options, Debug* debug) override {
-    return Once([&] { return target()->Append(data, options, debug); });
-  }
-  IOStatus RangeSync(uint64_t offset, uint64_t bytes, const IOOptions& options, Debug* debug) override {
-    return Once([&] { return target()->RangeSync(offset, bytes, options, debug); });
-  }
-  IOStatus Sync(const IOOptions& options, Debug* debug) override {
-    return Once([&] { return target()->Sync(options, debug); });
-  }
-  IOStatus Close(const IOOptions& options, Debug* debug) override {
-    return Once([&] { return target()->Close(options, debug); });
-  }
-
- private:
-  IOStatus Once(Call call) {
-    Outcome outcome = Try(call);
-    return calls_.Finish({WithUsualPath(std::move(outcome.status), resolved_, path_), outcome.number});
-  }
-
-  RocksCalls& calls_;
-  const std::string resolved_;
-  const std::string path_;
-};
-
 RocksCalls::Outcome RocksCalls::Try(Call call) {
   errno = 0;
   Outcome outcome{call(), 0};
@@ -167,14 +143,20 @@ rocksdb::IOStatus RocksCalls::Change(Path path, PathCall call) {
   return Finish(TryAt(path, Access::kChange, call));
 }
 
-rocksdb::IOStatus RocksCalls::OpenToWrite(Path path, std::unique_ptr<rocksdb::FSWritableFile>* file,
-                                          PathCall open) {
-  const auto open_and_wrap = [&](Path at) {
-    IOStatus opened = open(at);
-    if (opened.ok()) *file = std::make_unique<WritableFile>(std::move(*file), *this, at, path);
-    return opened;
+rocksdb::IOStatus RocksCalls::OpenToWrite(Path path, int flags, const FileOptions& options,
+                                          std::unique_ptr<rocksdb::FSWritableFile>* file) {
+  const auto on_error = [this, path](std::string_view call, int number) {
+    return Finish({CallError(call, path, number), number});
   };
-  return Finish(Repeat(Access::kChange, [&] { return TryAt(path, Access::kChange, open_and_wrap); }));
+  const auto open_at = [&](Path at) {
+    const auto fd =
+        static_cast<int>(TEMP_FAILURE_RETRY(open(at.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0644)));
+    if (fd < 0) return CallError("open", path, errno);
+    const off_t size = std::max<off_t>(lseek(fd, 0, SEEK_END), 0);
+    *file = NewRocksWritableFile(fd, static_cast<uint64_t>(size), options, on_error);
+    return IOStatus::OK();
+  };
+  return Finish(Repeat(Access::kChange, [&] { return TryAt(path, Access::kChange, open_at); }));
 }
 
 rocksdb::IOStatus RocksCalls::NewSequentialFile(Path path, const FileOptions& options,
@@ -224,16 +206,15 @@ rocksdb::IOStatus RocksCalls::GetFreeSpace(Path path, const IOOptions& options, 
 }
 
 rocksdb::IOStatus RocksCalls::NewWritableFile(Path path, const FileOptions& options,
-                                              std::unique_ptr<rocksdb::FSWritableFile>* file, Debug* debug) {
-  return OpenToWrite(path, file,
-                     [&](Path at) { return target()->NewWritableFile(at, options, file, debug); });
+                                              std::unique_ptr<rocksdb::FSWritableFile>* file,
+                                              Debug* /*debug*/) {
+  return OpenToWrite(path, O_TRUNC, options, file);
 }
 
 rocksdb::IOStatus RocksCalls::ReopenWritableFile(Path path, const FileOptions& options,
                                                  std::unique_ptr<rocksdb::FSWritableFile>* file,
-                                                 Debug* debug) {
-  return OpenToWrite(path, file,
-                     [&](Path at) { return target()->ReopenWritableFile(at, options, file, debug); });
+                                                 Debug* /*debug*/) {
+  return OpenToWrite(path, O_APPEND, options, file);
 }
 
 // Takes the lock by its usual name, because RocksDB compares names to find a second opening in this process.

@@ -74,7 +74,6 @@ class RocksCalls final : public rocksdb::FileSystemWrapper {
  private:
   class SequentialFile;
   class RandomAccessFile;
-  class WritableFile;
   using Access = base::FileSystem::Access;
   using Call = absl::FunctionRef<IOStatus()>;
   using PathCall = absl::FunctionRef<IOStatus(Path resolved)>;
@@ -93,7 +92,8 @@ class RocksCalls final : public rocksdb::FileSystemWrapper {
   IOStatus Read(Path path, Call call);
   // Tried once, because a call that has failed may still have taken effect.
   IOStatus Change(Path path, PathCall call);
-  IOStatus OpenToWrite(Path path, std::unique_ptr<rocksdb::FSWritableFile>* file, PathCall open);
+  IOStatus OpenToWrite(Path path, int flags, const FileOptions& options,
+                       std::unique_ptr<rocksdb::FSWritableFile>* file);
 
   base::FileSystem& paths_;
   Damage damage_;

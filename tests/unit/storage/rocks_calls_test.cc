@@ -11,15 +11,15 @@
 namespace kvd::storage {
 namespace {
 
-// Fails three creations of files, with a text in another language.
-class FailingCreation final : public rocksdb::FileSystemWrapper {
+// Fails three opens, with a text in another language.
+class FailingOpen final : public rocksdb::FileSystemWrapper {
  public:
-  explicit FailingCreation(int error) : FileSystemWrapper(rocksdb::FileSystem::Default()), error_(error) {}
-  const char* Name() const override { return "FailingCreation"; }
-  rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
-                                    std::unique_ptr<rocksdb::FSWritableFile>* file,
-                                    rocksdb::IODebugContext* debug) override {
-    if (++calls > 3) return target()->NewWritableFile(path, options, file, debug);
+  explicit FailingOpen(int error) : FileSystemWrapper(rocksdb::FileSystem::Default()), error_(error) {}
+  const char* Name() const override { return "FailingOpen"; }
+  rocksdb::IOStatus NewSequentialFile(const std::string& path, const rocksdb::FileOptions& options,
+                                      std::unique_ptr<rocksdb::FSSequentialFile>* file,
+                                      rocksdb::IODebugContext* debug) override {
+    if (++calls > 3) return target()->NewSequentialFile(path, options, file, debug);
     errno = error_;
     return rocksdb::IOStatus::IOError(path, "Fehler");
   }
@@ -33,17 +33,24 @@ class FailingCreation final : public rocksdb::FileSystemWrapper {
 TEST(RocksCalls, Open_IsRepeatedByTheNumberOfItsError) {
   EngineHome home(EngineKind::kRocks);
   home.Open();
-  for (const int error : {EMFILE, EIO, EDQUOT, EROFS, ENOENT}) {
+  for (const int error : {EMFILE, EIO, EACCES, ENOENT}) {
     SCOPED_TRACE(error);
-    const auto files = std::make_shared<FailingCreation>(error);
+    const auto files = std::make_shared<FailingOpen>(error);
     RocksCalls calls(base::PosixFileSystem(), files);
-    std::unique_ptr<rocksdb::FSWritableFile> file;
-    const rocksdb::IOStatus opened = calls.NewWritableFile(home.path() + "/new", {}, &file, nullptr);
+    std::unique_ptr<rocksdb::FSSequentialFile> file;
+    const rocksdb::IOStatus opened = calls.NewSequentialFile(home.path() + "/CURRENT", {}, &file, nullptr);
     const bool waits = error == EMFILE || error == EIO;
     EXPECT_EQ(opened.ok(), waits);
     EXPECT_EQ(files->calls, waits ? 4 : 1);
-    EXPECT_EQ(opened.IsNoSpace(), error == EDQUOT);
   }
+}
+
+TEST(RocksCalls, Append_ToAFullDevice_IsAFullDiskForRocksDb) {
+  RocksCalls calls(base::PosixFileSystem());
+  std::unique_ptr<rocksdb::FSWritableFile> file;
+  ASSERT_TRUE(calls.NewWritableFile("/dev/full", {}, &file, nullptr).ok());  // it refuses sync_file_range too
+  const rocksdb::IOStatus written = file->Append("bytes", {}, nullptr);
+  EXPECT_TRUE(written.IsNoSpace() && written.GetRetryable()) << written.ToString();
 }
 
 TEST(UnreadableFiles, AnotherReadFailsDuringTheVerification_StayDamaged) {
