@@ -27,7 +27,6 @@ from store_model import Model  # noqa: E402
 
 PATIENCE = 180
 FLAGS = ("--max-txn-ops=5000",)
-VALUE_SIZES = (200, 10_000, 100_000)
 LOG_BYTES = 250 * MB  # about, with the unflushed data
 NEEDS_MORE = "needs more free disk space"
 
@@ -197,6 +196,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
     parser.add_argument("--writer-bin-dir", help="another version of kvd, which writes the data for `short` and `matrix`")
+    parser.add_argument("--value-bytes", type=int, nargs="+", default=(200, 10_000, 100_000), help="for `matrix`")
+    parser.add_argument("--percent", type=int, nargs="+", default=(50, 75, 85), help="for `matrix`")
     parser.add_argument("parts", nargs="+", choices=("short", "matrix", "steady", "recipe", "transfers"))
     args = parser.parse_args()
     if INSIDE not in os.environ:
@@ -204,7 +205,7 @@ def main():
         os.execvpe(command[0], [*command, sys.executable, *sys.argv], {**os.environ, INSIDE: "1"})
     kvd = Implementation("kvd", args.bin_dir)
     writer = Implementation("kvd", args.writer_bin_dir or args.bin_dir)
-    cases = {"short": ((2000, None), (100_000, None)), "matrix": itertools.product(VALUE_SIZES, (50, 75, 85))}
+    cases = {"short": ((2000, None), (100_000, None)), "matrix": itertools.product(args.value_bytes, args.percent)}
     for part in args.parts:
         if part in cases:
             for value_bytes, percent in cases[part]:

@@ -52,10 +52,12 @@ void DiskBudget::UpdateDebt(const Usage& before, const Usage& now) {
   const int64_t written = SignedBytes(now.written_bytes - std::min(now.written_bytes, before.written_bytes));
   const int64_t lost = FreeAfterFlush(before) - FreeAfterFlush(now) - written;
   const int64_t grown = Footprint(now) - Footprint(before) - written;
+  credit_ += std::max<int64_t>(grown, 0);
+  const int64_t borrowed = std::clamp(lost, -debt_, credit_);
+  debt_ += borrowed;
+  // A loan may have ended after the free space was measured, so it counts once more.
   const int64_t loans = running_loans_ + std::exchange(ended_loans_, 0);
-  debt_ = std::clamp<int64_t>(debt_ + lost, 0, most_debt_ + std::max<int64_t>(grown, 0) + loans);
-  most_debt_ = std::clamp(most_debt_ + grown, std::max<int64_t>(debt_ - running_loans_, 0),
-                          debt_ + SignedBytes(now.unflushed_bytes));
+  credit_ = std::min(credit_ - borrowed, loans + SignedBytes(now.unflushed_bytes));
 }
 
 bool DiskBudget::AdmitsPuts(const Usage& usage) {
@@ -98,6 +100,7 @@ int64_t DiskBudget::ForReclaim(uint64_t unflushed_bytes) const {
 DiskBudget::Loan::Loan(DiskBudget& budget, uint64_t bytes) : budget_(budget), bytes_(SignedBytes(bytes)) {
   const base::MutexLock lock(budget_.mutex_);
   budget_.running_loans_ += bytes_;
+  budget_.credit_ += bytes_;
 }
 
 DiskBudget::Loan::~Loan() {

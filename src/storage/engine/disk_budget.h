@@ -43,14 +43,14 @@ class DiskBudget {
   uint64_t MissingForFlush(uint64_t unflushed_bytes) const;
 
   // --- Optional work. Both amounts can be negative. ---
-  // The space above the reserve, the unflushed data and a running step of a reclaim.
+  // The space above the reserve, the unflushed data and the loans.
   int64_t Surplus() const;
   // kResourceExhausted if a snapshot cannot take so many more bytes.
   absl::Status CheckSnapshot(uint64_t bytes) const;
   // What a step of a reclaim may write.
   int64_t ForReclaim(uint64_t unflushed_bytes) const;
 
-  // Exists while a step of a reclaim runs that writes at most `bytes`.
+  // Exists while a compaction or a step of a reclaim runs, which writes at most `bytes`.
   class Loan {
    public:
     Loan(DiskBudget& budget, uint64_t bytes);
@@ -79,7 +79,7 @@ class DiskBudget {
   int64_t ended_loans_ ABSL_GUARDED_BY(mutex_) = 0;  // since the last AdmitsPuts
   // The space that deletions and reclaims have taken and not returned yet.
   int64_t debt_ ABSL_GUARDED_BY(mutex_) = 0;
-  int64_t most_debt_ ABSL_GUARDED_BY(mutex_) = 0;  // without the loans
+  int64_t credit_ ABSL_GUARDED_BY(mutex_) = 0;  // by how much the debt may still grow
 };
 
 }  // namespace kvd::storage

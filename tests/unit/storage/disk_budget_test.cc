@@ -35,6 +35,13 @@ TEST_F(DiskBudgetTest, ReclaimBorrowsFromTheReserve_PutsKeepExactlyTheirSpace) {
   EXPECT_FALSE(Admits());
 }
 
+TEST_F(DiskBudgetTest, StepBeginsBeforeTheLastOneIsFreed_BothAreExcused) {
+  Rewrite(600);
+  Rewrite(600);
+  Put(200);
+  EXPECT_TRUE(Admits());
+}
+
 TEST_F(DiskBudgetTest, LoanIsReturned_ItExcusesNoLaterLoss) {
   Rewrite(1000);
   EXPECT_TRUE(Admits());
