@@ -24,6 +24,8 @@ constexpr base::Nanos kShortReclaimPoll = std::chrono::milliseconds(50);
 constexpr base::Nanos kLongReclaimPoll = std::chrono::milliseconds(500);
 // Replaced files take a moment to go, so a shorter stall is not reported.
 constexpr base::Nanos kStallPatience = std::chrono::seconds(2);
+// After a full disk, RocksDB takes up to five seconds to notice free space.
+constexpr base::Nanos kFlushPatience = std::chrono::seconds(5);
 constexpr base::Backoff kStallBackoff{std::chrono::milliseconds(150), std::chrono::minutes(1)};
 constexpr base::Backoff kFailureBackoff{std::chrono::seconds(30), std::chrono::minutes(30)};
 
@@ -156,10 +158,10 @@ base::Nanos Reclaimer::Begin(Job& job) {
     const uint64_t sweeps = sweeper.passes();
     if (!engine.TryFlush()) {
       if (!engine.WaitForRoom()) return End(job, /*failed=*/true);
-      // After a full disk the engine flushes again once the reserve is free, at the latest.
-      const int64_t missing = -budget_->Surplus();
-      return missing > 0 ? Stall(job, {ReclaimStep::Outcome::kNoSpace, static_cast<uint64_t>(missing)})
-                         : kLongReclaimPoll;
+      // A quota of the file system does not show in the free space.
+      const auto missing = static_cast<uint64_t>(std::max<int64_t>(-budget_->Surplus(), 0));
+      if (missing == 0 && Now() - job.begun < kFlushPatience) return kLongReclaimPoll;
+      return Stall(job, {ReclaimStep::Outcome::kNoSpace, std::max(missing, unflushed + 1)});
     }
     reclaimed_sweeps_ = sweeps;
     sweeper.ResetPeak();
@@ -180,6 +182,7 @@ base::Nanos Reclaimer::Stall(Job& job, const ReclaimStep& step) {
   store_.stats().defragmenting.Set(0);
   lacks_space_ = !pinned;
   const bool is_new = std::exchange(job.logged, step.outcome) != step.outcome;
+  if (is_new && job.scope == ReclaimScope::kAll) store_.stats().defragment_seconds.Observe(Now() - job.begun);
   if (pinned) {
     if (is_new)
       KVD_LOG(kInfo, "freeing disk space waits for a backup, a snapshot or a hash that reads the old data");
