@@ -153,6 +153,18 @@ class Round(contextlib.ExitStack):
         return [worker for worker in self.workers
                 if int(self.stage.ask(serving[-1], "lease/timetolive", ID=worker.lease).get("TTL", 0)) < 0]
 
+    def counted_from(self, worker):
+        """For a client that has other members than the victim."""
+        grace = self.timing.grace if worker.reach == ALL else self.timing.balanced_grace
+        return self.fault.began + grace * self.fault.has_grace
+
+    def await_other_members(self):
+        """A client that stays with the victim and waits must run into its timeout before the cure can save it."""
+        with contextlib.suppress(AssertionError):
+            wait_until("the clients have left", lambda: all(
+                worker.reach == ONE or worker.is_served_since(self.counted_from(worker)) for worker in self.workers),
+                self.timing.timeout)
+
     def play(self, at_leader):
         stage, fault = self.stage, self.fault
         leader = stage.victim if at_leader else stage.others[0]
@@ -162,6 +174,7 @@ class Round(contextlib.ExitStack):
         started = self.start_clients(leader)
         fault.strike()
         time.sleep(max(0, fault.began + self.timing.watched - time.monotonic()))
+        self.await_other_members()
         # The return of a killed member is a fault of its own.
         until = time.monotonic() if isinstance(fault, Killed) else math.inf
         fault.cure()
@@ -170,8 +183,7 @@ class Round(contextlib.ExitStack):
         tallies = {}
         for worker in self.workers:
             if worker.reach != ONE:
-                grace = self.timing.grace if worker.reach == ALL else self.timing.balanced_grace
-                errors, count = worker.failures(fault.began + grace * fault.has_grace, until)
+                errors, count = worker.failures(self.counted_from(worker), until)
             else:
                 errors, count = worker.failures(started, math.inf)
             assert count, f"{worker} has made no call"
