@@ -28,6 +28,7 @@ ban '(system|high_resolution)_clock\b|\bclock_gettime\(|\bgettimeofday\(|[^_a-zA
   'src/base/clock\.cc' 'the monotonic clock for durations, and base::Clock::Wall for labels' src tools
 ban 'steady_clock::now|\bSteadyNow\(' 'src/base/steady_time\.h|src/client/|src/embed/' 'ask the base::Clock that was given' src
 ban '(==|!=|find\(|_with\(|Contains\(.*,) ?"etcdserver: ' 'src/server/errors/' 'server::ErrorFromText' src tools
+ban '"[^"]*(Input/output error|Too many open files|No space left)' - 'the error number: base/io_error.h' src tools
 # Calls to the machine's file system block anyway, and never run in the simulation.
 ban 'sleep_(for|until)\(|\bu?sleep\(|\bnanosleep\(|\babsl::SleepFor\(' \
   'src/client/|src/embed/|src/base/io_error\.cc' 'base::Executor::PostAfter' src
