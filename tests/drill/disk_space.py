@@ -51,13 +51,14 @@ class Store:
 
     def write(self, value_bytes, enough):
         """Two of five keys begin with `old/`, so that each file has some."""
-        for _ in range(5000):
-            if enough():
+        # Equal values are too far apart for the compression.
+        values = [b64(self.rng.randbytes(value_bytes)) for _ in range(min(MB // value_bytes, 4000))]
+        for number in range(5000):
+            if number % 5 == 0 and enough():
                 return
-            keys = [b"%s/%016x" % (b"old" if i % 5 < 2 else b"kept", self.rng.getrandbits(64))
-                    for i in range(min(MB // value_bytes, 4000))]
+            keys = [b"%s/%016x" % (b"old" if i % 5 < 2 else b"kept", self.rng.getrandbits(64)) for i in range(len(values))]
             self.client.call("kv/txn", success=[
-                {"request_put": {"key": b64(key), "value": b64(self.rng.randbytes(value_bytes))}} for key in keys])
+                {"request_put": {"key": b64(key), "value": value}} for key, value in zip(keys, values, strict=True)])
         raise AssertionError("the data do not grow")
 
     def restart(self, kvd):
