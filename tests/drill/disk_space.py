@@ -69,7 +69,8 @@ class Store:
         self.member.wait_healthy(PATIENCE)
         used = []
         wait_until("the files stay as they are",
-                   lambda: used.append(self.used()) or (used[-4:] == used[-1:] * 4 and not self.has_other_files()), PATIENCE, pause=0.3)
+                   lambda: used.append(self.used()) or (used[-4:] == used[-1:] * 4 and not self.has_other_files()),
+                   PATIENCE, pause=0.3)
 
     def has_other_files(self):
         """Whether the database has unfinished or replaced files."""
@@ -112,8 +113,8 @@ class Store:
 
 
 @contextlib.contextmanager
-def store_on_volume(kvd, *flags):
-    cluster = Cluster(kvd, 1, (*FLAGS, *flags))
+def store_on_volume(kvd):
+    cluster = Cluster(kvd, 1, FLAGS)
     with contextlib.closing(SmallDisk(cluster.members[0], 3000)) as disk, cluster:
         yield Store(cluster, disk)
 
@@ -137,12 +138,21 @@ def space_returns(kvd, writer, value_bytes, percent):
 
 def steady_writes(kvd):
     """RocksDB's next compaction would rewrite all tables, which are larger than the free space."""
-    with store_on_volume(kvd, "--max-wals=1", "--memory-limit=256MiB") as store:
-        store.write(4000, lambda: store.files() >= 300 * MB)
+    with store_on_volume(kvd) as store:
+        def write_until(size):
+            store.write(4000, lambda: store.metric("etcd_mvcc_db_total_size_in_bytes") >= size)
+
+        def tables():
+            return set(glob.glob(store.disk.path + "/member/rocksdb/1/*.sst"))
+
+        # The tables have each record twice, and level 0 is compacted at 256 MiB.
+        write_until(100 * MB)
         store.restart(kvd)
-        store.leave_free(400 * MB)
+        store.leave_free(420 * MB)
+        before = tables()
         with store.no_refused_put():
-            store.write(4000, lambda: store.metric("etcd_mvcc_db_total_size_in_bytes") >= 250 * MB)
+            write_until(165 * MB)
+            wait_until("the compaction", lambda: before - tables() and not store.has_other_files(), PATIENCE)
         testing.step("RocksDB's compactions leave the space of puts alone")
 
 
