@@ -87,6 +87,32 @@ class ApplicationTest(unittest.TestCase):
                         eventually(lambda: store.put("state", os.urandom(20_000)))
                     eventually(lambda: sum(name.endswith(".wal") for name in os.listdir("/mnt/data/member/wal")) < 12)
             """
+        self.run_on_a_small_volume(program)
+
+    @unittest.skipUnless(os.geteuid() == 0, "mounts need root")
+    def test_a_deletion_on_a_small_volume_refuses_no_put(self):
+        self.run_on_a_small_volume("""if True:
+            import kvd, os, shutil, time
+            def free():
+                return shutil.disk_usage("/mnt").free
+            with kvd.Store("/mnt/data", timeout=60) as store:
+                for batch in range(400):
+                    if free() > 20 << 20:
+                        store.txn(then=[kvd.Put(f"{i % 2}/{batch}/{i}", os.urandom(2000)) for i in range(50)])
+                        time.sleep(0.02)
+                goal = free() + (4 << 20)
+                store.delete_prefix("0/")
+                store.compact(store.put("probe", ""))
+                for _ in range(2000):
+                    store.put("probe", "")
+                    if free() > goal:
+                        break
+                    time.sleep(0.05)
+                else:
+                    raise AssertionError("the store has not freed its disk space")
+            """)
+
+    def run_on_a_small_volume(self, program):
         setup = 'mount -t tmpfs -o size=64m none /mnt && mount -o rbind,ro /tmp /tmp && exec "$@"'
         subprocess.run(["unshare", "-m", "sh", "-c", setup, "-", sys.executable, "-c", program], cwd=ROOT / "python", check=True)
 

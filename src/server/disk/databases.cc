@@ -55,6 +55,11 @@ storage::StoreOptions StoreOptionsOf(const DiskOptions& options, std::shared_ptr
   out.sweep_pause_ns = pause.compaction_sleep_interval.count();
   out.list_cache_bytes = options.list_cache_bytes;
   out.latest.most_bytes = options.latest_cache_bytes;
+  // A deletion or a compaction can write all latest records that wait in memory, so they must fit into the reserve.
+  // Long ones count with only a part of their length.
+  const uint64_t half_reserve = ReserveBytesOf(options) / 2 * out.latest.capacity_bytes /
+                                std::max(out.latest.most_bytes, out.latest.capacity_bytes);
+  out.latest.due_bytes = std::min<uint64_t>(out.latest.due_bytes, half_reserve);
   return out;
 }
 
