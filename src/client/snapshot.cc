@@ -76,9 +76,19 @@ class Saving final : public Activity {
     route_ = connection_->transport().route();
     steps_.Ask<pb::RangeResponse>(kRange, EncodeRead("snapshot", {.count_only = true}),
                                   [this](const Result<pb::RangeResponse>& read) {
-                                    if (!read.ok()) return End(read.status());
-                                    Open();
+                                    if (read.ok()) return Open();
+                                    if (ErrorOf(read.status()) != Error::kOutOfService)
+                                      return End(read.status());
+                                    OpenIfAlone(read.status());
                                   });
+  }
+  // The only member of a store has applied each acknowledged write. It may have the last copy of a deleted directory.
+  void OpenIfAlone(const Status& refusal) {
+    route_ = connection_->transport().route();
+    steps_.Ask<pb::MemberListResponse>({"/etcdserverpb.Cluster/MemberList", Method::Kind::kStale}, "",
+                                       [this, refusal](const Result<pb::MemberListResponse>& list) {
+                                         list.ok() && list->members_size() == 1 ? Open() : End(refusal);
+                                       });
   }
   void Open() {
     stream_ = std::make_unique<LoginStream>(

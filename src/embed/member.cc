@@ -243,6 +243,8 @@ class MemberImpl final : public Member {
     if (shared_) {
       absl::StatusOr<std::unique_ptr<base::FileLock>> turn =
           files_->Lock(SharedDir(config_.config) + "/lock");
+      // If the directory was replaced, the socket at its path is that of another store.
+      transport_->UseSocket(!absl::IsFailedPrecondition(turn.status()));
       if (absl::IsUnavailable(turn.status())) {
         if (!had_data_) HoldData();
         transport_->SetObstacle({});

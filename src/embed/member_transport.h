@@ -1,7 +1,7 @@
 // The transport of a member's own client. While this process does not run the member, calls go to the socket of a shared
 // store, or else wait. Calls and streams that have begun at the socket go on there.
 //
-// Threads: as for every Transport. Attach, Detach and FinishWrites on one thread at a time, which is not the loop.
+// Threads: as for every Transport. Attach, Detach, UseSocket and FinishWrites on one thread at a time, which is not the loop.
 // Ownership: as for LocalTransport.
 #pragma once
 
@@ -22,6 +22,8 @@ class MemberTransport final : public Transport {
   void Attach(const net::MethodTable& methods, bool syncs);
   // As LocalTransport::End.
   void Detach(const Status& why);
+  // While it is false, calls wait instead. REQUIRES: this process does not run the member.
+  void UseSocket(bool use) { current_ = use ? remote_.get() : nullptr; }
   // Why the member does not run or serve in this process, for the errors of calls; OK: no reason is known. Any thread.
   void SetObstacle(const Status& why);
   Status obstacle();

@@ -58,8 +58,9 @@ bool DiskWatch::CheckPlace() {
   if (place.ok()) {
     KVD_LOG(kWarn, "the data directory is in its place again");
   } else {
-    KVD_LOG(kError, "the data directory is not in its place; this member writes nothing", {"error", place},
-            {"advice", "move it back, or restart the member to use what is at that path now"});
+    KVD_LOG(
+        kError, "the data directory is not in its place; this member writes nothing", {"error", place},
+        {"advice", "move it back; a restart uses what is at that path then, and may found an empty cluster"});
   }
   if (events_.on_displacement) events_.on_displacement(std::string(place.message()));
   const base::MutexLock lock(mutex_);

@@ -54,9 +54,9 @@ kvdpb::Report Problems::Own() const {
   const std::string displacement = node_.disk_watch().displacement();
   if (!displacement.empty()) {
     add("has lost its data directory, and writes nothing: " + displacement,
-        "Move the directory back, or restart the member to use what is at that path now. If the data are "
-        "deleted and "
-        "no other member has them, first try `kvctl snapshot save FILE`.");
+        "Move the directory back. If it is deleted and no other member has the data, run `kvctl snapshot "
+        "save FILE` before you stop the member. A restart uses what is at that path then, and may found an "
+        "empty cluster.");
   } else {
     OfData(add);
     OfDisk(add);

@@ -80,6 +80,9 @@ class Round:
         with contextlib.suppress(AssertionError):  # a member has just exited
             return all(member.healthy() for member in self.members)
 
+    def succeeds(self, *command):
+        return self.cluster.kvctl(*command, check=False).returncode == 0
+
     def start_worker(self, *where):
         with open(self.members[0].log_path, "a") as log:
             self.worker = subprocess.Popen([sys.executable, HERE / "io_work.py", self.journal, *where], stderr=log,
@@ -105,8 +108,8 @@ class Round:
         self.supervise("the work is done", lambda: self.worker.poll() is not None)
         assert self.worker.returncode == 0, "the work has failed"
         if self.target == "cluster":  # sends and installs a snapshot
-            self.supervise("a repair", lambda: self.cluster.kvctl("member", "repair", "m1", "--wait=20s", check=False).returncode == 0)
-        self.supervise("service returns", lambda: self.all_healthy() and self.cluster.kvctl("status", check=False).returncode == 0)
+            self.supervise("a repair", lambda: self.succeeds("member", "repair", "m1", "--wait=20s"))
+        self.supervise("service returns", lambda: self.all_healthy() and self.succeeds("status"))
         for member in self.members:
             member.process.terminate()
         for member in self.members:

@@ -85,6 +85,32 @@ def shared_store_deleted(work):
     assert not (work / "member").exists()
 
 
+def shared_store_replaced(work):
+    """A process of the old store must not follow the socket into the new one."""
+    data = work / "data"
+    with kvd.Store(data, shared=True, timeout=PATIENCE) as first, kvd.Store(data, shared=True, timeout=PATIENCE) as second:
+        second["k"] = "v"
+        data.rename(work / "old")
+        await_refusal(second)
+        first.close()
+        with kvd.Store(data, shared=True, timeout=PATIENCE) as new:
+            assert "while it was in use" in error_of(lambda: second.put("k", "v", timeout=3))
+            assert not new.list()
+
+
+def library_deleted(work):
+    """The open store has the last copy."""
+    data = work / "data"
+    with kvd.Store(data, timeout=PATIENCE) as store:
+        store["k"] = "v"
+        shutil.rmtree(data)
+        await_refusal(store)
+        store.snapshot(work / "backup.db")
+    kvd.restore(work / "backup.db", data)
+    with kvd.Store(data, timeout=PATIENCE) as store:
+        assert store["k"] == b"v"
+
+
 def await_unhealthy(cluster, member):
     wait_until("the member is not healthy", lambda: not member.healthy(), PATIENCE)
     status = cluster.kvctl("status", check=False)
@@ -149,7 +175,7 @@ def main():
     for part in "", "member", "member/wal", "member/rocksdb", "member/rocksdb/1":
         with scene(f"library: data/{part} is replaced") as work:
             library_replaced(work, part, shared=not part)
-    for test in library_moved_and_back, shared_store_deleted:
+    for test in library_moved_and_back, library_deleted, shared_store_deleted, shared_store_replaced:
         with scene(test.__name__) as work:
             test(work)
     for test in server_deleted, leader_loses_its_log:

@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "base/log.h"
 #include "go_format.h"
+#include "server/errors/error.h"
 
 namespace kvd::ctl {
 namespace {
@@ -92,7 +93,9 @@ class Judgement {
     } else if (!facts_.read_error.empty()) {
       Add(State::kDown,
           absl::StrCat("The members respond, but not to a read that needs a majority: ", facts_.read_error),
-          "Look at the members' logs: they name the peers that they cannot reach.");
+          server::ErrorFromText(facts_.read_error) == server::Error::kOutOfService
+              ? "The problems of the members name the cause."
+              : "Look at the members' logs: they name the peers that they cannot reach.");
     }
   }
 
