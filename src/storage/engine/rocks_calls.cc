@@ -36,7 +36,7 @@ class RocksCalls::SequentialFile final : public rocksdb::FSSequentialFileOwnerWr
   SequentialFile(std::unique_ptr<rocksdb::FSSequentialFile> file, RocksCalls& calls, std::string path)
       : FSSequentialFileOwnerWrapper(std::move(file)), calls_(calls), path_(std::move(path)) {}
 
-  // A read that fails has consumed the bytes that it returns.
+  // A read that fails has consumed the bytes that it returns. RocksDB asserts that its status is an I/O error.
   IOStatus Read(size_t bytes, const IOOptions& options, rocksdb::Slice* result, char* scratch,
                 Debug* debug) override {
     size_t done = 0;
@@ -67,7 +67,8 @@ class RocksCalls::RandomAccessFile final : public rocksdb::FSRandomAccessFileOwn
         calls_.Read(path_, [&] { return target()->Read(offset, bytes, options, result, scratch, debug); });
     if (read.ok() && (result->size() == bytes || offset + result->size() >= size_)) return read;
     *result = {};
-    return read.ok() ? IOStatus::Corruption(path_, "the file was truncated while it was open") : read;
+    return IOStatus::Corruption(path_,
+                                read.ok() ? "the file was truncated while it was open" : read.ToString());
   }
   // The wrapper would pass the requests on without the checks of Read.
   IOStatus MultiRead(rocksdb::FSReadRequest* requests, size_t count, const IOOptions& options,
@@ -133,10 +134,9 @@ rocksdb::IOStatus RocksCalls::Inspect(Path path, PathCall call) {
 }
 
 rocksdb::IOStatus RocksCalls::Read(Path path, Call call) {
-  const Outcome read = Repeat(Access::kRead, [call] { return Try(call); });
-  if (read.status.ok()) return IOStatus::OK();
-  damage_.NoteUnreadable(path, read.number, read.status.ToString());
-  return IOStatus::Corruption(path, read.status.ToString());
+  Outcome read = Repeat(Access::kRead, [call] { return Try(call); });
+  if (!read.status.ok()) damage_.NoteUnreadable(path, read.number, read.status.ToString());
+  return std::move(read.status);
 }
 
 rocksdb::IOStatus RocksCalls::Change(Path path, PathCall call) {

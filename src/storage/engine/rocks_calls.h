@@ -3,7 +3,7 @@
 //
 //  - Paths go through the owner's base::FileSystem, which keeps changes within its held directories.
 //  - Opens and reads are repeated while their error can pass (base/io_error.h). RocksDB would fail for good.
-//  - A file that stays unreadable counts as corrupt, and Damage learns its name.
+//  - Damage learns the name of a file that stays unreadable. For RocksDB, such a table or blob file is corrupt.
 //  - A read fails if its file has become shorter since it was opened. RocksDB's read-ahead buffer does not expect
 //    that, and fails an assertion or returns old contents.
 //  - An exceeded disk quota is a full disk. RocksDB knows only ENOSPC.

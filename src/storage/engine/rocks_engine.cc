@@ -685,8 +685,8 @@ rocksdb::Options MakeOptions(const RocksOptions& in, rocksdb::Env* env, std::sha
 
 absl::Status OpenError(const std::string& path, const rocksdb::Status& status, RocksCalls& calls) {
   const std::string text = path + ": " + (status.ok() ? "its files cannot be examined" : status.ToString());
-  if (const int number = calls.damage().error_number(); number != 0)
-    return base::WithErrno(absl::DataLossError(text), number);
+  if (calls.damage().unreadable().failed_reads > 0)
+    return base::WithErrno(absl::DataLossError(text), calls.damage().error_number());
   if (calls.passing_errno() != 0) return base::WithErrno(absl::InternalError(text), calls.passing_errno());
   if (status.IsCorruption() || status.IsPathNotFound()) return absl::DataLossError(text);
   if (status.IsInvalidArgument()) return absl::NotFoundError(text);
