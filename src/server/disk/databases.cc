@@ -53,6 +53,8 @@ storage::StoreOptions StoreOptionsOf(const DiskOptions& options, std::shared_ptr
   const Settings& pause =
       options.settings.compaction_sleep_interval.count() > 0 ? options.settings : DefaultSettings();
   out.sweep_pause_ns = pause.compaction_sleep_interval.count();
+  // The usual threshold can be more than a small volume holds.
+  out.min_garbage_bytes = std::min(out.min_garbage_bytes, ReserveBytesOf(options));
   out.list_cache_bytes = options.list_cache_bytes;
   out.latest.most_bytes = options.latest_cache_bytes;
   // A deletion or a compaction can write all latest records that wait in memory, so they must fit into the reserve.
