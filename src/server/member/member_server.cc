@@ -83,6 +83,7 @@ struct MemberServer::Impl {
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
   std::once_flag ended;
   std::atomic<bool> has_ended{false};
+  std::atomic<bool> failed_over{false};
   std::atomic<bool> removed{false};             // from the cluster
   std::atomic<Error> refused_step{Error::kOk};  // of Prepare
   bool stopped = false;
@@ -137,6 +138,7 @@ void MemberServer::Impl::End(Node::End cause, const std::string& message) {
           absl::StrCat(message, "; to join them: `", RecoverCommand(config, {}, 0), "`"));
       break;
     case Node::End::kFailover:
+      failed_over = true;
       why = absl::UnavailableError(message + "; start it again with the same settings");
       break;
     case Node::End::kUnfit:
@@ -372,10 +374,12 @@ bool MemberServer::Stop() {
   if (!impl_->Stop()) return false;
   const Config config = impl_->config;
   const bool was_removed = impl_->removed;
+  const bool may_rejoin = was_removed || impl_->failed_over;
   const std::vector<Member> members = impl_->node->cluster().View()->Members();
   const std::shared_ptr<base::FileSystem> files = impl_->files;
   impl_.reset();
-  if (absl::IsFailedPrecondition(files->CheckHeld())) return true;  // the path has other data, or none
+  // The path of a displaced directory has other data, or none.
+  if (!may_rejoin || absl::IsFailedPrecondition(files->CheckHeld())) return true;
   if (absl::Status moved = SetAsideToRejoin(config, base::PosixFileSystem(), was_removed, members);
       !moved.ok()) {
     KVD_LOG(kError, "cannot set the data of the removed member aside", {"error", moved});
