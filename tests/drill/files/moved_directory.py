@@ -156,6 +156,7 @@ def leader_loses_its_log(args):
         await_unhealthy(cluster, leader)
         wait_until("another leader", lambda: takes_writes() and one.status()["leader"] in
                    [member.status()["header"]["member_id"] for member in (one, another)], PATIENCE)
+        assert "It survives" not in cluster.kvctl("status", check=False).stdout
         another.kill()
         assert not takes_writes()
         os.rename(leader.data_dir + ".old", leader.data_dir + ".wal")

@@ -225,7 +225,12 @@ class Judgement {
 
   void CheckVoters() {
     const auto responding =
-        static_cast<size_t>(std::ranges::count_if(facts_.members, [](const MemberFacts& member) {
+        static_cast<size_t>(std::ranges::count_if(facts_.members, [this](const MemberFacts& member) {
+          // The log of such a member may take no entries.
+          const auto report = facts_.reports.find(member.id);
+          if (report != facts_.reports.end() && !report->second.serves() &&
+              report->second.fitness() == kvdpb::Report::UNABLE)
+            return false;
           const uint64_t id = member.status ? member.status->header().member_id() : 0;
           return !member.is_learner && member.status && (id == 0 || id == member.id);
         }));
