@@ -116,6 +116,23 @@ class ApplicationTest(unittest.TestCase):
         setup = 'mount -t tmpfs -o size=64m none /mnt && mount -o rbind,ro /tmp /tmp && exec "$@"'
         subprocess.run(["unshare", "-m", "sh", "-c", setup, "-", sys.executable, "-c", program], cwd=ROOT / "python", check=True)
 
+    def test_a_first_connection_without_a_free_descriptor(self):
+        program = """if True:
+            import kvd, resource, sys
+            with kvd.Store(sys.argv[1], shared=True, timeout=60), kvd.connect(f"unix://{sys.argv[1]}/shared/socket") as client:
+                limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+                resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+                try:
+                    client.put("k", "v", timeout=1)
+                except kvd.Error:
+                    resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+                    client.put("k", "v", timeout=60)
+                else:
+                    raise AssertionError("the client had connected before")
+            """
+        with tempfile.TemporaryDirectory() as directory:
+            subprocess.run([sys.executable, "-c", program, directory], cwd=ROOT / "python", check=True)
+
     def test_history_stays_within_the_quota(self):
         store = self.store(history_revisions=100, quota_bytes=32 << 20)
         for _ in range(1500):

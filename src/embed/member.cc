@@ -1,7 +1,6 @@
 // kvd::Member.
 #include "kvd/member.h"
 
-#include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
@@ -9,7 +8,6 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
-#include <deque>
 #include <functional>
 #include <future>
 #include <mutex>
@@ -23,6 +21,7 @@
 #include "base/backoff.h"
 #include "base/fatal_line.h"
 #include "base/file_system.h"
+#include "base/free_descriptors.h"
 #include "base/io_error.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -49,6 +48,7 @@ namespace {
 using server::MemberServer;
 using Stage = MemberEvents::Stage;
 
+constexpr int kDescriptorsToStart = 32;
 constexpr std::chrono::milliseconds kMemberPoll{25};
 constexpr std::chrono::seconds kQuietWait{
     6};  // longer than an election, or a change of the membership, usually takes
@@ -58,16 +58,6 @@ uint64_t OpenFiles() {
   rlimit limit{};
   getrlimit(RLIMIT_NOFILE, &limit);
   return limit.rlim_cur;
-}
-
-// Some libraries throw or abort if a start finds no descriptor for a thread's event loop.
-Status CheckFreeDescriptors() {
-  constexpr size_t kNeeded = 32;
-  for (std::deque<Descriptor> spare; spare.size() < kNeeded;) {
-    if (spare.emplace_back(eventfd(0, EFD_CLOEXEC)).fd < 0)
-      return {Code::kResourceExhausted, "cannot start the member: " + std::generic_category().message(errno)};
-  }
-  return {};
 }
 
 // A descriptor that is readable from a chosen time on. Thread-safe.
@@ -244,8 +234,9 @@ class MemberImpl final : public Member {
       absl::StatusOr<std::unique_ptr<base::FileLock>> turn =
           files_->Lock(SharedDir(config_.config) + "/lock");
       // If the directory was replaced, the socket at its path is that of another store.
-      transport_->UseSocket(!absl::IsFailedPrecondition(turn.status()));
+      if (absl::IsFailedPrecondition(turn.status())) transport_->UseSocket(false);
       if (absl::IsUnavailable(turn.status())) {
+        transport_->UseSocket(true);
         if (!had_data_) HoldData();
         transport_->SetObstacle({});
         return false;
@@ -361,7 +352,9 @@ class MemberImpl final : public Member {
       return {Code::kResourceExhausted, "cannot make a timer: " + std::generic_category().message(errno)};
     if (const absl::Status there = files_->CheckHeld(); !there.ok()) return FromAbsl(there);
     if (Status has_data = CheckFoundsNoStore(config_, had_data_); !has_data.ok()) return has_data;
-    if (Status free = CheckFreeDescriptors(); !free.ok()) return free;
+    if (const absl::Status free = base::CheckFreeDescriptors(kDescriptorsToStart, "cannot start the member");
+        !free.ok())
+      return FromAbsl(free);
     MemberServer::Options options;
     options.descriptors = server::ShareDescriptors(OpenFiles());
     if (config_.config.memory_limit) options.memory = server::PrepareMemory(config_.config.memory_limit);

@@ -38,7 +38,7 @@ void MemberTransport::Attach(const net::MethodTable& methods, bool syncs) {
 
 void MemberTransport::Detach(const Status& why) {
   SetObstacle(why);
-  current_ = remote_.get();
+  UseSocket(false);
   if (!locals_.empty()) locals_.back().End(why);
 }
 

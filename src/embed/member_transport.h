@@ -20,7 +20,7 @@ class MemberTransport final : public Transport {
       : remote_(std::move(remote)), current_(remote_.get()), loop_(loop), waits_(waits) {}
 
   void Attach(const net::MethodTable& methods, bool syncs);
-  // As LocalTransport::End.
+  // As LocalTransport::End. Further calls wait.
   void Detach(const Status& why);
   // While it is false, calls wait instead. REQUIRES: this process does not run the member.
   void UseSocket(bool use) { current_ = use ? remote_.get() : nullptr; }

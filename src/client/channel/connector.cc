@@ -14,6 +14,7 @@
 #include "absl/strings/match.h"
 #include "absl/time/clock.h"
 #include "base/backoff.h"
+#include "base/free_descriptors.h"
 #include "base/mutex.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
@@ -33,6 +34,7 @@ constexpr absl::Duration kWaitSlice = absl::Milliseconds(20);
 constexpr absl::Duration kBetweenReplacements = absl::Seconds(1);
 // A member without a quorum delays new connections. Its refusal on the old one tells the user more than a timeout.
 constexpr absl::Duration kWaitForReplacement = absl::Milliseconds(100);
+constexpr int kDescriptorsForGrpc = 8;
 constexpr absl::Duration kShortestKeepalive = absl::Seconds(10);
 constexpr absl::Duration kDiagnosisAfterFailure = absl::Seconds(2);
 constexpr absl::Duration kDiagnosisAfterSilence = absl::Milliseconds(300);
@@ -179,6 +181,10 @@ class RacingConnector final : public Connector {
       addresses_ = lookup_->Get();
       lookup_.reset();
       RereadCredentials();
+    }
+    if (transports_.empty()) {  // making them may start gRPC
+      if (absl::Status free = base::CheckFreeDescriptors(kDescriptorsForGrpc, "cannot connect"); !free.ok())
+        addresses_.emplace(std::move(free));
     }
     Progress progress = addresses_->ok() ? Race(**addresses_) : Progress();
     if (progress.state == GRPC_CHANNEL_READY) {
