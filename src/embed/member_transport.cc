@@ -53,6 +53,11 @@ Status MemberTransport::obstacle() {
   return obstacle_;
 }
 
+Status MemberTransport::WhyCallsWait() {
+  const Status why = obstacle();
+  return why.ok() ? Status(Code::kUnavailable, "the member does not run") : why;
+}
+
 void MemberTransport::Unary(Request request, Reply reply) {
   if (Transport* const current = current_) {
     if (current != remote_.get() && !has_obstacle_)
@@ -68,7 +73,7 @@ void MemberTransport::Unary(Request request, Reply reply) {
   }
   const auto held = std::make_shared<Reply>(std::move(reply));
   const std::shared_ptr<Wait> wait = waits_.Begin(request.limit, [this, held](const Status& why) {
-    (*held)(why.code() == Code::kDeadlineExceeded ? obstacle() : why, "");
+    (*held)(why.code() == Code::kDeadlineExceeded ? WhyCallsWait() : why, "");
   });
   loop_.PostAfter(kAttachPoll, [this, held, wait, again = std::move(request)]() mutable {
     if (wait->End()) Unary(std::move(again), std::move(*held));
@@ -77,12 +82,12 @@ void MemberTransport::Unary(Request request, Reply reply) {
 
 std::unique_ptr<Stream> MemberTransport::Open(StreamRequest request, StreamEvents events) {
   if (Transport* const current = current_) return current->Open(std::move(request), std::move(events));
-  return std::make_unique<RefusedStream>(loop_, std::move(events), obstacle());
+  return std::make_unique<RefusedStream>(loop_, std::move(events), WhyCallsWait());
 }
 
 Status MemberTransport::Reachability(const std::string& endpoint) {
   Transport* const current = current_;
-  return current != nullptr ? current->Reachability(endpoint) : obstacle();
+  return current != nullptr ? current->Reachability(endpoint) : WhyCallsWait();
 }
 
 void MemberTransport::Refuse(const Status& why) {

@@ -41,6 +41,9 @@ class MemberTransport final : public Transport {
   }
 
  private:
+  // Never OK, although the obstacle may have gone while a call waited.
+  Status WhyCallsWait();
+
   const std::unique_ptr<Transport> remote_;
   std::atomic<Transport*> current_;  // null: calls wait
   base::Executor& loop_;
