@@ -91,7 +91,7 @@ class FileSystem {
   // Takes an exclusive lock on a file (flock, as etcd does for its WAL), which is created if it does not
   // exist. kUnavailable if this or another process holds the lock. The holder may remove the file.
   virtual absl::StatusOr<std::unique_ptr<FileLock>> Lock(const std::string& path) = 0;
-  // Whether the paths are those of this machine.
+  // Whether the paths name files of the operating system.
   virtual bool is_real() const { return false; }
 
   // --- These have an effect in a file system from NewStoreFileSystem (held_paths.h). ---

@@ -18,7 +18,7 @@ namespace kvd::base {
 
 class HeldPaths {
  public:
-  // These four are those of FileSystem.
+  // These four functions implement Hold, Release, CheckHeld and Resolve of FileSystem.
   absl::Status Hold(const std::string& path);
   void Release(const std::string& path);
   absl::Status Check() const;

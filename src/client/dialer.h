@@ -1,7 +1,7 @@
 // Chooses the member that a remote client uses, and connects to it. When a member fails, the next one is
-// tried. One endpoint may stand for several members, so its connection is replaced too.
+// tried. An endpoint may be a load balancer, so its connection is replaced too.
 //
-// A member that is out of service turns these connections away, as those of any gRPC client. Only when no endpoint
+// A member that is out of service refuses ordinary gRPC connections, including the dialer's. If no endpoint
 // accepts one, the dialer uses Endpoints::ConnectMarked. It gives that connection up at the first refusal.
 //
 // Threads: for the client's loop, except Stop. Connecting blocks, so it has a thread of its own.

@@ -392,7 +392,7 @@ class MemberImpl final : public Member {
   // Holds the data directory, so that a later start of this object finds no other store there, and founds none.
   std::unique_ptr<base::FileSystem> files_ = base::NewStoreFileSystem();
   // These four belong to tender_ while it runs.
-  bool is_damaged_ = false;  // the last start has found that
+  bool is_damaged_ = false;  // the last start found damaged data
   bool had_data_ = false;
   std::unique_ptr<base::FileLock> turn_;  // to serve a shared store
   std::unique_ptr<MemberServer> server_;

@@ -2,7 +2,7 @@
 // A later leader does not know of those entries, so only this file keeps the member from serving again under its ID.
 // It holds the message with which the member has exited.
 //
-// Thread-safety: functions of their arguments; they block. Errors: those of the file system.
+// Thread-safety: the functions keep no state, and they block. Errors: they return file system errors.
 #pragma once
 
 #include <cstdint>

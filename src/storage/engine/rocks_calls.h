@@ -8,7 +8,7 @@
 //    that, and fails an assertion or returns old contents.
 //  - An exceeded disk quota is a full disk. RocksDB knows only ENOSPC.
 //
-// Thread-safety: thread-safe. Ownership: must outlive its files. Errors: those of RocksDB's file system; Busy for a
+// Thread-safety: thread-safe. Ownership: must outlive its files. Errors: RocksDB's I/O errors; Busy for a
 // lock that cannot be taken.
 #pragma once
 

@@ -1,7 +1,7 @@
 // The reclaim (reclaim.h) of a RocksDB database. It first merges tables (rocks_table_plan.h), which shows the garbage
 // in the blob files. It then moves the live values out of the blob files with the most garbage.
 //
-// Thread-safety: as Reclaim. Ownership: borrows all arguments. Errors: `on_error` gets those of RocksDB, except for a
+// Thread-safety: as Reclaim. Ownership: borrows all arguments. Errors: `on_error` gets RocksDB's errors, except for a
 // lack of disk space.
 #pragma once
 

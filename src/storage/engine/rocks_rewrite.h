@@ -1,7 +1,7 @@
 // Rewrites chosen table files of a RocksDB database, and chosen large values. RocksDB's CompactRange cannot do that:
 // it adds all of level 0, and moves every large value that the tables refer to.
 //
-// Thread-safety: any thread; a call blocks until its work is done. Errors: those of RocksDB. Sizes are in bytes.
+// Thread-safety: any thread; a call blocks until its work is done. Errors: RocksDB's status. Sizes are in bytes.
 #pragma once
 
 #include <rocksdb/db.h>
@@ -30,7 +30,7 @@ struct TableRewrite {
 rocksdb::Status RewriteTables(rocksdb::DB& db, const TableRewrite& rewrite, uint64_t file_bytes,
                               const std::vector<std::string>& moved_keys);
 
-// Appends the keys of all values in a blob file, live or not. Those of damaged values may be missing or wrong.
+// Appends the keys of all values in a blob file, live or not. The key of a damaged value may be missing or wrong.
 rocksdb::Status ReadBlobKeys(rocksdb::DB& db, const rocksdb::BlobMetaData& blobs,
                              std::vector<std::string>* keys);
 

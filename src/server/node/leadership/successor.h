@@ -1,5 +1,5 @@
-// The rule that chooses the next leader. It serves each handover that a member begins by itself: those of handover.h,
-// and those for a priority (leader_choice.h).
+// The rule that chooses the next leader. Every automatic leadership transfer uses it (handover.h and
+// leader_choice.h).
 //
 // Thread-safety: a pure function.
 #pragma once
