@@ -14,8 +14,8 @@ INTRODUCTIONS = {
 
 A flag of every command can also be a variable: `--endpoints` is `KVCTL_ENDPOINTS` or `ETCDCTL_ENDPOINTS`. It is an error to
 set both the flag and its variable.""",
-    "kvutl": """It has the commands of `etcdutl`, and more. It does not connect to a member.
-[Backup and restore](backup.md) shows it at work.""",
+    "kvutl": """It has the commands of `etcdutl`, and more. It needs no running member.
+[Recovery](recovery.md) and [Backup and restore](backup.md) show it at work.""",
 }
 
 

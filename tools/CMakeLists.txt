@@ -1,3 +1,3 @@
-foreach(tool cli recovery kvd kvctl kvutl)
+foreach(tool cli kvd kvctl kvutl)
   add_subdirectory(${tool})
 endforeach()

@@ -37,11 +37,18 @@ struct TlsFiles {
 
 struct RestoreOptions {
   // Raises the revision by this number and compacts all before, so that no client goes on from what it has
-  // cached. Nothing: by 1,000,000,000. 0: not at all. It must be the same for all members.
-  // If the cluster was restored since the backup was made, the default repeats the revisions and fencing tokens of
-  // that restore: add 1,000,000,000 to its number.
+  // cached. 0: not at all. Nothing: above all revisions of earlier restores, by the clock.
+  // With `cluster`, it must be the same for all members, and its default is 1,000,000,000. If that cluster was restored since
+  // the backup was made, the default repeats the revisions and fencing tokens of that restore: add 1,000,000,000 to its number.
   std::optional<int64_t> bump_revision = {};
   bool skip_hash_check = false;  // for a copy of etcd's database file, which has no hash
+};
+
+// The state of an archive that Member::Recover takes. Without a revision or a time, it is the newest one.
+struct RecoverOptions {
+  std::optional<int64_t> to_revision = {};
+  std::string to_time = {};   // RFC 3339, such as "2026-12-17T04:00:30Z"
+  std::string timeline = {};  // only if an error asks for one
 };
 
 // What a member knows of its leader.
@@ -91,7 +98,7 @@ class KVD_API Member {
     int64_t quota_bytes = 0;                        // of the database; 0: only the disk limits it
     std::chrono::milliseconds election_timeout{0};  // 0: 1 second. Heartbeats are ten times as frequent
 
-    // These end Start and Restore with kDeadlineExceeded and kCancelled. They have no effect afterwards.
+    // These end Start, Restore, Recover and FailOver with kDeadlineExceeded and kCancelled. They have no effect afterwards.
     std::chrono::milliseconds start_timeout = kForever;
     std::stop_token stop = {};
 
@@ -121,10 +128,23 @@ class KVD_API Member {
   // The same on a new thread, which also runs the callback. One thread can start several members with it.
   static Future<Result<std::unique_ptr<Member>>> StartAsync(Options options);
   // Makes `options.data_dir` from a backup, as `kvutl snapshot restore` does; Start(options) then runs it.
-  // The directory must be empty or missing. Each member of a cluster is restored from the same file. Returns
-  // the revision of the new store. Errors: kDataLoss if the file is damaged. A failure leaves no data behind.
+  // The directory must be empty or missing. With `cluster`, each member is restored from the same file. Otherwise one
+  // member is restored, by the rules of Recover. Returns the revision of the new store. Errors: kDataLoss if the file
+  // is damaged. A failure leaves no data behind.
   static Result<int64_t> Restore(const std::string& snapshot, const Options& options,
                                  const RestoreOptions& restore = {});
+  // These two make a stopped member the only voter of its cluster; Start(options) then runs it. Call one of them for one
+  // member. The others end when they meet it, and join it once their data are set aside. Both block, and return the last
+  // revision that is kept; later writes are dropped. Errors: kFailedPrecondition while a majority of the cluster responds,
+  // also from that Start; kUnavailable while this member runs.
+  //
+  // After the loss of a majority: the member keeps its own data.
+  static Result<int64_t> FailOver(const Options& options);
+  // `source` is a backup file, or the URL of an archive as in "--backup-to". The old data move to
+  // `data_dir`/before-restore-N. Errors: also kFailedPrecondition if they are newer than the archive, and `recover`
+  // has no revision or time.
+  static Result<int64_t> Recover(const std::string& source, const Options& options,
+                                 const RecoverOptions& recover = {});
   virtual ~Member() = default;  // Stop()s
 
   // A client without a connection. It lives as long as the member; after Stop its calls fail.

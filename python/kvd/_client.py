@@ -266,4 +266,6 @@ def _settled(call: Call[int]) -> int:
 
 
 connect = immediate(_connection.connect, Client)
+failover = immediate(_connection.failover, _settled)
+recover = immediate(_connection.recover, _settled)
 restore = immediate(_connection.restore, _settled)

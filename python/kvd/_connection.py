@@ -215,9 +215,9 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
             skip_hash_check: bool = False, timeout: float | None = None, **options: Unpack[MemberOptions]) -> Call[int]:
     """Makes a data directory from a backup, and returns its revision. A Store with the same options then runs it.
 
-    The revision is raised by `bump_revision`, by default 1,000,000,000, so that no client goes on from what it has cached.
-    If the cluster has been restored since the backup was made, the default repeats the revisions and fencing tokens of that
-    restore.
+    Without `cluster`, restore one member, as with `recover`. With `cluster`, restore each member. Their revision is then raised
+    by `bump_revision`, by default 1,000,000,000, so that no client goes on from what it has cached. If that cluster has been
+    restored since the backup was made, the default repeats the revisions and fencing tokens of that restore.
     """
     if bump_revision is not None and integer(bump_revision, "bump_revision") < 0:
         raise ValueError("bump_revision must not be negative")
@@ -225,6 +225,32 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
                  -1 if bump_revision is None else bump_revision, bool(skip_hash_check), milliseconds(timeout))
     _process.before_open()
     return Call(lib.kvd_restore(*arguments), _responses.revision)
+
+
+def failover(directory: Path, flags: Iterable[str] = (), *, timeout: float | None = None,
+             **options: Unpack[MemberOptions]) -> Call[int]:
+    """After the loss of a majority, makes a closed member the only voter. A Store with the same options then runs it.
+
+    Returns the last revision of its data; later writes are dropped. It fails while a majority responds.
+    """
+    arguments = (*member_options(directory, flags, **options), milliseconds(timeout))
+    _process.before_open()
+    return Call(lib.kvd_fail_over(*arguments), _responses.revision)
+
+
+def recover(source: Path, directory: Path, flags: Iterable[str] = (), *, to_revision: int | None = None,
+            to_time: str | None = None, timeline: str | None = None, timeout: float | None = None,
+            **options: Unpack[MemberOptions]) -> Call[int]:
+    """As `failover`, but with the data of a backup file, or of the archive at a URL. The old data stay in the directory.
+
+    `to_time` is like "2026-12-17T04:00:30Z". Without it and `to_revision`, the call fails if the old data are newer than
+    the archive.
+    """
+    arguments = (c_path(source, "source"), *member_options(directory, flags, **options),
+                 0 if to_revision is None else integer(to_revision, "to_revision", 1), c_text(to_time, "to_time"),
+                 c_text(timeline, "timeline"), milliseconds(timeout))
+    _process.before_open()
+    return Call(lib.kvd_recover(*arguments), _responses.revision)
 
 
 def connect(*endpoints: str, user: str | None = None, password: str | None = None, tls: Tls | None = None,

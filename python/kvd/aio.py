@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 
     P = ParamSpec("P")
 
-__all__ = ["Attempt", "Claim", "Client", "Lease", "Mirror", "Observer", "Scan", "Store", "Watch", "connect", "restore", "wrap"]
+__all__ = ["Attempt", "Claim", "Client", "Lease", "Mirror", "Observer", "Scan", "Store", "Watch", "connect", "failover",
+           "recover", "restore", "wrap"]
 
 T = TypeVar("T")
 
@@ -211,4 +212,6 @@ def wrap(client: _client.Client) -> Client:
 
 
 connect = immediate(_connection.connect, Client)
+failover = _awaited(_connection.failover, _loop.settled_result)
+recover = _awaited(_connection.recover, _loop.settled_result)
 restore = _awaited(_connection.restore, _loop.settled_result)

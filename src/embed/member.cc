@@ -39,7 +39,6 @@
 #include "server/member/member_server.h"
 #include "server/member/memory_shares.h"
 #include "server/membership/member.h"
-#include "server/restore/restore_backup.h"
 
 namespace kvd {
 namespace embed {
@@ -437,28 +436,6 @@ Future<Result<std::unique_ptr<Member>>> Member::StartAsync(Options options) {
     worker->Close();
   });
   return future;
-}
-
-Result<int64_t> Member::Restore(const std::string& snapshot, const Options& options,
-                                const RestoreOptions& restore) {
-  const embed::Limit limit = embed::Limit::Of({options.start_timeout, options.stop});
-  if (restore.bump_revision.value_or(0) < 0)
-    return Status(Code::kInvalidArgument, "bump_revision is negative");
-  const Result<embed::MemberConfig> member = embed::ConfigOf(options);
-  if (!member.ok()) return member.status();
-  if (member->memory != nullptr) return Status(Code::kInvalidArgument, "a restore needs a data_dir");
-  const server::Config& config = member->config;
-  const absl::StatusOr<server::RestoredIdentity> identity = server::IdentityIn(config);
-  if (!identity.ok()) return embed::FromAbsl(identity.status());
-  const auto go_on = [&limit] {
-    const Status over = limit.Check();
-    return absl::Status(static_cast<absl::StatusCode>(over.code()), over.message());
-  };
-  const absl::StatusOr<server::RestoredRevisions> revisions = server::RestoreBackup(
-      {snapshot, config.data_dir, config.wal_dir, restore.bump_revision, restore.skip_hash_check}, *identity,
-      go_on);
-  if (!revisions.ok()) return embed::FromAbsl(revisions.status());
-  return revisions->restored;
 }
 
 }  // namespace kvd

@@ -1,6 +1,5 @@
 # The offline tool. Everything but main is a library, so that tests reach it; its headers are included by their names.
 add_library(kvutl_lib STATIC
-  archive_restore.cc
   archive_verify.cc
   backup_hash.cc
   cluster_commands.cc
@@ -14,16 +13,16 @@ add_library(kvutl_lib STATIC
   new_member.cc
   offline_member.cc
   print_facts.cc
+  restore_commands.cc
   restored_cluster.cc
   salvage_command.cc
   salvage_replay.cc
   snapshot_commands.cc
-  snapshot_restore.cc
   version_command.cc)
 target_include_directories(kvutl_lib PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvutl_lib
-  PUBLIC kvd_cli kvd_server_restore absl::status absl::statusor absl::strings absl::time
-  PRIVATE kvd_warnings kvd_base kvd_proto kvd_raft kvd_wal kvd_server_bootstrap kvd_server_config kvd_server_disk kvd_server_membership kvd_recovery kvd_storage
+  PUBLIC kvd_cli kvd_server_recovery kvd_server_restore absl::status absl::statusor absl::strings absl::time
+  PRIVATE kvd_warnings kvd_base kvd_proto kvd_raft kvd_wal kvd_server_bootstrap kvd_server_config kvd_server_disk kvd_server_membership kvd_storage
     kvd_storage_image)
 kvd_compile_together(kvutl_lib proto)
 kvd_optimize_less(kvutl_lib)

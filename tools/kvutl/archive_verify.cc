@@ -16,8 +16,8 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "print_facts.h"
-#include "recovery/recovery.h"
 #include "server/archive/histories.h"
+#include "server/recovery/recovery.h"
 
 namespace kvd::utl {
 namespace {
@@ -99,11 +99,11 @@ class VerifyCommand final : public Command {
     absl::StatusOr<server::Recovered> newest =
         server::Recover(planner, wanted, options, files, {apply, background}, GoOnUnlessInterrupted);
     if (!newest.ok()) return newest.status();
-    if (const std::vector<absl::Status> damage = DamageSeen(planner, newest->plan); !damage.empty()) {
+    if (const std::vector<absl::Status> damage = server::DamageSeen(planner, newest->plan); !damage.empty()) {
       return absl::DataLossError(
           base::StrCat(damage.front().message(), "; the newest state can be restored without that file"));
     }
-    if (timeline_.empty()) WarnOfPredecessor(planner, newest->plan);
+    if (timeline_.empty()) server::WarnOfPredecessor(planner, newest->plan);
     verified.Add(*newest);
     verified.newest = *std::move(newest);
 
@@ -112,7 +112,7 @@ class VerifyCommand final : public Command {
           server::Replay(planner, plan, options, files, {apply, background}, GoOnUnlessInterrupted);
       if (!state.ok()) return state.status();
       verified.Add(*state);
-      const std::vector<absl::Status> damage = DamageSeen(planner, plan);
+      const std::vector<absl::Status> damage = server::DamageSeen(planner, plan);
       return damage.empty() ? absl::OkStatus() : damage.front();
     };
     const archive::RecoveryPlan& done = verified.newest.plan;
@@ -209,29 +209,6 @@ class VerifyCommand final : public Command {
 
 std::unique_ptr<Command> MakeVerifyCommand() {
   return std::make_unique<VerifyCommand>();
-}
-
-std::vector<absl::Status> DamageSeen(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan) {
-  std::vector<absl::Status> damage = planner.damage();
-  if (const std::optional<archive::TimelineName> name = archive::TimelineName::Parse(plan.directory)) {
-    const absl::StatusOr<const archive::Timeline*> timeline = planner.Listed(*name);
-    if (timeline.ok() && !(*timeline)->newest_error.ok()) damage.push_back((*timeline)->newest_error);
-  }
-  return damage;
-}
-
-void WarnOfPredecessor(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan) {
-  const absl::StatusOr<std::vector<const archive::Timeline*>> all = planner.AllListed();
-  if (!all.ok()) return;
-  for (const archive::Timeline* own : *all) {
-    if (own->directory() != plan.directory) continue;
-    const archive::Timeline* const earlier = archive::PredecessorWithMore(*own, *all);
-    if (earlier == nullptr) return;
-    KVD_LOG(kWarn,
-            base::StrCat("an earlier history has higher revisions. If the cluster has lost its data and "
-                         "begun empty, restore it with ",
-                         archive::DescribeChoices({earlier}), " before the retention removes that"));
-  }
 }
 
 }  // namespace kvd::utl

@@ -21,6 +21,11 @@ const ctl::Manual& KvutlManual() {
                  "a new machine joins when it starts with the file."},
                 {"client", "kvutl client apiserver --output /etc/kubernetes/pki",
                  "With authentication on, NAME is the user. A second call replaces the files."}}},
+              {"Recovery",
+               {{"recover",
+                 "kvutl recover\nkvutl recover --to-time 2026-12-17T03:59Z\nkvutl recover backup.db",
+                 "Stop all members, and run it on one machine. Without FILE it reads the member's archive.\n"
+                 "Then start that member, set the data of the others aside, and start them."}}},
               {"Backup files",
                {{"snapshot status", "kvutl snapshot status backup.db -w table"},
                 {"snapshot restore",

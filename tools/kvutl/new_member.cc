@@ -1,41 +1,57 @@
 #include "new_member.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <map>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
-#include "base/log.h"
 #include "base/strings.h"
 #include "cluster_seed.h"
 #include "local_member.h"
 #include "server/config/own_place.h"
 #include "server/disk/data_version.h"
 #include "server/membership/peers_file.h"
-#include "server/restore/restore_backup.h"
 
 namespace kvd::utl {
 
-void NewMemberFlags::Define(FlagSet& flags) {
+void NewMemberFlags::Define(FlagSet& flags, bool recovers) {
   flags_ = &flags;
+  recovers_ = in_place_ = recovers;
   flags.String("cluster-file", &cluster_file_,
                "the cluster file, which gives the defaults of the other flags; /etc/kvd/cluster.yaml if that "
                "exists, unless the flags name a cluster");
+  flags.String("data-dir", &data_dir_,
+               recovers ? "the data directory; its old data move to before-restore-N within it"
+                        : "the new data directory; NAME.etcd if there is none");
+  flags.String("wal-dir", &wal_dir_, "directory for the log; within --data-dir if there is none");
+  flags.String("name", &name_, "name of this member");
+  flags.String("initial-cluster", &initial_cluster_,
+               recovers ? "as for kvd" : "all members of the new cluster, NAME=PEER-URL,...");
+  flags.String("initial-cluster-token", &token_, recovers ? "as for kvd" : "token of the new cluster");
+  flags.String("initial-advertise-peer-urls", &peer_urls_, "this member's peer URLs");
+  if (recovers) {
+    flags.StringList("as", &members_,
+                     "with a cluster file: NAME=ADDRESS of this machine, if the file lacks it");
+  } else {
+    DefineForEachMachine(flags);
+  }
+  flags.String("peer-cert-file", &peer_tls_.cert_file, "as for kvd, to ask the other members");
+  flags.String("peer-key-file", &peer_tls_.key_file, "as for kvd, to ask the other members");
+  flags.String("peer-trusted-ca-file", &peer_tls_.trusted_ca_file, "as for kvd, to ask the other members");
+  flags.Bool("peer-auto-tls", &peer_tls_.auto_tls, "as for kvd, to ask the other members");
+}
+
+void NewMemberFlags::DefineForEachMachine(FlagSet& flags) {
   flags.StringList(
       "members", &members_,
       "with a cluster file: NAME=ADDRESS of each machine of the restored cluster, in the place of "
       "today's voters");
-  flags.String("data-dir", &data_dir_, "the new data directory; NAME.etcd if there is none");
-  flags.String("wal-dir", &wal_dir_, "directory for the log; within --data-dir if there is none");
   flags.Bool("in-place", &in_place_,
              "replace the data of a stopped member after all checks, and continue above their revision. They "
              "are kept in before-restore-N within --data-dir and --wal-dir");
-  flags.String("name", &name_, "name of this member");
-  flags.String("initial-cluster", &initial_cluster_, "all members of the new cluster, NAME=PEER-URL,...");
-  flags.String("initial-cluster-token", &token_, "token of the new cluster");
-  flags.String("initial-advertise-peer-urls", &peer_urls_, "this member's peer URLs");
   flags.Uint64("bump-revision", &raise_,
                "how much to raise the revision; 0: not at all, which is etcdutl's default. If not set: by "
                "1000000000, or by a multiple that leads beyond all revisions in the archive");
@@ -46,10 +62,27 @@ void NewMemberFlags::Define(FlagSet& flags) {
       "before each start of members with --initial-cluster-state=auto: restore only the alphabetically "
       "first member of --initial-cluster, as a cluster that the others join, and only if none of them has "
       "data. Otherwise do nothing");
-  flags.String("peer-cert-file", &peer_tls_.cert_file, "with --seed-cluster: as for kvd");
-  flags.String("peer-key-file", &peer_tls_.key_file, "with --seed-cluster: as for kvd");
-  flags.String("peer-trusted-ca-file", &peer_tls_.trusted_ca_file, "with --seed-cluster: as for kvd");
-  flags.Bool("peer-auto-tls", &peer_tls_.auto_tls, "with --seed-cluster: as for kvd");
+}
+
+// The defaults of etcdutl would give the successor an address at which nobody finds it.
+Exit NewMemberFlags::TakeDefaultsOfOldData() {
+  base::FileSystem& fs = base::PosixFileSystem();
+  const std::string member = server::MemberPath(data_dir_);
+  const std::optional<server::DataVersion> old = server::ReadDataVersion(fs, member).value_or(std::nullopt);
+  const std::vector<server::Member> members = server::ReadPeers(fs, member);
+  const auto own = std::ranges::find(members, old ? old->member_id : 0, &server::Member::id);
+  if (own != members.end()) {
+    if (!flags_->Changed("name")) name_ = own->name;
+    if (!flags_->Changed("initial-advertise-peer-urls")) peer_urls_ = absl::StrJoin(own->peer_urls, ",");
+  } else if (!flags_->Changed("name") || !flags_->Changed("initial-advertise-peer-urls")) {
+    return Fail(ctl::kExitBadArgs,
+                "name the member of " + data_dir_ + " with --name and --initial-advertise-peer-urls");
+  }
+  if (peer_urls_.find("https://") != std::string::npos && peer_tls_.Empty() && !peer_tls_.auto_tls)
+    return Fail(ctl::kExitBadArgs,
+                "the members use TLS, so the search for a quorum needs this member's --peer-cert-file, "
+                "--peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls");
+  return Success();
 }
 
 Exit NewMemberFlags::TakeDefaultsOfMember() {
@@ -61,6 +94,9 @@ Exit NewMemberFlags::TakeDefaultsOfMember() {
   if (flags_->Changed("members") && (cluster_file_.empty() || names_cluster || members_.empty()))
     return Fail(ctl::kExitBadArgs,
                 "--members needs a list and a cluster file, and excludes the --initial flags");
+  if (flags_->Changed("as") && (cluster_file_.empty() || names_cluster || members_.size() != 1))
+    return Fail(ctl::kExitBadArgs,
+                "--as needs one NAME=ADDRESS and a cluster file, and excludes the --initial flags");
   if (cluster_file_.empty()) return Success();
   server::ClusterFile given;
   if (Exit wrong = AddMembers(members_, given); !wrong.ok()) return wrong;
@@ -71,14 +107,15 @@ Exit NewMemberFlags::TakeDefaultsOfMember() {
                                                   ? server::FindOwnPlace({}, given.members, name_)
                                                   : server::FindLocalEntry(given.members);
     if (!own.ok())
-      return Fail(ctl::kExitBadArgs, base::StrCat("--members: ", own.status().message(),
-                                                  "; behind NAT, pass the --name of this machine"));
+      return Fail(ctl::kExitBadArgs,
+                  base::StrCat(recovers_ ? "--as: " : "--members: ", own.status().message(),
+                               "; behind NAT, pass the --name of this machine"));
     overrides.emplace("ETCD_NAME", own->name);
     overrides["ETCD_INITIAL_ADVERTISE_PEER_URLS"] = own->address.PeerUrl();
   }
   const absl::StatusOr<server::Config> member = ctl::LocalMember(cluster_file_, overrides);
   if (!member.ok()) return FailedWith(member.status());
-  if (!names_cluster) {
+  if (!names_cluster || recovers_) {
     cluster_ = {*member, in_place_ && !data_dir_.empty() ? data_dir_ : member->data_dir, given.members,
                 overrides.contains("ETCD_NAME")};
     // As for --from, the credentials of an object store come from the environment of this command.
@@ -119,15 +156,20 @@ Exit NewMemberFlags::Resolve() {
   }
   if (seeds_ && in_place_) return Fail(ctl::kExitBadArgs, "--seed-cluster and --in-place exclude each other");
   if (in_place_ && data_dir_.empty())
-    return Fail(ctl::kExitBadArgs, "--in-place needs --data-dir, or a cluster file");
+    return Fail(ctl::kExitBadArgs,
+                base::StrCat(recovers_ ? "recover" : "--in-place", " needs --data-dir, or a cluster file"));
+  if (recovers_) return cluster_ ? Success() : TakeDefaultsOfOldData();
   // The defaults would turn a member of any cluster into a cluster of its own.
   if (in_place_ && cluster_file_.empty() && !flags_->Changed("initial-cluster")) {
     base::FileSystem& fs = base::PosixFileSystem();
     const std::string member = server::MemberPath(data_dir_);
     const std::optional<server::DataVersion> old = server::ReadDataVersion(fs, member).value_or(std::nullopt);
-    const bool is_default = old &&
-                            old->cluster_id == Identity().value_or(server::RestoredIdentity()).cluster_id &&
-                            server::ReadPeers(fs, member).size() <= 1;
+    const bool is_default =
+        old &&
+        old->cluster_id == server::IdentityIn(MemberConfig().value_or(server::DefaultConfig()))
+                               .value_or(server::RestoredIdentity())
+                               .cluster_id &&
+        server::ReadPeers(fs, member).size() <= 1;
     if (!is_default && fs.Exists(member).value_or(true))
       return Fail(ctl::kExitBadArgs, "name the member of " + data_dir_ +
                                          " with --name, --initial-cluster and --initial-advertise-peer-urls");
@@ -137,7 +179,7 @@ Exit NewMemberFlags::Resolve() {
 }
 
 absl::StatusOr<server::Config> NewMemberFlags::MemberConfig() const {
-  server::Config config = server::DefaultConfig();
+  server::Config config = cluster_ ? cluster_->member : server::DefaultConfig();
   config.name = name_;
   config.data_dir = data_dir_;
   config.wal_dir = wal_dir_;
@@ -148,31 +190,37 @@ absl::StatusOr<server::Config> NewMemberFlags::MemberConfig() const {
   absl::StatusOr<server::Urls> parsed = server::ParseUrls(urls);
   if (!parsed.ok()) return parsed.status();
   config.advertise_peer_urls = *std::move(parsed);
+  if (recovers_ && !flags_->Changed("initial-cluster"))
+    config.initial_cluster =
+        cluster_ ? initial_cluster_ : server::ToString({{name_, config.advertise_peer_urls}});
+  if (const auto listed = server::ParseInitialCluster(config.initial_cluster); !listed.ok())
+    return listed.status();
   return config;
 }
 
-bool NewMemberFlags::IsOwnArchive(const std::string& url) const {
-  const auto path = [](absl::string_view text) {
-    return absl::StripSuffix(absl::StripPrefix(text, "file://"), "/");
-  };
-  return cluster_ && path(url) == path(cluster_->member.backup_to);
-}
-
-absl::StatusOr<server::RestoredIdentity> NewMemberFlags::Identity(const ArchivedMembers& archived) const {
-  if (cluster_) {
-    RestoredCluster cluster = *cluster_;
-    cluster.archived = archived;
-    return IdentityOf(cluster);
-  }
+absl::StatusOr<server::RestoreRequest> NewMemberFlags::Request() const {
   absl::StatusOr<server::Config> config = MemberConfig();
   if (!config.ok()) return config.status();
-  if (seeds_) {
-    absl::StatusOr<server::UrlsMap> members = server::ParseInitialCluster(initial_cluster_);
-    if (!members.ok()) return members.status();
-    std::erase_if(*members, [this](const auto& member) { return member.first != name_; });
-    config->initial_cluster = server::ToString(*members);
+  return server::RestoreRequest{.member = *std::move(config),
+                                .given_raise = given_raise_,
+                                .in_place = in_place_,
+                                .go_on = GoOnUnlessInterrupted};
+}
+
+absl::Status NewMemberFlags::ChooseVoters(const RestoreSource& source,
+                                          server::RestoreRequest& request) const {
+  if (recovers_) return absl::OkStatus();
+  const absl::StatusOr<server::RestoredIdentity> identity =
+      cluster_ ? IdentityOf(*cluster_, source) : server::IdentityIn(request.member);
+  if (!identity.ok() || seeds_) return identity.status();
+  if (!cluster_ || identity->members.size() > 1) {
+    request.voters = *identity;
+    return absl::OkStatus();
   }
-  return server::IdentityIn(*config);
+  request.member.name = identity->members[0].name;
+  request.member.advertise_peer_urls =
+      server::ParseUrls(identity->members[0].peer_urls).value_or(server::Urls());
+  return absl::OkStatus();
 }
 
 absl::StatusOr<bool> NewMemberFlags::AwaitTurn() const {
@@ -191,13 +239,6 @@ Exit AddMembers(const std::vector<std::string>& members, server::ClusterFile& fi
       return Fail(ctl::kExitBadArgs, std::string(added.message()));
   }
   return Success();
-}
-
-void LogMembers(const server::RestoredIdentity& identity) {
-  for (const server::Member& member : identity.members) {
-    KVD_LOG(kInfo, "added member", {"cluster-id", base::HexId(identity.cluster_id)},
-            {"added-peer-id", base::HexId(member.id)}, {"added-peer-peer-urls", member.peer_urls});
-  }
 }
 
 }  // namespace kvd::utl

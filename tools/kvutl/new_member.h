@@ -10,31 +10,30 @@
 #include "command.h"
 #include "restored_cluster.h"
 #include "server/config/config.h"
-#include "server/restore/restored_member.h"
+#include "server/recovery/restoration.h"
 
 namespace kvd::utl {
 
 class NewMemberFlags {
  public:
-  void Define(FlagSet& flags);
+  // `recovers`: for `kvutl recover`, which has no flags for other voters or for the revision.
+  void Define(FlagSet& flags, bool recovers);
   // Checks the flags, and derives those that were not given. Before the functions below.
   Exit Resolve();
 
-  const std::string& data_dir() const { return data_dir_; }
-  const std::string& wal_dir() const { return wal_dir_; }
-  bool in_place() const { return in_place_; }
-  // How much the operator wants the revision to be raised; nothing if the restore chooses.
-  std::optional<int64_t> given_raise() const { return given_raise_; }
-  // Whether this is the archive that the member of the cluster file writes.
-  bool IsOwnArchive(const std::string& url) const;
-  absl::StatusOr<server::RestoredIdentity> Identity(const ArchivedMembers& archived = nullptr) const;
+  // Without the voters. Errors: kInvalidArgument for a wrong URL.
+  absl::StatusOr<server::RestoreRequest> Request() const;
+  // Sets the voters of a restore on each machine, and leaves them out for a successor. Errors: as IdentityOf.
+  absl::Status ChooseVoters(const RestoreSource& source, server::RestoreRequest& request) const;
   // Whether there is something to restore. Always, except with --seed-cluster, which may wait (cluster_seed.h).
   absl::StatusOr<bool> AwaitTurn() const;
 
  private:
   absl::StatusOr<server::Config> MemberConfig() const;
 
+  void DefineForEachMachine(FlagSet& flags);
   Exit TakeDefaultsOfMember();
+  Exit TakeDefaultsOfOldData();
 
   FlagSet* flags_ = nullptr;
   std::string cluster_file_;
@@ -50,13 +49,11 @@ class NewMemberFlags {
   std::optional<int64_t> given_raise_;
   bool in_place_ = false;
   bool seeds_ = false;
+  bool recovers_ = false;
   server::TlsConfig peer_tls_;
 };
 
 // Adds each NAME=ADDRESS to the members of the file.
 Exit AddMembers(const std::vector<std::string>& members, server::ClusterFile& file);
-
-// For the log, after a restore.
-void LogMembers(const server::RestoredIdentity& identity);
 
 }  // namespace kvd::utl

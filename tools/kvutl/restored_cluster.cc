@@ -14,19 +14,25 @@
 #include "server/disk/data_version.h"
 #include "server/membership/founders.h"
 #include "server/membership/peers_file.h"
-#include "server/restore/restore_backup.h"
+#include "server/recovery/restoration.h"
+#include "server/recovery/succession.h"
 
 namespace kvd::utl {
 namespace {
 
 using Addresses = server::ClusterFile::Members;
 
-constexpr char kNameThem[] = "pass the same --members=NAME=ADDRESS,... on each machine";
+absl::Status WouldGuess(std::string_view why) {
+  return absl::FailedPreconditionError(base::StrCat(
+      why,
+      ". Nothing has changed. Run `kvutl recover` with the same source on one machine instead, and let the "
+      "others join it (\"Restore the cluster\" in docs/recovery.md)"));
+}
 
 struct OldMember {
   Addresses voters;  // empty without data, and for data without TLS
   uint64_t cluster_id = 0;
-  bool was_removed = false;
+  bool has_left = false;  // it was removed or superseded
 };
 
 OldMember ReadOldMember(const std::string& data_dir) {
@@ -40,7 +46,9 @@ OldMember ReadOldMember(const std::string& data_dir) {
     const std::optional<server::DataVersion> version =
         server::ReadDataVersion(fs, member).value_or(std::nullopt);
     return {std::move(voters), version ? version->cluster_id : 0,
-            fs.Exists(server::MemberPath(dir, server::file_name::kRemoved)).value_or(false)};
+            fs.Exists(server::MemberPath(dir, server::file_name::kRemoved)).value_or(false) ||
+                server::ReadFailover(fs, member).value_or(server::FailoverRecord()).state() >=
+                    server::FailoverRecord::SUPERSEDED};
   }
   return {};
 }
@@ -67,27 +75,32 @@ uint64_t IdInArchive(const server::Config& member) {
   return ids.size() == 1 ? *ids.begin() : 0;
 }
 
-// Empty if neither the archive nor the old data know them.
-absl::StatusOr<Addresses> TodaysVoters(const OldMember& old, const ArchivedMembers& archived) {
-  if (old.was_removed)
-    return absl::FailedPreconditionError(base::StrCat(
-        "the member of this machine was removed from its cluster; to restore here, ", kNameThem));
-  if (!archived) return old.voters;
-  const absl::StatusOr<std::vector<server::Member>> newest = archived();
-  if (absl::IsCancelled(newest.status())) return newest.status();
-  if (!newest.ok()) {
-    KVD_LOG(kWarn,
-            "the archive does not give the newest voters; using those of the old data or the cluster file",
-            {"error", newest.status()});
-    return old.voters;
-  }
-  Addresses voters = server::AddressesOfVoters(*newest);
-  if (voters.empty()) return old.voters;
-  if (old.voters.empty() || old.voters == voters) return voters;
-  return absl::FailedPreconditionError(
-      base::StrCat("the archive ends with the voters ", server::ClusterFile::InitialCluster(voters),
-                   ", but the data of this machine know ", server::ClusterFile::InitialCluster(old.voters),
-                   "; ", kNameThem));
+// Members may have changed since a backup. A list that shares a majority with it cannot form a second cluster beside the
+// others, and a list that shares nothing is that of another cluster.
+bool FitsBackup(const Addresses& voters, const Addresses& in_backup) {
+  const auto shared = static_cast<size_t>(std::ranges::count_if(voters, [&](const auto& voter) {
+    return std::ranges::count(in_backup, voter.second, &Addresses::value_type::second) > 0;
+  }));
+  return shared == 0 || 2 * shared > std::max(voters.size(), in_backup.size());
+}
+
+// `local`: the voters in the old data, or else in the cluster file.
+absl::StatusOr<Addresses> AgreedVoters(const OldMember& old, const Addresses& local,
+                                       const RestoreSource& source) {
+  if (old.has_left)
+    return WouldGuess("the member of this machine was removed from its cluster, or superseded");
+  if (!source.members) return local;
+  const absl::StatusOr<std::vector<server::Member>> members = source.members();
+  if (source.is_own_archive && absl::IsDataLoss(members.status()))
+    return WouldGuess(
+        base::StrCat("the archive does not give the newest voters: ", members.status().message()));
+  if (!members.ok()) return members.status();
+  const Addresses shared = server::AddressesOfVoters(*members);
+  if (shared.empty() || (!source.is_own_archive && FitsBackup(local, shared))) return local;
+  if (source.is_own_archive && (old.voters.empty() || old.voters == shared)) return shared;
+  return WouldGuess(base::StrCat(source.is_own_archive ? "the archive ends with" : "the backup has",
+                                 " the voters ", server::ClusterFile::InitialCluster(shared),
+                                 ", but this machine knows ", server::ClusterFile::InitialCluster(local)));
 }
 
 absl::StatusOr<std::string> OwnNameAmong(const Addresses& voters, const RestoredCluster& cluster) {
@@ -100,14 +113,13 @@ absl::StatusOr<std::string> OwnNameAmong(const Addresses& voters, const Restored
   } else if (voters.contains(member.name)) {
     return member.name;
   }
-  return absl::FailedPreconditionError(base::StrCat("this machine is not among the voters ",
-                                                    server::ClusterFile::InitialCluster(voters),
-                                                    ". To restore on other machines, ", kNameThem));
+  return WouldGuess("this machine is not among the voters " + server::ClusterFile::InitialCluster(voters));
 }
 
 }  // namespace
 
-absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& cluster) {
+absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& cluster,
+                                                    const RestoreSource& source) {
   server::Config config = cluster.member;
   const absl::StatusOr<std::vector<server::Member>> founders = server::InitialMembers(config);
   const absl::StatusOr<server::ClusterFile> file =
@@ -115,19 +127,21 @@ absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& clust
   if (!founders.ok() || !file.ok()) return founders.ok() ? file.status() : founders.status();
   const OldMember old = ReadOldMember(cluster.old_data_dir);
   const uint64_t in_file = server::Founders{*founders}.cluster_id();
-  const uint64_t known = old.cluster_id != 0 ? old.cluster_id : in_file;
   // A backup file must not depend on the archive's volume while the old data tell the ID.
-  const uint64_t in_archive = old.cluster_id == 0 || cluster.archived ? IdInArchive(config) : 0;
+  const uint64_t known = old.cluster_id != 0 ? old.cluster_id : IdInArchive(config);
 
+  Addresses local = old.voters;
+  const bool file_lists_it =
+      config.initial_cluster == server::ClusterFile::InitialCluster(file->members) ||
+      (file->settings.contains("initial-cluster") &&
+       std::ranges::count(config.listed_peers, server::Join(config.advertise_peer_urls)) > 0);
+  if (local.empty() && file_lists_it) local = file->members;
   // Founders that give another ID were written by the operator after the founding, and so name today's machines.
-  absl::StatusOr<Addresses> voters = cluster.given;
-  if (voters->empty()) voters = TodaysVoters(old, known == in_archive ? cluster.archived : nullptr);
+  const bool file_names_them = old.voters.empty() && known != 0 && known != in_file;
+  const absl::StatusOr<Addresses> voters = !cluster.given.empty() ? cluster.given
+                                           : file_names_them      ? local
+                                                                  : AgreedVoters(old, local, source);
   if (!voters.ok()) return voters.status();
-  if (voters->empty() && config.initial_cluster == server::ClusterFile::InitialCluster(file->members))
-    voters = file->members;
-  if (voters->empty() && file->settings.contains("initial-cluster") &&
-      std::ranges::count(config.listed_peers, server::Join(config.advertise_peer_urls)) > 0)
-    voters = file->members;
   // Otherwise the member has an --initial-cluster of its own.
   if (!voters->empty()) {
     const absl::StatusOr<std::string> name = OwnNameAmong(*voters, cluster);
@@ -140,7 +154,7 @@ absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& clust
   }
   absl::StatusOr<server::RestoredIdentity> identity = server::IdentityIn(config);
   if (!identity.ok()) return identity;
-  identity->cluster_id = old.cluster_id == 0 && in_archive != 0 ? in_archive : known;
+  identity->cluster_id = known != 0 ? known : in_file;
   identity->has_cluster_file = true;
   return identity;
 }

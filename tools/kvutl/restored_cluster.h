@@ -1,5 +1,5 @@
-// The members and the ID of the cluster that a restore makes on a machine with a cluster file. Each machine decides
-// alone, so they come from what all machines share: the archive, else the member's old data, else the file.
+// The voters and the ID of a restore on each machine with a cluster file. All machines must get the same ones, so a machine
+// whose data contradict the source refuses, and names `kvutl recover` (decision 48).
 //
 // Thread-safety: functions of their arguments. They block.
 #pragma once
@@ -15,18 +15,21 @@
 
 namespace kvd::utl {
 
-// The members in the newest state of the archive that the member writes. It may take as long as a restore.
-using ArchivedMembers = std::function<absl::StatusOr<std::vector<server::Member>>()>;
+struct RestoreSource {
+  bool is_own_archive = false;
+  // Of a backup file, or of the newest state of the member's archive, which takes a replay. Null for another archive.
+  std::function<absl::StatusOr<std::vector<server::Member>>()> members = nullptr;
+};
 
 struct RestoredCluster {
   server::Config member;               // the settings of the member on this machine
   std::string old_data_dir;            // may have no data
   server::ClusterFile::Members given;  // by the operator; empty: today's voters
   bool is_name_given = false;          // `member.name` decides which of them this machine is
-  ArchivedMembers archived = nullptr;  // null: the restore does not read the member's archive
 };
 
 // Errors: kFailedPrecondition if the sources disagree, or this machine is no voter; those of server::IdentityIn.
-absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& cluster);
+absl::StatusOr<server::RestoredIdentity> IdentityOf(const RestoredCluster& cluster,
+                                                    const RestoreSource& source);
 
 }  // namespace kvd::utl

@@ -19,8 +19,8 @@
 #include "server/disk/snapshot_file.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
+#include "server/recovery/restoration.h"
 #include "server/restore/file_owner.h"
-#include "server/restore/restore_backup.h"
 #include "storage/engine/rocks_engine.h"
 #include "storage/salvage.h"
 #include "wal/entry_index.h"
@@ -40,9 +40,8 @@ class SalvageCommand final : public Command {
     if (args.size() != 2)
       return Fail(ctl::kExitBadArgs, "salvage needs the data directory and the name of the backup");
     if (restore_ && !wal_dir_.empty())
-      return Fail(
-          ctl::kExitBadArgs,
-          "--restore does not work with --wal-dir; use `kvutl snapshot restore --in-place` afterwards");
+      return Fail(ctl::kExitBadArgs,
+                  "--restore does not work with --wal-dir; use `kvutl recover FILE` afterwards");
     disk_ = DiskOptionsFor(args[0], wal_dir_);
     file_ = args[1];
     kept_ = base::JoinPath(args[0], "before-salvage");
@@ -137,7 +136,7 @@ class SalvageCommand final : public Command {
     if (!engine.ok()) return engine.status();
     auto store = storage::Store::Open(*std::move(engine), background);
     if (!store.ok()) return store.status();
-    server::OfflineMachine machine(*std::move(store), {apply, background});
+    server::OfflineMachine machine(*std::move(store), {apply, background}, disk_.settings.max_learners);
     if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
     const storage::Store& state = machine.store();
     absl::Status of_log;
@@ -170,16 +169,23 @@ class SalvageCommand final : public Command {
     std::erase_if(members_, [](const server::Member& member) { return member.is_learner; });
     const server::DataVersion own =
         server::ReadDataVersion(fs_, disk_.member_dir).value_or(std::nullopt).value_or(server::DataVersion());
-    if (members_.size() != 1 || members_[0].id != own.member_id) {
+    // The replay assumes the default of --max-learners, so the list of the member itself has to agree.
+    const auto listed =
+        std::ranges::count(server::ReadPeers(fs_, disk_.member_dir), false, &server::Member::is_learner);
+    if (listed > 1 || members_.size() != 1 || members_[0].id != own.member_id) {
       return absl::FailedPreconditionError(
           "this member is not known to be the only voter, so its directory stays. If the others are lost, "
-          "use `kvutl snapshot restore --in-place`");
+          "use `kvutl recover FILE`");
     }
     members_[0].client_urls.clear();  // they would say that it has run in its new history
-    absl::Status status =
-        server::RestoreBackup({file_, kept_, "", std::nullopt}, {own.member_id, own.cluster_id, members_},
-                              GoOnUnlessInterrupted)
-            .status();
+    server::RestoreRequest request{
+        .member = server::DefaultConfig(),
+        .voters = server::RestoredIdentity{own.member_id, own.cluster_id, members_},
+        .go_on = GoOnUnlessInterrupted};
+    request.member.data_dir = kept_;
+    request.member.initial_cluster.clear();
+    request.member.advertise_peer_urls.clear();
+    absl::Status status = server::RestoreBackup(file_, request).status();
     if (const auto owner = server::OtherOwnerOf(disk_.member_dir); owner && status.ok())
       status = server::GiveTo(*owner, kept_);
     if (!status.ok()) return status;

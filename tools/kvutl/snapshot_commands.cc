@@ -6,10 +6,16 @@
 #include "go_format.h"
 #include "print_facts.h"
 #include "progress.h"
-#include "snapshot_restore.h"
 
 namespace kvd::utl {
 namespace {
+
+// 0 if the file cannot be read.
+uint64_t SizeOfFile(const std::string& path) {
+  const absl::StatusOr<std::unique_ptr<base::File>> file =
+      base::PosixFileSystem().Open(path, base::FileSystem::Mode::kRead);
+  return file.ok() ? (*file)->Size().value_or(0) : 0;
+}
 
 class StatusCommand final : public Command {
  public:

@@ -40,6 +40,24 @@ kvd::Result<kvd_more_options> MoreFromC(const kvd_more_options* more) {
   return *more;
 }
 
+// For work on the directory of a stopped member. `work` takes Member::Options.
+template <typename Work>
+kvd_call* OnStoppedMember(const kvd_member_options* options, const kvd_more_options* more, int64_t timeout_ms,
+                          Work work) {
+  const kvd::Result<kvd_more_options> further = MoreFromC(more);
+  if (!further.ok()) return kvd::embed::EndedCall(further.status());
+  CArguments arguments;
+  kvd::Member::Options member = arguments.MemberOptions(options);
+  if (!arguments.status().ok()) return kvd::embed::EndedCall(arguments.status());
+  member.join_urls = FromC(further->join_urls, further->join_url_count);
+  return OnNewThread(
+      timeout_ms, [target = std::move(member), run = std::move(work)](const kvd::CallOptions& call) mutable {
+        target.start_timeout = call.timeout;
+        target.stop = call.stop;
+        return run(target);
+      });
+}
+
 }  // namespace
 
 const char* kvd_version(void) {
@@ -91,17 +109,26 @@ kvd_call* kvd_start_member_with(const kvd_member_options* options, const kvd_mor
 
 kvd_call* kvd_restore(const char* snapshot, const kvd_member_options* options, int64_t bump_revision,
                       int skip_hash_check, int64_t timeout_ms) {
-  CArguments arguments;
-  kvd::Member::Options member = arguments.MemberOptions(options);
-  if (!arguments.status().ok()) return kvd::embed::EndedCall(arguments.status());
   kvd::RestoreOptions restore{.skip_hash_check = skip_hash_check != 0};
   if (bump_revision != -1) restore.bump_revision = bump_revision;
-  return OnNewThread(timeout_ms, [path = FromC(snapshot), target = std::move(member),
-                                  restore](const kvd::CallOptions& call) mutable {
-    target.start_timeout = call.timeout;
-    target.stop = call.stop;
-    return kvd::Member::Restore(path, target, restore);
-  });
+  return OnStoppedMember(options, nullptr, timeout_ms,
+                         [path = FromC(snapshot), restore](const kvd::Member::Options& member) {
+                           return kvd::Member::Restore(path, member, restore);
+                         });
+}
+
+kvd_call* kvd_fail_over(const kvd_member_options* options, const kvd_more_options* more, int64_t timeout_ms) {
+  return OnStoppedMember(options, more, timeout_ms, &kvd::Member::FailOver);
+}
+
+kvd_call* kvd_recover(const char* source, const kvd_member_options* options, const kvd_more_options* more,
+                      int64_t to_revision, const char* to_time, const char* timeline, int64_t timeout_ms) {
+  kvd::RecoverOptions recover{.to_time = FromC(to_time), .timeline = FromC(timeline)};
+  if (to_revision != 0) recover.to_revision = to_revision;
+  return OnStoppedMember(options, more, timeout_ms,
+                         [from = FromC(source), recover](const kvd::Member::Options& member) {
+                           return kvd::Member::Recover(from, member, recover);
+                         });
 }
 
 int kvd_open_client(const kvd_client_options* options, kvd_client** client) {

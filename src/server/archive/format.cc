@@ -140,6 +140,9 @@ absl::Status ReadHeader(std::string_view bytes, Segment* segment) {
     if (fields.field() == 4) segment->writer.restored_to = static_cast<int64_t>(fields.varint());
     if (fields.field() == 5) segment->writer.absent.push_back(fields.varint());
     if (fields.field() == 6) segment->writer.sync_interval = static_cast<int64_t>(fields.varint());
+    if (fields.field() == 7) segment->writer.superseded.push_back(fields.varint());
+    if (fields.field() == 8) segment->writer.recovered_at = static_cast<int64_t>(fields.varint());
+    if (fields.field() == 9) segment->writer.max_learners = static_cast<int64_t>(fields.varint() - 1);
   }
   if (version == kFormatVersion) return absl::OkStatus();
   return absl::DataLossError(
@@ -232,6 +235,10 @@ SegmentBuilder::SegmentBuilder(uint64_t cluster_id, const Mark& before, const Wr
   base::AppendInt64Field(header, 4, writer.restored_to);
   for (const uint64_t member : writer.absent) base::AppendUint64Field(header, 5, member);
   base::AppendInt64Field(header, 6, writer.sync_interval);
+  for (const uint64_t history : writer.superseded) base::AppendUint64Field(header, 7, history);
+  base::AppendInt64Field(header, 8, writer.recovered_at);
+  if (writer.max_learners)
+    base::AppendUint64Field(header, 9, static_cast<uint64_t>(*writer.max_learners) + 1);
   std::string message;
   base::AppendBytesField(message, kHeader, header);
   AddFrame(message);

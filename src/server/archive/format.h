@@ -1,5 +1,5 @@
 // The format of an archive: base images of a cluster's state, and the committed log entries behind them. The
-// leader writes it (archiver.h); a restore goes from a base to any moment behind it (tools/recovery).
+// leader writes it (archiver.h); a restore goes from a base to any moment behind it (server/recovery).
 //
 //   <target>/<timeline>/base-<index>-<revision>-<time>
 //   <target>/<timeline>/log-<first>-<last>-<revision>-<earliest>-<latest>
@@ -41,7 +41,8 @@
 // and a protobuf message with one of these fields. The checksum is the CRC-32C of all messages up to here.
 //
 //   1 header  {1 version, 2 cluster ID}; the first frame. In `newest` also the fields of WriterState:
-//             {3 history, 4 restored_to, 5 absent (repeated), 6 sync_interval}
+//             {3 history, 4 restored_to, 5 absent (repeated), 6 sync_interval, 7 superseded (repeated),
+//              8 recovered_at, 9 max_learners + 1}
 //   2 entry   raftpb.Entry
 //   3 mark    {1 index, 2 revision, 3 milliseconds since 1970, 4 since}
 //   4 end     {1 hash, repeated: {1 index, 2 kind, 3 revision, 4 after, 5 value}}; the last frame
@@ -114,8 +115,11 @@ struct WriterState {
   uint64_t history = 0;
   // The compact revision with which the history began to archive. A restore sets it to the first revision.
   int64_t restored_to = 0;
-  std::vector<uint64_t> absent{};  // the IDs of the members that have never started
-  WallTime sync_interval = 0;      // `newest` is replaced so often
+  std::vector<uint64_t> absent{};         // the IDs of the members that have never started
+  WallTime sync_interval = 0;             // `newest` is replaced so often
+  std::vector<uint64_t> superseded{};     // the histories that recoveries of this cluster have ended
+  int64_t recovered_at = 0;               // the first revision, if a recovery has begun the history
+  std::optional<int64_t> max_learners{};  // it decides which additions in the log took effect
   friend bool operator==(const WriterState&, const WriterState&) = default;
 };
 

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/archive/restored_revision.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -15,19 +16,44 @@ bool HaveOneHistory(const Timeline& a, const Timeline& b) {
   return &a == &b || (a.history != 0 && a.history == b.history);
 }
 
+WallTime EndOfHistory(const Timeline& timeline, const std::vector<const Timeline*>& all) {
+  WallTime end = 0;
+  for (const Timeline* part : all) {
+    if (HaveOneHistory(*part, timeline)) end = std::max(end, part->end());
+  }
+  return end;
+}
+
 // Whether the history of `a` was written after that of `b` had begun.
 bool Outlasts(const Timeline& a, const Timeline& b, const std::vector<const Timeline*>& all) {
-  WallTime end = 0;
   WallTime begun = b.name.begun;
   for (const Timeline* part : all) {
-    if (HaveOneHistory(*part, a)) end = std::max(end, part->end());
     if (HaveOneHistory(*part, b)) begun = std::min(begun, part->name.begun);
   }
-  return end > begun;
+  return EndOfHistory(a, all) > begun;
+}
+
+// As among the members (recovery/succession.h): by name, or as the later of two recoveries.
+bool Supersedes(const Timeline& successor, const Timeline& old) {
+  const WriterState& ours = successor.writer;
+  const WriterState& theirs = old.writer;
+  if (std::ranges::count(ours.superseded, old.history) > 0) return true;
+  return theirs.recovered_at > 0 && ours.recovered_at > theirs.recovered_at &&
+         std::ranges::count(theirs.superseded, successor.history) == 0 &&
+         std::ranges::find_first_of(ours.superseded, theirs.superseded) != ours.superseded.end();
+}
+
+// A superseded history that has outlasted all its successors may be the one that clients use.
+bool Replaces(const Timeline& successor, const Timeline& old, const std::vector<const Timeline*>& all) {
+  const WallTime end = EndOfHistory(old, all);
+  return Supersedes(successor, old) && std::ranges::any_of(all, [&](const Timeline* later) {
+           return Supersedes(*later, old) && later->end() >= end;
+         });
 }
 
 bool HistoriesAreRivals(const Timeline& a, const Timeline& b, const std::vector<const Timeline*>& all) {
   if (a.name.cluster_id != b.name.cluster_id || HaveOneHistory(a, b)) return false;
+  if (Replaces(a, b, all) || Replaces(b, a, all)) return false;
   if (a.IsOfOtherHistoryThan(b.history) && Outlasts(a, b, all) && Outlasts(b, a, all)) return true;
   return std::any_of(all.begin(), all.end(),
                      [&](const Timeline* part) { return HaveOneHistory(*part, a) && AreRivals(*part, b); });
@@ -55,6 +81,29 @@ std::vector<const Timeline*> ChoicesBeside(const Timeline& timeline,
   }
   if (!has_rival) choices.clear();
   return choices;
+}
+
+bool BeganAfterItsSuccessor(const Timeline& timeline, const std::vector<const Timeline*>& all) {
+  return std::ranges::any_of(all, [&](const Timeline* other) {
+    return other->name.begun < timeline.name.begun && Replaces(*other, timeline, all);
+  });
+}
+
+bool AreOfOneCluster(const std::vector<const Timeline*>& all) {
+  bool continues = true;
+  WallTime end = 0;
+  int64_t highest = 0;
+  const Timeline* before = nullptr;
+  for (const Timeline* timeline : all) {
+    if (before != nullptr && before->name.cluster_id != timeline->name.cluster_id) {
+      if (timeline->name.begun < end) return false;
+      continues = timeline->writer.restored_to > highest + kRaiseStep / 2;
+    }
+    end = std::max(end, timeline->end());
+    highest = std::max(highest, timeline->highest_revision());
+    before = timeline;
+  }
+  return continues;
 }
 
 const Timeline* PredecessorWithMore(const Timeline& timeline, const std::vector<const Timeline*>& all) {

@@ -44,6 +44,7 @@ RecoveryPlan PlanFrom(const Timeline& timeline, const BaseName& base, raft::Inde
   RecoveryPlan plan;
   plan.directory = timeline.directory();
   plan.history = timeline.history;
+  plan.max_learners = timeline.writer.max_learners;
   plan.base = base;
   plan.last = last;
   raft::Index reached = base.mark.index;
@@ -289,16 +290,19 @@ absl::StatusOr<std::vector<TimelineName>> RecoveryPlanner::Timelines(const std::
     }
     return names;
   }
-  if (passed_over_ != 0) {
-    const absl::StatusOr<std::vector<const Timeline*>> all = AllListed();
-    if (!all.ok()) return all.status();
-    for (const Timeline* timeline : *all) {
-      if (timeline->history == passed_over_) std::erase(*names, timeline->name);
-    }
-  }
+  const absl::StatusOr<std::vector<const Timeline*>> all = AllListed();
+  if (!all.ok()) return all.status();
+  std::vector<const Timeline*> usable;
   std::set<uint64_t> clusters;
-  for (const TimelineName& name : *names) clusters.insert(name.cluster_id);
-  if (clusters.size() <= 1) return names;
+  for (const Timeline* timeline : *all) {
+    if ((passed_over_ != 0 && timeline->history == passed_over_) || BeganAfterItsSuccessor(*timeline, *all)) {
+      std::erase(*names, timeline->name);
+      continue;
+    }
+    usable.push_back(timeline);
+    clusters.insert(timeline->name.cluster_id);
+  }
+  if (AreOfOneCluster(usable)) return names;
   return absl::InvalidArgumentError(base::StrCat(target_.url(), " has archives of ", clusters.size(),
                                                  " clusters: name one of the timelines with --timeline"));
 }

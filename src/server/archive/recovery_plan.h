@@ -38,7 +38,8 @@ struct RecoveryPlan {
   // Where the restore ends: with this entry, or with this revision.
   raft::Index last = 0;
   std::optional<int64_t> revision;
-  WallTime time = 0;  // of the moment; 0 for a revision
+  WallTime time = 0;                                   // of the moment; 0 for a revision
+  std::optional<int64_t> max_learners = std::nullopt;  // as in WriterState
 };
 
 // Lists each timeline once, and remembers damaged files, so that a further plan does without them.

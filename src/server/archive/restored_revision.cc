@@ -35,10 +35,9 @@ absl::StatusOr<int64_t> RaiseBeyond(int64_t revision, int64_t highest) {
 }
 
 int64_t RevisionByClock(int64_t highest, WallTime now) {
-  constexpr int64_t kFifteenDigits = 100'000'000'000'000;
   constexpr WallTime kYear2026 = 1'767'225'600'000, kYear2086 = 3'660'681'600'000;
   if (highest >= kFifteenDigits) return now * 1000;
-  return now > kYear2026 && now < kYear2086 ? (now - kYear2026) * 50 : 0;
+  return now > kYear2026 && now < kYear2086 ? (now - kYear2026) * (kRevisionsPerSecond / 1000) : 0;
 }
 
 absl::StatusOr<int64_t> RaiseByClock(int64_t revision, int64_t highest, WallTime now) {

@@ -24,6 +24,10 @@ namespace kvd::server::archive {
 // 10,000 writes a second for more than a day. A restore from a file raises by one step.
 inline constexpr int64_t kRaiseStep = 1'000'000'000;
 
+// Of RevisionByClock.
+inline constexpr int64_t kRevisionsPerSecond = 50'000;
+inline constexpr int64_t kFifteenDigits = 100'000'000'000'000;
+
 // The raise of `revision` that leads at least half a step beyond `highest`, for the writes that were not
 // archived. Errors: kOutOfRange if there is no such revision.
 absl::StatusOr<int64_t> RaiseBeyond(int64_t revision, int64_t highest);
@@ -33,7 +37,7 @@ absl::StatusOr<int64_t> RaiseBeyond(int64_t revision, int64_t highest);
 // `highest` revision is beyond 10^14 goes on with those.
 int64_t RevisionByClock(int64_t highest, WallTime now);
 
-// A raise of `revision` for a failover, and for a restore if nothing shows which revisions earlier ones have used. It
+// A raise of `revision` for a restore on each machine, if nothing shows which revisions earlier ones have used. It
 // leads to RevisionByClock or beyond, so each one is higher than those before. It also leads beyond `highest`, and
 // beyond a restore with one step; where that takes more than the clock gives, two calls return the same raise.
 // Errors: as RaiseBeyond.

@@ -28,11 +28,14 @@ absl::Status ValidateSkippedChecks(const Config& config) {
   return absl::OkStatus();
 }
 
+bool IsSkipped(const Config& config, StartCheck check) {
+  return std::ranges::count(config.skip_start_checks, kStartCheckNames.at(static_cast<size_t>(check))) > 0;
+}
+
 absl::Status UnlessSkipped(const Config& config, StartCheck check, const absl::Status& result) {
   if (result.ok() || absl::IsCancelled(result)) return result;
   const std::string_view name = kStartCheckNames.at(static_cast<size_t>(check));
-  const auto& skipped = config.skip_start_checks;
-  if (std::find(skipped.begin(), skipped.end(), name) == skipped.end()) {
+  if (!IsSkipped(config, check)) {
     return {result.code(), base::StrCat(result.message(), "; to start anyway: --skip-start-checks=", name)};
   }
   KVD_LOG(kWarn, "a check of the start has failed, and --skip-start-checks names it", {"check", name},

@@ -16,13 +16,14 @@ enum class StartCheck {
   kVersions,      // another member seems too old or too new
   kCorruption,    // the data differ from those of another member
   kLostLog,       // the member has exited because a leader counted on entries that its log lacks
-  kLeader,        // --force-new-cluster, although the other voters have a leader
-  kArchive,       // the member would found an empty cluster, although the archive has one with its ID
+  kLeader,        // --force-new-cluster or a recovery, although the other voters have a leader
+  kArchive,       // the member would found an empty cluster, although the archive has data
 };
 
 // Errors: kInvalidArgument if --skip-start-checks has an unknown name.
 absl::Status ValidateSkippedChecks(const Config& config);
 
+bool IsSkipped(const Config& config, StartCheck check);
 // Takes the result of a check. If the check has failed and is skipped, logs a warning and returns OK. If it is not
 // skipped, adds the flag that skips it to the error. kCancelled is returned as it is.
 absl::Status UnlessSkipped(const Config& config, StartCheck check, const absl::Status& result);

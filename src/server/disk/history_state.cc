@@ -52,9 +52,9 @@ uint64_t NewestHistoryIn(const storage::Store& store) {
   return newest;
 }
 
-std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state) {
-  // A founding and a restore write term 1. The first vote and the first leader come in term 2.
-  if (state.hard.term > 1) return std::nullopt;
+std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state, bool is_restored) {
+  // A founding and a restore by etcdutl write term 1. The first vote and the first leader come in term 2.
+  if (state.hard.term > 1 && !is_restored) return std::nullopt;
   const bool joins = state.log->LastIndex() == 0;
   if (joins) return HistoryState{.blank = true};
   return HistoryState{.origin = OriginWithMembers(state),

@@ -16,8 +16,8 @@ namespace kvd::server {
 uint64_t NewestHistoryIn(const storage::Store& store);
 
 // For a data directory that has no stored state. Nothing if its member has taken part in a cluster, under etcd or
-// an earlier kvd. After a restore it reads the whole store.
-std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state);
+// an earlier kvd. After a restore it reads the whole store. `is_restored`: as in DataVersion.
+std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state, bool is_restored);
 
 // The history that --force-new-cluster begins.
 HistoryState ForcedHistoryState(const MemberDisk::State& state, uint64_t seed);

@@ -40,7 +40,7 @@ bool IsAsRestored(base::FileSystem& fs, const std::string& wal_dir, raft::Index 
   const absl::StatusOr<std::vector<wal::SnapshotMarker>> markers = wal::Wal::ReadSnapshotMarkers(fs, wal_dir);
   if (!markers.ok() || markers->empty() || markers->back().index != restored) return false;
   const absl::StatusOr<wal::Contents> log = wal::Wal::Read(fs, wal_dir, markers->back());
-  return log.ok() && log->entries.empty() && log->hard_state.term == kRestoredTerm;
+  return log.ok() && log->entries.empty() && markers->back().term == kRestoredTerm;
 }
 
 // The newest marker up to this index; null if there is none.
@@ -145,7 +145,8 @@ absl::Status Inspection::RunWithoutDatabase(const absl::Status& error) {
 absl::Status Inspection::CheckLogOfRestore() const {
   const DiskOptions& options = parts_.options;
   const DataVersion version = found_.version.value_or(DataVersion());
-  if (version.history || found_.applied.term > kRestoredTerm || !HasLogElsewhere(options))
+  if ((version.history && !version.is_restored) || found_.applied.term > kRestoredTerm ||
+      !HasLogElsewhere(options))
     return absl::OkStatus();
   const auto is_as_restored = [this](const std::string& wal_dir) {
     return IsAsRestored(parts_.fs, wal_dir, found_.applied.index);

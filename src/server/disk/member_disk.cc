@@ -145,7 +145,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::Create(uint64_t member_id, uint64_
   state.wal = std::move(*wal);
   state.log = std::make_unique<raft::MemoryLog>();
   if (!entries.empty()) state.log->Append(entries);
-  state.history = FirstHistoryState(state);
+  state.history = FirstHistoryState(state, /*is_restored=*/false);
   if (absl::Status saved = SaveVersion(state, std::nullopt); !saved.ok()) return saved;
   return state;
 }
@@ -262,7 +262,7 @@ absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
   // activated first and the marker then lost, the log would seem to lack entries.
   if (status.ok()) status = Activate(inspection, *state.store);
   if (!status.ok()) return status;
-  if (!state.history.has_value()) state.history = FirstHistoryState(state);
+  if (!state.history.has_value()) state.history = FirstHistoryState(state, version && version->is_restored);
   status =
       options_.force_new_cluster ? AppendAsCommitted(std::move(forced_), state) : SaveVersion(state, version);
   if (!status.ok()) return status;

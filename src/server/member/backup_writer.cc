@@ -14,6 +14,7 @@
 #include "server/archive/recorded_hashes.h"
 #include "server/disk/backup_reader.h"
 #include "server/disk/log_records.h"
+#include "server/node/cluster/failover.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
@@ -61,7 +62,8 @@ class NodeLog final : public LogSource {
 
   std::optional<raft::Term> leads_in() const override {
     // A stopped node responds to nothing, so the archiver must not begin to write.
-    if (node_.replica().stopped() || node_.service().phase() == ServicePhase::kOutOfService)
+    if (node_.replica().stopped() || node_.service().phase() == ServicePhase::kOutOfService ||
+        node_.failover().is_tentative())
       return std::nullopt;
     const RaftDriver::State state = node_.replica().driver().state();
     if (state.role != raft::Role::kLeader) return std::nullopt;
@@ -75,6 +77,10 @@ class NodeLog final : public LogSource {
     archive::WriterState state;
     state.history = node_.history().id();
     state.restored_to = compacted_at_start_;
+    const Succession succession = node_.failover().succession();
+    state.superseded.assign(succession.superseded().begin(), succession.superseded().end());
+    if (succession.history() == state.history) state.recovered_at = succession.revision();
+    state.max_learners = node_.options().settings.max_learners;
     // A restored member has its name before it starts.
     const std::shared_ptr<const ClusterView> view = node_.cluster().View();
     for (const auto& [id, member] : view->members) {

@@ -1,4 +1,4 @@
-// What a failover (node/cluster/failover.h) changes in the start and the stop of a member.
+// What a recovery (node/cluster/failover.h) changes in the start and the stop of a member.
 //
 // Thread-safety: functions of their arguments; they block. Errors: those of the file system.
 #pragma once
@@ -7,18 +7,26 @@
 
 #include "server/config/config.h"
 #include "server/disk/member_disk.h"
-#include "server/node/cluster/failover.h"
+#include "server/recovery/succession.h"
 
 namespace kvd::server {
+
+struct BootstrapEnvironment;
 
 // The settings to run with. A chosen member starts as with --force-new-cluster, and is a voter from then on.
 absl::StatusOr<Config> AfterFailover(Config config, base::FileSystem& fs);
 // The settings with which a member without data finds its cluster. A survivor asks only the successor.
 absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs);
 
-// Applies the whole log of a forced member, raises the revision beyond all that the old history can reach, and closes
-// `state`. It can be repeated after a crash.
-absl::Status RaiseForFailover(MemberDisk::State state, base::Clock& clock);
+// For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
+// recovery, and this is the only check of a start that writes. `is_alone`: the data have no other member any more. Errors:
+// also kFailedPrecondition and kCancelled.
+absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
+                                        const BootstrapEnvironment& environment);
+// Opens the data of any member. For a failover it also applies the whole log, raises revision and term, and records whom
+// the member supersedes. It can be repeated after a crash. Errors: also those of MemberDisk::Open.
+absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, MemberDisk& disk,
+                                                    base::Clock& clock);
 // The last step of each start.
 absl::Status FinishFailover(const Config& config, base::FileSystem& fs);
 

@@ -11,8 +11,8 @@
 
 namespace kvd::server {
 
-// Errors: kFailedPrecondition, with the commands that help, if a cluster with this ID has written to the archive and does
-// not await the first start of this member. A target that cannot be listed gives only a warning, because no start
+// Errors: kFailedPrecondition, with the commands that help, if the archive has the data of any cluster, unless the cluster with
+// this ID awaits the first start of this member. A target that cannot be listed gives only a warning, because no start
 // depends on the archive.
 absl::Status CheckArchiveBeforeFounding(const Config& config, archive::Target& target, uint64_t cluster_id,
                                         uint64_t member_id);

@@ -357,7 +357,9 @@ std::string MemberServer::Obstacle() const {
     if (other.id == node.member_id() || other.is_learner || impl_->peers->ActiveSince(other.id)) continue;
     absl::StrAppend(&text, "; ", absl::StrJoin(other.peer_urls, ","), " is not connected");
   }
-  return text + ". If a majority is lost for good, start one member with the flag --force-new-cluster";
+  return text +
+         ". Start the other members. If a majority is lost for good, stop this member, and let it take over "
+         "with Member::FailOver (kvd_fail_over in C, kvd.failover in Python)";
 }
 
 std::string_view MemberServer::RefusalOfRemoval() const {

@@ -65,7 +65,7 @@ absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const st
   if (!record.ok()) {
     return absl::FailedPreconditionError(absl::StrCat(
         record.status().message(),
-        ". If this member took over in the last failover, delete that file. If another did, join it: `",
+        ". If this member took over in the last failover, rename that file. If another did, join it: `",
         RecoverCommand(config, {}, 0), "`"));
   }
   if (record->state() >= FailoverRecord::SUPERSEDED)
@@ -175,8 +175,13 @@ absl::Status MemberStart::CheckData() {
   const std::vector<Member>& members = disk_.known_members();
   const absl::StatusOr<FailoverRecord> failover = ReadFailover(disk_.file_system(), config_.MemberDir());
   if (!failover.ok()) return failover.status();
-  fails_over_ = failover->state() == FailoverRecord::PENDING;
-  for (const Url& url : members.size() == 1 ? config_.library.join : Urls()) {
+  // A cancelled successor would stop the cluster that has cancelled it, also as a forced cluster.
+  if (failover->is_tentative() && failover->state() == FailoverRecord::SUPERSEDED)
+    return CheckNotBarred(config_, disk_.file_system(), members, state.member_id);
+  const bool is_successor = failover->state() == FailoverRecord::PENDING || failover->is_tentative();
+  // A successor has other rules, because the members that it finds there may be the superseded ones.
+  for (const Url& url :
+       members.size() == 1 && failover->state() == FailoverRecord::NONE ? config_.library.join : Urls()) {
     const absl::StatusOr<RemoteCluster> other =
         environment_.fetch_cluster({url.ToString()}, std::chrono::seconds(1));
     // Stores that began without a port have equal IDs, so only the URLs tell.
@@ -200,22 +205,23 @@ absl::Status MemberStart::CheckData() {
   status = store.status();
   if (status.ok() && (*store)->applied().index > 0) status = CheckTables(**store, config_.max_learners);
   if (!status.ok()) return WithAdvice(status);
-  if (!config_.force_new_cluster) return CompareWithPeers(state, **store);
+  status = config_.force_new_cluster ? PlanForcedEntries(state, **store) : CompareWithPeers(state, **store);
+  if (!status.ok()) return status;
+  // Last, so that the others have little time to elect a leader before this member runs.
+  if (is_successor)
+    return CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_);
+  if (!config_.force_new_cluster) return absl::OkStatus();
+  return CheckOthersHaveNoLeader(config_, state.member_id, state.cluster_id, members, environment_);
+}
+
+absl::Status MemberStart::PlanForcedEntries(const MemberDisk::State& state, const storage::Store& store) {
   const storage::DamageProbe probe;
   absl::StatusOr<std::vector<std::string>> entries =
-      PlanEndOfAlarms(config_, state.member_id, **store, *state.log);
+      PlanEndOfAlarms(config_, state.member_id, store, *state.log);
   if (probe.found()) return WithAdvice(probe.status());
   if (!entries.ok()) return entries.status();
   for (std::string& data : *entries) disk_.AddForcedEntry(std::move(data));
-  // Last, so that the others have little time to elect a leader before this member runs.
-  std::vector<Member> others = members;
-  // Another failover may have chosen a read replica meanwhile.
-  for (Member& other : others) other.is_learner &= !fails_over_;
-  status = CheckOthersHaveNoLeader(config_, state.member_id, state.cluster_id, others, environment_);
-  if (!fails_over_ || !absl::IsFailedPrecondition(status)) return status;
-  return absl::FailedPreconditionError(absl::StrCat(
-      "the failover would split the cluster: the other members have a leader. To cancel it, delete ",
-      base::JoinPath(config_.MemberDir(), file_name::kFailover)));
+  return absl::OkStatus();
 }
 
 absl::Status MemberStart::CompareWithPeers(const MemberDisk::State& state,
@@ -282,12 +288,27 @@ absl::Status MemberStart::CheckAlone() {
   return forced.ok() ? CheckFirstStart(config_) : forced;
 }
 
+absl::Status MemberStart::CheckStillWithoutData() {
+  absl::Status whole =
+      StagedDirectory::CheckNotUnfinished(config_.data_dir, config_.wal_dir, disk_.file_system());
+  if (absl::IsFailedPrecondition(whole)) return whole;
+  if (!disk_.HasLog().value_or(false)) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      config_.data_dir, " has got data while this member waited for its cluster; start it again"));
+}
+
 absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
   // A member that waits for the others of a new cluster serves its peer URLs itself.
   if (!has_data_ && config_.initial_cluster_state == ClusterState::kAuto) ports_.ReleaseForPeers();
   const absl::StatusOr<Config> config = ForRejoining(config_, disk_.file_system());
   if (!config.ok()) return config.status();
-  absl::StatusOr<BootstrapResult> how = Bootstrap(*config, has_data_, environment_);
+  // A member that waits for its cluster holds no lock, so a restore may fill its directory.
+  BootstrapEnvironment watchful = environment_;
+  watchful.pause = [this](Duration time) {
+    const absl::Status paused = environment_.pause(time);
+    return paused.ok() ? CheckStillWithoutData() : paused;
+  };
+  absl::StatusOr<BootstrapResult> how = Bootstrap(*config, has_data_, watchful);
   if (!how.ok()) return how;
   if (how->mode == StartMode::kNew) {
     if (absl::Status is_new = environment_.check_founding(how->cluster_id, how->local_id); !is_new.ok())
@@ -306,11 +327,7 @@ absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& h
     case StartMode::kRestart:
       break;
   }
-  absl::StatusOr<MemberDisk::State> state = disk_.Open();
-  if (state.ok() && fails_over_) {
-    if (absl::Status raised = RaiseForFailover(*std::move(state), clock_); !raised.ok()) return raised;
-    state = disk_.Open();
-  }
+  absl::StatusOr<MemberDisk::State> state = OpenAfterRecovery(config_, disk_, clock_);
   if (!state.ok()) return WithAdvice(state.status());
   return state;
 }

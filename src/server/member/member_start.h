@@ -72,6 +72,8 @@ class MemberStart {
   absl::StatusOr<bool> HasData();
   absl::StatusOr<const MemberDisk::State*> InspectOwnData();
   absl::Status CheckData();
+  absl::Status PlanForcedEntries(const MemberDisk::State& state, const storage::Store& store);
+  absl::Status CheckStillWithoutData();
   absl::Status CompareWithPeers(const MemberDisk::State& state, const storage::Store& store) const;
   absl::Status WithAdvice(const absl::Status& status) const;
   absl::StatusOr<BootstrapResult> DecideHowToStart();
@@ -86,7 +88,6 @@ class MemberStart {
   Credentials credentials_;
   BootstrapEnvironment environment_;
   bool has_data_ = false;
-  bool fails_over_ = false;
   // To be removed after a failure.
   std::vector<NewFiles> new_files_;
   std::vector<NewFiles>

@@ -156,6 +156,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                     disk.file_system()
                         .Exists(base::JoinPath(disk.options().member_dir, file_name::kEtcdBefore))
                         .value_or(false)};
+  const bool is_restored = history.state.blank && history.state.origin != 0 && log_start > 1;
   transport_ =
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
   replica_ = MakeReplica(disk, state);
@@ -221,12 +222,20 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                            .cluster = *access_,
                            .background = executors_.background});
   own_membership_ = std::make_unique<OwnMembership>(
-      OwnMembership::Options{.name = options_.name,
-                             .client_urls = options_.client_urls,
-                             .election_timeout = options_.ElectionTimeout(),
-                             .may_publish = [this] { return history_->may_publish(); }},
+      OwnMembership::Options{
+          .name = options_.name,
+          .client_urls = options_.client_urls,
+          .election_timeout = options_.ElectionTimeout(),
+          .may_publish = [this] { return history_->may_publish() && !failover_->is_tentative(); }},
       OwnMembership::Events{.on_ready = [this] { OnCaughtUp(); },
-                            .on_removed = [this] { events_.on_end(End::kRemoved, ""); },
+                            .on_removed =
+                                [this, is_restored] {
+                                  // Its ID is that of a founder, which the members that are not restored yet may have removed.
+                                  if (!is_restored || history_->may_publish())
+                                    return events_.on_end(End::kRemoved, "");
+                                  events_.on_end(End::kOtherHistory,
+                                                 "this member was restored, but the other members were not");
+                                },
                             .on_failed = EndWith(End::kOtherHistory)},
       cluster_, network, *access_, executors.apply, executors.background);
   disk_watch_ = std::make_unique<DiskWatch>(
@@ -407,12 +416,12 @@ void Node::Housekeep() {
   if (replica_->applier().halted()) return;
   role_->Check(own_membership_->ready());
   history_->Check(own_membership_->ready());
+  failover_->Check();
   own_membership_->Publish();
   version_->CheckMembers();
   if (!role_->enabled()) version_->CheckLeader();
   members_->PromoteLearners();
   founder_notices_->Send();
-  failover_->Check();
   integrity_->Check();
   leadership_->Check();
   members_->CheckSecondVoter();
@@ -427,6 +436,7 @@ void Node::OnStateChange(const RaftDriver::State& state, bool new_leader) {
       // cluster might need its vote.
       version_->CheckMembers();
       history_->Check(/*ready=*/false);
+      failover_->Check();
       own_membership_->Publish();
     });
   }
@@ -443,6 +453,7 @@ bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
     disk_watch_->Fail(std::string(installed.message()));
     return false;
   }
+  failover_->LoadSuccession();
   own_membership_->OnSnapshot();
   repair_->OnInstalled(snapshot.meta.index, repairs);
   integrity_->OnSnapshot();

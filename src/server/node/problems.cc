@@ -125,7 +125,7 @@ void Problems::OfDisk(const Add& add) const {
 void Problems::OfPeers(const Add& add) const {
   if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
     add(base::StrCat("and the member at ", rival,
-                     " have both taken over in a failover, and take different writes"),
+                     " have both taken over in a failover or a restore, and take different writes"),
         "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members. With a "
         "cluster file, follow \"A disk is lost\" in docs/recovery.md for them instead.");
   }

@@ -4,10 +4,10 @@
 #pragma once
 
 #include <functional>
-#include <limits>
 #include <memory>
 #include <vector>
 
+#include "base/check.h"
 #include "base/mutex.h"
 #include "base/notification.h"
 #include "server/auth/auth_store.h"
@@ -31,11 +31,13 @@ struct RecoveryExecutors {
 // A member's state machine without the member.
 class OfflineMachine {
  public:
-  OfflineMachine(std::unique_ptr<storage::Store> store, const RecoveryExecutors& executors)
+  // `max_learners`: that of the cluster. The log also has the additions that it has refused.
+  OfflineMachine(std::unique_ptr<storage::Store> store, const RecoveryExecutors& executors,
+                 int64_t max_learners)
       : executors_(executors),
         store_(std::move(store)),
         auth_(base::Nanos(0)),
-        cluster_(Cluster::Options{std::numeric_limits<int64_t>::max()}),
+        cluster_(Cluster::Options{max_learners}),
         lessor_(Lessor::Options{}, executors.background),
         proposals_(base::Nanos(0)) {
     store_->SetLeaseBinder(&lessor_.binder());
@@ -72,7 +74,12 @@ class OfflineMachine {
                        .on_user_write = std::move(on_user_write),
                        .on_membership = [] {},
                        .on_removed = [] {},
-                       .install_snapshot = [](const raft::Snapshot&) { return false; }});
+                       .install_snapshot = [](const raft::Snapshot&) { return false; },
+                       .on_halt =
+                           [this] {
+                             KVD_CHECK(may_halt_, "only TryApply can go on without its database");
+                             OnApplied(raft::Index(UINT64_MAX));
+                           }});
     return absl::OkStatus();
   }
 
@@ -84,6 +91,14 @@ class OfflineMachine {
   }
   // Returns when all entries have taken effect.
   void Finish() { WaitFor(given_); }
+
+  // Applies and finishes. False if the database is too damaged for that.
+  bool TryApply(std::vector<raft::Entry> entries) {
+    may_halt_ = true;
+    Apply(std::move(entries));
+    Finish();
+    return !applier_->halted();
+  }
 
   // Finishes, and commits a batch that belongs to no entry.
   void Change(absl::FunctionRef<void(storage::ApplyBatch&)> change) {
@@ -123,6 +138,7 @@ class OfflineMachine {
   ProposalTable proposals_;
   std::unique_ptr<Applier> applier_;
   raft::Index given_ = 0;  // the last entry that Apply was given
+  bool may_halt_ = false;
 
   base::Mutex mutex_;
   base::CondVar changed_;
@@ -132,10 +148,10 @@ class OfflineMachine {
 // Applies the entries that follow the state of `store`, compacts all of its history, and calls `use` with the result.
 // Errors: kDataLoss if its tables cannot be loaded; those of `use`.
 inline absl::Status ApplyAndCompact(std::unique_ptr<storage::Store> store, std::vector<raft::Entry> entries,
-                                    const RecoveryExecutors& executors,
+                                    const RecoveryExecutors& executors, int64_t max_learners,
                                     absl::FunctionRef<absl::Status(storage::Store&)> use) {
   storage::Store& state = *store;
-  OfflineMachine machine(std::move(store), executors);
+  OfflineMachine machine(std::move(store), executors, max_learners);
   if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
   if (!entries.empty()) machine.Apply(std::move(entries));
   machine.Change([](storage::ApplyBatch& batch) { batch.Compact(batch.revision()); });

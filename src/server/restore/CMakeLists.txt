@@ -4,7 +4,6 @@ kvd_part(server restore
     former_directories.cc
     old_data.cc
     repeated_revisions.cc
-    restore_backup.cc
     restored_member.cc
     staged_directory.cc
   DEPS kvd_base kvd_server_archive kvd_server_config kvd_server_disk absl::status absl::statusor

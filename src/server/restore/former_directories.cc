@@ -60,8 +60,12 @@ bool HasSuffixAfter(const std::string& name, const std::string& stem) {
 }  // namespace
 
 DiskOptions DiskOptionsFor(const std::string& data_dir, const std::string& wal_dir) {
+  return DiskOptionsIn(MemberPath(data_dir), wal_dir);
+}
+
+DiskOptions DiskOptionsIn(const std::string& member_dir, const std::string& wal_dir) {
   DiskOptions options;
-  options.member_dir = base::JoinPath(data_dir, file_name::kMember);
+  options.member_dir = member_dir;
   options.wal_dir = wal_dir.empty() ? base::JoinPath(options.member_dir, file_name::kLog) : wal_dir;
   options.snap_dir = base::JoinPath(options.member_dir, file_name::kSnapshots);
   options.backend_dir = base::JoinPath(options.member_dir, file_name::kDatabases);

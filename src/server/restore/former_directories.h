@@ -15,6 +15,8 @@ namespace kvd::server {
 
 // The paths in a data directory. `wal_dir`: empty if the log is within it.
 DiskOptions DiskOptionsFor(const std::string& data_dir, const std::string& wal_dir);
+// The same for its directory "member", which may have been renamed.
+DiskOptions DiskOptionsIn(const std::string& member_dir, const std::string& wal_dir);
 
 // For a --wal-dir that an operator has typed. Errors: kUnavailable if a process has the database open;
 // kFailedPrecondition if the log is that of another member. Damaged files are no error.

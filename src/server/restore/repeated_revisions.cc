@@ -16,12 +16,13 @@ std::string RaiseFlags(int64_t raise) {
   return base::StrCat("--bump-revision=", raise, " --mark-compacted");
 }
 
-Raise RaiseFor(const StagedDirectory& target, std::optional<int64_t> given_raise,
-               const std::optional<archive::RaiseChoice>& choice) {
-  Raise raise{choice ? choice->raise : given_raise.value_or(archive::kRaiseStep)};
-  if (target.old_data() && !given_raise && !(choice && choice->joins))
-    raise.beyond = RevisionOf(*target.old_data()).value_or(0);
-  return raise;
+absl::StatusOr<int64_t> RaiseFor(const StagedDirectory& target, std::optional<int64_t> given_raise,
+                                 const std::optional<archive::RaiseChoice>& choice, int64_t in_backup) {
+  const int64_t raise = choice ? choice->raise : given_raise.value_or(archive::kRaiseStep);
+  if (!target.old_data() || given_raise || (choice && choice->joins)) return raise;
+  const absl::StatusOr<int64_t> least =
+      archive::RaiseBeyond(in_backup, RevisionOf(*target.old_data()).value_or(0));
+  return least.ok() ? std::max(raise, *least) : least;
 }
 
 absl::Status CheckRepeatedRevisions(const StagedDirectory& target, std::optional<int64_t> given_raise,

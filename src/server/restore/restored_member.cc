@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
-#include "server/archive/restored_revision.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/data_version.h"
 #include "server/disk/databases.h"
@@ -94,10 +93,20 @@ bool BlamesAMember(std::string_view bucket, std::string_view key) {
   return false;
 }
 
-absl::Status ReadWithoutBlame(const ImageReader& reader, const std::string& bucket,
-                              storage::StoreBuilder& builder, GoOn go_on) {
+// Holds back the records that depend on the FirstState.
+absl::Status ReadSmallBucket(const ImageReader& reader, const std::string& bucket,
+                             storage::StoreBuilder& builder, std::vector<LeaseRecord>& histories,
+                             GoOn go_on) {
   if (absl::Status on = go_on(); !on.ok()) return on;
   return reader.ForEach(bucket, [&](std::string_view key, std::string_view value) {
+    if (bucket == "cluster")
+      return key == kSuccessionKey ? absl::OkStatus() : builder.Add(bucket, key, value);
+    const LeaseRecord lease =
+        bucket == "lease" ? DecodeLeaseRecord(value).value_or(LeaseRecord()) : LeaseRecord();
+    if (IsHistoryLease(lease.id)) {
+      histories.push_back(lease);
+      return absl::OkStatus();
+    }
     if (!BlamesAMember(bucket, key)) return builder.Add(bucket, key, value);
     KVD_LOG(kWarn,
             "the backup was made while the data of a member differed; the restore drops this CORRUPT alarm. "
@@ -106,10 +115,26 @@ absl::Status ReadWithoutBlame(const ImageReader& reader, const std::string& buck
   });
 }
 
-absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const RestoredIdentity& identity,
-                                                Raise wanted, const DiskOptions& options,
-                                                const std::string& data_dir, base::FileSystem& fs,
-                                                base::Executor& background, GoOn go_on) {
+absl::Status AddHistory(const FirstState& state, std::vector<LeaseRecord> leases,
+                        storage::StoreBuilder& builder) {
+  if (state.history != 0)
+    leases = {{LeaseOfGeneration(GenerationOf(state.history)), TtlOfHistory(state.history)}};
+  absl::Status added;
+  for (const LeaseRecord& lease : leases)
+    added.Update(builder.Add("lease", EncodeLeaseKey(lease.id), EncodeLeaseRecord(lease)));
+  if (!state.succession.empty()) added.Update(builder.Add("cluster", kSuccessionKey, state.succession));
+  return added;
+}
+
+struct BuiltDatabase {
+  RestoredRevisions revisions;
+  FirstState state;
+};
+
+absl::StatusOr<BuiltDatabase> BuildDatabase(const base::File& backup, const RestoredIdentity& identity,
+                                            ChooseFirstState choose, const DiskOptions& options,
+                                            const std::string& data_dir, base::FileSystem& fs,
+                                            base::Executor& background, GoOn go_on) {
   const absl::StatusOr<std::unique_ptr<ImageReader>> reader = ImageReader::Open(backup);
   if (!reader.ok()) return reader.status();
   const absl::StatusOr<std::vector<std::string>> buckets = (*reader)->Buckets();
@@ -128,10 +153,11 @@ absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const 
     }
     return go_on();
   };
+  std::vector<LeaseRecord> histories;
   for (const std::string& bucket : *buckets) {
     if (bucket == "members" || bucket == "members_removed") continue;
-    absl::Status read = bucket == "lease" || bucket == "alarm"
-                            ? ReadWithoutBlame(**reader, bucket, builder, check)
+    absl::Status read = bucket == "lease" || bucket == "alarm" || bucket == "cluster"
+                            ? ReadSmallBucket(**reader, bucket, builder, histories, check)
                             : ReadBucket(**reader, bucket, builder, check);
     if (!read.ok()) return read;
   }
@@ -141,10 +167,10 @@ absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const 
   }
   RestoredRevisions revisions;
   revisions.in_backup = builder.revision();
-  const absl::StatusOr<int64_t> least =
-      wanted.beyond > 0 ? archive::RaiseBeyond(revisions.in_backup, wanted.beyond) : 0;
-  if (!least.ok()) return least.status();
-  const int64_t raise = std::max(wanted.by, *least);
+  absl::StatusOr<FirstState> state = choose(revisions.in_backup);
+  if (!state.ok()) return state.status();
+  if (absl::Status added = AddHistory(*state, std::move(histories), builder); !added.ok()) return added;
+  const int64_t raise = state->raise;
   constexpr int64_t kRevisionsToSpare = 1'000'000'000'000'000;  // 30 years of a million writes a second
   if (raise > 0 && raise > INT64_MAX - kRevisionsToSpare - revisions.in_backup) {
     return absl::InvalidArgumentError(absl::StrCat("the revision ", revisions.in_backup,
@@ -161,15 +187,16 @@ absl::StatusOr<RestoredRevisions> BuildDatabase(const base::File& backup, const 
   const std::string record = base::JoinPath(options.backend_dir, "restored");
   if (absl::Status written = base::WriteFileAtomically(fs, record, number); !written.ok()) return written;
   if (absl::Status active = databases.Activate(number, record); !active.ok()) return active;
-  return revisions;
+  return BuiltDatabase{revisions, *std::move(state)};
 }
 
-absl::Status BuildLog(const RestoredIdentity& identity, const std::string& dir, base::FileSystem& fs) {
+absl::Status BuildLog(const RestoredIdentity& identity, raft::Term term, const std::string& dir,
+                      base::FileSystem& fs) {
   const raft::Index applied = FirstIndex(identity);
   absl::StatusOr<std::unique_ptr<wal::Wal>> wal =
       wal::Wal::Create(fs, dir, EncodeLogMetadata(identity.member_id, identity.cluster_id), wal::Options());
   if (!wal.ok()) return wal.status();
-  const wal::HardState hard = ToWal(raft::HardState{kFirstTerm, raft::kNoNode, applied});
+  const wal::HardState hard = ToWal(raft::HardState{term, raft::kNoNode, applied});
   absl::Status written = (*wal)->Append(&hard, {});
   if (written.ok()) {
     written = (*wal)->SaveSnapshot({applied, kFirstTerm, EncodeConfState(VotersOf(identity))});
@@ -180,10 +207,11 @@ absl::Status BuildLog(const RestoredIdentity& identity, const std::string& dir, 
 }  // namespace
 
 absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
-                                                      const RestoredIdentity& identity, Raise raise,
-                                                      StagedDirectory& target, base::FileSystem& fs,
-                                                      base::Executor& sorting, base::Executor& syncing,
-                                                      GoOn go_on, const OpenEngineFunction& open_engine) {
+                                                      const RestoredIdentity& identity,
+                                                      ChooseFirstState choose, StagedDirectory& target,
+                                                      base::FileSystem& fs, base::Executor& sorting,
+                                                      base::Executor& syncing, GoOn go_on,
+                                                      const OpenEngineFunction& open_engine) {
   DiskOptions options;
   options.member_dir = target.member_dir();
   options.wal_dir = target.wal_dir();
@@ -193,10 +221,14 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
   };
   if (open_engine) options.open_engine = open_engine;
   if (absl::Status made = fs.CreateDirs(options.backend_dir); !made.ok()) return made;
-  absl::StatusOr<RestoredRevisions> revisions =
-      BuildDatabase(backup, identity, raise, options, target.data_dir(), fs, sorting, go_on);
-  if (!revisions.ok()) return revisions;
-  if (absl::Status log = BuildLog(identity, options.wal_dir, fs); !log.ok()) return log;
+  const absl::StatusOr<BuiltDatabase> built =
+      BuildDatabase(backup, identity, choose, options, target.data_dir(), fs, sorting, go_on);
+  if (!built.ok()) return built.status();
+  const FirstState& state = built->state;
+  if (absl::Status log = BuildLog(identity, raft::Term(state.term), options.wal_dir, fs); !log.ok())
+    return log;
+  const std::string failover = base::JoinPath(options.member_dir, file_name::kFailover);
+  if (absl::Status saved = base::WriteFileAtomically(fs, failover, state.failover); !saved.ok()) return saved;
   if (identity.has_cluster_file) {
     if (absl::Status saved = WritePeers(fs, options.member_dir, identity.members); !saved.ok()) return saved;
   }
@@ -204,9 +236,10 @@ absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
   version.kvd = std::string(KvdVersion());
   version.member_id = identity.member_id;
   version.cluster_id = identity.cluster_id;
+  if (state.history != 0) version.history = HistoryState{.id = state.history};
   version.is_restored = true;
   if (absl::Status saved = WriteDataVersion(fs, options.member_dir, version); !saved.ok()) return saved;
-  return revisions;
+  return built->revisions;
 }
 
 }  // namespace kvd::server

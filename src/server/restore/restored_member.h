@@ -6,6 +6,8 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -39,21 +41,30 @@ struct RestoredRevisions {
   int64_t restored = 0;
 };
 
-struct Raise {
-  int64_t by = 0;
-  // Above 0: by more if that is needed to get well beyond this revision, in the steps of archive::RaiseBeyond.
-  int64_t beyond = 0;
+// In the bucket "cluster" (recovery/succession.h).
+inline constexpr std::string_view kSuccessionKey = "kvdSuccession";
+
+// How the new member differs from its backup.
+struct FirstState {
+  int64_t raise = 0;  // of the revision
+  // The current term. The log begins in term 1 all the same, so this need not be equal on all machines.
+  uint64_t term = 1;
+  uint64_t history = 0;         // 0: the members agree on one
+  std::string succession = {};  // replaces that of the backup; may be empty
+  std::string failover = {};    // the file member/failover
 };
+// Gets the revision of the backup.
+using ChooseFirstState = absl::FunctionRef<absl::StatusOr<FirstState>(int64_t in_backup)>;
 
 // A raise above 0 also marks all older ones as compacted, so that no client
 // goes on from what it has cached. The executors do a part of the work. REQUIRES: target.Begin() was OK.
 // Errors: kDataLoss if the file is not an intact database; kFailedPrecondition if it is that of another
-// program, or of a later version of etcd; kResourceExhausted if the disk is full; errors of `go_on`.
+// program, or of a later version of etcd; kResourceExhausted if the disk is full; errors of `choose` and `go_on`.
 absl::StatusOr<RestoredRevisions> BuildRestoredMember(const base::File& backup,
-                                                      const RestoredIdentity& identity, Raise raise,
-                                                      StagedDirectory& target, base::FileSystem& fs,
-                                                      base::Executor& sorting, base::Executor& syncing,
-                                                      GoOn go_on = AlwaysGoOn,
+                                                      const RestoredIdentity& identity,
+                                                      ChooseFirstState choose, StagedDirectory& target,
+                                                      base::FileSystem& fs, base::Executor& sorting,
+                                                      base::Executor& syncing, GoOn go_on = AlwaysGoOn,
                                                       const OpenEngineFunction& open_engine = nullptr);
 
 }  // namespace kvd::server

@@ -1,7 +1,7 @@
 """deploy/helm/kvd with Helm, a real API server and its controllers. lib/kubelet.py runs the pods.
 
 life      install, scale, upgrade, roll back, lose a volume, stop, reinstall; a client writes all the time
-options   root password, client TLS, cert-manager, the archive and its verification, both restores
+options   root password, client TLS, cert-manager, the archive and its verification, both restores, a failover
 replicas  read replicas
 takeover  from a release of a real etcd that has the names, selectors and volumes of Bitnami's chart; with Helm 3
 
@@ -155,15 +155,28 @@ def password_and_tls(release):
     testing.step("a running cluster has got client TLS and a root password; members still join and leave")
 
 
+def put_and_verify(release, key):
+    """Returns the header of the response."""
+    header = json.loads(release.ctl("put", key, "x", "--write-out=json").splitlines()[-1])["header"]
+    history = ["etcdctl", "history", key, "--from=file:///mnt/backup", "--write-out=json"]
+    release.node.wait_until("the write is in the archive", lambda: "create" in release.pod(0).container.execute(history, 60)[1])
+    release.node.wait_until("the archive has a hash", lambda: verify_succeeds(release))
+    return header
+
+
+def expect_successor(release, before, key):
+    after = put_and_verify(release, key)
+    assert after["cluster_id"] == before["cluster_id"], (before, after)
+    assert after["revision"] > before["revision"] + 1 and after["raft_term"] > before["raft_term"], (before, after)
+    return after
+
+
 def keep_archive(release):
     """Returns the directory of the archive. The claim "saved" gets a backup file."""
     archive = make_claim(release, "kvd-archive")
     release.follow_page("Backups")
     release.await_members(3)
-    release.ctl("put", "key-archived", "x")
-    history = ["etcdctl", "history", "key-archived", "--from=file:///mnt/backup", "--write-out=json"]
-    release.node.wait_until("the write is in the archive", lambda: "create" in release.pod(0).container.execute(history, 60)[1])
-    release.node.wait_until("the archive has a hash", lambda: verify_succeeds(release))
+    put_and_verify(release, "key-archived")
     release.follow_page("Backups", 1)
     release.kubectl("delete", "job", "verify-now")
     release.ctl("snapshot", "save", "/mnt/backup/saved.db")
@@ -173,11 +186,11 @@ def keep_archive(release):
 
 
 def restore_archive(release):
-    password = root_password(release)
+    password, header = root_password(release), put_and_verify(release, "key-before")
     release.follow_page("Restore")
     release.await_members(3)
     assert root_password(release) == password and "key-archived" in release.keys(release.pod(2))
-    release.ctl("put", "key-later", "x")
+    header = expect_successor(release, header, "key-later")
     former = release.pod(0)
     release.kubectl("delete", "pvc/data-kvd-0", "pod/kvd-0", "--wait=false")
     release.node.wait_until("the pod is replaced", lambda: former.uid not in release.node.pods)
@@ -185,6 +198,27 @@ def restore_archive(release):
     assert "the cluster exists" in release.pod(0).log() and release.pod(0).log().count("restored from the archive") == 1
     assert "key-later" in release.keys(release.pod(0))
     testing.step("restored from the archive; the first member then loses its volume, and is not restored again")
+
+    release.follow_page("Restore")
+    release.await_members(3)
+    assert "key-later" in release.keys(release.pod(2))
+    header = expect_successor(release, header, "key-second")
+    testing.step("a second restore has the writes since the first one, and the archive verifies")
+    return header
+
+
+def lose_majority(release, header):
+    lost = {release.pod(number).uid for number in (1, 2)}
+    release.kubectl("delete", "pvc/data-kvd-1", "pvc/data-kvd-2", "pod/kvd-1", "pod/kvd-2", "--wait=false")
+    release.node.wait_until("the pods are replaced", lambda: lost.isdisjoint(release.node.pods) and
+                            {"kvd-1", "kvd-2"} <= release.pods().keys())
+    release.node.wait_until("the quorum is lost", lambda: release.pod(0).container.execute(
+        ["kvctl", "failover", "--dry-run"], 60)[0])
+    release.follow_page("A lost majority")  # on this node, the command outlives its container
+    release.await_members(3)
+    assert "key-second" in release.keys(release.pod(2))
+    expect_successor(release, header, "key-failover")
+    testing.step("two volumes are lost; the third pod takes over, and the others join it")
 
 
 def lose_archive(release, archive):
@@ -239,7 +273,8 @@ def options(node, helm):
     release = restricted(Release(node, helm, "options"))
     password_and_tls(release)
     archive = keep_archive(release)
-    restore_archive(release)
+    header = restore_archive(release)
+    lose_majority(release, header)
     lose_archive(release, archive)
     restore_file(release)
 

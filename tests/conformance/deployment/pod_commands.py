@@ -1,5 +1,6 @@
 """The commands that a pod of the Helm chart repeats at each start: `kvctl auth enable --create-root`, and a restore with
 --seed-cluster."""
+import json
 import os
 import subprocess
 import sys
@@ -81,6 +82,21 @@ def seed_cluster(scene):
     testing.step("--seed-cluster restores the first member, and only after the other has shown that it has no data")
 
 
+def seed_twice(scene):
+    """All volumes are lost in between, so nothing shows the first restore to the second."""
+    headers = []
+    for attempt in ("first", "second"):
+        with scene.member("b", f"b-{attempt}"), scene.seed("a", f"a-{attempt}") as restore:
+            assert restore.process.wait(120) == 0, restore.log()
+            with scene.member("a", f"a-{attempt}"):
+                await_ready("b")
+                headers.append(json.loads(scene.ctl("--user=root:word", "put", "key", attempt, "-w=json").stdout)["header"])
+    first, second = headers
+    assert first["cluster_id"] == second["cluster_id"], headers
+    assert first["revision"] < second["revision"] and first["raft_term"] < second["raft_term"], headers
+    testing.step("a second restore of one file keeps the cluster ID, and raises the revision and the term")
+
+
 def main():
     args = testing.arguments(__doc__)
     testing.enter_own_network()
@@ -88,6 +104,7 @@ def main():
         scene = Scene(args, scratch)
         create_root(scene)
         seed_cluster(scene)
+        seed_twice(scene)
 
 
 main()

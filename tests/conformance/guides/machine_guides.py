@@ -148,7 +148,8 @@ def start_checks(args, cluster):
     first.run(page.take("kvctl compaction --physical") + " 2", says="compacted")
     for repair in ("NAME", "m1  ", "m1 --from"):
         first.run(page.take(f"kvctl member repair {repair}", fill={"NAME": "m3"}), says="has a new database")
-    page.names_only("kvctl member update", "kvctl snapshot save", "kvutl salvage")
+    page.names_only("kvctl member update", "kvctl member repair", "kvctl snapshot save", "kvutl salvage", "kvutl recover")
+    first.run(page.take("kvctl snapshot save FILE"), says="Snapshot saved")
     page.leave("compatibility/kvctl_tools.py", "kvctl top")
     page.leave("guides/cluster_guides.py", "kvctl --endpoints http")
     page.leave("cluster/no_quorum.py", "kvctl member update ID", "kvctl member remove ID")
@@ -156,14 +157,19 @@ def start_checks(args, cluster):
     page.finish()
 
 
-def archive(args, cluster):
+def start_with_archive(args, cluster, state):
     shared = f"{cluster[0].directory}/archive"
     os.mkdir(shared)
     os.chmod(shared, 0o777)
     for machine in cluster:
         machine.provide(*services.tools(args))
         machine.run(f"mkdir -p /mnt/backup/kvd; mount --bind {shared} /mnt/backup/kvd")
-    services.start_cluster(cluster, "kvd", **{"backup-to": "file:///mnt/backup/kvd", "backup-sync-interval": "1s"})
+    services.start_cluster(cluster, "kvd", **{"backup-to": "file:///mnt/backup/kvd", "backup-sync-interval": "1s",
+                                              "initial-cluster-state": state})
+
+
+def archive(args, cluster):
+    start_with_archive(args, cluster, "new")
     page, first = guide.Page("backup.md"), cluster[0]
     first.until(page.take_block("kvctl backup list"), says="LAST REVISION")
     first.run("kvctl put /what/was/lost/key data; kvctl history /what/was/lost/key --from /mnt/backup/kvd")
@@ -187,6 +193,32 @@ def archive(args, cluster):
     first.run("set -a; . /etc/kvd.env; ETCD_DATA_DIR=/var/lib/etcd etcd 2>> /run/journal &")
     first.until("etcdctl get /what --prefix", says="data")
     testing.step("the commands for the archive do what docs/backup.md says")
+
+
+def restore_and_move(args, cluster):
+    """Members that join by themselves are restored without a cluster file, and then move onto one."""
+    start_with_archive(args, cluster, "auto")
+    page, (first, *others) = guide.Page("recovery.md"), cluster
+
+    def restore(command):
+        on_all(cluster, page.take_block("systemctl stop"))
+        first.run(page.take_block("kvutl recover", {"kvutl recover": command}))
+        on_all(others, page.take("mv -T", "systemctl start"))
+        first.until(page.take("kvctl status"), says="failure of 1 more voter")
+        others[-1].until("kvctl get precious", says="data")
+        first.until("kvutl backup verify --from file:///mnt/backup/kvd")
+
+    first.until("kvctl put precious data; kvctl history precious --from /mnt/backup/kvd")
+    restore(guide.Page("backup.md").take_block("kvutl recover --data-dir"))
+    first.run("kvctl snapshot save backup.db")
+    first.run(guide.Page("production.md").take("kvutl init m1") + f" --backup-to file:///mnt/backup/kvd -o {first.directory}/new")
+    for machine in cluster:
+        machine.run(f"ln -sf /usr/local/bin/kvd /usr/bin; cd {DEPLOY}/systemd\n"
+                    "install -D -m 640 -t /etc/kvd kvd.env; install -t /etc/systemd/system kvd.service\n"
+                    f"install -m 600 {first.directory}/new /etc/kvd/cluster.yaml; systemctl daemon-reload")
+    restore(page.take("kvutl recover backup.db"))
+    assert "http://" not in first.run("kvctl member list")
+    testing.step("kvutl recover works without a cluster file, and moves a cluster onto one")
 
 
 def replacement(args, cluster):
@@ -230,7 +262,8 @@ def s3(args, cluster):
 def main():
     args = testing.arguments(__doc__, length=["short", "long"])
     testing.enter_own_network()
-    checks = {"short": [(installing, 3), (config_file, 3), (s3, 1)], "long": [(archive, 3), (replacement, 4), (start_checks, 3)]}
+    checks = {"short": [(installing, 3), (config_file, 3), (s3, 1)],
+              "long": [(archive, 3), (restore_and_move, 3), (replacement, 4), (start_checks, 3)]}
     for check, count in checks[args.length]:
         with machines(count) as cluster:
             check(args, cluster)

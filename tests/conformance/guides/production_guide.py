@@ -1,6 +1,6 @@
 """docs/production.md and the recipes of docs/recovery.md, on machines with the package's files.
 
-recipes: the setup, a lost disk, a restore, a lost quorum, a lost machine and a removed member.
+recipes: the setup, a lost disk, restores, a lost quorum, a lost machine and a removed member.
 survivors: a failover with authentication, in which a voter and a read replica survive.
 site: a real API server, whose first site is cut off.
 expiry: certificates that last 30 s.
@@ -74,6 +74,13 @@ class Site:
         at.run("echo no | kvctl failover", code=1, says="nothing has changed")
         return at.run("echo yes | " + self.recovery.take("kvctl failover"), says="serves at revision")
 
+    def restore(self, at, others, command):
+        on_all([at, *others], self.recovery.take_block("systemctl stop"))
+        at.run(self.recovery.take_block("kvutl recover", {"kvutl recover": command}), says="are dropped")
+        at.until(self.recovery.take("kvctl status") + " || test $? = 1", says="has not got its voters back")
+        on_all(others, self.recovery.take("mv -T", "systemctl start"))
+        expect_voters(at, 1 + len(others))
+
 
 def expect_voters(at, count):
     at.until(f"test $(kvctl member list | grep -c ', started, .*false') = {count}")
@@ -120,12 +127,19 @@ def recipes(site):
 
     revision = write(m1)
     m1.run("kvctl history key --from /mnt/backup/kvd")  # waits for the archive
-    steps = guide.Page("backup.md").take_block("systemctl stop kvd\nkvutl restore",
-                                               {"time 2026-12-17T03:59:30Z": f"revision {revision}"})
-    for step in steps.splitlines():
+    for step in ("systemctl stop kvd", f"kvutl restore --in-place --to-revision {revision}", "systemctl start kvd"):
         on_all([m1, m2, m3], step)
     expect_voters(m1, 3)
-    testing.step("a restore without flags")
+    testing.step("a restore on each machine, with the command line of 0.5")
+
+    revision = write(m1)
+    m1.run("kvctl del precious")
+    m1.until("kvctl history precious --from /mnt/backup/kvd", says="delete")
+    site.restore(m2, [m1, m3], f"kvutl recover --to-revision {revision}")
+    m1.run("kvctl del precious")
+    site.restore(m1, [m2, m3], "cd out; " + site.recovery.take("kvutl recover backup.db"))
+    m3.until("kvutl backup verify --from file:///mnt/backup/kvd")
+    testing.step("a restore of the archive on one machine, and then of a file on another")
 
     revision = write(m1)
     settings = m1.run("cat /etc/kvd/*")
@@ -135,7 +149,8 @@ def recipes(site):
     expect_voters(m3, 3)
     m1.run("systemctl restart kvd")
     expect_voters(m1, 3)
-    assert write(m1) > revision + 10**9 and m1.run("cat /etc/kvd/*") == settings
+    m1.run(f"kvctl get key --rev {revision + 50_000}", code=1, says="compacted")  # a second of the clock
+    assert write(m1) > revision and m1.run("cat /etc/kvd/*") == settings
     testing.step("a lost quorum: five commands")
 
     lose(m3)

@@ -4,7 +4,8 @@ A scene draws 25 steps from its seed, and runs their commands as the pages print
 every acknowledged write is there, unless the recipe has named its loss; the voters are the living machines; the archive verifies;
 the client's certificate of the first day works, and a client without one is refused.
 
-addresses, names: the cluster file has addresses, or host names that are deleted with their machines.
+addresses, names: the cluster file has addresses, or host names that are deleted with their machines. The first of them restores
+  each machine, with the command lines of 0.5.
 five: the cluster has five voters most of the time.
 replaced: every machine is replaced twice first.
 released: the cluster begins with the package of 0.4.0, and replaces a machine by the recipe of that release.
@@ -36,6 +37,8 @@ SCENES = {"addresses": (1, False), "names": (2, True), "five": (3, False), "repl
           "guides": (6, True)}  # the seed, and whether the file has host names
 PRODUCTION, RECOVERY, BACKUP, MONITORING = map(guide.Page, ("production.md", "recovery.md", "backup.md", "monitoring.md"))
 AS_APP = "--cacert kvd-app-ca.pem --cert kvd-app.pem --key kvd-app.key"
+ON_EACH = "--in-place --members m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3"
+ENABLE = "systemctl enable --now --no-block kvd"
 # A drop-in, because dpkg asks about a changed kvd.env.
 FAST_ARCHIVE = "[Service]\nEnvironment=ETCD_BACKUP_SYNC_INTERVAL=1s\n"
 
@@ -91,7 +94,7 @@ class Cluster:
         seed, self.has_names = SCENES[scene]
         self.center, self.package, self.random = center, package, random.Random(seed)
         self.living, self.lost, self.losses = [], [], []
-        self.has_late_machine = scene == "addresses"  # one that misses the restore after the loss of all machines
+        self.restores_each = scene == "addresses"  # with the command lines of 0.5
         self.unnamed = []  # they have joined with a plain copy of the file, and are named by their address
         self.writer, self.office, self.id = Writer(self), None, None
 
@@ -143,6 +146,11 @@ class Cluster:
             host.scrap()
         self.lost = hosts[:1]
         self.living = [host for host in self.living if host not in hosts]
+
+    def note_loss(self, said):
+        # The next history begins at least a second of the clock later, which is 50,000 revisions.
+        last = int(re.search(r"[Ww]rites after revision (\d+)", said)[1])
+        self.losses.append(range(last + 1, last + 50_000))
 
     def forget_names(self):
         self.center.name([*self.living, self.office])
@@ -219,8 +227,7 @@ class Cluster:
             at.until(failover + " 2>&1 | grep -E 'has a quorum|a quorum of the voters responds'")
         else:
             said = at.run(failover, says="serves at revision")
-        last = int(re.search(r"Writes after revision (\d+)", said)[1])
-        self.losses.append(range(last + 1, last + 10**6))
+        self.note_loss(said)
         at.until("kvctl status || test $? = 1", says="has not got its voters back")
         self.forget_names()
         new = self.buy(2)
@@ -231,20 +238,23 @@ class Cluster:
         self.lose(self.pick(len(self.living)))
         self.forget_names()
         new = self.buy(3)
-        script = self.filled(RECOVERY.take_block("install -m 600 cluster.yaml"), dict(enumerate(new, 4)))
-        install, restore, *rest = script.splitlines()
-        timely = new[:2] if self.has_late_machine else new
-        for host in timely:
-            self.office.run(f"scp cluster.yaml {self.at(host)}:")
-            last = int(re.search(r'revision-in-archive\D+(\d+)', host.run(f"{install}\n{restore}"))[1])
-        for line in rest:
-            on_all(timely, line)
-        if self.has_late_machine:
-            new[0].until("kvctl get any")
-            new[0].run(f"scp /etc/kvd/cluster.yaml {self.at(new[2])}:/etc/kvd/")
-            new[2].run(rest[-1])
-        self.losses.append(range(last + 1, last + 10**6))
+        if self.restores_each:
+            self.restore_new_machines(new)
+        else:
+            self.office.run(f"scp cluster.yaml {self.at(new[0])}:")
+            self.note_loss(new[0].run(self.filled(RECOVERY.take_block("install -m 600 cluster.yaml"), {4: new[0]})))
+            self.follow(new[0], RECOVERY.take_block("kvutl cluster-file m2"), {2: new[1], 3: new[2]}, 4)
         self.living = new
+
+    def restore_new_machines(self, new):
+        """The third machine comes late, and joins."""
+        for host in new[:2]:
+            self.office.run(f"scp cluster.yaml {self.at(host)}:/etc/kvd/")
+            self.note_loss(host.run(self.filled(f"kvutl restore {ON_EACH}", dict(enumerate(new, 1)))))
+        on_all(new[:2], f"kvutl cluster-file --output /etc/kvd/cluster.yaml\n{ENABLE}")
+        new[0].until("kvctl get any")
+        new[0].run(f"scp /etc/kvd/cluster.yaml {self.at(new[2])}:/etc/kvd/")
+        new[2].run(ENABLE)
 
     def lost_machine_boots(self):
         if not self.lost:
@@ -271,18 +281,25 @@ class Cluster:
             self.follow(self.pick()[0], script, {4: host}, 2)
             host.scrap()
 
-    def restore(self, interrupted=False):
-        script = BACKUP.take_block("systemctl stop kvd\nkvutl restore", {" --to-time 2026-12-17T03:59:30Z": ""})
-        stop, restore, start = script.splitlines()
-        on_all(self.living, stop)
-        if self.random.random() < 0.5:
-            self.pick()[0].run("find /var/lib/kvd -mindepth 1 -delete")
-        for host in self.living:
+    def restore(self, interrupted=False, source=""):
+        restore, start = RECOVERY.take_block("kvutl recover").splitlines()
+        on_all(self.living, RECOVERY.take_block("systemctl stop"))
+        wiped = self.pick() if self.random.random() < 0.5 else []
+        on_all(wiped, "find /var/lib/kvd -mindepth 1 -delete")
+        restore, restored = ("kvutl restore --in-place", self.living) if self.restores_each else (restore, self.pick())
+        for host in restored:
             if interrupted:
-                host.run(f"timeout --signal=KILL {self.random.uniform(0.05, 0.6):.2f} {restore}", code=None)
-            last = int(re.search(r'revision-in-archive\D+(\d+)', host.run(restore))[1])
-        self.losses.append(range(last + 1, last + 10**6))
-        on_all(self.living, start)
+                host.run(f"timeout --signal=KILL {self.random.uniform(0.05, 0.6):.2f} {restore} {source}", code=None)
+            said = host.run(f"{restore} {source} && echo succeeded", code=None)
+            if "succeeded" not in said:
+                # The client has not stopped, so the archive may lack its last write.
+                assert "are newer than the archive" in said, said
+                said = host.run(restore + re.search(r" --to-revision \d+", said)[0])
+            self.note_loss(said)
+        on_all(restored, start)
+        others = [host for host in self.living if host not in restored]
+        on_all([host for host in others if host not in wiped], RECOVERY.take("mv -T"))
+        on_all(others, start)
 
     def upgrade(self):
         for host in self.living:
@@ -391,7 +408,9 @@ def tools_around(cluster):
     m1.run("curl -sfL --cacert kvd-browser-ca.pem --cert-type P12 --cert kvd-browser.p12:word https://host2:2379/ui",
            says="<title>")
     m1.run("mkdir /backup; " + BACKUP.block("0 * * * * root ").removeprefix("0 * * * * root ").replace("\\%", "%"))
-    m1.run("mkdir empty; cd empty\n" + BACKUP.take_block("kvutl init trial") + "\nkill $!", says="app/")
+    for command in ("recover", "restore"):  # the second is that of 0.5
+        trial = BACKUP.take_block("kvutl init trial", {"kvutl recover": f"kvutl {command}"})
+        m1.run(f"mkdir {command}; cd {command}\n{trial}\nkill $!; wait", says="app/")
     cluster.check()
     testing.step("metrics, the page, the backup job and a trial restore")
 
@@ -408,7 +427,7 @@ def second_site(cluster):
     for host in first_site:
         boot([host])
         wait_until("the old member stays down", lambda one=host: "has failed over" in one.journal(), PATIENCE, 1)
-        host.run("systemctl stop kvd\n" + RECOVERY.take_block("mv -T"))
+        host.run("systemctl stop kvd\n" + RECOVERY.take("mv -T"))
         cluster.follow(replica, PRODUCTION.take_block("kvutl cluster-file m4"), {4: host}, 2)
     replica.until("kvctl status", says="4 voters survive no more")
     cluster.follow(first_site[0], PRODUCTION.take_block("ssh 10.0.0.4 systemctl stop"), {4: replica}, 3)
@@ -423,12 +442,16 @@ def move_and_leaks(cluster):
     m1, m2, m3 = cluster.living
     m1.run("kvctl snapshot save /mnt/backup/backup.db")
     on_all(cluster.living, "systemctl stop kvd; cp /mnt/backup/backup.db .")
-    restore = cluster.filled(PRODUCTION.take_block("kvutl snapshot restore"), dict(enumerate(cluster.living, 1)))
+    restore = cluster.filled(f"kvutl snapshot restore backup.db {ON_EACH}\n{ENABLE}", dict(enumerate(cluster.living, 1)))
     on_all([m1, m2], restore)
     # It gets the same cluster ID, and must not vote with another list.
     m3.run(restore.replace("--members ", "--members m9=10.0.0.9,"))
     wait_until("the others refuse m3", lambda: "began with" in m3.journal(), PATIENCE, 1)
-    m3.run("systemctl stop kvd\n" + RECOVERY.take_block("mv -T") + "\n" + RECOVERY.take_block("systemctl start"))
+    m3.run("systemctl stop kvd\n" + RECOVERY.take("mv -T") + "\n" + RECOVERY.take_block("systemctl start"))
+    cluster.check()
+
+    m1.run("kvctl snapshot save /mnt/backup/backup.db")
+    cluster.restore(source="/mnt/backup/backup.db")
     cluster.check()
 
     m1.run(PRODUCTION.take_block("kvutl cluster-file --new-cas"))

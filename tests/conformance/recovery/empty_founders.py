@@ -44,7 +44,7 @@ def check(args, cluster):
         member.start()
     wait_until("a refusal", lambda: any(member.process.poll() == 1 for member in members), 60)
     for member in members:
-        wait_until("the advice", lambda one=member: "kvutl restore --in-place" in one.log(), 60)
+        wait_until("the advice", lambda one=member: "kvutl recover" in one.log(), 60)
         member.process.kill()
         member.ended()
     testing.step("a late founder starts, and empty members name the restore")

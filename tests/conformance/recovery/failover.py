@@ -156,6 +156,11 @@ def rivals(args):
         second.start()
         fail_over(second, [second])
         first.start()
+        assert first.ended(PATIENCE) == 1 and f"has failed over to the member at {second.peer_url}" in first.log_tail(1)
+        testing.step("the later of two successors stops the earlier one")
+
+        first.extra_args = ["--force-new-cluster"]
+        first.start()
         for member in (first, second):
             wait_until("the report",
                        lambda at=member: "both taken over" in cluster.kvctl("status", endpoint=at, check=False).stdout, PATIENCE)
@@ -163,7 +168,7 @@ def rivals(args):
         assert both.returncode == 2 and "different histories" in both.stdout, both
         second.kill()
         wait_until("its end", lambda: "both taken over" not in cluster.kvctl("status", check=False).stdout, PATIENCE)
-    testing.step("status reports two successors, from either side")
+    testing.step("status reports a forced cluster beside a successor, from either side")
 
 
 def main():

@@ -214,7 +214,7 @@ def empty(args, url):
         testing.step("no empty cluster begins in the place of an interrupted restore")
 
         shutil.rmtree(member.data_dir)
-        refuses(member, "has those of this cluster")
+        refuses(member, "no empty cluster is founded")
         member.extra_args = ["--skip-start-checks=archive"]
         run([member])
         put(cluster, "new", member)

@@ -463,6 +463,7 @@ def container(programs, issuer):
         programs.restore_fails(issuer.store.url, "container credentials", "401 Unauthorized: wrong token")
         issuer.seconds = 3
         fetches.clear()
+        issuer.store.objects.clear()
         with variables(AWS_CONTAINER_AUTHORIZATION_TOKEN=token.value), programs.cluster(issuer.store.url):
             wait_until("a renewal that no refusal has caused", lambda: len(fetches) > 1, WAIT)
     testing.step("credentials of a container are renewed after a refusal, and before they expire")

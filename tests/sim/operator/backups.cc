@@ -6,10 +6,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
-#include "recovery/member_state.h"
 #include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/disk/member_disk.h"
+#include "server/recovery/member_state.h"
+#include "server/recovery/successor.h"
 #include "server/restore/restored_member.h"
 #include "storage/store.h"
 #include "wal/wal.h"
@@ -49,7 +50,14 @@ absl::StatusOr<server::RestoredRevisions> BuildFromFile(base::FileSystem& from, 
   const absl::StatusOr<std::unique_ptr<base::File>> file = from.Open(path, base::FileSystem::Mode::kRead);
   if (!file.ok()) return file.status();
   const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("tool");
-  return server::BuildRestoredMember(**file, identity, {raise}, target, disk.fs(), *executor, *executor,
+  const absl::StatusOr<server::BackupFacts> facts = server::ReadBackupFacts(**file);
+  if (!facts.ok()) return facts.status();
+  server::Past past{.cluster_id = identity.cluster_id};
+  past.Add(facts->past);
+  const auto choose = [&](int64_t in_backup) {
+    return server::FirstStateOfVoter(past, in_backup, raise, archive::ToWallTime(scheduler.clock().Wall()));
+  };
+  return server::BuildRestoredMember(**file, identity, choose, target, disk.fs(), *executor, *executor,
                                      server::AlwaysGoOn, disk.EngineOpener());
 }
 
@@ -141,8 +149,65 @@ void Backups::Restore(Command& command, Machine& machine) {
     command.wanted.timeline = command.timeline;
     revisions = Build(command, config, *disk);
   }
+  Install(command, revisions, std::move(disk), machine);
+}
+
+void Backups::Recover(Command command, Machine& machine) {
+  if (command.file < 0) command.wanted.timeline = command.timeline;
+  auto disk = std::make_unique<MachineDisk>();
+  const absl::StatusOr<server::RestoredRevisions> revisions = BuildSuccessor(command, machine, *disk);
+  Install(command, revisions, std::move(disk), machine);
+}
+
+absl::StatusOr<server::RestoredRevisions> Backups::BuildSuccessor(const Command& command, Machine& machine,
+                                                                  MachineDisk& disk) {
+  const server::Config config = machine.Settings();
+  ImmediateExecutor apply(world_.scheduler().clock());
+  const std::unique_ptr<base::Executor> tool = world_.scheduler().NewExecutor("tool");
+  archive::RecoveryPlanner planner(*archive_);
+  server::Evidence evidence{
+      .source = {}, .is_own_archive = command.file < 0, .own_timelines = *planner.AllListed()};
+  const std::optional<server::MemberFacts> old = server::ReadMemberFacts(
+      SimulatedDiskOptions(config, machine.disk()), machine.disk().fs(), {apply, *tool});
+  if (old) evidence.old_data = old->past;
+
+  MachineDisk scratch;
+  absl::StatusOr<std::unique_ptr<base::File>> file;
+  if (command.file < 0) {
+    const absl::StatusOr<server::Recovered> replayed =
+        server::Recover(planner, command.wanted, {}, {scratch.fs(), "/", scratch.EngineOpener()},
+                        {apply, *tool}, server::AlwaysGoOn);
+    if (!replayed.ok()) return replayed.status();
+    file = scratch.fs().Open(replayed->path, base::FileSystem::Mode::kRead);
+    evidence.source_archive =
+        server::PastInArchive(evidence.own_timelines, evidence.own_timelines.back()->name.cluster_id);
+  } else {
+    file = storage_.Open(files_[command.file].path, base::FileSystem::Mode::kRead);
+  }
+  const absl::StatusOr<server::BackupFacts> facts =
+      file.ok() ? server::ReadBackupFacts(**file) : file.status();
+  if (!facts.ok()) return facts.status();
+  evidence.source = *facts;
+  const server::Past past = server::PastOf(config, evidence);
+
+  server::StagedDirectory target(config.data_dir, "", disk.fs());
+  if (absl::Status begun = target.Begin(); !begun.ok()) return begun;
+  const auto choose = [&](int64_t in_backup) {
+    return server::FirstStateOfSuccessor(past, in_backup, std::nullopt,
+                                         archive::ToWallTime(world_.scheduler().clock().Wall()),
+                                         random_.Next());
+  };
+  const absl::StatusOr<server::RestoredRevisions> revisions =
+      server::BuildRestoredMember(**file, server::SuccessorIdentity(config, past, random_.Next()), choose,
+                                  target, disk.fs(), *tool, *tool, server::AlwaysGoOn, disk.EngineOpener());
+  const absl::Status published = revisions.ok() ? target.Publish() : revisions.status();
+  return published.ok() ? revisions : published;
+}
+
+void Backups::Install(Command& command, const absl::StatusOr<server::RestoredRevisions>& revisions,
+                      std::unique_ptr<MachineDisk> disk, Machine& machine) {
   const absl::StatusOr<StoreState> state =
-      revisions.ok() ? StateOnDisk(config, *disk, world_.scheduler()) : revisions.status();
+      revisions.ok() ? StateOnDisk(machine.Settings(), *disk, world_.scheduler()) : revisions.status();
   if (!state.ok()) return world_.verdict().Fail("restore", state.status().ToString());
   world_.Count(
       command.file < 0                       ? Occurrence::kFromArchive

@@ -1,4 +1,4 @@
-// The operator's backup files, and the restores of `kvutl snapshot restore` and `kvutl restore`.
+// The operator's backup files, and the restores of `kvutl recover`, `kvutl snapshot restore` and `kvutl restore`.
 //
 // Thread-compatible. Restore may run the simulation. Borrows the fleet.
 #pragma once
@@ -11,6 +11,7 @@
 
 #include "operator/fleet.h"
 #include "server/archive/recovery_plan.h"
+#include "server/restore/restored_member.h"
 #include "server/restore/staged_directory.h"
 #include "support/mem_file_system.h"
 
@@ -37,6 +38,8 @@ class Backups {
   Command Draw(bool for_minority, bool at_rest);
   // Replaces the disk of a machine by one with a restored member. REQUIRES: the machine has no process.
   void Restore(Command& command, Machine& machine);
+  // The same with a successor, whose first start alone looks for a quorum.
+  void Recover(Command command, Machine& machine);
 
  private:
   struct File {
@@ -53,6 +56,10 @@ class Backups {
                                                              const server::RestoredIdentity& identity,
                                                              server::StagedDirectory& target,
                                                              MachineDisk& disk);
+  absl::StatusOr<server::RestoredRevisions> BuildSuccessor(const Command& command, Machine& machine,
+                                                           MachineDisk& disk);
+  void Install(Command& command, const absl::StatusOr<server::RestoredRevisions>& revisions,
+               std::unique_ptr<MachineDisk> disk, Machine& machine);
 
   Fleet& fleet_;
   World& world_;

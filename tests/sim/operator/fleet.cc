@@ -48,6 +48,8 @@ Fleet::Fleet(World& world)
   base::Random random = world.RandomFor("fleet");
   surroundings_.common = DrawSettings(random);
   KVD_CHECK(archive_.CreateDirs(kArchiveDirectory).ok(), "an empty file system takes a directory");
+  // The scheduler begins in 2023, and a recovery takes such a clock for a wrong one.
+  if (world.RandomFor("clock").Chance(0.8)) world.scheduler().StepWallClock(std::chrono::years(4));
   const size_t size = DrawSize(random);
   for (size_t i = 0; i < size; ++i) machines_.emplace_back(surroundings_, i).flags.url = NewUrl();
   for (Machine& machine : machines_) SetFounderFlags(machine, "first");

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
 #include "operator/start_environment.h"
@@ -93,7 +94,7 @@ void MemberProcess::RunStart() {
   disk_.fs().SetFaultHook(nullptr);
   if (end_ || started.ok()) return;
   Finish(End::Kind::kRefused, started);
-  if (absl::IsCancelled(started)) return;
+  if (absl::IsCancelled(started) || absl::StrContains(started.message(), "was cancelled, because")) return;
   if (const std::string after = disk_.Fingerprint("/"); after != before) {
     world_.Note(absl::StrCat("before the start:\n", before, "after it:\n", after));
     world_.verdict().Fail(

@@ -1,6 +1,7 @@
 #include "operator/steps.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -65,7 +66,7 @@ void Steps::Prepare() {
 
 void Steps::TakeOne() {
   // A single member has no minority, and cannot leave.
-  const uint64_t dice = random_.Below(fleet_.machines().size() == 1 ? 10 : 24);
+  const uint64_t dice = random_.Below(fleet_.machines().size() == 1 ? 10 : 30);
   if (dice < 6) return Restore();
   if (dice < 8) return Force(*Pick(1).front(), /*may_give_up=*/true);
   if (dice < 9) return MoveOne();
@@ -75,7 +76,9 @@ void Steps::TakeOne() {
   if (dice < 17) return Leave();
   if (dice < 18) return WipeMajority();
   if (dice < 20) return Differ();
-  FailOver();
+  if (dice < 24) return FailOver();
+  if (dice < 25) return RecoverBesideQuorum();
+  Recover();
 }
 
 void Steps::EmptyDisk(Machine& machine) {
@@ -248,6 +251,7 @@ void Steps::FailOver() {
   for (size_t i = 0; i < 2; ++i) fleet_.network().Cut(fleet_.machines().size() + i, chosen.number());
   chosen.care.held = true;
   const uint64_t old_history = chosen.history();
+  const uint64_t term = chosen.node()->term();
   world_.RunFor(seconds(6));
   kvdpb::FailoverRequest request;
   request.set_confirmed(true);
@@ -261,16 +265,75 @@ void Steps::FailOver() {
   chosen.disk().choice = choice;
   if (!TryStart(chosen, {.power_loss_at_write = random_.Below(100)}) && !TryStart(chosen, {}))
     return world_.verdict().Fail("failover", "the successor does not start: " + fleet_.Describe());
-  fleet_.Want(choice);
-  chosen.Trust();
+  CheckSuccessor(chosen, old_history, term);
+}
+
+void Steps::CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term) {
+  if (!world_.RunUntil([&] { return successor.serving() != nullptr; }, seconds(10)))
+    return world_.verdict().Fail("successor", "it does not serve: " + fleet_.Describe());
+  if (successor.node()->term() <= term) world_.verdict().Fail("successor", "the term has fallen");
+  fleet_.Want(successor.disk().choice);
+  successor.Trust();
   Pause(seconds(4));
   fleet_.network().Heal();
   for (Machine& machine : fleet_.machines()) machine.care.held = false;
-  world_.RunFor(seconds(3));
+  world_.RunFor(seconds(4));
   for (const Machine& machine : fleet_.machines()) {
     if (machine.history() == old_history)
-      world_.verdict().Fail("failover", machine.name() + " goes on in the old history");
+      world_.verdict().Fail("successor", machine.name() + " goes on in the old history");
   }
+}
+
+void Steps::Recover() {
+  caretaker_.Settle();
+  if (world_.verdict().failed()) return;
+  const Machines chosen = Pick(random_.Chance(0.5) ? 1 : random_.Between(2, fleet_.machines().size()));
+  world_.Count(chosen.size() == 1 ? Occurrence::kRecoverOne : Occurrence::kRecoverSeveral);
+  const uint64_t old_history = chosen.front()->history();
+  const uint64_t term = chosen.front()->node()->term();
+  for (Machine& machine : fleet_.machines()) {
+    machine.care.suspect = true;
+    Hold(machine);
+  }
+  const Backups::Command command = backups_.Draw(/*for_minority=*/false, /*at_rest=*/true);
+  for (Machine* machine : chosen) {
+    backups_.Recover(command, *machine);
+    Pause(seconds(1));
+  }
+  // A read replica still believes in its leader for a moment.
+  world_.RunFor(seconds(3));
+  for (Machine* machine : Pick(fleet_.machines().size())) {
+    if (std::ranges::count(chosen, machine) == 0 || world_.verdict().failed()) continue;
+    machine->Start({});
+    Pause(std::chrono::milliseconds(600));
+  }
+  std::set<Machine*> served;
+  world_.RunUntil(
+      [&] {
+        for (Machine* machine : chosen) {
+          if (machine->serving() != nullptr) served.insert(machine);
+        }
+        return std::ranges::all_of(chosen,
+                                   [&](Machine* one) { return served.contains(one) || !one->has_process(); });
+      },
+      seconds(60));
+  if (served.size() != 1)
+    return world_.verdict().Fail("successor",
+                                 absl::StrCat(served.size(), " have served: ", fleet_.Describe()));
+  CheckSuccessor(**served.begin(), old_history, term);
+}
+
+void Steps::RecoverBesideQuorum() {
+  caretaker_.Settle();
+  if (world_.verdict().failed()) return;
+  Machine& machine = *Pick(1).front();
+  world_.Count(Occurrence::kRecoverBesideQuorum, machine.name());
+  Hold(machine);
+  caretaker_.AwaitWriteOnOthers();
+  backups_.Recover(backups_.Draw(/*for_minority=*/true, /*at_rest=*/false), machine);
+  machine.care.suspect = true;
+  if (TryStart(machine, {})) world_.verdict().Fail("successor", "it starts beside a quorum");
+  machine.care.held = false;
 }
 
 void Steps::Leave() {

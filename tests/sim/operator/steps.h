@@ -51,6 +51,11 @@ class Steps {
   void Force(Machine& survivor, bool may_give_up);
   // A majority is down, or goes on behind a cut link.
   void FailOver();
+  // `kvutl recover`, perhaps on several machines at once, with old machines that boot afterwards.
+  void Recover();
+  void RecoverBesideQuorum();
+  // Lets the old machines run, and checks what a successor promises. `term`: of the old history.
+  void CheckSuccessor(Machine& successor, uint64_t old_history, uint64_t term);
   void Leave();
   void MoveOne();
   void FailStart();

@@ -30,6 +30,12 @@ std::string_view NameOf(Occurrence what) {
       return "step: restore all members";
     case Occurrence::kRestoreAgain:
       return "step: restore the same backup again";
+    case Occurrence::kRecoverOne:
+      return "step: recover one machine";
+    case Occurrence::kRecoverSeveral:
+      return "step: recover several machines";
+    case Occurrence::kRecoverBesideQuorum:
+      return "step: recover beside a quorum";
     case Occurrence::kFailover:
       return "step: fail over";
     case Occurrence::kForce:

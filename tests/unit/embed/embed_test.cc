@@ -466,7 +466,7 @@ TEST_P(EmbedTest, Snapshot_IsRestored) {
   EXPECT_EQ(client().admin().Snapshot(directory / "none/backup").Get().status().code(), Code::kNotFound);
 
   const kvd::Member::Options options{.data_dir = directory / "data"};
-  EXPECT_EQ(Must(kvd::Member::Restore(file, options)), revision + 1'000'000'000);
+  EXPECT_GE(Must(kvd::Member::Restore(file, options)), revision + 1'000'000'000);
   EXPECT_EQ(kvd::Member::Restore(file, options).status().code(), Code::kAlreadyExists);
   EXPECT_EQ(Text(Must(Must(kvd::Member::Start(options))->client().List("k"))), "k=v");
   std::fstream(file, std::ios::in | std::ios::out).seekp(bytes - 32) << "not the hash";

@@ -570,6 +570,61 @@ TEST(Restore, OfThreeMembers_MakesOneCluster_WhichRepairsADamagedMember) {
   EXPECT_EQ(Text(Must(members[0]->client().Read("k", {.serializable = true})).kvs), "k=v");
 }
 
+// The first one founds the store, and has no addresses to join.
+std::vector<Member::Options> ThreeThatJoin(const Directory& directory) {
+  const Strings all = {FreeAddress(), FreeAddress(), FreeAddress()};
+  std::vector<Member::Options> options;
+  for (const std::string& address : all) {
+    options.push_back({.data_dir = directory / std::to_string(options.size()),
+                       .peer_url = address,
+                       .start_timeout = kPatient.timeout,
+                       .join_urls = options.empty() ? Strings() : all});
+  }
+  return options;
+}
+
+TEST(Restore, OfAllMembersThatJoin_StartsOneOfThem) {
+  const Directory directory;
+  Must(Must(Member::Start({}))->client().admin().Snapshot(directory / "backup"));
+  const std::vector<Member::Options> all = ThreeThatJoin(directory);
+  for (const Member::Options& options : all) Must(Member::Restore(directory / "backup", options));
+  const auto first = Must(Member::Start(all[0]));
+  EXPECT_EQ(Member::Start(all[1]).status().code(), Code::kFailedPrecondition);
+  EXPECT_EQ(Member::Recover(directory / "backup", all[1]).status().code(), Code::kFailedPrecondition);
+  first->Stop();
+  Must(Member::Recover(directory / "backup", all[1]));
+  auto starting = Member::StartAsync(all[1]);
+  const auto third = Member::Start(all[2]);
+  EXPECT_NE(starting.Get().ok(), third.ok());
+}
+
+TEST(FailOver, IsCancelledByAMajority_AndOtherwiseEndsIt) {
+  const Directory directory;
+  std::vector<Member::Options> all = ThreeThatJoin(directory);
+  std::vector<std::unique_ptr<Member>> members(3);
+  for (size_t i = 0; i < 3; ++i) members[i] = Must(Member::Start(all[i]));
+  Must(members[0]->client().Put("k", "v"));
+  EXPECT_EQ(Member::FailOver(all[0]).status().code(), Code::kUnavailable);
+  members[0]->Stop();
+  EXPECT_EQ(Member::FailOver(all[0]).status().code(), Code::kFailedPrecondition);
+
+  for (const auto& member : members) member->Stop();
+  for (int twice = 0; twice < 2; ++twice) EXPECT_EQ(Must(Member::FailOver(all[0])), 2);
+  auto starting = Member::StartAsync(all[1]);
+  members[2] = Must(Member::Start(all[2]));
+  members[1] = Must(std::move(starting));
+  EXPECT_EQ(Member::Start(all[0]).status().code(), Code::kFailedPrecondition);
+  members[0] = Must(Member::Start(all[0]));
+  EXPECT_EQ(Must(members[0]->client().admin().ListMembers(false, kPatient)).size(), 3);
+
+  for (const auto& member : members) member->Stop();
+  Must(Member::FailOver(all[0]));
+  members[0] = Must(Member::Start(all[0]));
+  EXPECT_EQ(Member::Start(all[1]).status().code(), Code::kFailedPrecondition);
+  std::filesystem::rename(all[1].data_dir, directory / "aside");
+  EXPECT_EQ(Text(Must(Must(Member::Start(all[1]))->client().List("", 0, kPatient))), "k=v");
+}
+
 // Runs until SIGTERM.
 int RunFirstOfThree(const std::string& data_dir, const Strings& addresses) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);

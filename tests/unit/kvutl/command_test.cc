@@ -168,8 +168,8 @@ TEST_F(KvutlTest, SecondRestore_BesideTheUsedDirectory_NamesARaiseThatWorks) {
   {
     // A write that only the log has, as after a crash.
     const server::MemberDisk::State state = Start(In("data"));
-    const wal::HardState hard{.term = 2, .vote = 0, .commit = 2};
-    ASSERT_TRUE(state.wal->Append(&hard, {{{.index = 2, .term = 2, .type = 0, .data = {}}}}).ok());
+    const wal::HardState hard{.term = state.hard.term, .vote = 0, .commit = 2};
+    ASSERT_TRUE(state.wal->Append(&hard, {{{.index = 2, .term = hard.term, .type = 0, .data = {}}}}).ok());
     ASSERT_TRUE(state.wal->Sync().ok());
   }
   disk_.reset();

@@ -3,42 +3,44 @@
 #include <algorithm>
 
 #include "absl/strings/str_join.h"
-#include "base/io_error.h"
-#include "base/strings.h"
+#include "base/log.h"
 #include "server/membership/founders.h"
-#include "server/membership/member_files.h"
+#include "server/node/cluster/founder_notices.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {
+namespace {
 
-absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir) {
-  const std::string path = base::JoinPath(member_dir, file_name::kFailover);
-  const absl::StatusOr<std::string> bytes = base::ReadFile(fs, path);
-  if (!bytes.ok() && !absl::IsNotFound(bytes.status())) return bytes.status();
-  FailoverRecord record;
-  if (!record.ParseFromString(bytes.value_or(""))) return absl::DataLossError(path + " is damaged");
-  return record;
+constexpr base::Nanos kStandingInterval = std::chrono::milliseconds(500);
+constexpr base::Nanos kStandingTimeout = std::chrono::seconds(2);
+
+bool HaveCommonUrl(const auto& a, const auto& b) {
+  return std::find_first_of(a.begin(), a.end(), b.begin(), b.end()) != a.end();
 }
 
-absl::StatusOr<FailoverRecord> ReadFailover(base::FileSystem& fs, const std::string& member_dir) {
-  const absl::StatusOr<FailoverRecord> record = TryReadFailover(fs, member_dir);
-  return record.ok() || base::CanPass(record.status()) ? record : FailoverRecord();
+// The notice of kvd 0.4 and 0.5 names one history, and says nothing of its sender.
+kvdpb::Standing StandingIn(const FailoverRecord& message) {
+  kvdpb::Standing standing = message.standing();
+  if (!message.has_standing() && message.former_size() == 1 && message.state() >= FailoverRecord::SUPERSEDED)
+    standing.mutable_succession()->add_superseded(message.former(0).history());
+  return standing;
 }
 
-absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir,
-                           const FailoverRecord& record) {
-  return base::WriteFileAtomically(fs, base::JoinPath(member_dir, file_name::kFailover),
-                                   record.SerializeAsString());
+// For a member of kvd 0.4 or 0.5 at `url`. Every other round names the last history, and the rest take turns.
+void AddOldNotice(const std::string& url, uint64_t round, FailoverRecord& message) {
+  const Succession& succession = message.standing().succession();
+  if (message.standing().is_tentative() || succession.superseded().empty()) return;
+  const uint64_t turn = round % 2 == 0 ? 0 : round / 2 % static_cast<uint64_t>(succession.superseded_size());
+  const uint64_t history = succession.superseded(static_cast<int>(turn));
+  const bool survives =
+      history == succession.survivors_history() && HaveCommonUrl(succession.survivor_urls(), std::set{url});
+  message.set_state(survives ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
+  message.add_former()->set_history(history);
 }
 
-std::string FailoverMessage(const FailoverRecord& record) {
-  if (record.state() == FailoverRecord::PENDING) return "`kvctl failover` has chosen this member";
-  return base::StrCat("the cluster has failed over to the member at ",
-                      absl::StrJoin(record.successor_urls(), ","),
-                      ", and the data of this member may have writes that the cluster lacks");
-}
+}  // namespace
 
 Failover::Failover(Node& node, PeerNetwork& network, base::FileSystem& fs, std::string member_dir,
                    std::function<void(const FailoverRecord&)> on_end)
@@ -50,31 +52,31 @@ Failover::Failover(Node& node, PeerNetwork& network, base::FileSystem& fs, std::
 
 absl::Status Failover::Load() {
   const absl::StatusOr<FailoverRecord> record = ReadFailover(fs_, member_dir_);
-  if (record.ok()) record_ = *record;
-  return record.status();
+  if (!record.ok()) return record.status();
+  {
+    const base::MutexLock lock(mutex_);
+    record_ = *record;
+    unasked_.insert(record_.old_urls().begin(), record_.old_urls().end());
+  }
+  LoadSuccession();
+  return absl::OkStatus();
+}
+
+void Failover::LoadSuccession() {
+  Succession succession = SuccessionIn(node_.store(), node_.cluster_id());
+  const base::MutexLock lock(mutex_);
+  // Only the file has the failovers of kvd 0.4 and 0.5.
+  if (record_.state() == FailoverRecord::SUCCESSOR) AddFormerMembers(record_, succession);
+  succession_ = std::move(succession);
 }
 
 std::string Failover::Refusal() const {
-  if (has_ended_) return "a failover is under way";
+  if (const base::MutexLock lock(mutex_); has_ended_) return "a failover is under way";
   if (node_.trust() == Trust::kDiffers || node_.repair().wanted())
     return "its data are damaged, or differ from those of the majority";
   if (node_.history().id() == 0 || !HasRun(node_.cluster().View()->Find(node_.member_id())))
     return "it has never caught up with the cluster";
   return "";
-}
-
-// The members of earlier failovers may still return too.
-FailoverRecord Failover::PendingRecord(const kvdpb::FailoverRequest& request) const {
-  FailoverRecord record = record_;
-  record.set_state(FailoverRecord::PENDING);
-  for (const Member& member : node_.cluster().View()->Members()) {
-    if (member.id == node_.member_id()) continue;
-    FailoverRecord::Former& former = *record.add_former();
-    for (const std::string& url : member.peer_urls) former.add_peer_urls(url);
-    former.set_history(node_.history().id());
-    former.set_survives(std::count(request.survivors().begin(), request.survivors().end(), member.id) > 0);
-  }
-  return record;
 }
 
 void Failover::Request(const kvdpb::FailoverRequest& request,
@@ -87,38 +89,95 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
       response.set_has_leader(node_.time_without_leader() < 2 * node_.options().ElectionTimeout());
       response.set_refusal(response.has_leader() ? "it has a leader, or has just lost it" : Refusal());
       if (!request.confirmed() || !response.refusal().empty()) return reply(response);
-      const FailoverRecord record = PendingRecord(request);
+      FailoverRecord record;
+      {
+        const base::MutexLock lock(mutex_);
+        record = PendingFailover(record_, node_.cluster().View()->Members(), node_.member_id(),
+                                 node_.history().id(),
+                                 std::set<uint64_t>(request.survivors().begin(), request.survivors().end()));
+      }
       response.set_refusal(std::string(WriteFailover(fs_, member_dir_, record).message()));
-      has_ended_ = response.refusal().empty();
       reply(response);
+      const base::MutexLock lock(mutex_);
+      if (!response.refusal().empty() || std::exchange(has_ended_, true)) return;
       constexpr std::chrono::milliseconds kForResponse{200};
-      if (has_ended_) node_.background().PostAfter(kForResponse, [this, record] { on_end_(record); });
+      node_.background().PostAfter(kForResponse, [this, record] { on_end_(record); });
     });
   });
 }
 
-PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
-  FailoverRecord notice;
-  if (request.method != "POST" || !notice.ParseFromString(request.body) || notice.former_size() != 1 ||
-      (notice.state() != FailoverRecord::SUPERSEDED && notice.state() != FailoverRecord::REJOINS))
-    return {400, "not a notice\n"};
-  const uint64_t ended = notice.former(0).history();
-  if (node_.history().id() == 0 || ended != node_.history().id()) {
-    const auto had_it = [ended](const FailoverRecord::Former& former) { return former.history() == ended; };
-    if (std::any_of(record_.former().begin(), record_.former().end(), had_it)) {
-      const base::MutexLock lock(mutex_);
-      rival_ = absl::StrJoin(notice.successor_urls(), ",");
-      rival_seen_ = node_.background().clock().Monotonic();
-    }
-    return {409, "another history\n"};
+FailoverRecord Failover::OwnMessage() const {
+  FailoverRecord message;
+  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  if (const Member* const own = view->Find(view->local_id)) {
+    for (const std::string& url : own->peer_urls) message.add_successor_urls(url);
   }
-  node_.background().Post([this, notice] {
-    if (std::exchange(has_ended_, true)) return;
+  kvdpb::Standing& standing = *message.mutable_standing();
+  if (has_ended_) return message;
+  standing.set_cluster_id(node_.cluster_id());
+  standing.set_history(node_.history().id());
+  standing.set_is_tentative(record_.is_tentative());
+  standing.set_has_leader(node_.replica().has_leader());
+  *standing.mutable_succession() = succession_;
+  return message;
+}
+
+bool Failover::Meet(const FailoverRecord& message) {
+  const FailoverRecord own_message = OwnMessage();
+  const kvdpb::Standing& own = own_message.standing();
+  kvdpb::Standing other = StandingIn(message);
+  if (HaveCommonUrl(record_.join_urls(), message.successor_urls())) other.set_cluster_id(own.cluster_id());
+  const Succession& theirs = other.succession();
+  if (Yields(own, other)) {
+    Yield(message, message.has_standing()
+                       ? theirs.survivors_history() == own.history() &&
+                             HaveCommonUrl(theirs.survivor_urls(), own_message.successor_urls())
+                       : message.state() == FailoverRecord::REJOINS);
+    return false;
+  }
+  if (Yields(other, own)) return true;
+  const bool serves_beside = message.has_standing()
+                                 ? other.cluster_id() == own.cluster_id() && other.has_leader() &&
+                                       other.history() != 0 && other.history() != own.history()
+                                 : SharePredecessor(succession_, theirs);
+  if (serves_beside && own.has_leader() && own.history() != 0) {
+    rival_ = absl::StrJoin(message.successor_urls(), ",");
+    rival_seen_ = node_.background().clock().Monotonic();
+  }
+  return false;
+}
+
+void Failover::Yield(const FailoverRecord& message, bool survives) {
+  has_ended_ = true;
+  FailoverRecord record = record_;
+  record.set_state(survives ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
+  *record.mutable_successor_urls() = message.successor_urls();
+  *record.mutable_standing() = StandingIn(message);
+  node_.background().Post([this, record] {
     // Without the record, the next notice stops the member again.
-    WriteFailover(fs_, member_dir_, notice).IgnoreError();
-    on_end_(notice);
+    WriteFailover(fs_, member_dir_, record).IgnoreError();
+    on_end_(record);
   });
-  return {};
+}
+
+PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
+  FailoverRecord message;
+  if (request.method != "POST" || !message.ParseFromString(request.body) ||
+      (!message.has_standing() && !StandingIn(message).has_succession()))
+    return {400, "not a notice\n"};
+  const base::MutexLock lock(mutex_);
+  Meet(message);
+  return {200, OwnMessage().SerializeAsString()};
+}
+
+bool Failover::is_tentative() const {
+  const base::MutexLock lock(mutex_);
+  return record_.is_tentative();
+}
+
+Succession Failover::succession() const {
+  const base::MutexLock lock(mutex_);
+  return succession_;
 }
 
 std::string Failover::Rival() const {
@@ -128,35 +187,81 @@ std::string Failover::Rival() const {
 }
 
 bool Failover::Awaits(const std::vector<std::string>& peer_urls) const {
-  return std::any_of(
-      record_.former().begin(), record_.former().end(), [&](const FailoverRecord::Former& former) {
-        return former.survives() && std::is_permutation(peer_urls.begin(), peer_urls.end(),
-                                                        former.peer_urls().begin(), former.peer_urls().end());
-      });
+  const base::MutexLock lock(mutex_);
+  return HaveCommonUrl(succession_.survivor_urls(), peer_urls);
+}
+
+std::set<std::string> Failover::UrlsToTell() const {
+  std::set<std::string> urls;
+  {
+    const base::MutexLock lock(mutex_);
+    if (record_.is_tentative()) return unasked_;
+    urls.insert(succession_.peer_urls().begin(), succession_.peer_urls().end());
+  }
+  for (const Member& member : node_.cluster().View()->Members()) {
+    if (member.id == node_.member_id() || network_.ActiveSince(member.id)) {
+      for (const std::string& url : member.peer_urls) urls.erase(url);
+    } else if (!member.is_learner) {
+      urls.insert(member.peer_urls.begin(), member.peer_urls.end());
+    }
+  }
+  return urls;
+}
+
+void Failover::Tell(const std::string& url) {
+  FailoverRecord message;
+  {
+    const base::MutexLock lock(mutex_);
+    if (has_ended_ || !in_flight_.insert(url).second) return;
+    message = OwnMessage();
+  }
+  AddOldNotice(url, sent_[url]++, message);
+  network_.Ask({url},
+               {"POST", std::string(peer_path::kSuccessor), message.SerializeAsString(), kStandingTimeout},
+               [this, url](const absl::StatusOr<PeerAnswer>& response) { OnResponse(url, response); });
+}
+
+void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswer>& response) {
+  const Founders& founders = node_.options().founders;
+  // A machine without data responds so. Its settings may name none of today's members.
+  if (response.ok() && response->status == 404 && !founders.members.empty() && !is_tentative())
+    SendFounderNotice(founders, *node_.cluster().View(), {url}, network_,
+                      [](const absl::StatusOr<PeerAnswer>&) {});
+  FailoverRecord message;
+  const bool has_message =
+      response.ok() && response->status == 200 && message.ParseFromString(response->body);
+  const base::MutexLock lock(mutex_);
+  in_flight_.erase(url);
+  // A member that should have stopped but has not may be about to serve. The next round shows that.
+  if (!has_message || !Meet(message)) unasked_.erase(url);
+}
+
+void Failover::ConfirmIfAlone() {
+  FailoverRecord confirmed;
+  {
+    const base::MutexLock lock(mutex_);
+    // A later successor yields only to a member with a leader.
+    if (!record_.is_tentative() || has_ended_ || !unasked_.empty() || !node_.replica().has_leader()) return;
+    confirmed = record_;
+  }
+  confirmed.clear_is_tentative();
+  confirmed.clear_old_urls();
+  confirmed.clear_join_urls();
+  if (const absl::Status saved = WriteFailover(fs_, member_dir_, confirmed); !saved.ok()) {
+    KVD_LOG(kError, "cannot record that this member has taken over; trying again", {"error", saved});
+    return;
+  }
+  const base::MutexLock lock(mutex_);
+  if (!has_ended_) record_ = std::move(confirmed);
+  next_round_ = {};
 }
 
 void Failover::Check() {
+  ConfirmIfAlone();
   const base::Nanos now = node_.background().clock().Monotonic();
-  // The start of a successor changes its record only after this object has read it.
-  const bool is_successor =
-      record_.state() == FailoverRecord::PENDING || record_.state() == FailoverRecord::SUCCESSOR;
-  if (!is_successor || now < next_notice_) return;
-  next_notice_ = now + std::chrono::milliseconds(500);
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
-  const Member* const own = view->Find(view->local_id);
-  for (const FailoverRecord::Former& former : record_.former()) {
-    const std::vector<std::string> urls(former.peer_urls().begin(), former.peer_urls().end());
-    const Member* const present = FindByPeerUrls(*view, urls);
-    if (own == nullptr || (present != nullptr && network_.ActiveSince(present->id))) continue;
-    FailoverRecord notice;
-    notice.set_state(former.survives() ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
-    *notice.add_former() = former;
-    for (const std::string& url : own->peer_urls) notice.add_successor_urls(url);
-    network_.Ask(
-        urls,
-        {"POST", std::string(peer_path::kSuccessor), notice.SerializeAsString(), std::chrono::seconds(2)},
-        [](const absl::StatusOr<PeerAnswer>&) {});
-  }
+  if (now < next_round_) return;
+  next_round_ = now + kStandingInterval;
+  for (const std::string& url : UrlsToTell()) Tell(url);
 }
 
 }  // namespace kvd::server

@@ -13,6 +13,17 @@ constexpr base::Nanos kNoticeTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
+void SendFounderNotice(const Founders& founders, const ClusterView& view,
+                       const std::vector<std::string>& urls, PeerNetwork& network, PeerNetwork::Done done) {
+  const Member* own = view.Find(view.local_id);
+  if (own == nullptr) return;
+  Member notice;
+  notice.id = founders.cluster_id();
+  notice.peer_urls = own->peer_urls;
+  network.Ask(urls, {"POST", std::string(kFounderNoticePath), MemberToJson(notice), kNoticeTimeout},
+              std::move(done));
+}
+
 FounderNotices::FounderNotices(Founders founders, const Cluster& cluster, PeerNetwork& network,
                                base::Executor& background)
     : founders_(std::move(founders)),
@@ -31,16 +42,13 @@ void FounderNotices::Send() {
   const Member* own = view->Find(view->local_id);
   if (own == nullptr) return;
   WarnOfUnlisted(*view);
-  Member notice;
-  notice.id = founders_.cluster_id();
-  notice.peer_urls = own->peer_urls;
   for (size_t i = 0; i < founders_.members.size(); ++i) {
     const std::vector<std::string>& urls = founders_.members[i].peer_urls;
     const Member* member = FindByPeerUrls(*view, urls);
     if (member == own || (member != nullptr && network_.ActiveSince(member->id))) continue;
     if ((*sending_)[i].exchange(true)) continue;
-    network_.Ask(urls, {"POST", std::string(kFounderNoticePath), MemberToJson(notice), kNoticeTimeout},
-                 [sending = sending_, i](const absl::StatusOr<PeerAnswer>&) { (*sending)[i] = false; });
+    SendFounderNotice(founders_, *view, urls, network_,
+                      [sending = sending_, i](const absl::StatusOr<PeerAnswer>&) { (*sending)[i] = false; });
   }
 }
 

@@ -21,6 +21,10 @@
 
 namespace kvd::server {
 
+// One notice, to any address. Does nothing if `view` lacks this member.
+void SendFounderNotice(const Founders& founders, const ClusterView& view,
+                       const std::vector<std::string>& urls, PeerNetwork& network, PeerNetwork::Done done);
+
 class FounderNotices {
  public:
   // Sends nothing if `founders` is empty.

@@ -45,6 +45,7 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
       !(sender.ok() && failover_.Awaits(sender->peer_urls))) {
     return respond({403, "this member was not started with --initial-cluster-state=auto"});
   }
+  if (failover_.is_tentative()) return respond({503, "it was recovered, and does not serve yet"});
   if (HasOtherToken(request.body, founders_.token))
     return respond({412, "the store has another cluster_token"});
   const absl::StatusOr<Urls> urls =

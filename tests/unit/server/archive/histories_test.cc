@@ -92,6 +92,55 @@ TEST_F(ArchiveHistoriesTest, Successor_IsRestoredWithoutAFlag) {
   EXPECT_EQ(Source({std::nullopt, 20, ""}), "1");
 }
 
+TEST_F(ArchiveHistoriesTest, SupersededHistory_IsNoRival_UnlessItOutlastsItsSuccessor) {
+  Member& cut_off = Begin(1);
+  Run({&cut_off}, 30);
+  Member& successor = Begin(2, kRaiseStep);
+  successor.log.state.superseded = {1};
+  Run({&cut_off, &successor}, 30);
+  End(cut_off);
+  Member& booted = Begin(1);
+  Run({&booted, &successor}, 30);
+  End(booted);
+  Run({&successor}, 30);
+  ASSERT_THAT(Histories(), ElementsAre(1, 2, 1));
+  EXPECT_EQ(Source(), "2");
+  EXPECT_EQ(Source({std::nullopt, 20, ""}), "1");
+  End(successor);
+  Run({&Begin(1)}, 30);
+  EXPECT_THAT(Source(), HasSubstr("at the same time"));
+}
+
+TEST_F(ArchiveHistoriesTest, OfTwoRecoveries_TheLaterOneIsRestored) {
+  Member& earlier = Begin(2, kRaiseStep);
+  Member& later = Begin(3, 2 * kRaiseStep);
+  for (Member* member : {&earlier, &later}) member->log.state.superseded = {1};
+  earlier.log.state.recovered_at = kRaiseStep;
+  Run({&earlier, &later}, 30);
+  End(earlier);
+  Run({&later}, 30);
+  EXPECT_THAT(Source(), HasSubstr("at the same time")) << "a trial restore inherits the superseded histories";
+  later.log.state.recovered_at = 2 * kRaiseStep;
+  Run({&later}, 30);
+  EXPECT_EQ(Source(), "3");
+}
+
+TEST(ArchiveClusters, SeveralIds_AreOneCluster_OnlyAfterARestore) {
+  const auto timeline = [](uint64_t cluster, WallTime begun, int64_t restored_to) {
+    Timeline made;
+    made.name = {begun, cluster};
+    made.writer.restored_to = restored_to;
+    made.newest = Mark{9, restored_to + 9, begun + 100};
+    return made;
+  };
+  const Timeline first = timeline(1, 0, 0), beside = timeline(3, 50, 0), empty = timeline(3, 200, 0);
+  const Timeline restored = timeline(2, 400, kRaiseStep + 5);
+  EXPECT_TRUE(AreOfOneCluster({&first, &restored}));
+  EXPECT_TRUE(AreOfOneCluster({&first, &empty, &restored}));
+  EXPECT_FALSE(AreOfOneCluster({&first, &empty}));
+  EXPECT_FALSE(AreOfOneCluster({&first, &beside, &restored}));
+}
+
 TEST_F(ArchiveHistoriesTest, Trial_MakesEveryLaterPointAChoice) {
   Member& real = Begin(1);
   Run({&real}, 30);

@@ -1,4 +1,4 @@
-#include "recovery/recovery.h"
+#include "server/recovery/recovery.h"
 
 #include <algorithm>
 #include <functional>
@@ -9,8 +9,10 @@
 #include <vector>
 
 #include "base/file_system.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "server/archive/files.h"
+#include "server/archive/histories.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/database_import.h"
 #include "server/disk/databases.h"
@@ -177,7 +179,7 @@ absl::StatusOr<Recovered> Replay(RecoveryPlanner& planner, const RecoveryPlan& p
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases.Open(number);
   if (!store.ok()) return store.status();
   ChangeRelay relay(options.observer);
-  OfflineMachine machine(*std::move(store), executors);
+  OfflineMachine machine(*std::move(store), executors, plan.max_learners.value_or(options.max_learners));
   if (options.observer != nullptr) machine.store().AddObserver(relay);
   if (absl::Status loaded = machine.Load(std::bind_front(&ChangeRelay::OnUserWrite, &relay)); !loaded.ok())
     return loaded;
@@ -211,6 +213,29 @@ absl::StatusOr<Recovered> Recover(RecoveryPlanner& planner, const archive::Wante
     absl::StatusOr<Recovered> recovered = Replay(planner, *plan, options, files, executors, go_on);
     // A damaged file with a hash is noted too, but is not what a replay fails for.
     if (planner.damage().size() == damaged || recovered.status() != planner.damage().back()) return recovered;
+  }
+}
+
+std::vector<absl::Status> DamageSeen(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan) {
+  std::vector<absl::Status> damage = planner.damage();
+  if (const std::optional<archive::TimelineName> name = archive::TimelineName::Parse(plan.directory)) {
+    const absl::StatusOr<const archive::Timeline*> timeline = planner.Listed(*name);
+    if (timeline.ok() && !(*timeline)->newest_error.ok()) damage.push_back((*timeline)->newest_error);
+  }
+  return damage;
+}
+
+void WarnOfPredecessor(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan) {
+  const absl::StatusOr<std::vector<const archive::Timeline*>> all = planner.AllListed();
+  if (!all.ok()) return;
+  for (const archive::Timeline* own : *all) {
+    if (own->directory() != plan.directory) continue;
+    const archive::Timeline* const earlier = archive::PredecessorWithMore(*own, *all);
+    if (earlier == nullptr) return;
+    KVD_LOG(kWarn,
+            base::StrCat("an earlier history has higher revisions. If the cluster has lost its data and "
+                         "begun empty, restore it with ",
+                         archive::DescribeChoices({earlier}), " before the retention removes that"));
   }
 }
 

@@ -11,9 +11,9 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
-#include "recovery/recovery.h"
 #include "server/archive/recovery_plan.h"
 #include "server/archive/restored_revision.h"
+#include "server/recovery/recovery.h"
 
 namespace kvd::server {
 

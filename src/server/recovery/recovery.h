@@ -53,6 +53,7 @@ struct RecoveryOptions {
   bool compare = true;      // with the hashes that the cluster has recorded
   bool make_backup = true;  // false: the state is only built and compared
   ReplayObserver* observer = nullptr;
+  int64_t max_learners = 1;  // of the cluster, if the archive has not recorded it
 };
 struct Recovered {
   archive::RecoveryPlan plan;
@@ -75,5 +76,11 @@ absl::StatusOr<Recovered> Replay(archive::RecoveryPlanner& planner, const archiv
 absl::StatusOr<Recovered> Recover(archive::RecoveryPlanner& planner, const archive::Wanted& wanted,
                                   const RecoveryOptions& options, const RecoveryFiles& files,
                                   const RecoveryExecutors& executors, GoOn go_on);
+
+// The errors of the damaged files that a successful replay of the plan has done without.
+std::vector<absl::Status> DamageSeen(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan);
+
+// Logs a warning if the plan may be that of a cluster that has lost its data and begun empty.
+void WarnOfPredecessor(archive::RecoveryPlanner& planner, const archive::RecoveryPlan& plan);
 
 }  // namespace kvd::server

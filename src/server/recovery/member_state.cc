@@ -1,4 +1,4 @@
-#include "recovery/member_state.h"
+#include "server/recovery/member_state.h"
 
 #include <utility>
 

@@ -1,0 +1,159 @@
+#include "server/recovery/new_directory.h"
+
+#include <chrono>
+#include <future>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "base/executor.h"
+#include "base/io_error.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "base/strings.h"
+#include "server/restore/former_directories.h"
+#include "server/restore/repeated_revisions.h"
+
+namespace kvd::server {
+namespace {
+
+absl::StatusOr<std::vector<archive::Timeline>> ListOwnArchive(const Config& member) {
+  const absl::StatusOr<std::unique_ptr<archive::Target>> target =
+      archive::OpenTarget(member.backup_to, base::PosixFileSystem(),
+                          {.s3 = member.s3_access, .key_file = member.backup_encryption_key_file});
+  if (!target.ok()) return target.status();
+  archive::RecoveryPlanner planner(**target);
+  const absl::StatusOr<std::vector<const archive::Timeline*>> listed = planner.AllListed();
+  if (!listed.ok()) return listed.status();
+  std::vector<archive::Timeline> timelines;
+  for (const archive::Timeline* timeline : *listed) timelines.push_back(*timeline);
+  return timelines;
+}
+
+// A backup file has to be usable while the archive is unreachable, or its volume hangs.
+std::vector<archive::Timeline> OwnTimelines(const Config& member) {
+  if (member.backup_to.empty()) return {};
+  std::packaged_task<absl::StatusOr<std::vector<archive::Timeline>>()> list(
+      [member] { return ListOwnArchive(member); });
+  auto result = list.get_future();
+  auto thread = std::make_unique<base::ThreadExecutor>("archive-check");
+  thread->Post(std::move(list));
+  absl::StatusOr<std::vector<archive::Timeline>> timelines =
+      absl::DeadlineExceededError("it does not respond");
+  if (result.wait_for(std::chrono::seconds(20)) == std::future_status::ready) {
+    timelines = result.get();
+  } else {
+    (void)thread.release();  // its destructor would wait for the archive
+  }
+  if (timelines.ok()) return *std::move(timelines);
+  KVD_LOG(kWarn, "cannot list the archive of this member, which may have newer writes than the source",
+          {"archive", member.backup_to}, {"error", timelines.status()});
+  return {};
+}
+
+}  // namespace
+
+NewDirectory::NewDirectory(const RestoreRequest& request)
+    : request_(request),
+      target_(request.member.data_dir, request.member.wal_dir, base::PosixFileSystem(), request.in_place) {}
+
+absl::Status NewDirectory::Check() {
+  if (!target_.old_data()) return target_.CheckFree();
+  // The read takes the locks that target_ keeps from its check on.
+  const Config& member = request_.member;
+  absl::Status free =
+      StagedDirectory(member.data_dir, member.wal_dir, base::PosixFileSystem(), true).CheckFree();
+  if (!free.ok()) return free;
+  old_ = ReadLastData(*target_.old_data(), member);
+  // A service manager may have started the member for a moment.
+  if (old_ && absl::IsUnavailable(old_->failure) && !base::CanPass(old_->failure)) return old_->failure;
+  return target_.CheckFree();
+}
+
+std::string NewDirectory::NewerInOldData(int64_t revision) const {
+  if (!old_) return "";
+  if (old_->revision > revision) return base::StrCat("writes up to revision ", old_->revision);
+  const bool has_newer_users =
+      old_->history == source_.history && old_->auth_revision > std::max<uint64_t>(source_.auth_revision, 1);
+  return has_newer_users ? "later changes of users or roles" : "";
+}
+
+Past NewDirectory::ReadPast(const Source& source) const {
+  Evidence evidence{source_, source.archive, source.is_own_archive, old_ ? old_->past : Past()};
+  const std::vector<archive::Timeline> own = request_.voters || source.is_own_archive
+                                                 ? std::vector<archive::Timeline>()
+                                                 : OwnTimelines(request_.member);
+  for (const archive::Timeline& timeline : own) evidence.own_timelines.push_back(&timeline);
+  if (request_.voters) evidence.old_data.Add(request_.voters->members);
+  Past past = PastOf(request_.member, evidence);
+  if (request_.voters) past.cluster_id = request_.voters->cluster_id;
+  return past;
+}
+
+absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
+  absl::StatusOr<BackupFacts> facts = ReadBackupFacts(source.backup);
+  if (!facts.ok()) return facts.status();
+  source_ = *std::move(facts);
+  Past past = ReadPast(source);
+  identity_ = request_.voters.value_or(SuccessorIdentity(request_.member, past, base::SystemSeed()));
+  if (!request_.voters) {
+    if (absl::Status is_down = CheckNoQuorum(request_.member, past); !is_down.ok()) return is_down;
+    // The operator may have renamed the old directory.
+    for (const FormerDirectory& beside : DirectoriesBeyond(target_.data_dir(), identity_, past.revision)) {
+      past.Add(Past{.revision = beside.revision});
+    }
+  }
+  if (const std::string newer = source.newest_revision ? NewerInOldData(*source.newest_revision) : "";
+      old_ && !newer.empty()) {
+    return absl::FailedPreconditionError(
+        base::StrCat("the old data in ", old_->member_dir, " are newer than the archive: they have ", newer,
+                     ", and the archive ends at revision ", source.newest_revision.value_or(0),
+                     ". Nothing has changed. To keep those writes, start the members with their old data, "
+                     "and fail over if "
+                     "the quorum is lost. To drop them, repeat this with ",
+                     request_.member.library.is_embedded ? "to_revision=" : "--to-revision ",
+                     source.newest_revision.value_or(0)));
+  }
+
+  const auto choose = [&](int64_t in_backup) -> absl::StatusOr<FirstState> {
+    const archive::WallTime now = archive::ToWallTime(base::SystemClock().Wall());
+    if (!request_.voters)
+      return FirstStateOfSuccessor(past, in_backup, request_.given_raise, now, base::SystemSeed());
+    const absl::StatusOr<int64_t> raise = RaiseFor(target_, request_.given_raise, source.raise, in_backup);
+    if (!raise.ok()) return raise.status();
+    return FirstStateOfVoter(past, in_backup, *raise, now);
+  };
+  const auto advance = [&, size = source.backup.Size().value_or(0)] {
+    request_.on_progress(size);
+    return go_on();
+  };
+  base::ThreadExecutor syncing("syncing"), sorting("sorting");  // the second uses the first
+  const absl::StatusOr<RestoredRevisions> revisions = BuildRestoredMember(
+      source.backup, identity_, choose, target_, base::PosixFileSystem(), sorting, syncing, advance);
+  request_.on_progress(0);
+  if (!revisions.ok()) return revisions.status();
+  revisions_ = *revisions;
+  if (!request_.voters && !request_.given_raise) return absl::OkStatus();
+  return CheckRepeatedRevisions(target_, request_.given_raise, identity_, revisions_, source.raise);
+}
+
+absl::StatusOr<RestoredRevisions> NewDirectory::Publish() {
+  if (absl::Status wanted = request_.go_on(); !wanted.ok()) return wanted;
+  if (absl::Status published = target_.Publish(); !published.ok()) return published;
+  const std::string dropped = base::StrCat("writes after revision ", revisions_.in_backup, " are dropped");
+  if (old_ && !old_->failure.ok()) {
+    KVD_LOG(kWarn, "any " + dropped + ". The old data may have some, but cannot be read to their end",
+            {"error", old_->failure});
+  } else if (const std::string newer = NewerInOldData(revisions_.in_backup); !newer.empty()) {
+    KVD_LOG(kWarn, base::StrCat("the ", dropped, ". The old data have ", newer));
+  } else {
+    KVD_LOG(kInfo, "any " + dropped);
+  }
+  for (const Member& member : identity_.members) {
+    KVD_LOG(kInfo, "added member", {"cluster-id", base::HexId(identity_.cluster_id)},
+            {"added-peer-id", base::HexId(member.id)}, {"added-peer-peer-urls", member.peer_urls});
+  }
+  return revisions_;
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,196 @@
+#include "server/recovery/past.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "base/bytes.h"
+#include "base/executor.h"
+#include "server/disk/data_version.h"
+#include "server/disk/history_state.h"
+#include "server/disk/log_membership.h"
+#include "server/disk/log_records.h"
+#include "server/disk/member_disk.h"
+#include "server/lease/lease_record.h"
+#include "server/membership/peers_file.h"
+#include "server/restore/former_directories.h"
+#include "storage/image/image_reader.h"
+#include "wal/wal.h"
+
+namespace kvd::server {
+namespace {
+
+constexpr std::string_view kAuthRevisionKey = "authRevision";
+
+uint64_t StoredNumber(std::string_view value) {
+  return value.size() == sizeof(uint64_t) ? base::LoadBigEndian64(value.data()) : 0;
+}
+
+void NoteRow(std::string_view bucket, std::string_view key, std::string_view value, BackupFacts& facts) {
+  if (bucket == "auth" && key == kAuthRevisionKey) facts.auth_revision = StoredNumber(value);
+  if (bucket == "meta" && key == "term") facts.past.term = StoredNumber(value);
+  if (bucket.starts_with("members")) facts.member_ids.insert(ParseHexId(key).value_or(0));
+  if (bucket == "members") {
+    if (absl::StatusOr<Member> member = MemberFromJson(value); member.ok())
+      facts.members.push_back(*std::move(member));
+  } else if (bucket == "lease") {
+    const LeaseRecord lease = DecodeLeaseRecord(value).value_or(LeaseRecord());
+    facts.history = std::max(facts.history, HistoryOfLease(lease.id, lease.ttl_s));
+  } else if (bucket == "cluster" && key == kSuccessionKey) {
+    if (Succession succession; succession.ParseFromString(std::string(value))) facts.past.Add(succession);
+  }
+}
+
+// The store is on trial, so it keeps the effect of the entries in memory.
+absl::Status ReplayInMemory(MemberDisk::Contents contents, int64_t max_learners,
+                            const RecoveryExecutors& executors, MemberFacts& facts) {
+  const storage::Store& store = *contents.store;
+  std::vector<raft::Entry> entries;
+  if (contents.log != nullptr) {
+    facts.member_id = contents.member_id;
+    facts.past.Add(Past{.cluster_id = contents.cluster_id, .term = contents.log->hard_state.term});
+    entries = FromWal(contents.log->entries);
+    std::erase_if(entries, [&](const raft::Entry& entry) { return entry.index <= store.applied().index; });
+    entries = RemoveReplaced(std::move(entries), raft::Term(store.applied().term));
+  }
+  OfflineMachine machine(std::move(contents.store), executors, max_learners);
+  absl::Status status = machine.Load();
+  if (contents.log == nullptr) status.Update(absl::DataLossError("the log is missing"));
+  if (contents.source == MemberDisk::Source::kLog)
+    status.Update(absl::DataLossError("the database is missing"));
+  if (!entries.empty() && entries.front().index != store.applied().index + 1)
+    status.Update(absl::DataLossError("the log does not continue the database"));
+  if (status.ok() && !entries.empty() && !machine.TryApply(std::move(entries)))
+    status = absl::DataLossError("the database cannot apply the log");
+
+  facts.revision = store.current_revision();
+  if (std::string value; store.GetTable(storage::Table::kAuth, kAuthRevisionKey, &value))
+    facts.auth_revision = StoredNumber(value);
+  if (facts.history == 0) facts.history = NewestHistoryIn(store);
+  facts.members = MembersIn(store).members;
+  facts.past.Add(facts.members);
+  facts.past.Add(SuccessionIn(store, facts.past.cluster_id));
+  facts.past.Add(Past{.revision = facts.revision, .term = store.applied().term});
+  return store.damage().empty() ? status : absl::DataLossError(store.damage());
+}
+
+}  // namespace
+
+void Past::Add(const Past& other) {
+  if (cluster_id == 0) cluster_id = other.cluster_id;
+  histories.insert(other.histories.begin(), other.histories.end());
+  superseded.insert(other.superseded.begin(), other.superseded.end());
+  histories.erase(0);
+  superseded.erase(0);
+  for (const std::string& url : other.peer_urls) {
+    if (!url.starts_with(kNoUrl)) peer_urls.insert(url);
+  }
+  revision = std::max(revision, other.revision);
+  term = std::max(term, other.term);
+}
+
+void Past::Add(const Succession& succession) {
+  Add(Past{.cluster_id = succession.cluster_id(),
+           .histories = {succession.history()},
+           .superseded = std::set<uint64_t>(succession.superseded().begin(), succession.superseded().end()),
+           .peer_urls = std::set<std::string>(succession.peer_urls().begin(), succession.peer_urls().end()),
+           .revision = succession.revision()});
+}
+
+void Past::Add(const FailoverRecord& record) {
+  for (const FailoverRecord::Former& former : record.former()) {
+    superseded.insert(former.history());
+    peer_urls.insert(former.peer_urls().begin(), former.peer_urls().end());
+  }
+  peer_urls.insert(record.successor_urls().begin(), record.successor_urls().end());
+  histories.insert(record.standing().history());
+  Add(record.standing().succession());
+}
+
+void Past::Add(const std::vector<Member>& members) {
+  for (const Member& member : members)
+    Add(Past{.peer_urls = std::set(member.peer_urls.begin(), member.peer_urls.end())});
+}
+
+absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup) {
+  const auto reader = storage::image::ImageReader::Open(backup);
+  if (!reader.ok()) return reader.status();
+  BackupFacts facts;
+  for (const char* bucket : {"auth", "cluster", "lease", "members", "members_removed", "meta"}) {
+    const absl::Status read = (*reader)->ForEach(bucket, [&](std::string_view key, std::string_view value) {
+      NoteRow(bucket, key, value, facts);
+      return absl::OkStatus();
+    });
+    if (!read.ok() && !absl::IsNotFound(read)) return read;
+  }
+  facts.past.Add(facts.members);
+  facts.past.Add(Past{.histories = {facts.history}});
+  return facts;
+}
+
+Past PastInArchive(const std::vector<const archive::Timeline*>& timelines, uint64_t cluster_id) {
+  Past past;
+  for (const archive::Timeline* timeline : timelines) {
+    past.Add(Past{.revision = timeline->highest_revision()});
+    if (timeline->name.cluster_id != cluster_id) continue;
+    const std::vector<uint64_t>& superseded = timeline->writer.superseded;
+    past.Add(Past{.cluster_id = cluster_id,
+                  .histories = {timeline->history},
+                  .superseded = std::set(superseded.begin(), superseded.end())});
+  }
+  return past;
+}
+
+std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
+                                           const RecoveryExecutors& executors) {
+  const DataVersion version =
+      ReadDataVersion(fs, disk.member_dir).value_or(std::nullopt).value_or(DataVersion());
+  const FailoverRecord record = ReadFailover(fs, disk.member_dir).value_or(FailoverRecord());
+  const HistoryState history = version.history.value_or(HistoryState());
+  const bool has_data = version.member_id != 0 || fs.Exists(disk.backend_dir).value_or(true) ||
+                        fs.Exists(base::JoinPath(disk.snap_dir, file_name::kEtcdDatabase)).value_or(true);
+  if (!has_data || version.is_restored || (history.blank && history.origin != 0) ||
+      (record.is_restored() && record.is_tentative()))
+    return std::nullopt;
+
+  MemberFacts facts;
+  facts.member_dir = disk.member_dir;
+  facts.history = history.id;
+  facts.past.cluster_id = version.cluster_id;
+  DiskOptions options = disk;
+  options.may_drop_v2_data = true;
+  MemberDisk member(std::move(options), fs, executors.background);
+  absl::StatusOr<MemberDisk::Contents> contents = member.Read();
+  facts.failure = contents.status();
+  if (absl::IsDataLoss(facts.failure)) contents = member.Read(/*salvage=*/true);
+  if (contents.ok())
+    facts.failure.Update(ReplayInMemory(*std::move(contents), disk.settings.max_learners, executors, facts));
+  facts.past.Add(Past{.histories = {facts.history}});
+  facts.past.Add(ReadPeers(fs, disk.member_dir));
+  facts.past.Add(record);
+  // A failover that has not taken effect has superseded nobody.
+  if (record.state() == FailoverRecord::PENDING || record.is_tentative())
+    facts.past.histories.merge(std::exchange(facts.past.superseded, {}));
+  return facts;
+}
+
+std::optional<MemberFacts> ReadLastData(const OldData& old, const Settings& settings) {
+  base::ThreadExecutor apply("apply"), background("background");
+  const auto read = [&](DiskOptions disk) {
+    disk.settings.max_learners = settings.max_learners;
+    return ReadMemberFacts(disk, *base::NewStoreFileSystem(), {apply, background});
+  };
+  const std::vector<OldData::Place> places = old.Places();
+  std::optional<MemberFacts> last;
+  for (const OldData::Place& place : places) {
+    last = read(DiskOptionsFor(place.data_dir, place.wal_dir));
+    if (last && &place == places.data()) return last;
+    if (last) break;
+  }
+  std::optional<MemberFacts> aside =
+      read(DiskOptionsIn(MemberPath(places.front().data_dir) + ".broken",
+                         settings.wal_dir.empty() ? "" : settings.wal_dir + ".broken"));
+  return last && (!aside || aside->revision <= last->revision) ? last : aside;
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,69 @@
+// What backups, archives and data directories show of the earlier histories of a cluster. A recovery begins beyond all
+// of it (decision 48).
+//
+// Thread-safety: values, and functions of their arguments. They block, and change no file.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "server/archive/catalogue.h"
+#include "server/disk/disk_options.h"
+#include "server/recovery/succession.h"
+#include "server/replica/offline_machine.h"
+#include "server/restore/old_data.h"
+
+namespace kvd::server {
+
+struct Past {
+  // The union. The cluster ID stays if there is one.
+  void Add(const Past& other);
+  void Add(const Succession& succession);
+  void Add(const FailoverRecord& record);
+  void Add(const std::vector<Member>& members);
+
+  uint64_t cluster_id = 0;               // 0: unknown
+  std::set<uint64_t> histories = {};     // they may still run
+  std::set<uint64_t> superseded = {};    // by earlier recoveries
+  std::set<std::string> peer_urls = {};  // of the members of both
+  int64_t revision = 0;                  // the highest one
+  uint64_t term = 0;                     // likewise
+};
+
+struct BackupFacts {
+  Past past;  // without the revision, which takes a read of all keys
+  std::vector<Member> members;
+  std::set<uint64_t> member_ids;  // also of removed members
+  uint64_t history = 0;
+  uint64_t auth_revision = 0;
+};
+// Errors: kDataLoss if the file is not an intact database; those of the file.
+absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup);
+
+// The histories of this cluster, and the highest revision of all clusters.
+Past PastInArchive(const std::vector<const archive::Timeline*>& timelines, uint64_t cluster_id);
+
+// A stopped member, after all entries of its log. An entry that is not known to be committed may have been acknowledged.
+struct MemberFacts {
+  std::string member_dir;
+  Past past;
+  std::vector<Member> members;
+  uint64_t member_id = 0;
+  uint64_t history = 0;
+  int64_t revision = 0;
+  uint64_t auth_revision = 0;
+  absl::Status failure;  // why a part of the data cannot be read; the member may then have had more
+};
+// Nothing if there are no data, or only those of a restore that has never served. Holds the member's locks meanwhile:
+// `failure` is kUnavailable while the member runs.
+std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
+                                           const RecoveryExecutors& executors);
+// The data on which the member of this directory has last served. They may have been set aside by a restore, or by the
+// recipe for a lost disk.
+std::optional<MemberFacts> ReadLastData(const OldData& old, const Settings& settings);
+
+}  // namespace kvd::server

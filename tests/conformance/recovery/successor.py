@@ -1,0 +1,221 @@
+"""The rules of `kvutl recover`, one at a time.
+
+quorum: it refuses beside a quorum, and a copy of the cluster stops nobody.
+newer: it names the writes that it drops, also if only the log or damaged data have them.
+waiting: members without data wait beside it, and a cluster with other founders is not founded over the archive.
+3.7, 0.5.0: a member of this release of etcd or kvd passes on whom the cluster has superseded.
+"""
+import glob
+import os
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import kvd_releases, releases, testing
+from lib.cluster import Cluster, wait_until
+
+PATIENCE = 90
+
+
+def kvutl(args, *words):
+    return subprocess.run([testing.need_helper(args, "kvutl"), *words], capture_output=True, text=True, timeout=180, check=False)
+
+
+def recover(args, member, *words, fails=False):
+    done = kvutl(args, "recover", f"--data-dir={member.data_dir}", f"--name={member.name}",
+                 f"--initial-advertise-peer-urls={member.peer_url}", *words)
+    assert done.returncode == int(fails), done
+    return done.stderr
+
+
+def start(*members):
+    for member in members:
+        member.start()
+    for member in members:
+        member.wait_healthy()
+
+
+def exits_with(member, text):
+    assert member.ended(PATIENCE) == 1 and text in member.log_tail(1), member.log_tail()
+
+
+def save(cluster):
+    path = f"{cluster.directory}/backup.db"
+    cluster.kvctl("put", "precious", "data")
+    cluster.kvctl("snapshot", "save", path)
+    return path
+
+
+def quorum(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = cluster.members
+        backup = save(cluster)
+        assert "stop it first" in recover(args, first, backup, fails=True)
+        first.stop()
+        assert "has a quorum" in recover(args, first, backup, fails=True)
+        assert os.listdir(first.data_dir) == ["member"]
+
+        copy = cluster.spare("copy")
+        cluster.members.append(copy)
+        recover(args, copy, backup)
+        start(copy)
+        assert "data" in cluster.kvctl("get", "precious", endpoint=copy).stdout
+        testing.step("a quorum refuses the recovery of a member, but not that of a copy")
+
+        for member in others:
+            member.stop()
+        recover(args, first, backup)
+        start(*others)
+        first.start()
+        exits_with(first, "was cancelled")
+        cluster.kvctl("put", "later", "data", endpoint=others[0])
+        for member in others:
+            member.stop()
+        for first.extra_args in (["--force-new-cluster"], []):
+            first.start()
+            exits_with(first, "was cancelled")
+        testing.step("a quorum at the first start cancels the recovery for good")
+
+        recover(args, first, backup)
+        start(first)
+        for member in others:
+            member.start()
+            exits_with(member, "has failed over")
+        assert copy.healthy()
+    testing.step("a repeated recovery stops the old members")
+
+
+def with_archive(args, size):
+    cluster = Cluster(args.implementation, size)
+    archive = f"{cluster.directory}/archive"
+    os.mkdir(archive)
+    cluster.args = [f"--backup-to=file://{archive}", "--backup-sync-interval=1s", "--initial-cluster-state=auto"]
+    return cluster, archive, f"--from=file://{archive}"
+
+
+def await_archive(args, member, source):
+    revision = member.status()["header"]["revision"]
+    wait_until("the archive", lambda: f"revision {revision} " in kvutl(args, "backup", "verify", source).stdout, PATIENCE,
+               pause=0.5)
+    return revision
+
+
+def newer(args):
+    cluster, archive, source = with_archive(args, 1)
+    with cluster:
+        member = cluster.members[0]
+        cluster.kvctl("put", "precious", "data")
+        for command, finding in (("put late write", "writes up to revision 3"), ("role add late", "users or roles")):
+            kept = await_archive(args, member, source)
+            term = member.status()["raftTerm"]
+            os.rename(archive, archive + ".away")
+            cluster.kvctl(*command.split())
+            member.kill()
+            os.rename(archive + ".away", archive)
+            refusal = recover(args, member, source, fails=True)
+            assert finding in refusal and f"--to-revision {kept}" in refusal, refusal
+            os.rename(f"{member.data_dir}/member", f"{member.data_dir}/member.broken")
+            assert finding in recover(args, member, source, fails=True)
+            os.rename(f"{member.data_dir}/member.broken", f"{member.data_dir}/member")
+            for _ in range(2):
+                said = recover(args, member, source, f"--to-revision={kept}")
+                assert f"writes after revision {kept} are dropped" in said and finding in said, said
+            start(member)
+            assert term < member.status()["raftTerm"] < 2**31
+        testing.step("newer local data stop a recovery without a point in time")
+
+        for pattern in ("rocksdb/*/*.sst", "rocksdb/*/MANIFEST*", "wal/*.wal"):
+            cluster.kvctl("put", "precious", pattern)
+            await_archive(args, member, source)
+            member.kill()
+            for path in glob.glob(f"{member.data_dir}/member/{pattern}"):
+                with open(path, "r+b") as file:
+                    file.write(b"damage" * 10)
+            assert "cannot be read to their end" in recover(args, member, source)
+            start(member)
+            assert pattern in cluster.kvctl("get", "precious").stdout
+    testing.step("damaged local data do not")
+
+
+def waiting(args):
+    cluster, _, source = with_archive(args, 3)
+    with cluster:
+        first, second, third = cluster.members
+        cluster.kvctl("put", "precious", "data", endpoint=first)
+        await_archive(args, first, source)
+        for member in cluster.members:
+            member.kill()
+            shutil.rmtree(member.data_dir)
+        third.extra_args = [f"--initial-cluster={third.name}={third.peer_url}"]
+        third.start()
+        exits_with(third, "no empty cluster is founded")
+        third.extra_args = []
+        for member in (first, second):
+            member.start()
+            wait_until("its advice", lambda one=member: "kvutl recover" in one.log(), PATIENCE)
+        recover(args, first, source)
+        assert first.ended(PATIENCE) == 1
+        start(first, third)
+        wait_until("the copies", lambda: all("data" in cluster.kvctl("get", "precious", endpoint=member, check=False).stdout
+                                             for member in cluster.members), PATIENCE)
+        learners = [("member", "add", name, "--learner", f"--peer-urls={cluster.spare(name).peer_url}") for name in "ab"]
+        wait_until("a learner", lambda: cluster.kvctl(*learners[0], check=False).returncode == 0, PATIENCE, pause=0.5)
+        wait_until("the limit", lambda: "too many learner" in cluster.kvctl(*learners[1], check=False).stderr, PATIENCE,
+                   pause=0.5)
+        cluster.kvctl("put", "last", "write", endpoint=first)
+        await_archive(args, first, source)
+        replay = kvutl(args, "restore", source, f"--data-dir={cluster.directory}/replayed").stderr
+        assert [words[-1].split("=")[1] in replay for words in learners] == [True, False], replay
+    testing.step("a waiting member notices its recovery, and the others join it")
+
+
+def replace(cluster, old, new):
+    """`old` is the only member."""
+    def succeeds(*words):
+        wait_until(" ".join(words), lambda: cluster.kvctl(*words, endpoint=old, check=False).returncode == 0, PATIENCE, pause=0.5)
+
+    succeeds("member", "add", new.name, f"--peer-urls={new.peer_url}", "--learner")
+    new.joins = f"{old.name}={old.peer_url},{new.name}={new.peer_url}"
+    cluster.members.append(new)
+    new.start()
+    wait_until("its start", lambda: new.name in cluster.member_ids(old), PATIENCE)
+    ids = cluster.member_ids(old)
+    succeeds("member", "promote", ids[new.name])
+    succeeds("move-leader", ids[new.name])
+    wait_until("the removal", lambda: cluster.kvctl("member", "remove", ids[old.name], endpoint=new, check=False).returncode == 0,
+               PATIENCE, pause=0.5)
+    old.ended(PATIENCE)
+
+
+def relay(args):
+    is_kvd = args.scene in kvd_releases.COMMITS
+    other = kvd_releases.server(args.scene) if is_kvd else releases.released_etcd(args.scene)
+    cluster = Cluster(args.implementation, 3)
+    first, *old = cluster.members
+    for member in old if is_kvd else ():
+        member.implementation = other
+    with cluster:
+        backup = save(cluster)
+        for member in cluster.members:
+            member.kill()
+        recover(args, first, backup)
+        start(first)
+        between, last = cluster.spare("between", other), cluster.spare("last")
+        replace(cluster, first, between)
+        replace(cluster, between, last)
+        for member in old:
+            member.start()
+        for member in old:
+            exits_with(member, f"has failed over to the member at {last.peer_url}")
+        assert "data" in cluster.kvctl("get", "precious", endpoint=last).stdout
+    testing.step("a member that has never met the successor stops the old majority")
+
+
+def main():
+    scenes = {"quorum": quorum, "newer": newer, "waiting": waiting, "3.7": relay, "0.5.0": relay}
+    args = testing.arguments(__doc__, scene=list(scenes))
+    scenes[args.scene](args)
+
+
+main()

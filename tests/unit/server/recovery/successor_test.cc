@@ -1,0 +1,145 @@
+// The rules of a recovery that need no disk and no network.
+#include "server/recovery/successor.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "server/archive/restored_revision.h"
+#include "server/membership/founders.h"
+
+namespace kvd::server {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+constexpr archive::WallTime kYear2027 = 1'798'761'600'000;
+constexpr archive::WallTime kYear = 365LL * 24 * 3600 * 1000;
+
+kvdpb::Standing Founded(uint64_t history) {
+  kvdpb::Standing standing;
+  standing.set_cluster_id(7);
+  standing.set_history(history);
+  standing.set_has_leader(true);
+  return standing;
+}
+
+kvdpb::Standing Serving(uint64_t history, int64_t revision, const std::set<uint64_t>& superseded) {
+  kvdpb::Standing standing = Founded(history);
+  *standing.mutable_succession() = SuccessionAfter({.histories = superseded}, history, revision);
+  return standing;
+}
+
+kvdpb::Standing Tentative(kvdpb::Standing standing) {
+  standing.set_is_tentative(true);
+  return standing;
+}
+
+kvdpb::Standing WithoutLeader(kvdpb::Standing standing) {
+  standing.set_has_leader(false);
+  return standing;
+}
+
+// The histories that stop.
+std::vector<uint64_t> Stopped(const kvdpb::Standing& a, const kvdpb::Standing& b) {
+  std::vector<uint64_t> stopped;
+  if (Yields(a, b)) stopped.push_back(a.history());
+  if (Yields(b, a)) stopped.push_back(b.history());
+  return stopped;
+}
+
+TEST(Yields, SupersededHistory_Stops_WhateverItsRevision) {
+  EXPECT_THAT(Stopped(Founded(1), WithoutLeader(Serving(2, 100, {1}))), ElementsAre(1));
+  EXPECT_THAT(Stopped(Serving(2, 900, {1}), Serving(3, 100, {1, 2})), ElementsAre(2));
+}
+
+TEST(Yields, SuccessorThatHasNotServed_StopsNoClusterThatHas) {
+  const kvdpb::Standing late = Tentative(Serving(3, 200, {1}));
+  EXPECT_THAT(Stopped(Founded(1), late), ElementsAre(3));
+  EXPECT_THAT(Stopped(Serving(2, 100, {1}), late), ElementsAre(3));
+  EXPECT_THAT(Stopped(WithoutLeader(Founded(1)), late), IsEmpty());
+}
+
+TEST(Yields, OfTwoRecoveries_TheEarlierOneStops) {
+  EXPECT_THAT(Stopped(Serving(3, 100, {1}), Serving(2, 200, {1})), ElementsAre(3));
+  EXPECT_THAT(Stopped(Serving(3, 100, {}), Serving(2, 200, {})), ElementsAre(3));
+  EXPECT_THAT(Stopped(Tentative(Serving(2, 100, {1})), Tentative(Serving(3, 100, {1}))), ElementsAre(2));
+}
+
+TEST(Yields, OtherClusterAtAFormerAddress_GoesOn) {
+  EXPECT_THAT(Stopped(Founded(5), Serving(2, 100, {1})), IsEmpty());
+  EXPECT_THAT(Stopped(Serving(6, 50, {5}), Serving(2, 100, {1})), IsEmpty());
+  kvdpb::Standing stranger = Founded(5);
+  stranger.set_cluster_id(8);
+  EXPECT_THAT(Stopped(stranger, Tentative(Serving(2, 100, {1}))), IsEmpty());
+}
+
+TEST(RevisionAndTerm, RecoveryThatKnowsOfNoEarlierOne_PassesThemAll) {
+  int64_t revision = 5;
+  uint64_t term = 9;
+  for (archive::WallTime now = kYear2027; now < kYear2027 + 60'000; now += 10'000) {
+    const int64_t blind = RevisionAfter(5, now).value();
+    EXPECT_GT(blind, revision);
+    EXPECT_GT(TermAfter(2, blind, now), term);
+    revision = RevisionAfter(revision, now).value() + 100'000;
+    term = TermAfter(term, revision, now) + 3;
+  }
+}
+
+TEST(RevisionAndTerm, WithAnyClock_Rise_AndTheTermFitsIn31Bits) {
+  for (const archive::WallTime now : {archive::WallTime{0}, kYear2027, kYear2027 + 58 * kYear, 200 * kYear}) {
+    for (const int64_t highest : {int64_t{1}, archive::kFifteenDigits / 2, kYear2027 * 1000}) {
+      const int64_t revision = RevisionAfter(highest, now).value();
+      EXPECT_GT(revision, highest + archive::kRaiseStep);
+      for (const uint64_t term : {uint64_t{2}, uint64_t{2'000'000'000}}) {
+        EXPECT_GT(TermAfter(term, revision, now), term);
+        EXPECT_LT(TermAfter(term, revision, now), uint64_t{1} << 31);
+      }
+    }
+  }
+}
+
+Config MemberOf(const std::string& initial_cluster) {
+  Config config = DefaultConfig();
+  config.initial_cluster = initial_cluster;
+  config.advertise_peer_urls = ParseInitialCluster(initial_cluster).value().begin()->second;
+  return config;
+}
+
+uint64_t IdAtFounding(const Config& config) {
+  return Founders{InitialMembers(config).value()}.cluster_id();
+}
+
+Evidence BackupOf(const Config& config) {
+  Evidence evidence;
+  evidence.source.members = InitialMembers(config).value();
+  for (const Member& member : evidence.source.members) evidence.source.member_ids.insert(member.id);
+  evidence.source.past = {.histories = {2}, .superseded = {1}, .term = 40};
+  evidence.source.past.Add(evidence.source.members);
+  return evidence;
+}
+
+TEST(PastOf, BackupOfAClusterThatHasGrown_KeepsTheIdOfItsFounders) {
+  const Config founded = MemberOf("a=http://a:1,b=http://b:1");
+  const Past past = PastOf(MemberOf("a=http://a:1,b=http://b:1,c=http://c:1"), BackupOf(founded));
+  EXPECT_EQ(past.cluster_id, IdAtFounding(founded));
+  EXPECT_THAT(SuccessionAfter(past, 3, 100).superseded(), ElementsAre(2, 1));
+  EXPECT_THAT(InheritedSuccession(past).superseded(), ElementsAre(1));
+}
+
+TEST(PastOf, BackupOfAnotherCluster_SupersedesNothing_AlsoOnASharedTarget) {
+  const Config real = MemberOf("a=http://a:1,b=http://b:1"), copy = MemberOf("a=http://copy:1");
+  archive::Timeline of_real;
+  of_real.name.cluster_id = IdAtFounding(real);
+  of_real.history = 2;
+  Evidence evidence = BackupOf(real);
+  evidence.own_timelines = {&of_real};
+  const Past past = PastOf(copy, evidence);
+  EXPECT_EQ(past.cluster_id, IdAtFounding(copy));
+  EXPECT_THAT(SuccessionAfter(past, 3, 100).superseded(), IsEmpty());
+  EXPECT_THAT(past.peer_urls, ElementsAre("http://copy:1"));
+  EXPECT_EQ(past.term, 40);
+}
+
+}  // namespace
+}  // namespace kvd::server
