@@ -185,8 +185,8 @@ absl::Status CheckNotBootstrapped(const Config& config, const std::vector<Member
       if (!ours || member.client_urls.empty()) continue;
       const absl::Status refused = Refused(base::StrCat(
           "member ", base::HexId(member.id),
-          " has already been bootstrapped, and its data directory is empty; to get it "
-          "back: `",
+          " has already been bootstrapped, and its data directory is empty. Check --data-dir, and that its "
+          "disk is mounted. If the data are lost: `",
           RecoverCommand(config, remote.members, member.id), "`, which shows how to start it again"));
       if (remote.cluster_id == cluster_id) return refused;
       // A cluster with another ID accepts no vote of this member.
@@ -415,7 +415,8 @@ absl::StatusOr<uint64_t> UnusedId(const Config& config, const std::vector<Member
       return Refused(
           base::StrCat("member ", base::HexId(id),
                        " has already been bootstrapped, and its data directory is empty: starting it again "
-                       "without its data could lose writes; to get it back: `",
+                       "without its data could lose writes. Check --data-dir, and that its disk is mounted. "
+                       "If the data are lost: `",
                        RecoverCommand(config, view.members, id), "`, which shows how to start it again"));
     }
   }
@@ -562,7 +563,8 @@ absl::Status CheckOthersHaveNoLeader(const Config& config, uint64_t local_id, ui
         config, StartCheck::kLeader,
         Refused(base::StrCat("--force-new-cluster would split the cluster: the member at ",
                              absl::StrJoin(member.peer_urls, ","),
-                             " has a leader and a quorum. Remove the setting, or stop the others first")));
+                             " has a leader and a quorum. Remove the setting. To give up the writes that "
+                             "only the others have, stop the others first")));
   }
   return absl::OkStatus();
 }

@@ -108,9 +108,10 @@ class ClusterWait {
     }
     if (MayFound()) return Found();
     if (has_left_) {
-      return Outcome{base::StrCat("this member has left a cluster, and no member of it responds; to found a ",
-                                  "new cluster instead, delete ", config_.MemberDir(), kSetAside,
-                                  " and restart")};
+      return Outcome{base::StrCat(
+          "this member has left a cluster, and no member of it responds; start them. To found a ",
+          "new cluster instead, move its old data in ", config_.MemberDir(), kSetAside,
+          " elsewhere, and restart")};
     }
     if (founding_.local_id == 0) return Outcome{"no member of the cluster is found" + search_.silence()};
     return Outcome{base::StrCat(

@@ -1,11 +1,12 @@
 // CheckIdentity: whether the settings of a restart fit the data directory.
 #include <algorithm>
 #include <string>
-#include <string_view>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "base/log.h"
+#include "base/shell_word.h"
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/recovery.h"
@@ -49,24 +50,48 @@ bool NamesOnlyStrangers(const Config& config, const std::vector<Member>& members
   return !others.empty();
 }
 
-// Either all members have moved, or the data come from another cluster. The name tells which is more likely.
+std::string UpdateCommand(const Config& config, uint64_t id) {
+  return base::StrCat("kvctl member update ", base::HexId(id),
+                      " --peer-urls=", base::ShellWord(Join(config.advertise_peer_urls)));
+}
+
+// Whether one of `urls` differs from one of the member at most in its scheme and the case of its host.
+bool HasAnyAddress(const Member& member, const Urls& urls) {
+  for (const Url& known : ParseUrls(member.peer_urls).value_or(Urls())) {
+    for (const Url& url : urls) {
+      if (absl::EqualsIgnoreCase(known.host, url.host) && known.path == url.path) return true;
+    }
+  }
+  return false;
+}
+
+// The settings spell the URLs differently, all members have moved, or the data come from another cluster. The
+// message does not name --force-new-cluster, because that loses writes on any member but the newest.
 absl::Status NoAddressMatches(const Config& config, const Member& owner, uint64_t cluster_id,
                               const std::vector<Member>& members) {
   const std::string whose = base::StrCat("the data directory ", config.data_dir, " belongs to member ",
                                          base::HexId(owner.id), " (\"", owner.name, "\") of cluster ",
                                          base::HexId(cluster_id), " (", AllPeerUrls(members), ")");
-  constexpr std::string_view kMoved =
-      " or addresses. If all addresses have changed, these are this member's own data, but the members "
-      "cannot "
-      "reach each other: start one of them once with --force-new-cluster, then add each other one with "
-      "`kvctl "
-      "member recover NAME --data-dir=DIR --peer-urls=NEW-URL`. Otherwise ";
-  return UnlessSkipped(
-      config, StartCheck::kCluster,
-      absl::FailedPreconditionError(base::StrCat(
-          whose, ", and --initial-cluster names other members", owner.name == config.name ? kMoved : ": ",
-          "--data-dir is wrong, or it is left from another cluster; to join this one: `",
-          RecoverCommand(config, {}, 0), "`")));
+  std::string text = whose + ", and --initial-cluster names other members";
+  const std::string join =
+      base::StrCat("--data-dir is wrong, or it is left from another cluster; to join this one: `",
+                   RecoverCommand(config, {}, 0), "`");
+  const bool is_same_address = HasAnyAddress(owner, config.advertise_peer_urls);
+  if (is_same_address || owner.name == config.name) {
+    base::StrAppend(
+        &text,
+        " or URLs. If you have changed the URLs in the settings, start each member with its former ones, "
+        "here ",
+        absl::StrJoin(owner.peer_urls, ","), ": nothing is lost. Then change one member at a time: run `",
+        UpdateCommand(config, owner.id), "`, and restart it with the new URLs. ",
+        is_same_address ? "For https, see \"Turn on peer TLS\" in docs/tls.md"
+                        : "If all addresses have changed, and the former ones cannot be used, see \"When all "
+                          "addresses change\" in docs/troubleshooting.md. Otherwise " +
+                              join);
+  } else {
+    base::StrAppend(&text, ": ", join);
+  }
+  return UnlessSkipped(config, StartCheck::kCluster, absl::FailedPreconditionError(text));
 }
 
 // The data do not list their member yet, so this compares with the IDs that follow from --initial-cluster.
@@ -111,8 +136,7 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
           "this member advertises other peer URLs than the cluster knows; the others do not reach it there "
           "until they are told",
           {"registered", owner->peer_urls}, {"advertised", advertised},
-          {"command", base::StrCat("kvctl member update ", base::HexId(local_id),
-                                   " --peer-urls=", absl::StrJoin(advertised, ","))});
+          {"command", UpdateCommand(config, local_id)});
   return absl::OkStatus();
 }
 

@@ -1,6 +1,6 @@
 // The commands that recover a member that cannot start, for error messages.
 //
-// Thread-safety: functions of their arguments.
+// Thread-safety: any thread. The functions list the member's directories, to name only files that exist.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,8 @@
 
 namespace kvd::server {
 
-// "kvctl --endpoints=… member recover m1 --data-dir=…", or with a cluster file the command that moves the data aside.
+// One line for a shell: "kvctl --endpoints=… member recover m1 --data-dir=…". With a cluster file, and for a
+// member of libkvd that joins by itself, it is the command that moves the data aside.
 // `members`: the known members of the cluster; `local_id`: this member's ID, or 0 if it is not known.
 std::string RecoverCommand(const Config& config, const std::vector<Member>& members, uint64_t local_id);
 

@@ -97,7 +97,7 @@ def wrong_identity(member):
     elsewhere = f"http://127.0.0.1:{free_port()}"
     moved = [f"--listen-peer-urls={elsewhere}", f"--initial-advertise-peer-urls={elsewhere}", "--peer-auto-tls",
              f"--initial-cluster=m0={elsewhere},m1=http://127.0.0.1:{free_port()}"]
-    refuses(member, moved, "If all addresses have changed", FORCE, "--skip-start-checks=cluster")
+    refuses(member, moved, "If all addresses have changed", "kvctl member update", "--skip-start-checks=cluster")
     refuses(member, [*moved, "--skip-start-checks=member"], "--skip-start-checks=cluster")
     refuses(member, [*moved, "--name=m2", FORCE], "belongs to member", "--skip-start-checks=cluster")
     start(member, *moved, "--skip-start-checks=member,cluster")

@@ -567,6 +567,41 @@ TEST(CheckIdentity, AnotherClustersDirectoryIsRefused) {
   EXPECT_TRUE(CheckIdentity(config, 41, 7, others).ok());
 }
 
+TEST(CheckIdentity, UrlsAreSpelledDifferently_AdvisesNoForcedCluster) {
+  const std::vector<Member> members = {{1, {"http://a:1"}, false, "m1", {}},
+                                       {2, {"http://b:1"}, false, "m2", {}}};
+  for (const std::string url : {"https://a:1", "http://A:1", "http://a.example:1", "http://10.0.0.1:1"}) {
+    Config config = DefaultConfig();
+    config.name = "m1";
+    config.advertise_peer_urls = *ParseUrlList(url);
+    config.initial_cluster = "m1=" + url + ",m2=https://b:1";
+    const std::string text(CheckIdentity(config, 1, 7, members).message());
+    EXPECT_THAT(text, HasSubstr("`kvctl member update 1 --peer-urls=" + url + "`"));
+    EXPECT_THAT(text, ::testing::Not(HasSubstr("--force-new-cluster")));
+  }
+}
+
+TEST(RecoverCommand, MemberIsNotListed_HasItsUrlsAndRole) {
+  Config config = DefaultConfig();
+  config.data_dir = "/it's";
+  EXPECT_THAT(RecoverCommand(config, {}, 0), ::testing::EndsWith(R"(--data-dir='/it'\''s')"));
+  config.advertise_peer_urls = *ParseUrlList("http://[::1]:1");
+  config.read_replica = true;
+  EXPECT_THAT(RecoverCommand(config, {}, 0), HasSubstr(" --peer-urls='http://[::1]:1' --read-replica"));
+}
+
+TEST(RecoverCommand, LibraryMemberJoinsByItself_NeedsNoKvctl) {
+  const std::string move = "mv -T --backup=numbered /data/member /data/member.broken";
+  Config config = DefaultConfig();
+  config.data_dir = "/data";
+  config.library.is_embedded = config.library.is_open = true;
+  EXPECT_THAT(RecoverCommand(config, {}, 0), ::testing::StartsWith(move + " # then start it with join"));
+  config.library.is_open = false;
+  config.initial_cluster_state = ClusterState::kAuto;
+  config.wal_dir = "/no/such/directory";
+  EXPECT_EQ(RecoverCommand(config, {}, 0), move);
+}
+
 TEST(HowToRecover, NamesTheOthersOrSaysThatThereAreNone) {
   Config config = DefaultConfig();
   config.name = "m1";
@@ -575,7 +610,8 @@ TEST(HowToRecover, NamesTheOthersOrSaysThatThereAreNone) {
                                      {2, {"http://b:1"}, false, "m2", {"http://b:2"}},
                                      {3, {"http://c:1"}, false, "m3", {"http://c:2"}}};
   const std::string text = HowToRecover(config, three, 0, true, false);
-  EXPECT_THAT(text, HasSubstr("kvctl --endpoints=http://b:2,http://c:2 member recover m1 --data-dir=/data`"));
+  EXPECT_THAT(text, HasSubstr("kvctl --endpoints=http://b:2,http://c:2 member recover m1 --data-dir=/data "
+                              "--peer-urls=http://a:1`"));
   EXPECT_THAT(text, HasSubstr("--force-new-cluster"));
   EXPECT_THAT(HowToRecover(config, {}, 0, false, false), HasSubstr("restore a backup"));
   EXPECT_THAT(HowToRecover(config, {three[0]}, 0, false, true), HasSubstr("kvutl salvage"));
