@@ -49,6 +49,13 @@ constexpr base::Nanos kHandOverLimit = std::chrono::milliseconds(1500);
 // For the archive's thread, after the last entries have had their time.
 constexpr base::Nanos kArchiveLimit = std::chrono::seconds(3);
 
+// The voters that the settings list, if they join by themselves; otherwise 0.
+size_t ListedVoters(const Config& config) {
+  if (config.initial_cluster_state != ClusterState::kAuto) return 0;
+  if (!config.listed_peers.empty()) return config.listed_peers.size();
+  return ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size();
+}
+
 }  // namespace
 
 struct MemberServer::Impl {
@@ -61,6 +68,8 @@ struct MemberServer::Impl {
 
   absl::Status ListenForPeers();
   void CollectRepairMetrics(base::MetricSink& sink) const;
+  void CollectSizeMetrics(base::MetricSink& sink) const;
+  void AwaitListedVoters();
   void End(Node::End cause, const std::string& message);
 
   const Config config;
@@ -86,6 +95,7 @@ struct MemberServer::Impl {
   std::atomic<bool> failed_over{false};
   std::atomic<bool> removed{false};             // from the cluster
   std::atomic<Error> refused_step{Error::kOk};  // of Prepare
+  std::atomic<size_t> awaited_voters{ListedVoters(config)};
   bool stopped = false;
 };
 
@@ -101,6 +111,30 @@ absl::Status MemberServer::Impl::ListenForPeers() {
     KVD_LOG(kInfo, "serving peer traffic", {"address", url.host + url.path});
   }
   return absl::OkStatus();
+}
+
+// A cluster that has had all its voters has fewer only on purpose. Call it once the member is ready: before that,
+// its view may have the voters that a recovery has removed.
+void MemberServer::Impl::AwaitListedVoters() {
+  const auto present = std::ranges::count_if(node->cluster().View()->Members(), [this](const Member& member) {
+    // A cluster file also lists read replicas.
+    return !member.is_learner || (member.is_read_replica && config.HasClusterFile());
+  });
+  if (static_cast<size_t>(present) >= awaited_voters) {
+    awaited_voters = 0;
+  } else {
+    threads.background.PostAfter(std::chrono::seconds(1), [this] { AwaitListedVoters(); });
+  }
+}
+
+void MemberServer::Impl::CollectSizeMetrics(base::MetricSink& sink) const {
+  sink.Gauge("kvd_cluster_max_learners", "The value of --max-learners.",
+             static_cast<double>(config.max_learners));
+  if (config.initial_cluster_state != ClusterState::kAuto) return;
+  sink.Gauge("kvd_cluster_awaited_voters",
+             "The voters in the settings of a member that joins by itself; 0 once it has seen that many "
+             "since its start.",
+             static_cast<double>(awaited_voters));
 }
 
 void MemberServer::Impl::CollectRepairMetrics(base::MetricSink& sink) const {
@@ -198,6 +232,7 @@ absl::Status MemberServer::Impl::Start() {
   Node::Events events;
   events.on_ready = [this] {
     clients->LogReady();
+    AwaitListedVoters();
     if (options.on_ready) options.on_ready();
   };
   events.on_end = std::bind_front(&Impl::End, this);
@@ -215,6 +250,7 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectMemoryMetrics(memory, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectDigestMetrics(*node, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRepairMetrics(sink); });
+  metrics.AddCollector([this](base::MetricSink& sink) { CollectSizeMetrics(sink); });
   if (config.HasClusterFile()) {
     const size_t founders = ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size();
     metrics.AddCollector([listed = std::max(founders, config.listed_peers.size())](base::MetricSink& sink) {

@@ -65,6 +65,38 @@ TEST(ClusterReport, ClusterFile_NamesItsRecipeAndMissingVoters) {
   EXPECT_EQ(Judge(facts).spare_voters, std::nullopt);
 }
 
+TEST(ClusterReport, Recovery_CopiesAreBackWithAllListedMembers) {
+  ClusterFacts facts = Three();
+  facts.members[0].awaited_voters = 4;
+  EXPECT_THAT(Judge(facts).problems, IsEmpty()) << "without a recovery, it has shrunk on purpose";
+  facts.members[0].history = uint64_t{2} << 32;
+  EXPECT_THAT(Judge(facts).problems.at(0).what, HasSubstr("it has 3 of 4"));
+  EXPECT_EQ(Judge(facts).state, State::kWell);
+  EXPECT_FALSE(Judge(facts).copies_are_back);
+  facts.members[0].members_in_file = 4;
+  MemberFacts& replica = facts.members.emplace_back(Member(4));
+  replica.is_learner = replica.is_read_replica = true;
+  EXPECT_TRUE(Judge(facts).copies_are_back);
+  Silence(facts.members[2]);
+  EXPECT_FALSE(Judge(facts).copies_are_back);
+}
+
+TEST(ClusterReport, QuorumNeedsAnUnableVoter_HasNoSpareVoter) {
+  ClusterFacts facts = Three();
+  facts.reports[2].set_fitness(kvdpb::Report::UNABLE);
+  EXPECT_EQ(Judge(facts).spare_voters, 0U);
+  Silence(facts.members[2]);
+  EXPECT_EQ(Judge(facts).spare_voters, 0U);
+  EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
+}
+
+TEST(ClusterReport, NameWithBlank_IsQuotedInCommands) {
+  ClusterFacts facts = Three();
+  facts.members[2].name = "db 2";
+  Silence(facts.members[2]);
+  EXPECT_THAT(Judge(facts).problems.at(0).next, HasSubstr("member replace 'db 2' "));
+}
+
 TEST(ClusterReport, DamagedDatabase_IsNotHealthy) {
   ClusterFacts facts = Three();
   facts.members[1].is_damaged = true;

@@ -1,7 +1,6 @@
 #include "status/cluster_facts.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -99,9 +98,8 @@ bool ReadMetrics(GlobalOptions options, const std::vector<MemberFacts>& all, Mem
     return absl::StrContains(metrics, "\n" + line + "\n");
   };
   member->program = ProgramIn(metrics);
-  constexpr std::string_view kInFile = "\nkvd_cluster_file_members ";
-  if (const size_t at = metrics.find(kInFile); at != std::string::npos)
-    member->members_in_file = std::strtoul(&metrics[at + kInFile.size()], nullptr, 10);
+  member->members_in_file = CountInMetrics(metrics, "kvd_cluster_file_members").value_or(0);
+  member->awaited_voters = CountInMetrics(metrics, "kvd_cluster_awaited_voters");
   member->is_disputed = has("kvd_digest_disputed 1");
   member->is_damaged = has("kvd_database_damaged 1");
   member->unreached.clear();

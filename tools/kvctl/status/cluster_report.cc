@@ -9,8 +9,10 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/log.h"
+#include "base/shell_word.h"
 #include "go_format.h"
 #include "server/errors/error.h"
+#include "server/membership/history.h"
 
 namespace kvd::ctl {
 namespace {
@@ -24,6 +26,8 @@ class Judgement {
   explicit Judgement(const ClusterFacts& facts) : facts_(facts) {
     for (const MemberFacts& member : facts.members) {
       members_in_file_ = std::max(members_in_file_, member.members_in_file);
+      awaited_voters_ = std::max(awaited_voters_, member.awaited_voters);
+      is_recovered_ |= server::GenerationOf(member.history) > 1;
       if (member.is_learner) continue;
       ++voters_;
       if (member.status) ++answering_voters_;
@@ -37,6 +41,7 @@ class Judgement {
     for (const ClusterReport::Problem& problem : facts_.waiting)
       Add(State::kNeedsAttention, problem.what, problem.next);
     CheckMembers();
+    CountSpareVoters();
     CheckVoters();
     CheckFile();
     CheckSpace();
@@ -80,7 +85,7 @@ class Judgement {
                      absl::StrJoin(groups, ", "), "."),
         absl::StrCat(
             "Only some of them were restored, have failed over, or were started with --force-new-cluster. "
-            "Stop those with the wrong data, then ",
+            "Save a backup of each side with `kvctl snapshot save`. Stop those with the wrong data, then ",
             Recover("NAME"), " for each."));
   }
 
@@ -107,8 +112,8 @@ class Judgement {
       } else if (alarm.alarm() == etcdserverpb::NOSPACE) {
         Add(State::kDown,
             absl::StrCat("The database of member ", from, " is full: the cluster takes no writes."),
-            "Delete keys, then `kvctl compaction REVISION`; or restart the members with a larger "
-            "--quota-backend-bytes.");
+            "Restart the members with a larger --quota-backend-bytes; or delete keys, then `kvctl compaction "
+            "REVISION`.");
       }
     }
   }
@@ -211,37 +216,68 @@ class Judgement {
             : absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error);
     if (member.is_read_replica) {
       return Add(State::kNeedsAttention, "The read replica " + silence,
-                 absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ", name, "`."));
+                 absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ",
+                              base::ShellWord(name), "`."));
     }
     const std::string replace =
-        HasFile() ? absl::StrCat("`kvctl member remove ", name,
+        HasFile() ? absl::StrCat("`kvctl member remove ", base::ShellWord(name),
                                  "`, and go on with \"A machine is lost\" in docs/recovery.md.")
-                  : absl::StrCat("`kvctl member replace ", name, " --peer-urls=URL-OF-THE-NEW-ONE`.");
+                  : absl::StrCat("`kvctl member replace ", base::ShellWord(name),
+                                 " --peer-urls=URL-OF-THE-NEW-ONE`.");
     Add(State::kNeedsAttention, silence,
         facts_.reports.contains(member.id)
             ? "It runs, and other members reach it. Check that its port for clients is open."
             : "Start it. If it exits again, its log says why. If its machine is lost: " + replace);
   }
 
-  void CheckVoters() {
-    const auto responding =
-        static_cast<size_t>(std::ranges::count_if(facts_.members, [this](const MemberFacts& member) {
-          // The log of such a member may take no entries.
-          const auto report = facts_.reports.find(member.id);
-          if (report != facts_.reports.end() && !report->second.serves() &&
-              report->second.fitness() == kvdpb::Report::UNABLE)
-            return false;
-          const uint64_t id = member.status ? member.status->header().member_id() : 0;
-          return !member.is_learner && member.status && (id == 0 || id == member.id);
-        }));
+  static bool RespondsAsVoter(const MemberFacts& member) {
+    if (member.is_learner || !member.status) return false;
+    const uint64_t id = member.status->header().member_id();
+    return id == 0 || id == member.id;
+  }
+
+  // Such a member may still vote. Its report does not tell whether its log takes entries.
+  bool IsUnable(const MemberFacts& member) const {
+    const auto report = facts_.reports.find(member.id);
+    return report != facts_.reports.end() && !report->second.serves() &&
+           report->second.fitness() == kvdpb::Report::UNABLE;
+  }
+
+  void CountSpareVoters() {
+    size_t responding = 0;
+    for (const MemberFacts& member : facts_.members) {
+      if (!RespondsAsVoter(member)) continue;
+      ++responding;
+      if (!IsUnable(member)) ++able_voters_;
+    }
     const size_t quorum = voters_ / 2 + 1;
-    if (responding >= quorum && facts_.read_error.empty()) report_.spare_voters = responding - quorum;
+    if (responding >= quorum && facts_.read_error.empty())
+      report_.spare_voters = std::max(able_voters_, quorum) - quorum;
+  }
+
+  void CheckVoters() {
     // A cluster may shrink on purpose, but below three voters it survives nothing.
-    const size_t had = std::max(members_in_file_, facts_.listed_peers.size());
+    const size_t in_file = std::max(members_in_file_, facts_.listed_peers.size());
+    size_t awaited = is_recovered_ ? awaited_voters_.value_or(0) : 0;
+    // A cluster file also lists read replicas.
+    if (HasFile())
+      awaited -=
+          std::min<size_t>(awaited, std::ranges::count_if(facts_.members, &MemberFacts::is_read_replica));
+    const size_t had = std::max(voters_ < 3 ? in_file : 0, awaited);
+    report_.copies_are_back = is_recovered_ && awaited_voters_ && voters_ >= std::max<size_t>(had, 2) &&
+                              able_voters_ == voters_ && report_.state != State::kDown;
     const char* const add = "Add a machine: see \"More or fewer machines\" in docs/production.md.";
-    if (voters_ < std::min<size_t>(had, 3)) {
-      Add(State::kNeedsAttention,
-          absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."), add);
+    if (voters_ < had) {
+      const std::string rejoin = absl::StrCat(
+          "Not all copies of the data are back since the last recovery. On the other machines, set the old "
+          "data aside, and start the members: see \"A disk is lost\" in docs/recovery.md. ",
+          !HasFile()    ? "If the cluster is smaller on purpose, take the others out of --initial-cluster."
+          : voters_ < 3 ? "For new machines, see \"More or fewer machines\" in docs/production.md."
+                        : "If the cluster is smaller on purpose, restart each member with the file that "
+                          "`kvutl cluster-file` prints.");
+      Add(voters_ < 3 ? State::kNeedsAttention : State::kWell,
+          absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."),
+          is_recovered_ ? rejoin : add);
     } else if (HasFile() && voters_ % 2 == 0) {
       Add(State::kWell, absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."),
           add);
@@ -271,7 +307,7 @@ class Judgement {
           absl::StrFormat("The database of %s is %.0f %% full (%s of %s).", NameOf(member), 100 * used,
                           HumanBytes(static_cast<uint64_t>(member.status->dbsize())),
                           HumanBytes(static_cast<uint64_t>(member.status->dbsizequota()))),
-          "Delete keys and compact the history, or raise --quota-backend-bytes, before writes are refused.");
+          "Raise --quota-backend-bytes, or delete keys and compact the history, before writes are refused.");
     }
   }
 
@@ -306,7 +342,10 @@ class Judgement {
   const ClusterFacts& facts_;
   size_t voters_ = 0;
   size_t answering_voters_ = 0;
+  size_t able_voters_ = 0;
   size_t members_in_file_ = 0;
+  std::optional<size_t> awaited_voters_;
+  bool is_recovered_ = false;
   ClusterReport report_;
 };
 
@@ -360,6 +399,7 @@ void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream&
                     base::HexId(member.id), member.history == 0 ? "" : base::HexId(member.history)});
   }
   PrintColumns(rows, out);
+  if (report.copies_are_back) out << "\nAll copies of the data are back since the last recovery.\n";
   for (const ClusterReport::Problem& problem : report.problems) {
     out << "\n" << problem.what << "\n  " << problem.next << "\n";
   }

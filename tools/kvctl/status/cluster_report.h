@@ -32,6 +32,8 @@ struct MemberFacts {
   std::vector<uint64_t> unreached = {};  // voters that respond to this command, but not to this voter
   bool has_failed = false;               // `error` does not show that it is down
   size_t members_in_file = 0;            // 0: it has no cluster file, or is of kvd 0.4
+  // The voters in its settings, or 0 once it has seen that many. Nothing if it does not join by itself.
+  std::optional<size_t> awaited_voters = {};
 };
 
 // The name, or the ID if the member has never started.
@@ -48,6 +50,7 @@ struct ClusterReport {
   std::string summary;
   std::optional<size_t> spare_voters;  // how many more may fail; nothing without a quorum
   std::vector<Problem> problems;       // the most urgent first
+  bool copies_are_back = false;        // after a recovery
 };
 
 struct ClusterFacts {
