@@ -6,6 +6,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
+#include "base/shell_word.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
@@ -15,7 +16,9 @@
 #include "members/member_changes.h"
 #include "members/member_names.h"
 #include "members/member_role.h"
+#include "server/config/url.h"
 #include "server/membership/member_files.h"
+#include "status/member_page.h"
 
 namespace kvd::ctl {
 namespace {
@@ -38,6 +41,36 @@ class Walk {
   Status Add(const std::vector<std::string>& urls, uint64_t* id) {
     return changes_.AddLearner(urls, id, read_replica_);
   }
+  // Refuses what the cluster would refuse only after `old` is removed. `old` may be null.
+  Exit CheckCanAdd(const MemberListResponse& list, const Member* old, const std::vector<std::string>& urls) {
+    if (const absl::Status valid = server::ParseUrls(urls).status(); !valid.ok())
+      return Fail(kExitBadArgs, base::StrCat("--peer-urls: ", valid.message()));
+    for (const std::string& url : urls) {
+      if (const Member* owner = MemberChanges::FindByUrls(list, {url}); owner != nullptr && owner != old)
+        return Fail(kExitBadArgs, base::StrCat("member ", Hex(owner->id()), " has the peer URL ", url,
+                                               "; nothing has changed"));
+    }
+    std::vector<std::string> learners;
+    for (const Member& member : list.members()) {
+      if (&member != old && member.islearner() && !IsReadReplica(member))
+        learners.push_back(Hex(member.id()));
+    }
+    if (read_replica_ || learners.empty() || learners.size() < MaxLearners().value_or(SIZE_MAX))
+      return Success();
+    return Fail(kExitError,
+                base::StrCat("too many learner members: --max-learners allows none beside ",
+                             absl::StrJoin(learners, ", "),
+                             "; nothing has changed. Run `kvctl member promote ", learners[0],
+                             "` when that learner has caught up, or remove it. Then run this command again"));
+  }
+
+  // The command that adds a member which is removed already.
+  std::string CommandToGoOn(const std::string& name, const std::vector<std::string>& urls) const {
+    return base::StrCat("`kvctl member recover ", base::ShellWord(name),
+                        " --peer-urls=", base::ShellWord(absl::StrJoin(urls, ",")),
+                        read_replica_ ? " --read-replica`" : "`");
+  }
+
   const char* role() const { return read_replica_ ? "a read replica" : "a learner"; }
   const char* duty() const { return read_replica_ ? "serves" : "votes"; }
 
@@ -64,6 +97,16 @@ class Walk {
   }
 
  private:
+  // etcd and kvd 0.5 do not tell it.
+  std::optional<size_t> MaxLearners() {
+    for (const std::string& endpoint : session_.client().endpoints()) {
+      const std::string metrics = ReadPage(session_.options(), endpoint, "/metrics").value_or("");
+      if (const std::optional<size_t> limit = CountInMetrics(metrics, "kvd_cluster_max_learners"))
+        return limit;
+    }
+    return std::nullopt;
+  }
+
   Session& session_;
   MemberChanges changes_;
   int step_ = 0;
@@ -132,11 +175,12 @@ class ReplaceCommand final : public Command {
       Status status = walk.Add(urls, &new_id);
       // As etcd does, a cluster of three refuses even a learner while one voter is down.
       if (ErrorOf(status) == Error::kUnhealthy && !old->islearner() && !RespondingUrl(session, *old)) {
+        if (Exit exit = walk.CheckCanAdd(list, old, urls); !exit.ok()) return exit;
         if (status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
         is_removed = true;
         walk.Say() << "member " << Hex(old_id)
                    << " is down, and is removed first. After an interruption, go on with "
-                   << "`kvctl member recover " << name << " --peer-urls=" << peer_urls_ << "`\n";
+                   << walk.CommandToGoOn(name, urls) << "\n";
         walk.Flush();
         status = walk.Add(urls, &new_id);
       }
@@ -202,18 +246,29 @@ class RecoverCommand final : public Command {
     if (member != nullptr) {
       if (!member->name().empty()) name = member->name();
       if (urls.empty()) urls.assign(member->peerurls().begin(), member->peerurls().end());
-      if (Exit exit = RemoveOld(walk, *member, runs_at, &id); !exit.ok()) return exit;
     } else if (urls.empty()) {
       return Fail(kExitBadArgs,
                   base::StrCat("there is no member ", Quote(args[0]),
                                "; give its --peer-urls to add it, and --read-replica if it was one"));
+    }
+    // A member that runs or is about to start is not replaced.
+    if (!runs_at && !is_starting) {
+      if (Exit exit = walk.CheckCanAdd(list, member, urls); !exit.ok()) return exit;
+    }
+    if (member != nullptr) {
+      if (Exit exit = RemoveOld(walk, *member, runs_at, &id); !exit.ok()) return exit;
     }
     // After an interruption, the directory may be that of the new learner.
     if (!runs_at && !in_use) {
       if (Exit exit = MoveAside(walk); !exit.ok()) return exit;
     }
     if (!id.has_value()) {
-      if (Status status = walk.Add(urls, &id.emplace()); !status.ok()) return FailedCall(status);
+      if (Status status = walk.Add(urls, &id.emplace()); !status.ok()) {
+        walk.Note() << name << " is not added. Correct the error below, and go on with "
+                    << walk.CommandToGoOn(name, urls) << "\n";
+        walk.Flush();
+        return FailedCall(status);
+      }
       walk.Say() << "member " << Hex(*id) << " (" << name << ") is added as " << walk.role() << "\n";
     }
     if (Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
@@ -274,8 +329,8 @@ class RecoverCommand final : public Command {
         !data_dir_.empty() &&
         std::filesystem::exists(server::MemberPath(data_dir_, server::file_name::kLog), ignored);
     if (data_dir_.empty()) {
-      walk.Say()
-          << "move its data directory aside, on its own machine: mv DATA-DIR/member DATA-DIR/member.broken\n";
+      walk.Say() << "move its data directory aside, on its own machine: mv -T --backup=numbered "
+                    "DATA-DIR/member DATA-DIR/member.broken\n";
     } else if (Exit exit = Report(walk, MoveDataAside(data_dir_)); !exit.ok()) {
       return exit;
     }
