@@ -253,7 +253,8 @@ std::vector<Manual::Advice> KvctlAdvice() {
       {{"snapshot restore"},
        "A restore needs no running member. Use `kvutl snapshot restore FILE --data-dir DIR`."},
       {{"restore", "backup restore"},
-       "Use `kvutl snapshot restore FILE` for a backup file, or `kvutl restore --from URL` for an archive."},
+       "Stop all members. On one machine, use `kvutl recover` for its archive, or `kvutl recover FILE` for a "
+       "backup file."},
       {{"backup verify"}, "Use `kvutl backup verify --from URL`."},
       {{"delete", "remove"}, "Did you mean \"del\"?"},
       {{"member delete", "member del", "member rm"}, "Did you mean \"member remove\"?"},

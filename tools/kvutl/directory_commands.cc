@@ -7,6 +7,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/notification.h"
+#include "base/shell_word.h"
 #include "base/strings.h"
 #include "command.h"
 #include "etcd_defrag.h"
@@ -273,7 +274,7 @@ class MigrateCommand final : public Command {
         ctl::kExitError,
         base::StrCat(
             "the data of kvd have no version of etcd, and nothing was changed: for etcd, run `kvutl export ",
-            data_dir_, " --to-etcd NEW-DIR`, and start etcd 3.7 on the new directory"));
+            base::ShellWord(data_dir_), " --to-etcd NEW-DIR`, and start etcd 3.7 on the new directory"));
   }
 
  private:

@@ -18,9 +18,9 @@ void Interrupt(int) {
 // reason.
 void Abort(int) {
   constexpr std::string_view kText =
-      "Error: the database cannot be read or written; the line before says why. Restore a damaged member "
-      "from the others "
-      "with `kvctl member recover`, or restore a backup with `kvutl snapshot restore`\n";
+      "Error: the database cannot be read or written; the line before says why. Check the disk and its free "
+      "space first. If the data are damaged and the other members serve, see \"A disk is lost\" in "
+      "docs/recovery.md. If no member has the data, restore a backup with `kvutl recover`\n";
   [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, kText.data(), kText.size());
   _exit(1);
 }

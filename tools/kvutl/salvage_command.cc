@@ -9,6 +9,7 @@
 #include "base/executor.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/shell_word.h"
 #include "base/strings.h"
 #include "command.h"
 #include "offline_member.h"
@@ -79,7 +80,9 @@ class SalvageCommand final : public Command {
     out << (losses_.empty() ? "No current data are lost. " : "")
         << "The backup has no old versions of keys.\n";
     if (restore_) return Restore(out);
-    out << "Make a new data directory from it with `kvutl snapshot restore`.\n";
+    out << "If other members serve, let this one join them again instead: they have all data.\n"
+           "Otherwise stop all members, and run `kvutl recover "
+        << base::ShellWord(file_) << "` on this machine.\n";
     return absl::OkStatus();
   }
 
@@ -175,7 +178,8 @@ class SalvageCommand final : public Command {
     if (listed > 1 || members_.size() != 1 || members_[0].id != own.member_id) {
       return absl::FailedPreconditionError(
           "this member is not known to be the only voter, so its directory stays. If the others are lost, "
-          "use `kvutl recover FILE`");
+          "run `kvutl recover " +
+          base::ShellWord(file_) + "`");
     }
     members_[0].client_urls.clear();  // they would say that it has run in its new history
     server::RestoreRequest request{

@@ -129,7 +129,8 @@ void AuthService::LogInIfLeaderIsLost(const std::weak_ptr<WaitingLogin>& waiting
     if (found) {
       KVD_LOG(kWarn,
               "a login without a quorum is refused: the log has a change of users or roles that is not "
-              "applied. Start the other members, or use a client certificate or --force-new-cluster");
+              "applied. Start the other members, or use a client certificate. If a majority is lost for "
+              "good, use --force-new-cluster on the survivor with the newest log in `kvutl check`");
       return Fail(login->call, Error::kNoLeader);
     }
     login->call.executor().Post([this, login] {

@@ -23,9 +23,11 @@ constexpr std::string_view kClusterFromItsData =
     "--skip-hash-check COPY/member/snap/db`";
 
 absl::Status CannotForce(uint64_t member_id, std::string_view why, std::string_view advice) {
-  return absl::FailedPreconditionError(base::StrCat(
-      "--force-new-cluster: member ", base::HexId(member_id), " ", why,
-      ". Use the flag on another member, or restore a backup", advice.empty() ? "" : ". ", advice));
+  return absl::FailedPreconditionError(
+      base::StrCat("--force-new-cluster: member ", base::HexId(member_id), " ", why,
+                   ". Start the other members. If a majority is lost for good, run `kvctl failover`. If all "
+                   "are lost, restore a backup with `kvutl recover` on one machine",
+                   advice.empty() ? "" : ". ", advice));
 }
 
 // Collects changes, and follows their effect.

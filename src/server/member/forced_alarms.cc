@@ -65,7 +65,8 @@ absl::StatusOr<std::vector<std::string>> PlanEndOfAlarms(const Config& config, u
         config, StartCheck::kCorruption,
         absl::FailedPreconditionError(base::StrCat(
             "--force-new-cluster: the cluster has found that the data of member ", base::HexId(member_id),
-            " differ from those of the others. Use the flag on another member, or restore a backup")));
+            " differ from those of the others. Start the other members. If a majority is lost for good, run "
+            "`kvctl failover`. If all are lost, restore a backup with `kvutl recover` on one machine")));
     if (!refused.ok()) return refused;
   }
   std::vector<std::string> entries;

@@ -6,6 +6,7 @@
 
 #include "absl/strings/escaping.h"
 #include "base/log.h"
+#include "base/shell_word.h"
 #include "base/strings.h"
 #include "base/utf8.h"
 #include "kvdpb/care.pb.h"
@@ -72,7 +73,8 @@ kvdpb::Report Problems::Own() const {
 
 void Problems::OfData(const Add& add) const {
   const Repair& repair = node_.repair();
-  const std::string command = base::StrCat("`kvctl member repair ", NameOf(node_.member_id()), "`");
+  const std::string command =
+      base::StrCat("`kvctl member repair ", base::ShellWord(NameOf(node_.member_id())), "`");
   if (const std::string damage = repair.damage(); !damage.empty() && node_.disk_watch().awaits_reads()) {
     add("cannot read its database: " + damage,
         "Check the disk. The member verifies the files again, and continues if they are intact. If the error "
@@ -109,7 +111,7 @@ void Problems::OfDisk(const Add& add) const {
   } else if (const uint64_t percent = 100 * space.db_size() / std::max<uint64_t>(space.max_db_size(), 1);
              percent >= kQuotaWarningPercent && !node_.has_no_space()) {
     add(base::StrCat("has a database that is ", percent, " % full"),
-        "Delete keys and compact the history, or raise --quota-backend-bytes, before writes are refused.");
+        "Raise --quota-backend-bytes, or delete keys and compact the history, before writes are refused.");
   }
   const char* const check = "Check the disk, and which other programs use it.";
   if (log.waiting_for() > kNoticeableWait) {

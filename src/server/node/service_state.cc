@@ -181,14 +181,15 @@ void ServiceState::CheckQuorum() {
     unapplied_auth_ = HasUnappliedAuthChange(node_, log);
     without_quorum_ = true;
     KVD_LOG(kWarn,
-            unapplied_auth_ ? "this member finds no quorum, and its log has a change of authentication, "
-                              "users or roles that is not "
-                              "known to be committed; it refuses logins, its status and backups. Start the "
-                              "other members, or stop "
-                              "this one and use --force-new-cluster or the offline `kvutl`"
-                            : "this member finds no quorum; it serves its status and backups only. A backup "
-                              "lacks the entries of "
-                              "the log that are not known to be committed",
+            unapplied_auth_
+                ? "this member finds no quorum, and its log has a change of authentication, "
+                  "users or roles that is not "
+                  "known to be committed; it refuses logins, its status and backups. Start the "
+                  "other members. If a majority is lost for good, stop the survivors. On the one with the "
+                  "newest log in `kvutl check`, use --force-new-cluster or the offline `kvutl`"
+                : "this member finds no quorum; it serves its status and backups only. A backup "
+                  "lacks the entries of "
+                  "the log that are not known to be committed",
             {"commit-index", node_.replica().driver().commit()}, {"last-index", log.LastIndex()});
     Publish();
   });

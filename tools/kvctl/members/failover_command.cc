@@ -41,6 +41,11 @@ class FailoverCommand final : public Command {
     if (Exit exit = Survey(session); !exit.ok()) return exit;
     session.out() << Plan();
     if (!survivors_[0].state.refusal().empty()) return Fail(kExitError, "no member can take over");
+    // Before the request, because the end of a container also ends this process.
+    session.out() << "If the other members can come back, start them instead: nothing is lost.\n"
+                     "In a survivor's container, this command is killed when that member exits (code 137).\n"
+                     "The failover goes on, and `kvctl status` shows the result."
+                  << std::endl;
     if (dry_run_) return Success();
     if (!yes_) {
       session.out() << "Type yes to fail over: " << std::flush;

@@ -20,7 +20,7 @@ The release has the StatefulSet {{ .metadata.name }}, and these values would put
 {{- $claim := printf "data-%s-0" $name }}
 {{- $restores := or .Values.startFromSnapshot.enabled .Values.startFromArchive.enabled }}
 {{- if and $restores .Values.persistence.enabled (lookup "v1" "PersistentVolumeClaim" $namespace $claim) }}
-The claim {{ $claim }} exists, and a restore never replaces data. Delete the claims of all members, or turn the restore off.
+The claim {{ $claim }} exists, and a restore never replaces data. Turn the restore off to keep them. To give them up, delete the claims of all members.
 {{- end }}
 {{- if and .Values.founderCount (gt (int .Values.founderCount) (int .Values.replicaCount)) }}
 {{- if not (lookup "v1" "PersistentVolumeClaim" $namespace $claim) }}

@@ -159,8 +159,8 @@ absl::Status HistoryKeeper::Refuse(uint64_t peer, Kinship kinship, const Greetin
     if (std::exchange(refused_[peer], {kinship, Now()}).kinship != kinship &&
         kinship != Kinship::kPeerLogLost) {
       KVD_LOG(kError,
-              "refusing a member of another history; run `kvctl member recover` for the one that is in the "
-              "minority, or with a cluster file follow `kvctl status`",
+              "refusing a member of another history; `kvctl status` shows both sides and the next step. The "
+              "minority may have the only copy of the data",
               {"reason", ReasonOf(kinship)}, {"remote-peer-id", base::HexId(peer)},
               {"local-history", base::HexId(state_.id)}, {"remote-history", base::HexId(theirs.id)});
     }
@@ -280,8 +280,8 @@ bool HistoryKeeper::FounderHasItsHistory(const HistoryState& now) {
   } else if (Now() >= next_complaint_) {
     next_complaint_ = Now() + kComplaintInterval;
     KVD_LOG(kError,
-            "waiting for a member that has the log of this history; if none has it, restore a backup on all "
-            "members",
+            "waiting for a member that has the log of this history; start it. If none has it, stop all "
+            "members, and restore a backup with `kvutl recover` on one machine",
             {"history", base::HexId(now.id)});
   }
   return false;

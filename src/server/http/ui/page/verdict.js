@@ -17,7 +17,7 @@ function alarmProblem(alarm, members) {
     return problem(`${name} has other data than the majority. Stop it, then run:`, `kvctl member recover ${id}`);
   }
   const revision = Math.max(...members.map((member) => member.figure("etcd_debugging_mvcc_current_revision"))) || "REVISION";
-  return problem(`The database of ${name} is full. Delete what is not needed (kvctl usage shows what is large), then run:`, `kvctl compaction ${revision}`);
+  return problem(`The database of ${name} is full. Raise --quota-backend-bytes, or delete what is not needed (kvctl usage shows what is large), then run:`, `kvctl compaction ${revision}`);
 }
 
 function* memberProblems(member) {
@@ -60,6 +60,6 @@ export function judge(members, alarms, reports, failure) {
   const running = voters.filter((member) => member.isRunning).length;
   if (2 * running > voters.length) return { state: "bad", summary: `The cluster does not serve all requests: ${failure}`, problems };
   if (running === 0) return { state: "bad", summary: "This browser reaches no voting member.", problems };
-  problems.push(problem("Writes and linearizable reads fail until a majority runs. If a majority is lost for ever, run kvctl failover."));
+  problems.push(problem("Writes and linearizable reads fail until a majority runs. Start the others. If a majority is lost for ever, run kvctl failover."));
   return { state: "bad", summary: `No quorum: only ${running} of ${voters.length} voting members can be reached.`, problems };
 }
