@@ -45,6 +45,9 @@ class SalvageCommand final : public Command {
                   "--restore does not work with --wal-dir; use `kvutl recover FILE` afterwards");
     disk_ = DiskOptionsFor(args[0], wal_dir_);
     file_ = args[1];
+    recover_command_ =
+        base::StrCat("`kvutl recover ", base::ShellWord(file_), " --data-dir=", base::ShellWord(args[0]),
+                     wal_dir_.empty() ? "" : " --wal-dir=" + base::ShellWord(wal_dir_), "`");
     kept_ = base::JoinPath(args[0], "before-salvage");
     base::SetLogLevel(base::LogLevel::kFatal);
     const absl::Status done = Salvage(streams.out);
@@ -81,8 +84,8 @@ class SalvageCommand final : public Command {
         << "The backup has no old versions of keys.\n";
     if (restore_) return Restore(out);
     out << "If other members serve, let this one join them again instead: they have all data.\n"
-           "Otherwise stop all members, and run `kvutl recover "
-        << base::ShellWord(file_) << "` on this machine.\n";
+           "Otherwise stop all members, and run "
+        << recover_command_ << " on this machine.\n";
     return absl::OkStatus();
   }
 
@@ -178,8 +181,8 @@ class SalvageCommand final : public Command {
     if (listed > 1 || members_.size() != 1 || members_[0].id != own.member_id) {
       return absl::FailedPreconditionError(
           "this member is not known to be the only voter, so its directory stays. If the others are lost, "
-          "run `kvutl recover " +
-          base::ShellWord(file_) + "`");
+          "run " +
+          recover_command_);
     }
     members_[0].client_urls.clear();  // they would say that it has run in its new history
     server::RestoreRequest request{
@@ -211,6 +214,7 @@ class SalvageCommand final : public Command {
   server::DiskOptions disk_;
   std::string file_;
   std::string kept_;
+  std::string recover_command_;
   storage::Salvaged salvaged_;
   std::vector<std::string> losses_;
   std::vector<server::Member> members_;

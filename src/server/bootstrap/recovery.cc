@@ -117,9 +117,13 @@ std::string HowToRecover(const Config& config, const std::vector<Member>& member
     base::StrAppend(&text, "to go on with what the database holds, without what only the log held: ",
                     move.empty() ? "" : "`" + move + "`, and ", "start once with --force-new-cluster");
   } else {
-    base::StrAppend(&text, "nothing is left to build the database from, so restore a backup with ",
-                    config.library.is_embedded ? "Member::Recover (kvd.recover)" : "`kvutl recover`",
-                    alone ? "" : " on one machine, while all members are stopped");
+    base::StrAppend(
+        &text, "nothing is left to build the database from, so restore a backup with ",
+        config.library.is_embedded
+            ? "Member::Recover (kvd.recover)"
+            : base::StrCat("`kvutl recover FILE --data-dir=", PathWord(config.data_dir), WalDirFlag(config),
+                           "` (without FILE for the archive of a cluster file)"),
+        alone ? "" : " on one machine, while all members are stopped");
   }
   return text;
 }

@@ -613,7 +613,7 @@ TEST(HowToRecover, NamesTheOthersOrSaysThatThereAreNone) {
   EXPECT_THAT(text, HasSubstr("kvctl --endpoints=http://b:2,http://c:2 member recover m1 --data-dir=/data "
                               "--peer-urls=http://a:1`"));
   EXPECT_THAT(text, HasSubstr("--force-new-cluster"));
-  EXPECT_THAT(HowToRecover(config, {}, 0, false, false), HasSubstr("restore a backup"));
+  EXPECT_THAT(HowToRecover(config, {}, 0, false, false), HasSubstr("`kvutl recover FILE --data-dir=/data`"));
   EXPECT_THAT(HowToRecover(config, {three[0]}, 0, false, true), HasSubstr("kvutl salvage"));
   EXPECT_THAT(HowToRecover(config, {three[0]}, 0, true, false), ::testing::Not(HasSubstr("member recover")));
 }
