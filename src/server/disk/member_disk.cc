@@ -8,6 +8,7 @@
 #include "base/file_system.h"
 #include "base/io_error.h"
 #include "base/log.h"
+#include "base/shell_word.h"
 #include "base/strings.h"
 #include "server/disk/etcd_directory.h"
 #include "server/disk/force_new_cluster.h"
@@ -335,7 +336,7 @@ absl::Status MemberDisk::Activate(Inspection& inspection, const storage::Store& 
           {"revision", store.current_revision()}, {"keys", store.live_keys()},
           {"members", found.stored.members.size()}, {"old-files", *before},
           {"way-back", base::StrCat("with the data of now: `etcdutl snapshot restore --skip-hash-check ",
-                                    base::JoinPath(*before, file_name::kEtcdDatabase),
+                                    base::ShellWord(base::JoinPath(*before, file_name::kEtcdDatabase)),
                                     "`; with later data: the same with a backup that `etcdctl snapshot save` "
                                     "makes")});
   return absl::OkStatus();
