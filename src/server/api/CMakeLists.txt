@@ -11,6 +11,7 @@ kvd_part(server api
     kv_service.cc
     leader_guard.cc
     lease_service.cc
+    lock_queue.cc
     lock_service.cc
     logins.cc
     maintenance_service.cc

@@ -9,6 +9,7 @@
 #include "base/strings.h"
 #include "net/front_door.h"
 #include "server/api/call_helpers.h"
+#include "server/api/lock_queue.h"
 #include "server/api/recipe.h"
 #include "v3electionpb/v3election.pb.h"
 
@@ -19,94 +20,19 @@ constexpr std::string_view kMissingLeader = "\"leader\" field must be provided";
 constexpr std::string_view kNoElectionLeader = "election: no leader";
 constexpr std::string_view kNotElectionLeader = "election: not leader";
 
-class CampaignCall final : public Recipe {
- public:
-  CampaignCall(Gate& gate, const net::UnaryCall& call) : Recipe(gate, call), call_(call) {}
-
-  void Run(const v3electionpb::CampaignRequest& request) {
-    call_.OnCancelled([self = Self()] { self->GiveUp(); });
-    value_ = request.value();
-    leader_.set_name(request.name());
-    FindLease(request.lease(), [self = Self()](Error error, int64_t lease) {
-      if (error != Error::kOk) return FailRecipe(self->call_, error);
-      self->leader_.set_lease(lease);
-      self->leader_.set_key(absl::StrCat(self->Prefix(), absl::Hex(static_cast<uint64_t>(lease))));
-      self->Enter();
-    });
-  }
-
- private:
-  std::shared_ptr<CampaignCall> Self() { return std::static_pointer_cast<CampaignCall>(shared_from_this()); }
-  std::string Prefix() const { return absl::StrCat(leader_.name(), "/"); }
-
-  void Enter() {
-    etcdserverpb::TxnRequest txn;
-    AddCreatedAt(&txn, leader_.key(), 0);
-    FillPut(txn.add_success()->mutable_request_put());
-    txn.add_failure()->mutable_request_range()->set_key(leader_.key());
-    client().Txn(txn, [self = Self()](Error error, const etcdserverpb::TxnResponse& response) {
-      if (error != Error::kOk) return FailRecipe(self->call_, error);
-      self->entered_ = true;
-      self->header_ = response.header();
-      self->leader_.set_rev(response.header().revision());
-      if (response.succeeded()) return self->Await();
-      const auto& mine = response.responses(0).response_range().kvs(0);
-      self->leader_.set_rev(mine.create_revision());
-      if (mine.value() == self->value_) return self->Await();
-      self->ChangeValue();
-    });
-  }
-
-  void FillPut(etcdserverpb::PutRequest* put) {
-    put->set_key(leader_.key());
-    put->set_value(value_);
-    put->set_lease(leader_.lease());
-  }
-
-  // The key exists already, with another value.
-  void ChangeValue() {
-    etcdserverpb::TxnRequest txn;
-    AddCreatedAt(&txn, leader_.key(), leader_.rev());
-    FillPut(txn.add_success()->mutable_request_put());
-    client().Txn(txn, [self = Self()](Error error, const etcdserverpb::TxnResponse& response) {
-      if (error != Error::kOk) return FailRecipe(self->call_, error);
-      if (!response.succeeded()) return FailRecipe(self->call_, kNotElectionLeader);
-      self->Await();
-    });
-  }
-
-  void Await() {
-    if (call_.cancelled()) return GiveUp();
-    AwaitDeletes(Prefix(), leader_.rev() - 1, [self = Self()](std::string_view failure) {
-      if (!failure.empty()) {
-        if (!self->KeepsKeyAfter(failure)) self->Resign();
-        return FailRecipe(self->call_, failure);
-      }
-      if (self->call_.cancelled()) return self->GiveUp();
-      v3electionpb::CampaignResponse response;
-      *response.mutable_header() = self->header_;
-      *response.mutable_leader() = self->leader_;
-      self->call_.Reply(response.SerializeAsString());
-    });
-  }
-
-  void GiveUp() {
-    Abandon();
-    if (entered_) Resign();
-  }
-  void Resign() {
-    etcdserverpb::TxnRequest txn;
-    AddCreatedAt(&txn, leader_.key(), leader_.rev());
-    txn.add_success()->mutable_request_delete_range()->set_key(leader_.key());
-    client().Txn(txn, [](Error, const etcdserverpb::TxnResponse&) {});
-  }
-
-  const net::UnaryCall call_;
-  std::string value_;
-  v3electionpb::LeaderKey leader_;
-  etcdserverpb::ResponseHeader header_;
-  bool entered_ = false;
-};
+void RunCampaign(Gate& gate, const net::UnaryCall& call, const v3electionpb::CampaignRequest& request) {
+  EnterQueue(gate, call, {request.name(), request.lease(), request.value(), kNotElectionLeader},
+             [name = request.name()](const QueuePlace& place, const etcdserverpb::ResponseHeader&) {
+               v3electionpb::CampaignResponse response;
+               *response.mutable_header() = place.entered;  // as in etcd
+               v3electionpb::LeaderKey* leader = response.mutable_leader();
+               leader->set_name(name);
+               leader->set_key(place.key);
+               leader->set_rev(place.create_revision);
+               leader->set_lease(place.lease);
+               return response.SerializeAsString();
+             });
+}
 
 // Proclaim and Resign change the leader's key, unless it has been created anew since. Leader reads it.
 class LeaderCall final : public Recipe {
@@ -120,13 +46,17 @@ class LeaderCall final : public Recipe {
     put->set_key(request.leader().key());
     put->set_value(request.value());
     put->set_lease(request.leader().lease());
-    Run(txn, /*must_lead=*/true);
+    client().Txn(txn,
+                 [self = shared_from_this(), this](Error error, const etcdserverpb::TxnResponse& response) {
+                   if (error != Error::kOk) return FailRecipe(call_, error);
+                   if (!response.succeeded()) return FailRecipe(call_, kNotElectionLeader);
+                   v3electionpb::ProclaimResponse answer;
+                   *answer.mutable_header() = response.header();
+                   call_.Reply(answer.SerializeAsString());
+                 });
   }
   void Resign(const v3electionpb::ResignRequest& request) {
-    etcdserverpb::TxnRequest txn;
-    AddCreatedAt(&txn, request.leader().key(), request.leader().rev());
-    txn.add_success()->mutable_request_delete_range()->set_key(request.leader().key());
-    Run(txn, /*must_lead=*/false);
+    LeaveQueue(gate(), call_, request.leader().key(), request.leader().rev());
   }
   void Leader(const v3electionpb::LeaderRequest& request) {
     client().Range(
@@ -143,17 +73,6 @@ class LeaderCall final : public Recipe {
   }
 
  private:
-  void Run(const etcdserverpb::TxnRequest& txn, bool must_lead) {
-    client().Txn(txn, [self = shared_from_this(), this, must_lead](
-                          Error error, const etcdserverpb::TxnResponse& response) {
-      if (error != Error::kOk) return FailRecipe(call_, error);
-      if (must_lead && !response.succeeded()) return FailRecipe(call_, kNotElectionLeader);
-      v3electionpb::ProclaimResponse answer;  // ResignResponse is the same: a header
-      *answer.mutable_header() = response.header();
-      call_.Reply(answer.SerializeAsString());
-    });
-  }
-
   const net::UnaryCall call_;
 };
 
@@ -187,7 +106,7 @@ class ObserveStream final : public Recipe, public net::StreamHandler {
     if (std::exchange(missed_values_, false)) FindLeader();
   }
   void OnClosed() override {
-    Abandon();
+    StopWatch();
     call_.reset();
   }
 
@@ -276,10 +195,9 @@ void ElectionService::AddLeaderCall(Handlers& handlers, std::string_view name, R
 }
 
 void ElectionService::Register(Handlers& handlers) {
-  handlers.AddUnary("/v3electionpb.Election/Campaign", As<v3electionpb::CampaignRequest>,
-                    [this](const net::UnaryCall& call, const auto& request) {
-                      std::make_shared<CampaignCall>(gate_, call)->Run(request);
-                    });
+  handlers.AddUnary(
+      "/v3electionpb.Election/Campaign", As<v3electionpb::CampaignRequest>,
+      [this](const net::UnaryCall& call, const auto& request) { RunCampaign(gate_, call, request); });
   AddLeaderCall<v3electionpb::ProclaimRequest>(
       handlers, "Proclaim", [](LeaderCall& call, const auto& request) { call.Proclaim(request); });
   AddLeaderCall<v3electionpb::ResignRequest>(

@@ -4,10 +4,8 @@
 // Threads: see server/api/services.h. Ownership: borrows the gate.
 #pragma once
 
-#include "net/grpc_call.h"
 #include "server/api/handlers.h"
 #include "server/gate/gate.h"
-#include "v3lockpb/v3lock.pb.h"
 
 namespace kvd::server {
 
@@ -18,8 +16,6 @@ class LockService {
   void Register(Handlers& handlers);
 
  private:
-  void Unlock(const net::UnaryCall& call, const v3lockpb::UnlockRequest& request, const Caller& caller);
-
   Gate& gate_;
 };
 

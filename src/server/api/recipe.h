@@ -10,7 +10,6 @@
 #include <string>
 #include <string_view>
 
-#include "absl/functional/any_invocable.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
 #include "server/gate/gate.h"
@@ -25,37 +24,21 @@ class Recipe : public std::enable_shared_from_this<Recipe> {
  protected:
   // `caller`: in whose name the requests are made.
   Recipe(Gate& gate, base::Executor& executor, std::function<Caller()> caller)
-      : gate_(gate), executor_(executor), client_(gate, executor, std::move(caller)) {}
+      : gate_(gate), client_(gate, executor, std::move(caller)) {}
   Recipe(Gate& gate, const net::UnaryCall& call)
       : Recipe(gate, call.executor(), [&gate, call] { return gate.CallerOf(call.context()); }) {}
 
   Gate& gate() { return gate_; }
   LocalClient& client() { return client_; }
 
-  // Gives `lease`, or a new lease if that is 0.
-  void FindLease(int64_t lease, absl::AnyInvocable<void(Error, int64_t lease)> done);
-  // Opens a watch instead of the present one. Does nothing after Abandon.
+  // Opens a watch instead of the present one.
   void Watch(const etcdserverpb::WatchCreateRequest& request, LocalClient::WatchCallback on_response);
   void StopWatch();
-  // To be called when the client is gone. Ends the watch, and prevents that a request that is under way opens
-  // another one.
-  void Abandon();
-  // Calls `done` when no key under `prefix` is left that was created at `revision` or before, or with the
-  // text of an error. `failure` is empty if there is none.
-  using AwaitCallback = absl::AnyInvocable<void(std::string_view failure)>;
-  void AwaitDeletes(const std::string& prefix, int64_t revision, AwaitCallback done);
-  // Whether the key of a waiter stays after this failure of AwaitDeletes. When the member stops, the client
-  // repeats the call at another member with the same lease. A deletion would cost it its place, or remove the
-  // key after it has got the lock. A key with a lease from FindLease cannot be used again.
-  bool KeepsKeyAfter(std::string_view failure) const;
 
  private:
   Gate& gate_;
-  base::Executor& executor_;
   LocalClient client_;
   std::unique_ptr<LocalClient::Subscription> watch_;
-  bool abandoned_ = false;
-  bool granted_lease_ = false;
 };
 
 // Sets the request to every key that starts with `prefix`, which ends in "/".

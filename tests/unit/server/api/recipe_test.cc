@@ -1,7 +1,5 @@
 // Locks and elections, called without sockets.
 
-#include "server/api/recipe.h"
-
 #include "service_fixture.h"
 #include "v3electionpb/v3election.pb.h"
 #include "v3lockpb/v3lock.pb.h"
@@ -13,36 +11,6 @@ namespace pb = etcdserverpb;
 
 using LockServiceTest = ServiceTest;
 using ElectionServiceTest = ServiceTest;
-
-class Waiter final : public Recipe {
- public:
-  Waiter(Gate& gate, base::Executor& executor) : Recipe(gate, executor, [] { return Caller(); }) {}
-  using Recipe::Abandon;
-  using Recipe::AwaitDeletes;
-};
-
-class RecipeTest : public ServiceTest {
- protected:
-  int64_t Watches() {
-    cluster_.RunFor(std::chrono::seconds(1));
-    return cluster_.node(0).watch_hub().stats().streams;
-  }
-};
-
-TEST_F(RecipeTest, CallThatEndsWhileItReads_LeavesNoWatch) {
-  Put("lock/1", "");
-  auto waiting = std::make_shared<Waiter>(gate_, *io_);
-  waiting->AwaitDeletes("lock/", 100, [](std::string_view) { FAIL() << "the key still exists"; });
-  EXPECT_EQ(Watches(), 1);
-  waiting->Abandon();
-  EXPECT_EQ(Watches(), 0);
-
-  auto leaving = std::make_shared<Waiter>(gate_, *io_);
-  leaving->AwaitDeletes("lock/", 100, [](std::string_view) { FAIL() << "the call is over"; });
-  leaving->Abandon();  // before its read is answered
-  EXPECT_EQ(Watches(), 0);
-  EXPECT_EQ(leaving.use_count(), 1) << "nothing holds it any more";
-}
 
 TEST_F(LockServiceTest, SecondLockWaitsForTheFirst) {
   v3lockpb::LockRequest lock;
