@@ -112,4 +112,17 @@ if(NOT KVD_SANITIZE)
   kvd_long_tests(io-errors drill_ io_errors_long io_errors_lasting)
 endif()
 
+# Locks and elections. One kind of client is libkvd in Python.
+if(NOT KVD_SANITIZE)
+  function(kvd_lock_drill form timeout)
+    add_test(NAME drill_locks_${form} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/locks/lock_drill.py ${ARGN}
+      --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_CURRENT_BINARY_DIR}/locks_${form})
+    set_tests_properties(drill_locks_${form} PROPERTIES LABELS drill TIMEOUT ${timeout} SKIP_RETURN_CODE 77
+      ENVIRONMENT "KVD_LIBRARY=$<TARGET_FILE:kvd_embed>;PYTHONDONTWRITEBYTECODE=1")
+  endfunction()
+  kvd_lock_drill(short 600 --faults partition)
+  kvd_lock_drill(long 2400 --seeds 20)
+  kvd_long_tests(locks drill_ locks_long)
+endif()
+
 kvd_allow_for_sanitizers()
