@@ -6,6 +6,13 @@
 
 namespace kvd::ctl {
 
+server::S3Access S3AccessOfProcess() {
+  return server::S3AccessFrom([](const char* variable) {
+    const char* value = std::getenv(variable);
+    return std::string(value == nullptr ? "" : value);
+  });
+}
+
 void ArchiveFlags::Define(FlagSet& flags) {
   flags.String("from", &url_, "the archive: the URL that kvd has as --backup-to");
   flags.String("backup-encryption-key-file", &key_file_, "file with the key of an encrypted archive");
@@ -14,11 +21,8 @@ void ArchiveFlags::Define(FlagSet& flags) {
 absl::StatusOr<std::unique_ptr<server::archive::Target>> ArchiveFlags::Open() const {
   if (url_.empty())
     return absl::InvalidArgumentError("--from must name the archive, as kvd's --backup-to does");
-  const server::S3Access access = server::S3AccessFrom([](const char* variable) {
-    const char* value = std::getenv(variable);
-    return std::string(value == nullptr ? "" : value);
-  });
-  return server::archive::OpenTarget(url_, base::PosixFileSystem(), {.s3 = access, .key_file = key_file_});
+  return server::archive::OpenTarget(url_, base::PosixFileSystem(),
+                                     {.s3 = S3AccessOfProcess(), .key_file = key_file_});
 }
 
 }  // namespace kvd::ctl

@@ -12,6 +12,9 @@
 
 namespace kvd::ctl {
 
+// From the environment variables of AWS.
+server::S3Access S3AccessOfProcess();
+
 class ArchiveFlags {
  public:
   void Define(FlagSet& flags);

@@ -1,13 +1,13 @@
 #include "new_member.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <map>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "archive_flags.h"
 #include "base/strings.h"
 #include "cluster_seed.h"
 #include "local_member.h"
@@ -62,6 +62,12 @@ void NewMemberFlags::DefineForEachMachine(FlagSet& flags) {
       "before each start of members with --initial-cluster-state=auto: restore only the alphabetically "
       "first member of --initial-cluster, as a cluster that the others join, and only if none of them has "
       "data. Otherwise do nothing");
+  flags.String("backup-to", &backup_to_,
+               "with --seed-cluster: the archive that the members write, as for kvd");
+  flags.String("backup-to-key-file", &backup_key_file_, "with --seed-cluster: the key of that archive");
+  flags.String("again", &again_,
+               "with --seed-cluster: restore a state once more, although the archive has gone on from it. "
+               "The refusal names the value");
 }
 
 // The defaults of etcdutl would give the successor an address at which nobody finds it.
@@ -118,11 +124,7 @@ Exit NewMemberFlags::TakeDefaultsOfMember() {
   if (!names_cluster || recovers_) {
     cluster_ = {*member, in_place_ && !data_dir_.empty() ? data_dir_ : member->data_dir, given.members,
                 overrides.contains("ETCD_NAME")};
-    // As for --from, the credentials of an object store come from the environment of this command.
-    cluster_->member.s3_access = server::S3AccessFrom([](const char* variable) {
-      const char* value = std::getenv(variable);
-      return std::string(value == nullptr ? "" : value);
-    });
+    cluster_->member.s3_access = ctl::S3AccessOfProcess();
   }
   if (peer_tls_.Empty()) peer_tls_ = member->peer_tls;
   const std::map<std::string, std::string> defaults = {
@@ -154,6 +156,8 @@ Exit NewMemberFlags::Resolve() {
   if (seeds_ && !flags_->Changed("initial-cluster")) {
     return Fail(ctl::kExitBadArgs, "--seed-cluster needs --initial-cluster");
   }
+  if (!seeds_ && !(backup_to_.empty() && backup_key_file_.empty() && again_.empty()))
+    return Fail(ctl::kExitBadArgs, "--backup-to, --backup-to-key-file and --again need --seed-cluster");
   if (seeds_ && in_place_) return Fail(ctl::kExitBadArgs, "--seed-cluster and --in-place exclude each other");
   if (in_place_ && data_dir_.empty())
     return Fail(ctl::kExitBadArgs,
@@ -180,6 +184,12 @@ Exit NewMemberFlags::Resolve() {
 
 absl::StatusOr<server::Config> NewMemberFlags::MemberConfig() const {
   server::Config config = cluster_ ? cluster_->member : server::DefaultConfig();
+  // As for --from, the credentials of an object store come from the environment of this command.
+  config.s3_access = ctl::S3AccessOfProcess();
+  if (!backup_to_.empty()) {
+    config.backup_to = backup_to_;
+    config.backup_encryption_key_file = backup_key_file_;
+  }
   config.name = name_;
   config.data_dir = data_dir_;
   config.wal_dir = wal_dir_;
@@ -204,6 +214,7 @@ absl::StatusOr<server::RestoreRequest> NewMemberFlags::Request() const {
   return server::RestoreRequest{.member = *std::move(config),
                                 .given_raise = given_raise_,
                                 .in_place = in_place_,
+                                .again_over = seeds_ ? std::optional(again_) : std::nullopt,
                                 .go_on = GoOnUnlessInterrupted};
 }
 

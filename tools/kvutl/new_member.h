@@ -49,6 +49,7 @@ class NewMemberFlags {
   std::optional<int64_t> given_raise_;
   bool in_place_ = false;
   bool seeds_ = false;
+  std::string backup_to_, backup_key_file_, again_;
   bool recovers_ = false;
   server::TlsConfig peer_tls_;
 };

@@ -143,6 +143,7 @@ absl::Status ReadHeader(std::string_view bytes, Segment* segment) {
     if (fields.field() == 7) segment->writer.superseded.push_back(fields.varint());
     if (fields.field() == 8) segment->writer.recovered_at = static_cast<int64_t>(fields.varint());
     if (fields.field() == 9) segment->writer.max_learners = static_cast<int64_t>(fields.varint() - 1);
+    if (fields.field() == 10) segment->writer.restored_from = static_cast<int64_t>(fields.varint());
   }
   if (version == kFormatVersion) return absl::OkStatus();
   return absl::DataLossError(
@@ -239,6 +240,7 @@ SegmentBuilder::SegmentBuilder(uint64_t cluster_id, const Mark& before, const Wr
   base::AppendInt64Field(header, 8, writer.recovered_at);
   if (writer.max_learners)
     base::AppendUint64Field(header, 9, static_cast<uint64_t>(*writer.max_learners) + 1);
+  base::AppendInt64Field(header, 10, writer.restored_from);
   std::string message;
   base::AppendBytesField(message, kHeader, header);
   AddFrame(message);

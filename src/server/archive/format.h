@@ -42,7 +42,7 @@
 //
 //   1 header  {1 version, 2 cluster ID}; the first frame. In `newest` also the fields of WriterState:
 //             {3 history, 4 restored_to, 5 absent (repeated), 6 sync_interval, 7 superseded (repeated),
-//              8 recovered_at, 9 max_learners + 1}
+//              8 recovered_at, 9 max_learners + 1, 10 restored_from}
 //   2 entry   raftpb.Entry
 //   3 mark    {1 index, 2 revision, 3 milliseconds since 1970, 4 since}
 //   4 end     {1 hash, repeated: {1 index, 2 kind, 3 revision, 4 after, 5 value}}; the last frame
@@ -120,6 +120,7 @@ struct WriterState {
   std::vector<uint64_t> superseded{};     // the histories that recoveries of this cluster have ended
   int64_t recovered_at = 0;               // the first revision, if a recovery has begun the history
   std::optional<int64_t> max_learners{};  // it decides which additions in the log took effect
+  int64_t restored_from = 0;              // the revision of the backup of the last recovery that had one
   friend bool operator==(const WriterState&, const WriterState&) = default;
 };
 

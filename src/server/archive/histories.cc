@@ -43,12 +43,9 @@ bool Supersedes(const Timeline& successor, const Timeline& old) {
          std::ranges::find_first_of(ours.superseded, theirs.superseded) != ours.superseded.end();
 }
 
-// A superseded history that has outlasted all its successors may be the one that clients use.
+// A superseded history that has outlasted its successor may be the one that clients use.
 bool Replaces(const Timeline& successor, const Timeline& old, const std::vector<const Timeline*>& all) {
-  const WallTime end = EndOfHistory(old, all);
-  return Supersedes(successor, old) && std::ranges::any_of(all, [&](const Timeline* later) {
-           return Supersedes(*later, old) && later->end() >= end;
-         });
+  return Supersedes(successor, old) && EndOfHistory(successor, all) >= EndOfHistory(old, all);
 }
 
 bool HistoriesAreRivals(const Timeline& a, const Timeline& b, const std::vector<const Timeline*>& all) {
@@ -89,6 +86,25 @@ bool BeganAfterItsSuccessor(const Timeline& timeline, const std::vector<const Ti
   });
 }
 
+std::vector<const Timeline*> WrittenAfterTheirSuccessor(uint64_t history,
+                                                        const std::vector<const Timeline*>& all) {
+  std::vector<const Timeline*> late;
+  for (const Timeline* old : all) {
+    const bool is_late = std::ranges::any_of(all, [old, history](const Timeline* own) {
+      return own->history == history && Supersedes(*own, *old) && old->end() > own->name.begun;
+    });
+    if (is_late) late.push_back(old);
+  }
+  return late;
+}
+
+bool WasRestoredFrom(const Timeline& timeline, int64_t revision) {
+  const WriterState& writer = timeline.writer;
+  if (writer.restored_from != 0) return writer.restored_from == revision;
+  // kvd 0.5 does not record it, but raises by whole steps.
+  return writer.restored_to > revision && (writer.restored_to - revision) % kRaiseStep == 0;
+}
+
 bool AreOfOneCluster(const std::vector<const Timeline*>& all) {
   bool continues = true;
   WallTime end = 0;
@@ -97,7 +113,7 @@ bool AreOfOneCluster(const std::vector<const Timeline*>& all) {
   for (const Timeline* timeline : all) {
     if (before != nullptr && before->name.cluster_id != timeline->name.cluster_id) {
       if (timeline->name.begun < end) return false;
-      continues = timeline->writer.restored_to > highest + kRaiseStep / 2;
+      continues = timeline->writer.restored_to > highest;
     }
     end = std::max(end, timeline->end());
     highest = std::max(highest, timeline->highest_revision());

@@ -26,6 +26,13 @@ std::vector<const Timeline*> ChoicesBeside(const Timeline& timeline, const std::
 // Whether old machines have begun this timeline before the successor of their history could stop them.
 bool BeganAfterItsSuccessor(const Timeline& timeline, const std::vector<const Timeline*>& all);
 
+// The timelines that this history has superseded, and that were still written when it had begun.
+std::vector<const Timeline*> WrittenAfterTheirSuccessor(uint64_t history,
+                                                        const std::vector<const Timeline*>& all);
+
+// Whether the cluster of this timeline goes on from a restore of the state with this revision.
+bool WasRestoredFrom(const Timeline& timeline, int64_t revision);
+
 // A restore with other peer URLs changes the cluster ID, as that of the chart of kvd 0.5 did. Several IDs are one
 // cluster if they were never written at the same time, and a restore has raised the last one beyond the others.
 // REQUIRES: `all` is in order.

@@ -47,7 +47,8 @@ absl::Status CheckEntries(const Config& config, base::FileSystem& fs) {
     }
     // "fixtures" holds the certificates that --auto-tls has made, and "shared" the socket of a shared store.
     const bool known = name == "member" || name == "fixtures" || name == "shared" || name == ".touch" ||
-                       name == "lost+found" || name == base::StrCat("member", kSetAside);
+                       name == "lost+found" || name == base::StrCat("member", kSetAside) ||
+                       name.starts_with("member.broken") || name.starts_with(file_name::kBeforeRestore);
     if (known) continue;
     KVD_LOG(kWarn, "found invalid file under data directory", {"filename", name},
             {"data-dir", config.data_dir});

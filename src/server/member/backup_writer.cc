@@ -80,6 +80,7 @@ class NodeLog final : public LogSource {
     const Succession succession = node_.failover().succession();
     state.superseded.assign(succession.superseded().begin(), succession.superseded().end());
     if (succession.history() == state.history) state.recovered_at = succession.revision();
+    state.restored_from = succession.source_revision();
     state.max_learners = node_.options().settings.max_learners;
     // A restored member has its name before it starts.
     const std::shared_ptr<const ClusterView> view = node_.cluster().View();

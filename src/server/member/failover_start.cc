@@ -61,7 +61,8 @@ absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const Fai
   if (!state.ok()) return state;
   Evidence evidence;
   evidence.old_data.cluster_id = state->cluster_id;
-  evidence.old_data.Add(SuccessionIn(*state->store, state->cluster_id));
+  const Succession earlier = SuccessionIn(*state->store, state->cluster_id);
+  evidence.old_data.Add(earlier);
   evidence.old_data.Add(record);
   const Past past = PastOf(config, evidence);
   if (absl::Status raised = RaiseForFailover(config, *std::move(state), past, now); !raised.ok())
@@ -73,6 +74,8 @@ absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const Fai
   Succession succession =
       SuccessionAfter(past, state->history.value_or(HistoryState()).id, store.current_revision());
   AddFormerMembers(record, succession);
+  succession.set_source_history(earlier.source_history());
+  succession.set_source_revision(earlier.source_revision());
   storage::ApplyBatch batch = store.BeginApply();
   batch.PutTable(storage::Table::kCluster, kSuccessionKey, succession.SerializeAsString());
   if (!batch.Commit(store.applied()) || !store.TryFlush())

@@ -179,16 +179,18 @@ absl::Status MemberStart::CheckData() {
   if (failover->is_tentative() && failover->state() == FailoverRecord::SUPERSEDED)
     return CheckNotBarred(config_, disk_.file_system(), members, state.member_id);
   const bool is_successor = failover->state() == FailoverRecord::PENDING || failover->is_tentative();
-  // A successor has other rules, because the members that it finds there may be the superseded ones.
-  for (const Url& url :
-       members.size() == 1 && failover->state() == FailoverRecord::NONE ? config_.library.join : Urls()) {
+  for (const Url& url : members.size() == 1 && !is_successor ? config_.library.join : Urls()) {
     const absl::StatusOr<RemoteCluster> other =
         environment_.fetch_cluster({url.ToString()}, std::chrono::seconds(1));
     // Stores that began without a port have equal IDs, so only the URLs tell.
     const auto is_this = [this](const Member& member) {
       return member.peer_urls == ToStrings(config_.advertise_peer_urls);
     };
-    if (other.ok() && std::ranges::none_of(other->members, is_this))
+    // A recovered member has to run, to stop the members that it has superseded.
+    const bool may_be_superseded =
+        other.ok() && other->cluster_id == state.cluster_id &&
+        std::count(failover->join_urls().begin(), failover->join_urls().end(), url.ToString()) > 0;
+    if (other.ok() && !may_be_superseded && std::ranges::none_of(other->members, is_this))
       return absl::FailedPreconditionError(absl::StrCat(config_.data_dir,
                                                         " has a store of its own, which cannot join that at ",
                                                         url.ToString(), "; join with an empty directory"));

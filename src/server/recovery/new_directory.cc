@@ -1,5 +1,6 @@
 #include "server/recovery/new_directory.h"
 
+#include <algorithm>
 #include <chrono>
 #include <future>
 #include <memory>
@@ -11,6 +12,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/strings.h"
+#include "server/archive/histories.h"
 #include "server/restore/former_directories.h"
 #include "server/restore/repeated_revisions.h"
 
@@ -51,6 +53,23 @@ std::vector<archive::Timeline> OwnTimelines(const Config& member) {
   return {};
 }
 
+absl::Status CheckNotRestoredBefore(const std::vector<const archive::Timeline*>& timelines,
+                                    uint64_t cluster_id, int64_t revision, const std::string& again_over) {
+  bool was_restored = false;
+  std::string newest;
+  for (const archive::Timeline* timeline : timelines) {
+    if (timeline->name.cluster_id != cluster_id) continue;
+    was_restored = was_restored || archive::WasRestoredFrom(*timeline, revision);
+    newest = archive::ShownHistory(timeline->history);
+  }
+  if (!was_restored || newest == again_over) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      base::StrCat("the state of revision ", revision,
+                   " was restored before, and the archive has gone on since. To keep the later "
+                   "writes, restore the archive without a point in time. To drop them, add --again=",
+                   newest));
+}
+
 }  // namespace
 
 NewDirectory::NewDirectory(const RestoreRequest& request)
@@ -78,12 +97,31 @@ std::string NewDirectory::NewerInOldData(int64_t revision) const {
   return has_newer_users ? "later changes of users or roles" : "";
 }
 
-Past NewDirectory::ReadPast(const Source& source) const {
-  Evidence evidence{source_, source.archive, source.is_own_archive, old_ ? old_->past : Past()};
-  const std::vector<archive::Timeline> own = request_.voters || source.is_own_archive
-                                                 ? std::vector<archive::Timeline>()
-                                                 : OwnTimelines(request_.member);
-  for (const archive::Timeline& timeline : own) evidence.own_timelines.push_back(&timeline);
+absl::Status NewDirectory::CheckIsNewest(const Source& source, int64_t revision) const {
+  for (const archive::Timeline* late :
+       archive::WrittenAfterTheirSuccessor(source_.history, source.timelines)) {
+    const std::string finding =
+        "superseded members have run beside the last recovery, and their writes are only in " +
+        archive::DescribeChoices({late});
+    if (old_ && old_->history == late->history && !old_->is_superseded && !source.is_timeline_given) {
+      return absl::FailedPreconditionError(finding +
+                                           ". The old data of this machine belong to them. Nothing has "
+                                           "changed. Choose a timeline; `kvctl backup list` shows all");
+    }
+    KVD_LOG(kWarn, finding);
+  }
+  const std::string newer = NewerInOldData(revision);
+  if (!old_ || newer.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(base::StrCat(
+      "the old data in ", old_->member_dir, " are newer than the archive: they have ", newer,
+      ", and the archive ends at revision ", revision,
+      ". Nothing has changed. To keep those writes, start the members with their old data, and fail over if "
+      "the quorum is lost. To drop them, repeat this with ",
+      request_.member.library.is_embedded ? "to_revision=" : "--to-revision ", revision));
+}
+
+Past NewDirectory::ReadPast(const Source& source, const std::vector<const archive::Timeline*>& own) const {
+  Evidence evidence{source_, source.archive, source.is_own_archive, old_ ? old_->past : Past(), own};
   if (request_.voters) evidence.old_data.Add(request_.voters->members);
   Past past = PastOf(request_.member, evidence);
   if (request_.voters) past.cluster_id = request_.voters->cluster_id;
@@ -94,25 +132,24 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
   absl::StatusOr<BackupFacts> facts = ReadBackupFacts(source.backup);
   if (!facts.ok()) return facts.status();
   source_ = *std::move(facts);
-  Past past = ReadPast(source);
+  const std::vector<archive::Timeline> own = request_.voters || source.is_own_archive
+                                                 ? std::vector<archive::Timeline>()
+                                                 : OwnTimelines(request_.member);
+  std::vector<const archive::Timeline*> own_timelines;
+  own_timelines.reserve(own.size());
+  for (const archive::Timeline& timeline : own) own_timelines.push_back(&timeline);
+  Past past = ReadPast(source, own_timelines);
   identity_ = request_.voters.value_or(SuccessorIdentity(request_.member, past, base::SystemSeed()));
   if (!request_.voters) {
-    if (absl::Status is_down = CheckNoQuorum(request_.member, past); !is_down.ok()) return is_down;
+    if (absl::Status is_down = CheckNoQuorum(request_.member, past, go_on); !is_down.ok()) return is_down;
     // The operator may have renamed the old directory.
     for (const FormerDirectory& beside : DirectoriesBeyond(target_.data_dir(), identity_, past.revision)) {
       past.Add(Past{.revision = beside.revision});
     }
   }
-  if (const std::string newer = source.newest_revision ? NewerInOldData(*source.newest_revision) : "";
-      old_ && !newer.empty()) {
-    return absl::FailedPreconditionError(
-        base::StrCat("the old data in ", old_->member_dir, " are newer than the archive: they have ", newer,
-                     ", and the archive ends at revision ", source.newest_revision.value_or(0),
-                     ". Nothing has changed. To keep those writes, start the members with their old data, "
-                     "and fail over if "
-                     "the quorum is lost. To drop them, repeat this with ",
-                     request_.member.library.is_embedded ? "to_revision=" : "--to-revision ",
-                     source.newest_revision.value_or(0)));
+  if (source.newest_revision) {
+    if (absl::Status is_newest = CheckIsNewest(source, *source.newest_revision); !is_newest.ok())
+      return is_newest;
   }
 
   const auto choose = [&](int64_t in_backup) -> absl::StatusOr<FirstState> {
@@ -133,6 +170,12 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
   request_.on_progress(0);
   if (!revisions.ok()) return revisions.status();
   revisions_ = *revisions;
+  if (request_.again_over) {
+    absl::Status is_first =
+        CheckNotRestoredBefore(own.empty() ? source.timelines : own_timelines, past.cluster_id,
+                               revisions_.in_backup, *request_.again_over);
+    if (!is_first.ok()) return is_first;
+  }
   if (!request_.voters && !request_.given_raise) return absl::OkStatus();
   return CheckRepeatedRevisions(target_, request_.given_raise, identity_, revisions_, source.raise);
 }

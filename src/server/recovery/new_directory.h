@@ -30,6 +30,8 @@ class NewDirectory {
     bool is_own_archive = false;
     std::optional<archive::RaiseChoice> raise = std::nullopt;
     std::optional<int64_t> newest_revision = std::nullopt;  // set if the operator chose no point in time
+    std::vector<const archive::Timeline*> timelines = {};
+    bool is_timeline_given = false;
   };
   absl::Status Build(const Source& source, GoOn go_on);
   // Also logs the members and the dropped writes.
@@ -37,7 +39,8 @@ class NewDirectory {
   const RestoredIdentity& identity() const { return identity_; }  // after Build
 
  private:
-  Past ReadPast(const Source& source) const;
+  Past ReadPast(const Source& source, const std::vector<const archive::Timeline*>& own) const;
+  absl::Status CheckIsNewest(const Source& source, int64_t revision) const;
   // What the old data have beyond the source at this revision; empty if nothing.
   std::string NewerInOldData(int64_t revision) const;
 

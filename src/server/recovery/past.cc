@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/executor.h"
+#include "server/archive/histories.h"
 #include "server/disk/data_version.h"
 #include "server/disk/history_state.h"
 #include "server/disk/log_membership.h"
@@ -133,10 +134,11 @@ Past PastInArchive(const std::vector<const archive::Timeline*>& timelines, uint6
   for (const archive::Timeline* timeline : timelines) {
     past.Add(Past{.revision = timeline->highest_revision()});
     if (timeline->name.cluster_id != cluster_id) continue;
+    past.cluster_id = cluster_id;
+    if (!archive::ChoicesBeside(*timeline, timelines).empty()) continue;
     const std::vector<uint64_t>& superseded = timeline->writer.superseded;
-    past.Add(Past{.cluster_id = cluster_id,
-                  .histories = {timeline->history},
-                  .superseded = std::set(superseded.begin(), superseded.end())});
+    past.Add(
+        Past{.histories = {timeline->history}, .superseded = std::set(superseded.begin(), superseded.end())});
   }
   return past;
 }
@@ -156,6 +158,7 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
   MemberFacts facts;
   facts.member_dir = disk.member_dir;
   facts.history = history.id;
+  facts.is_superseded = record.state() >= FailoverRecord::SUPERSEDED;
   facts.past.cluster_id = version.cluster_id;
   DiskOptions options = disk;
   options.may_drop_v2_data = true;

@@ -32,6 +32,7 @@ struct Past {
   std::set<std::string> peer_urls = {};  // of the members of both
   int64_t revision = 0;                  // the highest one
   uint64_t term = 0;                     // likewise
+  uint64_t source_history = 0;           // of the backup that is restored; Add leaves it alone
 };
 
 struct BackupFacts {
@@ -44,7 +45,8 @@ struct BackupFacts {
 // Errors: kDataLoss if the file is not an intact database; those of the file.
 absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup);
 
-// The histories of this cluster, and the highest revision of all clusters.
+// The histories of this cluster, and the highest revision of all clusters. Leaves out a history with a rival, which may be
+// another cluster with the same ID.
 Past PastInArchive(const std::vector<const archive::Timeline*>& timelines, uint64_t cluster_id);
 
 // A stopped member, after all entries of its log. An entry that is not known to be committed may have been acknowledged.
@@ -56,7 +58,8 @@ struct MemberFacts {
   uint64_t history = 0;
   int64_t revision = 0;
   uint64_t auth_revision = 0;
-  absl::Status failure;  // why a part of the data cannot be read; the member may then have had more
+  bool is_superseded = false;  // and knows it
+  absl::Status failure;        // why a part of the data cannot be read; the member may then have had more
 };
 // Nothing if there are no data, or only those of a restore that has never served. Holds the member's locks meanwhile:
 // `failure` is kUnavailable while the member runs.

@@ -233,10 +233,11 @@ absl::StatusOr<RestoredRevisions> RestoreArchive(archive::Target& from, const ar
 
   absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(recovered.path, base::FileSystem::Mode::kRead);
   if (!file.ok()) return file.status();
-  absl::Status built =
-      target.Build({**file, *past, is_own, state->raise,
-                    HasPointInTime(wanted) ? std::nullopt : std::optional(recovered.revision)},
-                   request.go_on);
+  absl::Status built = target.Build(
+      {**file, *past, is_own, state->raise,
+       HasPointInTime(wanted) ? std::nullopt : std::optional(recovered.revision),
+       planner.AllListed().value_or(std::vector<const archive::Timeline*>()), !wanted.timeline.empty()},
+      request.go_on);
   file->reset();
   if (built.ok()) built = fs.RemoveAll(scratch);
   absl::StatusOr<RestoredRevisions> revisions = built.ok() ? target.Publish() : built;

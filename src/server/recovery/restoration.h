@@ -28,6 +28,9 @@ struct RestoreRequest {
   std::optional<int64_t> given_raise = std::nullopt;
   bool skip_hash_check = false;
   bool in_place = false;  // as in StagedDirectory
+  // For a restore that runs without an operator: it refuses a state that the archive shows as restored before, unless
+  // this is the archive's newest history. So the consent of the operator holds only once.
+  std::optional<std::string> again_over = std::nullopt;
   // Called from time to time, and at the end. Its error ends the restore.
   std::function<absl::Status()> go_on = AlwaysGoOn;
   // Called after every kGoOnBytes of the new database, with the size of all that is to be read. Then once with 0.

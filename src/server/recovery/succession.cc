@@ -68,9 +68,10 @@ bool Yields(const kvdpb::Standing& own, const kvdpb::Standing& other) {
   if (own.is_tentative() && is_related && other.has_leader()) return true;
   if (Supersedes(theirs, own.history())) return !KVD_MUTANT("superseded_member_serves");
   if (Supersedes(ours, other.history())) return false;
-  // Unrelated stores of the library can have one cluster ID. It decides only after a backup that had no history.
-  const bool are_rivals =
-      SharePredecessor(ours, theirs) || (same_id && ours.superseded().empty() && theirs.superseded().empty());
+  // The ID alone does not tell, because unrelated stores of the library can share it.
+  const bool same_source = ours.source_revision() != 0 && theirs.source_revision() != 0 &&
+                           ours.source_history() == theirs.source_history();
+  const bool are_rivals = SharePredecessor(ours, theirs) || (same_id && same_source);
   return are_rivals && BeganWithRecovery(own) && BeganWithRecovery(other) && BeganLater(other, own);
 }
 

@@ -20,6 +20,8 @@ namespace {
 
 // Each notice carries them, and a program may restore its store at every start.
 constexpr int kMostSuperseded = 100;
+// A past that is ahead of the clock by less comes from a recovery just before, and not from a wrong clock.
+constexpr int kSecondsOfRecentPast = 60;
 
 std::set<std::string> UrlsInSettings(const Config& member) {
   std::set<std::string> urls(member.listed_peers.begin(), member.listed_peers.end());
@@ -68,7 +70,7 @@ Past PastOf(const Config& member, const Evidence& evidence) {
   const bool is_own = evidence.is_own_archive || HasMemberAt(evidence.source.members, known);
 
   // The first cluster ID stays.
-  Past past;
+  Past past{.source_history = evidence.source.history};
   if (is_own) past.Add(evidence.source_archive);
   past.Add(evidence.old_data);
   if (is_own) past.Add(evidence.source.past);
@@ -85,6 +87,8 @@ Past PastOf(const Config& member, const Evidence& evidence) {
   }
   past.Add(Past{.cluster_id = Founders{InitialMembers(member).value_or(std::vector<Member>())}.cluster_id()});
   past.Add(PastInArchive(evidence.own_timelines, past.cluster_id));
+  // A store without a port has nobody to stop, and cannot tell whether it is a copy of one that runs.
+  if (past.peer_urls.empty()) past.histories.clear();
   return past;
 }
 
@@ -106,10 +110,11 @@ Succession SuccessionAfter(Past past, uint64_t history, int64_t revision) {
   return succession;
 }
 
-// A margin beyond the clock would put this history ahead of a later recovery that does not know it.
+// A large margin beyond the clock would put this history ahead of a later recovery that does not know it.
 absl::StatusOr<int64_t> RevisionAfter(int64_t highest, archive::WallTime now) {
   const int64_t by_clock = archive::RevisionByClock(highest, now);
-  if (by_clock - archive::kRevisionsPerSecond > highest) return by_clock;
+  if (by_clock > 0 && highest < by_clock + kSecondsOfRecentPast * archive::kRevisionsPerSecond)
+    return std::max(by_clock, highest + archive::kRevisionsPerSecond);
   const absl::StatusOr<int64_t> raise = archive::RaiseByClock(highest, highest, now);
   return raise.ok() ? highest + *raise : raise;
 }
@@ -120,7 +125,8 @@ raft::Term TermAfter(uint64_t highest, int64_t revision, archive::WallTime now) 
   const int64_t reached =
       std::max(archive::RevisionByClock(0, now), revision < archive::kFifteenDigits ? revision : 0);
   const auto by_clock = static_cast<uint64_t>(reached / archive::kRevisionsPerSecond);
-  return raft::Term(by_clock > highest ? by_clock : highest + kUnseenElections);
+  return raft::Term(highest < by_clock + kSecondsOfRecentPast ? std::max(by_clock, highest + 1)
+                                                              : highest + kUnseenElections);
 }
 
 absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id, std::set<std::string> urls,
@@ -145,10 +151,14 @@ absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id
   return "";
 }
 
-absl::Status CheckNoQuorum(const Config& member, const Past& past) {
+absl::Status CheckNoQuorum(const Config& member, const Past& past, GoOn go_on) {
   const absl::StatusOr<BootstrapEnvironment> network = SystemBootstrapEnvironment(member);
   if (!network.ok()) return network.status();
-  const absl::StatusOr<std::string> url = FindQuorum(member, past.cluster_id, past.peer_urls, *network);
+  absl::StatusOr<std::string> url = "";
+  for (auto next = past.peer_urls.begin(); next != past.peer_urls.end() && url.ok() && url->empty(); ++next) {
+    const absl::Status wanted = go_on();
+    url = wanted.ok() ? FindQuorum(member, past.cluster_id, {*next}, *network) : wanted;
+  }
   if (!url.ok() || url->empty()) return url.status();
   return absl::FailedPreconditionError(base::StrCat(
       "the member at ", *url,
@@ -178,6 +188,8 @@ absl::StatusOr<FirstState> FirstStateOfSuccessor(const Past& past, int64_t in_ba
   state.history = MakeHistoryId(std::min(generation + 1, kLastGeneration), /*named_late=*/false,
                                 base::Random(seed).Next());
   succession.set_history(state.history);
+  succession.set_source_history(past.source_history);
+  succession.set_source_revision(in_backup);
   state.succession = succession.SerializeAsString();
   FailoverRecord record = RecordOfRestore();
   record.set_is_tentative(true);
@@ -211,7 +223,13 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, GoOn go_on) {
   if (!lock.ok()) return lock.status();
   const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, member.MemberDir());
   if (!record.ok()) return record.status();
-  absl::Status status = CheckNoQuorum(member, PastOf(member, {.source = {}, .old_data = facts->past}));
+  if (record->state() >= FailoverRecord::SUPERSEDED && !record->is_tentative()) {
+    return absl::FailedPreconditionError(FailoverMessage(*record) +
+                                         ". They lack all writes since then, so take a member of that "
+                                         "cluster, its archive or a backup. If all of "
+                                         "these are lost, start this member once with --force-new-cluster");
+  }
+  absl::Status status = CheckNoQuorum(member, PastOf(member, {.source = {}, .old_data = facts->past}), go_on);
   status.Update(go_on());
   // The logs of the other members are unknown, so they all keep their data.
   if (status.ok())

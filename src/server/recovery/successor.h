@@ -41,8 +41,8 @@ raft::Term TermAfter(uint64_t highest, int64_t revision, archive::WallTime now);
 // that a library member joins, any cluster counts. Errors: kCancelled.
 absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id, std::set<std::string> urls,
                                        const BootstrapEnvironment& environment);
-// Errors: kFailedPrecondition if FindQuorum finds one in `past`; those of the peer TLS.
-absl::Status CheckNoQuorum(const Config& member, const Past& past);
+// Errors: kFailedPrecondition if FindQuorum finds one in `past`; errors of the peer TLS and of `go_on`.
+absl::Status CheckNoQuorum(const Config& member, const Past& past, GoOn go_on);
 
 // `member` as the only voter of the cluster of `past`. `seed`: for its member ID.
 RestoredIdentity SuccessorIdentity(const Config& member, const Past& past, uint64_t seed);

@@ -3,10 +3,14 @@
 quorum: it refuses beside a quorum, and a copy of the cluster stops nobody.
 newer: it names the writes that it drops, also if only the log or damaged data have them.
 waiting: members without data wait beside it, and a cluster with other founders is not founded over the archive.
+learner: a learner that still knows a lost leader is no quorum.
+twin: a trial that has the settings of the real member does not silently replace its data.
+again: --seed-cluster does not restore one state twice, unless it is told to.
 3.7, 0.5.0: a member of this release of etcd or kvd passes on whom the cluster has superseded.
 """
 import glob
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -170,6 +174,74 @@ def waiting(args):
     testing.step("a waiting member notices its recovery, and the others join it")
 
 
+def learner(args):
+    with Cluster(args.implementation, 1) as cluster:
+        voter, survivor, new = cluster.members[0], cluster.spare("learner"), cluster.spare("new")
+        cluster.kvctl("member", "add", survivor.name, f"--peer-urls={survivor.peer_url}", "--learner")
+        backup = save(cluster)
+        survivor.joins = f"{voter.name}={voter.peer_url},{survivor.name}={survivor.peer_url}"
+        cluster.members += [survivor, new]
+        survivor.start()
+        wait_until("its start", lambda: survivor.name in cluster.member_ids(voter), PATIENCE)
+        voter.pause()
+        recover(args, new, backup, f"--initial-cluster={survivor.joins}")
+        new.start()
+        new.wait_healthy(PATIENCE)
+        exits_with(survivor, "has failed over")
+
+
+def twin(args):
+    cluster, _, source = with_archive(args, 1)
+    with cluster:
+        real, trial = cluster.members[0], cluster.spare("trial")
+        same_url = f"--initial-advertise-peer-urls={real.peer_url}"
+        recover(args, trial, save(cluster), same_url)
+        trial.extra_args = [same_url]
+        cluster.members.append(trial)
+        start(trial)
+        wait_until("both timelines", lambda: "another cluster with the same cluster ID" in real.log(), PATIENCE)
+        cluster.kvctl("put", "real", "write", endpoint=real)
+        real.stop()
+        await_archive(args, trial, source)
+        trial.stop()
+        timeline = re.search(r"--timeline (\S+)", recover(args, real, source, fails=True))[1]
+        recover(args, real, source, f"--timeline={timeline}")
+        start(real)
+        assert "write" in cluster.kvctl("get", "real").stdout
+
+
+def again(args):
+    cluster, archive, source = with_archive(args, 1)
+    with cluster:
+        member = cluster.members[0]
+        backup = save(cluster)
+
+        def seed(*words):
+            return kvutl(args, *words, "--seed-cluster", f"--name={member.name}", f"--data-dir={member.data_dir}",
+                         f"--initial-advertise-peer-urls={member.peer_url}", f"--initial-cluster={member.name}={member.peer_url}")
+
+        def write_and_lose_volume():
+            cluster.kvctl("put", "later", "write")
+            await_archive(args, member, source)
+            member.kill()
+            shutil.rmtree(member.data_dir)
+
+        commands = [("restore", source, "--to-revision=2"), ("snapshot", "restore", backup, f"--backup-to=file://{archive}")]
+        write_and_lose_volume()
+        consent = []
+        for command in commands:
+            seed(*command, *consent).check_returncode()
+            start(member)
+            write_and_lose_volume()
+            for stale in commands:
+                refused = seed(*stale, *consent)
+                assert refused.returncode == 1 and "was restored before" in refused.stderr, refused
+            consent = re.findall(r"--again=\w+", refused.stderr)
+        seed("restore", source).check_returncode()
+        start(member)
+        assert "write" in cluster.kvctl("get", "later").stdout
+
+
 def replace(cluster, old, new):
     """`old` is the only member."""
     def succeeds(*words):
@@ -213,7 +285,8 @@ def relay(args):
 
 
 def main():
-    scenes = {"quorum": quorum, "newer": newer, "waiting": waiting, "3.7": relay, "0.5.0": relay}
+    scenes = {"quorum": quorum, "newer": newer, "waiting": waiting, "learner": learner, "twin": twin, "again": again,
+              "3.7": relay, "0.5.0": relay}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

@@ -598,6 +598,17 @@ TEST(Restore, OfAllMembersThatJoin_StartsOneOfThem) {
   EXPECT_NE(starting.Get().ok(), third.ok());
 }
 
+TEST(Restore, OfTwoMembersOfWhichOneKnowsTheOther_LeavesOne) {
+  const Directory directory;
+  Must(Must(Member::Start({}))->client().admin().Snapshot(directory / "backup"));
+  const std::vector<Member::Options> all = ThreeThatJoin(directory);
+  for (size_t i = 0; i < 2; ++i) Must(Member::Restore(directory / "backup", all[i]));
+  const auto later = Must(Member::Start(all[1]));
+  const auto earlier = Member::Start(all[0]);
+  EXPECT_TRUE(Eventually([&] { return !earlier.ok() || !(*earlier)->client().Put("k", "v").ok(); }));
+  Must(later->client().Put("k", "v"));
+}
+
 TEST(FailOver, IsCancelledByAMajority_AndOtherwiseEndsIt) {
   const Directory directory;
   std::vector<Member::Options> all = ThreeThatJoin(directory);
@@ -621,6 +632,10 @@ TEST(FailOver, IsCancelledByAMajority_AndOtherwiseEndsIt) {
   Must(Member::FailOver(all[0]));
   members[0] = Must(Member::Start(all[0]));
   EXPECT_EQ(Member::Start(all[1]).status().code(), Code::kFailedPrecondition);
+  members[0]->Stop();
+  EXPECT_EQ(Member::FailOver(all[1]).status().code(), Code::kFailedPrecondition)
+      << "it lacks the later writes";
+  members[0] = Must(Member::Start(all[0]));
   std::filesystem::rename(all[1].data_dir, directory / "aside");
   EXPECT_EQ(Text(Must(Must(Member::Start(all[1]))->client().List("", 0, kPatient))), "k=v");
 }

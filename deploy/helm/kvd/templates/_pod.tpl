@@ -72,6 +72,14 @@ nodeAffinity:
 {{- $values := $root.Values -}}
 {{- $peer := dict "root" $root "replica" false "side" "peer" "pod" "$(MY_POD_NAME)" -}}
 {{- $tls := include "kvd.tls" $peer | fromJson -}}
+{{- /* The members' own archive shows whether this source was restored before. */}}
+{{- $own := dict "mounts" list "envFrom" list -}}
+{{- $from := $values.startFromArchive -}}
+{{- if $values.backup.enabled -}}
+{{- $archive := include "kvd.archive" (dict "root" $root "name" "backup" "values" $values.backup) | fromJson -}}
+{{- $same := or (eq $archive.url .source.url) (and $from.existingClaim (eq $from.existingClaim $values.backup.existingClaim)) -}}
+{{- if not (and $from.enabled $same) }}{{ $own = $archive }}{{ end -}}
+{{- end -}}
 - name: restore
   {{- include "kvd.containerBasics" $root | nindent 2 }}
   command:
@@ -94,6 +102,12 @@ nodeAffinity:
     {{- end }}
     {{- end }}
     - --seed-cluster
+    {{- with $own.url }}
+    - {{ printf "--backup-to=%s" . | quote }}
+    {{- end }}
+    {{- with $own.keyFile }}
+    - --backup-to-key-file={{ . }}
+    {{- end }}
     - --name=$(MY_POD_NAME)
     - --data-dir={{ include "kvd.dataDir" $root }}
     - --initial-advertise-peer-urls={{ include "kvd.set.url" $peer }}
@@ -112,8 +126,8 @@ nodeAffinity:
   env:
     {{- include "kvd.identityEnv" $root | nindent 4 }}
     {{- with include "kvd.extraEnv" $root | fromJsonArray }}{{ toYaml . | nindent 4 }}{{ end }}
-  {{- include "kvd.fields" (list $root (dict "resources" $values.resources "volumeMounts" (concat .mounts .source.mounts)
-        "envFrom" (concat (include "kvd.extraEnvFrom" $root | fromJsonArray) .source.envFrom))) | indent 2 }}
+  {{- include "kvd.fields" (list $root (dict "resources" $values.resources "volumeMounts" (concat .mounts .source.mounts $own.mounts)
+        "envFrom" (concat (include "kvd.extraEnvFrom" $root | fromJsonArray) $own.envFrom .source.envFrom))) | indent 2 }}
 {{- end -}}
 
 {{- define "kvd.permissionsContainer" -}}

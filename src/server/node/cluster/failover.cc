@@ -117,25 +117,29 @@ FailoverRecord Failover::OwnMessage() const {
   standing.set_cluster_id(node_.cluster_id());
   standing.set_history(node_.history().id());
   standing.set_is_tentative(record_.is_tentative());
-  standing.set_has_leader(node_.replica().has_leader());
+  // A learner never campaigns, so it keeps a leader that is long gone.
+  standing.set_has_leader(node_.replica().has_leader() && !view->IsLocalLearner());
+  *message.mutable_join_urls() = record_.join_urls();
   *standing.mutable_succession() = succession_;
   return message;
 }
 
-bool Failover::Meet(const FailoverRecord& message) {
+void Failover::Meet(const FailoverRecord& message) {
   const FailoverRecord own_message = OwnMessage();
   const kvdpb::Standing& own = own_message.standing();
   kvdpb::Standing other = StandingIn(message);
-  if (HaveCommonUrl(record_.join_urls(), message.successor_urls())) other.set_cluster_id(own.cluster_id());
+  if (HaveCommonUrl(record_.join_urls(), message.successor_urls()) ||
+      HaveCommonUrl(message.join_urls(), own_message.successor_urls()))
+    other.set_cluster_id(own.cluster_id());
   const Succession& theirs = other.succession();
   if (Yields(own, other)) {
     Yield(message, message.has_standing()
                        ? theirs.survivors_history() == own.history() &&
                              HaveCommonUrl(theirs.survivor_urls(), own_message.successor_urls())
                        : message.state() == FailoverRecord::REJOINS);
-    return false;
+    return;
   }
-  if (Yields(other, own)) return true;
+  if (Yields(other, own)) return;
   const bool serves_beside = message.has_standing()
                                  ? other.cluster_id() == own.cluster_id() && other.has_leader() &&
                                        other.history() != 0 && other.history() != own.history()
@@ -144,7 +148,6 @@ bool Failover::Meet(const FailoverRecord& message) {
     rival_ = absl::StrJoin(message.successor_urls(), ",");
     rival_seen_ = node_.background().clock().Monotonic();
   }
-  return false;
 }
 
 void Failover::Yield(const FailoverRecord& message, bool survives) {
@@ -197,6 +200,7 @@ std::set<std::string> Failover::UrlsToTell() const {
     const base::MutexLock lock(mutex_);
     if (record_.is_tentative()) return unasked_;
     urls.insert(succession_.peer_urls().begin(), succession_.peer_urls().end());
+    urls.insert(record_.join_urls().begin(), record_.join_urls().end());
   }
   for (const Member& member : node_.cluster().View()->Members()) {
     if (member.id == node_.member_id() || network_.ActiveSince(member.id)) {
@@ -232,8 +236,8 @@ void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswe
       response.ok() && response->status == 200 && message.ParseFromString(response->body);
   const base::MutexLock lock(mutex_);
   in_flight_.erase(url);
-  // A member that should have stopped but has not may be about to serve. The next round shows that.
-  if (!has_message || !Meet(message)) unasked_.erase(url);
+  if (has_message) Meet(message);
+  unasked_.erase(url);
 }
 
 void Failover::ConfirmIfAlone() {
@@ -246,7 +250,6 @@ void Failover::ConfirmIfAlone() {
   }
   confirmed.clear_is_tentative();
   confirmed.clear_old_urls();
-  confirmed.clear_join_urls();
   if (const absl::Status saved = WriteFailover(fs_, member_dir_, confirmed); !saved.ok()) {
     KVD_LOG(kError, "cannot record that this member has taken over; trying again", {"error", saved});
     return;

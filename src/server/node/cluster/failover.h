@@ -51,8 +51,8 @@ class Failover {
  private:
   std::string Refusal() const;
   FailoverRecord OwnMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Ends this member if it yields to the sender. Returns whether the sender must yield instead.
-  bool Meet(const FailoverRecord& message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Ends this member if it yields to the sender.
+  void Meet(const FailoverRecord& message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Yield(const FailoverRecord& message, bool survives) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::set<std::string> UrlsToTell() const;
   void Tell(const std::string& url);

@@ -62,7 +62,11 @@ TEST(Yields, SuccessorThatHasNotServed_StopsNoClusterThatHas) {
 
 TEST(Yields, OfTwoRecoveries_TheEarlierOneStops) {
   EXPECT_THAT(Stopped(Serving(3, 100, {1}), Serving(2, 200, {1})), ElementsAre(3));
-  EXPECT_THAT(Stopped(Serving(3, 100, {}), Serving(2, 200, {})), ElementsAre(3));
+  kvdpb::Standing earlier = Serving(3, 100, {}), later = Serving(2, 200, {});
+  for (kvdpb::Standing* restored : {&earlier, &later}) restored->mutable_succession()->set_source_revision(9);
+  EXPECT_THAT(Stopped(earlier, later), ElementsAre(3));
+  later.mutable_succession()->set_source_history(5);
+  EXPECT_THAT(Stopped(earlier, later), IsEmpty()) << "the backups are of different clusters";
   EXPECT_THAT(Stopped(Tentative(Serving(2, 100, {1})), Tentative(Serving(3, 100, {1}))), ElementsAre(2));
 }
 
@@ -81,14 +85,16 @@ TEST(RevisionAndTerm, RecoveryThatKnowsOfNoEarlierOne_PassesThemAll) {
     const int64_t blind = RevisionAfter(5, now).value();
     EXPECT_GT(blind, revision);
     EXPECT_GT(TermAfter(2, blind, now), term);
-    revision = RevisionAfter(revision, now).value() + 100'000;
-    term = TermAfter(term, revision, now) + 3;
+    for (int at_once = 0; at_once < 2; ++at_once) {
+      revision = RevisionAfter(revision, now).value() + 100'000;
+      term = TermAfter(term, revision, now) + 1;
+    }
   }
 }
 
 TEST(RevisionAndTerm, WithAnyClock_Rise_AndTheTermFitsIn31Bits) {
   for (const archive::WallTime now : {archive::WallTime{0}, kYear2027, kYear2027 + 58 * kYear, 200 * kYear}) {
-    for (const int64_t highest : {int64_t{1}, archive::kFifteenDigits / 2, kYear2027 * 1000}) {
+    for (const int64_t highest : {int64_t{1}, archive::kFifteenDigits / 2, (kYear2027 - kYear) * 1000}) {
       const int64_t revision = RevisionAfter(highest, now).value();
       EXPECT_GT(revision, highest + archive::kRaiseStep);
       for (const uint64_t term : {uint64_t{2}, uint64_t{2'000'000'000}}) {
