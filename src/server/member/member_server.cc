@@ -29,6 +29,7 @@
 #include "server/member/memory_watch.h"
 #include "server/member/part_options.h"
 #include "server/membership/version.h"
+#include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"
 #include "server/node/integrity/file_scrub.h"
 #include "server/node/integrity/repair.h"
@@ -49,11 +50,20 @@ constexpr base::Nanos kHandOverLimit = std::chrono::milliseconds(1500);
 // For the archive's thread, after the last entries have had their time.
 constexpr base::Nanos kArchiveLimit = std::chrono::seconds(3);
 
-// The voters that the settings list, if they join by themselves; otherwise 0.
-size_t ListedVoters(const Config& config) {
+// The voters that a cluster should get back, if they join by themselves; otherwise 0. Settings may list machines that have
+// left, and `join` need not list all. `had`: before the last recovery; fewer than three may be the rest of an earlier one.
+size_t ExpectedVoters(const Config& config, const std::vector<Member>& members, size_t had) {
+  if (config.library.is_open) return had >= 3 ? had : config.library.join.size() + 1;
   if (config.initial_cluster_state != ClusterState::kAuto) return 0;
-  if (!config.listed_peers.empty()) return config.listed_peers.size();
-  return ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size();
+  const auto is_no_replica = [&members](const std::string& url) {
+    return std::ranges::none_of(members, [&url](const Member& member) {
+      return member.is_read_replica && std::ranges::count(member.peer_urls, url) > 0;
+    });
+  };
+  const size_t listed = config.HasClusterFile()
+                            ? static_cast<size_t>(std::ranges::count_if(config.listed_peers, is_no_replica))
+                            : ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size();
+  return had >= 3 ? std::min(had, listed) : listed;
 }
 
 }  // namespace
@@ -69,7 +79,7 @@ struct MemberServer::Impl {
   absl::Status ListenForPeers();
   void CollectRepairMetrics(base::MetricSink& sink) const;
   void CollectSizeMetrics(base::MetricSink& sink) const;
-  void AwaitListedVoters();
+  void AwaitVoters();
   void End(Node::End cause, const std::string& message);
 
   const Config config;
@@ -95,7 +105,7 @@ struct MemberServer::Impl {
   std::atomic<bool> failed_over{false};
   std::atomic<bool> removed{false};             // from the cluster
   std::atomic<Error> refused_step{Error::kOk};  // of Prepare
-  std::atomic<size_t> awaited_voters{ListedVoters(config)};
+  std::atomic<size_t> awaited_voters{ExpectedVoters(config, {}, 0)};
   bool stopped = false;
 };
 
@@ -115,26 +125,24 @@ absl::Status MemberServer::Impl::ListenForPeers() {
 
 // A cluster that has had all its voters has fewer only on purpose. Call it once the member is ready: before that,
 // its view may have the voters that a recovery has removed.
-void MemberServer::Impl::AwaitListedVoters() {
-  const auto present = std::ranges::count_if(node->cluster().View()->Members(), [this](const Member& member) {
-    // A cluster file also lists read replicas.
-    return !member.is_learner || (member.is_read_replica && config.HasClusterFile());
-  });
-  if (static_cast<size_t>(present) >= awaited_voters) {
-    awaited_voters = 0;
-  } else {
-    threads.background.PostAfter(std::chrono::seconds(1), [this] { AwaitListedVoters(); });
-  }
+void MemberServer::Impl::AwaitVoters() {
+  const std::vector<Member> members = node->cluster().View()->Members();
+  const size_t expected =
+      ExpectedVoters(config, members, static_cast<size_t>(node->failover().succession().voters()));
+  const bool are_back =
+      static_cast<size_t>(std::ranges::count(members, false, &Member::is_learner)) >= expected;
+  awaited_voters = are_back ? 0 : expected;
+  if (!are_back) threads.background.PostAfter(std::chrono::seconds(1), [this] { AwaitVoters(); });
 }
 
 void MemberServer::Impl::CollectSizeMetrics(base::MetricSink& sink) const {
   sink.Gauge("kvd_cluster_max_learners", "The value of --max-learners.",
              static_cast<double>(config.max_learners));
-  if (config.initial_cluster_state != ClusterState::kAuto) return;
-  sink.Gauge("kvd_cluster_awaited_voters",
-             "The voters in the settings of a member that joins by itself; 0 once it has seen that many "
-             "since its start.",
-             static_cast<double>(awaited_voters));
+  if (config.initial_cluster_state != ClusterState::kAuto && !config.library.is_open) return;
+  sink.Gauge(
+      "kvd_cluster_awaited_voters",
+      "The voters that a member that joins by itself expects; 0 once it has seen that many since its start.",
+      static_cast<double>(awaited_voters));
 }
 
 void MemberServer::Impl::CollectRepairMetrics(base::MetricSink& sink) const {
@@ -232,7 +240,7 @@ absl::Status MemberServer::Impl::Start() {
   Node::Events events;
   events.on_ready = [this] {
     clients->LogReady();
-    AwaitListedVoters();
+    AwaitVoters();
     if (options.on_ready) options.on_ready();
   };
   events.on_end = std::bind_front(&Impl::End, this);

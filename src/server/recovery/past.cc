@@ -71,7 +71,9 @@ absl::Status ReplayInMemory(MemberDisk::Contents contents, int64_t max_learners,
   facts.members = MembersIn(store).members;
   facts.past.Add(facts.members);
   facts.past.Add(SuccessionIn(store, facts.past.cluster_id));
-  facts.past.Add(Past{.revision = facts.revision, .term = store.applied().term});
+  facts.past.Add(Past{.revision = facts.revision,
+                      .term = store.applied().term,
+                      .voters = std::ranges::count(facts.members, false, &Member::is_learner)});
   return store.damage().empty() ? status : absl::DataLossError(store.damage());
 }
 
@@ -88,6 +90,7 @@ void Past::Add(const Past& other) {
   }
   revision = std::max(revision, other.revision);
   term = std::max(term, other.term);
+  voters = std::max(voters, other.voters);
 }
 
 void Past::Add(const Succession& succession) {
@@ -95,7 +98,8 @@ void Past::Add(const Succession& succession) {
            .histories = {succession.history()},
            .superseded = std::set<uint64_t>(succession.superseded().begin(), succession.superseded().end()),
            .peer_urls = std::set<std::string>(succession.peer_urls().begin(), succession.peer_urls().end()),
-           .revision = succession.revision()});
+           .revision = succession.revision(),
+           .voters = succession.voters()});
 }
 
 void Past::Add(const FailoverRecord& record) {
@@ -105,6 +109,7 @@ void Past::Add(const FailoverRecord& record) {
   }
   peer_urls.insert(record.successor_urls().begin(), record.successor_urls().end());
   histories.insert(record.standing().history());
+  voters = std::max(voters, record.voters());
   Add(record.standing().succession());
 }
 

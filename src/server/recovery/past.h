@@ -32,6 +32,7 @@ struct Past {
   std::set<std::string> peer_urls = {};  // of the members of both
   int64_t revision = 0;                  // the highest one
   uint64_t term = 0;                     // likewise
+  int64_t voters = 0;                    // likewise, as in Succession
   uint64_t source_history = 0;           // of the backup that is restored; Add leaves it alone
 };
 

@@ -114,6 +114,7 @@ FailoverRecord PendingFailover(FailoverRecord record, const std::vector<Member>&
   record.set_before(record.SerializeAsString());
   record.set_state(FailoverRecord::PENDING);
   record.set_is_restored(false);
+  record.set_voters(std::ranges::count(members, false, &Member::is_learner));
   // The members of earlier failovers stay, because kvd 0.4 and 0.5 have no other record of them.
   for (const Member& member : members) {
     if (member.id == own_id) continue;

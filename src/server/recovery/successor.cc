@@ -107,6 +107,7 @@ Succession SuccessionAfter(Past past, uint64_t history, int64_t revision) {
   Succession succession = InheritedSuccession(past);
   succession.set_history(history);
   succession.set_revision(revision);
+  succession.set_voters(past.voters);
   return succession;
 }
 

@@ -74,6 +74,7 @@ TEST(ClusterReport, Recovery_CopiesAreBackWithAllListedMembers) {
   EXPECT_EQ(Judge(facts).state, State::kWell);
   EXPECT_FALSE(Judge(facts).copies_are_back);
   facts.members[0].members_in_file = 4;
+  facts.members[0].awaited_voters = 0;
   MemberFacts& replica = facts.members.emplace_back(Member(4));
   replica.is_learner = replica.is_read_replica = true;
   EXPECT_TRUE(Judge(facts).copies_are_back);

@@ -258,11 +258,7 @@ class Judgement {
   void CheckVoters() {
     // A cluster may shrink on purpose, but below three voters it survives nothing.
     const size_t in_file = std::max(members_in_file_, facts_.listed_peers.size());
-    size_t awaited = is_recovered_ ? awaited_voters_.value_or(0) : 0;
-    // A cluster file also lists read replicas.
-    if (HasFile())
-      awaited -=
-          std::min<size_t>(awaited, std::ranges::count_if(facts_.members, &MemberFacts::is_read_replica));
+    const size_t awaited = is_recovered_ ? awaited_voters_.value_or(0) : 0;
     const size_t had = std::max(voters_ < 3 ? in_file : 0, awaited);
     report_.copies_are_back = is_recovered_ && awaited_voters_ && voters_ >= std::max<size_t>(had, 2) &&
                               able_voters_ == voters_ && report_.state != State::kDown;
