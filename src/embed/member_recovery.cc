@@ -35,6 +35,9 @@ absl::StatusOr<server::RestoredRevisions> RecoverFrom(const std::string& source,
     if (recover.to_revision || !recover.to_time.empty() || !recover.timeline.empty())
       return absl::InvalidArgumentError(
           "a backup file has only one point in time; an archive is named by its URL");
+    if (base::PosixFileSystem().List(source).ok())
+      return absl::InvalidArgumentError(source +
+                                        " is a directory; an archive is named by its URL, file:///DIRECTORY");
     return server::RestoreBackup(source, request);
   }
   const absl::StatusOr<server::archive::Wanted> wanted =

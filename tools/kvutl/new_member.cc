@@ -1,6 +1,7 @@
 #include "new_member.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <map>
 #include <utility>
 #include <vector>
@@ -8,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "archive_flags.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "cluster_seed.h"
 #include "local_member.h"
@@ -126,6 +128,10 @@ Exit NewMemberFlags::TakeDefaultsOfMember() {
                 overrides.contains("ETCD_NAME")};
     cluster_->member.s3_access = ctl::S3AccessOfProcess();
   }
+  if (std::error_code missing; in_place_ && !data_dir_.empty() && !ctl::TodaysMembers(*member).empty() &&
+                               !std::filesystem::equivalent(data_dir_, member->data_dir, missing))
+    KVD_LOG(kWarn, "the member of this machine has another --data-dir, which is not restored",
+            {"data-dir", member->data_dir});
   if (peer_tls_.Empty()) peer_tls_ = member->peer_tls;
   const std::map<std::string, std::string> defaults = {
       {"name", member->name},

@@ -193,6 +193,18 @@ absl::Status CheckNotBootstrapped(const Config& config, const std::vector<Member
       if (absl::Status kept = UnlessSkipped(config, StartCheck::kBootstrapped, refused); !kept.ok())
         return kept;
     }
+    // After a recovery, the other founders could still be a majority of a second, empty cluster.
+    const bool has_run =
+        std::ranges::any_of(remote.members, [](const Member& member) { return !member.client_urls.empty(); });
+    if (remote.cluster_id != cluster_id || !has_run ||
+        std::ranges::count(remote.members, local_id, &Member::id) > 0)
+      continue;
+    absl::Status kept =
+        UnlessSkipped(config, StartCheck::kBootstrapped,
+                      Refused(base::StrCat("the cluster runs, and this member has been permanently removed "
+                                           "from it, so no empty cluster is founded; to join it: `",
+                                           RecoverCommand(config, remote.members, local_id), "`")));
+    if (!kept.ok()) return kept;
   }
   return absl::OkStatus();
 }

@@ -8,8 +8,23 @@
 #include "server/archive/catalogue.h"
 #include "server/config/start_checks.h"
 #include "server/member/backup_writer.h"
+#include "server/membership/member_files.h"
 
 namespace kvd::server {
+
+absl::Status CheckNoDataAside(const Config& config, base::FileSystem& fs) {
+  for (const std::string& name : fs.List(config.data_dir).value_or(std::vector<std::string>())) {
+    if (!name.starts_with("member.broken") && !name.starts_with(file_name::kBeforeRestore)) continue;
+    return absl::FailedPreconditionError(base::StrCat(
+        base::JoinPath(config.data_dir, name), " has the data of a cluster, so no empty cluster is founded. ",
+        config.library.is_open ? "To join its other members, set `join` to their addresses"
+                               : "Start the members that have data",
+        ". If none has data, see \"Restore the cluster\" in docs/recovery.md. To begin anew, move that "
+        "directory out of ",
+        config.data_dir));
+  }
+  return absl::OkStatus();
+}
 
 absl::Status CheckArchiveBeforeFounding(const Config& config, archive::Target& target, uint64_t cluster_id,
                                         uint64_t member_id) {

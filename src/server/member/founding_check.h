@@ -1,4 +1,5 @@
-// Keeps members without data from founding a cluster whose data are in their archive. The empty cluster would serve
+// Keeps members without data from founding a cluster whose data are in their archive, or were set aside.
+// The empty cluster would serve
 // without authentication, and become the newest state of that archive.
 //
 // Thread-safety: functions of their arguments. They block on the target.
@@ -10,6 +11,9 @@
 #include "server/config/config.h"
 
 namespace kvd::server {
+
+// Errors: kFailedPrecondition if a restore or the recipe for a lost disk has left data in the data directory.
+absl::Status CheckNoDataAside(const Config& config, base::FileSystem& fs);
 
 // Errors: kFailedPrecondition, with the commands that help, if the archive has the data of any cluster, unless the cluster with
 // this ID awaits the first start of this member. A target that cannot be listed gives only a warning, because no start

@@ -262,7 +262,8 @@ absl::Status MemberStart::Check() {
   if (!simulation_) {
     environment_.fs = &disk_.file_system();
     environment_.check_founding = [this](uint64_t cluster, uint64_t member) {
-      return CheckArchiveBeforeFounding(config_, disk_.file_system(), cluster, member);
+      const absl::Status is_new = CheckArchiveBeforeFounding(config_, disk_.file_system(), cluster, member);
+      return is_new.ok() ? CheckNoDataAside(config_, disk_.file_system()) : is_new;
     };
   }
 

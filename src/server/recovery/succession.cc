@@ -100,7 +100,9 @@ std::string FailoverMessage(const FailoverRecord& record) {
   const std::string other = absl::StrJoin(record.successor_urls(), ",");
   if (record.is_tentative()) {
     return base::StrCat("the recovery of this member was cancelled, because the member at ", other,
-                        " has a quorum or was recovered too. If that cluster has the wrong data, stop its "
+                        " has a quorum or was recovered too. ",
+                        record.is_restored() ? "" : "This member may have writes that the other one lacks. ",
+                        "If that cluster has the wrong data, stop its "
                         "members, and repeat the recovery on one machine");
   }
   return base::StrCat(

@@ -87,7 +87,16 @@ def quorum(args):
             member.start()
             exits_with(member, "has failed over")
         assert copy.healthy()
-    testing.step("a repeated recovery stops the old members")
+        testing.step("a repeated recovery stops the old members")
+
+        shutil.rmtree(others[0].data_dir)
+        others[0].start()
+        exits_with(others[0], "no empty cluster is founded")
+        first.stop()
+        os.rename(f"{others[1].data_dir}/member", f"{others[1].data_dir}/member.broken")
+        others[1].start()
+        exits_with(others[1], "no empty cluster is founded")
+    testing.step("the other founders begin no second cluster")
 
 
 def with_archive(args, size):

@@ -94,7 +94,7 @@ class Judgement {
       Add(State::kDown,
           absl::StrCat("Only ", answering_voters_, " of ", voters_,
                        " voting members respond, and a majority is needed to write."),
-          "Start the others; each has its data. If a majority is lost for ever, run `kvctl failover`.");
+          "Start the others. If a majority is lost for ever, or has lost its data, run `kvctl failover`.");
     } else if (!facts_.read_error.empty()) {
       Add(State::kDown,
           absl::StrCat("The members respond, but not to a read that needs a majority: ", facts_.read_error),

@@ -145,6 +145,10 @@ void Failover::Meet(const FailoverRecord& message) {
                                        other.history() != 0 && other.history() != own.history()
                                  : SharePredecessor(succession_, theirs);
   if (serves_beside && own.has_leader() && own.history() != 0) {
+    if (rival_.empty())
+      KVD_LOG(kError,
+              "another history of this cluster takes writes too; save a backup of each side, and stop one",
+              {"other-member", absl::StrJoin(message.successor_urls(), ",")});
     rival_ = absl::StrJoin(message.successor_urls(), ",");
     rival_seen_ = node_.background().clock().Monotonic();
   }

@@ -43,7 +43,7 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   absl::StatusOr<Member> sender = MemberFromJson(request.body);
   if (founders_.members.empty() && !founders_.is_open &&
       !(sender.ok() && failover_.Awaits(sender->peer_urls))) {
-    return respond({403, "this member was not started with --initial-cluster-state=auto"});
+    return respond({403, "the running member was not started with --initial-cluster-state=auto"});
   }
   if (failover_.is_tentative()) return respond({503, "it was recovered, and does not serve yet"});
   if (HasOtherToken(request.body, founders_.token))
