@@ -204,7 +204,7 @@ def restore_and_move(args, cluster):
         on_all(cluster, page.take_block("systemctl stop"))
         first.run(page.take_block("kvutl recover", {"kvutl recover": command}))
         on_all(others, page.take("mv -T", "systemctl start"))
-        first.until(page.take("kvctl status"), says="failure of 1 more voter")
+        first.until(page.take("kvctl status"), says="All copies of the data are back")
         others[-1].until("kvctl get precious", says="data")
         first.until("kvutl backup verify --from file:///mnt/backup/kvd")
 

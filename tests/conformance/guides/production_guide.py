@@ -79,6 +79,7 @@ class Site:
         at.run(self.recovery.take_block("kvutl recover", {"kvutl recover": command}), says="are dropped")
         at.until(self.recovery.take("kvctl status") + " || test $? = 1", says="has not got its voters back")
         on_all(others, self.recovery.take("mv -T", "systemctl start"))
+        at.until("kvctl status", says="All copies of the data are back")
         expect_voters(at, 1 + len(others))
 
 

@@ -300,6 +300,9 @@ class Cluster:
         others = [host for host in self.living if host not in restored]
         on_all([host for host in others if host not in wiped], RECOVERY.take("mv -T"))
         on_all(others, start)
+        # Otherwise the cluster files count, which may list removed voters.
+        if not self.restores_each and restored != wiped:
+            restored[0].until(RECOVERY.take("kvctl status"), says="All copies of the data are back")
 
     def upgrade(self):
         for host in self.living:
