@@ -46,24 +46,29 @@ bool HasRole(const authpb::User& user, std::string_view role) {
 using Users = std::map<std::string, authpb::User, std::less<>>;
 using Roles = std::map<std::string, authpb::Role, std::less<>>;
 
-std::shared_ptr<const UserPermissions> Compile(const authpb::User& user, const Roles& roles) {
+std::shared_ptr<const KeySet> KeysOf(const authpb::Role& role, authpb::Permission::Type type) {
+  auto keys = std::make_shared<KeySet>();
+  for (const authpb::Permission& perm : role.keypermission()) {
+    if (perm.permtype() == type || perm.permtype() == authpb::Permission::READWRITE)
+      keys->Add(perm.key(), perm.range_end());
+  }
+  keys->Join();
+  return keys;
+}
+
+RolePermissions Compile(const authpb::Role& role) {
+  return {.read = KeysOf(role, authpb::Permission::READ), .write = KeysOf(role, authpb::Permission::WRITE)};
+}
+
+std::shared_ptr<const UserPermissions> Compile(const authpb::User& user, const PermissionTable& table) {
   auto compiled = std::make_shared<UserPermissions>();
   compiled->is_root = HasRole(user, kRoot);
   for (const std::string& name : user.roles()) {
-    const auto role = roles.find(name);
-    if (role == roles.end()) continue;
-    for (const authpb::Permission& perm : role->second.keypermission()) {
-      const bool both = perm.permtype() == authpb::Permission::READWRITE;
-      if (both || perm.permtype() == authpb::Permission::READ) {
-        compiled->read.Add(perm.key(), perm.range_end());
-      }
-      if (both || perm.permtype() == authpb::Permission::WRITE) {
-        compiled->write.Add(perm.key(), perm.range_end());
-      }
-    }
+    const auto role = table.roles.find(name);
+    if (role == table.roles.end()) continue;
+    compiled->read.Add(role->second.read);
+    compiled->write.Add(role->second.write);
   }
-  compiled->read.Join();
-  compiled->write.Join();
   return compiled;
 }
 
@@ -101,6 +106,12 @@ struct AuthStore::Change {
   // Whose tokens are no longer valid.
   bool everybody_logged_out = false;
   std::string logged_out = {};
+
+  bool Affects(const authpb::User& user) const {
+    return changed_users.contains(user.name()) ||
+           std::any_of(user.roles().begin(), user.roles().end(),
+                       [this](const std::string& role) { return changed_roles.contains(role); });
+  }
 
   void Put(const authpb::User& user) {
     changed_users.insert(user.name());
@@ -348,7 +359,7 @@ absl::Status AuthStore::Load(absl::FunctionRef<void(AuthTable table, Visit visit
 void AuthStore::Replace(std::unique_ptr<State> state) {
   base::MutexLock lock(mutex_);
   const std::unique_ptr<State> before = std::exchange(state_, std::move(state));
-  Publish([](const authpb::User&) { return true; });
+  Publish(nullptr);
   // Users whose password is not the same have to log in again.
   const State& now = *state_;
   tokens_.Forget([&](const std::string& user) {
@@ -443,11 +454,7 @@ ErrorOr<std::string> AuthStore::ApplyLocked(uint32_t field, std::string_view req
   ErrorOr<std::string> answer = apply();
   *changed = change.changed;
   if (!change.changed) return answer;
-  Publish([&change](const authpb::User& user) {
-    return change.changed_users.contains(user.name()) ||
-           std::any_of(user.roles().begin(), user.roles().end(),
-                       [&](const std::string& role) { return change.changed_roles.contains(role); });
-  });
+  Publish(&change);
   if (change.everybody_logged_out || !change.logged_out.empty()) {
     tokens_.Forget(
         [&](const std::string& user) { return change.everybody_logged_out || user == change.logged_out; });
@@ -455,18 +462,19 @@ ErrorOr<std::string> AuthStore::ApplyLocked(uint32_t field, std::string_view req
   return answer;
 }
 
-void AuthStore::Publish(absl::FunctionRef<bool(const authpb::User&)> changed) {
+void AuthStore::Publish(const Change* change) {
   std::shared_ptr<PermissionTable> next;
   if (state_->enabled) {
     next = std::make_shared<PermissionTable>();
     next->revision = state_->revision;
+    const bool all = change == nullptr || table_ == nullptr;
+    next->roles.reserve(state_->roles.size());
+    for (const auto& [name, role] : state_->roles)
+      next->roles.emplace(
+          name, all || change->changed_roles.contains(name) ? Compile(role) : table_->roles.at(name));
     next->users.reserve(state_->users.size());
-    for (const auto& [name, user] : state_->users) {
-      std::shared_ptr<const UserPermissions> permissions;
-      if (table_ != nullptr && !changed(user)) permissions = table_->users.at(name);
-      if (permissions == nullptr) permissions = Compile(user, state_->roles);
-      next->users.emplace(name, std::move(permissions));
-    }
+    for (const auto& [name, user] : state_->users)
+      next->users.emplace(name, all || change->Affects(user) ? Compile(user, *next) : table_->users.at(name));
   }
   table_ = std::move(next);
   current_.store(table_.get(), std::memory_order_release);
@@ -538,7 +546,7 @@ Error AuthStore::CheckKeys(const Caller& caller, Access access, std::string_view
   if (table == nullptr) return Error::kOk;
   const ErrorOr<const UserPermissions*> user = PermissionsOf(caller, *table);
   if (!user.ok()) return user.error();
-  const KeySet& keys = access == Access::kRead ? (*user)->read : (*user)->write;
+  const KeyUnion& keys = access == Access::kRead ? (*user)->read : (*user)->write;
   return (*user)->is_root || keys.Covers(key, range_end) ? Error::kOk : Error::kPermissionDenied;
 }
 

@@ -24,10 +24,6 @@
 #include "server/auth/simple_tokens.h"
 #include "server/errors/error.h"
 
-namespace authpb {
-class User;
-}
-
 namespace kvd::server {
 
 // The longest name of a user or a role, in bytes. Names are keys in the tables, and this is the longest key
@@ -103,7 +99,7 @@ class AuthStore {
   // Whether the caller may read or write every key of an interval, given as in a request (base::KeyInterval).
   Error CheckKeys(const Caller& caller, Access access, std::string_view key,
                   std::string_view range_end) const;
-  // The longest interval around the key that the caller may read or write. It is never a single key. It is
+  // An interval around the key that the caller may read or write. It is never a single key. It is
   // valid until the thread's next call. Errors: as of CheckKeys.
   ErrorOr<base::KeyInterval> PermittedAround(const Caller& caller, Access access, std::string_view key) const;
   bool HasRole(std::string_view user, std::string_view role) const;
@@ -121,8 +117,8 @@ class AuthStore {
   void Replace(std::unique_ptr<State> state);
   ErrorOr<std::string> ApplyLocked(uint32_t field, std::string_view request, AuthTables& tables,
                                    bool limit_names, bool* changed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Compiles the permissions of the users for which `changed` returns true, and publishes them.
-  void Publish(absl::FunctionRef<bool(const authpb::User&)> changed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Compiles the users and roles that the change affects, and publishes them. Null: all of them.
+  void Publish(const Change* change) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   std::function<void()> on_change_;
   mutable SimpleTokens tokens_;  // each look-up keeps a token alive

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/auth/permission_tree.h"
+
 namespace kvd::server {
 namespace {
 
@@ -12,18 +14,16 @@ constexpr std::string_view kOpenEnd("\0", 1);
 
 void KeySet::Add(std::string_view key, std::string_view range_end) {
   if (range_end == kOpenEnd) {
-    spans_.push_back({std::string(key), {}, true});
+    added_.push_back({std::string(key), {}, true});
   } else if (range_end.empty()) {
-    spans_.push_back({std::string(key), std::string(key) + '\0', false});
+    added_.push_back({std::string(key), std::string(key) + '\0', false});
   } else if (key < range_end) {
-    spans_.push_back({std::string(key), std::string(range_end), false});
-  } else {
-    return;
+    added_.push_back({std::string(key), std::string(range_end), false});
   }
-  tree_.Insert(key, spans_.back().end);
 }
 
 void KeySet::Join() {
+  spans_ = added_;
   std::sort(spans_.begin(), spans_.end(), [](const Span& a, const Span& b) { return a.begin < b.begin; });
   std::vector<Span> joined;
   for (Span& span : spans_) {
@@ -38,28 +38,48 @@ void KeySet::Join() {
   spans_ = std::move(joined);
 }
 
-const KeySet::Span* KeySet::Find(std::string_view key) const {
+std::optional<base::KeyInterval> KeySet::Around(std::string_view key) const {
   auto after = std::upper_bound(spans_.begin(), spans_.end(), key,
                                 [](std::string_view k, const Span& span) { return k < span.begin; });
-  if (after == spans_.begin()) return nullptr;
+  if (after == spans_.begin()) return std::nullopt;
   const Span& span = *std::prev(after);
-  return span.open || key < span.end ? &span : nullptr;
+  if (span.open) return base::KeyInterval::From(span.begin);
+  if (key >= span.end) return std::nullopt;
+  return base::KeyInterval::Between(span.begin, span.end);
 }
 
-bool KeySet::Covers(std::string_view key, std::string_view range_end) const {
-  const Span* span = Find(key);
-  if (span == nullptr) return false;
-  const bool is_empty = !range_end.empty() && range_end != kOpenEnd && range_end <= key;
-  if (is_empty) return tree_.Finds(key, range_end);
-  if (span->open) return true;
-  return range_end != kOpenEnd && range_end <= span->end;
+void KeySet::InsertInto(PermissionTree& tree) const {
+  for (const Span& span : added_) tree.Insert(span.begin, span.end);
 }
 
-std::optional<base::KeyInterval> KeySet::Around(std::string_view key) const {
-  const Span* span = Find(key);
-  if (span == nullptr) return std::nullopt;
-  return span->open ? base::KeyInterval::From(span->begin)
-                    : base::KeyInterval::Between(span->begin, span->end);
+std::optional<base::KeyInterval> KeyUnion::Around(std::string_view key) const {
+  for (const std::shared_ptr<const KeySet>& keys : sets_) {
+    if (const std::optional<base::KeyInterval> around = keys->Around(key)) return around;
+  }
+  return std::nullopt;
+}
+
+bool KeyUnion::Covers(std::string_view key, std::string_view range_end) const {
+  const bool has_end = range_end != kOpenEnd;
+  if (has_end && !range_end.empty() && range_end <= key) return Around(key) && Tree().Finds(key, range_end);
+  // Where the interval of one role ends, that of another may go on.
+  for (std::optional<base::KeyInterval> part = Around(key); part; part = Around(part->end())) {
+    if (part->is_open() || (has_end && range_end <= part->end())) return true;
+  }
+  return false;
+}
+
+// Few requests need the tree, and one for each user would take too much memory. A thread keeps its last tree,
+// because a transaction can need it for each operation.
+const PermissionTree& KeyUnion::Tree() const {
+  thread_local std::vector<std::shared_ptr<const KeySet>> made_of;
+  thread_local PermissionTree tree;
+  if (made_of != sets_) {
+    made_of = sets_;
+    tree = {};
+    for (const std::shared_ptr<const KeySet>& keys : sets_) keys->InsertInto(tree);
+  }
+  return tree;
 }
 
 }  // namespace kvd::server

@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <malloc.h>
 
 #include <string>
 #include <utility>
@@ -269,6 +270,22 @@ TEST_F(EnabledAuthStore, Permissions_JoinedAndKeptApartByKind) {
   EXPECT_EQ(Write("l", open), Error::kPermissionDenied);
   ASSERT_EQ(DeleteRole("r"), "");
   EXPECT_EQ(Read("k"), Error::kPermissionDenied);
+}
+
+TEST_F(EnabledAuthStore, ManyUsersWithASharedRoleAndTheirOwn_TakeLittleMemory) {
+  constexpr size_t kUsers = 200;
+  for (int i = 0; i < 300; ++i) ASSERT_EQ(Permit("r", "key" + std::to_string(i), ""), "");
+  const auto allocated = [] { return mallinfo2().uordblks + mallinfo2().hblkhd; };
+  const size_t before = allocated();
+  for (size_t i = 0; i < kUsers; ++i) {
+    const std::string name = "u" + std::to_string(i);
+    ASSERT_EQ(AddUser(name), "");
+    ASSERT_EQ(AddRole(name), "");
+    ASSERT_EQ(Permit(name, name, ""), "");
+    ASSERT_EQ(GrantRole(name, name), "");
+    ASSERT_EQ(GrantRole(name, "r"), "");
+  }
+  EXPECT_LT(allocated(), before + kUsers * 4096);
 }
 
 TEST_F(EnabledAuthStore, Callers_OldOrUnknown_HaveTheErrorsOfEtcd) {
