@@ -88,6 +88,11 @@ TEST(CommandLine, UsersAndRoles_WrongUse) {
   EXPECT_EQ(error_of({"user", "add"}), "Error: user add command requires user name as its argument\n");
   EXPECT_EQ(error_of({"user", "add", ":x"}), "Error: empty user name is not allowed\n");
   EXPECT_EQ(error_of({"user", "add", "a"}, "\n"), "Error: empty password\n");
+  EXPECT_EQ(error_of({"user", "add", "a:"}), "Error: empty password\n");
+  for (const char* command : {"add", "passwd"}) {
+    for (const char* input : {"", " \r\n", "\nsecret\n"})
+      EXPECT_EQ(error_of({"user", command, "a", "--interactive=false"}, input), "Error: empty password\n");
+  }
   EXPECT_EQ(error_of({"user", "passwd", "a"}, "b\nc\n"), "Error: given passwords are different\n");
   EXPECT_EQ(error_of({"role", "grant-permission", "r", "execute", "k"}),
             "Error: invalid permission type: execute\n");

@@ -14,7 +14,7 @@ Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, 
   std::string line;
   std::getline(session.in(), line);
   std::istringstream words(line);
-  words >> *password;
+  if (!(words >> *password)) return Fail(kExitBadArgs, "empty password");
   if (std::string more; words >> more) {
     session.err()
         << "Warning: the password ends at its first blank; the rest of the line is ignored. Without "
@@ -63,6 +63,7 @@ class UserAddCommand final : public Command {
       return ReadNewPassword(session, interactive_, name, request->mutable_password());
     }
     if (colon == 0) return Fail(kExitBadArgs, "empty user name is not allowed");
+    if (colon + 1 == name.size()) return Fail(kExitBadArgs, "empty password");
     request->set_name(name.substr(0, colon));
     request->set_password(name.substr(colon + 1));
     return Success();
