@@ -1,0 +1,108 @@
+"""A machine: a disk, two ports on loopback, and a service manager for its member."""
+import os
+import shutil
+import subprocess
+import time
+
+from lib.cluster import free_port
+
+RESTART_PAUSE = 2
+
+
+def spawn(command, output, environment):
+    """The process ends with the test. A preexec_fn would run gRPC's fork handler, which can abort after a channel is closed."""
+    return subprocess.Popen(["setpriv", "--pdeathsig=KILL", *command], stdin=subprocess.DEVNULL, stdout=output, stderr=output,
+                            env=environment)
+
+
+def adjacent_ports():
+    """A cluster file gives peers the port after that of clients."""
+    port = free_port()
+    while (following := free_port()) != port + 1:
+        port = following
+    return port, following
+
+
+class Machine:
+    def __init__(self, directory, name, scheme, environment):
+        self.name = name
+        self.data_dir = directory / name
+        self.log_path = directory / f"{name}.log"
+        client_port, peer_port = adjacent_ports()
+        self.endpoint = f"127.0.0.1:{client_port}"
+        self.client_url = f"{scheme}://{self.endpoint}"
+        self.peer_url = f"{scheme}://127.0.0.1:{peer_port}"
+        self.failures = 0  # since the boot
+        self._environment = environment
+        self._commands = []
+        self._process = None
+        self._next_start = 0
+        self._log_offset = 0
+        self.log_path.touch()
+
+    def __repr__(self):
+        return self.name
+
+    @property
+    def is_on(self):
+        return bool(self._commands)
+
+    @property
+    def has_data(self):
+        return (self.data_dir / "member").exists()
+
+    def boot(self, commands):
+        """Repeats each command until it succeeds, as an init container does. The last one restarts whenever it exits."""
+        assert not self.is_on, f"{self} is on"
+        self._commands = list(commands)
+        self._log_offset = self.log_path.stat().st_size
+        self.failures = self._next_start = 0
+        self.supervise()
+
+    def supervise(self):
+        if self._process and (code := self._process.poll()) is not None:
+            assert code >= 0, f"a process of {self} has died of signal {-code}"
+            self._process = None
+            self.failures += code != 0
+            if code == 0 and len(self._commands) > 1:
+                del self._commands[0]
+            else:
+                self._next_start = time.monotonic() + RESTART_PAUSE
+        if self.is_on and not self._process and time.monotonic() >= self._next_start:
+            with self.log_path.open("a") as log:
+                print("$", *self._commands[0], file=log, flush=True)
+                self._process = spawn(self._commands[0], log, self._environment)
+
+    def power_off(self):
+        if self._process:
+            self._process.kill()
+            self._process.wait(60)
+        self._commands, self._process = [], None
+
+    def log(self):
+        """The lines since the boot."""
+        return self.log_path.read_bytes()[self._log_offset:].decode(errors="replace")
+
+    def log_excerpt(self):
+        """The last lines of the first two processes since the boot, and of the latest one."""
+        runs = self.log().split("\n$ ")
+        return "\n...\n".join("\n".join(run.splitlines()[-12:]) for run in runs[:2] + runs[2:][-1:])
+
+    def set_data_aside(self):
+        self.power_off()
+        if self.has_data:
+            subprocess.run(["mv", "-T", "--backup=numbered", "member", "member.broken"], cwd=self.data_dir, check=True)
+
+    def copy_disk(self):
+        self.power_off()
+        subprocess.run(["cp", "-a", "--sparse=always", self.data_dir, f"{self.data_dir}.copy"], check=True)
+
+    def swap_disk_and_copy(self):
+        self.power_off()
+        for old, new in (("", ".swap"), (".copy", ""), (".swap", ".copy")):
+            os.rename(f"{self.data_dir}{old}", f"{self.data_dir}{new}")
+
+    def lose_disk(self):
+        self.power_off()
+        if os.path.exists(self.data_dir):
+            shutil.rmtree(self.data_dir)
