@@ -21,9 +21,10 @@ namespace pb = etcdserverpb;
 constexpr size_t kShortLoginBytes = 1024;
 
 // Whether the request needs no new hash. etcd takes an empty new password for a hash that the client has made.
+// A user that is added with an empty password gets an empty hash, which no login matches.
 bool NeedsNoHash(pb::AuthUserAddRequest& request) {
   request.clear_hashedpassword();
-  return request.options().no_password();
+  return request.options().no_password() || request.password().empty();
 }
 bool NeedsNoHash(const pb::AuthUserChangePasswordRequest& request) {
   return request.password().empty();
@@ -52,14 +53,26 @@ bool CheckAddedName(const net::UnaryCall& call, const Request& request) {
   return false;
 }
 
+// Runs `then` with the caller, or fails the call. A member that is behind may accept a token that has ended, and a
+// log entry names only the user. Such a token must not set a new password, so the member catches up first.
+void WithCurrentCaller(Gate& gate, const net::UnaryCall& call, std::function<void(const Caller&)> then) {
+  if (!gate.auth().enabled()) return then({});
+  gate.LinearizableRead([&gate, call, then = std::move(then)](Error error) {
+    if (error != Error::kOk) return Fail(call, error);
+    call.executor().Post([&gate, call, then] { then(gate.CallerOf(call.context())); });
+  });
+}
+
 }  // namespace
 
 template <typename Request>
 void AuthService::AddMethod(Handlers& handlers, std::string_view name, RequestField field) {
   handlers.AddUnary(base::StrCat("/etcdserverpb.Auth/", name), As<Request>,
-                    [this, field](const net::UnaryCall& call, const Request& request, const Caller& caller) {
+                    [this, field](const net::UnaryCall& call, const Request& request) {
                       if (!CheckAddedName(call, request)) return;
-                      ProposeAndReply(gate_, call, caller, RequestView::FromClient(field, call.request()));
+                      WithCurrentCaller(gate_, call, [this, field, call](const Caller& caller) {
+                        ProposeAndReply(gate_, call, caller, RequestView::FromClient(field, call.request()));
+                      });
                     });
 }
 
@@ -67,37 +80,36 @@ template <typename Request>
 void AuthService::AddPasswordMethod(Handlers& handlers, std::string_view name, RequestField field) {
   handlers.AddUnary(
       base::StrCat("/etcdserverpb.Auth/", name), As<Request>,
-      [this, field](const net::UnaryCall& call, Request&& given, const Caller& caller) {
+      [this, field](const net::UnaryCall& call, Request&& given) {
         auto request = std::make_shared<Request>(std::move(given));
         if (!CheckAddedName(call, *request)) return;
-        if (NeedsNoHash(*request)) {
+        const auto propose = [this, field, call, request](const Caller& caller) {
           request->clear_password();
-          return ProposeAndReply(gate_, call, caller,
-                                 RequestView::FromClient(field, request->SerializeAsString()));
-        }
-        auto hash_and_propose = [this, field, call, request] {
-          const bool queued = queue_.TryPost(call.context().peer(), [this, field, call, request] {
-            if (call.cancelled()) return;
-            absl::StatusOr<std::string> hash = HashPassword(request->password(), bcrypt_cost_, NewSalt());
-            if (!hash.ok()) {
-              return call.Fail(net::StatusCode::kUnknown,
-                               std::string(base::FromAbsl(hash.status().message())));
-            }
-            request->set_hashedpassword(absl::Base64Escape(*hash));
-            request->clear_password();
-            ProposeAndReply(gate_, call, gate_.CallerOf(call.context()),
-                            RequestView::FromClient(field, request->SerializeAsString()));
-          });
-          if (!queued) Fail(call, Error::kTooManyRequests);
+          ProposeAndReply(gate_, call, caller, RequestView::FromClient(field, request->SerializeAsString()));
         };
-        if (gate_.CheckAdmin(caller) == Error::kOk) return hash_and_propose();
-        // This member may not know yet that the caller is an administrator. For others no password is hashed.
-        gate_.LinearizableRead([this, call, hash_and_propose](Error error) {
-          if (error == Error::kOk) error = gate_.CheckAdmin(gate_.CallerOf(call.context()));
-          if (error != Error::kOk) return Fail(call, error);
-          hash_and_propose();
+        if (NeedsNoHash(*request)) return WithCurrentCaller(gate_, call, propose);
+        const auto hash_and_propose = [this, call, request, propose] {
+          if (call.cancelled()) return;
+          absl::StatusOr<std::string> hash = HashPassword(request->password(), bcrypt_cost_, NewSalt());
+          if (!hash.ok())
+            return call.Fail(net::StatusCode::kUnknown, std::string(base::FromAbsl(hash.status().message())));
+          request->set_hashedpassword(absl::Base64Escape(*hash));
+          WithCurrentCaller(gate_, call, propose);  // the wait in the queue can be long
+        };
+        WithCurrentCaller(gate_, call, [this, call, hash_and_propose](const Caller& caller) {
+          if (Error refused = gate_.CheckAdmin(caller); refused != Error::kOk) return Fail(call, refused);
+          if (!queue_.TryPost(call.context().peer(), hash_and_propose)) Fail(call, Error::kTooManyRequests);
         });
       });
+}
+
+// Anybody may ask, so this is a read. etcd puts it into the log.
+void AuthService::Status(const net::UnaryCall& call, const pb::AuthStatusRequest&, const Caller& caller) {
+  if (caller.refused != Error::kOk) return Fail(call, caller.refused);
+  gate_.LinearizableRead([this, call](Error error) {
+    if (error != Error::kOk) return Fail(call, error);
+    call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), gate_.auth().StatusResponse()));
+  });
 }
 
 std::string AuthService::NewSalt() const {
@@ -134,14 +146,15 @@ void AuthService::LogInIfLeaderIsLost(const std::weak_ptr<WaitingLogin>& waiting
       return Fail(login->call, Error::kNoLeader);
     }
     login->call.executor().Post([this, login] {
-      logins_.LogIn(login->request.name(), login->request.password(), login->call, /*for_recovery=*/true);
+      logins_.LogIn(login->request.name(), login->request.password(), login->call, Logins::Kind::kRecovery);
     });
   });
 }
 
 // The caller may have a token that is no longer valid: it logs in to get another one.
 void AuthService::Authenticate(const net::UnaryCall& call, pb::AuthenticateRequest request) {
-  if (gate_.phase() != Gate::Phase::kServing) return logins_.LogIn(request.name(), request.password(), call);
+  if (gate_.phase() != Gate::Phase::kServing)
+    return logins_.LogIn(request.name(), request.password(), call, Logins::Kind::kLocal);
   const auto login = std::make_shared<WaitingLogin>(call, std::move(request));
   if (call.context().metadata(kRecoveryLoginKey)) LogInIfLeaderIsLost(login);
   if (login->is_taken) return;
@@ -149,7 +162,7 @@ void AuthService::Authenticate(const net::UnaryCall& call, pb::AuthenticateReque
     if (login->is_taken.exchange(true)) return;
     if (error != Error::kOk) return Fail(call, error);
     auto log_in = [this, login] {
-      logins_.LogIn(login->request.name(), login->request.password(), login->call);
+      logins_.LogIn(login->request.name(), login->request.password(), login->call, Logins::Kind::kOrdinary);
     };
     // This is the consensus or the apply thread. A name or a password of a megabyte takes it too long.
     if (call.request().size() <= kShortLoginBytes) return log_in();
@@ -162,7 +175,8 @@ void AuthService::Register(Handlers& handlers) {
                     std::bind_front(&AuthService::Authenticate, this));
   AddMethod<pb::AuthEnableRequest>(handlers, "AuthEnable", RequestField::kAuthEnable);
   AddMethod<pb::AuthDisableRequest>(handlers, "AuthDisable", RequestField::kAuthDisable);
-  AddMethod<pb::AuthStatusRequest>(handlers, "AuthStatus", RequestField::kAuthStatus);
+  handlers.AddUnary("/etcdserverpb.Auth/AuthStatus", As<pb::AuthStatusRequest>,
+                    std::bind_front(&AuthService::Status, this));
   AddPasswordMethod<pb::AuthUserAddRequest>(handlers, "UserAdd", RequestField::kAuthUserAdd);
   AddMethod<pb::AuthUserGetRequest>(handlers, "UserGet", RequestField::kAuthUserGet);
   AddMethod<pb::AuthUserListRequest>(handlers, "UserList", RequestField::kAuthUserList);

@@ -31,6 +31,7 @@ class AuthService {
 
  private:
   void Authenticate(const net::UnaryCall& call, etcdserverpb::AuthenticateRequest request);
+  void Status(const net::UnaryCall& call, const etcdserverpb::AuthStatusRequest&, const Caller& caller);
   struct WaitingLogin;
   void LogInIfLeaderIsLost(const std::weak_ptr<WaitingLogin>& waiting);
   // A method whose request goes into the log as it is.

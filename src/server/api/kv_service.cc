@@ -191,26 +191,9 @@ void KvService::ProposeTxn(const net::UnaryCall& call, const RequestView& reques
   });
 }
 
-// A forbidden transaction stays out of the log, because etcd before 3.5.30 and 3.6.11 would apply it: it does not
-// check nested transactions, nor the lease and the prev_kv of their puts. This member's permissions may be old, so
-// the check is repeated when it has caught up.
-void KvService::ConfirmRefusal(net::UnaryCall call, RequestView request, const Caller& caller) {
-  gate_.LinearizableRead(
-      [this, call = std::move(call), request = std::move(request), caller](Error error) mutable {
-        if (error != Error::kOk) return Fail(call, error);
-        call.executor().Post([this, call, request = std::move(request), caller] {
-          const Error refused = gate_.keys().CheckTxn(caller, *request.txn());
-          if (refused != Error::kOk) return Fail(call, refused);
-          ProposeTxn(call, request, caller);
-        });
-      });
-}
-
 void KvService::RunTxn(net::UnaryCall call, RequestView request, const Caller& caller) {
   if (!IsReadOnly(*request.txn())) {
     if (RefuseToApply(gate_, call, caller, *request.txn())) return;
-    if (gate_.keys().CheckTxn(caller, *request.txn()) != Error::kOk)
-      return ConfirmRefusal(std::move(call), std::move(request), caller);
     return ProposeTxn(call, request, caller);
   }
   const auto reading = std::make_shared<const ReadingTxn>(ReadingTxn{call, std::move(request)});

@@ -37,7 +37,6 @@ class KvService {
   // REQUIRES: Check has passed.
   void RunTxn(net::UnaryCall call, RequestView request, const Caller& caller);
   void ProposeTxn(const net::UnaryCall& call, const RequestView& request, const Caller& caller);
-  void ConfirmRefusal(net::UnaryCall call, RequestView request, const Caller& caller);
 
   Gate& gate_;
   base::Executor& lists_;

@@ -34,7 +34,7 @@ struct Logins::Login {
   std::string user;
   std::string password;
   std::string digest;
-  bool for_recovery;
+  Kind kind;
   std::string peer;                        // the client that has asked first
   AuthStore::Password stored = {};         // what the password was checked against
   std::vector<net::UnaryCall> calls = {};  // guarded by Logins::mutex_
@@ -43,8 +43,7 @@ struct Logins::Login {
 Logins::Logins(Gate& gate, PasswordQueue& queue, uint64_t (*random)())
     : gate_(gate), queue_(queue), random_(random), key_(NewDigestKey(random)) {}
 
-void Logins::LogIn(const std::string& user, const std::string& password, net::UnaryCall call,
-                   bool for_recovery) {
+void Logins::LogIn(const std::string& user, const std::string& password, net::UnaryCall call, Kind kind) {
   std::string digest = PasswordDigest(key_, user, password);
   std::shared_ptr<Login> login;
   std::string token;
@@ -53,17 +52,17 @@ void Logins::LogIn(const std::string& user, const std::string& password, net::Un
     const auto known = known_.find(user);
     if (known != known_.end() && known->second.digest == digest && IsFresh(known->second)) {
       token = known->second.token;
-    } else if (const auto same = under_way_.find(std::pair(digest, for_recovery)); same != under_way_.end()) {
+    } else if (const auto same = under_way_.find(std::pair(digest, kind)); same != under_way_.end()) {
       same->second->calls.push_back(std::move(call));
       return;
     } else {
       login = std::make_shared<Login>(Login{.user = user,
                                             .password = password.substr(0, kMaxPasswordBytes),
                                             .digest = digest,
-                                            .for_recovery = for_recovery,
+                                            .kind = kind,
                                             .peer = std::string(call.context().peer())});
       login->calls.push_back(std::move(call));
-      under_way_.emplace(std::pair(std::move(digest), for_recovery), login);
+      under_way_.emplace(std::pair(std::move(digest), kind), login);
     }
   }
   // NOLINTNEXTLINE(bugprone-use-after-move): `call` was moved only where `login` was set
@@ -102,23 +101,24 @@ bool Logins::IsAbandoned(const Login& login) {
   base::MutexLock lock(mutex_);
   const bool abandoned = std::all_of(login.calls.begin(), login.calls.end(),
                                      [](const net::UnaryCall& call) { return call.cancelled(); });
-  if (abandoned) under_way_.erase(std::pair(login.digest, login.for_recovery));
+  if (abandoned) under_way_.erase(std::pair(login.digest, login.kind));
   return abandoned;
 }
 
 // JSON Web Tokens need no entry in the log, because every member can verify them.
 void Logins::Sign(const std::shared_ptr<Login>& login) {
   const bool queued = queue_.TryPost(login->peer, [this, login] {
-    // A member without the private key takes no password, also not for a recovery.
-    const ErrorOr<std::string> token = gate_.jwt()->New(login->user, login->stored.revision);
-    token.ok() && login->for_recovery ? EnterLocally(login) : End(*login, token);
+    // A member without the private key takes no password, also not for a local token.
+    const ErrorOr<std::string> token =
+        gate_.jwt()->New(login->user, login->stored.revision, PasswordId(login->stored.hash));
+    token.ok() && login->kind != Kind::kOrdinary ? EnterLocally(login) : End(*login, token);
   });
   if (!queued) End(*login, Error::kTooManyRequests);
 }
 
 void Logins::Enter(const std::shared_ptr<Login>& login) {
   if (gate_.jwt() != nullptr) return Sign(login);
-  if (login->for_recovery || gate_.phase() != Gate::Phase::kServing) return EnterLocally(login);
+  if (login->kind != Kind::kOrdinary || gate_.phase() != Gate::Phase::kServing) return EnterLocally(login);
   etcdserverpb::InternalAuthenticateRequest request;
   request.set_name(login->user);
   request.set_simple_token(NewTokenPrefix());
@@ -137,9 +137,8 @@ void Logins::Enter(const std::shared_ptr<Login>& login) {
 
 // Without a quorum there is no entry, so only this member knows the token.
 void Logins::EnterLocally(const std::shared_ptr<Login>& login) {
-  const std::string token = SimpleTokens::Name(
-      std::string(login->for_recovery ? kRecoveryToken : "") + NewTokenPrefix(), /*index=*/1);
-  gate_.auth().tokens().Add(token, login->user, queue_.clock().Monotonic());
+  const std::string token =
+      gate_.NewLocalToken(login->user, NewTokenPrefix(), login->kind == Kind::kRecovery);
   // A change of the password that was applied before this token was added has not removed it.
   if (gate_.auth().revision() != login->stored.revision) return Check(login);
   End(*login, token);
@@ -156,7 +155,7 @@ void Logins::End(Login& login, const ErrorOr<std::string>& token) {
   {
     base::MutexLock lock(mutex_);
     calls.swap(login.calls);
-    under_way_.erase(std::pair(login.digest, login.for_recovery));
+    under_way_.erase(std::pair(login.digest, login.kind));
   }
   if (!token.ok() && token.error() == Error::kAuthFailed) {
     KVD_LOG(kWarn, "invalid authentication was requested",

@@ -28,14 +28,16 @@ class PasswordQueue;
 
 class Logins {
  public:
+  // The token that a login gets. For the last two see gate/local_token.h.
+  enum class Kind { kOrdinary, kLocal, kRecovery };
+
   // `random` returns 64 bits that nobody can guess.
   Logins(Gate& gate, PasswordQueue& queue, uint64_t (*random)());
 
-  // Answers the call with an AuthenticateResponse. What the cluster had committed before the call must have
-  // been applied here, unless the member has no quorum. Errors: kAuthNotEnabled, kAuthFailed,
-  // kUserWithoutPassword, kTooManyRequests, and those of Gate::Propose. `for_recovery`: the token is a kRecoveryToken.
-  void LogIn(const std::string& user, const std::string& password, net::UnaryCall call,
-             bool for_recovery = false);
+  // Answers the call with an AuthenticateResponse. For Kind::kOrdinary, what the cluster had committed before the
+  // call must have been applied here. Errors: kAuthNotEnabled, kAuthFailed, kUserWithoutPassword,
+  // kTooManyRequests, and those of Gate::Propose.
+  void LogIn(const std::string& user, const std::string& password, net::UnaryCall call, Kind kind);
 
  private:
   struct Login;
@@ -64,8 +66,8 @@ class Logins {
   uint64_t (*const random_)();
   const std::string key_;
   base::Mutex mutex_;
-  // By the digest, and by whether it is for a recovery.
-  absl::flat_hash_map<std::pair<std::string, bool>, std::shared_ptr<Login>> under_way_
+  // By the digest and the kind.
+  absl::flat_hash_map<std::pair<std::string, Kind>, std::shared_ptr<Login>> under_way_
       ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<std::string, Known> known_ ABSL_GUARDED_BY(mutex_);  // by user
 };

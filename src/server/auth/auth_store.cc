@@ -15,6 +15,7 @@
 #include "base/mix_bits.h"
 #include "base/protobuf_wire.h"
 #include "etcdserverpb/raft_internal.pb.h"
+#include "server/auth/password.h"
 
 namespace kvd::server {
 namespace {
@@ -63,6 +64,7 @@ RolePermissions Compile(const authpb::Role& role) {
 std::shared_ptr<const UserPermissions> Compile(const authpb::User& user, const PermissionTable& table) {
   auto compiled = std::make_shared<UserPermissions>();
   compiled->is_root = HasRole(user, kRoot);
+  compiled->password_id = PasswordId(user.password());
   for (const std::string& name : user.roles()) {
     const auto role = table.roles.find(name);
     if (role == table.roles.end()) continue;
@@ -90,6 +92,13 @@ struct AuthStore::State {
   Roles roles;
   bool enabled = false;
   uint64_t revision = 1;
+
+  std::string StatusResponse() const {
+    pb::AuthStatusResponse response;
+    response.set_enabled(enabled);
+    response.set_authrevision(revision);
+    return response.SerializeAsString();
+  }
 };
 
 // Applies one request to the state. Each Run returns the fields of the response after its header.
@@ -163,12 +172,7 @@ struct AuthStore::Change {
     SetEnabled(false);
     return Done();
   }
-  Result Run(const pb::AuthStatusRequest&) {
-    pb::AuthStatusResponse response;
-    response.set_enabled(state.enabled);
-    response.set_authrevision(state.revision);
-    return response.SerializeAsString();
-  }
+  Result Run(const pb::AuthStatusRequest&) { return state.StatusResponse(); }
 
   // False if `encoded` is not base64.
   static bool SetPassword(const std::string& encoded, authpb::User* user) {
@@ -513,6 +517,20 @@ ErrorOr<std::string> AuthStore::Authenticate(std::string_view user, std::string_
   std::string token = SimpleTokens::Name(prefix, index);
   tokens_.Add(token, user, now);
   return token;
+}
+
+bool AuthStore::KnowsLogin(const Caller& caller, std::optional<uint64_t> password_id) const {
+  const PermissionTable* table = Current();
+  if (table == nullptr) return true;
+  const auto user = table->users.find(caller.user);
+  if (user == table->users.end()) return false;
+  // Older members of etcd each drew their own salt, so members can have different hashes of one password.
+  return !password_id || *password_id == user->second->password_id || caller.auth_revision == table->revision;
+}
+
+std::string AuthStore::StatusResponse() const {
+  base::MutexLock lock(mutex_);
+  return state_->StatusResponse();
 }
 
 Error AuthStore::CheckUser(const Caller& caller) const {

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -82,16 +83,20 @@ class AuthStore {
   ErrorOr<std::string> Authenticate(std::string_view user, std::string_view prefix, uint64_t index,
                                     base::Nanos now);
   SimpleTokens& tokens() const { return tokens_; }
+  // For a JSON Web Token: whether its user exists, and still has the password of the login, if the token names one.
+  bool KnowsLogin(const Caller& caller, std::optional<uint64_t> password_id) const;
 
   bool enabled() const { return current_.load(std::memory_order_acquire) != nullptr; }
   // Incremented by each change. 1 if there has been none.
   uint64_t revision() const { return revision_.load(std::memory_order_acquire); }
+  // Both of these, as the fields of an AuthStatusResponse after its header.
+  std::string StatusResponse() const;
   // A hash of users, roles, enabled() and revision(), which members compare. It leaves out the hashes of passwords:
   // older members of etcd each drew their own salt.
   uint64_t Digest() const;
   // --- Permissions (ETCD: server/auth/store.go, isOpPermitted and IsAdminPermitted). While authentication is
   // off, everything is permitted.
-  // Whether the request has a valid token or a certificate. As with etcd, its user may be gone.
+  // Whether the request has a valid token or a certificate. As with etcd, a certificate need not name a user.
   Error CheckUser(const Caller& caller) const;
   // Whether the caller has the root role.
   Error CheckAdmin(const Caller& caller) const;

@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "base/file_system.h"
+#include "base/hex.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -11,6 +12,7 @@
 namespace kvd::server {
 namespace {
 
+constexpr char kPasswordIdClaim[] = "kvd_password_id";
 constexpr base::Nanos kLookEvery = std::chrono::seconds(1);
 // Verified tokens that one lock guards. Beyond it the table starts anew, and verifies them again.
 constexpr size_t kMostVerified = 1024;
@@ -71,7 +73,7 @@ void JwtTokens::LoadIfChanged() {
   }
 }
 
-ErrorOr<std::string> JwtTokens::New(std::string_view user, uint64_t auth_revision) {
+ErrorOr<std::string> JwtTokens::New(std::string_view user, uint64_t auth_revision, uint64_t password_id) {
   LoadIfChanged();
   std::shared_ptr<const JwtKey> key;
   {
@@ -82,6 +84,7 @@ ErrorOr<std::string> JwtTokens::New(std::string_view user, uint64_t auth_revisio
   const base::Nanos ends = clock_.Wall() + options_.time_to_live;
   const base::Json claims = {{"username", std::string(user)},
                              {"revision", auth_revision},
+                             {kPasswordIdClaim, base::HexId(password_id)},
                              {"exp", std::chrono::duration_cast<std::chrono::seconds>(ends).count()}};
   return key->Sign(claims.dump(-1, ' ', false, base::Json::error_handler_t::replace));
 }
@@ -98,14 +101,19 @@ std::optional<JwtTokens::Claims> JwtTokens::Read(std::string_view json) {
   read.user = user->get<std::string>();
   const auto number = revision->get<double>();
   if (number > 0 && number < 9e18) read.auth_revision = static_cast<uint64_t>(number);
+  if (const auto id = claims->find(kPasswordIdClaim); id != claims->end()) {
+    if (!id->is_string() || !base::ParseHexId(id->get<std::string>(), &read.password_id.emplace()))
+      return std::nullopt;
+  }
   const bool valid = ReadTime(*claims, "nbf", &read.begins) && ReadTime(*claims, "exp", &read.ends);
   return valid ? std::optional(std::move(read)) : std::nullopt;
 }
 
-Caller JwtTokens::Find(std::string_view token) {
+Caller JwtTokens::Find(std::string_view token, std::optional<uint64_t>* password_id) {
   LoadIfChanged();
   const base::Nanos now = clock_.Wall();
-  auto caller_of = [now](const Claims& claims) {
+  auto caller_of = [now, password_id](const Claims& claims) {
+    if (password_id != nullptr) *password_id = claims.password_id;
     const bool valid = now >= claims.begins && now < claims.ends;
     return valid ? Caller{claims.user, claims.auth_revision} : Caller{.refused = Error::kInvalidAuthToken};
   };

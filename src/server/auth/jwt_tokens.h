@@ -1,6 +1,7 @@
 // JSON Web Tokens as proof of who a client is (--auth-token=jwt,...). A member, or someone else with the key,
 // signs the user's name, the revision of users and roles, and the time at which the token ends. Members do not
-// store tokens, so all of them accept a token for as long as it lasts, also after a restart.
+// store tokens, so all of them accept a token for as long as it lasts, also after a restart. A member
+// also signs the PasswordId of the login, so that the gate can end the token with its password (decision 50).
 //
 // The key files are read again when they have changed. If the new ones cannot be used, the previous keys stay
 // in use and a warning is logged.
@@ -45,14 +46,16 @@ class JwtTokens {
                                                            base::Clock& clock);
 
   // Errors: kVerifyOnlyKey. Takes up to some milliseconds.
-  ErrorOr<std::string> New(std::string_view user, uint64_t auth_revision);
+  ErrorOr<std::string> New(std::string_view user, uint64_t auth_revision, uint64_t password_id);
   // The user and the revision in the token; `refused` is kInvalidAuthToken if it is not valid now.
-  Caller Find(std::string_view token);
+  // Sets *password_id to that in the token. Tokens that others have signed have none.
+  Caller Find(std::string_view token, std::optional<uint64_t>* password_id = nullptr);
 
  private:
   struct Claims {
     std::string user;
     uint64_t auth_revision = 0;
+    std::optional<uint64_t> password_id;
     // Since 1970. The token is valid from `begins` until, but not including, `ends`.
     base::Nanos begins = base::Nanos::min();
     base::Nanos ends = base::Nanos::max();

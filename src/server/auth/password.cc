@@ -75,4 +75,8 @@ std::string PasswordDigest(std::string_view key, std::string_view user, std::str
   return std::string(reinterpret_cast<const char*>(digest), size);
 }
 
+uint64_t PasswordId(std::string_view hash) {
+  return base::LoadBigEndian64(PasswordDigest("kvd_password_id", /*user=*/"", hash).data());
+}
+
 }  // namespace kvd::server

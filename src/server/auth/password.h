@@ -1,7 +1,7 @@
 // Hashes of passwords: bcrypt, as etcd stores them, so that each server accepts the hashes of the other.
 //
 // Thread-safety: pure functions. They take 50 milliseconds or more, twice as long with each step of the cost,
-// so they run on the thread for passwords only. PasswordDigest is fast.
+// so they run on the thread for passwords only. PasswordDigest and PasswordId are fast.
 #pragma once
 
 #include <cstdint>
@@ -28,5 +28,9 @@ bool PasswordMatches(std::string_view password, std::string_view hash);
 // A fast keyed hash (HMAC-SHA-256) of a user's name and password, to recognise them in memory. Never to be
 // stored or sent.
 std::string PasswordDigest(std::string_view key, std::string_view user, std::string_view password);
+
+// Tells the stored hashes of passwords apart, for tokens. It is no help in guessing a password, because it depends
+// on the hash's salt. Members of all releases must compute the same.
+uint64_t PasswordId(std::string_view hash);
 
 }  // namespace kvd::server

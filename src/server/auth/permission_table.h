@@ -69,7 +69,8 @@ struct RolePermissions {
 };
 
 struct UserPermissions {
-  bool is_root = false;  // has the root role, which permits everything
+  bool is_root = false;      // has the root role, which permits everything
+  uint64_t password_id = 0;  // see PasswordId
   KeyUnion read;
   KeyUnion write;
 };

@@ -10,8 +10,10 @@
 #include "base/utf8.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
+#include "server/gate/local_token.h"
 #include "server/node/node.h"
 #include "server/node/unapplied_auth.h"
+#include "server/replica/permission.h"
 #include "server/requests/kv_requests.h"
 #include "server/requests/methods.h"
 #include "storage/store.h"
@@ -28,6 +30,9 @@ constexpr std::string_view kBearer = "Bearer ";
 // An election takes this many election timeouts at most, if it needs no second round.
 constexpr int kTimeoutsPerElection = 2;
 
+// A longer request would take the consensus or the apply thread too long to decode and check.
+constexpr size_t kShortRequestBytes = 4096;
+
 // What a lease adds to the database, for the quota (ETCD: server/etcdserver/quota.go, leaseOverhead).
 constexpr uint64_t kLeaseBytes = 64;
 
@@ -42,6 +47,17 @@ bool IsAboutMember(const net::CallContext& call) {
   const ApiMethod* const row = FindApiMethod(call.method());
   return (row != nullptr && row->access.without_quorum) ||
          call.method() == "/etcdserverpb.Cluster/MemberList";
+}
+
+bool HasRecoveryToken(const net::CallContext& call) {
+  const std::optional<LocalToken> local = LocalToken::Read(TokenOf(call).value_or(""));
+  return local && local->for_recovery;
+}
+
+ApplyOutcome RefusedBeforeLog(Error error) {
+  ApplyOutcome outcome;
+  outcome.error = error;
+  return outcome;
 }
 
 }  // namespace
@@ -106,8 +122,7 @@ Error Gate::Admit(const net::CallContext& call, Learner learner, Caller* caller,
   const std::string_view version = call.metadata(kClientVersion).value_or(std::string_view());
   if (!base::IsUtf8(version)) return Error::kInvalidClientApiVersion;
   client_versions_.Count(kind, version);
-  if (lacks_leader && (AsksForLeader(call) ||
-                       (TokenOf(call).value_or("").starts_with(kRecoveryToken) && !IsAboutMember(call))))
+  if (lacks_leader && (AsksForLeader(call) || (HasRecoveryToken(call) && !IsAboutMember(call))))
     return Error::kNoLeader;
   if (caller != nullptr) *caller = CallerOf(call);
   return Error::kOk;
@@ -118,12 +133,38 @@ bool Gate::AsksForLeader(const net::CallContext& call) {
   return require && *require == "true";
 }
 
+bool Gate::IsJudgedAlone(const net::CallContext& call) const {
+  return (phase() != Phase::kServing || LacksLeader()) && IsAboutMember(call);
+}
+
+bool Gate::IsAloneSince(base::Nanos time) const {
+  const std::optional<base::Nanos> out_since = node_.service().out_of_service_since();
+  if (out_since && *out_since <= time) return true;
+  const base::Nanos passed = node_.background().clock().Monotonic() - time;
+  return time_without_leader() > passed;
+}
+
 bool Gate::MustAwaitLogin(const net::CallContext& call) const {
-  if (!node_.auth().enabled() || options_.jwt != nullptr) return false;
-  const std::optional<std::string_view> token = TokenOf(call);
-  const std::optional<uint64_t> login = token ? SimpleTokens::IndexOf(*token) : std::nullopt;
+  const std::optional<std::string_view> token = auth().enabled() ? TokenOf(call) : std::nullopt;
+  if (!token) return false;
+  if (options_.jwt != nullptr) {
+    std::optional<uint64_t> password_id;
+    const Caller caller = options_.jwt->Find(*token, &password_id);
+    return caller.auth_revision > auth().revision() && !auth().KnowsLogin(caller, password_id) &&
+           !IsJudgedAlone(call);
+  }
+  const std::optional<uint64_t> login = SimpleTokens::IndexOf(*token);
   return login && *login > static_cast<uint64_t>(node_.replica().applier().applied_index()) &&
-         !(LacksLeader() && IsAboutMember(call));
+         !IsJudgedAlone(call);
+}
+
+Caller Gate::CallerOfWebToken(const net::CallContext& call, std::string_view token) const {
+  std::optional<uint64_t> password_id;
+  Caller caller = options_.jwt->Find(token, &password_id);
+  if (caller.refused != Error::kOk || auth().KnowsLogin(caller, password_id)) return caller;
+  // The signer knew newer users and passwords than this member can learn now.
+  if (caller.auth_revision > auth().revision() && IsJudgedAlone(call)) return caller;
+  return {.refused = Error::kInvalidAuthToken};
 }
 
 Caller Gate::CallerOf(const net::CallContext& call) const {
@@ -132,16 +173,23 @@ Caller Gate::CallerOf(const net::CallContext& call) const {
   // Read before the token: if the user is deleted in between, this revision is old.
   Caller caller{.user = {}, .auth_revision = auth.revision()};
   if (const std::optional<std::string_view> token = TokenOf(call)) {
-    const bool is_for_recovery = token->starts_with(kRecoveryToken);
-    if (is_for_recovery && !(LacksLeader() && IsAboutMember(call)))
+    const std::optional<LocalToken> local = LocalToken::Read(*token);
+    if (!local && options_.jwt != nullptr) return CallerOfWebToken(call, *token);
+    if (local && (!IsAloneSince(local->given_at) || (local->for_recovery && !IsAboutMember(call))))
       return {.refused = Error::kInvalidAuthToken};
-    if (options_.jwt != nullptr && !is_for_recovery) return options_.jwt->Find(*token);
     const base::Nanos now = node_.background().clock().Monotonic();
     if (!auth.tokens().Find(*token, now, &caller.user)) caller.refused = Error::kInvalidAuthToken;
     return caller;
   }
   if (options_.users_by_certificate) caller.user = std::string(call.certificate_name());
   return caller.user.empty() ? Caller() : caller;
+}
+
+std::string Gate::NewLocalToken(std::string_view user, std::string_view random, bool for_recovery) {
+  const base::Nanos now = node_.background().clock().Monotonic();
+  std::string token = LocalToken{.for_recovery = for_recovery, .given_at = now}.Text(random);
+  auth().tokens().Add(token, user, now);
+  return token;
 }
 
 Caller Gate::OwnIdentity() const {
@@ -160,12 +208,13 @@ const AuthStore& Gate::auth() const {
   return node_.auth();
 }
 
+// The check at the time of applying is not enough. It lets some kinds of entries pass, and etcd before 3.5.30 and
+// 3.6.11 does not check nested transactions, nor the lease and the prev_kv of their puts.
 Error Gate::CheckBeforeLog(const Caller& caller, const RequestView& request) const {
   if (!node_.auth().enabled()) return Error::kOk;
   switch (request.field()) {
-    case RequestField::kLeaseGrant:
-    case RequestField::kLeaseRevoke:
-      return CheckUser(caller);
+    case RequestField::kAuthenticate:
+      return Error::kOk;
     case RequestField::kCompaction:
       return CheckAdmin(caller);
     case RequestField::kAlarm: {
@@ -176,7 +225,8 @@ Error Gate::CheckBeforeLog(const Caller& caller, const RequestView& request) con
       return reads ? CheckUser(caller) : CheckAdmin(caller);
     }
     default:
-      return caller.refused;
+      if (Error refused = CheckUser(caller); refused != Error::kOk) return refused;
+      return CheckPermission(node_.auth(), node_.lessor(), caller, request);
   }
 }
 
@@ -196,22 +246,37 @@ void Gate::CompactIfDue(size_t bytes) {
 }
 
 void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done) {
+  if (CheckBeforeLog(caller, request) == Error::kOk)
+    return ProposePermitted(caller, request, std::move(done));
+  if (caller.refused != Error::kOk) return done(RefusedBeforeLog(caller.refused));
+  ConfirmRefusal(caller, request, std::move(done));
+}
+
+void Gate::ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done) {
+  auto decide = [this, caller, field = request.field(), bytes = std::string(request.bytes()),
+                 done = std::move(done)](Error error) mutable {
+    if (error != Error::kOk) return done(RefusedBeforeLog(error));
+    const RequestView copy = RequestView::FromClient(field, bytes);
+    error = CheckBeforeLog(caller, copy);
+    if (error != Error::kOk) return done(RefusedBeforeLog(error));
+    ProposePermitted(caller, copy, std::move(done));
+  };
+  if (request.bytes().size() <= kShortRequestBytes) return LinearizableRead(std::move(decide));
+  LinearizableRead([this, decide = std::move(decide)](Error error) mutable {
+    if (error != Error::kOk) return decide(error);
+    lists().Post(std::bind_front(std::move(decide), error));
+  });
+}
+
+void Gate::ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done) {
   if (options_.keep_revisions > 0 && request.field() != RequestField::kCompaction)
     CompactIfDue(request.bytes().size());
-  Error refused = Error::kOk;
   if (!HasRoomFor(request)) {
     node_.space().RaiseAlarm();
-    refused = Error::kNoSpace;
-  } else {
-    refused = CheckBeforeLog(caller, request);
-    if (refused == Error::kOk) refused = node_.limits().Admit(caller, request, &done);
+    return done(RefusedBeforeLog(Error::kNoSpace));
   }
-  if (refused != Error::kOk) {
-    ApplyOutcome outcome;
-    outcome.error = refused;
-    outcome.revision = node_.store().current_revision();
-    return done(std::move(outcome));
-  }
+  if (Error refused = node_.limits().Admit(caller, request, &done); refused != Error::kOk)
+    return done(RefusedBeforeLog(refused));
   // The store may wait for disk space, and the program that lends its thread may be the one that frees it.
   if (node_.space().disk_nearly_full()) base::LentThread::Decline();
   node_.replica().Propose(request, caller, std::move(done));

@@ -91,11 +91,13 @@ class Gate {
   static bool AsksForLeader(const net::CallContext& call);
   // Who makes the call: the user of its token ("token" or "authorization" in the metadata), else that of the
   // client's certificate. For a check that comes later than Admit, since users, roles and tokens may have
-  // changed in between.
+  // changed in between. This is the one place that refuses a token that has ended (decision 50).
   Caller CallerOf(const net::CallContext& call) const;
-  // Whether the call has a token of a login that this member has not applied yet. CallerOf knows it after a
-  // LinearizableRead.
+  // Whether the call has a token whose login or password this member has not applied yet. CallerOf knows it
+  // after a LinearizableRead.
   bool MustAwaitLogin(const net::CallContext& call) const;
+  // Gives the user a local token, or a recovery token (local_token.h). `random` is a text of letters.
+  std::string NewLocalToken(std::string_view user, std::string_view random, bool for_recovery);
   // The caller of requests that the member makes by itself. It has every permission.
   Caller OwnIdentity() const;
   // Whether the caller is a user, or an administrator. The functions of cluster() and maintenance() check this
@@ -107,9 +109,9 @@ class Gate {
 
   // --- Requests. ---
 
-  // Puts a request into the log, in the name of the caller. Every member checks the permission when it
-  // applies the entry (replica/permission.h). The gate checks before only what members of etcd do not check
-  // then: this member may be behind, and not know yet that the caller has the permission. Errors:
+  // Puts a request into the log, in the name of the caller. A request without the permission has no effect, not
+  // even on an alarm or a limit. This member may be behind, so it refuses that only after a LinearizableRead.
+  // Every member checks the permission again when it applies the entry (replica/permission.h). Errors:
   // kNoSpace, kRequestTooLarge, kTooManyRequests, kStopped, the kTimeout family, the errors of
   // WriteLimits::Admit, and every error of a permission check or of applying the entry.
   void Propose(const Caller& caller, const RequestView& request, ApplyCallback done);
@@ -151,7 +153,14 @@ class Gate {
 
  private:
   Error CheckLearner(Learner learner) const;
+  // Whether the call is about this member, which cannot catch up with its cluster now.
+  bool IsJudgedAlone(const net::CallContext& call) const;
+  // Whether the member has had no leader, or has been out of service, ever since that monotonic time.
+  bool IsAloneSince(base::Nanos time) const;
+  Caller CallerOfWebToken(const net::CallContext& call, std::string_view token) const;
   Error CheckBeforeLog(const Caller& caller, const RequestView& request) const;
+  void ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done);
+  void ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done);
   bool HasRoomFor(const RequestView& request) const;
   void CompactIfDue(size_t bytes);
 
@@ -166,9 +175,5 @@ class Gate {
 };
 
 std::optional<std::string_view> TokenOf(const net::CallContext& call);
-
-// How a recovery token begins. A member that has lost its leader gives it for a password that the majority may have
-// changed since. So it is valid only there, only until a leader is back, and only for the calls about the member itself.
-inline constexpr std::string_view kRecoveryToken = "recovery-";
 
 }  // namespace kvd::server

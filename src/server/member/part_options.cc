@@ -67,7 +67,7 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.leaves_without_space = !config.library.is_embedded;
   node.auto_promote_learners = config.auto_promote_learners || members_join;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);
-  // With JSON Web Tokens, only recovery tokens are simple ones.
+  // With JSON Web Tokens, only local tokens are simple ones.
   const bool simple = tokens.ok() && tokens->kind != AuthTokenSettings::Kind::kNone;
   constexpr uint64_t kMostSeconds = 9'000'000'000;  // that fit into nanoseconds
   node.auth_token_ttl =

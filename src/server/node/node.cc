@@ -142,7 +142,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
                                         disk.file_system(), executors.background.clock());
   hub_ = MakeHub();
   auth_.SetOnChange([this] { hub_->RecheckPermissions(); });
-  limits_ = std::make_unique<WriteLimits>(*store_, auth_, executors.apply.clock());
+  limits_ = std::make_unique<WriteLimits>(*store_, executors.apply.clock());
   store_->AddObserver(hub_->observer());
   store_->AddObserver(*limits_);
   store_->SetLeaseBinder(&lessor_.binder());

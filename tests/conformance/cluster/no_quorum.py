@@ -1,6 +1,7 @@
 """A member that restarts without a quorum, and a second voter with a wrong address."""
 import json
 import os
+import pathlib
 import re
 import subprocess
 import sys
@@ -201,6 +202,22 @@ def survivor_of_three(args, others):
         testing.step("with a quorum it serves everything again")
 
 
+def web_token_without_quorum(args):
+    cluster = Cluster(args.implementation, 3)
+    key = pathlib.Path(cluster.directory, "token.key")
+    key.write_text("x" * 32)
+    cluster.args = [*FAST, f"--auth-token=jwt,priv-key={key},sign-method=HS256"]
+    with cluster:
+        survivor = lose_quorum(cluster)
+        token = log_in(survivor, "root", "secret")
+        assert call(survivor, "maintenance/status", {}, token)[0] == 200
+        cluster.members[1].start()
+        for member in cluster.members[:2]:
+            member.wait_healthy()
+            assert call(member, "maintenance/status", {}, token)[0] == 401
+    testing.step("a login without a quorum counts only at that member, until it has a leader")
+
+
 def add_wrong(cluster):
     added = json.loads(cluster.etcdctl("member", "add", "m1", f"--peer-urls=http://127.0.0.1:{free_port()}", "-w", "json").stdout)
     assert not added["member"].get("isLearner"), added
@@ -240,6 +257,7 @@ def main():
     with Cluster(args.implementation, 1, FAST) as others:
         survivor_of_three(args, others)
         unapplied_auth_changes(args, others)
+    web_token_without_quorum(args)
     second_voter(args, args.implementation)
     if args.length == "long":
         blank_member(args)

@@ -9,12 +9,13 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
+from lib import guide, testing
 from lib.calls import b64, call, log_in
 from lib.certificates import Authority, TlsCluster
-from lib.cluster import Cluster, wait_until
+from lib.cluster import Cluster, clean_environment, wait_until
 from lib.members import add, remove
 from lib.releases import program, released_etcd
 
@@ -279,6 +280,32 @@ def web_tokens(args, tool, directory):
         testing.step("new keys count without a restart")
 
 
+def leaked_password(cluster):
+    """The recipe of docs/auth.md."""
+    member, root, page = cluster.members[0], "--user=root:rootpw", guide.Page("auth.md")
+    environment = {**clean_environment(), "KVCTL_ENDPOINTS": cluster.endpoints, "KVCTL_USER": "root:rootpw",
+                   "PATH": os.path.dirname(os.path.abspath(cluster.etcdctl_program)) + os.pathsep + os.environ["PATH"]}
+
+    def follow(block):
+        subprocess.run(["bash", "-ec", page.take_block(block)], env=environment, check=True, timeout=120)
+        cluster.kvctl(root, "put", "secret", "new", endpoint=member)
+
+    for command in ("role add app", "role grant-permission app read secret", "user add app:leaked", "user grant-role app app"):
+        cluster.kvctl(root, *command.split())
+    token, create = log_in(member, "app", "leaked"), {"create_request": {"key": b64("secret")}}
+    request = urllib.request.Request(f"{member.client_url}/v3/watch", json.dumps(create).encode(), {"Authorization": token})
+    with urllib.request.urlopen(request, timeout=60) as watch:
+        assert b'"created"' in watch.readline()
+        follow("echo NEW-PASSWORD")
+        assert b'"events"' in watch.readline()
+        follow("kvctl user get app")
+        assert b"permission denied" in watch.readline()
+    assert "invalid auth token" in call(member, "watch", create, token)[1]["result"]["cancel_reason"]
+    assert log_in(member, "app", "leaked") is None
+    cluster.kvctl("--user=app:NEW-PASSWORD", "get", "secret")
+    testing.step("a watch outlives its password, and the manual's recipe ends it")
+
+
 def certificates(args, tool, directory):
     authority = Authority(directory)
     authority.issue("client", "ann")
@@ -314,6 +341,7 @@ def alone(args):
             cluster.etcdctl(*command.split(), check=False)
         tokens(cluster)
         advisories(cluster)
+        leaked_password(cluster)
         lives_on(cluster)
         no_secrets(cluster, ["annpw", "rootpw", "$2"])
     directory = tempfile.mkdtemp(prefix="kvd-authentication-")

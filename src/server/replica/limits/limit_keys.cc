@@ -54,8 +54,7 @@ void LimitKeys::SetStored(const std::string& key, bool stored) {
   }
 }
 
-std::optional<std::vector<std::string>> LimitKeys::Reserve(
-    const RequestView& request, absl::FunctionRef<bool(std::string_view key)> may_write) {
+std::optional<std::vector<std::string>> LimitKeys::Reserve(const RequestView& request) {
   std::array<Branch, 2> branches;
   if (const storage::PutArgs* put = request.put()) {
     branches[0].AddPut(put->key, put->value);
@@ -67,7 +66,7 @@ std::optional<std::vector<std::string>> LimitKeys::Reserve(
   for (const Branch& branch : branches) {
     for (const std::string_view key : branch.puts) keys.emplace_back(key);
   }
-  if (keys.empty() || !std::all_of(keys.begin(), keys.end(), may_write)) return std::vector<std::string>();
+  if (keys.empty()) return std::vector<std::string>();
   base::MutexLock lock(mutex_);
   if (!Fits(branches[0]) || !Fits(branches[1])) return std::nullopt;
   reserved_.insert(keys.begin(), keys.end());

@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/functional/function_ref.h"
 #include "base/mutex.h"
 #include "server/requests/request_view.h"
 
@@ -28,10 +27,8 @@ class LimitKeys {
   void SetStored(const std::string& key, bool stored);
 
   // Reserves places for the limits that a put or a transaction writes, and returns their keys for Release.
-  // Returns nothing if they are too many. A request that fails `may_write` for one of them reserves none: it is
-  // refused when it is applied.
-  std::optional<std::vector<std::string>> Reserve(const RequestView& request,
-                                                  absl::FunctionRef<bool(std::string_view key)> may_write);
+  // Returns nothing if they are too many.
+  std::optional<std::vector<std::string>> Reserve(const RequestView& request);
   // The request has ended.
   void Release(const std::vector<std::string>& keys);
 

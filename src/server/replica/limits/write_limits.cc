@@ -105,8 +105,8 @@ class WriteLimits::Limit {
 // Finds out what one request adds to the keys of each limit.
 class WriteLimits::Measure {
  public:
-  Measure(const Limits& limits, const storage::Store& store, const AuthStore& auth, const Caller& caller)
-      : limits_(limits), store_(store), auth_(auth), caller_(caller) {}
+  Measure(const Limits& limits, const storage::Store& store, const Caller& caller)
+      : limits_(limits), store_(store), caller_(caller) {}
 
   std::vector<Effect> OfPut(const storage::PutArgs& put) {
     std::vector<Effect> effects(limits_.size());
@@ -122,8 +122,6 @@ class WriteLimits::Measure {
     }
     return larger;
   }
-  // Whether the caller may do all that was measured.
-  bool is_permitted() const { return is_permitted_; }
 
  private:
   // The sizes of so many existing records are looked up. Further puts count as new keys.
@@ -147,11 +145,7 @@ class WriteLimits::Measure {
     std::optional<int64_t> growth;
     for (size_t i = 0; i < limits_.size(); ++i) {
       if (!limits_[i]->Covers(caller_.user, put.key)) continue;
-      if (!growth) {
-        growth = GrowthOf(put);
-        is_permitted_ =
-            is_permitted_ && auth_.CheckKeys(caller_, AuthStore::Access::kWrite, put.key, {}) == Error::kOk;
-      }
+      if (!growth) growth = GrowthOf(put);
       ++(*effects)[i].puts;
       (*effects)[i].bytes += *growth;
     }
@@ -172,10 +166,8 @@ class WriteLimits::Measure {
 
   const Limits& limits_;
   const storage::Store& store_;
-  const AuthStore& auth_;
   const Caller& caller_;
   int lookups_ = 0;
-  bool is_permitted_ = true;
 };
 
 std::shared_ptr<const WriteLimits::Limits> WriteLimits::Current() {
@@ -236,10 +228,7 @@ void WriteLimits::Publish() {
 Error WriteLimits::Admit(const Caller& caller, const RequestView& request, ApplyCallback* done) {
   if (request.put() == nullptr && request.txn() == nullptr) return Error::kOk;
   if (!MayPutLimit(request)) return AdmitWrites(caller, request, done);
-  const auto may_write = [&](std::string_view key) {
-    return auth_.CheckKeys(caller, AuthStore::Access::kWrite, key, {}) == Error::kOk;
-  };
-  std::optional<std::vector<std::string>> reserved = keys_->Reserve(request, may_write);
+  std::optional<std::vector<std::string>> reserved = keys_->Reserve(request);
   if (!reserved) return Error::kTooManyLimits;
   if (const Error refused = AdmitWrites(caller, request, done); refused != Error::kOk) {
     keys_->Release(*reserved);
@@ -256,10 +245,9 @@ Error WriteLimits::Admit(const Caller& caller, const RequestView& request, Apply
 Error WriteLimits::AdmitWrites(const Caller& caller, const RequestView& request, ApplyCallback* done) {
   if (!has_limits_.load(std::memory_order_relaxed)) return Error::kOk;
   const std::shared_ptr<const Limits> limits = Current();
-  Measure measure(*limits, store_, auth_, caller);
+  Measure measure(*limits, store_, caller);
   const std::vector<Effect> effects =
       request.put() != nullptr ? measure.OfPut(*request.put()) : measure.OfTxn(*request.txn());
-  if (!measure.is_permitted()) return Error::kOk;
 
   std::vector<std::pair<std::shared_ptr<Limit>, Effect>> counted;
   const base::Nanos now = clock_.Monotonic();

@@ -23,7 +23,7 @@
 #include "absl/types/span.h"
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "server/auth/auth_store.h"
+#include "server/auth/caller.h"
 #include "server/errors/error.h"
 #include "server/replica/limits/limit_keys.h"
 #include "server/replica/limits/write_limit.h"
@@ -39,15 +39,14 @@ namespace kvd::server {
 
 class WriteLimits final : public storage::StoreObserver {
  public:
-  WriteLimits(const storage::Store& store, const AuthStore& auth, const base::Clock& clock)
-      : store_(store), auth_(auth), clock_(clock) {}
+  WriteLimits(const storage::Store& store, const base::Clock& clock) : store_(store), clock_(clock) {}
 
   // Reads the limits from the store. Before the first request, or on the apply executor.
   void Load();
 
   // Whether a client's request may be proposed. If so, and if a limit counts it, *done is replaced by a callback that
-  // also ends the count. A request that the caller has no permission for does not count: it is refused when it is
-  // applied. Errors: kPrefixFull, kTooManyWrites, kUserWritesTooMuch, kTooManyLimits.
+  // also ends the count. REQUIRES: the caller has the permission for the request.
+  // Errors: kPrefixFull, kTooManyWrites, kUserWritesTooMuch, kTooManyLimits.
   Error Admit(const Caller& caller, const RequestView& request, ApplyCallback* done);
 
   // (apply) A request of this user made the changes of `revision`. OnCommit follows for them.
@@ -70,7 +69,6 @@ class WriteLimits final : public storage::StoreObserver {
   void CountPuts(absl::Span<const storage::Event> events);
 
   const storage::Store& store_;
-  const AuthStore& auth_;
   const base::Clock& clock_;
   std::atomic<bool> has_limits_{false};
   // On the apply thread: whose changes the next OnCommit gets. Empty while no limit is for a user.

@@ -239,6 +239,18 @@ void KeepNothing(TxnRequest* txn) {
   }
 }
 
+// kvd logs nothing for a caller without a user. etcd does, if the request names no key (docs/api-differences.md).
+bool IsLoggedWithoutKeys(const TxnRequest& txn, bool nested = false) {
+  for (const auto* branch : {&txn.success(), &txn.failure()}) {
+    for (const RequestOp& op : *branch) {
+      if (op.has_request_txn() ? !IsLoggedWithoutKeys(op.request_txn(), true)
+                               : op.request_case() != RequestOp::REQUEST_NOT_SET)
+        return false;
+    }
+  }
+  return txn.compare().empty() && (nested || txn.success_size() + txn.failure_size() > 0);
+}
+
 TxnRequest Generator::Txn(int depth) {
   TxnRequest txn;
   for (uint64_t i = Pick(3); i > 0; --i) *txn.add_compare() = Compare();
@@ -259,6 +271,7 @@ TxnRequest Generator::Txn(int depth) {
     }
   }
   if (depth == 0 && DeletesToTheOpenEnd(txn)) KeepNothing(&txn);
+  if (depth == 0 && has_users_ && IsLoggedWithoutKeys(txn)) *txn.add_compare() = Compare();
   return txn;
 }
 
@@ -399,7 +412,7 @@ Step Generator::MakeUserStep() {
       return AddUser(name);
     case 1: {
       etcdserverpb::AuthUserGetRequest get;
-      get.set_name(name);
+      get.set_name(name.empty() ? "nobody" : name);  // to etcd, "" is the own name of a caller without a user
       return get;
     }
     case 2: {

@@ -1,6 +1,7 @@
 kvd_test(server_api_test
   SOURCES
     authentication_test.cc
+    ended_access_test.cc
     kv_service_test.cc
     lock_queue_test.cc
     member_services_test.cc

@@ -1,109 +1,17 @@
 // Authentication as clients see it: logins, tokens, and which method needs a user, a permission or the root role.
-#include <map>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "authentication_fixture.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "server/api/password_queue.h"
-#include "service_fixture.h"
 #include "support/sim_executor.h"
 #include "v3electionpb/v3election.pb.h"
 #include "v3lockpb/v3lock.pb.h"
 
 namespace kvd::server {
 namespace {
-
-namespace pb = etcdserverpb;
-
-constexpr char kDenied[] = "7 etcdserver: permission denied";
-constexpr char kNoUser[] = "3 etcdserver: user name is empty";
-constexpr char kBadToken[] = "16 etcdserver: invalid auth token";
-constexpr char kLoginFailed[] = "3 etcdserver: authentication failed, invalid user ID or password";
-
-// "ann" may read and write the keys from "a" up to "c".
-class AuthenticationTest : public ServiceTest {
- protected:
-  explicit AuthenticationTest(size_t members = 1) : ServiceTest({.members = members, .seed = kSeed}) {
-    Call<pb::PutResponse>("KV/Put", PutOf("a"));
-    Call<pb::PutResponse>("KV/Put", PutOf("x"));
-    AddUser("root", "root-pw");
-    AddUser("ann", "ann-pw");
-    AddUser("cert", "");
-    pb::AuthRoleAddRequest role;
-    role.set_name("some");
-    Call<pb::AuthRoleAddResponse>("Auth/RoleAdd", role);
-    Permit("a", "c");
-    GrantRole("root", "root");
-    GrantRole("ann", "some");
-    Call<pb::AuthEnableResponse>("Auth/AuthEnable", pb::AuthEnableRequest());
-    root_ = LogIn("root", "root-pw");
-    ann_ = LogIn("ann", "ann-pw");
-  }
-
-  static pb::PutRequest PutOf(const std::string& key, int64_t lease = 0) {
-    pb::PutRequest put;
-    put.set_key(key);
-    put.set_value("v");
-    put.set_lease(lease);
-    return put;
-  }
-  static pb::RangeRequest RangeOf(const std::string& key, const std::string& end = "") {
-    pb::RangeRequest range;
-    range.set_key(key);
-    range.set_range_end(end);
-    return range;
-  }
-  // "" or "code text".
-  std::string Result(const std::string& method, const google::protobuf::MessageLite& request,
-                     support::FakeMetadata metadata) {
-    auto call = Start(method, request.SerializeAsString(), std::move(metadata));
-    EXPECT_TRUE(cluster_.RunUntil([&] { return call->finished(); })) << method;
-    reply_ = call->reply();
-    return call->error().empty() ? "" : std::to_string(static_cast<int>(call->code())) + " " + call->error();
-  }
-  std::string As(const std::string& token, const std::string& method,
-                 const google::protobuf::MessageLite& request) {
-    return Result(method, request, {{"token", token}});
-  }
-  std::string TryLogIn(const std::string& user, const std::string& password) {
-    pb::AuthenticateRequest request;
-    request.set_name(user);
-    request.set_password(password);
-    return Result("Auth/Authenticate", request, {});
-  }
-  std::string LogIn(const std::string& user, const std::string& password) {
-    EXPECT_EQ(TryLogIn(user, password), "");
-    pb::AuthenticateResponse response;
-    EXPECT_TRUE(response.ParseFromString(reply_));
-    EXPECT_FALSE(response.token().empty());
-    return response.token();
-  }
-  void AddUser(const std::string& name, const std::string& password) {
-    pb::AuthUserAddRequest user;
-    user.set_name(name);
-    user.set_password(password);
-    user.mutable_options()->set_no_password(password.empty());
-    EXPECT_EQ(As(root_, "Auth/UserAdd", user), "");
-  }
-  void GrantRole(const std::string& user, const std::string& role) {
-    pb::AuthUserGrantRoleRequest grant;
-    grant.set_user(user);
-    grant.set_role(role);
-    EXPECT_EQ(As(root_, "Auth/UserGrantRole", grant), "");
-  }
-  void Permit(const std::string& key, const std::string& end) {
-    pb::AuthRoleGrantPermissionRequest permission;
-    permission.set_name("some");
-    permission.mutable_perm()->set_permtype(authpb::Permission::READWRITE);
-    permission.mutable_perm()->set_key(key);
-    permission.mutable_perm()->set_range_end(end);
-    EXPECT_EQ(As(root_, "Auth/RoleGrantPermission", permission), "");
-  }
-
-  std::string root_, ann_;
-  std::string reply_;
-};
 
 TEST_F(AuthenticationTest, Token_InEitherFieldOfTheMetadata) {
   EXPECT_EQ(Result("KV/Range", RangeOf("a"), {{"token", ann_}}), "");
@@ -146,6 +54,17 @@ TEST_F(AuthenticationTest, Login_OfTheRightPasswordOnly) {
   EXPECT_EQ(TryLogIn("", ""), kLoginFailed);
   EXPECT_EQ(TryLogIn("cert", ""), "2 auth: authentication failed, password was given for no password user");
   EXPECT_NE(LogIn("ann", "ann-pw"), LogIn("root", "root-pw"));
+}
+
+TEST_F(AuthenticationTest, UserAddedWithEmptyPassword_HasNoLoginUntilItGetsOne) {
+  pb::AuthUserAddRequest user;
+  user.set_name("bob");
+  EXPECT_EQ(As(root_, "Auth/UserAdd", user), "");
+  EXPECT_EQ(TryLogIn("bob", ""), kLoginFailed);
+  EXPECT_EQ(As(root_, "Auth/UserChangePassword", NewPassword("bob", "pw")), "");
+  EXPECT_EQ(TryLogIn("bob", "pw"), "");
+  EXPECT_EQ(As(root_, "Auth/UserChangePassword", NewPassword("bob", "")), "");
+  EXPECT_EQ(TryLogIn("bob", ""), kLoginFailed);
 }
 
 TEST_F(AuthenticationTest, Login_AfterAnotherPassword_OldOneIsForgotten) {
@@ -219,36 +138,6 @@ TEST_F(AuthenticationTest, ManyUsersAddedWithoutPermission_HashNoPassword) {
   EXPECT_EQ(As(root_, "Auth/UserAdd", user), "");
 }
 
-class RecoveryLoginTest : public AuthenticationTest {
- protected:
-  RecoveryLoginTest() : AuthenticationTest(3) {}
-};
-
-TEST_F(RecoveryLoginTest, LeaderIsLost_RecoveryTokenOpensNoKeyAndEndsWithThat) {
-  const auto log_in = [this](const std::string& password, const support::FakeMetadata& metadata) {
-    pb::AuthenticateRequest request;
-    request.set_name("root");
-    request.set_password(password);
-    pb::AuthenticateResponse response;
-    return Result("Auth/Authenticate", request, metadata).empty() && response.ParseFromString(reply_)
-               ? response.token()
-               : "";
-  };
-  const support::FakeMetadata recovery = {{kRecoveryLoginKey, "true"}};
-  pb::RangeRequest stale = RangeOf("a");
-  stale.set_serializable(true);
-  cluster_.Isolate(0, true);
-  const std::string token = log_in("root-pw", recovery);
-  EXPECT_EQ(As(token, "Maintenance/Status", pb::StatusRequest()), "");
-  EXPECT_EQ(As(token, "KV/Range", stale), "14 etcdserver: no leader");
-  EXPECT_EQ(log_in("wrong", recovery), "");
-  EXPECT_EQ(log_in("root-pw", {}), "");
-  cluster_.Isolate(0, false);
-  cluster_.RunFor(std::chrono::seconds(10));
-  EXPECT_EQ(As(token, "Maintenance/Status", pb::StatusRequest()), "16 etcdserver: invalid auth token");
-  EXPECT_EQ(As(log_in("root-pw", recovery), "KV/Range", stale), "");
-}
-
 TEST(PasswordQueueTest, ManyHosts_AtMost10000Wait) {
   base::SimScheduler scheduler(1);
   const std::unique_ptr<base::Executor> executor = scheduler.NewExecutor("passwords");
@@ -275,78 +164,6 @@ TEST(PasswordQueueTest, HostsTakeTurns) {
   scheduler.RunFor(std::chrono::seconds(1));
   EXPECT_EQ(done, "1212" + std::string(4998, '1'));
   EXPECT_TRUE(post("10.0.0.1:3"));
-}
-
-// No method may forget to ask who calls. A new one must be added to this list, or refuse.
-TEST_F(AuthenticationTest, EveryMethodButThese_NeedsAUser) {
-  const std::set<std::string> open = {"/etcdserverpb.Auth/Authenticate", "/etcdserverpb.Auth/AuthStatus",
-                                      "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"};
-  // Requests that pass the checks of their fields.
-  v3electionpb::LeaderKey leader;
-  leader.set_name("e");
-  leader.set_key("e/1");
-  v3electionpb::ProclaimRequest proclaim;
-  *proclaim.mutable_leader() = leader;
-  v3electionpb::ResignRequest resign;
-  *resign.mutable_leader() = leader;
-  v3lockpb::UnlockRequest unlock;
-  unlock.set_key("l/1");
-  pb::CompactionRequest compaction;
-  compaction.set_revision(1);
-  pb::DeleteRangeRequest remove;
-  remove.set_key("a");
-  pb::MemberAddRequest add;
-  add.add_peerurls("http://127.0.0.1:1");
-  pb::MemberUpdateRequest update;
-  update.add_peerurls("http://127.0.0.1:1");
-  pb::TxnRequest txn;
-  *txn.add_success()->mutable_request_put() = PutOf("a");
-  pb::AuthUserGetRequest user;  // without a name it is the caller's own user, as with etcd
-  user.set_name("ann");
-  const std::map<std::string, std::string> requests = {
-      {"/etcdserverpb.KV/Range", RangeOf("a").SerializeAsString()},
-      {"/etcdserverpb.KV/RangeStream", RangeOf("a").SerializeAsString()},
-      {"/etcdserverpb.KV/Put", PutOf("a").SerializeAsString()},
-      {"/etcdserverpb.KV/DeleteRange", remove.SerializeAsString()},
-      {"/etcdserverpb.KV/Txn", txn.SerializeAsString()},
-      {"/etcdserverpb.KV/Compact", compaction.SerializeAsString()},
-      {"/etcdserverpb.Auth/UserGet", user.SerializeAsString()},
-      {"/etcdserverpb.Cluster/MemberAdd", add.SerializeAsString()},
-      {"/etcdserverpb.Cluster/MemberUpdate", update.SerializeAsString()},
-      {"/v3electionpb.Election/Proclaim", proclaim.SerializeAsString()},
-      {"/v3electionpb.Election/Resign", resign.SerializeAsString()},
-      {"/v3lockpb.Lock/Unlock", unlock.SerializeAsString()},
-  };
-  for (const net::GrpcMethod* method : methods_.List()) {
-    if (open.contains(method->name)) continue;
-    const auto found = requests.find(method->name);
-    const std::string request = found == requests.end() ? "" : found->second;
-    for (const auto& [metadata, error] :
-         {std::pair(support::FakeMetadata(), "etcdserver: user name is empty"),
-          std::pair(support::FakeMetadata{{"token", "x.1"}}, "etcdserver: invalid auth token")}) {
-      if (method->kind == net::GrpcMethod::Kind::kUnary) {
-        auto call = Start(method->name, request, metadata);
-        ASSERT_TRUE(cluster_.RunUntil([&] { return call->finished(); })) << method->name;
-        EXPECT_EQ(call->error(), error) << method->name;
-        continue;
-      }
-      auto stream = Open(method->name, request, metadata);
-      if (method->name == "/etcdserverpb.Watch/Watch") {
-        pb::WatchRequest watch;
-        watch.mutable_create_request()->set_key("a");
-        stream->Send(watch.SerializeAsString());
-        const auto response = Await<pb::WatchResponse>(*stream, 1);
-        EXPECT_TRUE(response.created() && response.canceled());
-        EXPECT_EQ(response.watch_id(), -1);
-        EXPECT_THAT(response.cancel_reason(), ::testing::EndsWith(std::string(" desc = ") + error));
-        continue;
-      }
-      if (method->kind == net::GrpcMethod::Kind::kBidi) stream->Send("");
-      ASSERT_TRUE(cluster_.RunUntil([&] { return stream->finished(); })) << method->name;
-      EXPECT_EQ(stream->error(), error) << method->name;
-      EXPECT_TRUE(stream->messages().empty()) << method->name;
-    }
-  }
 }
 
 TEST_F(AuthenticationTest, RootOnly_MaintenanceClusterUsersAndCompaction) {

@@ -20,8 +20,9 @@ namespace kvd::server {
 class ServiceTest : public ::testing::Test {
  protected:
   static constexpr uint64_t kSeed = 3;
-  explicit ServiceTest(const sim::SimCluster::Options& cluster = {.members = 1, .seed = kSeed})
-      : cluster_(cluster) {
+  explicit ServiceTest(const sim::SimCluster::Options& cluster = {.members = 1, .seed = kSeed},
+                       GateOptions gate = {})
+      : cluster_(cluster), gate_(cluster_.node(0), gate) {
     EXPECT_TRUE(cluster_.WaitForLeader());
     EXPECT_TRUE(
         cluster_.RunUntil([this] { return cluster_.node(0).service().phase() == ServicePhase::kServing; }));
@@ -113,7 +114,7 @@ class ServiceTest : public ::testing::Test {
   sim::SimCluster cluster_;
   std::unique_ptr<base::Executor> io_ = cluster_.scheduler().NewExecutor("io");
   std::unique_ptr<base::Executor> lists_ = cluster_.scheduler().NewExecutor("lists");
-  Gate gate_{cluster_.node(0)};
+  Gate gate_;
   net::MethodTable methods_;
   Services services_{gate_,
                      {cluster_.node(0).background(), *lists_, *lists_},

@@ -156,11 +156,13 @@ class JwtTokensTest : public ::testing::Test {
 TEST_F(JwtTokensTest, OfOneMember_KnownToAllUntilItEnds) {
   auto signer = Make({.method = "ES256", .private_key_file = "/priv", .time_to_live = seconds(60)});
   auto verifier = Make({.method = "ES256", .public_key_file = "/pub"});
-  const ErrorOr<std::string> token = signer->New("ann", 7);
+  const ErrorOr<std::string> token = signer->New("ann", 7, 9);
   ASSERT_TRUE(token.ok());
-  EXPECT_EQ(verifier->New("ann", 7).error(), Error::kVerifyOnlyKey);
+  EXPECT_EQ(verifier->New("ann", 7, 9).error(), Error::kVerifyOnlyKey);
   for (int i = 0; i < 2; ++i) {  // the second time without verifying it again
-    const Caller caller = verifier->Find(*token);
+    std::optional<uint64_t> password_id;
+    const Caller caller = verifier->Find(*token, &password_id);
+    EXPECT_EQ(password_id, 9u);
     EXPECT_EQ(caller.refused, Error::kOk);
     EXPECT_EQ(caller.user, "ann");
     EXPECT_EQ(caller.auth_revision, 7u);
@@ -184,14 +186,15 @@ TEST_F(JwtTokensTest, ClaimsThatAreMissingOrOfAnotherType_AreRefused) {
        {"{}", "[]", "x", R"({"username":"ann"})", R"({"revision":3})", R"({"username":5,"revision":3})",
         R"({"username":"ann","revision":"3"})", R"({"username":"ann","revision":3,"exp":"never"})",
         R"({"username":"ann","revision":3,"exp":null})", R"({"username":"ann","revision":3,"exp":0.5})",
-        R"({"username":"ann","revision":3,"exp":1})", R"({"username":"ann","revision":3,"nbf":2000000})"}) {
+        R"({"username":"ann","revision":3,"exp":1})", R"({"username":"ann","revision":3,"nbf":2000000})",
+        R"({"username":"ann","revision":3,"kvd_password_id":1})"}) {
     EXPECT_EQ(tokens->Find(SignedClaims(claims)).refused, Error::kInvalidAuthToken) << claims;
   }
 }
 
 TEST_F(JwtTokensTest, ChangedKeys_AreUsedAtOnce_BrokenOnesNever) {
   auto tokens = Make({.method = "ES256", .private_key_file = "/priv"});
-  const std::string before = *tokens->New("ann", 7);
+  const std::string before = *tokens->New("ann", 7, 9);
   EXPECT_EQ(tokens->Find(before).refused, Error::kOk);
   Write("/priv", "half a file");
   clock_.now += seconds(2);
@@ -199,7 +202,7 @@ TEST_F(JwtTokensTest, ChangedKeys_AreUsedAtOnce_BrokenOnesNever) {
   Write("/priv", Pem(EVP_EC_gen("P-256")).private_key);
   clock_.now += seconds(2);
   EXPECT_EQ(tokens->Find(before).refused, Error::kInvalidAuthToken);
-  EXPECT_EQ(tokens->Find(*tokens->New("ann", 7)).refused, Error::kOk);
+  EXPECT_EQ(tokens->Find(*tokens->New("ann", 7, 9)).refused, Error::kOk);
 }
 
 }  // namespace

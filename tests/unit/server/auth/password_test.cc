@@ -63,5 +63,9 @@ TEST(Password, WhatBcryptWouldCutOff_Refused) {
   EXPECT_FALSE(HashPassword(std::string("a\0b", 3), 4, "0123456789abcdef").ok());
 }
 
+TEST(Password, Id_IsTheSameInEachRelease) {
+  EXPECT_EQ(PasswordId("hash"), 0xf3a6dfe8cb4466e9U);
+}
+
 }  // namespace
 }  // namespace kvd::server
