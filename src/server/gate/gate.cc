@@ -246,15 +246,19 @@ void Gate::CompactIfDue(size_t bytes) {
 }
 
 void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done) {
-  if (CheckBeforeLog(caller, request) == Error::kOk)
-    return ProposePermitted(caller, request, std::move(done));
-  if (caller.refused != Error::kOk) return done(RefusedBeforeLog(caller.refused));
+  const Error refused = CheckBeforeLog(caller, request);
+  if (refused == Error::kOk) return ProposePermitted(caller, request, std::move(done));
+  // Anybody can send such requests, so their copies get only a part of the memory for proposals.
+  const bool can_wait = unconfirmed_bytes_ < node_.options().limits.max_pending_bytes / 4;
+  if (caller.refused != Error::kOk || !can_wait) return done(RefusedBeforeLog(refused));
   ConfirmRefusal(caller, request, std::move(done));
 }
 
 void Gate::ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done) {
+  unconfirmed_bytes_ += request.bytes().size();
   auto decide = [this, caller, field = request.field(), bytes = std::string(request.bytes()),
                  done = std::move(done)](Error error) mutable {
+    unconfirmed_bytes_ -= bytes.size();
     if (error != Error::kOk) return done(RefusedBeforeLog(error));
     const RequestView copy = RequestView::FromClient(field, bytes);
     error = CheckBeforeLog(caller, copy);

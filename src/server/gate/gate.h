@@ -110,8 +110,9 @@ class Gate {
   // --- Requests. ---
 
   // Puts a request into the log, in the name of the caller. A request without the permission has no effect, not
-  // even on an alarm or a limit. This member may be behind, so it refuses that only after a LinearizableRead.
-  // Every member checks the permission again when it applies the entry (replica/permission.h). Errors:
+  // even on an alarm or a limit. This member may be behind, so it refuses that only after a LinearizableRead,
+  // unless many bytes of such requests wait already. Every member checks the permission again when it applies
+  // the entry (replica/permission.h). Errors:
   // kNoSpace, kRequestTooLarge, kTooManyRequests, kStopped, the kTimeout family, the errors of
   // WriteLimits::Admit, and every error of a permission check or of applying the entry.
   void Propose(const Caller& caller, const RequestView& request, ApplyCallback done);
@@ -167,6 +168,7 @@ class Gate {
   Node& node_;
   const GateOptions options_;
   std::atomic<uint64_t> uncompacted_bytes_{0};
+  std::atomic<uint64_t> unconfirmed_bytes_{0};  // of the requests that wait in ConfirmRefusal
   mutable ClientVersions client_versions_;
   KeyGate keys_;
   LeaseGate leases_;

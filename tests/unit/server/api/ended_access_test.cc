@@ -41,6 +41,7 @@ class EndedAccess : public ::testing::WithParamInterface<bool>,
   static sim::SimCluster::Options ThreeMembers() {
     sim::SimCluster::Options options{.members = 3, .seed = kSeed};
     options.node.settings.quota_backend_bytes = kQuotaBytes;
+    options.node.limits.max_pending_bytes = 1'000'000;
     return options;
   }
 
@@ -224,6 +225,20 @@ TEST_P(EndedAccess, MemberHasMissedThatAuthenticationIsOff_RefusesNoWrite) {
   CutOff(false);
   EXPECT_TRUE(small->finished() && large->finished());
   EXPECT_EQ(small->error() + large->error(), "");
+}
+
+TEST_P(EndedAccess, ManyRefusedWritesWithoutALeader_FewWaitInMemory) {
+  CutOff(true);
+  for (int round = 0; round < 2; ++round) {
+    int waiting = 0;
+    for (int i = 0; i < 10; ++i) {
+      const auto put = Start("KV/Put", PutOf(std::string(100'000, 'x')));
+      Pause(std::chrono::milliseconds(100));
+      waiting += put->finished() ? 0 : 1;
+    }
+    EXPECT_EQ(waiting, 3);
+    cluster_.RunFor(std::chrono::seconds(10));
+  }
 }
 
 TEST_P(EndedAccess, RecoveryToken_OpensNoKeyAndEndsWithTheNextLeader) {
