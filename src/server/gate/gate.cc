@@ -248,9 +248,13 @@ void Gate::CompactIfDue(size_t bytes) {
 void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done) {
   const Error refused = CheckBeforeLog(caller, request);
   if (refused == Error::kOk) return ProposePermitted(caller, request, std::move(done));
+  if (caller.refused != Error::kOk) return done(RefusedBeforeLog(refused));
+  // In etcd's order of errors, the size comes after the token and before the permission.
+  if (request.bytes().size() > node_.options().settings.max_request_bytes)
+    return done(RefusedBeforeLog(Error::kRequestTooLarge));
   // Anybody can send such requests, so their copies get only a part of the memory for proposals.
-  const bool can_wait = unconfirmed_bytes_ < node_.options().limits.max_pending_bytes / 4;
-  if (caller.refused != Error::kOk || !can_wait) return done(RefusedBeforeLog(refused));
+  if (unconfirmed_bytes_ >= node_.options().limits.max_pending_bytes / 4)
+    return done(RefusedBeforeLog(refused));
   ConfirmRefusal(caller, request, std::move(done));
 }
 

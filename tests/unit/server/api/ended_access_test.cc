@@ -288,6 +288,8 @@ TEST_P(EndedAccess, RequestsWithoutPermission_ChangeNeitherLogNorAlarms) {
   EXPECT_EQ(As(ann_, "KV/Put", beyond_quota), kDenied);
   EXPECT_EQ(As(ann_, "Auth/RoleAdd", pb::AuthRoleAddRequest()), kDenied);
   EXPECT_EQ(Result("KV/Put", beyond_quota, {}), kNoUser);
+  beyond_quota.set_value(std::string(1'600'000, 'v'));
+  EXPECT_EQ(As(ann_, "KV/Put", beyond_quota), "3 etcdserver: request is too large");
   // These three name nothing that needs a permission.
   pb::TxnRequest without_keys;
   without_keys.add_success()->mutable_request_txn();
