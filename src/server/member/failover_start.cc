@@ -179,6 +179,8 @@ absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool w
   const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, config.MemberDir());
   if (!record.ok()) return record.status();
   if (record->state() == FailoverRecord::REJOINS) return DataDir(config, fs).SetAside({});
+  // The successor also calls it removed, but it may have the only copy of some writes.
+  if (record->state() == FailoverRecord::SUPERSEDED) return absl::OkStatus();
   if (was_removed && config.HasClusterFile())
     return base::WriteFileAtomically(fs, MemberPath(config.data_dir, file_name::kRemoved), "");
   return was_removed && (config.initial_cluster_state == ClusterState::kAuto || !config.library.join.empty())

@@ -24,6 +24,7 @@
 #include "net/startup/blocking_loop.h"
 #include "net/startup/grpc_connection.h"
 #include "server/archive/format.h"
+#include "server/member/failover_start.h"
 #include "support/free_port.h"
 
 namespace kvd::server {
@@ -180,6 +181,17 @@ TEST_F(MemberServerTest, FailoverRecordThatCannotBeRead_PreventsTheStart) {
     std::filesystem::remove(path);
   }
   EXPECT_TRUE(Start(config)->ready.WaitForNotificationWithTimeout(kLong));
+}
+
+TEST_F(MemberServerTest, SupersededAndCalledRemoved_KeepsItsDataInPlace) {
+  Config config = configs_[0];
+  config.initial_cluster_state = ClusterState::kAuto;
+  std::filesystem::create_directories(config.MemberDir());
+  FailoverRecord record;
+  record.set_state(FailoverRecord::SUPERSEDED);
+  ASSERT_TRUE(WriteFailover(base::PosixFileSystem(), config.MemberDir(), record).ok());
+  EXPECT_TRUE(SetAsideToRejoin(config, base::PosixFileSystem(), /*was_removed=*/true, {}).ok());
+  EXPECT_TRUE(std::filesystem::exists(config.MemberDir()));
 }
 
 TEST_F(MemberServerTest, RemovedFromItsCluster_EndsWithoutAnError) {
