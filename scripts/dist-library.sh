@@ -59,41 +59,12 @@ build_wheel() {
   auditwheel repair --wheel-dir "$out" "$work"/*.whl 2> "$work/auditwheel.log" || { cat "$work/auditwheel.log" >&2; exit 1; }
 }
 
-# pack_deb PACKAGE SECTION DEPENDS SUMMARY
-pack_deb() {
-  local root=$work/$1
-  install -D -m 644 LICENSE "$root/usr/share/doc/$1/copyright"
-  mkdir -p "$root/DEBIAN"
-  cat > "$root/DEBIAN/control" << END
-Package: $1
-Source: kvd
-Version: $version
-Architecture: $architecture
-Maintainer: kvd maintainers <maintainers@kvd.invalid>
-Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: $3
-Section: $2
-Priority: optional
-Description: $4
- libkvd puts a member of a kvd cluster, or a client of kvd and etcd, into a program.
-END
-  find "$root" -print0 | xargs -0 touch --no-dereference --date="@$SOURCE_DATE_EPOCH"
-  dpkg-deb --root-owner-group --build "$root" "$out/$1_${version}_$architecture.deb" > /dev/null
-}
-
 build_debs() {
-  local major minor depends library=$work/libkvd/usr/$libdir/libkvd.so.$version
-  IFS=. read -r major minor _ <<< "$version"
-  cmake --install "$built" --component embed --strip --prefix "$work/libkvd-dev/usr" > /dev/null
-  mkdir -p "$work/libkvd/usr/$libdir" "$work/libkvd/DEBIAN" "$work/debian"
-  mv "$work/libkvd-dev/usr/$libdir"/libkvd.so.* "$work/libkvd/usr/$libdir"
-  echo "activate-noawait ldconfig" > "$work/libkvd/DEBIAN/triggers"
-  # A package that is built against this one then refuses the next minor version, which has another soname.
-  echo "libkvd $major.$minor libkvd (>= $version), libkvd (<< $major.$((minor + 1)))" > "$work/libkvd/DEBIAN/shlibs"
-  touch "$work/debian/control"  # dpkg-shlibdeps insists on it
-  depends=$(cd "$work" && dpkg-shlibdeps --warnings=1 -O "$library" | sed -n 's/^shlibs:Depends=//p')
-  pack_deb libkvd libs "$depends" "replicated key-value store as a library"
-  pack_deb libkvd-dev libdevel "libkvd (= $version)" "headers of libkvd, and its files for CMake and pkg-config"
+  local roots=$work/debian
+  cmake --install "$built" --component embed --strip --prefix "$roots/libkvd-dev/usr" > /dev/null
+  mkdir -p "$roots/libkvd/usr/$libdir"
+  mv "$roots/libkvd-dev/usr/$libdir"/libkvd.so.* "$roots/libkvd/usr/$libdir"
+  scripts/run-debhelper.sh "$work" "$version" "$architecture" libkvd libkvd-dev > /dev/null
 }
 
 install_tools

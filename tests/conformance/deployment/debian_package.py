@@ -15,6 +15,7 @@ from lib import kvd_releases, testing
 from lib.booted import Booted, debian_archive
 from lib.bootstrap import Scratch
 from lib.cluster import wait_until
+from lib.deployment import lintian
 from lib.releases import ROOT
 
 
@@ -116,6 +117,7 @@ def main():
     archive = debian_archive(work)
     if not os.environ.get("KVD_OWN_NETWORK"):
         first, later = build_packages(previous_source()), build_packages(ROOT)
+        lintian(*later)
         os.environ["KVD_OWN_NETWORK"] = ":".join(first + later)
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

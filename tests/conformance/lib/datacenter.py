@@ -10,8 +10,11 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 
+from lib import testing
 from lib.booted import debian_archive
+from lib.bootstrap import Scratch
 from lib.cluster import die_with_parent, wait_until
 from lib.machine import PATIENCE, Machine, ip
 
@@ -172,7 +175,8 @@ class Datacenter:
         subprocess.run([copy / "scripts/package-deb.sh", version], check=True, stdout=subprocess.DEVNULL,
                        env={**os.environ, "DPKG_DEB_COMPRESSOR_TYPE": "none"})
         package = f"kvd_{version}_{architecture}.deb"
-        shutil.move(dist.parent / package, self.packages)
+        for built in dist.parent.glob("*.deb"):
+            shutil.move(built, self.packages)
         shutil.rmtree(copy)
         return f"/packages/{package}"
 
@@ -195,3 +199,26 @@ class Datacenter:
     def close(self):
         for host in list(self.hosts):
             host.scrap()
+
+
+@contextlib.contextmanager
+def datacenter(args):
+    """A Datacenter in a network of its own. Starts the test again for that, and prints the journals after a failure."""
+    if os.geteuid() != 0:
+        testing.skip("needs root")
+    for program in ("mmdebstrap", "dh_builddeb"):
+        testing.need_program(program)
+    archive = system_archive(os.path.abspath(args.work_dir))
+    testing.enter_own_network()
+    with Scratch() as directory:
+        center = Datacenter(directory, archive)
+        try:
+            yield center
+        except BaseException:
+            for host in center.hosts:
+                if host.init:
+                    journal = host.run("journalctl --unit kvd --unit etcd --output cat --lines 25", code=None)
+                    print(f"--- journal of {host.name}\n{journal}", file=sys.stderr)
+            raise
+        finally:
+            center.close()

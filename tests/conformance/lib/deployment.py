@@ -46,3 +46,8 @@ def systemd_members(bin_dir, root, size, way):
 
         wait_until(f"{size} members are healthy", healthy, 60, 0.2)
         yield
+
+
+def lintian(*arguments):
+    """Fails at an error or a warning for which scripts/debian has no override."""
+    subprocess.run(["lintian", "--allow-root", "--fail-on=error,warning", *arguments], check=True)

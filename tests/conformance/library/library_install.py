@@ -21,6 +21,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import registry, testing
 from lib.bootstrap import Scratch
+from lib.deployment import lintian
 from lib.releases import ROOT
 
 JOBS = os.environ.get("JOBS", str(os.cpu_count()))
@@ -101,7 +102,9 @@ def wheel(_, directory):
     testing.step("the wheel has its libraries and the programs")
 
     for name in ("libkvd", "libkvd-dev"):
-        run("dpkg-deb", "--extract", max(glob.glob(f"{ROOT}/build/dist/{name}_*.deb"), key=os.path.getmtime), f"{directory}/root")
+        newest = max(glob.glob(f"{ROOT}/build/dist/{name}_*.deb"), key=os.path.getmtime)
+        lintian(newest)
+        run("dpkg-deb", "--extract", newest, f"{directory}/root")
     build_with_installed(directory, f"{directory}/root/usr")
 
 
