@@ -119,12 +119,14 @@ std::string MembersFileName(uint64_t term, uint64_t index) {
   return absl::StrFormat("%016x-%016x%s", term, index, base::ToAbsl(kMembersSuffix));
 }
 
+using MembersFile = absl::StatusOr<std::optional<raftpb::Snapshot>>;
+
 // Reads a *.snap file: snappb.Snapshot{crc=1, data=2}, whose data is a raftpb.Snapshot. Nothing if it is missing
 // or damaged.
-std::optional<raftpb::Snapshot> ReadMembersFile(base::FileSystem& fs, const DiskOptions& options,
-                                                const std::string& name) {
+MembersFile ReadMembersFile(base::FileSystem& fs, const DiskOptions& options, const std::string& name) {
   const absl::StatusOr<std::string> bytes = base::ReadFile(fs, base::JoinPath(options.snap_dir, name));
-  if (!bytes.ok()) return std::nullopt;
+  if (absl::IsNotFound(bytes.status())) return std::nullopt;
+  if (!bytes.ok()) return bytes.status();
   uint64_t crc = 0;
   std::string_view data;
   for (FieldReader fields(*bytes); fields.Next();) {
@@ -140,13 +142,14 @@ std::optional<raftpb::Snapshot> ReadMembersFile(base::FileSystem& fs, const Disk
   return snapshot;
 }
 
-// The newest *.snap file that can be read.
-std::optional<raftpb::Snapshot> ReadNewestMembersFile(base::FileSystem& fs, const DiskOptions& options) {
-  std::vector<std::string> names = fs.List(options.snap_dir).value_or(std::vector<std::string>());
-  std::sort(names.rbegin(), names.rend());
-  for (const std::string& name : names) {
+// The newest *.snap file that is intact.
+MembersFile ReadNewestMembersFile(base::FileSystem& fs, const DiskOptions& options) {
+  absl::StatusOr<std::vector<std::string>> names = fs.List(options.snap_dir);
+  if (!names.ok()) return names.status();
+  std::sort(names->rbegin(), names->rend());
+  for (const std::string& name : *names) {
     if (!name.ends_with(kMembersSuffix)) continue;
-    if (std::optional<raftpb::Snapshot> snapshot = ReadMembersFile(fs, options, name)) return snapshot;
+    if (MembersFile file = ReadMembersFile(fs, options, name); !file.ok() || file->has_value()) return file;
   }
   return std::nullopt;
 }
@@ -159,14 +162,16 @@ struct V2Source {
 };
 
 // `at_marker`: the *.snap file at the start of `log`.
-V2Source FindV2Source(base::FileSystem& fs, const DiskOptions& options, const LogTail& log,
-                      const std::optional<raftpb::Snapshot>& at_marker) {
-  if (at_marker) return {at_marker->data(), log.entries};
-  if (log.start.index == 0) return {"", log.entries};
+absl::StatusOr<V2Source> FindV2Source(base::FileSystem& fs, const DiskOptions& options, const LogTail& log,
+                                      const std::optional<raftpb::Snapshot>& at_marker) {
+  if (at_marker) return V2Source{at_marker->data(), log.entries};
+  if (log.start.index == 0) return V2Source{"", log.entries};
   // As etcd does, begin with an older file, or with the first entry.
   V2Source source;
   wal::SnapshotMarker from;
-  if (const std::optional<raftpb::Snapshot> older = ReadNewestMembersFile(fs, options)) {
+  const MembersFile newest = ReadNewestMembersFile(fs, options);
+  if (!newest.ok()) return newest.status();
+  if (const std::optional<raftpb::Snapshot>& older = *newest) {
     source.store = older->data();
     from.index = raft::Index(older->metadata().index());
     from.term = raft::Term(older->metadata().term());
@@ -206,15 +211,7 @@ raft::ConfState FindConfState(const DatabaseHead& head, const LogTail& log,
                               const std::optional<raftpb::Snapshot>& at_marker) {
   raft::ConfState conf = log.start.conf_state;
   if (at_marker && conf.voters.empty()) conf = FromWire(at_marker->metadata().conf_state());
-  raft::Normalize(&conf);
-  for (const raft::Entry& entry : AppliedPart(head, log.entries)) {
-    if (entry.type == raft::EntryType::kNormal || WasRefused(head, entry)) continue;
-    const std::optional<raft::ConfChangeV2> change = raft::ConfChangeOf(entry);
-    if (!change) continue;
-    if (absl::StatusOr<raft::ConfState> next = raft::Change(conf, *change); next.ok())
-      conf = *std::move(next);
-  }
-  return conf;
+  return TrueConfState(std::move(conf), log.entries, head.index, head.rows);
 }
 
 // Without a log only the database tells the members.
@@ -330,16 +327,18 @@ absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions&
   if (!has_log) {
     state.applied.term = head->term;
     UseMembersOf(*head, &state);
-    if (const std::optional<raftpb::Snapshot> newest = ReadNewestMembersFile(fs, options)) {
-      state.v2_keys = V2Keys::FromSnapshot(newest->data());
-    }
+    const MembersFile newest = ReadNewestMembersFile(fs, options);
+    if (!newest.ok()) return newest.status();
+    if (newest->has_value()) state.v2_keys = V2Keys::FromSnapshot((*newest)->data());
     return state;
   }
-  const std::optional<raftpb::Snapshot> at_marker =
+  const MembersFile at_marker =
       ReadMembersFile(fs, options, MembersFileName(log.start.term, log.start.index));
-  const V2Source source = FindV2Source(fs, options, log, at_marker);
-  state.v2_keys = FindV2Keys(*head, source);
-  state.applied.conf_state = FindConfState(*head, log, at_marker);
+  if (!at_marker.ok()) return at_marker.status();
+  const absl::StatusOr<V2Source> source = FindV2Source(fs, options, log, *at_marker);
+  if (!source.ok()) return source.status();
+  state.v2_keys = FindV2Keys(*head, *source);
+  state.applied.conf_state = FindConfState(*head, log, *at_marker);
   if (absl::Status fits = CheckBelongsToLog(options, *head, log, &state); !fits.ok()) return fits;
   state.applied.term = state.ahead_of_log ? head->term : log.TermAt(head->index);
   if (head->index > 0 && state.applied.conf_state.voters.empty()) {
@@ -348,8 +347,8 @@ absl::StatusOr<EtcdState> ReadEtcdState(base::FileSystem& fs, const DiskOptions&
     return state;
   }
   absl::StatusOr<ImportedMembers> members =
-      TrueMembers(state.applied.conf_state, source.has_gap ? "" : source.store,
-                  AppliedPart(*head, source.entries), head->rows);
+      TrueMembers(state.applied.conf_state, source->has_gap ? "" : source->store,
+                  AppliedPart(*head, source->entries), head->rows);
   if (!members.ok()) return members.status();
   state.members = *std::move(members);
   // A restore writes term 1, and nobody has run since. The client URLs that etcdctl 3.4 leaves in the rows are

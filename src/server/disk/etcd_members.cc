@@ -25,10 +25,15 @@ const Member* FindRow(const ImportedMembers& rows, uint64_t id) {
   return row == rows.members.end() ? nullptr : &*row;
 }
 
+bool IsFormer(const ImportedMembers& rows, uint64_t id) {
+  return std::find(rows.removed.begin(), rows.removed.end(), id) != rows.removed.end();
+}
+
 // The records of the members, as etcd changes them in its v2 store.
 class MemberRecords {
  public:
-  MemberRecords(std::string_view v2_store, const ImportedMembers& rows) : rows_(rows) {
+  MemberRecords(std::string_view v2_store, const ImportedMembers& rows)
+      : rows_(rows), removed_(RemovedOfV2Store(v2_store)) {
     for (Member& member : MembersOfV2Store(v2_store)) records_[member.id] = std::move(member);
   }
 
@@ -52,8 +57,9 @@ class MemberRecords {
 
  private:
   void Change(const raft::ConfChange& change) {
+    if (removed_.contains(change.node)) return;
     if (change.type == raft::ConfChangeType::kRemoveNode) {
-      records_.erase(change.node);
+      if (records_.erase(change.node) > 0) removed_.insert(change.node);
       return;
     }
     absl::StatusOr<ConfChangeContext> context = ConfChangeContextFromJson(change.context);
@@ -74,6 +80,7 @@ class MemberRecords {
   }
 
   const ImportedMembers& rows_;
+  std::set<uint64_t> removed_;
   std::map<uint64_t, Member> records_;
 };
 
@@ -101,8 +108,40 @@ absl::StatusOr<ImportedMembers> ReadMemberRows(base::FileSystem& fs, const std::
 }
 
 bool HasBeenMember(const ImportedMembers& rows, uint64_t id) {
-  return FindRow(rows, id) != nullptr ||
-         std::find(rows.removed.begin(), rows.removed.end(), id) != rows.removed.end();
+  return FindRow(rows, id) != nullptr || IsFormer(rows, id);
+}
+
+raft::ConfState TrueConfState(raft::ConfState conf, absl::Span<const raft::Entry> entries,
+                              raft::Index applied, const ImportedMembers& rows) {
+  std::vector<std::pair<raft::Index, raft::ConfChange>> changes;
+  std::map<raft::NodeId, raft::Index> removed_at;
+  for (const raft::Entry& entry : entries) {
+    // etcd writes only this form.
+    if (entry.type != raft::EntryType::kConfChange) continue;
+    std::optional<raft::ConfChange> change = raft::DecodeConfChange(entry.data.view());
+    if (!change || change->type == raft::ConfChangeType::kUpdateNode) continue;
+    // The rows of etcd 3.4 can be ahead of `applied`, so later removals count too.
+    if (change->type == raft::ConfChangeType::kRemoveNode) removed_at[change->node] = entry.index;
+    if (entry.index <= applied) changes.emplace_back(entry.index, *std::move(change));
+  }
+  raft::Normalize(&conf);
+  for (const auto& [index, change] : changes) {
+    const raft::NodeId id = change.node;
+    const Member* row = FindRow(rows, id);
+    const bool may_be_added = IsFormer(rows, id) ? index < removed_at[id] : row != nullptr;
+    if (change.type == raft::ConfChangeType::kRemoveNode) {
+      std::erase(conf.voters, id);
+      std::erase(conf.learners, id);
+    } else if (ConfChangeContextFromJson(change.context).value_or(ConfChangeContext()).is_promote) {
+      if (std::erase(conf.learners, id) > 0) conf.voters.push_back(id);
+    } else if (may_be_added && !raft::IsMember(conf, id)) {
+      const bool is_learner =
+          row != nullptr ? row->is_learner : change.type == raft::ConfChangeType::kAddLearnerNode;
+      (is_learner ? conf.learners : conf.voters).push_back(id);
+    }
+    raft::Normalize(&conf);
+  }
+  return conf;
 }
 
 absl::StatusOr<ImportedMembers> TrueMembers(const raft::ConfState& conf, std::string_view v2_store,

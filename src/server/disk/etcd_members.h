@@ -23,8 +23,14 @@ namespace kvd::server {
 absl::StatusOr<ImportedMembers> ReadMemberRows(base::FileSystem& fs, const std::string& path);
 
 // Whether the rows have this ID, also as a former member. etcd refuses some additions when it applies them, such as a
-// second member with the same URL. Each new member has a new ID, so the rows lack that of a refused one.
+// second member with the same URL. The addition of an ID that the rows lack was refused.
 bool HasBeenMember(const ImportedMembers& rows, uint64_t id);
+
+// Raft's configuration at the database's index, `applied`. `entries` follow `conf`. The log also has the changes
+// that etcd refused, and additions of one URL within a second have the same ID. So the rows say whether an added
+// member is still there, and in which role it came.
+raft::ConfState TrueConfState(raft::ConfState conf, absl::Span<const raft::Entry> entries,
+                              raft::Index applied, const ImportedMembers& rows);
 
 // The members of `conf` with their whole records, and the former members. `v2_store` is the data of a Raft snapshot, or
 // empty. `entries` lead from that snapshot to the index of the database, whose rows are `rows`. A row counts only

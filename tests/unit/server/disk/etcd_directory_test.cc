@@ -254,6 +254,54 @@ TEST_F(EtcdDirectoryTest, BadFiles_AreRefused_AndNothingChanges) {
   Refuses(absl::StatusCode::kResourceExhausted, "not enough space on the disk");
 }
 
+// Additions of one URL within a second have the same ID.
+TEST_F(EtcdDirectoryTest, RefusedChangesOfAKnownId_HaveNoEffect) {
+  const auto member = [](uint64_t id, bool is_learner) {
+    return Member{id, {absl::StrCat("http://m:", id)}, is_learner, "", {}};
+  };
+  std::vector<raft::Entry> entries = WholeLog(3);
+  const auto log = [&](ConfChangeType type, const Member& changed, bool is_promote = false) {
+    entries.push_back(EtcdChange(entries.back().index + 1, kTerm, type, changed, is_promote));
+  };
+  const Member moved{kB.id, member(1, false).peer_urls, false, kB.name, {}};
+  log(ConfChangeType::kAddLearnerNode, member(1, true));
+  log(ConfChangeType::kRemoveNode, member(1, true));
+  log(ConfChangeType::kAddNode, member(1, false));                      // refused: removed
+  log(ConfChangeType::kAddNode, member(1, true), /*is_promote=*/true);  // likewise
+  log(ConfChangeType::kUpdateNode, moved);
+  log(ConfChangeType::kAddNode, member(2, false));
+  log(ConfChangeType::kAddLearnerNode, member(2, true));  // refused: exists
+  log(ConfChangeType::kAddLearnerNode, member(3, true));
+  log(ConfChangeType::kAddNode, member(3, false));        // refused: exists
+  log(ConfChangeType::kAddLearnerNode, member(4, true));  // refused: too many learners
+  log(ConfChangeType::kAddNode, member(4, false));
+  const std::vector<Member> members = {member(2, false), member(3, true), member(4, false), kA, moved};
+  Write("db", EtcdDatabase{.index = entries.back().index, .members = members, .removed = {1}}.Bytes());
+  WriteLog(entries);
+  Starts([&](const MemberDisk::State& state) {
+    EXPECT_EQ(state.conf_state.voters, (std::vector<raft::NodeId>{2, 4, kA.id, kB.id}));
+    EXPECT_EQ(state.conf_state.learners, (std::vector<raft::NodeId>{3}));
+    EXPECT_EQ(MemberRows(state).back(), MemberToJson(moved));
+  });
+}
+
+TEST_F(EtcdDirectoryTest, SnapFilesCannotBeListedOrRead_IsAnError) {
+  using Op = base::MemFileSystem::Op;
+  const raft::SnapshotMeta older{2, 1, {.voters = {kA.id, kB.id}}};
+  Write("db", EtcdDatabase{.members = {kA, kB}}.Bytes());
+  Write(EtcdMembersFileName(older), EtcdMembersFile(older, {kA, kB}));
+  const wal::SnapshotMarker marker{4, kTerm, EncodeConfState(older.conf_state)};
+  WriteLog(Plain(5, 12), &marker);
+  const DiskOptions options = machine_.Disk().options();
+  for (const Op failing : {Op::kList, Op::kRead}) {
+    machine_.fs().SetFaultHook([failing](Op op, const std::string& path) {
+      return op == failing && path.ends_with("snap") ? absl::InternalError("I/O error") : absl::OkStatus();
+    });
+    for (const bool has_log : {false, true})
+      EXPECT_TRUE(absl::IsInternal(ReadEtcdState(machine_.fs(), options, kDatabase, has_log).status()));
+  }
+}
+
 TEST_F(EtcdDirectoryTest, LogLost_IsReported_AndForceNewClusterGoesOn) {
   Write("db", EtcdDatabase{.members = {kA, kB}}.Bytes());
   MemberDisk disk = machine_.Disk(kA.name);
