@@ -12,6 +12,7 @@
 #include "command.h"
 #include "etcd_defrag.h"
 #include "etcd_export.h"
+#include "export_version.h"
 #include "go_format.h"
 #include "offline_member.h"
 #include "progress.h"
@@ -19,7 +20,7 @@
 #include "server/config/config.h"
 #include "server/disk/data_version.h"
 #include "server/disk/repair_record.h"
-#include "server/membership/version.h"
+#include "server/membership/version_rules.h"
 #include "server/restore/file_owner.h"
 #include "server/restore/staged_directory.h"
 
@@ -34,47 +35,67 @@ class ExportCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags.String("to-etcd", &to_, "the new data directory for etcd");
+    flags.String("etcd-version", &version_,
+                 "version of the etcd that is to start on it, 3.5 to 3.7; by default that of the cluster");
     flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in DIR");
   }
   std::vector<std::string_view> required_flags() const override { return {"to-etcd"}; }
 
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) return WrongNumberOfArguments(args.size());
-    const absl::Status exported = Export(args[0], options, streams);
+    absl::StatusOr<server::Version> limit =
+        server::ParseVersion(version_.empty() ? server::kEtcdVersion : version_);
+    if (!limit.ok()) limit = server::ParseVersion(version_ + ".0");
+    if (!limit.ok() ||
+        !(server::IsOfOlderEtcd(*limit) || limit->Cluster() == server::ServerVersion().Cluster())) {
+      return Fail(ctl::kExitBadArgs,
+                  base::StrCat("--etcd-version must be 3.5, 3.6 or 3.7, not ", ctl::Quote(version_)));
+    }
+    const absl::Status exported = Export(args[0], limit->Cluster(), options, streams);
     return exported.ok() ? Success() : FailedWith(exported);
   }
 
  private:
-  absl::Status Export(const std::string& from, const GlobalOptions& options, Streams streams) {
+  absl::Status Export(const std::string& from, const server::Version& limit, const GlobalOptions& options,
+                      Streams streams) {
     server::StagedDirectory target(to_, "", base::PosixFileSystem());
     if (absl::Status free = target.CheckFree(); !free.ok()) return free;
     absl::StatusOr<std::unique_ptr<OfflineMember>> member =
         OfflineMember::Open(from, wal_dir_, options.timeout, {.log = true, .startable = true});
     if (!member.ok()) return member.status();
+    const wal::Contents& log = *(*member)->contents().log;
+    const server::Version of_cluster = OldestEtcdFor((*member)->store(), log.entries);
+    const server::Version etcd = std::min(limit, of_cluster);
     target.SetDefaultOwner(server::OtherOwnerOf(from));
     if (absl::Status begun = target.Begin(); !begun.ok()) return begun;
     {
       ctl::Progress progress(streams.terminal, "exporting", (*member)->store().size_bytes());
-      absl::Status written = ExportToEtcd(**member, target, [&] {
+      absl::Status written = ExportToEtcd(**member, etcd, target, [&] {
         progress.Advance(server::kGoOnBytes);
         return GoOnUnlessInterrupted();
       });
       if (!written.ok()) return written;
     }
     if (absl::Status published = target.Publish(); !published.ok()) return published;
-    const wal::Contents& log = *(*member)->contents().log;
     const uint64_t applied = (*member)->store().applied().index;
     const auto after = std::count_if(log.entries.begin(), log.entries.end(),
                                      [applied](const wal::Entry& entry) { return entry.index > applied; });
     streams.out << "Exported " << from << " to " << to_ << ": the database at revision "
                 << (*member)->store().current_revision() << ", and " << after
-                << " later entries of the log.\nStart etcd on it with the flags of this member"
+                << " later entries of the log.\nIt needs etcd " << etcd.major << "." << etcd.minor
+                << " or later.";
+    if (etcd < of_cluster) {
+      streams.out << " If the cluster has other members, stop them and export them in the same way first.";
+    } else if (version_.empty() && etcd > server::StorageVersion(server::kMinClusterVersion)) {
+      streams.out << " For an older one, export again with --etcd-version.";
+    }
+    streams.out << "\nStart etcd on it with the flags of this member"
                 << (wal_dir_.empty() ? "" : ", but without --wal-dir") << ". Do not start kvd on " << from
                 << " again.\n";
     return absl::OkStatus();
   }
 
-  std::string to_, wal_dir_;
+  std::string to_, version_, wal_dir_;
 };
 
 class CheckCommand final : public Command {
@@ -274,7 +295,8 @@ class MigrateCommand final : public Command {
         ctl::kExitError,
         base::StrCat(
             "the data of kvd have no version of etcd, and nothing was changed: for etcd, run `kvutl export ",
-            base::ShellWord(data_dir_), " --to-etcd NEW-DIR`, and start etcd 3.7 on the new directory"));
+            base::ShellWord(data_dir_), " --to-etcd NEW-DIR --etcd-version ", target_,
+            "`, and start etcd on the new directory"));
   }
 
  private:

@@ -11,6 +11,7 @@
 #include "base/file_system.h"
 #include "base/protobuf_wire.h"
 #include "base/strings.h"
+#include "export_version.h"
 #include "raftpb/raft.pb.h"
 #include "server/disk/conf_state_codec.h"
 #include "server/disk/log_start.h"
@@ -49,7 +50,8 @@ absl::Status WriteSnapFile(const std::string& dir, const raft::SnapshotMeta& met
   return base::WriteFileAtomically(base::PosixFileSystem(), base::JoinPath(dir, name), file);
 }
 
-absl::Status WriteLog(OfflineMember& member, const raft::SnapshotMeta& meta, const std::string& dir) {
+absl::Status WriteLog(OfflineMember& member, const server::Version& etcd, const raft::SnapshotMeta& meta,
+                      const std::string& dir) {
   const server::MemberDisk::Contents& from = member.contents();
   base::FileSystem& fs = base::PosixFileSystem();
   wal::HardState hard = from.log->hard_state;
@@ -63,11 +65,11 @@ absl::Status WriteLog(OfflineMember& member, const raft::SnapshotMeta& meta, con
         wal::Wal::Create(fs, dir, from.log->metadata, wal::Options());
     if (!wal.ok()) return wal.status();
     const server::DiskOptions& disk = member.options();
-    absl::Status written = (*wal)->Append(&hard, EntriesUpTo(meta, disk));
+    absl::Status written = (*wal)->Append(&hard, LimitVersion(EntriesUpTo(meta, disk), etcd));
     if (written.ok() && meta.index > 0) {
       written = (*wal)->SaveSnapshot({meta.index, meta.term, server::EncodeConfState(meta.conf_state)});
     }
-    if (written.ok()) written = (*wal)->Append(&hard, entries);
+    if (written.ok()) written = (*wal)->Append(&hard, LimitVersion(std::move(entries), etcd));
     if (written.ok()) written = (*wal)->Sync();
     if (!written.ok()) return written;
   }
@@ -81,16 +83,17 @@ absl::Status WriteLog(OfflineMember& member, const raft::SnapshotMeta& meta, con
 
 }  // namespace
 
-absl::Status ExportToEtcd(OfflineMember& member, server::StagedDirectory& target, server::GoOn go_on) {
+absl::Status ExportToEtcd(OfflineMember& member, const server::Version& etcd, server::StagedDirectory& target,
+                          server::GoOn go_on) {
   base::FileSystem& fs = base::PosixFileSystem();
   // A young member may have everything in its log. etcd then makes the database from it.
-  if (member.store().applied().index == 0) return WriteLog(member, {}, target.wal_dir());
+  if (member.store().applied().index == 0) return WriteLog(member, etcd, {}, target.wal_dir());
   const std::string snap_dir = base::JoinPath(target.member_dir(), server::file_name::kSnapshots);
   const std::string database = base::JoinPath(snap_dir, server::file_name::kEtcdDatabase);
   raft::SnapshotMeta meta;
   absl::StatusOr<std::string> membership;
   {
-    const std::unique_ptr<storage::StoreImage> image = member.store().OpenImage();
+    const std::unique_ptr<storage::StoreImage> image = LimitVersion(member.store().OpenImage(), etcd);
     meta.index = raft::Index(image->applied().index);
     meta.term = raft::Term(image->applied().term);
     if (!server::ConfStateFromJson(image->conf_state(), &meta.conf_state)) {
@@ -107,7 +110,7 @@ absl::Status ExportToEtcd(OfflineMember& member, server::StagedDirectory& target
   if (!file.ok()) return file.status();
   if (absl::Status synced = (*file)->Sync(); !synced.ok()) return synced;
   if (absl::Status snap = WriteSnapFile(snap_dir, meta, *std::move(membership)); !snap.ok()) return snap;
-  return WriteLog(member, meta, target.wal_dir());
+  return WriteLog(member, etcd, meta, target.wal_dir());
 }
 
 }  // namespace kvd::utl

@@ -8,12 +8,15 @@
 #include "absl/status/status.h"
 #include "offline_member.h"
 #include "server/disk/snapshot_file.h"
+#include "server/membership/version.h"
 #include "server/restore/staged_directory.h"
 
 namespace kvd::utl {
 
+// `etcd`: the oldest version that is to start on the directory.
 // REQUIRES: target.Begin() was OK. Errors: kDataLoss if the log does not reach the database; those of `go_on`
 // and of the file system.
-absl::Status ExportToEtcd(OfflineMember& member, server::StagedDirectory& target, server::GoOn go_on);
+absl::Status ExportToEtcd(OfflineMember& member, const server::Version& etcd, server::StagedDirectory& target,
+                          server::GoOn go_on);
 
 }  // namespace kvd::utl

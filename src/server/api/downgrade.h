@@ -1,8 +1,8 @@
 // etcdserverpb.Maintenance.Downgrade (ETCD: server/etcdserver/version/manager.go, v3.7): prepares the cluster
 // for members that are one minor version older.
 //
-// Beyond etcd, a cluster whose members are all newer than its version can be kept at that version, by a
-// downgrade to it. Members of that version can then return.
+// Beyond etcd, the target may be the version that the cluster has from an older etcd. And a downgrade whose version is
+// reached may be followed by the next, because kvd has no older program that would end the first.
 //
 // Thread-safety: thread-safe. Ownership: borrows the gate.
 #pragma once

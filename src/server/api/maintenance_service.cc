@@ -125,7 +125,8 @@ void MaintenanceService::Status(const net::UnaryCall& call, std::string_view, co
   if (view->version) status.set_storageversion(StorageVersion(*view->version).ToString());
   status.set_dbsizequota(static_cast<int64_t>(member->max_size_bytes));
   status.mutable_downgradeinfo()->set_enabled(view->downgrade.enabled);
-  status.mutable_downgradeinfo()->set_targetversion(view->downgrade.target_version);
+  if (view->downgrade.enabled)
+    status.mutable_downgradeinfo()->set_targetversion(view->downgrade.target_version);
   std::string body = status.SerializeAsString();
   if (AsksForOwnFields(call.request())) {
     AppendUint64Field(body, kStatusHistoryField, member->history);

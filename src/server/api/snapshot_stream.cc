@@ -79,7 +79,8 @@ void SnapshotStream::WriteChunks() {
     std::string message;  // SnapshotResponse{remaining_bytes = 2, blob = 3, version = 4}
     if (!at_end) AppendUint64Field(message, 2, size_ - written_);
     AppendBytesField(message, 3, *blob);
-    AppendBytesField(message, 4, kEtcdClusterVersion);
+    const Version version = gate_.cluster().View()->version.value_or(ServerVersion());
+    AppendBytesField(message, 4, StorageVersion(version).ToString());
     call_->Write(std::move(message));
     if (!at_end) continue;
     KVD_LOG(kInfo, "successfully sent database snapshot to client", {"total-bytes", size_});

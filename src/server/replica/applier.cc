@@ -134,6 +134,7 @@ class Applier::Batch {
   absl::InlinedVector<ProposalTable::Result, 4> results;
   base::SharedBytes largest;  // entry
   uint64_t mark = 0;          // of the last entry (comparison_mark.h), which ends the batch
+  bool sets_version = false;
 
  private:
   ApplyBatch apply_;
@@ -258,6 +259,7 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     }
     if (batch.mark != 0 && hooks_.on_mark) hooks_.on_mark(batch.mark);
     Publish(index, term, bytes);
+    if (batch.sets_version) hooks_.on_membership();  // a new member may need a snapshot now (replay_check.h)
     parts_.proposals.CompleteAll(batch.results, written);
     if (written - started > parts_.settings.warning_apply_duration && !batch.entries().empty())
       ReportSlow(batch, started, decided, written);
@@ -533,6 +535,7 @@ void Applier::ApplyMembership(uint32_t field, std::string_view body, uint64_t id
       }
       KVD_LOG(kInfo, "set cluster version", {"cluster-version", version->ToString()});
       parts_.cluster.SetVersion(*version, store);
+      batch.sets_version = true;
       break;
     }
     case RequestField::kClusterMemberAttrSet: {

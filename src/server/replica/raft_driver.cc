@@ -247,8 +247,7 @@ void RaftDriver::SetSnapshotPoint(raft::SnapshotMeta meta) {
     consensus_role_.AssertHeld();
     const std::optional<raft::SnapshotMeta> before = log_->SnapshotToSend();
     if ((before && meta.index < before->index) || meta.index > log_->LastIndex()) return;
-    const bool members_changed = !before || before->conf_state != meta.conf_state;
-    if (members_changed && log_->FirstIndex() == 1 && NewMembersNeedSnapshot(*log_, meta)) {
+    if (log_->FirstIndex() == 1 && NewMembersNeedSnapshot(*log_, meta, before)) {
       // Without the first entry, a member with an empty log gets a snapshot. The applier reports only whole batches.
       if (reported_applied_ == 0) core.OnApplied(++reported_applied_);
       log_->Compact(1);

@@ -18,7 +18,7 @@ V2_KEY = "ETCDCTL_API=2 etcdctl --endpoints {} {} set /network/config old"
 
 
 def take_over(args, cluster):
-    page = guide.Page("migrating.md", {"…": "/var/lib/etcd", "A-MEMBER-OF-KVD": "10.0.0.1:2379", "enable 3.6": "enable 3.5"})
+    page = guide.Page("migrating.md", {"…": "/var/lib/etcd", "version 3.6": "version 3.5"})
     for machine in cluster:
         machine.provide(*services.tools(args), *services.etcd_tools("3.5"))
     services.start_cluster(cluster, "etcd", **{"enable-v2": "true"})
@@ -37,8 +37,6 @@ def take_over(args, cluster):
     first.run(page.take("ETCDCTL_API=2"))
     for machine in cluster:
         first.until(page.take("kvctl endpoint health"))
-        if machine is cluster[-1]:
-            first.run(page.take("kvctl --endpoints=A-MEMBER"))
         machine.run("systemctl stop etcd")
         switch(machine, "kvd")
         assert "took over the data of etcd" in machine.journal()
@@ -54,6 +52,13 @@ def take_over(args, cluster):
     first.run("etcd --data-dir /var/lib/etcd.restored 2> /run/journal &")
     first.until("etcdctl get precious", says="data")
     testing.step("three members take over their directories")
+
+    for machine in cluster[1:]:
+        machine.run("systemctl stop etcd\n" + page.take_block("mv -T /var/lib/etcd"))
+        machine.edit("systemctl edit --full etcd", services.unit("etcd", "etcd"))
+    on_all(cluster[1:], "systemctl start etcd")
+    cluster[1].until("etcdctl get precious", says="later")
+    testing.step("the other two go back to etcd 3.5 by exports")
 
 
 class Host:
@@ -111,9 +116,10 @@ def migrate(args, cluster):
     page = guide.Page("migrating.md", {"…": f"--endpoints={','.join(endpoints)}", "ONE-MEMBER": endpoints[0]})
     page.leave("deployment/kubeadm.py", "kubeadm init", "kubeadm upgrade", "kubectl -n", "mv /etc/kubernetes", "cp -r")
     page.leave("guides/migration_guides.py", "ETCDCTL_API=2", "kvctl endpoint health", "kvctl endpoint status",
-               "kvctl endpoint hashkv", "kvctl --endpoints=A-MEMBER", "etcdutl snapshot restore")
+               "kvctl endpoint hashkv", "etcdutl snapshot restore")
     page.leave(None, "podman push", "crictl ps")
-    page.leave("compatibility/kvutl.py", "kvutl export")
+    page.leave("guides/migration_guides.py", "mv -T /var/lib/etcd", "kvutl export")
+    page.leave("migration/way_back.py", "kvctl downgrade enable")
     page.names_only("kvctl migrate", "systemctl stop", "kvd --check-config", "kvctl snapshot save")
     page.leave("migration/old_releases.py", "make test-all")
     certificates = services.make_certificates(cluster)

@@ -104,12 +104,10 @@ def refuses_what_old_etcd_applies(cluster, kvd):
     cluster.wait_equal()
 
 
-def take_over(cluster, kvd, release):
+def take_over(cluster, kvd):
     leader = cluster.leader()
     order = [*(member for member in cluster.members if member is not leader), leader]
     for member in order:
-        if member is leader:
-            cluster.kvctl("downgrade", "enable", release.rpartition(".")[0], endpoint=order[0])
         member.stop()
         member.implementation = kvd
         member.start()
@@ -134,7 +132,7 @@ def main():
             migrate("kvd")
             assert "received and saved database snapshot" in cluster.members[0].log()
         else:
-            take_over(cluster, args.implementation, args.release)
+            take_over(cluster, args.implementation)
         check(cluster, "kvd")
         migrate("etcd")
         check(cluster, "etcd")

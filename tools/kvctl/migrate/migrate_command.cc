@@ -211,8 +211,15 @@ class Migration {
       ShowStop(state, old);
       ShowStart(state, old);
     }
+    SayWhichEtcd(state);
     Say("Nothing has been changed.");
     return Success();
+  }
+
+  void SayWhichEtcd(const MigrateState& state) {
+    if (options_.to != ServerProgram::kEtcd || state.version.empty()) return;
+    Say(base::StrCat("    only etcd ", state.version,
+                     " or later can join; `kvctl downgrade enable` lowers that, down to 3.5"));
   }
 
   // What to do on the machine of a member before it is removed, and after it has been added again.
@@ -295,6 +302,7 @@ class Migration {
   Exit Begin(const MigrateState& state, const MigrateMember& member) {
     Say(base::StrCat("\n", member.listed.name(), ": ", ProgramName(member.program), " is replaced by ",
                      ProgramName(options_.to)));
+    SayWhichEtcd(state);
     return Remember(ReplacementOf(state, member.listed, options_.to), true);
   }
 

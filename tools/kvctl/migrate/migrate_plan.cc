@@ -142,7 +142,7 @@ MigrateStep CheckCluster(const MigrateState& state, ServerProgram to) {
         "the cluster has ", state.members.size(), " members and would stop without one of them; it needs 3",
         to == ServerProgram::kKvd
             ? ". Instead, stop etcd and start kvd on its data directory (docs/migrating.md)"
-            : ". Instead, stop kvd and use `kvutl export` (docs/backup.md)"));
+            : ". Instead, stop kvd and use `kvutl export` (docs/migrating.md)"));
   }
   if (const std::string problem = ProblemWithout(state, 0); !problem.empty()) {
     return {Kind::kWait, 0, 0, base::StrCat(problem, "; every member must be healthy first")};

@@ -9,6 +9,7 @@
 #include "base/strings.h"
 #include "membershippb/membership.pb.h"
 #include "server/membership/read_replicas.h"
+#include "server/membership/version_rules.h"
 #include "server/node/peers/peer_paths.h"
 #include "server/replica/apply_level.h"
 
@@ -173,17 +174,21 @@ void ClusterVersion::AskMember(const std::vector<std::string>& urls,
       });
 }
 
-// The version of the cluster only rises, only once every member has told its own, and not while a downgrade is
-// enabled.
 void ClusterVersion::ProposeVersion(const Common& common) {
-  const std::shared_ptr<const ClusterView> view = members_.View();
-  const std::optional<Version> current = view->version;
-  if (current && view->downgrade.enabled) return;
-  const Version decided = common.all_known ? common.version.Cluster() : kMinClusterVersion;
-  if (current && decided <= *current) return;
-  membershippb::ClusterVersionSetRequest request;
-  request.set_ver(decided.ToString());
-  cluster_.Propose(RequestField::kClusterVersionSet, request.SerializeAsString());
+  const std::optional<Version> oldest = common.all_known ? std::optional(common.version) : std::nullopt;
+  const auto propose = [this, oldest](Error error) {
+    if (error != Error::kOk) return;
+    const std::shared_ptr<const ClusterView> view = members_.View();
+    if (const Version wanted = WantedVersion(*view, oldest); wanted != view->version) {
+      membershippb::ClusterVersionSetRequest request;
+      request.set_ver(wanted.ToString());
+      cluster_.Propose(RequestField::kClusterVersionSet, request.SerializeAsString());
+    }
+    if (oldest && view->downgrade == ReleasedVersion()) cluster_.Propose(RequestField::kDowngradeInfoSet, {});
+  };
+  if (members_.View()->downgrade == DowngradeInfo()) return propose(Error::kOk);
+  // A new leader may not have applied the end of this downgrade yet.
+  cluster_.LinearizableRead(propose);
 }
 
 int ClusterVersion::apply_level() const {

@@ -1,6 +1,7 @@
 #include "server/membership/version.h"
 
 #include "gtest/gtest.h"
+#include "server/membership/version_rules.h"
 
 namespace kvd::server {
 namespace {
@@ -20,6 +21,26 @@ TEST(Version, ParsesAndPrints) {
 TEST(Version, OrdersByNumber) {
   EXPECT_LT((Version{3, 9, 0}), (Version{3, 10, 0}));
   EXPECT_LT(kMinClusterVersion, ServerVersion());
+}
+
+TEST(WantedVersion, OfAnOlderEtcd_StaysUntilItIsReleased) {
+  const auto minor = [](int64_t current, const DowngradeInfo& downgrade,
+                        std::optional<Version> oldest = ServerVersion()) {
+    ClusterView view;
+    view.version = Version{3, current, 0};
+    view.downgrade = downgrade;
+    return WantedVersion(view, oldest).minor;
+  };
+  EXPECT_EQ(minor(0, {}), 7);
+  EXPECT_EQ(minor(4, {}), 7);
+  EXPECT_EQ(minor(5, {}), 5);
+  EXPECT_EQ(minor(6, {}), 6);
+  EXPECT_EQ(minor(5, {}, Version{3, 6, 9}), 6);
+  EXPECT_EQ(minor(5, ReleasedVersion()), 7);
+  EXPECT_EQ(minor(5, ReleasedVersion(), Version{3, 5, 9}), 5);
+  EXPECT_EQ(minor(5, ReleasedVersion(), std::nullopt), 5);
+  EXPECT_EQ(minor(7, {true, "3.6.0"}), 6);
+  EXPECT_EQ(minor(5, {true, "3.4.0"}), 5);
 }
 
 }  // namespace
