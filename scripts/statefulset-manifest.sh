@@ -5,7 +5,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-objects=$(helm template kvd deploy/helm/kvd --values deploy/helm/statefulset-values.yaml)
+# The file must work on the oldest Kubernetes that the chart supports.
+objects=$(helm template kvd deploy/helm/kvd --kube-version 1.23.0 --values deploy/helm/statefulset-values.yaml)
 cat << 'END'
 # A cluster of kvd as a StatefulSet. Its members join, vote and leave by themselves:
 #

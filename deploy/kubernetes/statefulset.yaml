@@ -154,6 +154,7 @@ spec:
   replicas: 3
   # The first members wait for one another.
   podManagementPolicy: Parallel
+  minReadySeconds: 35
   updateStrategy:
     type: RollingUpdate
   selector:
@@ -241,6 +242,7 @@ spec:
             httpGet:
               path: /readyz
               port: metrics
+            initialDelaySeconds: 35
             periodSeconds: 2
             timeoutSeconds: 5
           startupProbe:

@@ -247,6 +247,9 @@ customLivenessProbe: {}
 lifecycleHooks: {}
 # Time for a member that leaves, and for a leader that hands over.
 terminationGracePeriodSeconds: 60
+# A rollout waits this long after each voter, so that the others learn its new address. Keep it above the time for which
+# the cluster's DNS caches names. Before Kubernetes 1.34, it is the default of readinessProbe.initialDelaySeconds.
+minReadySeconds: 35
 updateStrategy:
   type: RollingUpdate
 

@@ -222,6 +222,19 @@ def check_leader_priority(scratch):
     testing.step("the number of a voter's pod is its leader priority")
 
 
+def check_rollout_pause(scratch):
+    def pauses(version, name="shop-kvd", **values):
+        spec = render(scratch, values, f"--kube-version={version}")["StatefulSet", name]["spec"]
+        return spec.get("minReadySeconds"), spec["template"]["spec"]["containers"][0]["readinessProbe"].get("initialDelaySeconds")
+
+    assert pauses("1.34.0-eks") == (35, None)
+    assert pauses("1.33.4") == (35, 35)
+    assert pauses("1.33.4", readinessProbe={"initialDelaySeconds": 60}) == (35, 60)
+    assert pauses("1.33.4", replicaCount=1) == pauses("1.33.4", minReadySeconds=0) == (None, None)
+    assert pauses("1.33.4", "shop-kvd-replica", readReplicas={"replicaCount": 2}) == (None, None)
+    testing.step("a rollout waits after each voter, also where Kubernetes ignores minReadySeconds")
+
+
 def main():
     args = testing.arguments(__doc__)
     testing.need_program("promtool")
@@ -234,6 +247,7 @@ def main():
         check_without_cluster(scratch)
         check_variables(scratch)
         check_leader_priority(scratch)
+        check_rollout_pause(scratch)
 
 
 main()

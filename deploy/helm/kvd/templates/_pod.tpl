@@ -49,21 +49,35 @@ nodeAffinity:
 {{- end }}
 {{- end -}}
 
-{{/* The probes of a member. */}}
-{{- define "kvd.probes" -}}
+{{/* A set: the seconds between two pods of a rollout, or nothing. Only voters that have peers need them. */}}
+{{- define "kvd.set.rolloutPause" -}}
+{{- $values := .root.Values -}}
+{{- if and $values.minReadySeconds (not .replica) (gt (max $values.replicaCount $values.founderCount) 1) -}}
+{{- int $values.minReadySeconds -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A set: the probes of its members. */}}
+{{- define "kvd.set.probes" -}}
+{{- $root := .root -}}
 {{- $live := dict "httpGet" (dict "port" "metrics" "path" "/livez") -}}
 {{- $actions := dict "startup" $live "liveness" $live "readiness" (dict "httpGet" (dict "port" "metrics" "path" "/readyz")) -}}
-{{- if include "kvd.hasRoot" . -}}
+{{- $pause := include "kvd.set.rolloutPause" . -}}
+{{- if and $pause (semverCompare "<1.34.0-0" $root.Capabilities.KubeVersion.Version) -}}
+{{- /* These versions ignore minReadySeconds if the pod management is Parallel. */ -}}
+{{- $_ := set $actions.readiness "initialDelaySeconds" (int $pause) -}}
+{{- end -}}
+{{- if include "kvd.hasRoot" $root -}}
 {{- /* So no pod is ready before authentication is on. A postStart hook would hold back the pod's host name. */ -}}
 {{- $_ := set $actions "startup" (dict "exec" (dict "command" (list "etcdctl" "auth" "enable" "--create-root"))) -}}
 {{- end -}}
 {{- $probes := dict -}}
 {{- range $kind, $action := $actions -}}
-{{- $timing := index $.Values (printf "%sProbe" $kind) -}}
+{{- $timing := index $root.Values (printf "%sProbe" $kind) -}}
 {{- $own := ternary (merge (omit $timing "enabled") $action) dict $timing.enabled -}}
-{{- $_ := set $probes (printf "%sProbe" $kind) (default $own (index $.Values (printf "custom%sProbe" (title $kind)))) -}}
+{{- $_ := set $probes (printf "%sProbe" $kind) (default $own (index $root.Values (printf "custom%sProbe" (title $kind)))) -}}
 {{- end -}}
-{{- include "kvd.fields" (list . $probes) -}}
+{{- include "kvd.fields" (list $root $probes) -}}
 {{- end -}}
 
 {{/* The init container that restores. `mounts`: those of the member. `source`: as from kvd.archive. */}}
@@ -224,7 +238,7 @@ containers:
         exec:
           command: [etcdctl, member, leave{{ if not .replica }}, --if-scaled-down{{ end }}]
       {{- include "kvd.fields" (list $root (default dict $values.lifecycleHooks)) | indent 6 }}
-    {{- include "kvd.probes" $root | indent 4 }}
+    {{- include "kvd.set.probes" . | indent 4 }}
     {{- include "kvd.fields" (list $root (dict "args" $values.extraArgs "envFrom" $envFrom "volumeMounts" $mounts
           "resources" $placement.resources)) | indent 4 }}
   {{- with $values.sidecars }}{{ include "kvd.render" (list $root .) | nindent 2 }}{{ end }}

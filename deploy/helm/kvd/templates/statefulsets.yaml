@@ -11,6 +11,9 @@ spec:
   replicas: {{ ternary $values.readReplicas.replicaCount $values.replicaCount $replica }}
   # The first members wait for one another.
   podManagementPolicy: Parallel
+  {{- with include "kvd.set.rolloutPause" $set }}
+  minReadySeconds: {{ . }}
+  {{- end }}
   updateStrategy: {{- toYaml $values.updateStrategy | nindent 4 }}
   selector:
     matchLabels: {{- toYaml $selector | nindent 6 }}
