@@ -1,36 +1,34 @@
-"""deploy/helm/kvd with Helm, a real API server and its controllers. lib/kubelet.py runs the pods.
+"""deploy/helm/kvd with Helm on real nodes, whose DNS caches names. `all` runs the cases side by side in one cluster, because
+they mostly wait.
 
-life      install, scale, upgrade, roll back, lose a volume, stop, reinstall; a client writes all the time
+life      install, scale, upgrade, roll back, lose a node and the majority, restore twice; with a writer and a verified archive
+resize    the defaults, refused changes, a lost volume, a stop, a reinstallation, and one to seven members
+manifest  deploy/kubernetes/statefulset.yaml, applied over its earlier version
 options   root password, client TLS, cert-manager, the archive and its verification, both restores, a failover
 replicas  read replicas
 takeover  from a release of a real etcd that has the names, selectors and volumes of Bitnami's chart; with Helm 3
 
 Together they run the commands of docs/helm.md, except those that push the image."""
 import base64
+import concurrent.futures
 import json
 import os
 import shutil
 import subprocess
 import sys
+import traceback
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import conda, releases, testing
+from deployment.chart_life import life
+from deployment.statefulset import manifest
+from lib import conda, node_images, releases, testing
 from lib.bootstrap import fetch
 from lib.deployment import script
 from lib.helm import CHART, Release
-from lib.workloads import Writer, kubernetes_node
+from lib.node_cluster import node_cluster
+from lib.workloads import Writer, eventually, json_in, set_up
 
 FORMER_CHART = os.path.join(releases.ROOT, "tests", "conformance", "fixtures", "former-chart")
-
-
-def restricted(release):
-    """The API server then refuses pods that are not locked down."""
-    release.kubectl("label", "namespace", release.namespace, "pod-security.kubernetes.io/enforce=restricted")
-    return release
-
-
-def pod_ids(release):
-    return [pod.uid for pod in release.ready()[:3]]
 
 
 def root_password(release):
@@ -39,35 +37,22 @@ def root_password(release):
 
 def check_defaults(release):
     pod = release.pod(0)
-    assert os.stat(f"/proc/{pod.process.pid}").st_uid == 1001
-    assert os.statvfs(f"/proc/{pod.process.pid}/root").f_flag & os.ST_RDONLY
+    process = f"/proc/{pod.pid()}"
+    pod.node.run(f"stat --format=%u {process}", says="1001")
+    pod.node.run(f"touch {process}/root/file", code=1, says="Read-only")
     stranger = ["curl", "--silent", "--insecure", "--max-time", "30", f"https://{pod.address}:2380/members"]
     assert subprocess.run(stranger, capture_output=True, check=False).returncode != 0
-    member = ["--cert", f"{pod.volumes['peer-tls']}/tls.crt", "--key", f"{pod.volumes['peer-tls']}/tls.key"]
+    secret = pod.node.path(f"/var/lib/kubelet/pods/{pod.uid}/volumes/kubernetes.io~secret/peer-tls")
+    member = ["--cert", secret / "tls.crt", "--key", secret / "tls.key"]
     assert b"kvd-1" in subprocess.run(stranger + member, capture_output=True, check=False).stdout
 
 
-def scale_and_upgrade(release, writer):
-    pods, secrets = pod_ids(release), release.secrets()
-    for block, count in enumerate((5, 3)):
-        release.follow_page("Scale", block)
-        release.await_members(count)
-        writer.check(f"scaled to {count}")
-    assert pod_ids(release) == pods, "scaling has restarted a pod"
-
-    ids = [release.member_id(i) for i in range(3)]
-    for block, step in enumerate(("upgraded", "rolled back")):
-        release.follow_page("Upgrade", block)
-        release.await_members(3)
-        assert not set(pod_ids(release)) & set(pods)
-        pods = pod_ids(release)
-        writer.check(step)
-    assert [release.member_id(i) for i in range(3)] == ids and release.secrets() == secrets
-
+def lose_volume(release, writer):
+    former, former_id = release.pod(1), release.member_id(1)
     release.follow_page("A lost volume")
-    release.node.wait_until("the pod is replaced", lambda: pods[1] not in release.node.pods)
+    release.await_replacement(former)
     release.await_members(3)
-    assert release.member_id(1) != ids[1]
+    assert release.member_id(1) != former_id
     writer.check("a member has lost its volume, and has joined again")
 
 
@@ -79,7 +64,7 @@ def refused_changes(release):
     release.refuses_upgrade("would put the empty cluster kvd in its place", namespaceOverride="default")
     assert "immutable" not in release.helm("get", "manifest", "kvd")
     release.refuses_upgrade("a restore never replaces data", startFromArchive={"enabled": True, "existingClaim": "any"})
-    testing.step("upgrades that would lose the data are refused")
+    release.step("upgrades that would lose the data are refused")
 
 
 def stop_and_resize(release, writer):
@@ -106,42 +91,28 @@ def stop_and_resize(release, writer):
         writer.check(f"scaled to {count} in one step")
 
 
-def life(node, helm):
-    release = restricted(Release(node, helm, "life"))
+def resize(cluster, helm):
+    release = Release(cluster, helm, "resize").restricted()
     release.follow_page("Install")
     release.await_members(3)
     check_defaults(release)
     with Writer(release) as writer:
         writer.check("installed: not as root, with a read-only root, and only members reach the peer port")
-        scale_and_upgrade(release, writer)
+        lose_volume(release, writer)
         refused_changes(release)
         stop_and_resize(release, writer)
-
-
-def make_claim(release, name):
-    """Returns the directory of its volume."""
-    claim = release.node.cluster.ask("POST", f"/api/v1/namespaces/{release.namespace}/persistentvolumeclaims", {
-        "metadata": {"name": name}, "spec": {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}})
-    return release.node.volume(claim["metadata"]["uid"])
-
-
-def verify_succeeds(release):
-    name = f"verify-{os.urandom(4).hex()}"
-    release.kubectl("create", "job", name, "--from=cronjob/kvd-verify")
-    result = release.node.wait_until("the job ends", lambda: release.kubectl(
-        "get", "job", name, "--output=jsonpath={.status.conditions[*].type}"))
-    release.kubectl("delete", "job", name)
-    return "Fail" not in result
+    release.uninstall()
 
 
 def password_and_tls(release):
-    release.follow_page("Install")
+    release.install(minReadySeconds=0)  # no client writes during the rollouts of this case
+    release.await_members(3)
     release.follow_page("TLS for clients")
     release.follow_page("A root password")
     release.await_members(3)
     certificates = f"{release.directory}/certs"
     tls = [f"--cacert={certificates}/ca.pem", f"--cert={certificates}/app.pem", f"--key={certificates}/app.key"]
-    outside = [release.node.programs_of("kvd")["kvctl"], f"--endpoints=https://{release.pod(0).address}:2379",
+    outside = [f"{release.cluster.mounts['/opt/kvd']}/kvctl", f"--endpoints=https://{release.pod(0).address}:2379",
                "--insecure-skip-tls-verify", "put", "key-outside", "x"]
     login = [f"--user=root:{root_password(release)}", "--command-timeout=60s"]
     assert release.run(*outside, *tls, *login).returncode == 0
@@ -152,15 +123,15 @@ def password_and_tls(release):
     for count in (4, 3):
         release.upgrade(replicaCount=count)
         release.await_members(count)
-    testing.step("a running cluster has got client TLS and a root password; members still join and leave")
+    release.step("a running cluster has got client TLS and a root password; members still join and leave")
 
 
 def put_and_verify(release, key):
     """Returns the header of the response."""
-    header = json.loads(release.ctl("put", key, "x", "--write-out=json").splitlines()[-1])["header"]
+    header = json_in(release.ctl("put", key, "x", "--write-out=json"))["header"]
     history = ["etcdctl", "history", key, "--from=file:///mnt/backup", "--write-out=json"]
-    release.node.wait_until("the write is in the archive", lambda: "create" in release.pod(0).container.execute(history, 60)[1])
-    release.node.wait_until("the archive has a hash", lambda: verify_succeeds(release))
+    eventually("the write is in the archive", lambda: "create" in release.pod(0).execute(*history).stdout)
+    eventually("the archive has a hash", release.verifies)
     return header
 
 
@@ -173,15 +144,15 @@ def expect_successor(release, before, key):
 
 def keep_archive(release):
     """Returns the directory of the archive. The claim "saved" gets a backup file."""
-    archive = make_claim(release, "kvd-archive")
+    archive = release.make_claim("kvd-archive")
     release.follow_page("Backups")
     release.await_members(3)
     put_and_verify(release, "key-archived")
     release.follow_page("Backups", 1)
     release.kubectl("delete", "job", "verify-now")
     release.ctl("snapshot", "save", "/mnt/backup/saved.db")
-    shutil.move(f"{archive}/saved.db", make_claim(release, "saved"))
-    testing.step("the members write an archive, and the job verifies it")
+    shutil.move(f"{archive}/saved.db", release.make_claim("saved"))
+    release.step("the members write an archive, and the job verifies it")
     return archive
 
 
@@ -191,34 +162,24 @@ def restore_archive(release):
     release.await_members(3)
     assert root_password(release) == password and "key-archived" in release.keys(release.pod(2))
     header = expect_successor(release, header, "key-later")
-    former = release.pod(0)
-    release.kubectl("delete", "pvc/data-kvd-0", "pod/kvd-0", "--wait=false")
-    release.node.wait_until("the pod is replaced", lambda: former.uid not in release.node.pods)
+    assert "restored from the archive" in release.pod(0).log("-c", "restore")
+    release.lose_volumes(0)
     release.await_members(3)
-    assert "the cluster exists" in release.pod(0).log() and release.pod(0).log().count("restored from the archive") == 1
+    log = release.pod(0).log("-c", "restore")
+    assert "the cluster exists" in log and "restored from the archive" not in log, log
     assert "key-later" in release.keys(release.pod(0))
-    testing.step("restored from the archive; the first member then loses its volume, and is not restored again")
-
-    release.follow_page("Restore")
-    release.await_members(3)
-    assert "key-later" in release.keys(release.pod(2))
-    header = expect_successor(release, header, "key-second")
-    testing.step("a second restore has the writes since the first one, and the archive verifies")
+    release.step("restored from the archive; the first member then loses its volume, and is not restored again")
     return header
 
 
 def lose_majority(release, header):
-    lost = {release.pod(number).uid for number in (1, 2)}
-    release.kubectl("delete", "pvc/data-kvd-1", "pvc/data-kvd-2", "pod/kvd-1", "pod/kvd-2", "--wait=false")
-    release.node.wait_until("the pods are replaced", lambda: lost.isdisjoint(release.node.pods) and
-                            {"kvd-1", "kvd-2"} <= release.pods().keys())
-    release.node.wait_until("the quorum is lost", lambda: release.pod(0).container.execute(
-        ["kvctl", "failover", "--dry-run"], 60)[0])
-    release.follow_page("A lost majority")  # on this node, the command outlives its container
+    release.lose_volumes(1, 2)
+    eventually("the quorum is lost", lambda: release.pod(0).execute("kvctl", "failover", "--dry-run").returncode == 0)
+    release.follow_page("A lost majority", code=137)
     release.await_members(3)
-    assert "key-second" in release.keys(release.pod(2))
+    assert "key-later" in release.keys(release.pod(2))
     expect_successor(release, header, "key-failover")
-    testing.step("two volumes are lost; the third pod takes over, and the others join it")
+    release.step("two volumes are lost; the third pod takes over, and the others join it")
 
 
 def lose_archive(release, archive):
@@ -227,14 +188,14 @@ def lose_archive(release, archive):
     for folder, _, names in os.walk(archive):
         for name in names:
             os.truncate(os.path.join(folder, name), 10)
-    assert not verify_succeeds(release)
-    testing.step("the job fails for a damaged archive")
+    assert not release.verifies()
+    release.step("the job fails for a damaged archive")
     release.uninstall()
 
 
 def define_certificates(release):
     """cert-manager's kind, without its schema."""
-    release.node.cluster.ask("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+    release.cluster.ask("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
         "metadata": {"name": "certificates.cert-manager.io"},
         "spec": {"group": "cert-manager.io", "scope": "Namespaced", "names": {"kind": "Certificate", "plural": "certificates"},
                  "versions": [{"name": "v1", "served": True, "storage": True, "schema": {
@@ -266,43 +227,45 @@ def restore_file(release):
     assert release.keys(release.pod(1)) == {"key-outside", "key-archived"}
     verifying = ["--cacert=/etc/kvd/client-tls/ca.crt", "endpoint", "health", "--cluster"]
     assert release.ctl(*verifying).count("is healthy") == 3
-    testing.step("restored from a backup file, with certificates that the chart has requested from cert-manager")
+    release.step("restored from a backup file, with certificates that the chart has requested from cert-manager")
 
 
-def options(node, helm):
-    release = restricted(Release(node, helm, "options"))
+def options(cluster, helm):
+    release = Release(cluster, helm, "options").restricted()
     password_and_tls(release)
     archive = keep_archive(release)
     header = restore_archive(release)
     lose_majority(release, header)
     lose_archive(release, archive)
     restore_file(release)
+    release.uninstall()
 
 
-def replicas(node, helm):
-    release = restricted(Release(node, helm, "replicas"))
+def replicas(cluster, helm):
+    release = Release(cluster, helm, "replicas").restricted()
     release.install(auth={"rbac": {"rootPassword": "pass: $(word) #1"}})
     release.await_members(3)
     assert "user name is empty" in fetch(f"http://{release.pod(0).address}:2379/v3/kv/range", "POST", b'{"key":"eA=="}')[2]
     with Writer(release, "pass: $(word) #1") as writer:
         writer.check("installed with a root password")
-        pods = pod_ids(release)
+        pods = release.pod_ids()
         release.follow_page("Read replicas")
         release.await_members(3, replicas=2)
         writer.check("two replicas have joined")
 
         crashed = release.pod("replica-0")
-        crashed.kill()
+        crashed.node.run(f"kill -KILL {crashed.pid()}")
         release.kubectl("delete", "pod", crashed.name)
-        node.wait_until("the replica is back", lambda: release.pods().get(crashed.name, crashed) is not crashed and
-                        release.pod("replica-0").ready)
+        release.await_replacement(crashed)
+        eventually("the replica is back", lambda: release.pod("replica-0").ready)
         wanted = set(writer.acknowledged)
         assert all(wanted <= release.keys(release.pod(f"replica-{i}")) for i in range(2))
         for count in (1, 0):
             release.upgrade(readReplicas={"replicaCount": count})
             release.await_members(3, replicas=count)
-        assert pod_ids(release) == pods
+        assert release.pod_ids() == pods
         writer.check("a replica has come back without its data; then both have left, and no voter has restarted")
+    release.uninstall()
 
 
 def take_over(release, count, *former_values):
@@ -341,23 +304,37 @@ def refuse_without_volumes(release):
                     "--set=persistence.enabled=false")
 
 
-def takeover(node, helm):
-    refuse_without_volumes(Release(node, helm, "none", "shop", "shop-etcd"))
+def takeover(cluster, helm):
+    refuse_without_volumes(Release(cluster, helm, "none", "shop", "shop-etcd"))
     older = "--set=global.version=8,removeMemberOnContainerTermination=true"
-    take_over(Release(node, helm, "three", "shop", "shop-etcd"), 3, older)
-    take_over(Release(node, helm, "one", "shop", "shop-etcd"), 1)
+    take_over(Release(cluster, helm, "three", "shop", "shop-etcd"), 3, older)
+    take_over(Release(cluster, helm, "one", "shop", "shop-etcd"), 1)
+
+
+CASES = {case.__name__: case for case in (life, resize, manifest, options, replicas, takeover)}
+
+
+def passes(name, cluster, helms):
+    try:
+        CASES[name](cluster, helms[3 if name == "takeover" else 4])
+    except Exception:
+        testing.step(f"{name} FAILED\n{traceback.format_exc()}")
+        return False
+    return True
 
 
 def main():
-    cases = {case.__name__: case for case in (life, options, replicas, takeover)}
-    args = testing.arguments(__doc__, case=cases)
+    args = testing.arguments(__doc__, case=["all", *CASES])
     testing.need_program("curl")
-    helm = conda.helm(args.work_dir, 3 if args.case == "takeover" else 4)
-    images = {}
-    if args.case == "takeover":
-        images["bitnami/etcd"] = {name: releases.program("3.5", name, build=False) for name in ("etcd", "etcdctl")}
-    with kubernetes_node(args, images) as node:
-        cases[args.case](node, helm)
+    helms = {major: conda.helm(args.work_dir, major) for major in (3, 4)}
+    etcd = [releases.program("3.5", name, build=False) for name in ("etcd", "etcdctl")]
+    names = list(CASES) if args.case == "all" else [args.case]
+    with node_cluster(args) as cluster, concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+        node_images.of_programs(cluster.shared / "bitnami.tar", etcd, ["bitnami/etcd:3.5"])
+        set_up(cluster)
+        results = {name: pool.submit(passes, name, cluster, helms) for name in names}
+        failed = [name for name, result in results.items() if not result.result()]
+        assert not failed, failed
 
 
 if __name__ == "__main__":

@@ -1,121 +1,176 @@
-"""Clusters of kvd inside Kubernetes: a real API server with its controllers, and lib/kubelet.py as the only node."""
+"""Clusters of kvd inside the Kubernetes of lib/node_cluster.py."""
 import base64
+import concurrent.futures
 import contextlib
+import itertools
 import json
 import os
-import sys
+import subprocess
 import threading
 import time
 
-from lib import conda, testing
-from lib.bootstrap import Process, Scratch, fetch
-from lib.control_plane import Kubernetes
-from lib.kubelet import Kubelet
-from lib.releases import ROOT
+from lib import testing
+from lib.bootstrap import fetch
+from lib.cluster import clean_environment, wait_until
 
-sys.path.append(os.path.join(ROOT, "tests", "drill"))
-import wire
-
-HOSTS = range(10, 22)
 PATIENT = ["--dial-timeout=60s", "--command-timeout=60s"]
-CONTROLLERS = ["statefulset-controller", "serviceaccount-controller", "job-controller", "garbage-collector-controller",
-               "persistentvolumeclaim-protection-controller", "disruption-controller"]
+LONGEST_PAUSE = 2  # seconds without a write during a rollout
 
 
-@contextlib.contextmanager
-def kubernetes_node(args, images=None):
-    """Yields a Kubelet. `images`: the commands of images, by name without the tag. All others have the programs of kvd."""
-    if os.geteuid() != 0 or not os.access("/dev/net/tun", os.W_OK):
-        testing.skip("needs root and /dev/net/tun")
-    for program in ("nsenter", "setpriv", "openssl"):
-        testing.need_program(program)
-    programs = conda.kubernetes(args.work_dir)
-    testing.enter_own_network()
-    os.umask(0o022)
-    ours = {name: os.path.abspath(testing.need_helper(args, name)) for name in ("kvd", "kvctl", "kvutl")}
-    ours.update(etcd=ours["kvd"], etcdctl=ours["kvctl"], etcdutl=ours["kvutl"])
-    with Scratch() as scratch, wire.Wire(HOSTS, seed=1), contextlib.ExitStack() as stack:
-        stack.enter_context(Process(scratch, "store", [ours["kvd"], f"--data-dir={scratch}/store", "--unsafe-no-fsync"]))
-        cluster = Kubernetes(scratch, programs, wire.address(wire.HERE), "http://127.0.0.1:2379", CONTROLLERS)
-        stack.callback(cluster.stop)
-        os.environ["SSL_CERT_FILE"] = f"{cluster.pki}/ca.pem"
-        node = Kubelet(scratch, cluster, wire.NET, HOSTS, lambda image: (images or {}).get(image.split(":")[0], ours))
-        stack.callback(node.stop)
-        try:
-            yield node
-            assert not node.failures, node.failures[0]
-        except Exception:
-            print(node.log_tails(), flush=True)
-            raise
+def eventually(what, done):
+    return wait_until(what, done, 400, 1)
+
+
+def add_volume(cluster, name, nodes, **spec):
+    """A PersistentVolume that these nodes can mount."""
+    (cluster.shared / "volumes" / name).mkdir(parents=True)
+    term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": nodes}]}
+    cluster.ask("POST", "/api/v1/persistentvolumes", {"metadata": {"name": name}, "spec": {
+        "capacity": {"storage": "8Gi"}, "accessModes": ["ReadWriteOnce", "ReadWriteMany"],
+        "local": {"path": f"/mnt/shared/volumes/{name}"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}, **spec}})
+
+
+def set_up(cluster):
+    """Two nodes with Services, DNS and volumes. No volume is used twice."""
+    cluster.init()
+    cluster.start_services()
+    cluster.add_worker(2)
+    for number in range(80):
+        add_volume(cluster, f"v{number}", ["m1", "m2"])
+    testing.step("kubeadm has set up two nodes with deploy/kubeadm/stacked.yaml")
+
+
+class Pod:
+    """The state of a pod at one moment."""
+
+    def __init__(self, members, manifest):
+        self.members = members
+        metadata, self.status = manifest["metadata"], manifest["status"]
+        self.name, self.uid, self.address = metadata["name"], metadata["uid"], self.status.get("podIP")
+        self.node = members.cluster.nodes.get(manifest["spec"].get("nodeName"))
+        conditions = {condition["type"]: condition["status"] for condition in self.status.get("conditions", [])}
+        self.ready = conditions.get("Ready") == "True" and "deletionTimestamp" not in metadata
+
+    def execute(self, *words):
+        return self.members.run("kubectl", "exec", "--quiet", self.name, "--", *words)
+
+    def log(self, *flags):
+        return self.members.run("kubectl", "logs", self.name, *flags).stdout
+
+    def pid(self):
+        """Of the member, on its node."""
+        container = self.status["containerStatuses"][0]["containerID"].removeprefix("containerd://")
+        return int(self.node.run(f"ctr -n k8s.io tasks list | grep {container}").split()[1])
 
 
 class Members:
     """The pods of the StatefulSet `name`, in a new namespace."""
 
-    def __init__(self, node, namespace, name):
-        self.node = node
-        self.namespace = namespace
-        self.name = name
-        node.cluster.kubectl("create", "namespace", namespace)
+    def __init__(self, cluster, namespace, name):
+        self.cluster, self.namespace, self.name = cluster, namespace, name
+        self.directory = os.path.join(cluster.directory, namespace)
+        os.mkdir(self.directory)
+        self.environment = {**clean_environment(), "KUBECONFIG": f"{self.directory}/kubeconfig", "HOME": self.directory,
+                            "PATH": f"{cluster.programs}:{os.environ['PATH']}"}
+        self.succeed("install", "-m", "600", cluster.kubeconfig, "kubeconfig")
+        self.kubectl("config", "set-context", "--current", f"--namespace={namespace}")
+        self.kubectl("create", "namespace", namespace)
 
-    def kubectl(self, *words, check=True):
-        return self.node.cluster.kubectl(f"--namespace={self.namespace}", *words, check=check)
+    def step(self, text):
+        testing.step(f"{self.namespace}: {text}")
+
+    def run(self, *command):
+        return subprocess.run(command, env=self.environment, cwd=self.directory, stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=900, check=False)
+
+    def succeed(self, *command, code=0):
+        done = self.run(*command)
+        assert done.returncode == code, (command, done.returncode, done.stdout)
+        return done.stdout
+
+    def kubectl(self, *words):
+        return self.succeed("kubectl", *words)
+
+    def get(self, path):
+        return self.cluster.ask("GET", f"/api/v1/namespaces/{self.namespace}/{path}")
+
+    def volume(self, claim):
+        """The directory of its volume."""
+        name = eventually(f"{claim} is bound", lambda: self.get(f"persistentvolumeclaims/{claim}")["spec"].get("volumeName"))
+        return self.cluster.shared / "volumes" / name
 
     def pods(self):
-        return self.node.pods_in(self.namespace)
+        """Without those of jobs."""
+        return {item["metadata"]["name"]: Pod(self, item) for item in self.get("pods?labelSelector=!job-name")["items"]}
 
     def pod(self, number):
         return self.pods()[f"{self.name}-{number}"]
 
     def ready(self):
-        return [pod for name, pod in sorted(self.pods().items())
-                if pod.ready and not pod.deleted.is_set() and name.rsplit("-", 1)[0] == self.name]
+        return [pod for name, pod in sorted(self.pods().items()) if pod.ready and name.rsplit("-", 1)[0] == self.name]
+
+    def pod_ids(self):
+        """Of the first three."""
+        return [pod.uid for pod in self.ready()[:3]]
 
     def ctl(self, *words, pod=None):
         """etcdctl in a pod; its output."""
-        succeeded, said = (pod or self.ready()[0]).container.execute(["etcdctl", *PATIENT, *words], 150)
-        assert succeeded, (words, said)
-        return said
+        done = (pod or self.ready()[0]).execute("etcdctl", *PATIENT, *words)
+        assert done.returncode == 0, (words, done.stdout)
+        return done.stdout
 
     def listed(self):
         """Whether each member is a learner, by name. Empty if no pod says."""
         for pod in self.ready()[:1]:
-            succeeded, said = pod.container.execute(["etcdctl", "--dial-timeout=20s", "member", "list", "--write-out=json"], 30)
-            if succeeded:
-                members = json.loads(said.splitlines()[-1])["members"]
-                return {member.get("name", ""): member.get("isLearner", False) for member in members}
+            done = pod.execute("etcdctl", "--dial-timeout=20s", "member", "list", "--write-out=json")
+            if done.returncode == 0:
+                return {member.get("name", ""): member.get("isLearner", False) for member in json_in(done.stdout)["members"]}
         return {}
 
     def is_rolled_out(self, count):
-        found = self.node.cluster.ask("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")
+        found = self.cluster.ask("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")
         status = found["status"]
-        return (status.get("observedGeneration") == found["metadata"]["generation"] and len(self.ready()) == count and
-                all(status.get(field, 0) == count for field in ("replicas", "readyReplicas", "updatedReplicas")))
+        return (status.get("observedGeneration") == found["metadata"]["generation"] and
+                all(status.get(field, 0) == count for field in ("replicas", "readyReplicas", "updatedReplicas")) and
+                len(self.ready()) == count)
 
     def await_members(self, voters, replicas=0):
         wanted = {f"{self.name}-{i}": False for i in range(voters)} | {f"{self.name}-replica-{i}": True for i in range(replicas)}
-        self.node.wait_until(f"{voters} pods are ready and up to date", lambda: self.is_rolled_out(voters))
-        self.node.wait_until(f"the members are {wanted}", lambda: self.listed() == wanted)
+        eventually(f"the ready and updated members are {wanted}", lambda: self.is_rolled_out(voters) and self.listed() == wanted)
 
     def await_no_pods(self):
-        self.node.wait_until("all pods have ended", lambda: not self.pods())
+        eventually("all pods have ended", lambda: not self.pods())
+
+    def await_replacement(self, *former):
+        for pod in former:
+            eventually(f"{pod.name} is replaced", lambda pod=pod: self.pods().get(pod.name, pod).uid != pod.uid)
+
+    def lose_volumes(self, *numbers):
+        former = [self.pod(number) for number in numbers]
+        self.kubectl("delete", "--wait=false", *(kind + pod.name for kind in ("pvc/data-", "pod/") for pod in former))
+        self.await_replacement(*former)
 
     def keys(self, pod):
         return set(self.ctl("get", "key", "--prefix", "--keys-only", pod=pod).split())
 
     def member_id(self, number):
         said = self.ctl("endpoint", "status", "--write-out=json", pod=self.pod(number))
-        return json.loads(said.splitlines()[-1])[0]["Status"]["header"]["member_id"]
+        return json_in(said)[0]["Status"]["header"]["member_id"]
+
+
+def json_in(output):
+    """The result among the log lines of etcdctl."""
+    return json.loads(next(line for line in output.splitlines() if '"header"' in line))
 
 
 class Writer:
-    """Writes through the ready pods all the time, as a client of their Service. Without TLS."""
+    """Begins five writes a second through the Service, each on a new connection without TLS."""
 
-    def __init__(self, members, password=None):
-        self.members = members
-        self.password = password
-        self.token = ""
-        self.acknowledged = []
+    def __init__(self, members, password=None, service=None):
+        self.members, self.password, self.service = members, password, service or members.name
+        self.url = self.token = ""
+        self.connecting = threading.Lock()
+        self.acknowledged = {}  # the time of each key
         self.stopping = threading.Event()
         self.thread = threading.Thread(target=self.write, daemon=True)
 
@@ -127,30 +182,55 @@ class Writer:
         self.stopping.set()
         self.thread.join(30)
 
-    def put(self, pod, key):
-        url = f"http://{pod.address}:2379/v3"
-        if self.password and not self.token:
+    def connect(self):
+        """A new installation gives the Service a new address."""
+        self.url = f"http://{self.members.get(f'services/{self.service}')['spec']['clusterIP']}:2379/v3"
+        if self.password:
             login = json.dumps({"name": "root", "password": self.password}).encode()
-            self.token = json.loads(fetch(f"{url}/auth/authenticate", "POST", login, 5)[2]).get("token", "")
+            self.token = json.loads(fetch(f"{self.url}/auth/authenticate", "POST", login, 5)[2])["token"]
+
+    def put(self, key):
         body = json.dumps({"key": base64.b64encode(key.encode()).decode(), "value": "eA=="}).encode()
-        status, _, text = fetch(f"{url}/kv/put", "POST", body, 5, {"Authorization": self.token} if self.token else {})
-        if status != 200:
-            self.token = ""
-        return status == 200 and "header" in json.loads(text)
+        with contextlib.suppress(Exception):  # in whatever way a connection breaks, the write is not acknowledged
+            status, _, text = fetch(f"{self.url}/kv/put", "POST", body, 5, {"Authorization": self.token} if self.token else {})
+            if status == 200 and "header" in json.loads(text):
+                self.acknowledged[key] = time.time()
+                return
+        if self.connecting.acquire(blocking=False):
+            with contextlib.suppress(Exception):
+                self.connect()
+            self.stopping.wait(1)
+            self.connecting.release()
 
     def write(self):
-        while not self.stopping.wait(0.1):
-            key = f"key{time.monotonic_ns()}"
-            ready = self.members.ready()
-            with contextlib.suppress(Exception):  # in whatever way a connection breaks, the write is not acknowledged
-                if ready and self.put(ready[hash(key) % len(ready)], key):
-                    self.acknowledged.append(key)
+        with concurrent.futures.ThreadPoolExecutor(30) as pool:
+            while not self.stopping.wait(0.2):
+                pool.submit(self.put, f"key{time.monotonic_ns()}")
+
+    def forget(self, begin, end):
+        """The writes between these times may be lost."""
+        for key, when in self.acknowledged.copy().items():
+            if begin <= when <= end:
+                del self.acknowledged[key]
+
+    def await_writes(self):
+        count = len(self.acknowledged) + 5
+        eventually("writes are acknowledged", lambda: len(self.acknowledged) >= count)
+
+    @contextlib.contextmanager
+    def without_pause(self):
+        begin = time.time()
+        yield
+        self.await_writes()
+        times = sorted(when for when in self.acknowledged.copy().values() if when > begin)
+        pause = max(later - earlier for earlier, later in itertools.pairwise([begin, *times]))
+        self.members.step(f"the longest pause of the writes in {times[-1] - begin:.0f} s was {pause:.1f} s")
+        assert pause <= LONGEST_PAUSE
 
     def check(self, step):
         """The cluster takes writes, and each member has all that were acknowledged."""
-        count = len(self.acknowledged) + 5
-        self.members.node.wait_until("writes are acknowledged", lambda: len(self.acknowledged) >= count)
+        self.await_writes()
         wanted = set(self.acknowledged)
-        for pod in self.members.node.wait_until("a pod is ready", self.members.ready):
+        for pod in eventually("a pod is ready", self.members.ready):
             assert not wanted - self.members.keys(pod), f"{pod.name} lacks acknowledged writes"
-        testing.step(f"{step} ({len(wanted)} writes)")
+        self.members.step(f"{step} ({len(wanted)} writes)")
