@@ -137,7 +137,8 @@ def upgrade(scene):
     node = scene.first
     renewed = [node.path(path) for path in (MANIFEST, "/etc/kubernetes/pki/etcd/peer.crt")]
     before = [file.read_text() for file in renewed]
-    node.run(f"/opt/next/kubeadm upgrade apply v{VERSION} --yes {UNCHECKED}", says='Component "etcd" upgraded successfully')
+    unchecked = f"{UNCHECKED},CoreDNSUnsupportedPlugins,CoreDNSMigration"  # this cluster has no CoreDNS
+    node.run(f"/opt/next/kubeadm upgrade apply v{VERSION} --yes {unchecked}", says='Component "etcd" upgraded successfully')
     assert all(file.read_text() != text for file, text in zip(renewed, before, strict=True))
     node.until(f"{KUBECTL} get --raw /version", says=f"v{VERSION}")
     node.until(f"{KUBECTL} -n kube-system get configmap kubeadm-config --output=yaml", says=scene.images["kvd"].split(":")[-1])
