@@ -113,8 +113,8 @@ class Store:
 
 
 @contextlib.contextmanager
-def store_on_volume(kvd):
-    cluster = Cluster(kvd, 1, FLAGS)
+def store_on_volume(kvd, *flags):
+    cluster = Cluster(kvd, 1, (*FLAGS, *flags))
     with contextlib.closing(SmallDisk(cluster.members[0], 3000)) as disk, cluster:
         yield Store(cluster, disk)
 
@@ -157,7 +157,8 @@ def steady_writes(kvd):
 
 
 def operator_recipe(kvd):
-    with store_on_volume(kvd) as store:
+    # The log keeps its segments. The disk space of a removed one would be enough for the defragmentation.
+    with store_on_volume(kvd, "--max-wals=100") as store:
         store.write(100_000, lambda: store.files() >= 140 * MB)
         store.restart(kvd)
         store.leave_free(125 * MB)
