@@ -19,7 +19,7 @@ from session import Failed, Session, Unavailable
 from simulated_nodes import Api, Nodes
 from lib import conda, testing
 from lib.bootstrap import Process, Scratch
-from lib.cluster import Implementation, die_with_parent
+from lib.cluster import Implementation, tied
 from lib.control_plane import Kubernetes
 
 HOST = "10.77.0.1"
@@ -108,9 +108,9 @@ def measure(kvbench: str, implementation: Implementation, seconds: float, node_c
     """Runs this script, because a process cannot leave its network namespace again."""
     work_dir = os.path.join(os.path.dirname(os.path.abspath(kvbench)), "..", "tests")
     with tempfile.NamedTemporaryFile("r") as out:
-        code = subprocess.run([sys.executable, os.path.abspath(__file__), str(implementation.binary), out.name, "--seconds",
-                               str(seconds), "--nodes", str(node_count), "--work-dir", work_dir],
-                              preexec_fn=die_with_parent, check=False).returncode
+        words = [sys.executable, os.path.abspath(__file__), str(implementation.binary), out.name, "--seconds", str(seconds),
+                 "--nodes", str(node_count), "--work-dir", work_dir]
+        code = subprocess.run(tied(words), check=False).returncode
         if code == testing.SKIPPED:
             raise Unavailable("a control plane needs root and micromamba")
         if code != 0:

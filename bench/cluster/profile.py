@@ -17,7 +17,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..")]
 import flame  # noqa: E402
 from scenarios import Session, filled  # noqa: E402
-from lib.cluster import Implementation, die_with_parent  # noqa: E402
+from lib.cluster import Implementation, tied  # noqa: E402
 
 ROOT = os.path.join(HERE, "..", "..")
 SECONDS = 4
@@ -43,7 +43,7 @@ def profile_load(session, workload):
         session.run("fill", *workload[1:3])
     leader = str(session.cluster.leader().process.pid)
     words = session.words(*workload, "--seconds", SECONDS + 1, "--warmup", 3 if steady else 0.5, all_members=steady)
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, preexec_fn=die_with_parent,
+    with subprocess.Popen(tied(words), stdout=subprocess.PIPE, text=True,
                           env=session.environment) as load:
         # "during" measures at rest first.
         time.sleep(3 if steady else 0.5 + (SECONDS + 1 if workload[0] == "during" else 0))

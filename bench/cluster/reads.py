@@ -13,7 +13,7 @@ from etcd3 import etcdrpc as pb  # type: ignore
 from session import Failed, Session
 
 # isort: split
-from lib.cluster import die_with_parent
+from lib.cluster import tied
 
 SIZES = {"small": 10_000, "large": 100_000}
 PAGE = 500
@@ -155,7 +155,7 @@ def busy_pages(session: Session, scale: float) -> None:
     list_all()  # fills the caches
     session.keep("idle_pages", list_all())
     words = session.words("put", "--keys", keys, "--rate", 1000, "--seconds", PATIENCE)
-    with subprocess.Popen(words, stdout=subprocess.DEVNULL, preexec_fn=die_with_parent) as writer:
+    with subprocess.Popen(tied(words), stdout=subprocess.DEVNULL) as writer:
         try:
             time.sleep(2)
             session.keep("busy_pages", list_all())

@@ -10,7 +10,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
-from lib.cluster import Cluster, clean_environment, die_with_parent, free_port, wait_until
+from lib.cluster import Cluster, clean_environment, free_port, tied, wait_until
 
 try:
     import grpc
@@ -331,8 +331,8 @@ def wrong_peer(cluster):
 
 def fails_to_start(command, texts, seconds=20):
     """The program ends with an error that contains one of the texts, or waits and logs it (as etcd does for a lock)."""
-    process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                               env=clean_environment(), preexec_fn=die_with_parent)
+    process = subprocess.Popen(tied(command), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                               env=clean_environment())
     try:
         output, _ = process.communicate(timeout=seconds)
         assert process.returncode != 0, output

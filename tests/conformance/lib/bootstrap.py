@@ -9,7 +9,7 @@ import tempfile
 import urllib.error
 import urllib.request
 
-from lib.cluster import (Cluster, Member, clean_environment, die_with_parent, free_port,
+from lib.cluster import (Cluster, Member, clean_environment, free_port, tied,
                          wait_until)
 
 DOMAIN = "kvd.test"
@@ -26,8 +26,8 @@ class Process:
 
     def start(self):
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            preexec_fn=die_with_parent, env=clean_environment())
+            self.process = subprocess.Popen(tied(self.command), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                            env=clean_environment())
 
     def stop(self):
         if self.process.poll() is None:

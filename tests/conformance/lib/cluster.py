@@ -58,7 +58,14 @@ def free_port():
     raise AssertionError("all ports for tests are in use")
 
 
+def tied(command):
+    """The command, for a process that is killed when its parent exits."""
+    return ["setpriv", "--pdeathsig=KILL", *command]
+
+
 def die_with_parent():
+    """A preexec_fn. A test that loads gRPC uses `tied`: with a preexec_fn, the child runs gRPC's fork handlers, which can abort
+    it or wait for ever. GRPC_ENABLE_FORK_SUPPORT=0 does not turn all of them off."""
     pr_set_pdeathsig = 1
     ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGKILL)
 
@@ -136,8 +143,8 @@ class Member:
     def start(self):
         assert not self.alive(), f"{self.name} runs already"
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            preexec_fn=die_with_parent, env=clean_environment())
+            self.process = subprocess.Popen(tied(self.command()), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                            env=clean_environment())
         self.paused = False
 
     def ended(self, timeout=30):

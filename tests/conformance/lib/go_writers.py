@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 from lib import releases, suites
-from lib.cluster import clean_environment, die_with_parent, wait_until
+from lib.cluster import clean_environment, tied, wait_until
 
 WRITERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "writers.go")
 
@@ -27,9 +27,8 @@ def build(args, source=WRITERS):
 
 class GoWriters:
     def __init__(self, program, members, count):
-        self.process = subprocess.Popen([program, str(count), *(member.endpoint for member in members)], text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=clean_environment(),
-                                        preexec_fn=die_with_parent)
+        self.process = subprocess.Popen(tied([program, str(count), *(member.endpoint for member in members)]), text=True,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=clean_environment())
 
     def __enter__(self):
         return self

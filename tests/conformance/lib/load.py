@@ -1,14 +1,14 @@
 """The clients of killload, as an object."""
 import subprocess
 
-from lib.cluster import clean_environment, die_with_parent
+from lib.cluster import clean_environment, tied
 
 
 class Load:
     def __init__(self, program, cluster, clients=64, value_bytes=64, prefix="load"):
-        self.process = subprocess.Popen([program, cluster.endpoints, str(clients), str(value_bytes), prefix],
+        self.process = subprocess.Popen(tied([program, cluster.endpoints, str(clients), str(value_bytes), prefix]),
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-                                        env=clean_environment(), preexec_fn=die_with_parent)
+                                        env=clean_environment())
 
     def __enter__(self):
         return self

@@ -6,7 +6,7 @@ import subprocess
 
 from lib import testing
 from lib.bootstrap import Scratch
-from lib.cluster import die_with_parent, free_port, wait_until
+from lib.cluster import free_port, tied, wait_until
 from lib.releases import ROOT
 
 PROGRAM = os.path.join(ROOT, "tests/conformance/library/registry_member.py")
@@ -31,8 +31,8 @@ def check(python, environment):
     with Scratch() as directory, contextlib.ExitStack() as stack:
         def start(name):
             member = stack.enter_context(subprocess.Popen(
-                [python, PROGRAM, directory, name, *peers], cwd=directory, env=environment, text=True, stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE, preexec_fn=die_with_parent))
+                tied([python, PROGRAM, directory, name, *peers]), cwd=directory, env=environment, text=True,
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE))
             stack.callback(member.kill)
             return member
 

@@ -11,7 +11,7 @@ import grpc
 import kvd.aio
 from compatibility.locks import message, parse
 from lib.calls import b64
-from lib.cluster import clean_environment
+from lib.cluster import clean_environment, tied
 from referee import PASSWORD, USER, Failed, post
 
 
@@ -79,9 +79,8 @@ class Go(Contender):
     async def acquire(self, member):
         await self.close()
         self.lease = await self.referee.grant()
-        # With a preexec_fn, the child would run gRPC's fork handler, which can wait for ever.
         self.process = await asyncio.create_subprocess_exec(
-            "setpriv", "--pdeathsig=KILL", self.program, self.verb, self.name, str(self.lease), member.endpoint, USER, PASSWORD,
+            *tied([self.program, self.verb, self.name, str(self.lease), member.endpoint, USER, PASSWORD]),
             stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, env=clean_environment())
         if (said := await self.process.stdout.readline()) != b"held\n":
             raise Failed(said.decode())

@@ -4,15 +4,13 @@ import shutil
 import subprocess
 import time
 
-from lib.cluster import free_port
+from lib.cluster import free_port, tied
 
 RESTART_PAUSE = 2
 
 
 def spawn(command, output, environment):
-    """The process ends with the test. A preexec_fn would run gRPC's fork handler, which can abort after a channel is closed."""
-    return subprocess.Popen(["setpriv", "--pdeathsig=KILL", *command], stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-                            env=environment)
+    return subprocess.Popen(tied(command), stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment)
 
 
 def adjacent_ports():
