@@ -1,6 +1,7 @@
 #include "member_executor.h"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 namespace kvd::sim {
@@ -40,7 +41,8 @@ void MemberExecutor::Enqueue(Queued queued) {
 base::Executor::TimerId MemberExecutor::PostAfter(Nanos delay, base::Task task) {
   TimerId id = next_timer_++;
   if (stopped_) return id;
-  double scaled = std::max(0.0, static_cast<double>(delay.count()) / time_.rate);
+  // Rounded up: a task that waits for the last nanosecond of a deadline would otherwise stop the time.
+  double scaled = std::max(0.0, std::ceil(static_cast<double>(delay.count()) / time_.rate));
   Nanos real = scaled > 9e18 ? Nanos::max() : Nanos(static_cast<int64_t>(scaled));
   timers_[id] = inner_->PostAfter(real, [this, id, task = std::move(task)]() mutable {
     timers_.erase(id);

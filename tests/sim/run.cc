@@ -304,7 +304,10 @@ class OneRun {
   void CheckGenerally() {
     std::optional<std::vector<RegisterOp>> ops = AsRegisterOps(workload_->ops());
     if (!ops) return;
-    if (CheckLinearizable(*ops, 200'000) == WglResult::kNotLinearizable)
+    const WglResult found = CheckLinearizable(*ops, 200'000);
+    if (found == WglResult::kGaveUp)
+      std::cout << "gave up: the search for a linearizable order in seed " << swarm_.seed << "\n";
+    if (found == WglResult::kNotLinearizable)
       verdict_.Fail("linearizable (general)", "no order of the operations explains their answers");
   }
 
