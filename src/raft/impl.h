@@ -108,6 +108,7 @@ struct RaftCore::Impl {
   struct PendingRead {
     NodeId from;
     std::string token;
+    Term term = 0;  // of `from` when it sent the request; 0: unknown, or the leader's own read
   };
   struct ReadRound {
     uint64_t id;
@@ -116,7 +117,10 @@ struct RaftCore::Impl {
     std::vector<NodeId> acks = {};
   };
   bool ReadIndex(std::string token);
-  void AddRead(NodeId from, std::string token);
+  void HandleReadRequest(const Message& m);   // at a leader
+  void HandleReadResponse(const Message& m);  // at a follower
+  bool IsConfirmedByRequest(const PendingRead& read) const;
+  void AnswerConfirmedRequests();
   void StartReadRound();
   // Sends a heartbeat to all members. It has the number of the last read round, in case earlier ones were
   // lost.

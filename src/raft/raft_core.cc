@@ -182,7 +182,7 @@ StepResult Impl::StepLeader(Message& m) {
       (void)AppendProposals(std::move(m.entries), /*forwarded=*/true);
       return StepResult::kOk;
     case MessageType::kReadIndex:
-      if (m.entries.size() == 1) AddRead(m.from, std::string(m.entries[0].data.view()));
+      HandleReadRequest(m);
       return StepResult::kOk;
     case MessageType::kTransferLeader:
       (void)StartTransfer(m.from);
@@ -221,7 +221,7 @@ StepResult Impl::StepFollower(Message& m) {
       Send(std::move(m));
       return StepResult::kOk;
     case MessageType::kReadIndexResp:
-      if (m.entries.size() == 1) reads_.push_back({m.index, std::string(m.entries[0].data.view())});
+      HandleReadResponse(m);
       return StepResult::kOk;
     case MessageType::kTimeoutNow:
       // The leader hands over to this member, so no pre-vote is needed.

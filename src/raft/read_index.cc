@@ -3,7 +3,11 @@
 //
 // All reads that arrive between two Readys share one round. The heartbeats of a round contain its number, and
 // the followers return it. A quorum for one round also confirms all earlier rounds.
+//
+// A follower's request confirms the leader for that request alone. If the two are a quorum, it needs no round
+// (docs/decisions/0053-reads-in-one-round-trip.md).
 #include <algorithm>
+#include <iterator>
 
 #include "base/bytes.h"
 #include "base/mutant.h"
@@ -24,18 +28,51 @@ std::string RoundContext(uint64_t round) {
 
 bool Impl::ReadIndex(std::string token) {
   if (role_ == Role::kLeader) {
-    AddRead(id_, std::move(token));
+    new_reads_.push_back({id_, std::move(token)});
     return true;
   }
   if (leader_ == kNoNode) return false;
   std::vector<Entry> entries(1);
   entries[0].data = base::SharedBytes(std::move(token));
-  Send({.type = MessageType::kReadIndex, .to = leader_, .entries = std::move(entries)});
+  // Not in `term`: a follower of etcd would panic when it forwards that, and kvd 0.5 would refuse it.
+  Send({.type = MessageType::kReadIndex, .to = leader_, .log_term = term_, .entries = std::move(entries)});
   return true;
 }
 
-void Impl::AddRead(NodeId from, std::string token) {
-  new_reads_.push_back({from == kNoNode ? id_ : from, std::move(token)});
+void Impl::HandleReadRequest(const Message& m) {
+  if (m.entries.size() != 1) return;
+  new_reads_.push_back({m.from == kNoNode ? id_ : m.from, std::string(m.entries[0].data.view()), m.log_term});
+}
+
+void Impl::HandleReadResponse(const Message& m) {
+  if (m.entries.size() != 1) return;
+  // The index is committed, and an entry of this term is the leader's own. The append with that commit index may be
+  // lost, or wait for the window.
+  if (m.index > log_.commit() && log_.Matches(m.index, term_)) {
+    log_.CommitTo(m.index);
+    Trace(trace::CommitAdvanced{m.index, term_});
+  }
+  reads_.push_back({m.index, std::string(m.entries[0].data.view())});
+}
+
+bool Impl::IsConfirmedByRequest(const PendingRead& read) const {
+  if (read.term == 0 || (read.term != term_ && !KVD_MUTANT("request_of_other_term_counts"))) return false;
+  if (KVD_MUTANT("request_of_learner_counts") && IsLearner(conf_, read.from)) return conf_.voters.size() <= 3;
+  auto confirms = [&](NodeId node) -> std::optional<bool> { return node == id_ || node == read.from; };
+  return JointVoteOf(conf_, confirms) == VoteResult::kWon;
+}
+
+void Impl::AnswerConfirmedRequests() {
+  const auto first =
+      std::stable_partition(new_reads_.begin(), new_reads_.end(),
+                            [this](const PendingRead& read) { return !IsConfirmedByRequest(read); });
+  if (first == new_reads_.end()) return;
+  KVD_PROBE("raft/read confirmed by its request");
+  std::vector<PendingRead> confirmed(std::make_move_iterator(first),
+                                     std::make_move_iterator(new_reads_.end()));
+  new_reads_.erase(first, new_reads_.end());
+  for (const PendingRead& read : confirmed) Trace(trace::ReadRequestCounted{read.from, read.term});
+  AnswerReads(log_.commit(), std::move(confirmed));
 }
 
 // Whether this leader has committed an entry of its own term. Until then its commit index can be lower than
@@ -50,6 +87,8 @@ void Impl::StartReadRound() {
   if (KVD_MUTANT("lease_read_after_pause") && IsQuorumActive())
     return AnswerReads(log_.commit(), std::exchange(new_reads_, {}));
   if (KVD_MUTANT("read_without_quorum")) return AnswerReads(log_.commit(), std::exchange(new_reads_, {}));
+  AnswerConfirmedRequests();
+  if (new_reads_.empty()) return;
   ReadRound round{.id = ++next_round_, .index = log_.commit(), .reads = std::move(new_reads_), .acks = {id_}};
   new_reads_.clear();
   Trace(trace::ReadRound{round.id, round.reads.size(), round.index});

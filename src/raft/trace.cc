@@ -260,6 +260,9 @@ struct Printer {
   S operator()(const ReadRound& e) const {
     return Cat("read round ", e.round, " for ", e.reads, " at index ", e.index);
   }
+  S operator()(const ReadRequestCounted& e) const {
+    return Cat("request of ", e.from, " at term ", e.term, " counts");
+  }
   S operator()(const ReadReleased& e) const { return Cat("released ", e.reads, " at index ", e.index); }
   S operator()(const ProposalDropped& e) const { return Cat("dropped proposal: ", ProposeResultName(e.why)); }
   S operator()(const LeaderForgotten& e) const { return Cat("forgot leader ", e.leader); }

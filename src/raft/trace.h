@@ -116,6 +116,11 @@ struct ReadRound {
   size_t reads;
   Index index;
 };
+// The leader and the sender of a request are a quorum, so the read needs no round.
+struct ReadRequestCounted {
+  NodeId from;
+  Term term;  // that the request names
+};
 struct ReadReleased {
   Index index;
   size_t reads;
@@ -137,8 +142,8 @@ struct MessageRefused {
 using Event =
     std::variant<RoleChanged, LeaderChanged, Campaigned, CampaignRefused, VoteCast, VoteCounted, SteppedDown,
                  EntriesAppended, LogTruncated, CommitAdvanced, AppendRejected, ProgressChanged, SnapshotSent,
-                 SnapshotReceived, ConfChangeRefused, ConfChanged, Transfer, ReadRound, ReadReleased,
-                 ProposalDropped, LeaderForgotten, MessageRefused>;
+                 SnapshotReceived, ConfChangeRefused, ConfChanged, Transfer, ReadRound, ReadRequestCounted,
+                 ReadReleased, ProposalDropped, LeaderForgotten, MessageRefused>;
 
 // A line of text without the member's ID: "became Candidate at term 2".
 std::string ToString(const Event& event);

@@ -223,6 +223,20 @@ void RaftChecker::Handle(NodeId id, Member&, const trace::MessageRefused& e) {
                     raft::StepResultName(e.why)));
 }
 
+void RaftChecker::Handle(NodeId id, Member& m, const trace::ReadRequestCounted& e) {
+  const auto is_majority = [&](const std::vector<NodeId>& voters) {
+    const auto confirmed =
+        std::ranges::count_if(voters, [&](NodeId voter) { return voter == id || voter == e.from; });
+    return 2 * confirmed > std::ssize(voters);
+  };
+  const std::vector<NodeId>& outgoing = m.membership.voters_outgoing;
+  if (e.term == m.term && is_majority(m.membership.voters) && (outgoing.empty() || is_majority(outgoing)))
+    return;
+  Fail("read quorum", id,
+       base::StrCat("leads in term ", m.term, " and counts a request of member ", absl::Hex(e.from),
+                    " of term ", e.term));
+}
+
 void RaftChecker::OnSend(const raft::Message& message) {
   auto found = members_.find(message.from);
   if (found == members_.end()) return;

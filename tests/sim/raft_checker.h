@@ -10,6 +10,7 @@
 //   one change           a leader proposes a second membership change before the first is applied
 //   terms                a member's term decreases
 //   promises             a restarted member has lost its vote, its term or an acknowledged entry
+//   read quorum          a read's request replaces a round, although it is of another term or makes no quorum
 //   messages             a member refuses a message as malformed
 //
 // Thread-compatible.
@@ -57,6 +58,7 @@ class RaftChecker final : public raft::TraceSink {
     raft::Index before = 0;  // the index before the first entry of `log`
     raft::Term before_term = 0;
     std::deque<Mark> log;
+    raft::ConfState membership;
     // Sent to other members since the member was created.
     raft::Term promised_term = 0;
     std::map<raft::Term, raft::NodeId> votes;
@@ -81,6 +83,10 @@ class RaftChecker final : public raft::TraceSink {
   void Handle(raft::NodeId id, Member& m, const raft::trace::CommitAdvanced& e);
   void Handle(raft::NodeId id, Member& m, const raft::trace::SnapshotReceived& e);
   void Handle(raft::NodeId id, Member& m, const raft::trace::MessageRefused& e);
+  void Handle(raft::NodeId id, Member& m, const raft::trace::ReadRequestCounted& e);
+  static void Handle(raft::NodeId, Member& m, const raft::trace::ConfChanged& e) {
+    m.membership = e.conf_state;
+  }
   template <class Other>
   void Handle(raft::NodeId, Member&, const Other&) {}
 

@@ -87,6 +87,7 @@ constexpr std::string_view kNames[] = {
     "raft/no snapshot for a silent member",
     "raft/probe again",
     "raft/probe without entries",
+    "raft/read confirmed by its request",
     "raft/reads wait for the first commit of a term",
     "raft/removed leader steps down",
     "raft/second configuration change refused",

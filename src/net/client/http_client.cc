@@ -22,7 +22,9 @@ using boost::system::error_code;
 namespace {
 
 constexpr base::Nanos kPruneEvery = std::chrono::seconds(2);
-constexpr size_t kIdlePerHost = 4;
+// A follower forwards each renewal of a lease in a request. A distant leader has many of them in flight, and a new
+// connection costs further round trips.
+constexpr size_t kIdlePerHost = 32;
 
 }  // namespace
 

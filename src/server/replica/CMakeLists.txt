@@ -10,6 +10,7 @@ kvd_part(server replica
     log_writer.cc
     permission.cc
     raft_driver.cc
+    read_rounds.cc
     replay_check.cc
     replica.cc
     state_machine.cc

@@ -33,12 +33,6 @@ constexpr int kIdleTicksBeforeSave = 5;
 constexpr base::Nanos kKeepAfterSnapshot = std::chrono::seconds(30);
 constexpr uint64_t kUnappliedPageBytes = 64 << 10;
 
-std::string RoundToken(uint64_t round) {
-  std::string token;
-  base::AppendBigEndian64(token, round);
-  return token;
-}
-
 bool HasConfChange(const std::vector<raft::Entry>& entries) {
   return std::any_of(entries.begin(), entries.end(),
                      [](const raft::Entry& entry) { return entry.type != raft::EntryType::kNormal; });
@@ -65,11 +59,9 @@ RaftDriver::RaftDriver(const raft::Config& config, std::unique_ptr<raft::MemoryL
       absent_voter_(*core_, *log_, options.tick * config.election_ticks),
       held_(options.request_timeout, options.max_held_bytes),
       held_changes_(options.request_timeout, config.max_uncommitted_bytes),
+      reads_(KVD_MUTANT("read_rounds_start_over") ? 0 : base::Random(seed).Split("read rounds").Next()),
       lost_log_(options.tick * config.election_ticks),
       inbox_(parts.consensus, [this] { ProcessInbox(); }) {
-  // Rounds start at a random number: a late answer to a round from before a restart must not match one of
-  // now.
-  round_ = KVD_MUTANT("read_rounds_start_over") ? 0 : base::Random(seed).Split("read rounds").Next();
   applied_ = config.applied;
   reported_applied_ = config.applied;
   trimmed_at_ = log_->FirstIndex();
@@ -285,13 +277,8 @@ void RaftDriver::OnTick() {
   held_.DropExpired(now);
   held_changes_.DropExpired(now);
   SaveCommitIfIdle();
-  // A round without an answer is repeated: a message was lost, or the leader. The new round starts after all
-  // waiting reads, so it serves them too.
-  if (!reads_in_round_.empty() &&
-      (now - round_started_ >= options_.read_retry || KVD_BUGGIFY("node/ask again for a read"))) {
-    std::move(reads_in_round_.begin(), reads_in_round_.end(), std::back_inserter(reads_waiting_));
-    reads_in_round_.clear();
-  }
+  if (reads_.AwaitsResponse() && (reads_.IsOverdue(now) || KVD_BUGGIFY("node/ask again for a read")))
+    reads_.AskAgain();
   ProcessInbox();
   consensus_.PostAfter(options_.tick, [this] { OnTick(); });
 }
@@ -329,16 +316,11 @@ void RaftDriver::ProcessInbox() {
   std::move(input.proposals.begin(), input.proposals.end(), std::back_inserter(pending_));
   ProposePending();
   while (!held_.empty() && TakesProposals()) StepMessage(held_.Take());
-  std::move(input.reads.begin(), input.reads.end(), std::back_inserter(reads_waiting_));
+  for (Read& read : input.reads) reads_.Add(std::move(read));
   StartRead();
   UpdateAbsentVoter();
   LeaveUnappliedOnDisk();
-  if (stopped_) {
-    for (Read& read : reads_waiting_) read.done(Error::kStopped, 0);
-    for (Read& read : reads_in_round_) read.done(Error::kStopped, 0);
-    reads_waiting_.clear();
-    reads_in_round_.clear();
-  }
+  if (stopped_) reads_.FailUntil(base::Nanos::max(), Error::kStopped);
 }
 
 // Also handles all Readys: AbsentVoter reads the log, which has new entries only after their Ready.
@@ -433,32 +415,22 @@ void RaftDriver::ProposePending() {
 
 void RaftDriver::DropExpired(base::Nanos now) {
   std::erase_if(pending_, [now](const PendingProposal& p) { return p.deadline <= now; });
-  for (std::vector<Read>* reads : {&reads_waiting_, &reads_in_round_}) {
-    std::vector<Read> late;
-    auto keep = std::stable_partition(reads->begin(), reads->end(),
-                                      [now](const Read& r) { return r.deadline > now; });
-    std::move(keep, reads->end(), std::back_inserter(late));
-    reads->erase(keep, reads->end());
-    stats_.slow_reads.Add(late.size());
-    for (Read& read : late) read.done(Error::kTimeout, 0);
-  }
+  stats_.slow_reads.Add(reads_.FailUntil(now, Error::kTimeout));
 }
 
 void RaftDriver::StartRead() {
-  if (reads_waiting_.empty() || !reads_in_round_.empty()) return;
-  if (!core_->ReadIndex(RoundToken(round_ + 1))) return;  // no leader: the next tick tries again
-  ++round_;
-  round_started_ = consensus_.clock().Monotonic();
-  reads_in_round_.swap(reads_waiting_);
-}
-
-void RaftDriver::FinishReads(const std::vector<raft::ReadState>& reads) {
-  for (const raft::ReadState& state : reads) {
-    if (state.token.size() != sizeof(uint64_t) || base::LoadBigEndian64(state.token.data()) != round_)
-      continue;
-    std::vector<Read> done;
-    done.swap(reads_in_round_);
-    for (Read& read : done) read.done(Error::kOk, state.index);
+  if (!reads_.NeedsRound()) return;
+  const base::Nanos now = consensus_.clock().Monotonic();
+  const base::Nanos delay = reads_.TimeToNextRound(now);
+  if (delay == base::Nanos(0)) {
+    // Without a leader, the next tick tries again.
+    if (core_->ReadIndex(reads_.NextToken())) reads_.OnStarted(now);
+  } else if (reads_.AreResponsesSlow() && !std::exchange(read_timer_runs_, true)) {
+    consensus_.PostAfter(delay, [this] {
+      consensus_role_.AssertHeld();
+      read_timer_runs_ = false;
+      ProcessInbox();
+    });
   }
 }
 
@@ -521,7 +493,7 @@ void RaftDriver::HandleReady(raft::Ready& ready) {
   }
   if (!ready.committed.empty()) sink_.OnCommitted(std::move(ready.committed));
   if (!ready.send_now.empty()) transport_.Send(std::move(ready.send_now));
-  FinishReads(ready.reads);
+  for (const raft::ReadState& read : ready.reads) reads_.OnResponse(read, consensus_.clock().Monotonic());
   AckUnwritten();
 }
 
@@ -569,9 +541,8 @@ void RaftDriver::PublishState() {
   commit_.store(core_->commit(), std::memory_order_release);
   PublishWhetherAlone();
   if (!changed) return;
-  if (!reads_in_round_.empty()) {  // the answer of the old leader will not come
-    std::move(reads_in_round_.begin(), reads_in_round_.end(), std::back_inserter(reads_waiting_));
-    reads_in_round_.clear();
+  if (reads_.AwaitsResponse()) {  // the response of the old leader will not come
+    reads_.AskAgain();
     stats_.failed_reads.Add();
     KVD_PROBE("node/reads outlive their leader");
   }

@@ -37,6 +37,7 @@
 #include "server/replica/inbox.h"
 #include "server/replica/lost_log_watch.h"
 #include "server/replica/raft_transport.h"
+#include "server/replica/read_rounds.h"
 #include "server/replica/stored_log.h"
 
 namespace kvd::server {
@@ -53,8 +54,6 @@ class RaftDriver {
     base::Nanos tick = std::chrono::milliseconds(100);
     // Ticks to skip at the start, so that a member whose vote is needed starts an election soon.
     int advance_ticks = 0;
-    // A read whose round to the quorum brought no answer starts another one after this time.
-    base::Nanos read_retry = std::chrono::milliseconds(500);
     // Proposals and reads that found no leader are dropped after this time.
     base::Nanos request_timeout = std::chrono::seconds(7);
     // Applied entries that the log in memory keeps for slow followers.
@@ -95,7 +94,7 @@ class RaftDriver {
   };
   // The leader, the role or the term has changed. Runs on the consensus executor.
   using StateCallback = std::function<void(const State&)>;
-  using ReadCallback = absl::AnyInvocable<void(Error, raft::Index)>;
+  using ReadCallback = ReadRounds::Callback;
 
   RaftDriver(const raft::Config& config, std::unique_ptr<raft::MemoryLog> log, uint64_t seed, Parts parts,
              Options options, StateCallback on_state_change);
@@ -177,10 +176,7 @@ class RaftDriver {
   void KeepLogAfter(raft::Index index) { keep_after_.store(index, std::memory_order_relaxed); }
 
  private:
-  struct Read {
-    ReadCallback done;
-    base::Nanos deadline;
-  };
+  using Read = ReadRounds::Read;
   struct PendingProposal {
     uint64_t id;
     base::SharedBytes data;
@@ -231,7 +227,6 @@ class RaftDriver {
   void ProposePending() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void DropExpired(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void StartRead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
-  void FinishReads(const std::vector<raft::ReadState>& reads) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void StepMessage(raft::Message message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void SaveCommitIfIdle() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   bool TakesProposals() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
@@ -269,10 +264,8 @@ class RaftDriver {
   HeldProposals held_ ABSL_GUARDED_BY(consensus_role_);
   HeldProposals held_changes_ ABSL_GUARDED_BY(consensus_role_);  // while RaftCore::ConfChangeAwaitsApply
   std::vector<PendingProposal> pending_ ABSL_GUARDED_BY(consensus_role_);
-  std::vector<Read> reads_waiting_ ABSL_GUARDED_BY(consensus_role_);   // for the next round to the quorum
-  std::vector<Read> reads_in_round_ ABSL_GUARDED_BY(consensus_role_);  // for the answer to round_
-  uint64_t round_ ABSL_GUARDED_BY(consensus_role_) = 0;
-  base::Nanos round_started_ ABSL_GUARDED_BY(consensus_role_){0};
+  ReadRounds reads_ ABSL_GUARDED_BY(consensus_role_);
+  bool read_timer_runs_ ABSL_GUARDED_BY(consensus_role_) = false;
   std::vector<UnackedReady> unacked_ ABSL_GUARDED_BY(consensus_role_);  // in order
   std::optional<raft::HardState> unwritten_hard_ ABSL_GUARDED_BY(consensus_role_);
   int idle_ticks_ ABSL_GUARDED_BY(consensus_role_) = 0;  // since the commit index or the log has changed

@@ -120,5 +120,96 @@ TEST(ReadIndex, Follower_AsksTheLeader) {
   EXPECT_THAT(c[1].TakeReads(), IsEmpty());
 }
 
+Message ReadRequest(NodeId from, Term term) {
+  return {.type = MessageType::kReadIndex, .from = from, .log_term = term, .entries = {MakeEntry(0, 0, "r")}};
+}
+
+// Member 1 leads in term 2, and has committed its first entry.
+void LeadInTermTwo(Solo& s, const ConfState& membership) {
+  s.Lead();
+  s.Ack(2, 1);
+  s.core().SetMembership(1, membership);
+  s.Settle();
+}
+
+TEST(ReadIndex, Request_ReplacesTheRoundOnlyIfItMakesAQuorumInThisTerm) {
+  struct Case {
+    const char* name;
+    ConfState membership;
+    NodeId from;
+    Term term;
+    bool at_once;
+  };
+  const ConfState three{.voters = {1, 2, 3}, .learners = {4}};
+  const ConfState joint{.voters = {1, 2, 4}, .voters_outgoing = {1, 2, 3}};
+  for (const Case& c : std::vector<Case>{{"a voter of three", three, 2, 2, true},
+                                         {"a voter of two", {.voters = {1, 2}}, 2, 2, true},
+                                         {"a voter of four", {.voters = {1, 2, 3, 4}}, 2, 2, false},
+                                         {"an earlier term", three, 2, 1, false},
+                                         {"a later term", three, 2, 3, false},
+                                         {"etcd, which names no term", three, 2, 0, false},
+                                         {"a learner", three, 4, 2, false},
+                                         {"a removed member", three, 9, 2, false},
+                                         {"the leader's own, forwarded back", three, 1, 2, false},
+                                         {"at a removed leader", {.voters = {2, 3}}, 2, 2, false},
+                                         {"in both halves", joint, 2, 2, true},
+                                         {"only in the old half", joint, 3, 2, false},
+                                         {"only in the new half", joint, 4, 2, false}}) {
+    SCOPED_TRACE(c.name);
+    Solo s{{.hard = {.term = 1}}};
+    LeadInTermTwo(s, c.membership);
+    for (int copy = 0; copy < 2; ++copy) {
+      const std::vector<Message> sent = s.Step(ReadRequest(c.from, c.term));
+      EXPECT_THAT(OfType(sent, MessageType::kReadIndexResp), SizeIs(c.at_once ? 1 : 0));
+      EXPECT_EQ(OfType(sent, MessageType::kHeartbeat).empty(), c.at_once);
+    }
+  }
+}
+
+// The request may have been sent before the other reads began.
+TEST(ReadIndex, Request_ConfirmsNoOtherRead) {
+  Solo s{{.hard = {.term = 1}}};
+  LeadInTermTwo(s, {.voters = {1, 2, 3}, .learners = {4}});
+  s.Step(ReadRequest(4, 2));
+  ASSERT_TRUE(s.core().ReadIndex("own"));
+  const std::vector<Message> responses = OfType(s.Step(ReadRequest(2, 2)), MessageType::kReadIndexResp);
+  ASSERT_THAT(responses, SizeIs(1));
+  EXPECT_EQ(responses[0].to, 2U);
+  EXPECT_THAT(s.node().TakeReads(), IsEmpty());
+}
+
+TEST(ReadIndex, Request_WaitsForTheFirstCommitOfTheTerm) {
+  Solo s;
+  s.Lead();
+  EXPECT_THAT(OfType(s.Step(ReadRequest(2, 1)), MessageType::kReadIndexResp), IsEmpty());
+  const std::vector<Message> responses = OfType(s.Ack(3, 1), MessageType::kReadIndexResp);
+  ASSERT_THAT(responses, SizeIs(1));
+  EXPECT_EQ(responses[0].index, 1U);
+}
+
+TEST(ReadIndex, Follower_NamesItsTermWhereEtcdIgnoresIt_AndForwardsUnchanged) {
+  Solo s;
+  s.Step({.type = MessageType::kHeartbeat, .from = 2, .term = 5});
+  ASSERT_TRUE(s.core().ReadIndex("own"));
+  const std::vector<Message> sent = s.Step(ReadRequest(3, 4));
+  ASSERT_THAT(sent, SizeIs(2));
+  EXPECT_TRUE(sent[0].from == 1 && sent[0].term == 0 && sent[0].log_term == 5);
+  EXPECT_TRUE(sent[1].from == 3 && sent[1].term == 0 && sent[1].log_term == 4);
+}
+
+TEST(ReadIndex, Response_CommitsOnlyEntriesOfThisLeader) {
+  for (const auto& [term, index, commit] :
+       {std::tuple(2U, 2U, 2U), std::tuple(3U, 2U, 0U), std::tuple(2U, 4U, 0U)}) {
+    Solo s{{.log = LogOf({1, 2, 2}), .hard = {.term = 2}}};
+    s.Step({.type = MessageType::kReadIndexResp,
+            .from = 2,
+            .term = Term(term),
+            .index = Index(index),
+            .entries = {MakeEntry(0, 0, "r")}});
+    EXPECT_EQ(s.core().commit(), commit);
+    EXPECT_THAT(s.node().TakeReads(), ElementsAre(ReadState{Index(index), "r"}));
+  }
+}
+
 }  // namespace
 }  // namespace kvd::raft

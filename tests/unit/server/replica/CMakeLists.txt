@@ -15,7 +15,7 @@ kvd_test(server_replica_permission_test
   SOURCES permission_test.cc
   DEPS kvd_server_replica kvd_server_lease kvd_proto)
 kvd_test(server_replica_raft_driver_test
-  SOURCES raft_driver_test.cc
+  SOURCES raft_driver_test.cc read_rounds_test.cc
   DEPS kvd_server_replica kvd_wal)
 kvd_test(server_replica_threads_test
   SOURCES threads_test.cc

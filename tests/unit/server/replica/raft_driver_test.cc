@@ -64,6 +64,8 @@ class DriverMember final : public RaftTransport, public CommitSink {
   // The snapshots that it sent. Each arrives after `snapshot_time`.
   int snapshots() const { return snapshots_; }
   base::Nanos snapshot_time{0};
+  base::Nanos delay{0};   // of each message that it sends
+  int read_requests = 0;  // that it has sent
   // The configuration changes among its committed entries.
   int changes() const { return changes_; }
   void PauseApply(bool pause) {
@@ -74,6 +76,7 @@ class DriverMember final : public RaftTransport, public CommitSink {
   // RaftTransport
   void Send(std::vector<raft::Message> messages) override {
     for (raft::Message& message : messages) {
+      read_requests += message.type == raft::MessageType::kReadIndex ? 1 : 0;
       if (cut_ || all_[message.to - 1]->cut_) continue;
       if (message.type == raft::MessageType::kSnap) {
         SendSnapshot(std::move(message));
@@ -82,7 +85,7 @@ class DriverMember final : public RaftTransport, public CommitSink {
       if (message.commit > driver_->commit()) ++told_too_early_;
       told_ = std::max(told_, message.commit);
       DriverMember& to = *all_[message.to - 1];
-      to.network_->Post([&to, message = std::move(message)]() mutable {
+      to.network_->PostAfter(delay, [&to, message = std::move(message)]() mutable {
         std::vector<raft::Message> one;
         one.push_back(std::move(message));
         to.driver_->Step(std::move(one));
@@ -173,6 +176,68 @@ TEST(RaftDriverTest, CommitIndex_IsSentToFollowersAtOnce) {
       EXPECT_EQ(member->driver().commit(), members[0]->driver().state().last_index);
     }
   }
+}
+
+// Member 1 leads. The times are simulated.
+class DistantMembers {
+ public:
+  DistantMembers(raft::NodeId voters, base::Nanos round_trip) {
+    for (raft::NodeId id = 1; id <= voters; ++id)
+      members_.push_back(
+          std::make_unique<DriverMember>(id, scheduler_, members_, RaftDriver::Options(), voters));
+    members_[0]->driver().Campaign();
+    scheduler_.RunFor(std::chrono::seconds(1));
+    for (const auto& member : members_) member->delay = round_trip / 2;
+  }
+  DriverMember& operator[](size_t i) { return *members_[i]; }
+
+  // Each read begins together with a write. Returns the longest time in milliseconds.
+  int64_t SlowestRead(size_t at, int reads, base::Nanos gap) {
+    base::Nanos slowest{0};
+    int served = 0;
+    RaftDriver& driver = members_[at]->driver();
+    for (int i = 0; i < reads; ++i) {
+      members_[0]->driver().Propose(0, base::SharedBytes(std::string("entry")));
+      driver.ReadIndex([&, start = scheduler_.clock().Monotonic(), known = members_[0]->driver().commit()](
+                           Error error, raft::Index index) {
+        EXPECT_EQ(error, Error::kOk);
+        EXPECT_GE(index, known);
+        EXPECT_GE(driver.commit(), index);
+        slowest = std::max(slowest, scheduler_.clock().Monotonic() - start);
+        ++served;
+      });
+      scheduler_.RunFor(gap);
+    }
+    scheduler_.RunFor(std::chrono::seconds(10));
+    EXPECT_EQ(served, reads);
+    return slowest / std::chrono::milliseconds(1);
+  }
+
+ private:
+  base::SimScheduler scheduler_{13};
+  std::vector<std::unique_ptr<DriverMember>> members_;
+};
+
+TEST(RaftDriverTest, Reads_AtADistance_TakeOneRoundTrip_TwoAtAFollowerOfFive) {
+  for (const raft::NodeId voters : {3, 5}) {
+    DistantMembers members(voters, std::chrono::milliseconds(40));
+    for (const auto& [reads, gap_us] :
+         {std::pair(1, 1), std::pair(2, 100), std::pair(50, 5000), std::pair(400, 300)}) {
+      EXPECT_LE(members.SlowestRead(0, reads, std::chrono::microseconds(gap_us)), 42);
+      EXPECT_LE(members.SlowestRead(1, reads, std::chrono::microseconds(gap_us)), voters == 3 ? 42 : 82);
+    }
+  }
+}
+
+TEST(RaftDriverTest, Reads_OnAFastNetwork_ShareTheirRounds) {
+  DistantMembers members(3, std::chrono::microseconds(400));
+  members.SlowestRead(1, 400, std::chrono::microseconds(10));
+  EXPECT_LE(members[1].read_requests, 12);
+}
+
+TEST(RaftDriverTest, Reads_ResponseTakesLongerThanTheRetry_AreServed) {
+  DistantMembers members(3, std::chrono::milliseconds(800));
+  EXPECT_LE(members.SlowestRead(1, 1, base::Nanos(1)), 802);
 }
 
 TEST(RaftDriverTest, EntriesForCatchingUp_AreKeptOnlyIfThereAreOtherMembers) {
