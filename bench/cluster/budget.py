@@ -87,6 +87,8 @@ WATCH = "watch, 10 k watchers"
 BESIDE = "p99 of puts beside"
 MEMORY = "memory, 1 M keys × 256 B"
 FAILOVER = "leader killed → first acknowledged write"
+DISTANT = "3 members, 40 ms apart, median"
+DISTANT_MS = {"follower_get": 48, "leader_get": 48, "follower_renew": 92, "leader_renew": 48}
 READS = {"pages": 0.05, "queue": 0.05, "compacted_queue": 0.5, "overwritten": 0.5, "deletion": 0.5, "replay": 0.5, "top": 0.5}
 
 LINES = [
@@ -137,5 +139,9 @@ LINES = [
          grown("took_seconds", "idle_pages", "busy_pages"), 2, False, measure="busy_pages"),
     at_most("10,000 updates a second", "p99", "hyperscale", "updates", "p99_us", 100_000, " µs"),
     at_most("10,000 updates a second", "longest pause", "hyperscale", "updates", "max_us", 500_000, " µs"),
+    *(at_most(DISTANT, call.replace("_", " "), "distance", f"3_at_40ms_{call}", "p50_us", goal * 1000, " µs")
+      for call, goal in {"follower_get_alone": 48, **DISTANT_MS,
+                         **{f"{call}_beside_puts": goal for call, goal in DISTANT_MS.items()}}.items()),
+    *(compared(DISTANT, f"{place} put", "distance", f"3_at_40ms_{place}_put", "p50_us", 1) for place in ("leader", "follower")),
     compared(FAILOVER, "time", "failover", "failover_gap", "gap_ms", 0.3),
 ]

@@ -70,13 +70,16 @@ Report RunGap(Options& options) {
     clients.push_back({.connection = Connection::Open(setup.loop, endpoint, {}), .puts = {}});
   }
   const std::string request = Frame(PutMessage(KeyOf(0), std::string(64, 'v')));
-  const uint64_t until = NowNs() + static_cast<uint64_t>(setup.seconds * 1e9);
+  const uint64_t begin = NowNs();
+  const uint64_t until = begin + static_cast<uint64_t>(setup.seconds * 1e9);
   for (uint64_t next = NowNs(); next < until; next += kIntervalNs) {
     for (Client& client : clients) client.Begin(all, request);
     while (NowNs() < next) setup.loop.RunOnce(next);
   }
   Report report;
-  report.Number("gap_ms", static_cast<double>(all.longest_ns) / 1e6);
+  // A gap that lasts to the end counts too.
+  report.Number("gap_ms",
+                static_cast<double>(std::max(all.longest_ns, NowNs() - std::max(all.last_ns, begin))) / 1e6);
   report.Number("operations", static_cast<double>(all.count))
       .Number("errors", static_cast<double>(all.failed));
   for (Client& client : clients) client.connection.reset();

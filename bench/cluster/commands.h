@@ -49,6 +49,7 @@ Report RunTxn(Options& options);
 Report RunList(Options& options);
 Report RunApiserver(Options& options);  // kube-apiserver's mix
 Report RunLeaseGrant(Options& options);
+Report RunRenew(Options& options);
 Report RunKeepAlive(Options& options);   // renewals of many leases on streams
 Report RunWatch(Options& options);       // events to many watchers
 Report RunCatchUp(Options& options);     // a watch from the past

@@ -243,4 +243,11 @@ Report RunLeaseGrant(Options& options) {
   return report;
 }
 
+Report RunRenew(Options& options) {
+  Setup setup(options);
+  RenewTraffic traffic(static_cast<uint64_t>(options.Number("lease", 1)));
+  RefuseUnknown(options);
+  return Measured(setup, traffic);
+}
+
 }  // namespace kvd::bench

@@ -86,6 +86,16 @@ bool LeaseGrantTraffic::Accept(Slot& slot, std::string_view message) {
   return id && id->value == slot.number;
 }
 
+void RenewTraffic::Prepare(Slot& slot) {
+  slot.path = &method::kLeaseKeepAlive;
+  FrameInto(&slot.request(), Encoder().Varint(1, lease_).str());
+}
+
+bool RenewTraffic::Accept(Slot&, std::string_view message) {
+  const std::optional<Field> ttl = Find(message, 3);
+  return ttl && ttl->value > 0;
+}
+
 void ObjectTraffic::Prepare(Slot& slot) {
   constexpr uint64_t kPrime = 2'654'435'761;
   slot.path = &method::kTxn;

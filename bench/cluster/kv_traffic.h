@@ -100,4 +100,15 @@ class LeaseGrantTraffic final : public Traffic {
   const int64_t ttl_seconds_;
 };
 
+// Renews one lease, with a stream for each renewal.
+class RenewTraffic final : public Traffic {
+ public:
+  explicit RenewTraffic(uint64_t lease) : lease_(lease) {}
+  void Prepare(Slot& slot) override;
+  bool Accept(Slot& slot, std::string_view message) override;
+
+ private:
+  const uint64_t lease_;
+};
+
 }  // namespace kvd::bench

@@ -44,6 +44,7 @@ const std::map<std::string, Command>& Commands() {
       {"apiserver", {kvd::bench::RunApiserver, "kube-apiserver's mix: --keys --value --writes PART"}},
       {"lease-grant", {kvd::bench::RunLeaseGrant, "--first ID --ttl [--count]"}},
       {"keepalive", {kvd::bench::RunKeepAlive, "--first ID --leases --outstanding"}},
+      {"renew", {kvd::bench::RunRenew, "a stream for each renewal: --lease ID"}},
       {"watch",
        {kvd::bench::RunWatch,
         "--watchers --keys --value; without --rate, a put follows once all have the one before"}},

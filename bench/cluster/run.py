@@ -34,9 +34,10 @@ ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 # Scenario and rounds.
 SELECTION = [("kubernetes", 1), ("control-plane", 1), ("slow-disk", 1), ("lease", 1), ("lifecycle", 1),
              ("hot", 3), ("list", 2), ("reads", 1), ("watch", 2), ("during", 1), ("million", 1), ("failover", 2),
-             ("idle", 1)]
+             ("distance", 1), ("idle", 1)]
 FULL = [(name, {"growth": 3, "flat": 1, "idle": 3, "large": 1, "lifecycle": 3, "replacement": 1,
-                "lifecycle-growth": 3, "hyperscale": 1, "reads": 3, "busy-pages": 3}.get(name, 5)) for name in SCENARIOS]
+                "lifecycle-growth": 3, "hyperscale": 1, "reads": 3, "busy-pages": 3, "distance": 3}.get(name, 5))
+        for name in SCENARIOS]
 
 
 def machine():

@@ -12,11 +12,12 @@ import time
 import urllib.request
 
 import control_plane_work
+import distance
 import kubernetes_work
 import lifecycle
 import reads
 from session import MIB, QUOTA, Failed, Session, show
-from lib.cluster import clean_environment, die_with_parent
+from lib.cluster import clean_environment, tied
 
 LARGE_QUOTA = str(64 << 30)
 
@@ -175,7 +176,7 @@ def restart(session, member, name, how):
     else:
         member.stop(120)
     words = [session.kvbench, "ready", "--endpoints", member.endpoint, "--timeout", "300"]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, preexec_fn=die_with_parent,
+    with subprocess.Popen(tied(words), stdout=subprocess.PIPE, text=True,
                           env=clean_environment()) as probe:
         member.start()
         report = json.loads(probe.communicate(timeout=310)[0])
@@ -216,7 +217,7 @@ def failover(session, scale):
     """The leader is killed under load."""
     leader = session.cluster.leader()
     words = session.words("gap", "--seconds", "6", all_members=True)
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, preexec_fn=die_with_parent) as load:
+    with subprocess.Popen(tied(words), stdout=subprocess.PIPE, text=True) as load:
         time.sleep(1.5)
         leader.signal(signal.SIGKILL)
         report = json.loads(load.communicate(timeout=60)[0])
@@ -276,7 +277,7 @@ class Scenario:
     def measure_part(self, kvbench, implementation, scale, part):
         """Runs on a new cluster, and returns the measures by their names."""
         if self.members is None:
-            measures = self.run(kvbench, implementation, scale)
+            measures = self.run(kvbench, implementation, scale, *part)
         else:
             with Session(kvbench, implementation, self.members, self.quota, self.tls,
                          sync_delay_ms=self.sync_delay_ms) as session:
@@ -314,6 +315,7 @@ SCENARIOS = {
     "lease": Scenario(leases, 3),
     "during": Scenario(during, 3),
     "failover": Scenario(failover, 3),
+    "distance": Scenario(distance.distance, None, parts=distance.NETWORKS),
     "idle": Scenario(idle, 3),
     "million": Scenario(million, 1),
     "large": Scenario(large, 1, systems=("kvd",), quota=LARGE_QUOTA),

@@ -20,7 +20,7 @@ import run
 from scenarios import SCENARIOS, Scenario
 from session import Failed, Session, Unavailable
 from lib import testing
-from lib.cluster import Implementation, die_with_parent, wait_until
+from lib.cluster import Implementation, tied, wait_until
 
 Measures = dict[str, dict[str, Any]]
 
@@ -50,8 +50,8 @@ def check_watches(kvbench: str, implementation: Implementation) -> None:
             assert found["events"] == 3 * (session.revision() - before - 60) > 0, found
             assert found["errors"] == found["missing"] == found["wrong_events"] == 0, found
         before = session.revision()
-        with subprocess.Popen(session.words("put", "--keys", 60, "--rate", 500, "--seconds", 100), stdout=subprocess.DEVNULL,
-                              preexec_fn=die_with_parent) as other:
+        with subprocess.Popen(tied(session.words("put", "--keys", 60, "--rate", 500, "--seconds", 100)),
+                              stdout=subprocess.DEVNULL) as other:
             try:
                 wait_until("the other client writes", lambda: session.revision() > before, 60)
                 wait_until("wrong events", lambda: session.run("kubernetes", *options, "--compact-every", 1000)["wrong_events"],
@@ -247,6 +247,9 @@ def long(kvbench: str, implementation: Implementation) -> None:
     found = json.loads(subprocess.check_output([sys.executable, once, str(implementation.binary), *options]))
     assert found["events"] >= 3 * found["operations"] > 0 and found["directory_peak_mib"] > 0, found
     try:
+        distant = SCENARIOS["distance"].measure_part(kvbench, implementation, 0.2, (3, 40, 0))
+        rounds = [{"kvd": distant, "etcd": distant}]
+        assert all(line.values(rounds) for line in budget.LINES if line.scenario == "distance"), distant
         figures = control_plane_work.measure(kvbench, implementation, 3, node_count=10)
     except Unavailable as error:
         testing.skip(str(error))

@@ -11,7 +11,7 @@ import re
 import shutil
 import subprocess
 
-from lib import testing
+from lib import delay_line, testing
 from lib.cluster import clean_environment
 from lib.releases import RELEASES, ROOT, program
 from lib.suites import ISOLATED, go, write
@@ -29,6 +29,7 @@ GROUPS = {
     "^single-": "one member: kills, power failures, kills during a compaction or defragmentation",
     "^five-": "five voters: two killed or cut off, power failures, a snapshot while one is down, a replacement",
     "^mixed-": "members of kvd and etcd: kills, pauses, snapshots in both directions, catch-up from the log",
+    "^distant-": "40 ms between three or five members, also with etcd: partitions and pauses",
     "^snapshot-": "a partition until a snapshot is needed, also with a killed sender or receiver, and to a read replica",
     "^log-": "catch-up from the log on disk",
     "^hang-": "a disk that hangs",
@@ -58,7 +59,8 @@ def run_round(binary, kvd, scenario, number, folder):
         shutil.rmtree(logs, ignore_errors=True)
         os.makedirs(logs)
         environment = {**clean_environment(), "PATH": f"{os.environ['PATH']}:/usr/sbin", "SERVER": os.path.abspath(kvd),
-                       "REAL_ETCD": program("3.7", "etcd"), "SCENARIO": scenario, "PASS": str(number), "LOGS": logs}
+                       "REAL_ETCD": program("3.7", "etcd"), "SCENARIO": scenario, "PASS": str(number), "LOGS": logs,
+                       "DELAY_LINE": delay_line.__file__}
         with open(f"{logs}/round", "w+", encoding="utf-8", errors="replace") as output:
             command = [*ISOLATED, "--kill-child=TERM", "sh", "-c", SCRIPT, "sh", binary, "-test.v", "-test.timeout=6m"]
             ended = subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False)

@@ -65,6 +65,9 @@ var scenarios = []scenario{
 	{"mixed-snapshot-to-etcd", "ekk", 0, snapshot(nil)},
 	{"mixed-snapshot-from-etcd", "kee", 0, snapshot(nil)},
 	{"mixed-log-to-etcd", "ekk", 0, logFromDisk},
+	{"distant-cut-leader", "kkk", 0, thrice(isolate)},
+	{"distant-five-cut-two", "kkkkk", 0, thrice(isolateTwo)},
+	{"distant-mixed-pause-leader", "ekk", 0, thrice(pause)},
 }
 
 const applied, outOfService = `"applied snapshot"`, "this member is out of service"

@@ -75,6 +75,9 @@ func randomValue(size int) string {
 func newRound(s scenario) *round {
 	r := &round{}
 	election := oneOf(500, 1000)
+	if strings.Contains(s.name, "distant") {
+		delayPackets()
+	}
 	var voters []string
 	for i, letter := range s.members {
 		program := os.Getenv("SERVER")
