@@ -4,7 +4,7 @@ PRESET ?= release
 JOBS ?= $(shell nproc)
 BUILD := build/$(PRESET)
 
-.PHONY: run programs build test test-all release-check release proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
+.PHONY: run programs build test test-extra test-all release-check release proof check dist diff scale drill lint bench soak mutants fuzz clean deps etcd format editor
 
 run: programs
 	scripts/run-local-cluster.sh --bin $(BUILD)/bin
@@ -13,7 +13,7 @@ programs: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS) --target kvd kvctl kvutl
 
 deps:
-	@[[ -d $(BUILD) ]] || echo "A first build takes 4 to 8 minutes on 2 cores for the programs, and 7 to 14 more for the tests and etcd."
+	@[[ -d $(BUILD) ]] || echo "The first build takes a while. README.md has the times."
 	scripts/install-deps.sh $(filter quick asan-ubsan tsan,$(PRESET))
 
 $(BUILD)/build.ninja: deps
@@ -22,24 +22,30 @@ $(BUILD)/build.ninja: deps
 build: $(BUILD)/build.ninja
 	cmake --build $(BUILD) -j $(JOBS)
 
-# The releases of etcd that the short tests need (tests/conformance/lib/releases.py). Installs Go if it is missing.
+# The releases of etcd that `make test-extra` needs (tests/conformance/lib/releases.py). Installs Go if it is missing.
 etcd: deps
 	scripts/build-etcd.sh 3.7.4 3.5.36
 
-# Unit tests, 100 seeds of the simulation and one short process test for each feature. With CI=true a skip is a failure.
+# Unit tests, the simulation, and real clusters with Debian's etcdctl. With CI=true a skip is a failure.
 # The packages come first: they may bring newer headers, after which kvd would be compiled again.
 test:
+	scripts/install-deps.sh test-core
+	$(MAKE) build
+	scripts/run-tests.sh $(BUILD) -L core -LE long
+
+# Every other short test. They need Go and a browser, and some need root.
+test-extra:
 	scripts/install-deps.sh test
 	$(MAKE) build etcd
-	scripts/run-tests.sh $(BUILD) -LE long
+	RESULTS=results-extra scripts/run-tests.sh $(BUILD) -LE 'core|long'
 
-# The tests of `make test` and the long ones. Some parts or single tests: make test-all PARTS="cluster conformance_patroni"
+# All short tests and the long ones. Some parts or single tests: make test-all PARTS="cluster conformance_patroni"
 test-all:
 	scripts/install-deps.sh test-all
 	$(MAKE) build etcd
 	scripts/run-steps.py --build-dir $(BUILD) $(STEP_FLAGS) $(PARTS)
 
-# The tests that compile kvd again: packages, other compilers and systems, older releases, planted bugs.
+# The tests that compile kvd again: packages, other compilers and systems, older releases.
 release-check:
 	$(MAKE) test-all PARTS=release
 

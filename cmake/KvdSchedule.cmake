@@ -2,7 +2,10 @@
 #
 # kvd_busy_tests(SLOTS PREFIX NAME...): the tests PREFIX+NAME use much CPU time, and take so many slots each. They start first.
 #
-# kvd_long_tests(PART PREFIX NAME...): `make test` leaves them out, and `make test-all PARTS=PART` runs them, one at a time.
+# kvd_core_tests(PREFIX NAME...): `make test` runs them, and each kvd_test. They pass without root, download nothing, and need only
+# the packages of `install-deps.sh test-core`. `make test-extra` runs every test that is neither core nor long.
+#
+# kvd_long_tests(PART PREFIX NAME...): CI leaves them out, and `make test-all PARTS=PART` runs them, one at a time.
 # A part should take at most 30 minutes. The part `release` has the tests that compile kvd again.
 #
 # kvd_allow_for_sanitizers(): an instrumented build triples the time limits of the tests that this folder has added so far.
@@ -10,6 +13,11 @@
 function(kvd_busy_tests slots prefix)
   list(TRANSFORM ARGN PREPEND "${prefix}")
   set_tests_properties(${ARGN} PROPERTIES PROCESSORS ${slots} COST ${slots}000)
+endfunction()
+
+function(kvd_core_tests prefix)
+  list(TRANSFORM ARGN PREPEND "${prefix}")
+  set_property(TEST ${ARGN} APPEND PROPERTY LABELS core)
 endfunction()
 
 function(kvd_long_tests part prefix)

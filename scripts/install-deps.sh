@@ -23,7 +23,8 @@ else
 fi
 program_packages=("${library_packages[@]}" mold make git libjemalloc-dev)
 build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
-test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base nghttp2-client python3 python3-etcd3 curl jq procps nodejs npm strace libseccomp2 libc-l10n iproute2 util-linux e2fsprogs prometheus haproxy monit
+core_test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base python3 python3-etcd3 curl)  # `make test`
+test_packages=("${core_test_packages[@]}" nghttp2-client jq procps nodejs npm strace libseccomp2 libc-l10n iproute2 util-linux e2fsprogs prometheus haproxy monit
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-websocket python3-yaml groff-base ca-certificates)
 dist_packages=(binutils ca-certificates jq python3 python3-venv dpkg-dev debhelper mmdebstrap)
 long_test_packages=(buildah lintian postgresql systemd-container default-jdk-headless maven nftables)
@@ -40,6 +41,7 @@ case "${1:-build}" in
   quick) wanted=("${program_packages[@]}") ;;
   image) wanted=("${program_packages[@]}" ca-certificates) ;;
   build) wanted=("${build_packages[@]}") ;;
+  test-core) wanted=("${build_packages[@]}" "${core_test_packages[@]}") ;;
   test) wanted=("${build_packages[@]}" "${test_packages[@]}") ;;
   # All at once: a later installation could update the headers of libc while another step compiles.
   test-all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
@@ -53,7 +55,7 @@ case "${1:-build}" in
   fuzz) wanted=("${build_packages[@]}" "${fuzz_packages[@]}") ;;
   all) wanted=("${build_packages[@]}" "${test_packages[@]}" "${dist_packages[@]}" "${long_test_packages[@]}"
      "${lint_packages[@]}" "${profile_packages[@]}" "${fuzz_packages[@]}") ;;
-  *) echo "usage: $0 [library|quick|image|build|test|test-all|dist|lint|editor|go|profile|asan-ubsan|tsan|fuzz|all]" >&2; exit 2 ;;
+  *) echo "usage: $0 [library|quick|image|build|test-core|test|test-all|dist|lint|editor|go|profile|asan-ubsan|tsan|fuzz|all]" >&2; exit 2 ;;
 esac
 
 if [[ -n ${only_names:-} ]]; then

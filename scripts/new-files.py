@@ -44,6 +44,11 @@ def new_files(base: str) -> list[str]:
     return [path for path in present if path not in old and os.path.isfile(path) and not os.path.islink(path)]
 
 
+def changed_files(commit: str) -> set[str]:
+    untracked = git("ls-files", "-z", "--others", "--exclude-standard")
+    return {*untracked, *git("diff", "-z", "--name-only", "--no-renames", commit, "--")}
+
+
 def language(path: str) -> str | None:
     for name, suffixes in SUFFIXES.items():
         if path.endswith(suffixes):
@@ -57,11 +62,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("language", choices=SUFFIXES)
     parser.add_argument("--base", default=BASE, help="the commit whose files are old")
+    parser.add_argument("--changed-since", metavar="COMMIT", help="leave out the files that are the same in this commit")
     args = parser.parse_args()
     if subprocess.run(["git", "merge-base", "--is-ancestor", args.base, "HEAD"], check=False).returncode != 0:
         sys.exit(f"new-files: the history does not reach the commit {args.base}. In a shallow clone, run: git fetch --unshallow")
+    changed = changed_files(args.changed_since or args.base)
     for path in new_files(args.base):
-        if language(path) == args.language:
+        if path in changed and language(path) == args.language:
             print(path)
 
 

@@ -31,10 +31,12 @@ suppressions=$(realpath "$scripts/../cmake/tsan.supp")
 export TSAN_OPTIONS="log_path=$reports/report:log_exe_name=1:suppressions='$suppressions':second_deadlock_stack=1:history_size=7"
 
 status=0
-# A skipped part shows only in the output of a test, so ctest must keep all of it.
+# A skipped part shows only in the output of a test, and a failure at its end, so ctest must keep all of it.
 GTEST_OUTPUT=xml:$results/gtest/ ctest --test-dir "$build" --output-on-failure --no-tests=error -j "${SLOTS:-$((4 * $(nproc)))}" \
-  --output-junit "$results/ctest.xml" --test-output-size-passed 100000000 "$@" 2>&1 | tee "$results/ctest.log" || status=1
-sed -nE '/^[0-9]+% tests passed/,$p' "$results/ctest.log" > "$results/summary.txt"
+  --output-junit "$results/ctest.xml" --test-output-size-passed 100000000 --test-output-size-failed 100000000 "$@" 2>&1 |
+  tee "$results/ctest.log" || status=1
+# The last summary, because a failed test may have printed that of its own ctest.
+tac "$results/ctest.log" | sed -nE '0,/^[0-9]+% tests passed/p' | tac > "$results/summary.txt"
 
 for report in "$reports"/*; do
   grep -qsE '(ERROR|WARNING|FATAL): [A-Za-z]+Sanitizer|runtime error' "$report" || continue
@@ -46,5 +48,5 @@ done
 
 strict=()
 [[ ${CI:-} != true ]] || strict=(--allowed "$scripts/../.ci/allowed-skips.txt")
-"$scripts/check-skips.py" "$results" "${strict[@]}" || status=1
+"$scripts/check-skips.py" "$results" "${strict[@]}" | tee "$results/skips.txt" || status=1
 exit "$status"

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Runs clang-tidy, with the lock analysis, on the C++ files that scripts/new-files.py lists, or on the given files. A header is
-checked as part of a source file that includes it. Findings in other files do not count; compile errors do."""
+"""Runs clang-tidy, with the lock analysis, on the C++ files that scripts/new-files.py lists and that have changed since the last
+release, or on the given files. A header is checked as part of a source file that includes it. Findings in other files do not
+count; compile errors do."""
 import argparse
 import concurrent.futures
 import json
@@ -28,6 +29,12 @@ USING_DECLARATION = re.compile(r"^using [\w:]+;", re.MULTILINE)
 
 def lines_of(*command: str) -> list[str]:
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
+
+
+def last_release() -> str:
+    releases = pathlib.Path("tests/conformance/lib/kvd_releases.py").read_text(encoding="utf-8")
+    commits: list[str] = re.findall(r'^ +"[\d.]+": "(\w+)"', releases, re.MULTILINE)
+    return commits[-1]
 
 
 def configure() -> None:
@@ -104,6 +111,7 @@ def findings(group: list[str], files: set[str]) -> list[str]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("files", nargs="*", type=os.path.realpath)
+    parser.add_argument("--all", action="store_true", help="also the new files that have not changed")
     parser.add_argument("--configure-only", action="store_true", help="only write the compile commands, for an editor")
     args = parser.parse_args()
     os.chdir(pathlib.Path(__file__).resolve().parent.parent)
@@ -111,7 +119,8 @@ def main() -> None:
     configure()
     if args.configure_only:
         return
-    files = [os.path.relpath(path) for path in args.files] or lines_of("scripts/new-files.py", "c++")
+    selection = [] if args.all else ["--changed-since", last_release()]
+    files = [os.path.relpath(path) for path in args.files] or lines_of("scripts/new-files.py", "c++", *selection)
     groups = groups_of(units_for(files))
     checked = {os.path.realpath(path) for path in files}
     with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("JOBS") or os.cpu_count() or 1)) as pool:

@@ -266,6 +266,9 @@ endforeach()
 # They are about memory, which a sanitizer keeps.
 set_property(TEST conformance_scale conformance_floods_short APPEND PROPERTY LABELS unsanitized)
 
+kvd_core_tests(conformance_ etcdctl_matrix python_etcd3 bootstrap_static bootstrap_dns bootstrap_etcd_discovery tls kill_rounds
+  operators_walk backup_guide)
+
 kvd_busy_tests(6 conformance_ diff)
 kvd_busy_tests(3 conformance_ bad_input copied_directory migrate_short)
 kvd_busy_tests(2 conformance_ backup_drill_short floods_short kill_rounds kvctl_tools_short long_requests membership mishaps scale

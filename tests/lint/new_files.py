@@ -31,8 +31,8 @@ class NewFiles(unittest.TestCase):
         self.git("add", "--all")
         self.git("commit", "--message=change")
 
-    def listed(self, language="c++", folder="."):
-        return subprocess.run([SCRIPT, language, "--base", self.base], cwd=self.top / folder, env=ENVIRONMENT,
+    def listed(self, language="c++", folder=".", flags=()):
+        return subprocess.run([SCRIPT, language, "--base", self.base, *flags], cwd=self.top / folder, env=ENVIRONMENT,
                               capture_output=True, text=True, check=True).stdout.splitlines()
 
     def test_committed_staged_and_untracked_files_are_new(self):
@@ -66,6 +66,14 @@ class NewFiles(unittest.TestCase):
                     "module.py": "", "notes": "bash and python\n"})
         self.assertEqual(self.listed("shell"), ["lib.sh", "postinst", "run"])
         self.assertEqual(self.listed("python"), ["module.py", "tool"])
+
+    def test_changed_since_leaves_out_unchanged_and_old_files(self):
+        self.write({"same.cc": "a", "committed.cc": "b", "edited.cc": "c"})
+        self.commit()
+        self.write({"committed.cc": "d", "old.cc": "e"})
+        self.commit()
+        self.write({"edited.cc": "f", "untracked.cc": "g"})
+        self.assertEqual(self.listed(flags=["--changed-since=HEAD^"]), ["committed.cc", "edited.cc", "untracked.cc"])
 
     def test_javascript_and_go_are_listed(self):
         self.write({"page.js": "a", "package.json": "b", "writers.go": "c"})

@@ -46,6 +46,7 @@ add_test(NAME sim_operator_read_replicas COMMAND kvd-sim --operator --read-repli
 add_test(NAME sim_sickness COMMAND kvd-sim --sickness --seed=1 --seeds=200 --jobs=2)
 set_tests_properties(sim_sickness sim_read_replicas sim_operator_read_replicas PROPERTIES LABELS sim TIMEOUT 300)
 
+kvd_core_tests(sim_ smoke operator read_replicas operator_read_replicas sickness)
 kvd_busy_tests(3 sim_ smoke operator)
 
 add_test(NAME sim_minute COMMAND kvd-sim --minute)

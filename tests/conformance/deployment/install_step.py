@@ -1,4 +1,4 @@
-"""The install step of `make test` and `make test-all` on a Debian that systemd has booted. It enables and starts no service,
+"""The install step of the test targets on a Debian that systemd has booted. It enables and starts no service,
 and leaves the user's own services alone. Needs root, mmdebstrap, systemd-nspawn and a Debian mirror."""
 import ctypes
 import os

@@ -3,7 +3,7 @@
     run.py                                        each fault, at the leader and at a follower
     run.py --faults stall,hang --at leader --clients jetcd
     run.py --publish docs/guarantees.md           all faults; if they pass, writes the table of that page
-    run.py --short                                the round of `make test`"""
+    run.py --short                                the round of `make test-extra`"""
 import argparse
 import concurrent.futures
 import contextlib
