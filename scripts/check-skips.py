@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Lists what a run of scripts/run-tests.sh has skipped: whole tests, GoogleTest cases that are skipped or disabled, and parts
-of scripts, which print "skipped: REASON". With --allowed, the exit code is 1 if a skip is not in that file."""
+of scripts, which print "skipped: REASON". With --allowed, the exit code is 1 if a skip is not in that file.
+It also lists each check that has printed "gave up: WHAT", which fails nothing."""
 import argparse
 import pathlib
 import re
@@ -11,6 +12,7 @@ from xml.etree import ElementTree
 
 # The second form is the last line of Python's unittest.
 SKIPPED_PART = re.compile(r"\bskipped: (.*)|^OK \((.*skipped=\d+.*)\)$", re.MULTILINE)
+GAVE_UP = re.compile(r"\bgave up: (.*)")
 
 
 class Skip(NamedTuple):
@@ -56,6 +58,9 @@ def main() -> None:
     report = args.results / "ctest.xml"
     if not report.exists():
         sys.exit(f"check-skips: ctest has not written {report}")
+    for test in ElementTree.parse(report).iter("testcase"):
+        for what in GAVE_UP.findall(test.findtext("system-out", "")):
+            print(f"gave up: {test.attrib['name']}: {what}")
     skips = list(ctest_skips(report))
     for report in sorted(args.results.glob("gtest/*.xml")):
         skips += gtest_skips(report)

@@ -21,12 +21,21 @@ import shlex
 import subprocess
 import sys
 import time
+import zlib
 from collections.abc import Iterator
 from typing import NamedTuple
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 # They take hours, or write files of the repository.
-ONLY_FOR_A_RELEASE = ("dist", "release", "proof", "bench")
+ONLY_FOR_A_RELEASE = ("tidy", "search", "dist", "release", "proof", "bench")
+# The flags of kvd-sim for each mode. Each takes 5 to 15 minutes of CPU time.
+SIMULATIONS = {
+    "cluster": ["--seeds=3000"],
+    "operator": ["--seeds=5000", "--operator"],
+    "read_replicas": ["--seeds=1500", "--read-replicas"],
+    "operator_read_replicas": ["--seeds=3000", "--operator", "--read-replicas"],
+    "sickness": ["--seeds=10000", "--sickness"],
+}
 
 
 class Step(NamedTuple):
@@ -39,13 +48,25 @@ class Result(NamedTuple):
     outcome: str  # "passed", "FAILED", "unfinished" or "not run"
     seconds: int = 0
     commit: str = ""
+    gave_up: int = 0  # checks without a verdict
 
 
 def output(*command: str) -> str:
     return subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
-def all_steps(build: pathlib.Path, records: pathlib.Path) -> list[Step]:
+def search_steps(build: pathlib.Path, version: str) -> list[Step]:
+    # Each version has seeds of its own. They are not random, because a failed step must not pass by being repeated.
+    first_seed = zlib.crc32(version.encode()) * 100_000
+    simulate = [str(build / "bin" / "kvd-sim"), f"--seed={first_seed}", f"--jobs={os.cpu_count()}", "--keep-going"]
+    return [
+        *(Step("search", f"seeds_{mode}", [*simulate, *flags]) for mode, flags in SIMULATIONS.items()),
+        Step("search", "fuzzers", ["env", "FUZZERS=", "TIME=60", "tests/fuzz/run.sh"]),
+        Step("search", "mutants", ["env", "ONLY=", "tests/sim/mutants.sh"]),
+    ]
+
+
+def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[Step]:
     def tests(part: str, name: str, *selection: str) -> Step:
         return Step(part, name, ["scripts/run-tests.sh", str(build), *selection])
 
@@ -66,7 +87,9 @@ def all_steps(build: pathlib.Path, records: pathlib.Path) -> list[Step]:
         tests("short", "short", "-LE", "long"),
         *sorted((step for step in long_tests if step.part != "release"), key=lambda step: step.part),
         *(Step("sanitizers", preset, ["scripts/run-sanitizers.sh", preset]) for preset in ("asan-ubsan", "tsan")),
-        Step("dist", "dist", ["make", "dist"]),
+        Step("tidy", "tidy", ["scripts/tidy-new.py", "--all"]),
+        *search_steps(build, version),
+        Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),
         *(step for step in long_tests if step.part == "release"),
         Step("proof", "proof", proof),
         benchmark("kubernetes", "--seconds=60", "--fixed-rate-seconds=45"),
@@ -118,10 +141,12 @@ def run(step: Step, records: Records) -> None:
         environment = {**os.environ, "CI": "true", "RESULTS": f"results-{step.name}"}
         code = subprocess.run(step.command, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log,
                               stderr=subprocess.STDOUT, check=False).returncode
-    result = Result("passed" if code == 0 else "FAILED", round(time.monotonic() - start), commit)
+    lines = records.log(step).read_text(errors="replace").splitlines()
+    gave_up = sum(line.startswith("gave up: ") for line in lines)
+    result = Result("passed" if code == 0 else "FAILED", round(time.monotonic() - start), commit, gave_up)
     records.write(step, result)
     if code != 0:
-        print(*records.log(step).read_text(errors="replace").splitlines()[-40:], sep="\n")
+        print(*lines[-40:], sep="\n")
     print(f"=== {step.name}: {result.outcome} in {result.seconds} s", flush=True)
 
 
@@ -133,6 +158,9 @@ def summarize(steps: list[Step], records: Records) -> bool:
         passed = sum(result.outcome == "passed" for result in own)
         commits = " ".join(dict.fromkeys(result.commit for result in own if result.commit))
         print(f"{part:<13} {passed:>2} of {len(own):>2} passed {sum(result.seconds for result in own):>6} s  {commits}")
+    for step, result in results:
+        if result.gave_up:
+            print(f"checks that gave up in {step.name}: {result.gave_up}")
     missing = [f"{result.outcome}: {step.name}" for step, result in results if result.outcome != "passed"]
     print(*missing or ["each step has passed"], sep="\n")
     return not missing
@@ -152,7 +180,7 @@ def main() -> int:
         parser.error(f"{kvd} does not exist; run `make build etcd` first")
     version = output(str(kvd), "--version").partition("kvd Version: ")[2].split()[0]
     records = Records(build / "steps" / version)
-    steps = all_steps(build, records.directory)
+    steps = all_steps(build, records.directory, version)
     for name in args.names:
         if not any(name in (step.part, step.name) for step in steps):
             parser.error(f'there is no part or step "{name}"; the parts are: {" ".join(dict.fromkeys(s.part for s in steps))}')

@@ -97,3 +97,5 @@ class Scene:
         size = os.path.getsize(self.history) / 1e6
         assert result.returncode == 0, f"{self.name}: {result.stdout}{result.stderr}"
         step(f"{self.name}: {result.stdout.strip()} ({size:.1f} MB)")
+        if ", 0 operations checked generally" in result.stdout:
+            step(f"gave up: the search for a linearizable order in {self.name}")

@@ -18,7 +18,8 @@ class RunSteps(unittest.TestCase):
         self.build = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.build / "bin").mkdir()
         (self.build / "bin/kvd").symlink_to(KVD)
-        tests = {"first": ("one", "true"), "second": ("one", "test -e mended"), "skips": ("two", "echo skipped: no tool")}
+        tests = {"first": ("one", "true"), "second": ("one", "test -e mended"), "skips": ("two", "echo skipped: no tool"),
+                 "unsure": ("three", "echo gave up: this; echo gave up: that")}
         (self.build / "CTestTestfile.cmake").write_text("".join(
             f'add_test({name} sh -c "echo {name} >> ran; {command}")\n'
             f'set_tests_properties({name} PROPERTIES LABELS "long;part-{part}")\n' for name, (part, command) in tests.items()))
@@ -28,6 +29,7 @@ class RunSteps(unittest.TestCase):
         (self.build / "ran").write_text("")
         done = subprocess.run([ROOT / "scripts/run-steps.py", "--build-dir", self.build, *arguments], text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120, check=False)
+        self.output = done.stdout
         return done.returncode, (self.build / "ran").read_text().split(), done.stdout.splitlines()[-1]
 
     def test_missing_repeats_only_what_has_failed(self):
@@ -40,6 +42,22 @@ class RunSteps(unittest.TestCase):
 
     def test_skip_is_a_failure(self):
         self.assertEqual(self.steps("two"), (1, ["skips"], "FAILED: skips"))
+
+    def test_checks_that_give_up_are_counted(self):
+        self.assertEqual(self.steps("three"), (0, ["unsure"], "each step has passed"))
+        self.steps("--status", "three")
+        self.assertIn("checks that gave up in unsure: 2", self.output)
+
+    def test_seeds_repeat_within_a_version_and_differ_between_versions(self):
+        (self.build / "bin/kvd-sim").symlink_to("/bin/echo")
+        kvd, seeds = self.build / "bin/kvd", []
+        for version in ("1.0.0", "1.0.0", "1.0.1"):
+            kvd.unlink()
+            kvd.write_text(f"#!/bin/sh\necho kvd Version: {version}\n")
+            kvd.chmod(0o755)
+            self.steps("seeds_sickness")
+            seeds.append((self.build / "steps" / version / "seeds_sickness.log").read_text().split()[0])
+        self.assertTrue(seeds[0] == seeds[1] != seeds[2], seeds)
 
     def test_step_of_another_process_is_left_out(self):
         self.steps("--status", "one")

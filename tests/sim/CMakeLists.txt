@@ -55,11 +55,4 @@ set_tests_properties(sim_minute PROPERTIES LABELS "sim;unsanitized" TIMEOUT 120)
 add_test(NAME sim_regressions COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/regressions.sh)
 set_tests_properties(sim_regressions PROPERTIES LABELS "sim;lint" TIMEOUT 60)
 
-# The planted bugs that are found fastest. They need a build folder of their own, which the first run builds.
-if(NOT KVD_MUTANTS AND NOT KVD_SANITIZE)
-  add_test(NAME sim_mutants_quick COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/mutants.sh --quick)
-  set_tests_properties(sim_mutants_quick PROPERTIES LABELS sim TIMEOUT 1500)
-  kvd_long_tests(release sim_ mutants_quick)
-endif()
-
 kvd_allow_for_sanitizers()
