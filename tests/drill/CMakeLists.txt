@@ -56,6 +56,9 @@ add_test(NAME drill_disk_space_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT
 set_tests_properties(drill_disk_space_short PROPERTIES LABELS drill TIMEOUT 600 SKIP_RETURN_CODE 77)
 set_tests_properties(drill_disk_space_long PROPERTIES LABELS drill TIMEOUT 1800 SKIP_RETURN_CODE 77)
 kvd_long_tests(load drill_ disk_space_long)
+add_test(NAME drill_full_leader COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/full_leader.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_full_leader PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.
