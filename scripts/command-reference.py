@@ -27,6 +27,8 @@ def flag_table(flags: list[Flag]) -> Iterator[str]:
     yield "\n| flag | default | meaning |\n|---|---|---|"
     for flag in flags:
         default = flag.default.removeprefix("[").removeprefix("=").strip('"[]')
+        if "If not set:" in flag.text:  # the text has the default
+            default = ""
         yield f"| `{flag.name}` | {f'`{default}`' if default else ''} | {cell(flag.text)} |"
 
 

@@ -12,7 +12,6 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import guide, testing
 from lib.bootstrap import Process, Scratch, is_ok
 from lib.cluster import clean_environment, wait_until
-from lib.python_packages import PYTHON
 from lib.releases import ROOT
 
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
@@ -40,11 +39,7 @@ def reference(tool):
 
 
 def first_steps(environment, scratch):
-    with open(f"{scratch}/program.py", "w") as program:
-        program.write(re.search(r"```python\n(.*?)```", read("first-steps.md"), re.DOTALL)[1])
-    last = "# only one at a time"
-    guide.check("first-steps.md", environment, scratch,
-                replace=[guide.mortal("kvd --data-dir"), (last, f"{last}\n{PYTHON} program.py # hello")])
+    guide.check("first-steps.md", environment, scratch, replace=[guide.mortal("kvd --data-dir")])
 
 
 def members(environment, scratch):

@@ -176,7 +176,7 @@ def archive(args, cluster):
     now = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
     first.run(f"kvctl undo none --to-time {now} --from /mnt/backup/kvd --dry-run", code=1)  # waits until that time is archived
     first.run("kvctl del /what --prefix")
-    first.run(f"kvctl undo --prefix /what --to-time {now} --from /mnt/backup/kvd --yes", says="created 1")
+    first.run(page.take_block("kvctl undo", {"app/": "/what", "2026-12-17T04:00Z": now}), says="created 1")
     for job in ("30 * * * * root ", "0 * * * * root "):
         first.run(page.block(job).removeprefix(job).replace("\\%", "%").replace(" /backup/", " /mnt/backup/"),
                   ETCDCTL_ENDPOINTS=",".join(f"{machine.address}:2379" for machine in cluster))
