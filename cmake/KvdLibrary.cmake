@@ -3,8 +3,8 @@
 #   component embed    the library, its headers, and the files for find_package and pkg-config
 #   component python   the library inside the Python package (pyproject.toml)
 
-# Before 1.0, each minor version may change the C++ ABI.
-set(abi_version ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
+# The last release that has broken the binary interface. tests/conformance/library/library_abi.py tells when it must change.
+set(abi_version 0.5)
 set_target_properties(kvd_embed PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION ${abi_version}
   INSTALL_RPATH_USE_LINK_PATH ON)  # for libraries outside the system's folders, such as conda's
 

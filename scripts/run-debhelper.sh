@@ -30,9 +30,11 @@ dh_link
 dh_compress -X.md -X.json -X/docs/ -X/deploy/  # the pages link to these files
 dh_fixperms -X.sh
 if [[ -d debian/libkvd ]]; then
-  IFS=. read -r major minor _ <<< "$version"
-  # A package that is built against this one then refuses the next minor version, which has another soname.
-  dh_makeshlibs -V "libkvd (>= $version), libkvd (<< $major.$((minor + 1)))"
+  # A package that is built against this one takes each later release with the same soname.
+  soname=$(find debian/libkvd -type l -name 'libkvd.so.*' -printf %f)
+  abi=libkvd-abi-${soname#libkvd.so.}
+  echo "kvd:Abi=$abi" >> debian/libkvd.substvars
+  dh_makeshlibs -V "libkvd (>= $version), $abi"
   dh_shlibdeps -- --warnings=1
 fi
 dh_installdeb

@@ -7,7 +7,8 @@ from ctypes import CFUNCTYPE, POINTER, Structure, c_char_p, c_int, c_int64, c_si
 from typing import Any
 
 VERSION = "0.5.0"
-_ABI = VERSION.rpartition(".")[0]
+_MINOR = VERSION.rpartition(".")[0]
+_SONAME = "libkvd.so.0.5"  # as in cmake/KvdLibrary.cmake
 
 PENDING = -1
 FOREVER = 2**63 - 1
@@ -218,7 +219,7 @@ def _open() -> ctypes.CDLL:
         paths = [bundled]
     else:
         # The loader knows /usr/local/lib only after ldconfig.
-        paths = [f"libkvd.so.{_ABI}", f"/usr/local/lib/libkvd.so.{_ABI}"]
+        paths = [_SONAME, f"/usr/local/lib/{_SONAME}"]
     errors = []
     for path in paths:
         try:
@@ -228,14 +229,19 @@ def _open() -> ctypes.CDLL:
     raise ImportError(f"kvd cannot load its library: {'; '.join(errors)}. Install the package with pip, or set KVD_LIBRARY")
 
 
+def _major_and_minor(version: str) -> list[int]:
+    return [int(part) for part in version.split(".")[:2]]
+
+
 def _load() -> ctypes.CDLL:
     library = _open()
     version = "older than 0.3"
     if hasattr(library, "kvd_version"):
         library.kvd_version.restype = c_char_p
         version = library.kvd_version().decode()
-    if not version.startswith(_ABI + "."):
-        raise ImportError(f"the package kvd {VERSION} needs libkvd {_ABI}, but {library._name} is {version}")
+    # Later releases keep the C interface.
+    if not version[0].isdigit() or _major_and_minor(version) < _major_and_minor(VERSION):
+        raise ImportError(f"the package kvd {VERSION} needs libkvd {_MINOR} or newer, but {library._name} is {version}")
     calls = {names: [c_void_p, c_void_p, *arguments, c_int64] for names, arguments in _CALLS.items()}
     for names, (result, *arguments) in {**calls, **_FUNCTIONS}.items():
         for name in names.split():

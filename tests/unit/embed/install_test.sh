@@ -17,5 +17,6 @@ leaked=$(grep -E 'rocksdb::|kvd::(base|raft|net|server|storage)::' <<< "$symbols
 read -ra flags < <(PKG_CONFIG_PATH=$work/installed/lib/pkgconfig pkg-config --cflags --libs kvd)
 gcc -std=c99 -Wall -Wextra -Wpedantic -Werror -pthread "$source/tests/unit/embed/c_test.c" "${flags[@]}" -o "$work/c_test"
 LD_LIBRARY_PATH=$work/installed/lib "$work/c_test"
-version=$(PKG_CONFIG_PATH=$work/installed/lib/pkgconfig pkg-config --modversion kvd)
-readelf -d "$work/c_test" | grep -F "[libkvd.so.${version%.*}]" > /dev/null || { echo "the soname lacks the minor version"; exit 1; }
+# The Python package finds an installed library by its soname.
+soname=$(readelf -d "$work/c_test" | grep -o 'libkvd[.]so[.0-9]*')
+grep -qF "\"$soname\"" "$source/python/kvd/_library.py" || { echo "the Python package does not load $soname"; exit 1; }
