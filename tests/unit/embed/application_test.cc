@@ -22,6 +22,15 @@ TEST(SharedStore, TheLastOneThatIsOpenServes) {
   }
 }
 
+TEST(Result, Temporary_OutlivesALoopOverItsValue) {
+  using Values = std::vector<std::shared_ptr<int>>;
+  const auto counted = std::make_shared<int>();
+  const auto list = [&] { return kvd::Result<Values>(Values{counted}); };
+  int64_t owners = 0;
+  for ([[maybe_unused]] const auto& value : *list()) owners = counted.use_count();
+  EXPECT_EQ(owners, 2);
+}
+
 TEST(Growing, AMemberJoinsAndLeavesWithItsLock) {
   const auto first = Must(kvd::Member::Start({.peer_url = "127.0.0.1:0"}));
   const auto second = Must(kvd::Member::Start(
