@@ -82,8 +82,9 @@ class KVD_API Mirror {
   // The keys with this prefix, and their revision.
   virtual Page List(std::string_view prefix = {}) const = 0;
   virtual int64_t revision() const = 0;
-  // OK while the mirror follows a member that has a leader. kUnavailable while it looks for one. After any
-  // other error it changes no more. A member that hangs is noticed within about 15 seconds.
+  // OK while the mirror follows a member that has a leader. kUnavailable while it looks for one, and while it
+  // pauses because 8 MiB of changes wait for `on_change`. After any other error it changes no more.
+  // A member that hangs is noticed within about 15 seconds.
   virtual Status status() const = 0;
   // Waits until revision() is at least `wanted`, for example to read what this program has written.
   Status Reach(int64_t wanted, const CallOptions& options = {}) { return ReachAsync(wanted, options).Get(); }

@@ -87,7 +87,11 @@ class Mirroring final : public Activity {
   const MirroredKeys& keys() const { return keys_; }
   Status status() const {
     const std::lock_guard lock(status_mutex_);
-    return status_;
+    if (!status_.ok() || !is_paused_) return status_;
+    return {
+        Code::kUnavailable,
+        "the mirror is paused until on_change has caught up; a callback of this client blocks or is slow, so "
+        "move its work to another thread"};
   }
   Future<Status> Reach(int64_t wanted, const CallOptions& options) {
     const Promise<Status> promise(connection_->callbacks());
@@ -111,8 +115,9 @@ class Mirroring final : public Activity {
   }
 
  private:
-  // The watch pauses while so many calls of on_change wait.
+  // The watch pauses when the waiting calls of on_change reach both limits. The first call alone can have any size.
   static constexpr size_t kMostCallbacks = 64;
+  static constexpr size_t kMostBytes = size_t{8} << 20;
 
   struct Waiter {
     Promise<Status> promise;
@@ -135,17 +140,28 @@ class Mirroring final : public Activity {
     follower_->WantProgress(!waiters_.empty());
   }
   void Announce(Changes changes) {
-    if (++callbacks_ == kMostCallbacks) follower_->SetPaused(true);
-    connection_->callbacks()->Run([self = Self<Mirroring>(), announced = std::move(changes)] {
+    size_t bytes = 0;
+    for (const Change& change : changes.events) {
+      bytes += sizeof change + change.kv.key.size() + change.kv.value.size();
+      if (change.previous) bytes += change.previous->key.size() + change.previous->value.size();
+    }
+    callback_bytes_ += bytes;
+    if (++callbacks_ >= kMostCallbacks && callback_bytes_ >= kMostBytes) SetPaused(true);
+    connection_->callbacks()->Run([self = Self<Mirroring>(), announced = std::move(changes), bytes] {
       const std::lock_guard lock(self->callback_mutex_);
       self->is_in_callback_ = true;
       if (!self->is_closed_) self->on_change_(announced);
       self->is_in_callback_ = false;
       if (self->is_closed_) self->on_change_ = nullptr;
-      self->Post([mirror = self.get()] {
-        if (--mirror->callbacks_ == 0) mirror->follower_->SetPaused(false);
+      self->Post([mirror = self.get(), bytes] {
+        mirror->callback_bytes_ -= bytes;
+        if (--mirror->callbacks_ == 0) mirror->SetPaused(false);
       });
     });
+  }
+  void SetPaused(bool paused) {
+    is_paused_ = paused;
+    follower_->SetPaused(paused);
   }
   // What on_change has captured may block in its destructor, so the loop must not destroy it.
   void DropCallbackLater() {
@@ -162,7 +178,8 @@ class Mirroring final : public Activity {
     const auto give_up = [self = Self<Mirroring>(), place, promise](const Status& why) {
       self->waiters_.erase(place);
       if (!self->has_ended()) self->follower_->WantProgress(!self->waiters_.empty());
-      promise.Set(why);
+      const Status cause = why.code() == Code::kDeadlineExceeded ? self->status() : Status();
+      promise.Set(cause.ok() ? why : Status(why.code(), why.message() + ": " + cause.message()));
     };
     waiters_.emplace(place, Waiter{promise, connection_->waits().Begin(limit, give_up)});
     follower_->WantProgress(true);
@@ -193,11 +210,13 @@ class Mirroring final : public Activity {
   std::function<void(const Changes&)> on_change_;
   bool is_in_callback_ = false;
   std::atomic<bool> is_closed_{false};
+  std::atomic<bool> is_paused_{false};
 
   // For the loop.
   StartPromise<Started> started_{*connection_};
   std::unique_ptr<Follower> follower_;
   size_t callbacks_ = 0;
+  size_t callback_bytes_ = 0;
   std::map<std::pair<int64_t, uint64_t>, Waiter> waiters_;  // by the revision that they want
   uint64_t waiter_count_ = 0;
 };
