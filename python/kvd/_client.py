@@ -12,10 +12,11 @@ from ._arguments import Data, Path, check_callable, to_bytes
 from ._attempt import schedule
 from ._call import Call
 from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
-from ._errors import Error
+from ._errors import Error, NotFoundError
 from ._mirror import NO_DEFAULT, item_or_value
 from ._objects import Attempt, Claim, Closing, Lease, Mirror, Observer, Scan, Watch
 from ._options import LeaseLike, StoreOptions
+from ._ttl_leases import TtlLease
 from ._txn import Get, Put, missing
 from ._values import Item, Page
 
@@ -88,10 +89,21 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
             timeout: float | None = None) -> int:
         """Returns the store's new revision. With a lease, the key is deleted when that ends.
 
-        With `ttl` the key gets a lease of its own for so many seconds. That takes two calls, each with the timeout.
+        With `ttl` the key is deleted after so many seconds, or slightly later. It shares a lease with other such keys, so do not
+        revoke or renew that. A new lease takes a further call with the same timeout.
         """
         if ttl is not None:
-            lease = _operations.lease_for_put(self, key, value, lease, ttl, timeout).result().id
+            try:
+                return self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
+            except NotFoundError:  # the lease was revoked, or the store was restored
+                self._connection.ttl_leases.clear()
+            return self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
+        return _operations.put(self, key, value, lease=lease, timeout=timeout).result()
+
+    def _put_expiring(self, key: Data, value: Data, lease: TtlLease, timeout: float | None) -> int:
+        if not lease.is_granted:
+            with lease.granting() as ttl:
+                _operations.grant_lease(self, ttl, lease.id, timeout=timeout).result()
         return _operations.put(self, key, value, lease=lease, timeout=timeout).result()
 
     def transact(self, body: Callable[[Attempt], T], *, timeout: float | None = None) -> T:

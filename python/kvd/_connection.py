@@ -18,8 +18,9 @@ from ._arguments import Data, Path, c_bytes, c_path, c_text, c_texts, check_call
 from ._call import Call
 from ._errors import ClosedError, Error, error_of
 from ._library import lib
-from ._options import MemberOptions, c_tls, member_options
+from ._options import MemberOptions, StartOptions, c_tls, member_options
 from ._process import Handle
+from ._ttl_leases import TtlLeases
 from ._values import LeaderChange, Tls
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ class Connection:
         self._client: Handle | None = client
         self._member = member
         self.timeout = timeout
+        self.ttl_leases = TtlLeases()
         self._timeout_ms = milliseconds(timeout)
         self._lock = threading.RLock()
         self._closing = threading.RLock()
@@ -211,8 +213,18 @@ def start(directory: Path | None, flags: Iterable[str], kind: type[Base], *, tim
     return Call(lib.kvd_start_member_with(settings, more, start_ms), started, lib.kvd_take_member)
 
 
+def _closed_member(directory: Path, flags: Iterable[str], timeout: float | None,
+                   options: StartOptions) -> tuple[c.MemberOptions, c.MoreOptions, int]:
+    """The structs and the milliseconds for a recovery, which takes the options of the member's start."""
+    if "data_dir" in options:
+        raise TypeError("directory and data_dir are the same option")
+    only_for_start = StartOptions.__annotations__.keys() - MemberOptions.__annotations__.keys()
+    rest: dict[str, Any] = {name: value for name, value in options.items() if name not in only_for_start}
+    return *member_options(directory, flags, **rest), milliseconds(options.get("start_timeout") if timeout is None else timeout)
+
+
 def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_revision: int | None = None,
-            skip_hash_check: bool = False, timeout: float | None = None, **options: Unpack[MemberOptions]) -> Call[int]:
+            skip_hash_check: bool = False, timeout: float | None = None, **options: Unpack[StartOptions]) -> Call[int]:
     """Makes a data directory from a backup, and returns its revision. A Store with the same options then runs it.
 
     Without `cluster`, restore one member, as with `recover`. With `cluster`, restore each member. Their revision is then raised
@@ -221,34 +233,36 @@ def restore(snapshot: Path, directory: Path, flags: Iterable[str] = (), *, bump_
     """
     if bump_revision is not None and integer(bump_revision, "bump_revision") < 0:
         raise ValueError("bump_revision must not be negative")
-    arguments = (c_path(snapshot, "snapshot"), member_options(directory, flags, **options)[0],
-                 -1 if bump_revision is None else bump_revision, bool(skip_hash_check), milliseconds(timeout))
+    settings, _, limit = _closed_member(directory, flags, timeout, options)
+    arguments = (c_path(snapshot, "snapshot"), settings, -1 if bump_revision is None else bump_revision,
+                 bool(skip_hash_check), limit)
     _process.before_open()
     return Call(lib.kvd_restore(*arguments), _responses.revision)
 
 
 def failover(directory: Path, flags: Iterable[str] = (), *, timeout: float | None = None,
-             **options: Unpack[MemberOptions]) -> Call[int]:
+             **options: Unpack[StartOptions]) -> Call[int]:
     """After the loss of a majority, makes a closed member the only voter. A Store with the same options then runs it.
 
     Returns the last revision of its data; later writes are dropped. It fails while a majority responds.
     """
-    arguments = (*member_options(directory, flags, **options), milliseconds(timeout))
+    arguments = _closed_member(directory, flags, timeout, options)
     _process.before_open()
     return Call(lib.kvd_fail_over(*arguments), _responses.revision)
 
 
 def recover(source: Path, directory: Path, flags: Iterable[str] = (), *, to_revision: int | None = None,
             to_time: str | None = None, timeline: str | None = None, timeout: float | None = None,
-            **options: Unpack[MemberOptions]) -> Call[int]:
+            **options: Unpack[StartOptions]) -> Call[int]:
     """As `failover`, but with the data of a backup file, or of the archive at a URL. The old data stay in the directory.
 
     `to_time` is like "2026-12-17T04:00:30Z". Without it and `to_revision`, the call fails if the old data are newer than
     the archive.
     """
-    arguments = (c_path(source, "source"), *member_options(directory, flags, **options),
+    settings, more, limit = _closed_member(directory, flags, timeout, options)
+    arguments = (c_path(source, "source"), settings, more,
                  0 if to_revision is None else integer(to_revision, "to_revision", 1), c_text(to_time, "to_time"),
-                 c_text(timeline, "timeline"), milliseconds(timeout))
+                 c_text(timeline, "timeline"), limit)
     _process.before_open()
     return Call(lib.kvd_recover(*arguments), _responses.revision)
 

@@ -58,12 +58,15 @@ class MemberOptions(TypedDict, total=False):
     password: str | None
 
 
-class StoreOptions(MemberOptions, total=False):
-    timeout: float
+class StartOptions(MemberOptions, total=False):
     start_timeout: float | None
     on_end: Callable[[Error | None], object] | None
     on_leader: Callable[[LeaderChange], object] | None
     wait: bool
+
+
+class StoreOptions(StartOptions, total=False):
+    timeout: float
     data_dir: Path | None
 
 

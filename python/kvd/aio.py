@@ -20,9 +20,11 @@ from ._arguments import Data, Path, check_callable, wrong_type
 from ._attempt import schedule
 from ._call import Call
 from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
+from ._errors import NotFoundError
 from ._loop import C, Opening
 from ._mirror import NO_DEFAULT, item_or_value
 from ._options import LeaseLike, StoreOptions
+from ._ttl_leases import TtlLease
 from ._values import Item
 
 if TYPE_CHECKING:
@@ -93,10 +95,21 @@ class Client(Base):
                   timeout: float | None = None) -> int:
         """Returns the store's new revision. With a lease, the key is deleted when that ends.
 
-        With `ttl` the key gets a lease of its own for so many seconds. That takes two calls, each with the timeout.
+        With `ttl` the key is deleted after so many seconds, or slightly later. It shares a lease with other such keys, so do not
+        revoke or renew that. A new lease takes a further call with the same timeout.
         """
         if ttl is not None:
-            lease = (await _loop.result(_operations.lease_for_put(self, key, value, lease, ttl, timeout))).id
+            try:
+                return await self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
+            except NotFoundError:  # the lease was revoked, or the store was restored
+                self._connection.ttl_leases.clear()
+            return await self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
+        return await _loop.result(_operations.put(self, key, value, lease=lease, timeout=timeout))
+
+    async def _put_expiring(self, key: Data, value: Data, lease: TtlLease, timeout: float | None) -> int:
+        if not lease.is_granted:
+            with lease.granting() as ttl:
+                await _loop.result(_operations.grant_lease(self, ttl, lease.id, timeout=timeout))
         return await _loop.result(_operations.put(self, key, value, lease=lease, timeout=timeout))
 
     async def transact(self, body: Callable[[Attempt], Awaitable[T]], *, timeout: float | None = None) -> T:
