@@ -6,6 +6,8 @@ import queue
 import subprocess
 import sys
 import tempfile
+import threading
+import time
 import unittest
 
 from test_api import ROOT, WAIT, free_url
@@ -47,6 +49,71 @@ class MistakeTest(unittest.TestCase):
         store["k"] = "2"
         self.assertEqual(len(store.members()), 1)
 
+    def test_a_store_in_memory_admits_no_voter(self):
+        store = self.store(None, peer_url=free_url())
+        guest = self.store(None, peer_url=free_url(), join=[store.peer_url])
+        for member in (store, guest):
+            self.assertRaisesRegex(kvd.FailedPreconditionError, "is in memory", self.store, peer_url=free_url(),
+                                   join=[member.peer_url])
+        self.assertEqual([member.client_urls for member in store.members()], [[], []])
+
+    def test_a_new_address_is_registered(self):
+        first = self.store("a", peer_url=free_url())
+        for name, flags in (("replica", ["--read-replica"]), ("voter", [])):
+            options = {"name": name, "flags": flags, "join": [first.peer_url]}
+            self.store(name, peer_url=free_url(), **options).close()
+            moved = self.store(name, peer_url=free_url(), **options)
+            moved["k"] = name
+            self.assertIn(([moved.peer_url], bool(flags)), [(one.peer_urls, one.is_learner) for one in first.members()])
+        registered = moved.peer_url
+        moved.close()
+        flags = ["--listen-peer-urls=" + registered]
+        self.store("voter", flags=flags, peer_url=registered.replace("127.0.0.1", "0.0.0.0"))
+        self.assertIn([registered], [one.peer_urls for one in first.members()])
+
+    def test_a_founder_at_a_wildcard_address_is_named(self):
+        url = free_url().replace("127.0.0.1", "127.0.0.2")
+        self.store("a", flags=["--listen-peer-urls=" + url], peer_url=url.replace("127.0.0.2", "0.0.0.0"))
+        self.assertRaisesRegex(kvd.Error, "advertises http://0.0.0.0", self.store, peer_url=free_url(), join=[url])
+
+    def test_a_new_address_in_cluster_is_registered(self):
+        cluster = {"a": free_url(), "b": free_url()}
+        first = self.store("a", name="a", cluster=cluster, wait=False)
+        self.store("b", name="b", cluster=cluster).close()
+        cluster["b"] = free_url()
+        self.store("b", name="b", cluster=cluster)
+        self.assertIn([cluster["b"]], [one.peer_urls for one in first.members()])
+
+    def test_calls_without_a_leader_name_the_cause_and_have_no_effect(self):
+        url, changes = free_url(), queue.SimpleQueue()
+        store = self.store("a", peer_url=free_url(), on_leader=changes.put)
+        self.store("b", peer_url=url, join=[store.peer_url]).close()
+        while store.status().leader_id:
+            changes.get(timeout=WAIT)
+        for call, *arguments in ((store.get, "k"), (store.put, "k", "v"), (store.acquire, "door")):
+            with self.assertRaisesRegex(kvd.UnavailableError, f"no leader.*{url} is not connected.*kvd.failover") as raised:
+                call(*arguments, timeout=1)
+            self.assertFalse(raised.exception.outcome_unknown)
+        self.store("b", peer_url=url, wait=False)
+        store["later"] = "v"
+        self.assertEqual(list(store), [b"later"])
+
+    def test_a_mirror_behind_a_blocked_callback_is_current_or_says_so(self):
+        store, go_on = self.store(None), threading.Event()
+        mirror = store.mirror("k", on_change=lambda changes: go_on.wait(4 * WAIT))
+        self.addCleanup(go_on.set)
+        mirror.reach([store.put("k", str(i)) for i in range(200)][-1])
+        mirror.check()
+        with self.assertRaisesRegex(kvd.UnavailableError, "on_change"):
+            for _ in range(20):
+                mirror.reach(store.put("k", bytes(1 << 20)))
+                mirror.check()
+        revision = store.put("k", "")
+        self.assertRaisesRegex(TimeoutError, "on_change", mirror.reach, revision + 1, timeout=0.1)
+        go_on.set()
+        mirror.reach(store.put("k", "last"))
+        mirror.check()
+
     def test_a_dead_learner_is_named_and_then_makes_way(self):
         store, dead, url = self.store(peer_url=free_url()), free_url(), free_url()
         store.add_member([dead], learner=True)
@@ -78,7 +145,7 @@ class MistakeTest(unittest.TestCase):
     def test_no_process_gets_less_than_it_asks_for(self):
         with self.store(shared=True, sync=False):
             for name, options in (("sync", {}), ("client_url", {"sync": False, "client_url": free_url()}),
-                                  ("--max-txn-ops", {"sync": False, "flags": ["--max-txn-ops", "500"]})):
+                                  ("--bcrypt-cost", {"sync": False, "flags": ["--bcrypt-cost", "12"]})):
                 self.assertRaisesRegex(kvd.FailedPreconditionError, "option " + name, self.store, shared=True, **options)
         url = free_url()
         serving = self.store(shared=True, client_url=url)
@@ -88,6 +155,29 @@ class MistakeTest(unittest.TestCase):
         self.assertEqual(self.enterContext(kvd.connect(url, timeout=WAIT))["k"], b"1")
         demanding.close()
         self.assertEqual(modest["k"], b"1")
+
+    def test_tuning_keeps_no_process_out_and_returns_after_a_script(self):
+        script = self.store(shared=True)
+        application = self.store(shared=True, history_revisions=2, flags=["--max-txn-ops", "3"])
+        four = [kvd.Put(key, "") for key in "abcd"]
+        first, *_ = [application.txn(then=four).revision for _ in range(10)]
+        script.close()
+        self.assertRaisesRegex(kvd.InvalidArgumentError, "too many operations", application.txn, then=four)
+        with self.assertRaises(kvd.CompactedError):
+            for _ in range(10 * WAIT):
+                application.get("a", revision=first)
+                time.sleep(0.1)
+        # Each has tuning that the other lacks.
+        others = [self.store(shared=True, history_revisions=5), self.store(shared=True, quota_bytes=1 << 30)]
+        application.close()
+        self.assertTrue(all(other.txn(then=four) for other in others))
+
+    def test_a_recovery_takes_the_options_of_the_start(self):
+        options = {"start_timeout": 2 * WAIT, "on_end": print, "wait": True}
+        self.store(None).snapshot(backup := self.directory / "backup")
+        self.assertRaises(TimeoutError, kvd.restore, backup, self.directory / "data", start_timeout=0)
+        kvd.restore(backup, self.directory / "data", **options)
+        self.assertEqual(len(self.store(**options)), 0)
 
     def test_a_failed_takeover_is_repeated(self):
         ends, lock = queue.SimpleQueue(), self.directory / "data/member/wal/lock"
@@ -105,8 +195,13 @@ class MistakeTest(unittest.TestCase):
         self.store(shared=True).close()
         for path in (self.directory / "data", *(self.directory / "data").rglob("*")):
             os.chown(path, NOBODY, NOBODY)
-        self.assertRaisesRegex(kvd.FailedPreconditionError, "belongs to another user", self.store, shared=True)
+        for shared in (True, False):
+            self.assertRaisesRegex(kvd.FailedPreconditionError, "belongs to another user", self.store, shared=shared)
+        self.assertRaisesRegex(kvd.FailedPreconditionError, "belongs to another user", kvd.failover, self.directory / "data")
         self.assertEqual({path.stat().st_uid for path in (self.directory / "data").rglob("*")}, {NOBODY})
+        self.store(None).snapshot(self.directory / "backup")
+        kvd.recover(self.directory / "backup", self.directory / "data")
+        self.assertEqual({path.stat().st_uid for path in (self.directory / "data/member").rglob("*")}, {NOBODY})
 
     def test_an_open_peer_port_is_warned_of(self):
         for host, warns in (("127.0.0.1", False), ("0.0.0.0", True)):
@@ -126,3 +221,21 @@ class MistakeTest(unittest.TestCase):
         self.assertRaises(ValueError, store.put, "k", "v", ttl=0)
         self.assertRaises(TypeError, store.put, "k", None, ttl=600)
         self.assertEqual(store.list_leases(), [store.get("long").lease])
+
+    def test_puts_with_a_ttl_share_leases_that_last_long_enough(self):
+        store, day = self.store(None), 86400
+
+        async def at_once():
+            await asyncio.gather(*(kvd.aio.wrap(store).put(str(i), "", ttl=day) for i in range(100)))
+
+        asyncio.run(at_once())
+        for _ in range(100):
+            store.put("k", "", ttl=day)
+        self.assertLess(len(store.list_leases()), 10)
+        for ttl in (day, 600, 2 * day):
+            store.put("k", "", ttl=ttl)
+            self.assertIn(store.describe_lease(store.get("k").lease).ttl, range(ttl, ttl + 61))
+        for put in (store.put, lambda *given, ttl: asyncio.run(kvd.aio.wrap(store).put(*given, ttl=ttl))):
+            store.revoke_lease(store.get("k").lease)
+            put("k", "again", ttl=2 * day)
+        self.assertEqual(store["k"], b"again")

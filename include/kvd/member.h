@@ -102,12 +102,12 @@ class KVD_API Member {
     std::chrono::milliseconds start_timeout = kForever;
     std::stop_token stop = {};
 
-    // Any number of processes may open `data_dir`, all with the same options. One runs the member, the others call it through
+    // Any number of processes may open `data_dir`. One runs the member with its own options, the others call it through
     // `data_dir`/shared/socket, and one of them takes over when it ends. Start fails with kFailedPrecondition if the
-    // serving process lacks an option of this one.
+    // serving process lacks an option of this one for durability, addresses or security.
     bool shared = false;
     // Peer URLs of running members that have no `cluster`. Without data, this member joins them. Needs `peer_url`,
-    // and their `cluster_token`. A member in memory gets no vote.
+    // and their `cluster_token`. A member in memory gets no vote, and a store in memory admits only such members.
     std::vector<std::string> join_urls = {};
     // false: Start does not wait for a majority; see WaitReady. A member without data still waits until it is admitted.
     bool wait = true;

@@ -25,7 +25,7 @@ target_compile_features(kvd_embed INTERFACE cxx_std_20)
 target_include_directories(kvd_embed
   PUBLIC $<BUILD_INTERFACE:${kvd_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>
   PRIVATE ${kvd_BINARY_DIR}/rooms/embed)
-target_link_libraries(kvd_embed PRIVATE kvd_warnings kvd_base kvd_client kvd_net kvd_proto kvd_server_config
+target_link_libraries(kvd_embed PRIVATE kvd_warnings kvd_base kvd_client kvd_net kvd_proto kvd_server_bootstrap kvd_server_config
   kvd_server_disk kvd_server_member kvd_server_recovery kvd_server_restore kvd_storage_image kvd_wal gRPC::grpc++ absl::cleanup
   absl::status absl::statusor absl::synchronization)
 # Name lookups and starts run on detached threads, so the library stays loaded after dlclose.

@@ -18,6 +18,7 @@
 #include "net/grpc_call.h"
 #include "net/grpc_wire.h"
 #include "net/method_table.h"
+#include "server/member/member_server.h"
 
 namespace kvd::embed {
 namespace {
@@ -25,6 +26,12 @@ namespace {
 // Without a copy if the message has one piece.
 std::string BytesOf(net::Message message) {
   return message.pieces().empty() ? message.TakeHead() : message.Join();
+}
+
+Status CheckLeader(const server::MemberServer& member) {
+  const std::string cause = member.ReportNoLeader();
+  if (cause.empty()) return {};
+  return {Code::kUnavailable, StatusOf(Error::kNoLeader).message() + "; " + cause};
 }
 
 // What both kinds of calls tell the services. Call is net::UnaryCall::State or net::StreamCall.
@@ -64,13 +71,14 @@ class LocalCall : public Call {
 class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
                              public std::enable_shared_from_this<LocalUnaryCall> {
  public:
-  LocalUnaryCall(const net::MethodTable& methods, const net::GrpcMethod& entry,
+  LocalUnaryCall(const server::MemberServer& member, const net::GrpcMethod& entry,
                  std::shared_ptr<CallExecutor> runner, base::Nanos begun, Request&& given, Reply&& reply)
       : LocalCall(
             entry, *runner, std::move(given.token),
             given.limit.deadline == Time::max() ? base::Nanos::max() : begun + (given.limit.deadline - Now()),
             /*needs_leader=*/false),
-        methods_(methods),
+        member_(member),
+        methods_(member.methods()),
         runner_(std::move(runner)),
         begun_(begun),
         request_(std::move(given)),
@@ -149,7 +157,16 @@ class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
       methods_.ReportEnd({method_, *this, request(), static_cast<net::StatusCode>(status.code()),
                           executor_.clock().Monotonic() - begun_, response.size()});
     }
-    reply(WithAdviceOnSpace(AfterSending(request_.method, std::move(status))), std::move(response));
+    reply(WithAdviceOnSpace(WithCause(AfterSending(request_.method, std::move(status)))),
+          std::move(response));
+  }
+  Status WithCause(Status status) const {
+    if (status.ok() || (status.code() != Code::kDeadlineExceeded && ErrorOf(status) != Error::kTimeout))
+      return status;
+    Status led = CheckLeader(member_);
+    if (led.ok()) return status;
+    if (request_.method.kind == Method::Kind::kRepeatable) return led;
+    return {status.code(), status.message() + "; " + led.message(), status.outcome_unknown()};
   }
   void EndParts(Status status) {
     parts_ended_ = true;
@@ -160,6 +177,7 @@ class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
     if (const auto writer = std::exchange(writer_, nullptr)) writer->OnClosed();
   }
 
+  const server::MemberServer& member_;
   const net::MethodTable& methods_;
   const std::shared_ptr<CallExecutor> runner_;
   const base::Nanos begun_;
@@ -340,21 +358,26 @@ void LocalTransport::Unary(Request request, Reply reply) {
     lock.unlock();
     return reply(std::move(refused), "");
   }
-  const net::GrpcMethod& entry = EntryOf(methods_, request.method.name);
+  const net::GrpcMethod& entry = EntryOf(member_.methods(), request.method.name);
   auto runner = std::make_shared<CallExecutor>(loop_);
   base::Executor* lends = &writer_;
   if (BlockingWrite::TakeThread(syncs_)) lends = runner.get();
-  std::make_shared<LocalUnaryCall>(methods_, entry, std::move(runner), loop_.clock().Monotonic(),
+  std::make_shared<LocalUnaryCall>(member_, entry, std::move(runner), loop_.clock().Monotonic(),
                                    std::move(request), std::move(reply))
       ->Start(calls_, *lends);
 }
 
 std::unique_ptr<Stream> LocalTransport::Open(StreamRequest request, StreamEvents events) {
-  auto stream =
-      std::make_shared<LocalStream>(EntryOf(methods_, request.method), loop_, request, std::move(events));
+  auto stream = std::make_shared<LocalStream>(EntryOf(member_.methods(), request.method), loop_, request,
+                                              std::move(events));
   loop_.Post(
       [stream, first = std::move(request.first_message)]() mutable { stream->Start(std::move(first)); });
   return std::make_unique<LocalStreamHandle>(std::move(stream), streams_);
+}
+
+Status LocalTransport::Reachability(const std::string& /*endpoint*/) {
+  const std::shared_lock lock(mutex_);
+  return refusal_.ok() ? CheckLeader(member_) : Status();
 }
 
 void LocalTransport::Refuse(const Status& why) {

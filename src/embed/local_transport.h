@@ -1,6 +1,6 @@
 // Calls the services of a member in this process, without a socket and without gRPC's framing.
 //
-// Ownership: borrows the member's method table and the loop. Before the member stops, the client is closed or End is
+// Ownership: borrows the member and the loop. Before the member stops, the client is closed or End is
 // called. This object is destroyed after the member and the loop have stopped.
 #pragma once
 
@@ -13,8 +13,8 @@
 #include "embed/member_loop.h"
 #include "embed/write_thread.h"
 
-namespace kvd::net {
-class MethodTable;
+namespace kvd::server {
+class MemberServer;
 }
 
 namespace kvd::embed {
@@ -25,11 +25,13 @@ Status WithAdviceOnSpace(Status status);
 class LocalTransport final : public Transport {
  public:
   // The loop takes the place of a connection's I/O thread. `syncs`: the member waits for its disk.
-  LocalTransport(const net::MethodTable& methods, bool syncs, base::Executor& loop)
-      : methods_(methods), syncs_(syncs), loop_(loop) {}
+  LocalTransport(const server::MemberServer& member, bool syncs, base::Executor& loop)
+      : member_(member), syncs_(syncs), loop_(loop) {}
 
   void Unary(Request request, Reply reply) override;
   std::unique_ptr<Stream> Open(StreamRequest request, StreamEvents events) override;
+  // kUnavailable while the member has no leader. Any thread.
+  Status Reachability(const std::string& endpoint) override;
   void Refuse(const Status& why) override;
   // Waits for the write that runs on this transport's thread, and so for the disk. To be called after Refuse, and
   // before the member stops.
@@ -39,7 +41,7 @@ class LocalTransport final : public Transport {
   void End(const Status& why);
 
  private:
-  const net::MethodTable& methods_;
+  const server::MemberServer& member_;
   const bool syncs_;
   MemberLoop loop_;
   Waits calls_{loop_};

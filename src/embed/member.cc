@@ -49,6 +49,8 @@ using Stage = MemberEvents::Stage;
 
 constexpr int kDescriptorsToStart = 32;
 constexpr std::chrono::milliseconds kMemberPoll{25};
+// In a takeover, of a process with more tuning than this one.
+constexpr std::chrono::seconds kHeadStart{1};
 constexpr std::chrono::seconds kQuietWait{
     6};  // longer than an election, or a change of the membership, usually takes
 
@@ -88,8 +90,7 @@ class MemberImpl final : public Member {
 
   Status Start(Options settings, const Limit& limit) {
     MakeClient(settings);
-    if (Status asked = shared_ ? shared_->Ask(SharedDir(config_.config) + "/options", limit) : Status();
-        !asked.ok())
+    if (Status asked = shared_ ? shared_->Ask(SharedDir(config_.config), limit) : Status(); !asked.ok())
       return asked;
     Result<bool> serves = TryToServe(limit);
     // A process that is killed releases its locks and ports one after the other.
@@ -227,7 +228,7 @@ class MemberImpl final : public Member {
   }
 
   // False while another process serves the shared store, or has to.
-  Result<bool> TryToServe(const Limit& limit) {
+  Result<bool> TryToServe(const Limit& limit, bool may_yield = true) {
     is_damaged_ = false;
     if (shared_) {
       absl::StatusOr<std::unique_ptr<base::FileLock>> turn =
@@ -241,7 +242,11 @@ class MemberImpl final : public Member {
         return false;
       }
       if (!turn.ok()) return FromAbsl(turn.status());
-      if (IsOfOtherUser(config_.config)) return RefusalOfRoot(config_.config);
+      if (may_yield && shared_->OthersHaveMoreTuning()) {
+        turn->reset();
+        if (!limit.Pause(kHeadStart).ok()) return false;
+        return TryToServe(limit, /*may_yield=*/false);
+      }
       if (!shared_->BeginServing()) {
         transport_->SetObstacle(
             {Code::kUnavailable,
@@ -260,7 +265,7 @@ class MemberImpl final : public Member {
     HoldData();
     WatchForExit();
     serves_ = true;
-    transport_->Attach(server_->methods(), !config_.config.unsafe_no_fsync);
+    transport_->Attach(*server_, !config_.config.unsafe_no_fsync);
     return true;
   }
 
@@ -274,7 +279,12 @@ class MemberImpl final : public Member {
   void Tend(const Limit& limit) {
     while (AwaitTurn(limit)) {
       PrepareWrites(limit);
-      if (!events_->Await(Stage::kFails, limit).ok() || IsProcessExiting()) return;
+      // The former serving process may have let the history grow beyond the quota.
+      if (shared_ && shared_->TakeMissedTuning() && config_.config.auto_compaction_revisions > 0)
+        CompactOnce(limit);
+      if (!events_->Await(Stage::kFails, limit).ok()) return;
+      const ExitDelay delay;
+      if (delay.is_too_late()) return;
       const Status failure = events_->failure();
       KVD_LOG(kWarn, "opening the store again", {"cause", failure.message()});
       serves_ = false;
@@ -290,6 +300,8 @@ class MemberImpl final : public Member {
     std::string logged;
     for (int failures = 0; !serves_;) {
       if (!limit.Pause(kAttempts.Nth(failures)).ok()) return false;
+      const ExitDelay delay;
+      if (delay.is_too_late()) return false;
       const Status tried = TryToServe(limit).status();
       failures = tried.ok() ? 0 : failures + 1;
       if (tried.ok() || !limit.Check().ok()) continue;
@@ -305,11 +317,16 @@ class MemberImpl final : public Member {
   }
 
   void PrepareWrites(const Limit& limit) {
-    if (!events_->Await(Stage::kServes, limit).ok()) return;
-    constexpr base::Backoff kSteps{std::chrono::milliseconds(2), std::chrono::milliseconds(500)};
     const auto is_busy = std::make_shared<std::atomic<bool>>(false);
-    for (int round = 0; is_busy->exchange(true) || server_->Prepare([is_busy] { *is_busy = false; });
-         ++round) {
+    const auto end_step = [is_busy] { *is_busy = false; };
+    for (;;) {
+      const Status serves = events_->Await(Stage::kServes, {After(std::chrono::seconds(1)), limit.stop});
+      if (serves.ok()) break;
+      if (serves.code() != Code::kDeadlineExceeded) return;
+      if (!is_busy->exchange(true) && !server_->RegisterPeerUrls(end_step)) end_step();
+    }
+    constexpr base::Backoff kSteps{std::chrono::milliseconds(2), std::chrono::milliseconds(500)};
+    for (int round = 0; is_busy->exchange(true) || server_->Prepare(end_step); ++round) {
       const Status failed = events_->Await(Stage::kFails, {Now() + kSteps.Nth(round), limit.stop});
       if (failed.code() != Code::kDeadlineExceeded) return;
     }
@@ -350,6 +367,7 @@ class MemberImpl final : public Member {
     if (cancel_.fd() < 0)
       return {Code::kResourceExhausted, "cannot make a timer: " + std::generic_category().message(errno)};
     if (const absl::Status there = files_->CheckHeld(); !there.ok()) return FromAbsl(there);
+    if (IsOfOtherUser(config_.config)) return RefusalOfRoot(config_.config);
     if (Status has_data = CheckFoundsNoStore(config_, had_data_); !has_data.ok()) return has_data;
     if (const absl::Status free = base::CheckFreeDescriptors(kDescriptorsToStart, "cannot start the member");
         !free.ok())

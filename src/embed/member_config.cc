@@ -1,6 +1,11 @@
 #include "embed/member_config.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <initializer_list>
 #include <set>
@@ -14,10 +19,12 @@
 #include "base/strings.h"
 #include "client/connection.h"
 #include "embed/log.h"
+#include "server/bootstrap/own_urls.h"
 #include "server/config/url.h"
 #include "server/disk/repair_record.h"
 #include "server/member/failover_start.h"
 #include "server/membership/member_files.h"
+#include "server/membership/memory_mark.h"
 #include "server/restore/file_owner.h"
 #include "server/restore/former_directories.h"
 #include "wal/wal.h"
@@ -326,17 +333,48 @@ void WarnIfAnyProcessCanJoin(const server::Config& config) {
   }
 }
 
+void WarnOfWildcard(const server::Config& config) {
+  if (!server::HasWildcard(server::ToStrings(config.advertise_peer_urls))) return;
+  KVD_LOG(
+      kWarn,
+      "other machines cannot reach this member at its peer_url; set it to the address of this machine, and "
+      "use the flag --listen-peer-urls to listen on all addresses",
+      {"peer_url", server::Join(config.advertise_peer_urls)});
+}
+
+void MarkFounderInMemory(MemberConfig* member) {
+  server::Config& config = member->config;
+  if (member->memory == nullptr || !config.library.is_open || config.read_replica ||
+      config.listen_peer_urls.empty())
+    return;
+  for (const server::Url& mark :
+       server::ParseUrls(std::vector{std::string(server::kInMemoryMark)}).value_or(server::Urls()))
+    config.advertise_client_urls.push_back(mark);
+}
+
+// Some file systems give root's files to another user, such as NFS with root_squash.
+bool KeepsRootAsOwner(const std::string& directory) {
+  std::string path = directory + "/.owner-XXXXXX";
+  const Descriptor probe(mkostemp(path.data(), O_CLOEXEC));
+  if (probe.fd < 0) return true;
+  struct stat info {};
+  const bool keeps = fstat(probe.fd, &info) != 0 || info.st_uid == 0;
+  unlink(path.c_str());
+  return keeps;
+}
+
 }  // namespace
 
 bool IsOfOtherUser(const server::Config& config) {
-  return geteuid() == 0 && HasMember(config.data_dir) && server::OtherOwnerOf(config.MemberDir()).has_value();
+  return geteuid() == 0 && HasMember(config.data_dir) &&
+         server::OtherOwnerOf(config.MemberDir()).has_value() && KeepsRootAsOwner(config.data_dir);
 }
 
 Status RefusalOfRoot(const server::Config& config) {
-  return {Code::kFailedPrecondition,
-          StrCat(config.data_dir,
-                 " belongs to another user, and no process of that user serves it. Root's files "
-                 "would lock that user out, so run this program as that user")};
+  return {Code::kFailedPrecondition, StrCat(config.data_dir,
+                                            " belongs to another user, and root's files would lock that user "
+                                            "out. Run this program as that user, or "
+                                            "give the directory to root with chown -R")};
 }
 
 absl::StatusOr<bool> HasLog(const server::Config& config) {
@@ -376,6 +414,8 @@ Result<MemberConfig> ConfigOf(const Member::Options& options) {
   MakeClusterUnique(*parsed, &member);
   if (const absl::Status valid = server::Validate(member.config); !valid.ok()) return FromAbsl(valid);
   WarnIfAnyProcessCanJoin(member.config);
+  WarnOfWildcard(member.config);
+  MarkFounderInMemory(&member);
   return member;
 }
 

@@ -30,9 +30,9 @@ class RefusedStream final : public Stream {
 
 }  // namespace
 
-void MemberTransport::Attach(const net::MethodTable& methods, bool syncs) {
+void MemberTransport::Attach(const server::MemberServer& member, bool syncs) {
   const std::lock_guard lock(mutex_);
-  if (!refuses_) current_ = &locals_.emplace_back(methods, syncs, loop_);
+  if (!refuses_) current_ = &locals_.emplace_back(member, syncs, loop_);
   has_obstacle_ = false;  // obstacle_ stays for the calls that have waited
 }
 
@@ -59,22 +59,31 @@ Status MemberTransport::WhyCallsWait() {
 }
 
 void MemberTransport::Unary(Request request, Reply reply) {
-  if (Transport* const current = current_) {
-    if (current != remote_.get() && !has_obstacle_)
-      return current->Unary(std::move(request), std::move(reply));
-    return current->Unary(
-        std::move(request), [this, done = std::move(reply)](Status status, std::string response) mutable {
-          const bool is_refused =
-              status.message().starts_with(kUnreachable) || ErrorOf(status) == Error::kOutOfService;
-          if (const Status why = is_refused ? obstacle() : Status(); !why.ok())
-            status = {status.code(), status.message() + "; " + why.message(), status.outcome_unknown()};
-          done(WithAdviceOnSpace(std::move(status)), std::move(response));
-        });
+  Transport* const current = current_;
+  if (current == nullptr) return Postpone(std::move(request), std::move(reply), WhyCallsWait());
+  if (current != remote_.get() && !has_obstacle_) {
+    if (request.method.kind == Method::Kind::kWrite) {
+      if (Status led = current->Reachability(""); !led.ok())
+        return Postpone(std::move(request), std::move(reply), std::move(led));
+    }
+    return current->Unary(std::move(request), std::move(reply));
   }
+  current->Unary(
+      std::move(request), [this, done = std::move(reply)](Status status, std::string response) mutable {
+        const bool is_refused =
+            status.message().starts_with(kUnreachable) || ErrorOf(status) == Error::kOutOfService;
+        if (const Status why = is_refused ? obstacle() : Status(); !why.ok())
+          status = {status.code(), status.message() + "; " + why.message(), status.outcome_unknown()};
+        done(WithAdviceOnSpace(std::move(status)), std::move(response));
+      });
+}
+
+void MemberTransport::Postpone(Request request, Reply reply, Status cause) {
   const auto held = std::make_shared<Reply>(std::move(reply));
-  const std::shared_ptr<Wait> wait = waits_.Begin(request.limit, [this, held](const Status& why) {
-    (*held)(why.code() == Code::kDeadlineExceeded ? WhyCallsWait() : why, "");
-  });
+  const std::shared_ptr<Wait> wait =
+      waits_.Begin(request.limit, [held, late = std::move(cause)](const Status& why) {
+        (*held)(why.code() == Code::kDeadlineExceeded ? late : why, "");
+      });
   loop_.PostAfter(kAttachPoll, [this, held, wait, again = std::move(request)]() mutable {
     if (wait->End()) Unary(std::move(again), std::move(*held));
   });

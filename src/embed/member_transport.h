@@ -1,5 +1,6 @@
 // The transport of a member's own client. While this process does not run the member, calls go to the socket of a shared
-// store, or else wait. Calls and streams that have begun at the socket go on there.
+// store, or else wait. Calls and streams that have begun at the socket go on there. Writes also wait while the member
+// has no leader, because their outcome would be unknown once it has them.
 //
 // Threads: as for every Transport. Attach, Detach, UseSocket and FinishWrites on one thread at a time, which is not the loop.
 // Ownership: as for LocalTransport.
@@ -19,7 +20,7 @@ class MemberTransport final : public Transport {
   MemberTransport(std::unique_ptr<Transport> remote, base::Executor& loop, Waits& waits)
       : remote_(std::move(remote)), current_(remote_.get()), loop_(loop), waits_(waits) {}
 
-  void Attach(const net::MethodTable& methods, bool syncs);
+  void Attach(const server::MemberServer& member, bool syncs);
   // As LocalTransport::End. Further calls wait.
   void Detach(const Status& why);
   // While it is false, calls wait instead. REQUIRES: this process does not run the member.
@@ -43,6 +44,8 @@ class MemberTransport final : public Transport {
  private:
   // Never OK, although the obstacle may have gone while a call waited.
   Status WhyCallsWait();
+  // Tries the call again after a pause. At its deadline it fails with `cause`.
+  void Postpone(Request request, Reply reply, Status cause);
 
   const std::unique_ptr<Transport> remote_;
   std::atomic<Transport*> current_;  // null: calls wait

@@ -1,9 +1,12 @@
-// Makes sure that no process of a shared store gets less than its options ask for, also after a takeover.
+// Compares the options of the processes of a shared store (docs/decisions/0052-the-library-as-a-guest.md). Options for
+// durability, addresses and security are *binding*: no process gets less than it asks for. All others are *tuning*.
 //
 // Each option maps to one byte of the empty file shared/options, at the checksum of its text. A process holds a read
-// lock on the bytes of its options. The serving process also holds write locks on all other bytes. So a process cannot
-// ask for what the serving one lacks, and cannot serve while another one asks for what it lacks. The kernel releases
-// the locks of a process that is killed. The texts must stay the same in later releases.
+// lock on the bytes of its binding options. The serving process holds write locks on all bytes but those of its options.
+// So a process cannot ask for what the serving one lacks, and cannot serve while another one asks for what it lacks. The
+// kernel releases the locks of a process that is killed. The texts must stay the same in later releases.
+//
+// In shared/tuning, a process holds a read lock at the checksum of the name of each of its tuning options.
 //
 // Thread-compatible.
 #pragma once
@@ -11,7 +14,9 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
+#include <utility>
 
 #include "client/waits.h"
 #include "embed/descriptor.h"
@@ -25,20 +30,32 @@ class SharedOptions {
   // `config` does not have the store's socket yet.
   SharedOptions(const Member::Options& options, const server::Config& config);
 
-  // Errors: kFailedPrecondition, with the option that the serving process lacks; those of `limit` and of the file system.
-  Status Ask(const std::string& path, const Limit& limit);
-  // False if another process asks for an option that this one lacks. REQUIRES: Ask.
+  // Logs a warning for tuning that the serving process lacks. Errors: kFailedPrecondition, with the binding option that it
+  // lacks; those of `limit` and of the file system. The other functions require this one.
+  Status Ask(const std::string& directory, const Limit& limit);
+  // Whether Ask has logged such a warning. True only once.
+  bool TakeMissedTuning() { return std::exchange(missed_tuning_, false); }
+  // Whether another process sets a tuning option that this one leaves at its default.
+  bool OthersHaveMoreTuning() const;
+  // False if another process has a binding option that this one lacks.
   bool BeginServing();
   void EndServing();
 
  private:
-  void Add(const std::string& name, const std::string& value);
-  bool LockOthers(int type) const;
-  // A length of 0 locks all bytes from `first` on.
-  bool Lock(int type, int64_t first, int64_t length) const;
+  using Names = std::map<int64_t, std::string>;  // by their byte in shared/options
 
-  std::map<int64_t, std::string> names_;  // by their byte
-  std::unique_ptr<Descriptor> file_;
+  void Add(Names& names, const std::string& name, const std::string& value);
+  Status AskBinding(const Limit& limit);
+  Status AnnounceTuning();
+  bool LockOthers(int type) const;
+
+  Names binding_;
+  Names tuning_;
+  std::set<int64_t> own_bytes_;     // in shared/options
+  std::set<int64_t> tuning_bytes_;  // in shared/tuning
+  std::unique_ptr<Descriptor> options_file_;
+  std::unique_ptr<Descriptor> tuning_file_;
+  bool missed_tuning_ = false;
 };
 
 }  // namespace kvd::embed

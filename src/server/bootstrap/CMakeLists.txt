@@ -13,6 +13,7 @@ kvd_part(server bootstrap
     identity_check.cc
     member_network.cc
     member_tls.cc
+    own_urls.cc
     recovery.cc
     replica_start.cc
     srv_cluster.cc

@@ -15,6 +15,7 @@
 #include "net/client/http_client.h"
 #include "server/bootstrap/cluster_wait.h"
 #include "server/bootstrap/discovery.h"
+#include "server/bootstrap/own_urls.h"
 #include "server/bootstrap/recovery.h"
 #include "server/bootstrap/replica_start.h"
 #include "server/bootstrap/retry.h"
@@ -337,8 +338,15 @@ absl::Status CheckCompatible(const Config& config, uint64_t local_id, const Remo
   bool undecided = false;
   for (int asked = 1; !Compatible(remote, local_id, environment, &undecided, &may_pass); ++asked) {
     if (!undecided || asked == kAskUndecided) {
-      return UnlessSkipped(config, StartCheck::kVersions,
-                           Refused("incompatible with current running cluster"));
+      std::string text = "incompatible with current running cluster";
+      for (const Member& member : remote.members) {
+        if (member.id == local_id || !HasWildcard(member.peer_urls)) continue;
+        base::StrAppend(
+            &text, "; the member ", base::HexId(member.id), " advertises ",
+            absl::StrJoin(member.peer_urls, ","),
+            ", which no other machine can reach. Give it the address of its machine as its peer URL");
+      }
+      return UnlessSkipped(config, StartCheck::kVersions, Refused(text));
     }
     if (absl::Status status = environment.pause(kUndecidedPause); !status.ok()) return status;
   }

@@ -9,6 +9,7 @@
 #include "base/shell_word.h"
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
+#include "server/bootstrap/own_urls.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
 #include "server/membership/read_replicas.h"
@@ -51,6 +52,8 @@ bool NamesOnlyStrangers(const Config& config, const std::vector<Member>& members
 }
 
 std::string UpdateCommand(const Config& config, uint64_t id) {
+  if (config.library.is_embedded)
+    return base::StrCat("Admin::UpdateMember(0x", base::HexId(id), ", NEW-URLS)");
   return base::StrCat("kvctl member update ", base::HexId(id),
                       " --peer-urls=", base::ShellWord(Join(config.advertise_peer_urls)));
 }
@@ -129,8 +132,7 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
   } else if (NamesOnlyStrangers(config, members)) {
     fits = NoAddressMatches(config, *owner, cluster_id, members);
   }
-  // In libkvd, a sole member registers its new URLs itself.
-  if (!fits.ok() || config.force_new_cluster || (config.library.is_open && members.size() == 1)) return fits;
+  if (!fits.ok() || config.force_new_cluster || RegistersPeerUrls(config, members)) return fits;
   const std::vector<std::string> advertised = ToStrings(config.advertise_peer_urls);
   KVD_LOG(kWarn,
           "this member advertises other peer URLs than the cluster knows; the others do not reach it there "

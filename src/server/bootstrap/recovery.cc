@@ -17,8 +17,8 @@ bool IsLocal(const Config& config, const Member& member, uint64_t local_id) {
 }
 
 bool JoinsWithoutKvctl(const Config& config) {
-  return config.library.is_open || (config.initial_cluster_state == ClusterState::kAuto &&
-                                    (config.HasClusterFile() || config.library.is_embedded));
+  return config.library.is_embedded ||
+         (config.initial_cluster_state == ClusterState::kAuto && config.HasClusterFile());
 }
 
 // The operator's shell has another working directory than the member.
@@ -60,8 +60,12 @@ std::string MoveDataCommand(const Config& config) {
   if (command.empty() || base::PosixFileSystem().Exists(config.MemberDir()).value_or(true))
     base::StrAppend(&command, command.empty() ? "" : " && ", RenameCommand(config.MemberDir()));
   // Without `join`, the next start would found an empty store.
-  if (config.library.is_open)
+  if (config.library.is_open) {
     command += " # then start it with join set to the addresses of the other members";
+  } else if (config.initial_cluster_state != ClusterState::kAuto) {
+    command +=
+        " # then call RemoveMember and AddMember for it at another member, and set its join to existing";
+  }
   return command;
 }
 
@@ -87,7 +91,9 @@ std::string RecoverCommand(const Config& config, const std::vector<Member>& memb
   std::vector<std::string> endpoints;
   for (const Member& member : members) {
     if (IsLocal(config, member, local_id)) continue;
-    endpoints.insert(endpoints.end(), member.client_urls.begin(), member.client_urls.end());
+    for (const std::string& url : member.client_urls) {
+      if (!url.starts_with(kNoUrl)) endpoints.push_back(url);
+    }
   }
   const std::string list = endpoints.empty() ? "CLIENT-URL-OF-ANOTHER-MEMBER" : absl::StrJoin(endpoints, ",");
   return base::StrCat("kvctl --endpoints=", base::ShellWord(list), " member recover ",

@@ -15,6 +15,7 @@
 #include "base/strings.h"
 #include "net/peer/peer_transport.h"
 #include "server/bootstrap/bootstrap.h"
+#include "server/bootstrap/own_urls.h"
 #include "server/bootstrap/recovery.h"
 #include "server/gate/gate.h"
 #include "server/member/backup_writer.h"
@@ -81,6 +82,12 @@ struct MemberServer::Impl {
   void CollectSizeMetrics(base::MetricSink& sink) const;
   void AwaitVoters();
   void End(Node::End cause, const std::string& message);
+  auto EndOfStep(const std::function<void()>& done) {
+    return [this, done](Error error, const std::vector<Member>&) {
+      refused_step.store(error);
+      done();
+    };
+  }
 
   const Config config;
   const Options options;
@@ -105,6 +112,7 @@ struct MemberServer::Impl {
   std::atomic<bool> failed_over{false};
   std::atomic<bool> removed{false};             // from the cluster
   std::atomic<Error> refused_step{Error::kOk};  // of Prepare
+  std::atomic<base::Nanos> next_leader_warning{base::Nanos::min()};
   std::atomic<size_t> awaited_voters{ExpectedVoters(config, {}, 0)};
   bool stopped = false;
 };
@@ -364,22 +372,25 @@ const net::MethodTable& MemberServer::methods() const {
   return impl_->clients->methods();
 }
 
-bool MemberServer::Prepare(const std::function<void()>& done) {
-  const Config& config = impl_->config;
+bool MemberServer::RegisterPeerUrls(const std::function<void()>& done) {
   Gate& gate = *impl_->gate;
   const std::shared_ptr<const ClusterView> view = gate.cluster().View();
   const Member* const own = view->Find(view->local_id);
-  const std::vector<std::string> urls = ToStrings(config.advertise_peer_urls);
-  const auto on_changed = [done, impl = impl_.get()](Error error, const std::vector<Member>&) {
-    impl->refused_step.store(error);
-    done();
-  };
-  const auto voters = std::ranges::count(view->Members(), false, &Member::is_learner);
+  const std::vector<std::string> urls = ToStrings(impl_->config.advertise_peer_urls);
+  if (own == nullptr || std::ranges::is_permutation(own->peer_urls, urls) ||
+      !RegistersPeerUrls(impl_->config, view->Members()))
+    return false;
+  gate.cluster().UpdateMember(gate.OwnIdentity(), own->id, urls, impl_->EndOfStep(done));
+  return true;
+}
+
+bool MemberServer::Prepare(const std::function<void()>& done) {
+  if (RegisterPeerUrls(done)) return true;
+  const Config& config = impl_->config;
+  Gate& gate = *impl_->gate;
   const bool is_learner = gate.maintenance().Health().is_learner;
-  if (config.library.is_open && own != nullptr && !own->is_learner && voters == 1 && own->peer_urls != urls) {
-    gate.cluster().UpdateMember(gate.OwnIdentity(), own->id, urls, on_changed);
-  } else if (is_learner && !config.library.join.empty()) {
-    gate.cluster().PromoteMember(gate.OwnIdentity(), view->local_id, on_changed);
+  if (is_learner && !config.library.join.empty()) {
+    gate.cluster().PromoteMember(gate.OwnIdentity(), impl_->node->member_id(), impl_->EndOfStep(done));
   } else if ((is_learner && config.initial_cluster_state == ClusterState::kAuto) ||
              impl_->node->lessor().HasOverdue()) {
     done();
@@ -404,6 +415,17 @@ std::string MemberServer::Obstacle() const {
   return text +
          ". Start the other members. If a majority is lost for good, stop this member, and let it take over "
          "with Member::FailOver (kvd_fail_over in C, kvd.failover in Python)";
+}
+
+std::string MemberServer::ReportNoLeader() const {
+  if (impl_->node->replica().has_leader()) return "";
+  std::string cause = Obstacle();
+  const base::Nanos now = impl_->threads.background.clock().Monotonic();
+  if (impl_->gate->LacksLeader() && now >= impl_->next_leader_warning.load()) {
+    impl_->next_leader_warning = now + std::chrono::minutes(1);
+    KVD_LOG(kWarn, "calls wait for a leader", {"cause", cause});
+  }
+  return cause;
 }
 
 std::string_view MemberServer::RefusalOfRemoval() const {

@@ -76,12 +76,17 @@ class MemberServer {
   const net::MethodTable& methods() const;
 
   // For libkvd, after on_ready. Takes the next step towards a member that can write, and returns false if there is none: a
-  // sole member registers its peer URLs, one that has joined gets its vote, and expired leases go. `done` gets the end of the
+  // member registers its new peer URLs, one that has joined gets its vote, and expired leases go. `done` gets the end of the
   // step, on any thread. Thread-safe until Stop.
   bool Prepare(const std::function<void()>& done);
+  // The first of those steps, which also works before on_ready: a member that is far behind gets its snapshot only at
+  // its registered URLs.
+  bool RegisterPeerUrls(const std::function<void()>& done);
 
   // For libkvd; thread-safe until Stop. Why the member cannot write yet, for its operator.
   std::string Obstacle() const;
+  // The same for a call that needs a leader; empty while there is one. In an outage it also logs that, once a minute.
+  std::string ReportNoLeader() const;
   // Why the cluster would refuse to remove this member now; empty if it would not.
   std::string_view RefusalOfRemoval() const;
   // Removes this member from its cluster without a login. `done` may run on any thread.

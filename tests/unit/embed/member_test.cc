@@ -165,6 +165,19 @@ int RunAsGlobal(const std::string& data_dir) {
   return global_member->client().Put("k", "v", 0, kPatient).ok() ? 0 : 1;
 }
 
+// The serving member stops just before `exit`, which is slow.
+int ExitBeforeTakeover(const std::string& data_dir) {
+  std::atexit([] { std::this_thread::sleep_for(seconds(1)); });
+  const auto serving = Must(Member::Start({.data_dir = data_dir, .shared = true}));
+  global_member = Must(Member::Start({.data_dir = data_dir, .shared = true}));
+  return 0;
+}
+
+TEST(Exit, WhileATakeoverIsDue_DoesNotCrash) {
+  const Directory directory;
+  EXPECT_EQ(Process({"/proc/self/exe", "--takeover", directory / "data"}).Wait(), 0);
+}
+
 TEST(Stop, ByTheDestructorOfAGlobal_KeepsTheExitCodeAndTheData) {
   const Directory directory;
   ASSERT_EQ(Process({"/proc/self/exe", "--global", directory / "data"}).Wait(), 0);
@@ -762,6 +775,7 @@ int main(int argc, char** argv) {
   if (argc > 2 && std::string(argv[1]) == "--member")
     return embed_test::RunFirstOfThree(argv[2], {argv + 3, argv + argc});
   if (argc > 2 && std::string(argv[1]) == "--global") return embed_test::RunAsGlobal(argv[2]);
+  if (argc > 2 && std::string(argv[1]) == "--takeover") return embed_test::ExitBeforeTakeover(argv[2]);
   GTEST_FLAG_SET(filter, "-Long*");
   testing::InitGoogleTest(&argc, argv);
   return RUN_ALL_TESTS();

@@ -1,5 +1,7 @@
 #include "server/node/cluster/join_requests.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -8,6 +10,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/config/url.h"
+#include "server/membership/memory_mark.h"
 #include "server/membership/read_replicas.h"
 
 namespace kvd::server {
@@ -33,6 +36,19 @@ PeerAnswer AnswerOf(Error error, const std::vector<Member>& members) {
 
 PeerAnswer NoMajorityAnswer(Error error) {
   return {503, base::StrCat("it reaches no majority of the members (", ErrorText(error), ")")};
+}
+
+// A voter in memory never returns, so a second voter would lose its quorum for good.
+std::optional<PeerAnswer> RefusalOfSecondVoter(const ClusterView& view) {
+  const std::vector<Member> members = view.Members();
+  if (std::ranges::count(members, false, &Member::is_learner) != 1) return std::nullopt;
+  const Member& voter = *std::ranges::find(members, false, &Member::is_learner);
+  if (voter.client_urls.empty()) return PeerAnswer{503, "it is starting"};
+  if (std::ranges::count(voter.client_urls, kInMemoryMark) == 0) return std::nullopt;
+  return PeerAnswer{
+      412,
+      "the store is in memory, and admits no second voter. Give its first member a data directory, "
+      "or join without one"};
 }
 
 }  // namespace
@@ -84,6 +100,8 @@ void JoinRequests::Admit(const Member& sender, PeerReceiver::Respond respond) {
   }
   if (known == nullptr) {
     if (sender.is_read_replica) return Add(sender, std::move(respond));
+    if (const auto refusal = founders_.token.empty() ? std::nullopt : RefusalOfSecondVoter(*view))
+      return respond(*refusal);
     // An earlier request may have removed the sender, and then failed to add it.
     const bool has_place = founders_.is_open || founders_.Lists(sender.peer_urls) ||
                            view->removed.contains(sender.id) || failover_.Awaits(sender.peer_urls);

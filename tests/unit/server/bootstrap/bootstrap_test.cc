@@ -597,6 +597,7 @@ TEST(RecoverCommand, LibraryMemberJoinsByItself_NeedsNoKvctl) {
   config.library.is_embedded = config.library.is_open = true;
   EXPECT_THAT(RecoverCommand(config, {}, 0), ::testing::StartsWith(move + " # then start it with join"));
   config.library.is_open = false;
+  EXPECT_THAT(RecoverCommand(config, {}, 0), ::testing::StartsWith(move + " # then call RemoveMember"));
   config.initial_cluster_state = ClusterState::kAuto;
   config.wal_dir = "/no/such/directory";
   EXPECT_EQ(RecoverCommand(config, {}, 0), move);
