@@ -222,20 +222,26 @@ class MistakeTest(unittest.TestCase):
         self.assertRaises(TypeError, store.put, "k", None, ttl=600)
         self.assertEqual(store.list_leases(), [store.get("long").lease])
 
-    def test_puts_with_a_ttl_share_leases_that_last_long_enough(self):
+    def test_puts_with_a_ttl_leave_one_lease_for_each_key(self):
         store, day = self.store(None), 86400
 
         async def at_once():
-            await asyncio.gather(*(kvd.aio.wrap(store).put(str(i), "", ttl=day) for i in range(100)))
+            await asyncio.gather(*(kvd.aio.wrap(store).put("a", "", ttl=day) for _ in range(50)))
 
         asyncio.run(at_once())
-        for _ in range(100):
-            store.put("k", "", ttl=day)
-        self.assertLess(len(store.list_leases()), 10)
-        for ttl in (day, 600, 2 * day):
-            store.put("k", "", ttl=ttl)
-            self.assertIn(store.describe_lease(store.get("k").lease).ttl, range(ttl, ttl + 61))
-        for put in (store.put, lambda *given, ttl: asyncio.run(kvd.aio.wrap(store).put(*given, ttl=ttl))):
-            store.revoke_lease(store.get("k").lease)
-            put("k", "again", ttl=2 * day)
-        self.assertEqual(store["k"], b"again")
+        for more in range(50):
+            store.put("b", "", ttl=day + more)
+        self.assertCountEqual(store.list_leases(), [store.get("a").lease, store.get("b").lease])
+        self.assertEqual(store.describe_lease(store.get("b").lease).ttl, day + 49)
+        store.revoke_lease(store.get("a").lease)
+        self.assertEqual(list(store), [b"b"])
+
+    def test_a_put_with_a_ttl_spares_leases_that_the_program_uses(self):
+        store = self.store(None)
+        own = store.grant_lease(600)
+        store.put("k", "", lease=own)
+        store.put("k", "", ttl=600)
+        store.put("companion", "", lease=store.get("k").lease)
+        store.put("k", "", ttl=600)
+        self.assertIn("companion", store)
+        self.assertIn(own.id, store.list_leases())

@@ -7,16 +7,15 @@ from collections.abc import Callable, ItemsView, Iterable, Iterator, MutableMapp
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from . import _admin, _connection, _operations
+from . import _admin, _connection, _expiring, _operations
 from ._arguments import Data, Path, check_callable, to_bytes
 from ._attempt import schedule
 from ._call import Call
 from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
-from ._errors import Error, NotFoundError
+from ._errors import Error
 from ._mirror import NO_DEFAULT, item_or_value
 from ._objects import Attempt, Claim, Closing, Lease, Mirror, Observer, Scan, Watch
 from ._options import LeaseLike, StoreOptions
-from ._ttl_leases import TtlLease
 from ._txn import Get, Put, missing
 from ._values import Item, Page
 
@@ -57,6 +56,20 @@ class _Values(ValuesView[bytes]):
         return any(value == one for one in self)
 
 
+def _run(steps: _expiring.Steps) -> int:
+    try:
+        call = next(steps)
+        while True:
+            try:
+                result = call.result()
+            except Error as error:
+                call = steps.throw(error)
+            else:
+                call = steps.send(result)
+    except StopIteration as end:
+        return int(end.value)
+
+
 class Client(Base, Closing, MutableMapping[Data, Any]):
     """A client of a cluster, and a mapping of its keys to their values. Any thread may use it.
 
@@ -89,21 +102,10 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
             timeout: float | None = None) -> int:
         """Returns the store's new revision. With a lease, the key is deleted when that ends.
 
-        With `ttl` the key is deleted after so many seconds, or slightly later. It shares a lease with other such keys, so do not
-        revoke or renew that. A new lease takes a further call with the same timeout.
+        With `ttl` the key gets a lease of its own for so many seconds. That takes two to four calls, each with the timeout.
         """
         if ttl is not None:
-            try:
-                return self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
-            except NotFoundError:  # the lease was revoked, or the store was restored
-                self._connection.ttl_leases.clear()
-            return self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
-        return _operations.put(self, key, value, lease=lease, timeout=timeout).result()
-
-    def _put_expiring(self, key: Data, value: Data, lease: TtlLease, timeout: float | None) -> int:
-        if not lease.is_granted:
-            with lease.granting() as ttl:
-                _operations.grant_lease(self, ttl, lease.id, timeout=timeout).result()
+            return _run(_expiring.put(self, key, value, lease, ttl, timeout))
         return _operations.put(self, key, value, lease=lease, timeout=timeout).result()
 
     def transact(self, body: Callable[[Attempt], T], *, timeout: float | None = None) -> T:

@@ -20,7 +20,6 @@ from ._errors import ClosedError, Error, error_of
 from ._library import lib
 from ._options import MemberOptions, StartOptions, c_tls, member_options
 from ._process import Handle
-from ._ttl_leases import TtlLeases
 from ._values import LeaderChange, Tls
 
 if TYPE_CHECKING:
@@ -61,7 +60,6 @@ class Connection:
         self._client: Handle | None = client
         self._member = member
         self.timeout = timeout
-        self.ttl_leases = TtlLeases()
         self._timeout_ms = milliseconds(timeout)
         self._lock = threading.RLock()
         self._closing = threading.RLock()

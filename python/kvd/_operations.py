@@ -17,7 +17,6 @@ from ._errors import Error, error_of
 from ._library import lib
 from ._options import LeaseLike, ReadOptions, ScanOptions, c_prefix, c_range, lease_id, read_options, write_options
 from ._process import Handle
-from ._ttl_leases import TtlLease
 from ._txn import Condition, ModRevision, Operation, Put, Txn
 from ._values import Changes, Erased, Item, Keys, LeaseInfo, Page, Range, TxnResult, Written
 
@@ -28,17 +27,6 @@ if TYPE_CHECKING:
 def put(self: Base, key: Data, value: Data, *, lease: LeaseLike | None = None, timeout: float | None = None) -> Call[int]:
     return self._connection.call(lib.kvd_write, _responses.revision, timeout, c_bytes(key), c_bytes(value, "a value"),
                                  None if lease is None else write_options(lease))
-
-
-def lease_for_put(self: Base, key: Data, value: Data, lease: LeaseLike | None, ttl: float) -> TtlLease:
-    if lease is not None:
-        raise ValueError("give a lease or a ttl, not both")
-    if whole_seconds(ttl, "ttl") <= 0:
-        raise ValueError("ttl must be positive")
-    c_bytes(key)  # a wrong type must leave no lease behind
-    c_bytes(value, "a value")
-    self._connection.handle()  # a forked child may have got the lock of the leases in its held state
-    return self._connection.ttl_leases.take(whole_seconds(ttl, "ttl"))
 
 
 def put_if(self: Base, key: Data, value: Data, mod_revision: int = 0, *, lease: LeaseLike | None = None,

@@ -14,17 +14,16 @@ import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from . import _admin, _client, _connection, _loop, _operations
+from . import _admin, _client, _connection, _expiring, _loop, _operations
 from ._aio_objects import Attempt, Claim, Lease, Mirror, Observer, Scan, Watch
 from ._arguments import Data, Path, check_callable, wrong_type
 from ._attempt import schedule
 from ._call import Call
 from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
-from ._errors import NotFoundError
+from ._errors import Error
 from ._loop import C, Opening
 from ._mirror import NO_DEFAULT, item_or_value
 from ._options import LeaseLike, StoreOptions
-from ._ttl_leases import TtlLease
 from ._values import Item
 
 if TYPE_CHECKING:
@@ -55,6 +54,20 @@ def _opening(operation: Callable[Concatenate[Base, P], Call[Made]],
         return Opening(opened(lambda: operation(self, *arguments, **options)))
 
     return named_like(operation, method, kind)
+
+
+async def _run(steps: _expiring.Steps) -> int:
+    try:
+        call = next(steps)
+        while True:
+            try:
+                result = await _loop.result(call)
+            except Error as error:
+                call = steps.throw(error)
+            else:
+                call = steps.send(result)
+    except StopIteration as end:
+        return int(end.value)
 
 
 class Client(Base):
@@ -95,21 +108,10 @@ class Client(Base):
                   timeout: float | None = None) -> int:
         """Returns the store's new revision. With a lease, the key is deleted when that ends.
 
-        With `ttl` the key is deleted after so many seconds, or slightly later. It shares a lease with other such keys, so do not
-        revoke or renew that. A new lease takes a further call with the same timeout.
+        With `ttl` the key gets a lease of its own for so many seconds. That takes two to four calls, each with the timeout.
         """
         if ttl is not None:
-            try:
-                return await self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
-            except NotFoundError:  # the lease was revoked, or the store was restored
-                self._connection.ttl_leases.clear()
-            return await self._put_expiring(key, value, _operations.lease_for_put(self, key, value, lease, ttl), timeout)
-        return await _loop.result(_operations.put(self, key, value, lease=lease, timeout=timeout))
-
-    async def _put_expiring(self, key: Data, value: Data, lease: TtlLease, timeout: float | None) -> int:
-        if not lease.is_granted:
-            with lease.granting() as ttl:
-                await _loop.result(_operations.grant_lease(self, ttl, lease.id, timeout=timeout))
+            return await _run(_expiring.put(self, key, value, lease, ttl, timeout))
         return await _loop.result(_operations.put(self, key, value, lease=lease, timeout=timeout))
 
     async def transact(self, body: Callable[[Attempt], Awaitable[T]], *, timeout: float | None = None) -> T:
