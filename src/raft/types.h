@@ -109,6 +109,7 @@ struct Message {
   //                                reject_hint, log_term: the last entry at which the logs can agree
   //   MsgVote, MsgPreVote          index, log_term: the last entry of the candidate
   //   their responses, rejected    commit, log_term: the last entry that the voter knows to be committed
+  //   MsgReadIndex                 log_term: the term of the sender; 0 from etcd and kvd 0.5
   Term log_term = 0;
   Index index = 0;
   Index commit = 0;

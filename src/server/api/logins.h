@@ -36,7 +36,7 @@ class Logins {
 
   // Answers the call with an AuthenticateResponse. For Kind::kOrdinary, what the cluster had committed before the
   // call must have been applied here. Errors: kAuthNotEnabled, kAuthFailed, kUserWithoutPassword,
-  // kTooManyRequests, and those of Gate::Propose.
+  // kTooManyRequests, and the errors of Gate::Propose.
   void LogIn(const std::string& user, const std::string& password, net::UnaryCall call, Kind kind);
 
  private:

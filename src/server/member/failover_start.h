@@ -24,7 +24,7 @@ absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs);
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
                                         const BootstrapEnvironment& environment);
 // Opens the data of any member. For a failover it also applies the whole log, raises revision and term, and records whom
-// the member supersedes. It can be repeated after a crash. Errors: also those of MemberDisk::Open.
+// the member supersedes. It can be repeated after a crash. Errors: also as for MemberDisk::Open.
 absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, MemberDisk& disk,
                                                     base::Clock& clock);
 // The last step of each start.

@@ -88,7 +88,7 @@ absl::Status NewDirectory::Check() {
   if (hides_replay) base::SetLogLevel(base::LogLevel::kError);
   old_ = ReadLastData(*target_.old_data(), member);
   if (hides_replay) base::SetLogLevel(base::LogLevel::kInfo);
-  // A service manager may have started the member for a moment.
+  // A service manager may have started the member briefly.
   if (old_ && absl::IsUnavailable(old_->failure) && !base::CanPass(old_->failure)) return old_->failure;
   return target_.CheckFree();
 }

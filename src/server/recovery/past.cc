@@ -176,7 +176,7 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
   facts.past.Add(Past{.histories = {facts.history}});
   facts.past.Add(ReadPeers(fs, disk.member_dir));
   facts.past.Add(record);
-  // A failover that has not taken effect has superseded nobody.
+  // A failover that has not taken effect has superseded no member.
   if (record.state() == FailoverRecord::PENDING || record.is_tentative())
     facts.past.histories.merge(std::exchange(facts.past.superseded, {}));
   return facts;

@@ -43,7 +43,7 @@ struct BackupFacts {
   uint64_t history = 0;
   uint64_t auth_revision = 0;
 };
-// Errors: kDataLoss if the file is not an intact database; those of the file.
+// Errors: kDataLoss if the file is not an intact database; I/O errors.
 absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup);
 
 // The histories of this cluster, and the highest revision of all clusters. Leaves out a history with a rival, which may be
@@ -62,7 +62,7 @@ struct MemberFacts {
   bool is_superseded = false;  // and knows it
   absl::Status failure;        // why a part of the data cannot be read; the member may then have had more
 };
-// Nothing if there are no data, or only those of a restore that has never served. Holds the member's locks meanwhile:
+// Nothing if there are no data, or only data of a restore that has never served. Holds the member's locks meanwhile:
 // `failure` is kUnavailable while the member runs.
 std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
                                            const RecoveryExecutors& executors);

@@ -17,7 +17,7 @@
 
 namespace kvd::server {
 
-// The member that `config` names in its --initial-cluster. Errors: those of a member that founds this
+// The member that `config` names in its --initial-cluster. Errors: as for a member that founds this
 // cluster.
 absl::StatusOr<RestoredIdentity> IdentityIn(const Config& config);
 
@@ -37,17 +37,17 @@ struct RestoreRequest {
   std::function<void(uint64_t total_bytes)> on_progress = [](uint64_t) {};
 };
 
-// The directory appears as a whole or not at all. Errors: those of StagedDirectory, BuildRestoredMember, CheckNoQuorum and
+// The directory appears as a whole or not at all. Errors: as for StagedDirectory, BuildRestoredMember, CheckNoQuorum and
 // CheckRepeatedRevisions; kDataLoss for a wrong hash.
 absl::StatusOr<RestoredRevisions> RestoreBackup(const std::string& path, const RestoreRequest& request);
-// Errors: also those of Recover; kFailedPrecondition if `wanted` has no point in time, and the old data are newer.
+// Errors: also as for Recover; kFailedPrecondition if `wanted` has no point in time, and the old data are newer.
 absl::StatusOr<RestoredRevisions> RestoreArchive(archive::Target& from, const archive::Wanted& wanted,
                                                  const RestoreRequest& request);
 
 // Whether `member` writes the archive at this URL.
 bool WritesArchive(const Config& member, const std::string& url);
 // The members in the newest state of the archive, or of `timeline` if the archive has several clusters. It takes a replay
-// in the data directory of `request`, which it leaves as it was. Errors: those of StagedDirectory and Recover.
+// in the data directory of `request`, which it leaves as it was. Errors: as for StagedDirectory and Recover.
 absl::StatusOr<std::vector<Member>> NewestMembers(archive::Target& from, const std::string& timeline,
                                                   const RestoreRequest& request);
 

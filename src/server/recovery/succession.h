@@ -45,7 +45,7 @@ absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir, 
 std::string FailoverMessage(const FailoverRecord& record);
 
 // The record with which the next start of the member `own_id` takes over from the other `members` of `history`.
-// `survivors`: those that have no write which this member lacks.
+// `survivors`: the members that have no write which this member lacks.
 FailoverRecord PendingFailover(FailoverRecord record, const std::vector<Member>& members, uint64_t own_id,
                                uint64_t history, const std::set<uint64_t>& survivors);
 

@@ -55,7 +55,7 @@ absl::StatusOr<FirstState> FirstStateOfSuccessor(const Past& past, int64_t in_ba
 FirstState FirstStateOfVoter(const Past& past, int64_t in_backup, int64_t raise, archive::WallTime now);
 
 // Lets the next start of a stopped member take over, as `kvctl failover` does for a running one. Returns the last revision
-// of its data. Errors: kUnavailable if it runs; kFailedPrecondition if it cannot take over; those of CheckNoQuorum, and of
+// of its data. Errors: kUnavailable if it runs; kFailedPrecondition if it cannot take over; errors of CheckNoQuorum, and of
 // reading its data.
 absl::StatusOr<int64_t> FailOverStopped(const Config& member, GoOn go_on);
 

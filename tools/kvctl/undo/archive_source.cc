@@ -1,4 +1,4 @@
-// An archive, which is replayed base by base (tools/recovery). The cluster's own history continues it up to the
+// An archive, which is replayed base by base (server/recovery). The cluster's own history continues it up to the
 // present.
 #include <algorithm>
 #include <iterator>

@@ -1,6 +1,6 @@
 // Recoveries within the running members. The member that `kvctl failover` chooses records the request and exits; its next
 // start begins a new history (member/failover_start.h, decision 44). After any recovery, the members exchange their
-// Standing with those of other histories, and one side stops (decision 48).
+// Standing with members of other histories, and one side stops (decision 48).
 //
 // Thread-safety: Check on the background executor, the rest on any thread. Ownership: borrows everything; the executors
 // and the network must have stopped before it is destroyed.
