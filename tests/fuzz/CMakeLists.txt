@@ -24,6 +24,7 @@ function(kvd_fuzzer name)
 endfunction()
 
 kvd_fuzzer(archive MUTATIONS 20000 DEPS kvd_server_archive)
+kvd_fuzzer(certificate MUTATIONS 1000 DEPS kvd_net_tls OpenSSL::SSL)
 kvd_fuzzer(cluster_file MUTATIONS 1000 DEPS kvd_server_config kvd_net_tls)
 kvd_fuzzer(conf_change DEPS kvd_raft)
 kvd_fuzzer(config DEPS kvd_server_config)
