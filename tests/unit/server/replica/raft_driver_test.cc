@@ -365,6 +365,22 @@ TEST_F(SnapshotUnderLoad, MoreThanMemoryHolds_ComesFromTheDiskOfAnyLeader) {
   }
 }
 
+TEST_F(SnapshotUnderLoad, LeaderFailsJustAfterAVoterHasReturned_TheNextOneHasItsEntries) {
+  Start({.catch_up_entries = 50, .max_log_bytes = 100'000, .trim_every = 10});
+  follower().Isolate(true);
+  Write(3000);
+  follower().delay = std::chrono::minutes(1);  // it is connected, but does not catch up yet
+  follower().Isolate(false);
+  Write(1000);
+  leader().Isolate(true);
+  follower().delay = base::Nanos(0);
+  scheduler_.RunFor(std::chrono::seconds(20));
+  DriverMember& next = *members_[1];
+  ASSERT_TRUE(next.driver().is_leader());
+  EXPECT_EQ(next.snapshots(), 0);
+  EXPECT_EQ(follower().driver().commit(), next.driver().commit());
+}
+
 TEST_F(SnapshotUnderLoad, FollowerThatCatchesUp_WaitsForASlowApplierButNotForAStuckOne) {
   Start({.catch_up_entries = 50, .max_log_bytes = 100'000, .trim_every = 10});
   follower().Isolate(true);
