@@ -206,6 +206,28 @@ def kubernetes(cluster, browser, page):
     testing.step("it shows Kubernetes objects and their differences, and hides the values of Secrets")
 
 
+def large_values(cluster, browser, page):
+    def numbers(first, count):
+        return "".join(f"{n}\n" for n in range(first, first + count))
+
+    deep = "[" * 3000 + "]" * 3000
+    put(cluster, "/large/deep", deep)
+    browser.open(f"{page}#/key//large/deep")
+    browser.await_text(deep)
+    for name, before, after, expected, most_lines in (
+            ("distant", f"a\n{numbers(0, 3000)}a", f"b\n{numbers(0, 3000)}c", "+ c", 11),
+            ("cut", f"a\n{numbers(0, 30000)}a", f"b\n{numbers(0, 30000)}c", "Only the beginning", 7),
+            ("other", numbers(0, 9000), numbers(9000, 9000), "Too many lines differ", 5001)):
+        for value in (before, after):
+            put(cluster, f"/large/{name}", value)
+        browser.open(f"{page}#/key//large/{name}")
+        browser.await_text("version 1")
+        browser.click("differences")
+        browser.await_text(expected)
+        assert browser.run("return document.querySelectorAll('pre div').length") <= most_lines, name
+    testing.step("it shows a deeply nested value, and the changes of long ones")
+
+
 def search_and_leases(cluster, browser, page):
     lease = call(cluster, "lease/grant", {"TTL": 600})["ID"]
     put(cluster, b"/services/Web-2", b"up", lease)
@@ -274,6 +296,7 @@ def main():
             kubernetes(cluster, browser, page)
             search_and_leases(cluster, browser, page)
             phone(browser, page)
+            large_values(cluster, browser, page)
             login(cluster, browser, page)
             messages = [entry["message"] for entry in browser.driver.get_log("browser")]
             # A member that is down, and requests without a login, are errors for the browser.

@@ -7,6 +7,7 @@ if(NOT KVD_SANITIZE MATCHES "thread")
       command_test.cc
       flag_set_test.cc
       kv_requests_test.cc
+      line_diff_test.cc
       line_parser_test.cc
       load_report_test.cc
       migrate_plan_test.cc
