@@ -8,6 +8,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/time/time.h"
 #include "base/json_text.h"
+#include "base/shell_word.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
 #include "server/config/config.h"
@@ -116,8 +117,8 @@ absl::StatusOr<ClusterFile> ClusterFile::Read(const std::string& path) {
   const absl::StatusOr<std::string> text = SystemHostAccess().read_file(path);
   absl::Status read = text.ok() ? ParseClusterFile(*text, file) : text.status();
   if (read.ok() && (facts.st_mode & (S_IROTH | S_IWOTH)) != 0)
-    read = WrongFile("it has the keys of the CAs, and all users can read or write it; run `chmod 600 ", path,
-                     "`");
+    read = WrongFile("it has the keys of the CAs, and all users can read or write it; run `chmod 600 ",
+                     base::ShellWord(path), "`");
   if (!read.ok()) return WrongFile("the cluster file ", path, ": ", read.message());
   return file;
 }

@@ -234,9 +234,11 @@ BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target
     if (!node.replica().is_leader()) return;
     const char* const next = "Check the target of --backup-to. The member's log has the error.";
     if (!archiver.restorable() && archiver.failures() + archiver.breaks() > 0) {
-      add("finds that the newest state cannot be restored from the backup archive", next);
+      add("archiveNotRestorable", "finds that the newest state cannot be restored from the backup archive",
+          next);
     } else if (archiver.age() > too_old) {
-      add(base::StrCat("finds that the backup archive lacks the last ",
+      add("archiveBehind",
+          base::StrCat("finds that the backup archive lacks the last ",
                        archiver.age() / std::chrono::seconds(1), " s"),
           next);
     }

@@ -112,7 +112,8 @@ void CertificateWatch::List(const Problems::Add& add) const {
       if (ValidityWarning(certificate, WallSeconds(executor_.clock())).empty() ||
           !files.insert(certificate.file).second)
         continue;
-      add(base::StrCat("has a certificate in ", certificate.file, " that is valid from ",
+      add("certificateValidity",
+          base::StrCat("has a certificate in ", certificate.file, " that is valid from ",
                        UtcText(certificate.not_before), " and expires at ", UtcText(certificate.not_after)),
           "Replace the file. The member reads it without a restart.");
     }

@@ -209,7 +209,8 @@ void ListClockDifferences(const Node& node, const PeerLink& peers, const Problem
     // The other member has read its clock at an unknown time during the round trip.
     const base::Nanos difference = std::chrono::abs(probe->clock_difference);
     if (difference - probe->round_trip / 2 <= std::chrono::seconds(1)) continue;
-    add(absl::StrCat("has a clock that is ", std::chrono::round<std::chrono::seconds>(difference).count(),
+    add("clockSkew",
+        absl::StrCat("has a clock that is ", std::chrono::round<std::chrono::seconds>(difference).count(),
                      " s ", probe->clock_difference > base::Nanos(0) ? "behind" : "ahead of", " that of ",
                      other.name),
         "Synchronise the clocks. Point-in-time restores, failovers and certificates depend on them.");

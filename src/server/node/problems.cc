@@ -6,16 +6,17 @@
 
 #include "absl/strings/escaping.h"
 #include "base/log.h"
-#include "base/shell_word.h"
 #include "base/strings.h"
 #include "base/utf8.h"
 #include "kvdpb/care.pb.h"
+#include "server/membership/member_word.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
+#include "server/node/problem_code.h"
 
 namespace kvd::server {
 namespace {
@@ -47,14 +48,15 @@ kvdpb::Report Problems::Own() const {
   const auto valid = [](const std::string& text) {
     return base::IsUtf8(text) ? text : absl::CHexEscape(text);
   };
-  const Add add = [&](const std::string& what, const std::string& next) {
+  const Add add = [&](const char* code, const std::string& what, const std::string& next) {
     kvdpb::Problem& problem = *report.add_problems();
     problem.set_what(valid(base::StrCat(NameOf(node_.member_id()), " ", what, ".")));
     problem.set_next(valid(next));
+    SetProblemCode(problem, code);
   };
   const std::string displacement = node_.disk_watch().displacement();
   if (!displacement.empty()) {
-    add("has lost its data directory, and writes nothing: " + displacement,
+    add("dataDirectoryLost", "has lost its data directory, and writes nothing: " + displacement,
         "Move the directory back. If it is deleted and no other member has the data, run `kvctl snapshot "
         "save FILE` before you stop the member. A restart uses what is at that path then, and may found an "
         "empty cluster.");
@@ -63,7 +65,7 @@ kvdpb::Report Problems::Own() const {
     OfDisk(add);
   }
   if (node_.service().phase() == ServicePhase::kOutOfService && displacement.empty()) {
-    add("is out of service: it votes, and sends clients to other members",
+    add("outOfService", "is out of service: it votes, and sends clients to other members",
         "It returns by itself when the cause is gone and it has caught up.");
   }
   OfPeers(add);
@@ -74,28 +76,29 @@ kvdpb::Report Problems::Own() const {
 void Problems::OfData(const Add& add) const {
   const Repair& repair = node_.repair();
   const std::string command =
-      base::StrCat("`kvctl member repair ", base::ShellWord(NameOf(node_.member_id())), "`");
+      base::StrCat("`kvctl member repair ", MemberWord(NameOf(node_.member_id()), node_.member_id()), "`");
   if (const std::string damage = repair.damage(); !damage.empty() && node_.disk_watch().awaits_reads()) {
-    add("cannot read its database: " + damage,
+    add("databaseUnreadable", "cannot read its database: " + damage,
         "Check the disk. The member verifies the files again, and continues if they are intact. If the error "
         "stays "
         "and no other member has the data: stop it, and run `kvutl salvage`.");
   } else if (!damage.empty()) {
-    add("has a damaged database: " + damage,
+    add("databaseDamaged", "has a damaged database: " + damage,
         base::StrCat("Check the disk. If no repair runs: ", command,
                      ". If no other member has the data: stop it, and run `kvutl salvage`."));
   }
   if (repair.running()) {
-    add("is receiving a copy of another member's database", "Wait.");
+    add("repairRunning", "is receiving a copy of another member's database", "Wait.");
   } else if (const std::string obstacle = repair.obstacle(); repair.wanted() && !obstacle.empty()) {
-    add("waits for a repair: " + obstacle, "It tries again by itself.");
+    add("repairWaiting", "waits for a repair: " + obstacle, "It tries again by itself.");
   }
   const DigestCheck::Stats digests = node_.integrity().stats();
   if (node_.trust() == Trust::kDiffers) {
-    add("has other data than the majority",
+    add("dataDiffer", "has other data than the majority",
         base::StrCat("`kvctl member diff` shows the keys. If the majority is right: ", command, "."));
   } else if (digests.in_doubt || digests.disputed) {
-    add(digests.disputed ? "has other data than another member, and no majority agrees"
+    add(digests.disputed ? "dataDisputed" : "dataInDoubt",
+        digests.disputed ? "has other data than another member, and no majority agrees"
                          : "differed from another member at the last comparison",
         "`kvctl member diff` shows the keys. Then: `kvctl member repair WRONG --from=RIGHT`.");
   }
@@ -105,28 +108,32 @@ void Problems::OfDisk(const Add& add) const {
   const LogWriter& log = node_.replica().log_writer();
   const SpaceGuard& space = node_.space();
   if (log.is_full() || space.disk_nearly_full()) {
-    add(base::StrCat("has only ", space.disk_free().value_or(0) >> 20,
+    add("diskFull",
+        base::StrCat("has only ", space.disk_free().value_or(0) >> 20,
                      " MiB of free disk space, and refuses writes"),
         "Add disk space, or delete keys and run `kvctl compaction REVISION`.");
   } else if (const uint64_t percent = 100 * space.db_size() / std::max<uint64_t>(space.max_db_size(), 1);
              percent >= kQuotaWarningPercent && !node_.has_no_space()) {
-    add(base::StrCat("has a database that is ", percent, " % full"),
+    add("quotaNearlyFull", base::StrCat("has a database that is ", percent, " % full"),
         "Raise --quota-backend-bytes, or delete keys and compact the history, before writes are refused.");
   }
   const char* const check = "Check the disk, and which other programs use it.";
   if (log.waiting_for() > kNoticeableWait) {
-    add(base::StrCat("has waited ", InMilliseconds(log.waiting_for()), " for a sync of its log"), check);
+    add("logStalled",
+        base::StrCat("has waited ", InMilliseconds(log.waiting_for()), " for a sync of its log"), check);
   } else if (node_.service().stalled_for() > kNoticeableWait && !node_.repair().wanted()) {
-    add(base::StrCat("has waited ", InMilliseconds(node_.service().stalled_for()), " for its database"),
+    add("databaseStalled",
+        base::StrCat("has waited ", InMilliseconds(node_.service().stalled_for()), " for its database"),
         check);
   } else if (const base::Nanos sync = log.slow_writes(); sync > base::Nanos(0)) {
-    add("has a slow disk: a sync of its log takes " + InMilliseconds(sync), check);
+    add("slowDisk", "has a slow disk: a sync of its log takes " + InMilliseconds(sync), check);
   }
 }
 
 void Problems::OfPeers(const Add& add) const {
   if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
-    add(base::StrCat("and the member at ", rival,
+    add("rivalSuccessor",
+        base::StrCat("and the member at ", rival,
                      " have both taken over in a failover or a restore, and take different writes"),
         "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members. With a "
         "cluster file, follow \"A disk is lost\" in docs/recovery.md for them instead.");
@@ -134,14 +141,16 @@ void Problems::OfPeers(const Add& add) const {
   std::set<uint64_t> receivers;
   for (const auto& [to, sent, bytes] : node_.snapshots().Sending()) {
     receivers.insert(to);
-    add(base::StrCat("is sending a snapshot to ", NameOf(to), ": ", sent >> 20, " of ", bytes >> 20, " MiB"),
+    add("sendingSnapshot",
+        base::StrCat("is sending a snapshot to ", NameOf(to), ": ", sent >> 20, " of ", bytes >> 20, " MiB"),
         "Wait.");
   }
   for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
     if (lag.time <= kNoticeableWait || receivers.contains(lag.follower) ||
         !network_.ActiveSince(lag.follower))
       continue;
-    add(base::StrCat("has a slow peer: ", NameOf(lag.follower), " has acknowledged no entry for ",
+    add("slowPeer",
+        base::StrCat("has a slow peer: ", NameOf(lag.follower), " has acknowledged no entry for ",
                      InMilliseconds(lag.time)),
         "Check the disk of that member, and the network between them.");
   }

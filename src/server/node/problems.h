@@ -21,8 +21,8 @@ class Node;
 
 class Problems {
  public:
-  // `what` continues the name of the member.
-  using Add = std::function<void(const std::string& what, const std::string& next)>;
+  // `code` is listed in docs/scripts.md, and never changes. `what` continues the name of the member.
+  using Add = std::function<void(const char* code, const std::string& what, const std::string& next)>;
 
   Problems(Node& node, PeerNetwork& network) : node_(node), network_(network) {}
 
