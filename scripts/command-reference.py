@@ -11,11 +11,13 @@ from tool_help import Command, Flag, Tool, read_tool
 INTRODUCTIONS = {
     "kvctl": """It has the commands, flags, output and exit codes of `etcdctl`, and more commands.
 [First steps](first-steps.md) shows it at work, and [Networking](networking.md) explains endpoints and proxies.
+[Scripts](scripts.md) has the fields of `-w json`.
 
 A flag of every command can also be a variable: `--endpoints` is `KVCTL_ENDPOINTS` or `ETCDCTL_ENDPOINTS`. It is an error to
 set both the flag and its variable.""",
     "kvutl": """It has the commands of `etcdutl`, and more. It needs no running member.
-[Recovery](recovery.md) and [Backup and restore](backup.md) show it at work.""",
+[Recovery](recovery.md) and [Backup and restore](backup.md) show it at work.
+[Scripts](scripts.md) has the fields of `-w json`.""",
 }
 
 

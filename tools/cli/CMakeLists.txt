@@ -4,6 +4,7 @@ add_library(kvd_cli STATIC
   archive_flags.cc
   backup_facts.cc
   command_line.cc
+  command_output.cc
   completion.cc
   flag_set.cc
   go_format.cc
@@ -11,10 +12,11 @@ add_library(kvd_cli STATIC
   local_member.cc
   progress.cc
   run_program.cc
-  table.cc)
+  table.cc
+  terminal_text.cc)
 target_include_directories(kvd_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvd_cli
-  PUBLIC kvd_server_archive kvd_server_config absl::status absl::statusor absl::strings absl::time absl::span
+  PUBLIC kvd_server_archive kvd_server_config kvd_server_kubernetes absl::status absl::statusor absl::strings absl::time absl::span
   PRIVATE kvd_warnings kvd_base kvd_storage_image absl::str_format)
 kvd_compile_together(kvd_cli std)
 kvd_optimize_less(kvd_cli)

@@ -1,5 +1,6 @@
 #include "flag_set.h"
 
+#include <algorithm>
 #include <charconv>
 #include <utility>
 
@@ -181,6 +182,7 @@ absl::Status FlagSet::Set(std::string_view name, std::string_view value) {
 }
 
 absl::Status FlagSet::AssignNamed(Flag& flag, std::string_view value) {
+  flag.is_on_command_line = true;
   absl::Status status = Assign(flag, value);
   if (status.ok()) return status;
   const std::string name = flag.shorthand == 0
@@ -265,6 +267,11 @@ bool FlagSet::Changed(std::string_view name) const {
     if (flag.name == name) return flag.changed;
   }
   return false;
+}
+
+bool FlagSet::IsOnCommandLine(std::string_view name) const {
+  return std::ranges::any_of(
+      flags_, [name](const Flag& flag) { return flag.name == name && flag.is_on_command_line; });
 }
 
 bool FlagSet::TakesNextWord(std::string_view word) {

@@ -30,9 +30,42 @@ std::vector<CommandEntry> AllCommands() {
   return all;
 }
 
+OutputKind KindOfOutput(std::string_view command) {
+  return OutputKindOf(
+      command, {{OutputKind::kReport,
+                 {"status", "top", "usage", "support-bundle", "member diff", "member leave", "limit set",
+                  "limit list", "limit remove", "set", "mk", "ls", "rm", "cluster-health"}},
+                {OutputKind::kOwnFormats, {"history", "undo", "backup list", "auth can"}},
+                {OutputKind::kEtcdText,
+                 {"compaction", "defrag", "snapshot save", "make-mirror", "check perf", "check datascale",
+                  "auth enable", "auth disable", "version", "completion"}},
+                {OutputKind::kEtcdFormats,
+                 {"put",
+                  "get",
+                  "del",
+                  "txn",
+                  "watch",
+                  "lock",
+                  "elect",
+                  "lease",
+                  "alarm",
+                  "endpoint",
+                  "downgrade",
+                  "user",
+                  "role",
+                  "auth status",
+                  "move-leader",
+                  "snapshot status",
+                  "member list",
+                  "member add",
+                  "member promote",
+                  "member update",
+                  "member remove"}}});
+}
+
 Exit RunInSession(Command& command, Session& session, const std::vector<std::string>& args) {
   if (!command.needs_client()) return command.Run(session, args);
-  if (session.options().write_out == "yaml" && !command.prints_yaml()) {
+  if (session.options().write_out == "yaml" && !command.prints_yaml() && !session.output().wants_result()) {
     return Fail(kExitBadFeature, "unsupported output format");
   }
   if (Exit exit = session.Open(); !exit.ok()) return exit;
@@ -69,8 +102,12 @@ Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, 
     if (channel::ProxyFromEnvironment().https_proxy.find('@') == std::string::npos)
       setenv("GRPC_VERBOSITY", "DEBUG", 1);
   }
-  Session session(options, env, streams);
+  const OutputKind kind = KindOfOutput(entry.name);
+  CommandOutput output(kind, options.write_out, flags, streams.out, streams.err);
+  WarnOfIgnoredFlags(options, kind, output);
+  Session session(options, env, streams, output);
   Exit exit = RunInSession(*command, session, *args);
+  output.Finish(exit);
   if (exit.code != kExitBadArgs)
     WarnOfSurplusArguments(entry.name, entry.arguments, args->size(), streams.err);
   return exit;
@@ -90,7 +127,7 @@ Exit Session::Open() {
 
 Client& Session::client() {
   if (options_.LacksPassword() && !std::exchange(asked_password_, true)) {
-    options_.password = AskPassword(streams_.in, streams_.out, "Password: ");
+    options_.password = AskPassword(streams_.in, output_.prompt(), "Password: ");
   }
   return *client_;
 }
@@ -107,7 +144,7 @@ Exit Session::LogIn() {
 }
 
 std::unique_ptr<Printer> Session::MakePrinterWith(PrintOptions options) {
-  return MakePrinter(options_.write_out, options, streams_.out);
+  return MakePrinter(options_.write_out, options, out());
 }
 
 Exit FailedCall(const Status& status, int code) {

@@ -10,6 +10,7 @@
 
 #include "client.h"
 #include "command_line.h"
+#include "command_output.h"
 #include "exit.h"
 #include "flag_set.h"
 #include "options.h"
@@ -28,13 +29,16 @@ struct Streams {
 // The state of one run of the program.
 class Session {
  public:
-  Session(GlobalOptions& options, Environment env, Streams streams)
-      : options_(options), env_(std::move(env)), streams_(streams) {}
+  Session(GlobalOptions& options, Environment env, Streams streams, CommandOutput& output)
+      : options_(options), env_(std::move(env)), streams_(streams), output_(output) {}
 
   const GlobalOptions& options() const { return options_; }
   const Environment& env() const { return env_; }
   std::istream& in() { return streams_.in; }
-  std::ostream& out() { return streams_.out; }
+  CommandOutput& output() { return output_; }
+  std::ostream& out() { return output_.text(); }
+  // Passes control characters to the terminal.
+  std::ostream& raw_out() { return streams_.out; }
   std::ostream& err() { return streams_.err; }
   std::ostream* terminal() { return streams_.terminal; }
 
@@ -56,6 +60,7 @@ class Session {
   GlobalOptions& options_;
   Environment env_;
   Streams streams_;
+  CommandOutput& output_;
   std::unique_ptr<Client> client_;
   bool asked_password_ = false;
   std::unique_ptr<Printer> printer_;
@@ -72,7 +77,8 @@ class Command {
   virtual bool needs_client() const { return true; }
   // Whether the command's own output says that a login has failed.
   virtual bool shows_login_error() const { return false; }
-  // Other commands refuse `-w yaml` before they change anything.
+  // For commands that print each format themselves. The others among them refuse `-w yaml` before they
+  // change anything.
   virtual bool prints_yaml() const { return false; }
 };
 

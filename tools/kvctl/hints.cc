@@ -42,6 +42,18 @@ void WarnOfIgnoredVariables(const Environment& env, const FlagSet& flags, std::o
   }
 }
 
+void WarnOfIgnoredFlags(const GlobalOptions& options, OutputKind kind, CommandOutput& output) {
+  if (options.hex && kind != OutputKind::kEtcdFormats) output.NoEffect({"hex"}, "on this command");
+  if (options.user.empty() && !options.password.empty()) output.NoEffect({"password"}, "without --user");
+  if (!options.user.empty() && !options.auth_jwt_token.empty())
+    output.NoEffect({"user", "password"}, "on the login, which uses --auth-jwt-token");
+  if (options.insecure_skip_tls_verify)
+    output.NoEffect({"cacert"}, "on the verification, which --insecure-skip-tls-verify turns off");
+  if (options.discovery_srv.empty())
+    output.NoEffect({"discovery-srv-name", "discovery-dns-servers", "insecure-discovery"},
+                    "without --discovery-srv");
+}
+
 void WarnOfPlainText(const GlobalOptions& options, const std::vector<std::string>& endpoints,
                      std::ostream& err) {
   if (!options.insecure_skip_tls_verify || DemandsTls(options)) return;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "client.h"
+#include "command_output.h"
 #include "options.h"
 
 namespace kvd::ctl {
@@ -22,6 +23,9 @@ void WarnOfSurplusArguments(std::string_view command, std::string_view arguments
 
 // Warns of ETCDCTL_API=2, and of variables of etcd 2 whose successor is not set.
 void WarnOfIgnoredVariables(const Environment& env, const FlagSet& flags, std::ostream& err);
+
+// Warns of global flags that have no effect on this kind of command, or beside the other flags.
+void WarnOfIgnoredFlags(const GlobalOptions& options, OutputKind kind, CommandOutput& output);
 
 // Warns if the options suggest TLS, and an endpoint may still be used without it.
 void WarnOfPlainText(const GlobalOptions& options, const std::vector<std::string>& endpoints,

@@ -8,6 +8,7 @@
 #include "command.h"
 #include "commands/offline_commands.h"
 #include "process.h"
+#include "terminal_text.h"
 
 int main(int argc, char** argv) {
   std::ios::sync_with_stdio(false);
@@ -24,6 +25,7 @@ int main(int argc, char** argv) {
   kvd::channel::AdjustProcessToGo();
   kvd::ctl::ExitOnSignalsAsFirstProcess();
   const bool terminal = isatty(STDERR_FILENO) == 1;
+  kvd::ctl::TerminalText err(std::cerr, STDERR_FILENO);
   return kvd::ctl::RunCommandLine(args, env,
-                                  {std::cin, std::cout, std::cerr, terminal ? &std::cerr : nullptr});
+                                  {std::cin, std::cout, err.stream(), terminal ? &std::cerr : nullptr});
 }

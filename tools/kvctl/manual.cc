@@ -102,7 +102,7 @@ Manual::Group LeasePages() {
 Manual::Group HealthPages() {
   return {"Health and load",
           {
-              {"status", "kvctl status",
+              {"status", "kvctl status\nkvctl status -w json",
                "The exit code is 0 if the cluster is healthy, 1 if it works and needs attention, and 2 if it "
                "does\n"
                "not serve all requests."},
@@ -182,7 +182,8 @@ Manual::Group SpacePages() {
           {"defrag", "kvctl defrag --cluster"},
           {"limit set",
            "kvctl limit set /tenant-a/ --max-bytes 1GiB --writes-per-second 500\n"
-           "kvctl limit set --for-user alice --writes-per-second 500"},
+           "kvctl limit set --for-user alice --writes-per-second 500",
+           "A flag that is left out keeps its stored value. The value 0 removes that part of the limit."},
           {"limit list", "kvctl limit list"},
           {"limit remove", "kvctl limit remove /tenant-a/"},
       }};

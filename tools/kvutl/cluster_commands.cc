@@ -41,6 +41,14 @@ std::vector<server::Member> MembersInData(const std::string& cluster_file) {
   return ctl::TodaysMembers(ctl::LocalMember(cluster_file).value_or(server::Config()));
 }
 
+Node ListedMembers(const ClusterFile& file) {
+  Node members = Node::List("members");
+  for (const auto& [name, at] : file.members)
+    members.Add(Node::Map("", {Node::Text("name", name), Node::Text("clientUrl", at.ClientUrl()),
+                               Node::Text("peerUrl", at.PeerUrl())}));
+  return members;
+}
+
 class InitCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
@@ -58,6 +66,7 @@ class InitCommand final : public Command {
     if (args.size() % 2 == 0)
       streams.err << "Warning: " << args.size() << " members survive no more failures than "
                   << args.size() - 1 << ".\n";
+    streams.output->Set({Node::Text("file", path_), ListedMembers(file)});
     streams.out << "Wrote " << path_
                 << ". It has the private keys of the cluster's CAs: keep it secret, and keep a copy.\n"
                 << "Copy it to " << server::kUsualClusterFile
@@ -121,8 +130,9 @@ class ClusterFileCommand final : public Command {
     if (status.ok() && new_cas_) status = MakeCas(*file);
     if (status.ok() && !output_.empty()) status = Write(file->Text());
     if (!status.ok()) return FailedWith(status);
-    if (output_.empty() && !(streams.out << file->Text() << std::flush))
-      return FailedWith(absl::UnavailableError("cannot write to the standard output"));
+    streams.output->Set({output_.empty() ? Node::Text("text", file->Text()) : Node::Text("file", output_),
+                         ListedMembers(*file)});
+    if (output_.empty()) streams.out << file->Text();
     return Success();
   }
 
@@ -199,8 +209,10 @@ class ClientCommand final : public Command {
       if (written.ok()) written = base::WriteFileAtomically(fs, stem + suffix, text);
     }
     if (!written.ok()) return FailedWith(written);
-    const std::string servers = absl::StrJoin(ctl::VoterEndpoints(MembersInData(path_), *file), ",");
-    streams.out << "--etcd-servers=" << servers << "\n--etcd-cafile=" << stem
+    const std::vector<std::string> servers = ctl::VoterEndpoints(MembersInData(path_), *file);
+    streams.output->Set({ctl::TextsNode("endpoints", servers), Node::Text("caFile", stem + "-ca.pem"),
+                         Node::Text("certFile", stem + ".pem"), Node::Text("keyFile", stem + ".key")});
+    streams.out << "--etcd-servers=" << absl::StrJoin(servers, ",") << "\n--etcd-cafile=" << stem
                 << "-ca.pem\n--etcd-certfile=" << stem << ".pem\n--etcd-keyfile=" << stem << ".key\n";
     return Success();
   }

@@ -21,6 +21,15 @@ std::vector<CommandEntry> AllCommands() {
   return all;
 }
 
+ctl::OutputKind KindOfOutput(std::string_view command) {
+  using ctl::OutputKind;
+  return ctl::OutputKindOf(
+      command, {{OutputKind::kReport, {"cluster-file", "client", "check"}},
+                {OutputKind::kOwnFormats, {"backup verify"}},
+                {OutputKind::kEtcdText, {"snapshot restore", "defrag", "migrate", "version", "completion"}},
+                {OutputKind::kEtcdFormats, {"snapshot status", "hashkv"}}});
+}
+
 Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, Streams streams, bool* help) {
   GlobalOptions options;
   FlagSet flags;
@@ -32,14 +41,18 @@ Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, 
   if (args.ok() && *help) return Success();
   const absl::Status wrong = args.ok() ? flags.Require(command->required_flags()) : args.status();
   if (!wrong.ok()) return ctl::WrongFlags(kKvutl, entry.name, flags, wrong);
-  return command->Run(options, streams, *args);
+  ctl::CommandOutput output(KindOfOutput(entry.name), options.write_out, flags, streams.out, streams.err);
+  if (!command->waits_for_lock()) output.NoEffect({"timeout"}, "on this command, which waits for no lock");
+  Exit exit = command->Run(options, {output.text(), streams.err, streams.terminal, &output}, *args);
+  output.Finish(exit);
+  return exit;
 }
 
 }  // namespace
 
 void GlobalOptions::Define(FlagSet& flags) {
   flags.Duration("timeout", &timeout, "time to wait for the lock of a data directory, 0: no limit");
-  flags.String("write-out", &write_out, "output format (fields, json, protobuf, simple, table)", 'w');
+  flags.String("write-out", &write_out, "output format (fields, json, protobuf, simple, table, yaml)", 'w');
 }
 
 std::atomic<bool>& Interrupted() {

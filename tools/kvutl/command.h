@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "command_line.h"
+#include "command_output.h"
 #include "exit.h"
 #include "flag_set.h"
 
@@ -20,13 +21,15 @@ using ctl::CommandInfo;
 using ctl::Exit;
 using ctl::Fail;
 using ctl::FlagSet;
+using ctl::Node;
 using ctl::Success;
 
 // Where a command writes.
 struct Streams {
   std::ostream& out;
   std::ostream& err;
-  std::ostream* terminal;  // for progress bars; null if nobody looks
+  std::ostream* terminal;                // for progress bars; null if nobody looks
+  ctl::CommandOutput* output = nullptr;  // set for Command::Run; `out` is its text
 };
 
 // The flags that every command takes.
@@ -44,6 +47,8 @@ class Command {
   virtual void DefineFlags(FlagSet&) {}
   // The names of the flags that must be set.
   virtual std::vector<std::string_view> required_flags() const { return {}; }
+  // Whether --timeout applies.
+  virtual bool waits_for_lock() const { return false; }
   // `args` are the words after the command that are no flags.
   virtual Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) = 0;
 };

@@ -41,6 +41,8 @@ class ExportCommand final : public Command {
   }
   std::vector<std::string_view> required_flags() const override { return {"to-etcd"}; }
 
+  bool waits_for_lock() const override { return true; }
+
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) return WrongNumberOfArguments(args.size());
     absl::StatusOr<server::Version> limit =
@@ -80,6 +82,10 @@ class ExportCommand final : public Command {
     const uint64_t applied = (*member)->store().applied().index;
     const auto after = std::count_if(log.entries.begin(), log.entries.end(),
                                      [applied](const wal::Entry& entry) { return entry.index > applied; });
+    streams.output->Set({Node::Text("dataDir", to_),
+                         Node::Number("revision", (*member)->store().current_revision()),
+                         Node::Number("unappliedEntries", after),
+                         Node::Text("etcdVersion", base::StrCat(etcd.major, ".", etcd.minor))});
     streams.out << "Exported " << from << " to " << to_ << ": the database at revision "
                 << (*member)->store().current_revision() << ", and " << after
                 << " later entries of the log.\nIt needs etcd " << etcd.major << "." << etcd.minor
@@ -104,11 +110,15 @@ class CheckCommand final : public Command {
     flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in DIR");
   }
 
+  bool waits_for_lock() const override { return true; }
+
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) return WrongNumberOfArguments(args.size());
     const absl::StatusOr<std::unique_ptr<OfflineMember>> member =
         OfflineMember::Open(args[0], wal_dir_, options.timeout, {.log = true, .startable = true});
     absl::Status checked = member.ok() ? Check(**member, streams) : member.status();
+    if (checked.ok() || absl::IsDataLoss(checked))
+      streams.output->SetOne(ctl::BoolNode("intact", checked.ok()));
     if (checked.ok()) return Success();
     if (!absl::IsDataLoss(checked)) return FailedWith(checked);
     return Fail(ctl::kExitError, base::StrCat(checked.message(), WhatToDo(args[0])));
@@ -119,6 +129,10 @@ class CheckCommand final : public Command {
     PrintLog(member, streams);
     using Source = server::MemberDisk::Source;
     const Source source = member.contents().source;
+    streams.output->SetOne(Node::Text("database", source == Source::kLog        ? "missing"
+                                                  : source == Source::kEtcd     ? "etcd"
+                                                  : source == Source::kReceived ? "received"
+                                                                                : "kvd"));
     if (source == Source::kLog) {
       streams.out << "database: missing. The next start builds it from the log, which has all entries\n";
       return absl::OkStatus();
@@ -136,6 +150,10 @@ class CheckCommand final : public Command {
     streams.out << "database: revision " << store.current_revision() << ", compacted "
                 << store.compact_revision() << ", " << store.live_keys() << " keys, applied index "
                 << store.applied().index << ": intact\n";
+    streams.output->Set(
+        {Node::Number("revision", store.current_revision()),
+         Node::Number("compactRevision", store.compact_revision()), ctl::CountNode("keys", store.live_keys()),
+         ctl::CountNode("appliedIndex", store.applied().index), ctl::CountNode("hash", hash.hash)});
     return CheckImage(store, hash, streams);
   }
 
@@ -149,6 +167,11 @@ class CheckCommand final : public Command {
                 << base::HexId(member.contents().cluster_id) << ", term " << uint64_t{log.hard_state.term}
                 << ", last index " << last << ", " << last - applied
                 << " entries to apply at the next start: intact\n";
+    streams.output->Set({ctl::IdNode("id", member.contents().member_id),
+                         ctl::IdNode("clusterId", member.contents().cluster_id),
+                         ctl::CountNode("term", uint64_t{log.hard_state.term}),
+                         ctl::CountNode("lastIndex", last),
+                         ctl::BoolNode("tornWrite", log.repair.has_value())});
     if (log.repair.has_value()) {
       streams.out << "log: the last write was torn (" << log.repair->reason
                   << "). It was never acknowledged, and the next start cuts it off\n";
@@ -209,9 +232,12 @@ class DefragCommand final : public Command {
   }
   std::vector<std::string_view> required_flags() const override { return {"data-dir"}; }
 
-  Exit Run(const GlobalOptions& options, Streams, const std::vector<std::string>&) override {
+  bool waits_for_lock() const override { return true; }
+
+  Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>&) override {
     absl::Status done;
     if (OwnerOf(data_dir_).value_or(Owner::kNobody) == Owner::kEtcd) {
+      streams.output->NoEffect({"wal-dir", "timeout"}, "on the data of etcd");
       done = DefragmentEtcdDatabase(EtcdDatabaseIn(data_dir_));
       if (done.ok()) KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_});
     } else {
@@ -270,7 +296,8 @@ class MigrateCommand final : public Command {
   }
   std::vector<std::string_view> required_flags() const override { return {"data-dir", "target-version"}; }
 
-  Exit Run(const GlobalOptions&, Streams, const std::vector<std::string>&) override {
+  Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>&) override {
+    streams.output->NoEffect({"force"}, "in kvutl");
     const std::vector<std::string> parts = absl::StrSplit(target_, '.');
     if (parts.size() != 2) {
       return Fail(ctl::kExitBadArgs,

@@ -52,13 +52,17 @@ class HashKvCommand final : public Command {
     flags.Int64("rev", &revision_, "maximum revision to hash; 0: the latest one");
     flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in DIR");
   }
+  bool waits_for_lock() const override { return true; }
+
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) {
       return Fail(ctl::kExitError, base::StrCat("accepts 1 arg(s), received ", args.size()));
     }
     if (Exit format = CheckFormat(options.write_out); !format.ok()) return format;
     std::error_code ignored;
-    const absl::StatusOr<HashKv> hash = std::filesystem::is_directory(args[0], ignored)
+    const bool is_directory = std::filesystem::is_directory(args[0], ignored);
+    if (!is_directory) streams.output->NoEffect({"wal-dir", "timeout"}, "on a file");
+    const absl::StatusOr<HashKv> hash = is_directory
                                             ? HashOfDirectory(args[0], wal_dir_, revision_, options.timeout)
                                             : HashOfFile(args[0], revision_);
     if (!hash.ok()) return FailedWith(hash.status());

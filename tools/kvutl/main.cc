@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "command.h"
+#include "terminal_text.h"
 
 namespace {
 
@@ -39,7 +40,8 @@ int main(int argc, char** argv) {
   log.format = kvd::base::LogOptions::Format::kConsole;
   if (!kvd::base::InitLogging(log).ok()) return 1;
   const bool terminal = isatty(STDERR_FILENO) == 1;
-  const int code = kvd::utl::RunCommandLine(args, {std::cout, std::cerr, terminal ? &std::cerr : nullptr});
+  kvd::ctl::TerminalText err(std::cerr, STDERR_FILENO);
+  const int code = kvd::utl::RunCommandLine(args, {std::cout, err.stream(), terminal ? &std::cerr : nullptr});
   kvd::base::FlushLogging();
   return code;
 }

@@ -16,6 +16,8 @@
 namespace kvd::utl {
 namespace {
 
+using Restored = absl::StatusOr<server::RestoredRevisions>;
+
 class RestoreCommand final : public Command {
  public:
   enum class Kind { kFile, kArchive, kRecovery };  // a recovery takes either source
@@ -41,6 +43,8 @@ class RestoreCommand final : public Command {
 
   Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
     if (Exit wrong = CheckArguments(args); !wrong.ok()) return wrong;
+    streams.output->NoEffect({"initial-memory-map-size"}, "in kvutl");
+    if (!args.empty()) streams.output->NoEffect({"backup-encryption-key-file"}, "on a backup file");
     if (Exit wrong = member_.Resolve(); !wrong.ok()) return wrong;
     const auto given = [&](const char* flag, const auto& value) {
       return args.empty() && flags_->Changed(flag) ? std::optional(value) : std::nullopt;
@@ -50,7 +54,10 @@ class RestoreCommand final : public Command {
     if (!wanted.ok()) return FailedWith(wanted.status());
     const absl::StatusOr<bool> due = member_.AwaitTurn();
     if (!due.ok()) return FailedWith(due.status());
-    if (!*due) return Success();
+    if (!*due) {
+      streams.output->SetOne(ctl::BoolNode("restored", false));
+      return Success();
+    }
 
     absl::StatusOr<server::RestoreRequest> request = member_.Request();
     if (!request.ok()) return FailedWith(request.status());
@@ -61,8 +68,14 @@ class RestoreCommand final : public Command {
       if (!progress) progress.emplace(streams.terminal, "restoring", total_bytes);
       progress->Advance(server::kGoOnBytes);
     };
-    const absl::Status restored = args.empty() ? FromArchive(*wanted, *request) : FromFile(args[0], *request);
-    if (!restored.ok()) return FailedWith(restored);
+    const Restored restored = args.empty() ? FromArchive(*wanted, *request) : FromFile(args[0], *request);
+    if (!restored.ok()) return FailedWith(restored.status());
+    if (request->voters)
+      streams.output->NoEffect({"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-auto-tls"},
+                               "on a restore on each machine, which asks no member");
+    streams.output->Set({ctl::BoolNode("restored", true), Node::Text("dataDir", request->member.data_dir),
+                         Node::Number("sourceRevision", restored->in_backup),
+                         Node::Number("revision", restored->restored)});
     if (kind_ == Kind::kRecovery) {
       streams.out << request->member.name
                   << " is now the only voter. Start it. The other machines need no recovery: set their old "
@@ -86,7 +99,7 @@ class RestoreCommand final : public Command {
     return Success();
   }
 
-  absl::Status FromFile(const std::string& path, server::RestoreRequest& request) const {
+  Restored FromFile(const std::string& path, server::RestoreRequest& request) const {
     const auto members = [&path]() -> absl::StatusOr<std::vector<server::Member>> {
       const auto file = base::PosixFileSystem().Open(path, base::FileSystem::Mode::kRead);
       const absl::StatusOr<server::BackupFacts> facts =
@@ -95,17 +108,17 @@ class RestoreCommand final : public Command {
       return facts->members;
     };
     const absl::Status chosen = member_.ChooseVoters({.members = members}, request);
-    return chosen.ok() ? server::RestoreBackup(path, request).status() : chosen;
+    return chosen.ok() ? server::RestoreBackup(path, request) : chosen;
   }
 
-  absl::Status FromArchive(const server::archive::Wanted& wanted, server::RestoreRequest& request) const {
+  Restored FromArchive(const server::archive::Wanted& wanted, server::RestoreRequest& request) const {
     const absl::StatusOr<std::unique_ptr<server::archive::Target>> from = archive_.Open();
     if (!from.ok()) return from.status();
     RestoreSource source{.is_own_archive = server::WritesArchive(request.member, archive_.url())};
     if (source.is_own_archive)
       source.members = [&] { return server::NewestMembers(**from, timeline_, request); };
     const absl::Status chosen = member_.ChooseVoters(source, request);
-    return chosen.ok() ? server::RestoreArchive(**from, wanted, request).status() : chosen;
+    return chosen.ok() ? server::RestoreArchive(**from, wanted, request) : chosen;
   }
 
   const Kind kind_;

@@ -44,6 +44,7 @@ class SalvageCommand final : public Command {
       return Fail(ctl::kExitBadArgs,
                   "--restore does not work with --wal-dir; use `kvutl recover FILE` afterwards");
     disk_ = DiskOptionsFor(args[0], wal_dir_);
+    output_ = streams.output;
     file_ = args[1];
     recover_command_ =
         base::StrCat("`kvutl recover ", base::ShellWord(file_), " --data-dir=", base::ShellWord(args[0]),
@@ -165,9 +166,12 @@ class SalvageCommand final : public Command {
     status.Update(file.ok() ? (*file)->Sync() : file.status());
     if (status.ok()) status = fs_.Rename(part, file_);
     if (status.ok()) status = fs_.SyncDir(base::JoinPath(scratch, ".."));
-    if (status.ok())
-      out << "Wrote " << file_ << ": " << state.live_keys() << " keys at revision "
-          << state.current_revision() << ".\n";
+    if (!status.ok()) return status;
+    output_->Set({Node::Text("file", file_), ctl::CountNode("keys", state.live_keys()),
+                  Node::Number("revision", state.current_revision()), ctl::TextsNode("losses", losses_),
+                  ctl::BoolNode("restored", false)});
+    out << "Wrote " << file_ << ": " << state.live_keys() << " keys at revision " << state.current_revision()
+        << ".\n";
     return status;
   }
 
@@ -202,6 +206,7 @@ class SalvageCommand final : public Command {
       return absl::ErrnoToStatus(errno, base::StrCat("the restored data are in ", other,
                                                      "; cannot exchange them with ", disk_.member_dir));
     }
+    output_->Set({ctl::BoolNode("restored", true), Node::Text("oldData", kept_)});
     status = fs_.SyncDir(kept_);
     status.Update(fs_.SyncDir(base::JoinPath(kept_, "..")));
     if (status.ok()) out << "Restored it. Start the member as before. Its old data are in " << kept_ << ".\n";
@@ -209,6 +214,7 @@ class SalvageCommand final : public Command {
   }
 
   base::FileSystem& fs_ = base::PosixFileSystem();
+  ctl::CommandOutput* output_ = nullptr;
   std::string wal_dir_;
   bool restore_ = false;
   server::DiskOptions disk_;

@@ -77,6 +77,8 @@ def normalise(text):
     text = re.sub(r'"(ClusterID|MemberID|RaftTerm|ID)" : \d+|"(cluster_id|member_id|raft_term|ID)":\d+', "ID", text)
     text = re.sub(r"took = \S+|\"Took\" : \S+|\"took\":\"[^\"]+\"|127\.0\.0\.1:\d+|\. took \S+", "RUN", text)
     text = re.sub(r"\b[0-9a-f]{12,16}\b|remaining\(\d+s\)", "ID", text)
+    # etcdctl does not say that it ignores a flag.
+    text = re.sub(r"Warning: --(write-out|user) has no effect.*\n", "", text)
     # The columns of a table are as wide as the IDs.
     text = re.sub(r"^[+|].*", lambda row: re.sub(r"([ -])\1+", r"\1", row[0]), text, flags=re.MULTILINE)
     # The client's own log, and what etcdctl's prompt says about a standard input that is no terminal.

@@ -190,6 +190,8 @@ def nobody_is_singled_out(cluster, program):
     assert status.returncode == 1 and "no majority agrees" in status.stdout, status
     diff = cluster.kvctl("member", "diff", check=False)
     assert diff.returncode == 1 and diff.stdout.startswith(f'"k"\n  {changed.name}: value 1 '), diff
+    (key,) = json.loads(cluster.kvctl("member", "diff", "-w", "json", check=False).stdout)["keys"]
+    assert key["key"] == "k" and {version["valueNumber"] for version in key["versions"]} == {1, 2}, key
     backup = os.path.join(cluster.directory, "disputed.db")
     refused = cluster.kvctl("snapshot", "save", "--require-quorum", backup, endpoint=right, check=False)
     assert refused.returncode != 0 and "different data" in refused.stderr, refused

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include "absl/strings/str_cat.h"
+#include "server/node/problem_code.h"
 
 namespace kvd::ctl {
 namespace {
@@ -41,6 +42,25 @@ TEST(ClusterReport, AllIsWell) {
   const ClusterReport report = Judge(Three());
   EXPECT_EQ(report.state, State::kWell);
   EXPECT_THAT(report.problems, IsEmpty());
+}
+
+TEST(ClusterReport, ProblemsOfAMember_HaveItsCodeOrAGeneralOne) {
+  ClusterFacts facts = Three();
+  server::SetProblemCode(*facts.reports[2].add_problems(), "slowDisk");
+  facts.reports[3].add_problems();
+  const ClusterReport report = Judge(facts);
+  EXPECT_EQ(report.problems.at(0).code, "slowDisk");
+  EXPECT_EQ(report.problems.at(1).code, "reportedByMember");
+  EXPECT_EQ(report.problems.at(1).member, 3U);
+}
+
+TEST(ClusterReport, NameThatCannotBePasted_SuggestsTheId) {
+  ClusterFacts facts = Three();
+  Silence(facts.members[2]);
+  for (const char* name : {"--help", "a\nb"}) {
+    facts.members[2].name = name;
+    EXPECT_THAT(Judge(facts).problems.at(0).next, HasSubstr("member replace 3 "));
+  }
 }
 
 TEST(ClusterReport, AnotherMemberRespondsAtTheEndpoint_IsNotHealthy) {

@@ -12,6 +12,7 @@
 #include "base/key_interval.h"
 #include "base/mutex.h"
 #include "base/random.h"
+#include "base/shell_word.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
@@ -127,8 +128,8 @@ class LoadCommand : public Command {
     if (!status.ok()) return FailedCall(status);
     if (response.kvs_size() == 0) return Success();
     return Fail(kExitInvalidInput,
-                base::StrCat("prefix \"", prefix_, "\" has keys. Delete with 'kvctl del --prefix ", prefix_,
-                             "' first"));
+                base::StrCat("prefix \"", prefix_, "\" has keys. Delete with `kvctl del --prefix -- ",
+                             base::ShellWord(prefix_), "` first"));
   }
 
   // Puts random keys from `clients` threads.

@@ -47,6 +47,8 @@ class GetCommand final : public Command {
     if (words_.print_value_only() && session.options().write_out != "simple") {
       return Fail(kExitBadArgs, "print-value-only is only for `--write-out=simple`");
     }
+    if (session.options().write_out != "yaml")
+      session.output().NoEffect({"show-secrets"}, "without -w yaml: other formats hide nothing");
     const PrintOptions options{.hex = session.options().hex,
                                .values_only = words_.print_value_only(),
                                .show_secrets = show_secrets_};

@@ -57,9 +57,19 @@ void WarnIfNotInForce(Session& session, bool for_users) {
   }
 }
 
+Node LimitSubject(const WriteLimit& limit) {
+  return limit.user.empty() ? Node::Text("prefix", limit.prefix) : Node::Text("user", limit.user);
+}
+
+std::vector<Node> LimitFields(const WriteLimit& limit) {
+  return {LimitSubject(limit), Node::Number("maxBytes", limit.max_bytes),
+          Node::Number("writesPerSecond", limit.writes_per_second)};
+}
+
 class LimitSetCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
+    flags_ = &flags;
     flags.String("for-user", &limit_.user, kUserHelp);
     flags.String("max-bytes", &max_bytes_,
                  "disk space for the keys and their values, without their history: 1GiB");
@@ -76,7 +86,7 @@ class LimitSetCommand final : public Command {
         return Fail(kExitBadArgs, base::StrCat("invalid --max-bytes: ", bytes.status().message()));
       limit_.max_bytes = static_cast<int64_t>(std::min<uint64_t>(*bytes, INT64_MAX));
     }
-    if (limit_.writes_per_second < 0 || (limit_.max_bytes == 0 && limit_.writes_per_second == 0)) {
+    if (limit_.writes_per_second < 0 || (max_bytes_.empty() && keeps_rate())) {
       return Fail(kExitBadArgs, "give --max-bytes, --writes-per-second or both, greater than 0");
     }
     if (!limit_.user.empty() && limit_.max_bytes > 0) {
@@ -85,23 +95,57 @@ class LimitSetCommand final : public Command {
     if (server::StoresLimit(limit_.prefix)) {
       return Fail(kExitBadArgs, "the keys that store limits cannot have a limit");
     }
-    if (!server::ParseLimit(KeyOf(limit_), ValueOf(limit_))) {
-      return Fail(kExitBadArgs, base::StrCat("the prefix or name is too long: a limit takes at most ",
-                                             WriteLimit::kMostBytes, " bytes"));
-    }
     if (Exit exit = Store(session); !exit.ok()) return exit;
+    session.output().Set(LimitFields(limit_));
     session.out() << "OK\n";
     WarnIfNotInForce(session, !limit_.user.empty());
     return Success();
   }
 
  private:
+  bool keeps_bytes() const { return max_bytes_.empty() && limit_.user.empty(); }
+  bool keeps_rate() const { return !flags_->Changed("writes-per-second"); }
+
+  // Takes the omitted settings from the stored limit. `txn` then fails if that limit changes.
+  Exit KeepOmitted(Session& session, etcdserverpb::TxnRequest& txn) {
+    if (!keeps_bytes() && !keeps_rate()) return Success();
+    etcdserverpb::RangeRequest request;
+    request.set_key(KeyOf(limit_));
+    etcdserverpb::RangeResponse response;
+    const Status status = session.client().Call(request, &response, Retry::kRead);
+    if (status.code() == Code::kPermissionDenied) {
+      return Fail(kExitError, ErrorText(status) +
+                                  "\nA user who may write this limit but not read it must give both "
+                                  "--max-bytes and --writes-per-second; 0 is no limit.");
+    }
+    if (!status.ok()) return FailedCall(status);
+    const mvccpb::KeyValue kv = response.kvs().empty() ? mvccpb::KeyValue() : response.kvs(0);
+    const WriteLimit stored = server::ParseLimit(kv.key(), kv.value()).value_or(WriteLimit());
+    if (keeps_bytes()) limit_.max_bytes = stored.max_bytes;
+    if (keeps_rate()) limit_.writes_per_second = stored.writes_per_second;
+    etcdserverpb::Compare& compare = *txn.add_compare();
+    compare.set_key(request.key());
+    compare.set_target(etcdserverpb::Compare::MOD);
+    compare.set_mod_revision(kv.mod_revision());
+    return Success();
+  }
+
+  Exit CheckLimit() const {
+    if (limit_.max_bytes == 0 && limit_.writes_per_second == 0)
+      return Fail(kExitBadArgs, "nothing would be limited; `kvctl limit remove` removes a limit");
+    if (server::ParseLimit(KeyOf(limit_), ValueOf(limit_))) return Success();
+    return Fail(kExitBadArgs, base::StrCat("the prefix or name is too long: a limit takes at most ",
+                                           WriteLimit::kMostBytes, " bytes"));
+  }
+
   // A member counts only the new limits of its own clients. The comparison also stops those that reach several
   // members at once. It fails only if another limit was added, so the attempts end when no place is left.
-  Exit Store(Session& session) const {
+  Exit Store(Session& session) {
     const std::string_view keys = limit_.user.empty() ? WriteLimit::kPrefixKeys : WriteLimit::kUserKeys;
     for (size_t attempt = 0; attempt <= 2 * WriteLimit::kMostLimits; ++attempt) {
       etcdserverpb::TxnRequest txn;
+      if (Exit exit = KeepOmitted(session, txn); !exit.ok()) return exit;
+      if (Exit exit = CheckLimit(); !exit.ok()) return exit;
       etcdserverpb::PutRequest& put = *txn.add_success()->mutable_request_put();
       put.set_key(KeyOf(limit_));
       put.set_value(ValueOf(limit_));
@@ -127,7 +171,7 @@ class LimitSetCommand final : public Command {
       if (!status.ok()) return FailedCall(status);
       if (response.succeeded()) return Success();
     }
-    return Fail(kExitError, "other clients keep adding limits; try again");
+    return Fail(kExitError, "other clients keep changing limits; try again");
   }
 
   bool IsOneTooMany(const etcdserverpb::RangeResponse& stored) const {
@@ -142,6 +186,7 @@ class LimitSetCommand final : public Command {
 
   WriteLimit limit_;
   std::string max_bytes_;
+  const FlagSet* flags_ = nullptr;
 };
 
 class LimitRemoveCommand final : public Command {
@@ -157,6 +202,7 @@ class LimitRemoveCommand final : public Command {
     const Status status = session.client().Call(request, &answer, Retry::kWrite);
     if (!status.ok()) return FailedCall(status);
     if (answer.deleted() == 0) return Fail(kExitError, "there is no such limit");
+    session.output().SetOne(LimitSubject(limit_));
     session.out() << "OK\n";
     return Success();
   }
@@ -175,6 +221,7 @@ class LimitListCommand final : public Command {
     if (!status.ok()) return FailedCall(status);
     ListPrefixes(session, prefixes);
     if (users.kvs_size() > 0) ListUsers(session, users);
+    session.output().Set({limits_, TextsNode("invalid", invalid_)});
     if (prefixes.kvs_size() + users.kvs_size() > 0) WarnIfNotInForce(session, users.kvs_size() > 0);
     return Success();
   }
@@ -183,7 +230,7 @@ class LimitListCommand final : public Command {
   static std::string Rate(const WriteLimit& limit) {
     return limit.writes_per_second > 0 ? std::to_string(limit.writes_per_second) : "-";
   }
-  static void ListPrefixes(Session& session, const etcdserverpb::RangeResponse& stored) {
+  void ListPrefixes(Session& session, const etcdserverpb::RangeResponse& stored) {
     const auto line = [&](const std::string& prefix, const std::string& used, const std::string& most,
                           const std::string& writes) {
       session.out() << absl::StrFormat("%-40s %10s %10s %12s\n", prefix, used, most, writes);
@@ -193,28 +240,40 @@ class LimitListCommand final : public Command {
       const std::optional<WriteLimit> limit = server::ParseLimit(kv.key(), kv.value());
       if (!limit) {
         line(absl::CHexEscape(kv.key()), "", "invalid", "");
+        invalid_.push_back(kv.key());
         continue;
       }
-      line(absl::CHexEscape(limit->prefix), UsedBy(session, limit->prefix),
+      const std::optional<uint64_t> used = UsedBy(session, limit->prefix);
+      limits_.Add(Node::Map("", LimitFields(*limit)))
+          .Add(used ? CountNode("bytes", *used) : NullNode("bytes"));
+      line(absl::CHexEscape(limit->prefix), used ? HumanBytes(*used) : "?",
            limit->max_bytes > 0 ? HumanBytes(static_cast<uint64_t>(limit->max_bytes)) : "-", Rate(*limit));
     }
   }
-  static void ListUsers(Session& session, const etcdserverpb::RangeResponse& stored) {
+  void ListUsers(Session& session, const etcdserverpb::RangeResponse& stored) {
     session.out() << absl::StrFormat("\n%-40s %12s\n", "user", "max writes/s");
     for (const mvccpb::KeyValue& kv : stored.kvs()) {
       const std::optional<WriteLimit> limit = server::ParseLimit(kv.key(), kv.value());
       session.out() << absl::StrFormat("%-40s %12s\n", absl::CHexEscape(limit ? limit->user : kv.key()),
                                        limit ? Rate(*limit) : "invalid");
+      if (limit) {
+        limits_.Add(Node::Map("", LimitFields(*limit)));
+      } else {
+        invalid_.push_back(kv.key());
+      }
     }
   }
-  static std::string UsedBy(Session& session, const std::string& prefix) {
+  static std::optional<uint64_t> UsedBy(Session& session, const std::string& prefix) {
     kvdpb::SpaceRequest request;
     request.set_prefix(prefix);
     request.set_most(1);
     kvdpb::SpaceResponse space;
     const Status status = session.client().Call(request, &space, Retry::kRead);
-    return status.ok() ? HumanBytes(static_cast<uint64_t>(space.total().bytes())) : "?";
+    return status.ok() ? std::optional(static_cast<uint64_t>(space.total().bytes())) : std::nullopt;
   }
+
+  Node limits_ = Node::List("limits");
+  std::vector<std::string> invalid_;
 };
 
 }  // namespace

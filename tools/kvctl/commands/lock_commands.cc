@@ -111,6 +111,7 @@ class ElectCommand final : public Command {
       return Fail(kExitBadArgs, "elect takes one election name argument and an optional proposal argument");
     }
     if (args.size() == 1) {
+      if (listen_) session.output().NoEffect({"ttl"}, "with --listen");
       return listen_ ? Observe(session, args[0]) : Fail(kExitBadArgs, "no proposal argument but -l not set");
     }
     return listen_ ? Fail(kExitBadArgs, "proposal given but -l is set") : Campaign(session, args[0], args[1]);

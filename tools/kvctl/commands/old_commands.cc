@@ -32,6 +32,8 @@ class SetCommand final : public Command {
     if (!status.ok()) return FailedCall(status);
     if (!response.succeeded())
       return Fail(kExitBadFeature, base::StrCat("Key already exists (", args[0], ")"));
+    session.output().Set({Node::Text("key", args[0]), Node::Text("value", args[1]),
+                          Node::Number("revision", response.header().revision())});
     session.out() << args[1] << "\n";
     return Success();
   }
@@ -62,6 +64,7 @@ class RmCommand final : public Command {
     int64_t deleted = 0;
     for (const etcdserverpb::ResponseOp& op : response.responses())
       deleted += op.response_delete_range().deleted();
+    session.output().SetOne(Node::Number("deleted", deleted));
     return deleted > 0 ? Success() : Fail(kExitBadFeature, base::StrCat("Key not found (", args[0], ")"));
   }
 
@@ -85,24 +88,29 @@ class LsCommand final : public Command {
     request.set_range_end(base::PrefixRangeEnd(directory));
     request.set_keys_only(true);
     request.set_limit(kPageKeys);
+    Node keys = Node::List("keys");
     while (true) {
       etcdserverpb::RangeResponse page;
       const Status status = session.client().Call(request, &page, Retry::kRead);
       if (!status.ok()) return FailedCall(status);
-      if (page.kvs_size() == 0) return Success();
+      if (page.kvs_size() == 0) break;
       request.set_revision(page.header().revision());
       std::string next;
       for (const mvccpb::KeyValue& kv : page.kvs()) {
         if (!next.empty() && kv.key() < next) continue;
         const size_t slash = recursive_ ? std::string::npos : kv.key().find('/', directory.size());
-        session.out() << kv.key().substr(0, slash == std::string::npos ? slash : slash + 1) << "\n";
+        const std::string name = kv.key().substr(0, slash == std::string::npos ? slash : slash + 1);
+        if (session.output().wants_result()) keys.Add(Node::Text("", name));
+        session.out() << name << "\n";
         // The next page begins after the directory, however many keys it has.
         next = slash == std::string::npos ? kv.key() + '\0'
                                           : base::PrefixRangeEnd(kv.key().substr(0, slash + 1));
       }
-      if (!page.more() || next == std::string(1, '\0')) return Success();
+      if (!page.more() || next == std::string(1, '\0')) break;
       request.set_key(next);
     }
+    session.output().SetOne(std::move(keys));
+    return Success();
   }
 
  private:
@@ -117,9 +125,12 @@ class ClusterHealthCommand final : public Command {
     const Status status = session.client().Call(etcdserverpb::MemberListRequest(), &members, Retry::kRead);
     if (!status.ok()) return FailedCall(status);
     int healthy = 0;
+    Node list = Node::List("members");
     for (const etcdserverpb::Member& member : members.members()) {
       const std::string id = absl::StrFormat("%x", member.id());
+      Node& entry = list.Add(Node::Map("", {Node::Text("name", member.name()), Node::Text("id", id)}));
       if (member.clienturls().empty()) {
+        entry.Add(BoolNode("healthy", false));
         session.out() << "member " << id << " is unreachable: no available published client urls\n";
         continue;
       }
@@ -129,15 +140,17 @@ class ClusterHealthCommand final : public Command {
       const Status answer = session.client().CallEndpoint(member.clienturls(0), request, &response);
       const bool well = answer.ok() || answer.code() == Code::kPermissionDenied;
       healthy += well ? 1 : 0;
+      entry.Add(BoolNode("healthy", well));
       session.out() << "member " << id
                     << (well ? " is healthy: got healthy result from " : " is unhealthy: got no result from ")
                     << member.clienturls(0) << "\n";
     }
     const bool all = healthy == members.members_size();
-    session.out() << (all                                    ? "cluster is healthy"
-                      : healthy > members.members_size() / 2 ? "cluster is degraded"
-                                                             : "cluster is unhealthy")
-                  << "\n";
+    const char* const state = all                                    ? "healthy"
+                              : healthy > members.members_size() / 2 ? "degraded"
+                                                                     : "unhealthy";
+    session.out() << "cluster is " << state << "\n";
+    session.output().Set({Node::Text("state", state), std::move(list)});
     return all ? Success() : Fail(kExitInterrupted, "");
   }
 };

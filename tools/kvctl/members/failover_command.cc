@@ -3,11 +3,14 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/time/clock.h"
+#include "base/shell_word.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
+#include "go_format.h"
 #include "members/member_changes.h"
 #include "members/member_history.h"
+#include "server/membership/member_word.h"
 #include "status/cluster_facts.h"
 #include "table.h"
 
@@ -30,9 +33,9 @@ class FailoverCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags.Bool("yes", &yes_, "do not ask", 'y');
     flags.Bool("dry-run", &dry_run_, "only show the plan");
-    flags.StringList(
-        "give-up", &given_up_,
-        "names of members to remove although their state is unknown; writes that only they have are lost");
+    flags.StringList("give-up", &given_up_,
+                     "names or IDs of members to remove although their state is unknown; writes that only "
+                     "they have are lost");
     flags.Duration("wait", &wait_, "time for the survivors to start again");
   }
 
@@ -40,6 +43,11 @@ class FailoverCommand final : public Command {
     if (!args.empty()) return Fail(kExitBadArgs, "failover takes no argument; it chooses the newest member");
     if (Exit exit = Survey(session); !exit.ok()) return exit;
     session.out() << Plan();
+    session.output().Set(PlanFields());
+    for (const std::string& word : given_up_) {
+      if (std::ranges::none_of(lost_, [&word](const MemberFacts& member) { return IsCalled(member, word); }))
+        session.output().NoEffect({"give-up"}, "on " + Quote(word) + ", which responds or is no member");
+    }
     if (!survivors_[0].state.refusal().empty()) return Fail(kExitError, "no member can take over");
     // Before the request, because the end of a container also ends this process.
     session.out() << "If the other members can come back, start them instead: nothing is lost.\n"
@@ -66,22 +74,30 @@ class FailoverCommand final : public Command {
       return FailedCall(sent);
     if (!response.refusal().empty())
       return Fail(kExitError, base::StrCat(NameOf(chosen), " refuses: ", response.refusal()));
+    session.output().SetOne(BoolNode("started", true));
     session.out() << "Each survivor exits once, " << NameOf(chosen)
                   << " first. Start it again unless a service manager does." << std::endl;
     return Await(session);
   }
 
  private:
+  static bool IsCalled(const MemberFacts& member, const std::string& word) {
+    return word == NameOf(member) || word == Hex(member.id);
+  }
+  bool IsGivenUp(const MemberFacts& member) const {
+    return std::ranges::any_of(given_up_,
+                               [&member](const std::string& word) { return IsCalled(member, word); });
+  }
+
   // A member that runs may have newer writes than the others, or be part of a quorum.
   Exit CheckIsLost(const MemberFacts& member) const {
-    if ((!member.status && !member.has_failed) || std::ranges::count(given_up_, NameOf(member)) > 0)
-      return Success();
+    if ((!member.status && !member.has_failed) || IsGivenUp(member)) return Success();
     return Fail(kExitError,
                 base::StrCat("the state of ", NameOf(member),
                              " is unknown, and it may have the newest writes: ", member.endpoint,
                              member.status ? " leads to another member" : " gives no status: " + member.error,
                              ". Nothing has changed. Correct that, or go on without its data with --give-up=",
-                             NameOf(member)));
+                             server::MemberWord(member.name, member.id)));
   }
 
   Exit Survey(Session& session) {
@@ -136,10 +152,29 @@ class FailoverCommand final : public Command {
       if (known == facts.members.end() ||
           (!member.clienturls().empty() && member.clienturls(0) != known->endpoint))
         return Fail(kExitError,
-                    base::StrCat(NameOf(newest),
-                                 " knows other members; run the command with --endpoints=", newest.endpoint));
+                    base::StrCat(NameOf(newest), " knows other members; run the command with --endpoints=",
+                                 base::ShellWord(newest.endpoint)));
     }
     return Success();
+  }
+
+  std::vector<Node> PlanFields() const {
+    const auto describe = [](const MemberFacts& member) {
+      return Node::Map("", {Node::Text("name", NameOf(member)), IdNode("id", member.id),
+                            Node::Text("role", RoleForScripts(member))});
+    };
+    Node survivors = Node::List("survivors"), lost = Node::List("lost");
+    for (const auto& [member, state] : survivors_) {
+      Node& entry = survivors.Add(describe(member));
+      entry.Add(Node::Number("revision", state.header().revision()));
+      entry.Add(CountNode("lastIndex", state.last_index()));
+      entry.Add(TextOrNull("refusal", state.refusal()));
+    }
+    for (const MemberFacts& member : lost_) lost.Add(describe(member));
+    const Survivor& first = survivors_[0];
+    return {BoolNode("dryRun", dry_run_), BoolNode("started", false),
+            TextOrNull("successor", first.state.refusal().empty() ? NameOf(first.member) : ""),
+            std::move(survivors), std::move(lost)};
   }
 
   std::string Plan() const {

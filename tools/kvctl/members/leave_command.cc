@@ -102,6 +102,7 @@ class LeaveCommand final : public Command {
       if (!pod.ok()) return Fail(kExitError, std::string(pod.status().message()));
       if (!pod->IsSurplus()) {
         AwaitSurplusMembers(session.client(), *pod);
+        session.output().SetOne(BoolNode("left", false));
         session.out() << "the member stays: the StatefulSet " << pod->set << " has " << pod->replicas
                       << " replicas, and this is pod " << pod->number << "\n";
         return Success();
@@ -116,6 +117,8 @@ class LeaveCommand final : public Command {
     }
     MemberChanges changes(session.client());
     if (const Status status = changes.Remove(id); !status.ok()) return FailedCall(status);
+    session.output().Set(
+        {BoolNode("left", true), IdNode("id", id), IdNode("clusterId", leaving.cluster_id())});
     session.out() << "Member " << base::HexId(id) << " has left the cluster "
                   << base::HexId(leaving.cluster_id()) << "\n";
     return Success();

@@ -4,6 +4,7 @@
 #include <system_error>
 
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "base/shell_word.h"
@@ -26,6 +27,11 @@ namespace {
 using etcdserverpb::Member;
 using etcdserverpb::MemberListResponse;
 
+// In double quotes, as both a shell and systemd read them.
+std::string SettingValue(const std::string& text) {
+  return absl::StrReplaceAll(Quote(text), {{"$", "\\$"}, {"`", "\\`"}});
+}
+
 // What both commands tell the operator.
 class Walk {
  public:
@@ -40,6 +46,11 @@ class Walk {
   void SetReadReplica(bool read_replica) { read_replica_ = read_replica; }
   Status Add(const std::vector<std::string>& urls, uint64_t* id) {
     return changes_.AddLearner(urls, id, read_replica_);
+  }
+  Status Remove(uint64_t id) {
+    Status status = changes_.Remove(id);
+    if (status.ok()) session_.output().SetOne(IdNode("removedId", id));
+    return status;
   }
   // Refuses what the cluster would refuse only after `old` is removed. `old` may be null.
   Exit CheckCanAdd(const MemberListResponse& list, const Member* old, const std::vector<std::string>& urls) {
@@ -88,9 +99,12 @@ class Walk {
   // Prints how to start the member `id`.
   void ShowStart(const MemberListResponse& list, uint64_t id, const std::string& name,
                  const std::vector<std::string>& urls) {
-    session_.out() << "    ETCD_NAME=" << Quote(name) << "\n    ETCD_INITIAL_CLUSTER="
-                   << Quote(MemberChanges::InitialCluster(list.members(), id, name))
-                   << "\n    ETCD_INITIAL_ADVERTISE_PEER_URLS=" << Quote(absl::StrJoin(urls, ","))
+    const std::string cluster = MemberChanges::InitialCluster(list.members(), id, name);
+    session_.output().Set({Node::Text("name", name), IdNode("id", id), TextsNode("peerUrls", urls),
+                           BoolNode("readReplica", read_replica_), Node::Text("initialCluster", cluster)});
+    session_.out() << "    ETCD_NAME=" << SettingValue(name)
+                   << "\n    ETCD_INITIAL_CLUSTER=" << SettingValue(cluster)
+                   << "\n    ETCD_INITIAL_ADVERTISE_PEER_URLS=" << SettingValue(absl::StrJoin(urls, ","))
                    << "\n    ETCD_INITIAL_CLUSTER_STATE=\"existing\"\n";
     if (read_replica_) session_.out() << "    ETCD_READ_REPLICA=\"true\"\n";
     Flush();
@@ -176,7 +190,7 @@ class ReplaceCommand final : public Command {
       // As etcd does, a cluster of three refuses even a learner while one voter is down.
       if (ErrorOf(status) == Error::kUnhealthy && !old->islearner() && !RespondingUrl(session, *old)) {
         if (Exit exit = walk.CheckCanAdd(list, old, urls); !exit.ok()) return exit;
-        if (status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
+        if (status = walk.Remove(old_id); !status.ok()) return FailedCall(status);
         is_removed = true;
         walk.Say() << "member " << Hex(old_id)
                    << " is down, and is removed first. After an interruption, go on with "
@@ -195,7 +209,7 @@ class ReplaceCommand final : public Command {
     walk.Say() << "member " << Hex(new_id) << " has caught up and " << walk.duty() << "\n";
     walk.Flush();
     if (is_removed) return Success();
-    if (Status status = walk.changes().Remove(old_id); !status.ok()) return FailedCall(status);
+    if (Status status = walk.Remove(old_id); !status.ok()) return FailedCall(status);
     walk.Say() << "member " << Hex(old_id) << " is removed\n";
     return Success();
   }
@@ -316,7 +330,7 @@ class RecoverCommand final : public Command {
       *keep = member.id();
       return Success();
     }
-    if (Status status = walk.changes().Remove(member.id()); !status.ok()) return FailedCall(status);
+    if (Status status = walk.Remove(member.id()); !status.ok()) return FailedCall(status);
     walk.Say() << "member " << Hex(member.id()) << " (" << member.name() << ") is removed\n";
     walk.Flush();
     return Success();

@@ -47,12 +47,14 @@ struct StoredKeys {
   }
 };
 
-// Takes the key from the members that have it. Prints it, and returns true, if they differ. Values may be secret.
-bool CompareKey(const std::string& key, std::vector<StoredKeys>& members, std::ostream& out) {
+// Takes the key from the members that have it. Prints and returns their versions if they differ. Values may be secret.
+std::optional<Node> CompareKey(const std::string& key, std::vector<StoredKeys>& members, std::ostream& out) {
   std::vector<std::string> values;
   std::map<std::string, std::string> holders;  // by version
+  Node versions = Node::List("versions");
   for (StoredKeys& keys : members) {
     std::string version = "missing";
+    Node& entry = versions.Add(Node::Map("", {Node::Text("member", NameOf(*keys.member))}));
     if (!keys.page.empty() && keys.page.front().key() == key) {
       const mvccpb::KeyValue& kv = keys.page.front();
       const auto number = std::find(values.begin(), values.end(), kv.value()) - values.begin();
@@ -60,27 +62,37 @@ bool CompareKey(const std::string& key, std::vector<StoredKeys>& members, std::o
       version = base::StrCat("value ", number + 1, " (", kv.value().size(), " bytes), created ",
                              kv.create_revision(), ", modified ", kv.mod_revision(), ", version ",
                              kv.version(), ", lease ", base::HexId(static_cast<uint64_t>(kv.lease())));
+      entry.children.insert(
+          entry.children.end(),
+          {Node::Number("valueNumber", number + 1), CountNode("bytes", kv.value().size()),
+           Node::Number("createRevision", kv.create_revision()),
+           Node::Number("modRevision", kv.mod_revision()), Node::Number("version", kv.version()),
+           IdNode("lease", static_cast<uint64_t>(kv.lease()))});
       keys.page.pop_front();
     }
     std::string& names = holders[version];
     base::StrAppend(&names, names.empty() ? "" : ", ", NameOf(*keys.member));
   }
-  if (holders.size() == 1) return false;
+  if (holders.size() == 1) return std::nullopt;
   out << Quote(key) << "\n";
   for (const auto& [version, names] : holders) out << "  " << names << ": " << version << "\n";
-  return true;
+  return Node::Map("", {Node::Text("key", key), std::move(versions)});
 }
 
-void PrintCopies(const ClusterFacts& facts, std::ostream& out) {
+void ReportCopies(const ClusterFacts& facts, CommandOutput& output) {
+  Node copies = Node::List("copies");
   std::map<uint64_t, std::string> names;
   for (const MemberFacts& member : facts.members) names[member.id] = NameOf(member);
   for (const auto& [id, report] : facts.reports) {
     const uint64_t source = report.copied_from();
     if (source == 0) continue;
-    out << "The database of " << names[id] << " was copied from "
-        << (names.contains(source) ? names[source] : base::HexId(source)) << " at log index "
-        << report.copied_at_index() << ", with any errors that it had then.\n";
+    const std::string from = names.contains(source) ? names[source] : base::HexId(source);
+    copies.Add(Node::Map("", {Node::Text("member", names[id]), Node::Text("from", from),
+                              CountNode("index", report.copied_at_index())}));
+    output.text() << "The database of " << names[id] << " was copied from " << from << " at log index "
+                  << report.copied_at_index() << ", with any errors that it had then.\n";
   }
+  output.SetOne(std::move(copies));
 }
 
 class MemberDiffCommand final : public Command {
@@ -90,10 +102,12 @@ class MemberDiffCommand final : public Command {
     ClusterFacts facts;
     if (Exit exit = AskCluster(session, &facts); !exit.ok()) return exit;
     std::vector<StoredKeys> members;
+    std::vector<std::string> not_compared;
     int64_t revision = INT64_MAX;
     for (const MemberFacts& member : facts.members) {
       if (!member.status || member.status->header().member_id() != member.id) {
         session.out() << NameOf(member) << " does not respond, and is not compared.\n";
+        not_compared.push_back(NameOf(member));
         continue;
       }
       members.push_back({&member});
@@ -101,6 +115,7 @@ class MemberDiffCommand final : public Command {
     }
     if (members.empty()) return Fail(kExitError, "no member responds at its client URL");
     int64_t different = 0;
+    Node differences = Node::List("keys");
     while (true) {
       std::optional<std::string> first;
       for (StoredKeys& keys : members) {
@@ -109,7 +124,9 @@ class MemberDiffCommand final : public Command {
           first = keys.page.front().key();
       }
       if (!first) break;
-      different += CompareKey(*first, members, session.out()) ? 1 : 0;
+      std::optional<Node> difference = CompareKey(*first, members, session.out());
+      different += difference ? 1 : 0;
+      if (difference && session.output().wants_result()) differences.Add(*std::move(difference));
     }
     session.out() << "Keys that differ at revision " << revision << ": " << different << "\n";
     const bool by_digests = std::any_of(facts.reports.begin(), facts.reports.end(),
@@ -117,9 +134,12 @@ class MemberDiffCommand final : public Command {
     if (by_digests && different == 0)
       session.out()
           << "The digests differ all the same. The members' logs name the part, such as leases or users.\n";
-    PrintCopies(facts, session.out());
-    return different == 0 && !by_digests && members.size() == facts.members.size() ? Success()
-                                                                                   : Fail(kExitError, "");
+    const bool equal = different == 0 && !by_digests && not_compared.empty();
+    session.output().Set({BoolNode("equal", equal), Node::Number("revision", revision),
+                          BoolNode("digestsDiffer", by_digests), TextsNode("notCompared", not_compared)});
+    session.output().SetOne(std::move(differences));
+    ReportCopies(facts, session.output());
+    return equal ? Success() : Fail(kExitError, "");
   }
 };
 
@@ -162,11 +182,14 @@ class MemberRepairCommand final : public Command {
   Exit Await(Session& session, const MemberFacts& member, uint64_t earlier_repairs) const {
     constexpr absl::Duration kPoll = absl::Milliseconds(250);
     std::set<std::string> said;
+    session.output().Set(
+        {Node::Text("name", NameOf(member)), IdNode("id", member.id), BoolNode("repaired", false)});
     for (const absl::Time end = base::SteadyNow() + wait_; base::SteadyNow() < end; absl::SleepFor(kPoll)) {
       const kvdpb::ProblemsResponse all = AskProblems(session.client(), member.endpoint);
       if (all.reports().empty()) continue;
       if (all.reports(0).repairs() > earlier_repairs && all.reports(0).serves()) {
         session.out() << NameOf(member) << " has a new database, and serves.\n";
+        session.output().SetOne(BoolNode("repaired", true));
         return Success();
       }
       for (const kvdpb::Problem& problem : all.reports(0).problems()) {

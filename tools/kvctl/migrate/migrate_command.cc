@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "base/shell_word.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
@@ -82,6 +83,7 @@ class Migration {
     absl::StatusOr<MigrateState> state = observer_.Observe();
     if (!state.ok()) return Fail(kExitError, std::string(state.status().message()));
     Describe(*state);
+    SetResult(*state);
     if (!state->refusal.empty()) return Fail(kExitError, state->refusal);
     if (Exit exit = CheckV2Data(*state); !exit.ok()) {
       return state->replacement.has_value() && !options_.dry_run ? Stopped(exit, *state) : exit;
@@ -96,6 +98,7 @@ class Migration {
       lock_.FollowObserver();
       if (state.ok() && !state->refusal.empty()) return Fail(kExitError, state->refusal);
       if (state.ok()) last = *state;
+      SetResult(last);
       const MigrateStep step = state.ok()
                                    ? NextMigrateStep(last, options_.to)
                                    : MigrateStep{Kind::kWait, 0, 0, std::string(state.status().message())};
@@ -130,6 +133,21 @@ class Migration {
     if (now - *waits_since_ >= kPatience) return Fail(kExitError, reason);
     absl::SleepFor(kNextLook);
     return Success();
+  }
+
+  void SetResult(const MigrateState& state) {
+    Node members = Node::List("members");
+    for (const MigrateMember& member : state.members) {
+      members.Add(Node::Map(
+          "", {Node::Text("name", member.listed.name()), IdNode("id", member.listed.id()),
+               TextOrNull("program",
+                          member.program == ServerProgram::kUnknown ? "" : ProgramName(member.program)),
+               TextOrNull("version", member.version), TextOrNull("problem", member.problem)}));
+    }
+    session_.output().Set({Node::Text("to", ProgramName(options_.to)), BoolNode("dryRun", options_.dry_run),
+                           TextOrNull("clusterVersion", state.version),
+                           TextOrNull("replacing", state.replacement ? state.replacement->old.name() : ""),
+                           std::move(members)});
   }
 
   void Describe(const MigrateState& state) {
@@ -203,6 +221,8 @@ class Migration {
       if (Exit exit = CompareData(state); !exit.ok()) return exit;
     }
     const std::vector<const MigrateMember*> left = MembersToReplace(state, options_.to);
+    Node plan = Node::List("plan");
+    session_.output().SetOne(plan);
     if (left.empty() && !state.replacement.has_value()) return Finished(state);
     out() << "\nThese members would be replaced, one after the other:\n";
     for (const MigrateMember* member : left) {
@@ -210,7 +230,10 @@ class Migration {
       const etcdserverpb::Member& old = is_successor ? state.replacement->old : member->listed;
       ShowStop(state, old);
       ShowStart(state, old);
+      plan.Add(Node::Map("", {Node::Text("name", old.name()), Node::Text("host", HostOf(old)),
+                              TextsNode("flags", FlagsOfNew(state, old))}));
     }
+    session_.output().SetOne(std::move(plan));
     SayWhichEtcd(state);
     Say("Nothing has been changed.");
     return Success();
@@ -238,7 +261,7 @@ class Migration {
       out() << " " << state.version.substr(0, state.version.rfind('.')) << " or newer";
     }
     out() << " with an empty data directory and the flags of the old member, but with\n";
-    for (const std::string& flag : FlagsOfNew(state, old)) out() << "      " << flag << "\n";
+    for (const std::string& flag : FlagsOfNew(state, old)) out() << "      " << base::ShellWord(flag) << "\n";
     out() << "\n";
     out().flush();
   }
@@ -509,7 +532,8 @@ class Migration {
         {"MIGRATE_CLIENT_URLS", Joined(old.clienturls())},
         {"MIGRATE_FLAGS", absl::StrJoin(flags, " ")}};
     Say(base::StrCat("    the command of --run is to ", what, " ", old.name()));
-    const int status = RunChild({"/bin/sh", "-c", options_.run}, variables);
+    const char* const redirection = session_.output().wants_result() ? "exec >&2; " : "";
+    const int status = RunChild({"/bin/sh", "-c", redirection + options_.run}, variables);
     if (status == 0) return Success();
     return Fail(kExitError, WIFSIGNALED(status)
                                 ? base::StrCat("the command of --run was killed by signal ", WTERMSIG(status))
@@ -617,6 +641,7 @@ class MigrateCommand final : public Command {
     if (!options_.drop_v2_data && v2_deprecation_ != "write-only") {
       return Fail(kExitBadArgs, "--v2-deprecation must be write-only or write-only-drop-data");
     }
+    if (options_.to == ServerProgram::kEtcd) session.output().NoEffect({"v2-deprecation"}, "with --to etcd");
     if (options_.wait < absl::ZeroDuration()) return Fail(kExitBadArgs, "--wait must not be negative");
     if (flags_->Changed("settings")) {
       // An unset variable of the shell must not skip the check.

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "output/tree.h"
@@ -36,14 +35,6 @@ inline std::string AlignRows(const std::vector<ReportRow>& rows) {
     }
   }
   return text;
-}
-
-inline bool IsTreeFormat(std::string_view format) {
-  return format == "json" || format == "yaml";
-}
-// REQUIRES: IsTreeFormat(format)
-inline std::string TreeText(std::string_view format, const Node& tree) {
-  return format == "json" ? ToJson(tree) + "\n" : ToYaml(tree);
 }
 
 }  // namespace kvd::ctl

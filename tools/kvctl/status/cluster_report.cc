@@ -9,10 +9,13 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/log.h"
-#include "base/shell_word.h"
+#include "command_output.h"
 #include "go_format.h"
 #include "server/errors/error.h"
 #include "server/membership/history.h"
+#include "server/membership/member_word.h"
+#include "server/node/problem_code.h"
+#include "status/leader_facts.h"
 
 namespace kvd::ctl {
 namespace {
@@ -39,7 +42,7 @@ class Judgement {
     CheckService();
     CheckAlarms();
     for (const ClusterReport::Problem& problem : facts_.waiting)
-      Add(State::kNeedsAttention, problem.what, problem.next);
+      Add(problem.code, kWholeCluster, State::kNeedsAttention, problem.what, problem.next);
     CheckMembers();
     CountSpareVoters();
     CheckVoters();
@@ -53,9 +56,16 @@ class Judgement {
  private:
   using State = ClusterReport::State;
 
-  void Add(State state, std::string what, std::string next) {
+  static constexpr uint64_t kWholeCluster = 0;
+
+  static std::string CodeOf(const kvdpb::Problem& problem) {
+    const std::string code = server::ProblemCode(problem);
+    return code.empty() ? "reportedByMember" : code;
+  }
+
+  void Add(std::string code, uint64_t member, State state, std::string what, std::string next) {
     report_.state = std::max(report_.state, state);
-    report_.problems.push_back({std::move(what), std::move(next)});
+    report_.problems.push_back({std::move(what), std::move(next), std::move(code), member, state});
   }
 
   bool HasFile() const { return members_in_file_ > 0 || !facts_.listed_peers.empty(); }
@@ -80,7 +90,7 @@ class Judgement {
     for (const auto& [history, members] : names) {
       groups.push_back(absl::StrCat(base::HexId(history), " (", absl::StrJoin(members, ", "), ")"));
     }
-    Add(State::kDown,
+    Add("historiesDiffer", kWholeCluster, State::kDown,
         absl::StrCat("The members are of different histories, and have different data: ",
                      absl::StrJoin(groups, ", "), "."),
         absl::StrCat(
@@ -91,12 +101,12 @@ class Judgement {
 
   void CheckService() {
     if (2 * answering_voters_ <= voters_) {
-      Add(State::kDown,
+      Add("noQuorum", kWholeCluster, State::kDown,
           absl::StrCat("Only ", answering_voters_, " of ", voters_,
                        " voting members respond, and a majority is needed to write."),
           "Start the others. If a majority is lost for ever, or has lost its data, run `kvctl failover`.");
     } else if (!facts_.read_error.empty()) {
-      Add(State::kDown,
+      Add("readFailed", kWholeCluster, State::kDown,
           absl::StrCat("The members respond, but not to a read that needs a majority: ", facts_.read_error),
           server::ErrorFromText(facts_.read_error) == server::Error::kOutOfService
               ? "The problems of the members name the cause."
@@ -110,7 +120,7 @@ class Judgement {
       if (alarm.alarm() == etcdserverpb::CORRUPT) {
         CheckCorrupt(alarm.memberid());
       } else if (alarm.alarm() == etcdserverpb::NOSPACE) {
-        Add(State::kDown,
+        Add("alarmNoSpace", alarm.memberid(), State::kDown,
             absl::StrCat("The database of member ", from, " is full: the cluster takes no writes."),
             "Restart the members with a larger --quota-backend-bytes; or delete keys, then `kvctl compaction "
             "REVISION`.");
@@ -122,7 +132,7 @@ class Judgement {
   // members refuse writes.
   void CheckCorrupt(uint64_t id) {
     if (id == 0) {
-      return Add(State::kDown,
+      return Add("alarmCorrupt", kWholeCluster, State::kDown,
                  "The members have different data, and no majority agrees: the cluster takes no writes.",
                  "See \"Members with different data\" in docs/troubleshooting.md.");
     }
@@ -132,10 +142,10 @@ class Judgement {
     const std::string what =
         absl::StrCat("Member ", base::HexId(id), " has other data than the majority (alarm CORRUPT)");
     if (member != facts_.members.end() && member->status) {
-      Add(State::kDown, absl::StrCat(what, ": the cluster takes no writes."),
+      Add("alarmCorrupt", id, State::kDown, absl::StrCat(what, ": the cluster takes no writes."),
           absl::StrCat("Stop this member, then ", recover));
     } else {
-      Add(State::kNeedsAttention, absl::StrCat(what, " and has stopped."),
+      Add("alarmCorrupt", id, State::kNeedsAttention, absl::StrCat(what, " and has stopped."),
           absl::StrCat(HasFile() ? "Now " : "Run ", recover));
     }
   }
@@ -149,14 +159,14 @@ class Judgement {
       const std::string name = NameOf(member);
       if (const auto own = facts_.reports.find(member.id); own != facts_.reports.end()) {
         for (const kvdpb::Problem& problem : own->second.problems())
-          Add(State::kNeedsAttention, problem.what(), problem.next());
+          Add(CodeOf(problem), member.id, State::kNeedsAttention, problem.what(), problem.next());
       }
       if (!member.status) {
         CheckSilent(member);
         continue;
       }
       if (const uint64_t other = member.status->header().member_id(); other != 0 && other != member.id) {
-        Add(State::kNeedsAttention,
+        Add("sharedClientUrl", member.id, State::kNeedsAttention,
             absl::StrCat("The state of ", name, " is unknown: member ", base::HexId(other), " responds at ",
                          member.endpoint, "."),
             "Give each member its own --advertise-client-urls.");
@@ -164,16 +174,18 @@ class Judgement {
       }
       CheckMetrics(member);
       if (member.status->leader() == 0) {
-        Add(State::kNeedsAttention, absl::StrCat(name, " knows no leader."),
+        Add("noLeader", member.id, State::kNeedsAttention, absl::StrCat(name, " knows no leader."),
             "Its log says which members it cannot reach.");
       }
       const uint64_t applied = member.status->raftappliedindex();
       if (applied + kManyEntries < newest) {
-        Add(State::kNeedsAttention, absl::StrCat(name, " is ", newest - applied, " log entries behind."),
+        Add("memberBehind", member.id, State::kNeedsAttention,
+            absl::StrCat(name, " is ", newest - applied, " log entries behind."),
             "If the number does not fall, look for a slow disk or errors in its log.");
       }
       if (member.is_learner && !member.is_read_replica) {
-        Add(State::kNeedsAttention, absl::StrCat(name, " is a learner: it has no vote yet."),
+        Add("learner", member.id, State::kNeedsAttention,
+            absl::StrCat(name, " is a learner: it has no vote yet."),
             HasFile() ? "It gets one when it has caught up, and the others reach its peer port."
                       : absl::StrCat("When it has caught up: `kvctl member promote ", base::HexId(member.id),
                                      "`."));
@@ -185,18 +197,18 @@ class Judgement {
     const std::string name = NameOf(member);
     const bool reports = facts_.reports.contains(member.id);
     if (member.is_disputed && !reports) {
-      Add(State::kNeedsAttention,
+      Add("dataDisputed", member.id, State::kNeedsAttention,
           absl::StrCat(name, " has other data than another member, and no majority agrees."),
           "See \"Members with different data\" in docs/troubleshooting.md.");
     }
     if (member.is_damaged && !reports) {
-      Add(State::kNeedsAttention, absl::StrCat("The database of ", name, " has a damaged file."),
-          "Its log says what to do.");
+      Add("databaseDamaged", member.id, State::kNeedsAttention,
+          absl::StrCat("The database of ", name, " has a damaged file."), "Its log says what to do.");
     }
     for (const MemberFacts& peer : facts_.members) {
       if (std::find(member.unreached.begin(), member.unreached.end(), peer.id) == member.unreached.end())
         continue;
-      Add(State::kNeedsAttention,
+      Add("peerUnreachable", member.id, State::kNeedsAttention,
           absl::StrCat(name, " cannot reach ", NameOf(peer), " at ", absl::StrJoin(peer.peer_urls, ","), "."),
           "Check the network, or correct the URL with `kvctl member update`.");
     }
@@ -205,7 +217,8 @@ class Judgement {
   void CheckSilent(const MemberFacts& member) {
     const std::string name = NameOf(member);
     if (member.name.empty()) {
-      return Add(State::kNeedsAttention, absl::StrCat("Member ", name, " was added and has never started."),
+      return Add("memberNotStarted", member.id, State::kNeedsAttention,
+                 absl::StrCat("Member ", name, " was added and has never started."),
                  absl::StrCat("Start it at ", absl::StrJoin(member.peer_urls, ","),
                               ", or `kvctl member remove ", name, "`."));
     }
@@ -215,16 +228,16 @@ class Judgement {
             ? absl::StrCat(name, " has not started since the cluster was founded or restored.")
             : absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error);
     if (member.is_read_replica) {
-      return Add(State::kNeedsAttention, "The read replica " + silence,
+      return Add("readReplicaUnreachable", member.id, State::kNeedsAttention, "The read replica " + silence,
                  absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ",
-                              base::ShellWord(name), "`."));
+                              server::MemberWord(name, member.id), "`."));
     }
     const std::string replace =
-        HasFile() ? absl::StrCat("`kvctl member remove ", base::ShellWord(name),
+        HasFile() ? absl::StrCat("`kvctl member remove ", server::MemberWord(name, member.id),
                                  "`, and go on with \"A machine is lost\" in docs/recovery.md.")
-                  : absl::StrCat("`kvctl member replace ", base::ShellWord(name),
+                  : absl::StrCat("`kvctl member replace ", server::MemberWord(name, member.id),
                                  " --peer-urls=URL-OF-THE-NEW-ONE`.");
-    Add(State::kNeedsAttention, silence,
+    Add("memberUnreachable", member.id, State::kNeedsAttention, silence,
         facts_.reports.contains(member.id)
             ? "It runs, and other members reach it. Check that its port for clients is open."
             : "Start it. If it exits again, its log says why. If its machine is lost: " + replace);
@@ -271,12 +284,12 @@ class Judgement {
           : voters_ < 3 ? "For new machines, see \"More or fewer machines\" in docs/production.md."
                         : "If the cluster is smaller on purpose, restart each member with the file that "
                           "`kvutl cluster-file` prints.");
-      Add(voters_ < 3 ? State::kNeedsAttention : State::kWell,
+      Add("votersMissing", kWholeCluster, voters_ < 3 ? State::kNeedsAttention : State::kWell,
           absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."),
           is_recovered_ ? rejoin : add);
     } else if (HasFile() && voters_ % 2 == 0) {
-      Add(State::kWell, absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."),
-          add);
+      Add("evenVoters", kWholeCluster, State::kWell,
+          absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."), add);
     }
   }
 
@@ -287,7 +300,7 @@ class Judgement {
                  std::ranges::find_first_of(member.peer_urls, facts_.listed_peers) != member.peer_urls.end();
         }));
     if (facts_.listed_peers.empty() || 2 * listed > voters_) return;
-    Add(State::kWell,
+    Add("clusterFileOutdated", kWholeCluster, State::kWell,
         absl::StrCat("The cluster file of this machine lists only ", listed, " of the ", voters_,
                      " voters. A machine without data may not find the cluster with a copy of it."),
         "On a member, `kvutl cluster-file --output /etc/kvd/cluster.yaml` updates it without a restart.");
@@ -299,7 +312,7 @@ class Judgement {
       const double used =
           static_cast<double>(member.status->dbsize()) / static_cast<double>(member.status->dbsizequota());
       if (used < kQuotaWarning || !facts_.alarms.empty()) continue;
-      Add(State::kNeedsAttention,
+      Add("quotaNearlyFull", member.id, State::kNeedsAttention,
           absl::StrFormat("The database of %s is %.0f %% full (%s of %s).", NameOf(member), 100 * used,
                           HumanBytes(static_cast<uint64_t>(member.status->dbsize())),
                           HumanBytes(static_cast<uint64_t>(member.status->dbsizequota()))),
@@ -315,7 +328,7 @@ class Judgement {
     }
     if (versions.size() <= 1 && releases.size() <= 1) return;
     // A rolling upgrade of kvd waits for the exit code 0 before it stops the next member.
-    Add(versions.size() > 1 ? State::kNeedsAttention : State::kWell,
+    Add("versionsDiffer", kWholeCluster, versions.size() > 1 ? State::kNeedsAttention : State::kWell,
         absl::StrCat("The members run different versions: ",
                      absl::StrJoin(versions.size() > 1 ? versions : releases, ", "), "."),
         "Finish the upgrade.");
@@ -352,7 +365,29 @@ std::string RoleOf(const MemberFacts& member) {
   return member.status->leader() == member.id ? "leader" : "follower";
 }
 
-void PrintColumns(const std::vector<std::vector<std::string>>& rows, std::ostream& out) {
+const char* StateName(ClusterReport::State state) {
+  using State = ClusterReport::State;
+  return state == State::kWell ? "healthy" : state == State::kNeedsAttention ? "needsAttention" : "down";
+}
+
+Node StatusOfMember(const MemberFacts& member) {
+  const etcdserverpb::StatusResponse status = member.status.value_or(etcdserverpb::StatusResponse());
+  const auto figure = [&member](std::string_view name, int64_t value) {
+    return member.status ? Node::Number(name, value) : NullNode(name);
+  };
+  const std::optional<uint64_t> priority = LeaderPriorityOf(member);
+  return Node::Map(
+      "", {Node::Text("name", NameOf(member)), IdNode("id", member.id),
+           TextOrNull("endpoint", member.endpoint), TextsNode("peerUrls", member.peer_urls),
+           Node::Text("role", RoleForScripts(member)), BoolNode("responds", member.status.has_value()),
+           BoolNode("leader", status.leader() == member.id), TextOrNull("version", status.version()),
+           TextOrNull("program", member.program), figure("bytes", status.dbsize()),
+           figure("revision", status.header().revision()), IdNode("history", member.history),
+           priority ? CountNode("leaderPriority", *priority) : NullNode("leaderPriority")});
+}
+
+void PrintColumns(std::vector<std::vector<std::string>> rows, std::ostream& out) {
+  for (std::vector<std::string>& row : rows) std::ranges::transform(row, row.begin(), Printable);
   std::vector<size_t> widths(rows.front().size());
   for (const std::vector<std::string>& row : rows) {
     for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
@@ -370,6 +405,10 @@ void PrintColumns(const std::vector<std::vector<std::string>>& rows, std::ostrea
 
 std::string NameOf(const MemberFacts& member) {
   return member.name.empty() ? base::HexId(member.id) : member.name;
+}
+
+const char* RoleForScripts(const MemberFacts& member) {
+  return member.is_read_replica ? "readReplica" : member.is_learner ? "learner" : "voter";
 }
 
 ClusterReport Judge(const ClusterFacts& facts) {
@@ -394,11 +433,30 @@ void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream&
                     answers ? std::to_string(member.status->header().revision()) : "", member.program,
                     base::HexId(member.id), member.history == 0 ? "" : base::HexId(member.history)});
   }
-  PrintColumns(rows, out);
+  PrintColumns(std::move(rows), out);
   if (report.copies_are_back) out << "\nAll copies of the data are back since the last recovery.\n";
   for (const ClusterReport::Problem& problem : report.problems) {
-    out << "\n" << problem.what << "\n  " << problem.next << "\n";
+    out << "\n" << Printable(problem.what) << "\n  " << Printable(problem.next) << "\n";
   }
+}
+
+std::vector<Node> StatusFields(const ClusterFacts& facts, const ClusterReport& report) {
+  Node members = Node::List("members"), problems = Node::List("problems");
+  for (const MemberFacts& member : facts.members) members.Add(StatusOfMember(member));
+  for (const ClusterReport::Problem& problem : report.problems) {
+    const auto member = std::ranges::find(facts.members, problem.member, &MemberFacts::id);
+    problems.Add(
+        Node::Map("", {Node::Text("code", problem.code), Node::Text("state", StateName(problem.state)),
+                       TextOrNull("member", member == facts.members.end() ? "" : NameOf(*member)),
+                       IdNode("memberId", problem.member), Node::Text("message", problem.what),
+                       Node::Text("advice", problem.next)}));
+  }
+  return {Node::Text("state", facts.members.empty() ? "unknown" : StateName(report.state)),
+          Node::Text("summary", report.summary),
+          report.spare_voters ? CountNode("spareVoters", *report.spare_voters) : NullNode("spareVoters"),
+          BoolNode("copiesAreBack", report.copies_are_back),
+          std::move(members),
+          std::move(problems)};
 }
 
 }  // namespace kvd::ctl

@@ -12,6 +12,7 @@
 
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/care.pb.h"
+#include "output/tree.h"
 
 namespace kvd::ctl {
 
@@ -38,12 +39,16 @@ struct MemberFacts {
 
 // The name, or the ID if the member has never started.
 std::string NameOf(const MemberFacts& member);
+const char* RoleForScripts(const MemberFacts& member);
 
 struct ClusterReport {
   enum class State { kWell, kNeedsAttention, kDown };
   struct Problem {
     std::string what;
-    std::string next;  // what to do
+    std::string next;                      // what to do
+    std::string code = {};                 // listed in docs/scripts.md; it never changes
+    uint64_t member = 0;                   // 0: the whole cluster, or a machine that is no member yet
+    State state = State::kNeedsAttention;  // of the cluster, if this were its only problem
   };
 
   State state = State::kWell;
@@ -68,5 +73,7 @@ struct ClusterFacts {
 ClusterReport Judge(const ClusterFacts& facts);
 // The summary, a table of the members, and the problems.
 void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream& out);
+// The same for scripts. Without members, the state is "unknown".
+std::vector<Node> StatusFields(const ClusterFacts& facts, const ClusterReport& report);
 
 }  // namespace kvd::ctl

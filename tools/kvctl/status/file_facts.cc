@@ -30,7 +30,8 @@ std::vector<ClusterReport::Problem> AskWaitingMembers(const GlobalOptions& optio
     if (obstacle.empty()) continue;
     waiting.push_back({base::StrCat("The member at ", endpoint, " has no data, and waits: ", obstacle, "."),
                        "It goes on by itself once that is corrected. All machines need the same CAs in their "
-                       "cluster file, and open ports for clients and peers."});
+                       "cluster file, and open ports for clients and peers.",
+                       "waitingToJoin"});
   }
   return waiting;
 }

@@ -40,18 +40,24 @@ std::optional<absl::Duration> TakeHold(etcdserverpb::MoveLeaderResponse* respons
   return absl::Milliseconds(*hold);
 }
 
+std::optional<uint64_t> LeaderPriorityOf(const MemberFacts& member) {
+  if (!member.status) return std::nullopt;
+  return LeaderNumber(member.status->SerializeAsString(), server::kLeaderPriorityField);
+}
+
 std::string DescribePriorities(const ClusterFacts& facts) {
   std::vector<std::string> priorities;
   std::string notes;
   for (const MemberFacts& member : facts.members) {
     if (!member.status) continue;
     const std::string status = member.status->SerializeAsString();
-    if (const std::optional<uint64_t> priority = LeaderNumber(status, server::kLeaderPriorityField)) {
-      priorities.push_back(absl::StrCat(NameOf(member), "=", *priority));
+    if (const std::optional<uint64_t> priority = LeaderPriorityOf(member)) {
+      priorities.push_back(absl::StrCat(Printable(NameOf(member)), "=", *priority));
     }
     if (const std::string_view problem = base::BytesOf(status, server::kLeaderProblemField);
         !problem.empty()) {
-      base::StrAppend(&notes, "  Member ", NameOf(member), " is not fit to lead: ", problem, ".\n");
+      base::StrAppend(&notes, "  Member ", Printable(NameOf(member)), " is not fit to lead: ", problem,
+                      ".\n");
     }
     if (const std::optional<uint64_t> hold = LeaderNumber(status, server::kLeaderHoldField)) {
       absl::StrAppend(&notes, "  After move-leader, priorities do not move the leadership for another ",

@@ -16,6 +16,9 @@ etcdserverpb::MoveLeaderRequest MoveLeaderRequestWithHold();
 // Removes the time from the response, which then has only etcd's fields. Nothing: no priority is in use.
 std::optional<absl::Duration> TakeHold(etcdserverpb::MoveLeaderResponse* response);
 
+// Nothing if the member tells none.
+std::optional<uint64_t> LeaderPriorityOf(const MemberFacts& member);
+
 // A paragraph for `kvctl status`, after an empty line. Empty if no member has a priority.
 std::string DescribePriorities(const ClusterFacts& facts);
 

@@ -19,14 +19,21 @@ class ClusterStatusCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>&) override {
     ClusterFacts facts;
     if (Exit exit = AskCluster(session, &facts); !exit.ok()) {
+      ClusterReport report;
+      report.summary = "The state of the cluster is unknown.";
+      report.problems = AskWaitingMembers(session.options(), session.options().endpoints);
       std::string waiting;
-      for (const ClusterReport::Problem& problem :
-           AskWaitingMembers(session.options(), session.options().endpoints))
-        waiting += "\n" + problem.what;
+      for (const ClusterReport::Problem& problem : report.problems) waiting += "\n" + problem.what;
+      report.problems.push_back({.what = "No endpoint lists the members.",
+                                 .next = "Check --endpoints and the credentials, and that the members run.",
+                                 .code = "noMemberList",
+                                 .state = ClusterReport::State::kDown});
+      session.output().Set(StatusFields(facts, report));
       return waiting.empty() ? exit : Fail(exit.code, "no member serves yet." + waiting);
     }
     AddFileFacts(session.options(), facts);
     const ClusterReport report = Judge(facts);
+    session.output().Set(StatusFields(facts, report));
     Print(facts, report, session.out());
     session.out() << DescribePriorities(facts);
     switch (report.state) {

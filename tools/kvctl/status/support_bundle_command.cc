@@ -97,6 +97,7 @@ class SupportBundleCommand final : public Command {
       return Fail(kExitIo, base::StrCat("cannot write ", output_, ": ", std::strerror(errno)));
     const bool written = std::fwrite(text.data(), 1, text.size(), file) == text.size();
     if (std::fclose(file) != 0 || !written) return Fail(kExitIo, base::StrCat("cannot write ", output_));
+    session.output().Set({Node::Text("file", output_), CountNode("bytes", text.size())});
     session.out() << "Wrote " << output_ << " (" << HumanBytes(text.size())
                   << "). It names members and their addresses, but no keys, values or passwords"
                   << (log_.empty() ? "" : "; its log can name keys") << ".\n";

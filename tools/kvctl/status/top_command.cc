@@ -10,8 +10,8 @@
 #include "absl/time/clock.h"
 #include "base/strings.h"
 #include "command.h"
+#include "kubernetes/keys.h"
 #include "kvdpb/usage.pb.h"
-#include "output/report_rows.h"
 #include "status/cluster_facts.h"
 #include "status/load_report.h"
 
@@ -29,17 +29,19 @@ class TopCommand final : public Command {
     flags.Uint64("most", &most_, "number of clients, and of prefixes, to show");
     flags.String("etcd-prefix", &etcd_prefix_, k8s::kEtcdPrefixHelp);
   }
-  bool prints_yaml() const override { return true; }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "top takes no arguments");
-    const bool once = once_ || IsTreeFormat(session.options().write_out) || isatty(STDOUT_FILENO) != 1;
+    const bool once = once_ || session.output().wants_result() || isatty(STDOUT_FILENO) != 1;
+    if (once)
+      session.output().NoEffect({"interval"}, "with --once, with JSON or YAML, or without a terminal");
     ClusterFacts cluster;
     if (Exit exit = AskCluster(session, &cluster); !exit.ok()) return exit;
     for (;;) {
       std::string text;
       if (Exit exit = Ask(session, cluster, &text); !exit.ok()) return exit;
-      session.out() << (once ? "" : kClearScreen) << text << std::flush;
+      if (!once) session.raw_out() << kClearScreen;
+      session.out() << text << std::flush;
       if (once) return Success();
       absl::SleepFor(std::max(interval_, absl::Milliseconds(100)));
     }
@@ -70,10 +72,9 @@ class TopCommand final : public Command {
     if (answers.empty()) return FailedCall(last);
     // Only now, so that the reads of the search are not in the first table.
     if (root_.empty()) root_ = k8s::ChooseRoot(session.client(), etcd_prefix_);
-    if (IsTreeFormat(session.options().write_out)) {
-      Node tree = LoadTree(answers, most_, root_);
-      tree.Add(std::move(missing));
-      *text = TreeText(session.options().write_out, tree);
+    if (session.output().wants_result()) {
+      session.output().Set(LoadTree(answers, most_, root_).children);
+      session.output().SetOne(std::move(missing));
       return Success();
     }
     for (const Node& member : missing.children) {

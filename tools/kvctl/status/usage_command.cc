@@ -11,7 +11,6 @@
 #include "command.h"
 #include "kubernetes/keys.h"
 #include "kvdpb/usage.pb.h"
-#include "output/report_rows.h"
 #include "status/space_report.h"
 
 namespace kvd::ctl {
@@ -106,7 +105,6 @@ class UsageCommand final : public Command {
     flags.Uint64("most", &most_, "number of prefixes to show, the largest first; at most 1000");
     flags.String("etcd-prefix", &etcd_prefix_, k8s::kEtcdPrefixHelp);
   }
-  bool prints_yaml() const override { return true; }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (args.size() > 1) return Fail(kExitBadArgs, "usage takes at most one prefix");
@@ -126,9 +124,8 @@ class UsageCommand final : public Command {
       if (Exit exit = KubernetesSurvey(session.client(), root).Run(most, &kubernetes); !exit.ok())
         return exit;
     }
-    const std::string& format = session.options().write_out;
-    session.out() << (IsTreeFormat(format) ? TreeText(format, SpaceTree(prefix, space, kubernetes))
-                                           : DescribeSpace(prefix, space, kubernetes));
+    session.output().Set(SpaceTree(prefix, space, kubernetes).children);
+    session.out() << DescribeSpace(prefix, space, kubernetes);
     return Success();
   }
 

@@ -1,5 +1,6 @@
 #include "undo/dependents.h"
 
+#include "base/shell_word.h"
 #include "base/strings.h"
 #include "server/kubernetes/object.h"
 #include "undo/object_rules.h"
@@ -49,7 +50,8 @@ absl::Status AddDependents(SourceFlags& source, const PlanOptions& options, Plan
       if (context.selection.Contains(key) || (now && !k8s::IsBeingDeleted(now->value()))) continue;
       const std::string space = live.PlaceOf(key).name_space;
       plan.items.emplace_back(Item{key, {}, Action::kDependent}).note = Printable(base::StrCat(
-          "undo ", space.empty() ? key : "--namespace " + space, " --to-revision ", options.revision));
+          "undo ", space.empty() ? base::ShellWord(key) : "--namespace " + base::ShellWord(space),
+          " --to-revision ", options.revision));
     }
   }
   return live.status();

@@ -204,6 +204,8 @@ class HistoryCommand final : public Command {
     if (options_.filter.needs_times() && !options_.has_times)
       return Fail(kExitBadArgs, "only an archive has times: add --from ARCHIVE, or use --rev");
     if (options_.filter.is_set()) options_.root = Root(session);
+    if (!options_.filter.is_set() && !source_.has_namespace())
+      session.output().NoEffect({"etcd-prefix"}, "without --namespace or --kind");
     ChangePrinter printer(options_, session.out());
     const absl::Status printed = PrintAll(printer, session);
     if (printed.ok() || printer.printed() > 0) printer.Finish();

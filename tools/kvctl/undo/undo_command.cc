@@ -8,6 +8,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/time/clock.h"
+#include "base/shell_word.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
@@ -121,7 +122,7 @@ class UndoCommand final : public Command {
           kExitBadArgs,
           base::StrCat("choose the keys with KEY or with --prefix. Unlike in get and del, the prefix follows "
                        "the flag: --prefix ",
-                       Printable(args[0])));
+                       Printable(base::ShellWord(args[0]))));
     }
     if (args.size() + flags_->Changed("prefix") + source_.has_namespace() != 1) {
       return Fail(kExitBadArgs, "choose the keys with one of KEY, --prefix and --namespace");
