@@ -16,7 +16,6 @@
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
-#include "server/node/problem_code.h"
 
 namespace kvd::server {
 namespace {
@@ -52,7 +51,7 @@ kvdpb::Report Problems::Own() const {
     kvdpb::Problem& problem = *report.add_problems();
     problem.set_what(valid(base::StrCat(NameOf(node_.member_id()), " ", what, ".")));
     problem.set_next(valid(next));
-    SetProblemCode(problem, code);
+    problem.set_code(code);
   };
   const std::string displacement = node_.disk_watch().displacement();
   if (!displacement.empty()) {

@@ -3,7 +3,6 @@
 #include <gmock/gmock.h>
 
 #include "absl/strings/str_cat.h"
-#include "server/node/problem_code.h"
 
 namespace kvd::ctl {
 namespace {
@@ -46,7 +45,7 @@ TEST(ClusterReport, AllIsWell) {
 
 TEST(ClusterReport, ProblemsOfAMember_HaveItsCodeOrAGeneralOne) {
   ClusterFacts facts = Three();
-  server::SetProblemCode(*facts.reports[2].add_problems(), "slowDisk");
+  facts.reports[2].add_problems()->set_code("slowDisk");
   facts.reports[3].add_problems();
   const ClusterReport report = Judge(facts);
   EXPECT_EQ(report.problems.at(0).code, "slowDisk");

@@ -14,7 +14,6 @@
 #include "server/errors/error.h"
 #include "server/membership/history.h"
 #include "server/membership/member_word.h"
-#include "server/node/problem_code.h"
 #include "status/leader_facts.h"
 
 namespace kvd::ctl {
@@ -59,7 +58,7 @@ class Judgement {
   static constexpr uint64_t kWholeCluster = 0;
 
   static std::string CodeOf(const kvdpb::Problem& problem) {
-    const std::string code = server::ProblemCode(problem);
+    const std::string& code = problem.code();
     return code.empty() ? "reportedByMember" : code;
   }
 
