@@ -14,7 +14,6 @@
 #include "server/disk/repair_record.h"
 #include "server/membership/member_files.h"
 #include "storage/engine/empty_engine.h"
-#include "wal/synced_mark.h"
 
 namespace kvd::server {
 namespace {
@@ -189,9 +188,11 @@ absl::Status Inspection::FindDatabase() {
         parts_.fs.Exists(base::JoinPath(before, file_name::kEtcdDatabase)).value_or(false)) {
       return absl::FailedPreconditionError(base::StrCat(
           "there are two databases: kvd's in ", options.backend_dir, ", and etcd's ", etcd_database_,
-          ", which has appeared after the takeover. If etcd ran last, move away ", options.backend_dir, ", ",
-          base::JoinPath(options.member_dir, file_name::kVersion), " and ",
-          base::JoinPath(options.wal_dir, wal::kSyncedMarkName), ". Otherwise move away etcd's"));
+          ", which has appeared after the takeover. If etcd was started here by mistake, move away ",
+          etcd_database_,
+          ": kvd's database and the log have all writes. If that file is a backup that you want to restore, "
+          "move it "
+          "away too, and give it to `kvutl snapshot restore`"));
     }
   }
   return UseStore(*std::move(store));

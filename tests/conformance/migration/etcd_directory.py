@@ -351,6 +351,13 @@ def way_back(args, release):
         directory.cluster.etcdctl("snapshot", "save", later, endpoint=directory.member)
         directory.member.stop()
         shutil.copy(directory.path("etcd-before", "db"), now)
+        # An etcd that crashes on kvd's directory leaves such an outdated database.
+        stray = shutil.copy(now, directory.path("snap", "db"))
+        directory.refuses("two databases", f"by mistake, move away {stray}:")
+        os.remove(stray)
+        directory.start(directory.kvd)
+        assert directory.serves()["keys"] == after
+        directory.member.stop()
         backups = [(now, before, ["--skip-hash-check"])]
         if release.name != "3.6":  # it refuses data of a cluster of version 3.7
             backups.append((later, after, []))
