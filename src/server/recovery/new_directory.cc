@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/strings.h"
+#include "kvdpb/peers.pb.h"
 #include "server/archive/histories.h"
 #include "server/restore/former_directories.h"
 #include "server/restore/repeated_revisions.h"
@@ -68,6 +69,15 @@ absl::Status CheckNotRestoredBefore(const std::vector<const archive::Timeline*>&
                    " was restored before, and the archive has gone on since. To keep the later "
                    "writes, restore the archive without a point in time. To drop them, add --again=",
                    newest));
+}
+
+// A restore of the newest state leaves no value behind that could bring that state back. So it records a revision that
+// CheckNotRestoredBefore never looks for. 0 would mean that there was no restore.
+void MarkSourceAsNewest(FirstState& state) {
+  kvdpb::Succession succession;
+  if (!succession.ParseFromString(state.succession)) return;
+  succession.set_source_revision(-1);
+  state.succession = succession.SerializeAsString();
 }
 
 }  // namespace
@@ -158,8 +168,12 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
 
   const auto choose = [&](int64_t in_backup) -> absl::StatusOr<FirstState> {
     const archive::WallTime now = archive::ToWallTime(base::SystemClock().Wall());
-    if (!request_.voters)
-      return FirstStateOfSuccessor(past, in_backup, request_.given_raise, now, base::SystemSeed());
+    if (!request_.voters) {
+      absl::StatusOr<FirstState> state =
+          FirstStateOfSuccessor(past, in_backup, request_.given_raise, now, base::SystemSeed());
+      if (state.ok() && source.newest_revision) MarkSourceAsNewest(*state);
+      return state;
+    }
     const absl::StatusOr<int64_t> raise = RaiseFor(target_, request_.given_raise, source.raise, in_backup);
     if (!raise.ok()) return raise.status();
     return FirstStateOfVoter(past, in_backup, *raise, now);

@@ -9,6 +9,7 @@ again: --seed-cluster does not restore one state twice, unless it is told to.
 3.7, 0.5.0: a member of this release of etcd or kvd passes on whom the cluster has superseded.
 """
 import glob
+import json
 import os
 import re
 import shutil
@@ -248,7 +249,11 @@ def again(args):
             consent = re.findall(r"--again=\w+", refused.stderr)
         seed("restore", source).check_returncode()
         start(member)
+        (later,) = json.loads(cluster.kvctl("get", "later", "-w", "json").stdout)["kvs"]
         assert "write" in cluster.kvctl("get", "later").stdout
+        write_and_lose_volume()
+        # The last restore had this state too, but as the newest one.
+        seed("restore", source, f"--to-revision={later['mod_revision']}").check_returncode()
 
 
 def replace(cluster, old, new):

@@ -300,7 +300,8 @@ class ChartOperator(Operator):
             self.confirm_repetition(first)
         self.site.wait("the first pod serves", lambda: self.site.serves(first))
         kept = self.kept_revision(source, first.log())
-        self._restored.add(kept)
+        if source.arguments():
+            self._restored.add(kept)
         self.succeed(first, kept, exact=True)
         self.members = list(self.site.machines)
 
