@@ -149,7 +149,7 @@ startFromArchive:
   existingClaim: ""
   existingSecret: ""
   encryptionKeySecret: ""
-  # With neither: the newest state.
+  # With neither: the newest state. A time needs its zone, as in 2026-12-17T04:00Z.
   toTime: ""
   toRevision: 0
   # Further flags of `kvutl restore`.

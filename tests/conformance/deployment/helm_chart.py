@@ -2,7 +2,9 @@
 whether deploy/kubernetes/statefulset.yaml is up to date."""
 import json
 import os
+import pathlib
 import shutil
+import socket
 import subprocess
 import sys
 
@@ -12,6 +14,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import conda, testing
 from lib.bootstrap import Scratch
 from lib.deployment import DEPLOY
+from lib.helm import recipe, restore_recipe
 from lib.releases import ROOT
 
 CHART = os.path.join(DEPLOY, "helm", "kvd")
@@ -235,6 +238,29 @@ def check_rollout_pause(scratch):
     testing.step("a rollout waits after each voter, also where Kubernetes ignores minReadySeconds")
 
 
+def check_restore_recipe(scratch):
+    os.symlink(DEPLOY, f"{scratch}/deploy")
+    values = pathlib.Path(f"{scratch}/values.yaml")
+    values.write_text("replicaCount: 5\n")
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        shell = f"cd {scratch}; export KUBECONFIG=none HELM_KUBEAPISERVER=http://127.0.0.1:{closed.getsockname()[1]}; set -x\n"
+
+        def trace_of_failed(commands):
+            done = run("bash", "-c", shell + commands)
+            assert done.returncode != 0, done
+            return done.stderr
+
+        assert "helm get values" in trace_of_failed(recipe("Restore").splitlines()[-1])
+        assert values.read_text() == "replicaCount: 5\n"
+        for time in ("2027-01-02T7:50", "2027-13-02T07:50Z", "yesterday"):
+            assert "helm uninstall" not in trace_of_failed(restore_recipe(time)), time
+        for time in ("", "2027-01-02T07:50Z", "2027-01-02T07:50:30.5+01:00"):
+            trace = trace_of_failed(restore_recipe(time))
+            assert "helm uninstall" in trace and "kubectl" not in trace, trace
+    testing.step("the restore recipe keeps the saved values, and deletes nothing after an error")
+
+
 def main():
     args = testing.arguments(__doc__)
     testing.need_program("promtool")
@@ -248,6 +274,7 @@ def main():
         check_variables(scratch)
         check_leader_priority(scratch)
         check_rollout_pause(scratch)
+        check_restore_recipe(scratch)
 
 
 main()

@@ -16,6 +16,10 @@ def recipe(heading, block=0):
     return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[block]
 
 
+def restore_recipe(time):
+    return recipe("Restore", 1).replace("TIME=\n", f"TIME={time}\n")
+
+
 class Release(Members):
     """`helm`: the folder of that program. `name`: that of the StatefulSet."""
 
@@ -78,9 +82,13 @@ class Release(Members):
         self.kubectl("delete", "job", name)
         return not failed
 
-    def follow_page(self, heading, block=0, flags="", code=0):
-        """Runs a recipe, with `flags` for its last command. A comment behind a command is a part of the output."""
+    def restore(self, time=""):
+        """The second step of the recipe, which deletes the volumes."""
+        self.succeed("bash", "-e", "-c", restore_recipe(time))
+
+    def follow_page(self, heading, block=0, code=0):
+        """Runs a recipe. A comment behind a command is a part of the output."""
         commands = recipe(heading, block)
-        said = self.succeed("bash", "-e", "-c", f"{commands.rstrip()} {flags}", code=code)
+        said = self.succeed("bash", "-e", "-c", commands, code=code)
         for output in re.findall(r"\S +# (.+)$", commands, re.MULTILINE):
             assert output in said, (output, said)
