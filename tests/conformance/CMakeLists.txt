@@ -257,7 +257,7 @@ foreach(case secure 3.6 3.7)
   kvd_conformance_test(migrate 1800 ${case})
 endforeach()
 kvd_conformance_test(way_back 300 3.5 one)
-foreach(case "3.6;one" "3.7;one" "3.5;three" "3.6;three")
+foreach(case "3.6;one" "3.7;one" "3.5;three" "3.6;three" "3.6;detours")
   kvd_conformance_test(way_back 900 ${case})
 endforeach()
 foreach(release 3.5.6 3.5.16 3.5.21 3.6.0)
@@ -292,7 +292,7 @@ kvd_long_tests(clients conformance_ web_workers_kills kvctl_tools_long certifica
 kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_cluster_3.7 mixed_permissions_3.5
   mixed_permissions_3.6 mixed_permissions_3.7 v2_data_long etcd_directory_long)
 kvd_long_tests(migration conformance_ migrate_secure migrate_3.6 migrate_3.7 way_back_3.6_one way_back_3.7_one
-  way_back_3.5_three way_back_3.6_three)
+  way_back_3.5_three way_back_3.6_three way_back_3.6_detours)
 kvd_long_tests(suites conformance_ etcd_suite_auth etcd_suite_gateway)
 kvd_long_tests(backup conformance_ kvutl_long backup_long backup_s3 backup_drill_long undo_scale restore_in_place_inside)
 kvd_long_tests(recoveries conformance_ patroni_restore_recover patroni_restore_in_place)

@@ -93,11 +93,12 @@ class ExportCommand final : public Command {
     if (etcd < of_cluster) {
       streams.out << " If the cluster has other members, stop them and export them in the same way first.";
     } else if (version_.empty() && etcd > server::StorageVersion(server::kMinClusterVersion)) {
-      streams.out << " For an older one, export again with --etcd-version.";
+      streams.out << " For an older one, delete " << to_ << " and export again with --etcd-version.";
     }
     streams.out << "\nStart etcd on it with the flags of this member"
                 << (wal_dir_.empty() ? "" : ", but without --wal-dir") << ". Do not start kvd on " << from
                 << " again.\n";
+    for (const std::string& warning : ExportWarnings(**member)) streams.err << "Warning: " << warning << "\n";
     return absl::OkStatus();
   }
 

@@ -14,6 +14,8 @@
 #include "export_version.h"
 #include "raftpb/raft.pb.h"
 #include "server/disk/conf_state_codec.h"
+#include "server/disk/log_membership.h"
+#include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
 #include "server/disk/member_disk.h"
 #include "server/disk/snapshot_membership.h"
@@ -48,6 +50,18 @@ absl::Status WriteSnapFile(const std::string& dir, const raft::SnapshotMeta& met
   base::AppendBytesField(file, 2, data);
   const std::string name = absl::StrFormat("%016x-%016x.snap", uint64_t{meta.term}, uint64_t{meta.index});
   return base::WriteFileAtomically(base::PosixFileSystem(), base::JoinPath(dir, name), file);
+}
+
+server::LogMembership MembersAfterLog(OfflineMember& member) {
+  raft::ConfState conf;
+  server::ConfStateFromJson(member.store().conf_state(), &conf);
+  server::LogMembership members(std::move(conf), server::MembersIn(member.store()),
+                                member.options().settings.max_learners);
+  const uint64_t applied = member.store().applied().index;
+  for (const raft::Entry& entry : server::FromWal(member.contents().log->entries)) {
+    if (entry.index > applied) members.Apply(entry);
+  }
+  return members;
 }
 
 absl::Status WriteLog(OfflineMember& member, const server::Version& etcd, const raft::SnapshotMeta& meta,
@@ -111,6 +125,28 @@ absl::Status ExportToEtcd(OfflineMember& member, const server::Version& etcd, se
   if (absl::Status synced = (*file)->Sync(); !synced.ok()) return synced;
   if (absl::Status snap = WriteSnapFile(snap_dir, meta, *std::move(membership)); !snap.ok()) return snap;
   return WriteLog(member, etcd, meta, target.wal_dir());
+}
+
+std::vector<std::string> ExportWarnings(OfflineMember& member) {
+  std::vector<std::string> warnings;
+  const wal::Contents& log = *member.contents().log;
+  const uint64_t committed = std::max<uint64_t>(log.hard_state.commit, member.store().applied().index);
+  if (!log.entries.empty() && log.entries.back().index > committed) {
+    warnings.emplace_back(
+        "do not start etcd with --force-new-cluster. It would drop the last log entries, which may be "
+        "acknowledged "
+        "writes. If a majority is lost, fail over with kvd, and export afterwards (docs/migrating.md).");
+  }
+  const server::LogMembership members = MembersAfterLog(member);
+  const server::Member* const own = members.Find(member.contents().member_id);
+  if (own != nullptr && !own->peer_urls.empty() && own->peer_urls.front().starts_with(server::kNoUrl)) {
+    warnings.push_back(
+        base::StrCat("this store has no peer URL, so etcd would lose its quorum with a second member. Before "
+                     "you add one, run "
+                     "`etcdctl member update ",
+                     base::HexId(own->id), " --peer-urls=URL`."));
+  }
+  return warnings;
 }
 
 }  // namespace kvd::utl

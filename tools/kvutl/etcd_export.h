@@ -5,6 +5,9 @@
 // Thread-safety: a function of its arguments.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "absl/status/status.h"
 #include "offline_member.h"
 #include "server/disk/snapshot_file.h"
@@ -18,5 +21,8 @@ namespace kvd::utl {
 // and of the file system.
 absl::Status ExportToEtcd(OfflineMember& member, const server::Version& etcd, server::StagedDirectory& target,
                           server::GoOn go_on);
+
+// What the operator must know before etcd starts on the export of this member. Each is a line without its newline.
+std::vector<std::string> ExportWarnings(OfflineMember& member);
 
 }  // namespace kvd::utl

@@ -2,9 +2,11 @@
 
 `one`: a single member goes back by an export and by a backup. `three`: a cluster goes back by `kvctl migrate` and by exports.
 Both also start from version 3.7, which kvd 0.5 gave a cluster after its takeover.
+`detours`: an etcd that is newer than the cluster, a lost majority, and a store of the library.
 """
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -15,7 +17,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.cluster import Cluster, wait_until
 from lib.migration import Migration, MovingMember
-from lib.releases import RELEASES, program, released_etcd
+from lib.releases import RELEASES, ROOT, program, released_etcd
 
 # The leader looks at the version every 4 seconds.
 VERSION_CHECK_SECONDS = 5
@@ -89,6 +91,7 @@ def one(trial):
     for kill in (False, True):
         trial.take_over()
         trial.raise_version()
+        trial.check_and_write()
         trial.export([member], "--etcd-version", trial.release, kill=kill)
     testing.step("an export from version 3.7, in the database and in the log")
 
@@ -132,9 +135,68 @@ def three(trial):
     testing.step("exports of a dead cluster of version 3.7")
 
 
+def warnings_of_export(trial, source, target):
+    return subprocess.run([trial.tools["kvutl"], "export", source, "--to-etcd", target, "--etcd-version", trial.release],
+                          capture_output=True, text=True, check=True).stderr
+
+
+def lose_majority(trial):
+    survivor = next(member for member in trial.members if member is not trial.leader())
+    for attempt in range(10):
+        trial.check_and_write()
+        trial.settle()
+        for member in trial.members:
+            member.kill()
+        # The log has the last write, but usually not yet its commit index.
+        if "--force-new-cluster" in warnings_of_export(trial, survivor.data_dir, f"{survivor.data_dir}.{attempt}"):
+            break
+        trial.start("kvd", trial.members)
+    else:
+        raise AssertionError("no export has warned")
+    trial.members[:] = [survivor]
+    survivor.start()
+    wait_until("a plan", lambda: trial.kvctl("failover", "--dry-run", check=False).returncode == 0, 60, pause=0.5)
+    with subprocess.Popen([trial.tools["kvctl"], "--endpoints", survivor.client_url, "failover", "--yes"]) as failover:
+        survivor.ended()
+        survivor.start()
+    assert failover.returncode == 0
+    trial.export([survivor], "--etcd-version", trial.release)
+    testing.step("an export after a crash and a failover")
+
+
+def grow_library_store(trial):
+    (first,) = trial.members
+    first.stop()
+    store = os.path.join(trial.directory, "store")
+    library = os.path.join(os.path.dirname(trial.tools["kvutl"]), "../src/embed/libkvd.so")
+    subprocess.run([sys.executable, "-Bc", f"import kvd\nwith kvd.Store({store!r}) as store: store['key000'] = 'v'"], check=True,
+                   env={**os.environ, "PYTHONPATH": f"{ROOT}/python", "KVD_LIBRARY": library})
+    trial.keys, first.data_dir = ["key000"], store + "x"
+    advice = re.search(r"`etcdctl (.*)`", warnings_of_export(trial, store, first.data_dir))[1]
+    trial.start("etcd", [first])
+    trial.etcdctl(*advice.replace("URL", first.peer_url).split())
+    second = MovingMember(trial, "second", trial.programs["etcd"])
+    added = trial.etcdctl("member", "add", second.name, f"--peer-urls={second.peer_url}").stdout
+    second.given = [f"--{name.lower().replace('_', '-')}={value}" for name, value in re.findall(r'ETCD_(\w+)="(.*)"', added)]
+    second.given.append(f"--advertise-client-urls={second.client_url}")
+    trial.members.append(second)
+    trial.start("etcd", [second])
+    testing.step("an exported store of the library gets a second member")
+
+
+def detours(trial):
+    trial.kvctl("downgrade", "enable", "3.5")
+    trial.wait_for_version("3.5")
+    Migration(trial.tools["kvctl"], trial, trial.programs, "--to=etcd").finish()
+    testing.step("kvctl migrate to an etcd that is newer than the target of the downgrade")
+    trial.take_over()
+    lose_majority(trial)
+    grow_library_store(trial)
+
+
 def main():
-    args = testing.arguments(__doc__, release=tuple(RELEASES), size=("one", "three"))
-    size, go_back = {"one": (1, one), "three": (3, three)}[args.size]
+    args = testing.arguments(__doc__, release=tuple(RELEASES), size=("one", "three", "detours"))
+    size, go_back = {"one": (1, one), "three": (3, three), "detours": (3, detours)}[args.size]
     with Trial(args, size) as trial:
         trial.check_and_write()
         trial.take_over()

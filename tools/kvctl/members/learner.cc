@@ -24,6 +24,8 @@ std::string Lack(Client& client, uint64_t id) {
     for (const std::string& url : member.clienturls()) {
       StatusResponse learner;
       if (!client.Probe(url, &learner).ok()) continue;
+      // The cluster's index is the older of the two figures.
+      if (learner.raftappliedindex() >= cluster.raftindex()) return "";
       return base::StrCat(name, " has applied ", learner.raftappliedindex(), " of ", cluster.raftindex(),
                           " log entries");
     }

@@ -150,13 +150,6 @@ MigrateStep CheckCluster(const MigrateState& state, ServerProgram to) {
   return {Kind::kDone};
 }
 
-bool HasEtcdOfItsVersion(const MigrateState& state) {
-  const Version current = VersionOf(state.version).Cluster();
-  return std::any_of(state.members.begin(), state.members.end(), [&](const MigrateMember& member) {
-    return member.program == ServerProgram::kEtcd && VersionOf(member.version).Cluster() == current;
-  });
-}
-
 }  // namespace
 
 std::string_view ProgramName(ServerProgram program) {
@@ -258,8 +251,8 @@ MigrateStep NextMigrateStep(const MigrateState& state, ServerProgram to) {
   if (state.replacement.has_value()) return ContinueReplacement(state, to);
   if (MigrateStep step = CheckCluster(state, to); step.kind != Kind::kDone) return step;
   const std::vector<const MigrateMember*> left = MembersToReplace(state, to);
-  if (to == ServerProgram::kEtcd && !state.downgrade_target.empty() &&
-      (left.empty() || HasEtcdOfItsVersion(state))) {
+  // A member of etcd tells those that join of the downgrade, and they then refuse the cluster's version.
+  if (to == ServerProgram::kEtcd && !state.downgrade_target.empty() && left.size() < state.members.size()) {
     return {Kind::kFreeVersion};
   }
   if (left.empty()) return {Kind::kDone};
