@@ -127,7 +127,7 @@ def takeover(scene):
     scene.take_over()
     open_page(scene)
     scene.stop_member(scene.first)
-    scene.first.run(scene.migrating.take_block("mv -T /var/lib/etcd"))
+    scene.first.run(scene.migrating.take_block("DATA="))
     scene.start_member(scene.first, "etcd")
     scene.check("etcd runs on the exported data", "etcd")
 

@@ -113,7 +113,7 @@ def move(cluster, host):
 
 def start_etcd(host):
     host.run("systemctl is-enabled etcd", code=1, says="masked")
-    host.run(OWN.take_block("install -d"))
+    host.run(OWN.take_block("systemctl unmask"))
 
 
 def download_etcd_server(work):
@@ -164,9 +164,11 @@ def main():
 
         if args.way == "migrate":
             cluster.with_flags.run("apt remove -y kvd-etcd-compat")
-            cluster.replace("kvctl … migrate --to=etcd", f"{OWN.take_block('systemctl disable --now kvd')}\n{install_etcd}",
-                            start_etcd)
+            stop = [install_etcd, OWN.take_block("systemctl disable --now kvd"), OWN.take_block("mv -T --backup")]
+            cluster.replace("kvctl … migrate --to=etcd", "\n".join(stop), start_etcd)
             cluster.check("etcd", "back in etcd's unit")
+            OWN.leave("guides/migration_guides.py", "kvutl export")
+            OWN.names_only("kvctl migrate")
             OWN.finish()
 
 

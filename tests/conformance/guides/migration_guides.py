@@ -17,6 +17,16 @@ PKI = "/etc/ssl/etcd/ssl"
 V2_KEY = "ETCDCTL_API=2 etcdctl --endpoints {} {} set /network/config old"
 
 
+def export_from_own_service(migrating, machine):
+    page = guide.Page("own-service.md")
+    machine.run("mv -T /var/lib/etcd /var/lib/kvd; chown -R root: /var/lib/kvd")
+    machine.run(page.take("install -d", "kvutl export", "mv -T --backup"))
+    machine.run("sed -i s,/var/lib/etcd,/var/lib/etcd/default, /etc/etcd.env")
+    # With Debian's directory, the other recipe must change nothing until DATA is corrected.
+    machine.run("set +e\n" + migrating.take_block("DATA="), code=1)
+    machine.run("test -d /var/lib/etcd/default/member; test ! -e /var/lib/etcd/member")
+
+
 def take_over(args, cluster):
     page = guide.Page("migrating.md", {"…": "/var/lib/etcd", "version 3.6": "version 3.5"})
     for machine in cluster:
@@ -53,8 +63,10 @@ def take_over(args, cluster):
     first.until("etcdctl get precious", says="data")
     testing.step("three members take over their directories")
 
+    on_all(cluster[1:], "systemctl stop etcd; mkdir -p /var/lib/{etcd.kvd,kvd.before}/member")  # left by an earlier way back
+    cluster[1].run(page.take_block("DATA="))
+    export_from_own_service(page, cluster[2])
     for machine in cluster[1:]:
-        machine.run("systemctl stop etcd\n" + page.take_block("mv -T /var/lib/etcd"))
         machine.edit("systemctl edit --full etcd", services.unit("etcd", "etcd"))
     on_all(cluster[1:], "systemctl start etcd")
     cluster[1].until("etcdctl get precious", says="later")
@@ -75,7 +87,7 @@ class Host:
             machine.write("/etc/etcd.env", services.as_variables(self.settings))
 
     def stop(self):
-        self.machine.run("rm -rf /var/lib/etcd.before\n" + self.page.take_block("systemctl stop"))
+        self.machine.run(self.page.take_block("systemctl stop"))
 
     def start(self, program, flags):
         if self.is_kubespray:
@@ -118,7 +130,7 @@ def migrate(args, cluster):
     page.leave("guides/migration_guides.py", "ETCDCTL_API=2", "kvctl endpoint health", "kvctl endpoint status",
                "kvctl endpoint hashkv", "etcdutl snapshot restore")
     page.leave(None, "podman push", "crictl ps")
-    page.leave("guides/migration_guides.py", "mv -T /var/lib/etcd", "kvutl export")
+    page.leave("guides/migration_guides.py", "DATA=", "kvutl export")
     page.leave("migration/way_back.py", "kvctl downgrade enable")
     page.names_only("kvctl migrate", "systemctl stop", "kvd --check-config", "kvctl snapshot save")
     page.leave("migration/old_releases.py", "make test-all")

@@ -91,7 +91,7 @@ class Stacked:
         for _ in self.running():
             node = self.cluster.nodes[dialogue.asks_to_stop()]
             self.stop_member(node)
-            node.run(self.migrating.take("mv /var/lib/etcd /var/lib/etcd.before"))
+            node.run(self.migrating.take("mv -T --backup=numbered /var/lib/etcd /var/lib/etcd.before"))
             self.start_member(node, program, dialogue.confirm()["initial-cluster"])
         dialogue.command.finish(says=f"All 3 members run {program}")
         self.check(f"the members have moved to {program}", program)
