@@ -134,16 +134,15 @@ std::vector<std::string> ExportWarnings(OfflineMember& member) {
   if (!log.entries.empty() && log.entries.back().index > committed) {
     warnings.emplace_back(
         "do not start etcd with --force-new-cluster. It would drop the last log entries, which may be "
-        "acknowledged "
-        "writes. If a majority is lost, fail over with kvd, and export afterwards (docs/migrating.md).");
+        "acknowledged writes. If a majority is lost, fail over with kvd, and export afterwards "
+        "(docs/migrating.md).");
   }
   const server::LogMembership members = MembersAfterLog(member);
   const server::Member* const own = members.Find(member.contents().member_id);
   if (own != nullptr && !own->peer_urls.empty() && own->peer_urls.front().starts_with(server::kNoUrl)) {
     warnings.push_back(
         base::StrCat("this store has no peer URL, so etcd would lose its quorum with a second member. Before "
-                     "you add one, run "
-                     "`etcdctl member update ",
+                     "you add one, run `etcdctl member update ",
                      base::HexId(own->id), " --peer-urls=URL`."));
   }
   return warnings;

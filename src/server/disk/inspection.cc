@@ -191,8 +191,7 @@ absl::Status Inspection::FindDatabase() {
           ", which has appeared after the takeover. If etcd was started here by mistake, move away ",
           etcd_database_,
           ": kvd's database and the log have all writes. If that file is a backup that you want to restore, "
-          "move it "
-          "away too, and give it to `kvutl snapshot restore`"));
+          "move it away too, and give it to `kvutl snapshot restore`"));
     }
   }
   return UseStore(*std::move(store));
