@@ -73,7 +73,6 @@ def mark(release, key):
 def restore_twice(release, writer):
     moment = int(time.time())
     mark(release, "key-mistake")
-    release.follow_page("Restore")
     release.restore(time.strftime("%FT%TZ", time.gmtime(moment)))
     writer.forget(moment - 1, time.time())
     check(release, writer, "restored to a point in time")
@@ -86,7 +85,7 @@ def restore_twice(release, writer):
     release.step("all volumes are lost, and the old point in time is refused")
     assert not release.ready()
     writer.forget(archived, time.time())
-    release.restore()
+    release.restore(first="helm template")
     check(release, writer, "restored to the newest state")
     assert release.keys(release.pod(2)) & {"key-mistake", "key-since"} == {"key-since"}
     after = mark(release, "key-last")

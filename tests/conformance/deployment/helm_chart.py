@@ -14,7 +14,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import conda, testing
 from lib.bootstrap import Scratch
 from lib.deployment import DEPLOY
-from lib.helm import recipe, restore_recipe
+from lib.helm import restore_recipe
 from lib.releases import ROOT
 
 CHART = os.path.join(DEPLOY, "helm", "kvd")
@@ -251,7 +251,7 @@ def check_restore_recipe(scratch):
             assert done.returncode != 0, done
             return done.stderr
 
-        assert "helm get values" in trace_of_failed(recipe("Restore").splitlines()[-1])
+        assert "helm get values" in trace_of_failed(restore_recipe("", "helm get values"))
         assert values.read_text() == "replicaCount: 5\n"
         for time in ("2027-01-02T7:50", "2027-13-02T07:50Z", "yesterday"):
             assert "helm uninstall" not in trace_of_failed(restore_recipe(time)), time

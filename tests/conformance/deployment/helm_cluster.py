@@ -158,7 +158,6 @@ def keep_archive(release):
 
 def restore_archive(release):
     password, header = root_password(release), put_and_verify(release, "key-before")
-    release.follow_page("Restore")
     release.restore()
     release.await_members(3)
     assert root_password(release) == password and "key-archived" in release.keys(release.pod(2))

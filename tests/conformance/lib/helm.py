@@ -16,8 +16,10 @@ def recipe(heading, block=0):
     return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[block]
 
 
-def restore_recipe(time):
-    return recipe("Restore", 1).replace("TIME=\n", f"TIME={time}\n")
+def restore_recipe(time, first="helm template"):
+    """The recipe's variables, and its commands from `first` on."""
+    commands = recipe("Restore").replace("TIME=\n", f"TIME={time}\n")
+    return commands[:commands.index("kubectl")] + commands[commands.index(first):]
 
 
 class Release(Members):
@@ -82,9 +84,9 @@ class Release(Members):
         self.kubectl("delete", "job", name)
         return not failed
 
-    def restore(self, time=""):
-        """The second step of the recipe, which deletes the volumes."""
-        self.succeed("bash", "-e", "-c", restore_recipe(time))
+    def restore(self, time="", first="kubectl"):
+        """The recipe for a restore, from the command `first` on."""
+        self.succeed("bash", "-e", "-c", restore_recipe(time, first))
 
     def follow_page(self, heading, block=0, code=0):
         """Runs a recipe. A comment behind a command is a part of the output."""
