@@ -8,6 +8,7 @@
 #include <functional>
 #include <utility>
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "net/tls/certificate_check.h"
 
@@ -121,8 +122,9 @@ absl::Status TlsSetup::UseIdentity(SSL* ssl) const {
 std::string TlsSetup::WhyIdentityIsInvalid() const {
   const OwnedCertificate own = NextCertificate(ReaderOf(certificate_));
   if (own == nullptr) return "";
-  if (X509_cmp_current_time(X509_get0_notAfter(own.get())) < 0) return "it has expired";
-  return X509_cmp_current_time(X509_get0_notBefore(own.get())) > 0 ? "it is not valid yet" : "";
+  const time_t now = base::SystemClock().Wall() / std::chrono::seconds(1);
+  if (ASN1_TIME_cmp_time_t(X509_get0_notAfter(own.get()), now) == -1) return "it has expired";
+  return ASN1_TIME_cmp_time_t(X509_get0_notBefore(own.get()), now) > 0 ? "it is not valid yet" : "";
 }
 
 absl::Status TlsSetup::Verify(std::string_view chain) const {

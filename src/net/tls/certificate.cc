@@ -7,6 +7,7 @@
 #include <ctime>
 #include <set>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -155,7 +156,9 @@ bool AddSubtrees(const STACK_OF(GENERAL_SUBTREE) * subtrees, Names& names) {
 // Reads one extension into a certificate.
 class ExtensionReader {
  public:
-  ExtensionReader(X509_EXTENSION* extension, Certificate& certificate)
+  using Extension = std::remove_pointer_t<decltype(X509_get_ext(nullptr, 0))>;  // const since OpenSSL 4
+
+  ExtensionReader(Extension* extension, Certificate& certificate)
       : extension_(extension),
         type_(OBJ_obj2nid(X509_EXTENSION_get_object(extension))),
         critical_(X509_EXTENSION_get_critical(extension) != 0),
@@ -267,7 +270,7 @@ class ExtensionReader {
     return status;
   }
 
-  X509_EXTENSION* const extension_;
+  Extension* const extension_;
   const int type_;
   const bool critical_;
   Certificate& certificate_;
@@ -277,7 +280,7 @@ absl::Status ReadExtensions(Certificate& certificate) {
   const X509* x509 = certificate.x509.get();
   std::set<std::string> seen;
   for (int i = 0; i < X509_get_ext_count(x509); ++i) {
-    X509_EXTENSION* extension = X509_get_ext(x509, i);
+    auto* extension = X509_get_ext(x509, i);
     const auto [oid, is_new] = seen.insert(OidText(X509_EXTENSION_get_object(extension)));
     if (!is_new) return Malformed("certificate contains duplicate extension with OID \"", *oid, "\"");
     if (absl::Status read = ExtensionReader(extension, certificate).Read(); !read.ok()) return read;

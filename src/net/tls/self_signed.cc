@@ -60,17 +60,17 @@ X509Ptr NewCertificate(EVP_PKEY* key, const char* field, const std::string& valu
   if (certificate == nullptr || key == nullptr) return nullptr;
   X509* x = certificate.get();
   unsigned char serial[16];
-  X509_NAME* name = X509_get_subject_name(x);
-  bool good = RAND_bytes(serial, sizeof serial) == 1;
+  const tls_internal::Owned<X509_NAME, X509_NAME_free> name(X509_NAME_new());
+  bool good = RAND_bytes(serial, sizeof serial) == 1 && name != nullptr;
   serial[0] &= 0x7f;
   BIGNUM* number = BN_bin2bn(serial, sizeof serial, nullptr);
   good = good && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(x)) != nullptr;
   BN_free(number);
   good = good && X509_set_version(x, X509_VERSION_3) == 1 &&
-         X509_NAME_add_entry_by_txt(name, field, MBSTRING_UTF8,
+         X509_NAME_add_entry_by_txt(name.get(), field, MBSTRING_UTF8,
                                     reinterpret_cast<const unsigned char*>(value.c_str()), -1, -1, 0) == 1 &&
-         X509_set_issuer_name(x, name) == 1 && X509_set_pubkey(x, key) == 1 &&
-         X509_gmtime_adj(X509_getm_notBefore(x), 0) != nullptr &&
+         X509_set_subject_name(x, name.get()) == 1 && X509_set_issuer_name(x, name.get()) == 1 &&
+         X509_set_pubkey(x, key) == 1 && X509_gmtime_adj(X509_getm_notBefore(x), 0) != nullptr &&
          X509_gmtime_adj(X509_getm_notAfter(x), lifetime.count()) != nullptr;
   return good ? std::move(certificate) : nullptr;
 }

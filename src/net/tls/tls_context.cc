@@ -193,8 +193,9 @@ void tls_internal::IgnoreKeyUsage(X509* certificate) {
   const int at = X509_get_ext_by_NID(certificate, NID_key_usage, -1);
   if (at < 0) return;
   constexpr unsigned char kAllUsages[] = {V_ASN1_BIT_STRING, 2, 0, 0xff};
-  ASN1_OCTET_STRING_set(X509_EXTENSION_get_data(X509_get_ext(certificate, at)), kAllUsages,
-                        sizeof kAllUsages);
+  // Replacing the extension would make OpenSSL encode the certificate again, which breaks its signature.
+  const ASN1_OCTET_STRING* usages = X509_EXTENSION_get_data(X509_get_ext(certificate, at));
+  ASN1_OCTET_STRING_set(const_cast<ASN1_OCTET_STRING*>(usages), kAllUsages, sizeof kAllUsages);
 }
 
 TlsContext::Impl::Impl(TlsOptions tls_options)

@@ -44,9 +44,12 @@ void Extend(X509* issuer, X509* certificate, int id, const std::string& value) {
   X509_EXTENSION_free(extension);
 }
 
-void SetName(X509_NAME* name, const std::string& common_name) {
+void SetName(X509* certificate, const std::string& common_name) {
+  X509_NAME* name = X509_NAME_new();
   X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8,
                              reinterpret_cast<const unsigned char*>(common_name.c_str()), -1, -1, 0);
+  X509_set_subject_name(certificate, name);
+  X509_NAME_free(name);
 }
 
 }  // namespace
@@ -76,7 +79,7 @@ struct TestAuthority::Impl {
       : dir(directory), name(authority), key(EVP_EC_gen("P-256")), certificate(X509_new()) {
     X509_set_version(certificate, X509_VERSION_3);
     ASN1_INTEGER_set(X509_get_serialNumber(certificate), 1);
-    SetName(X509_get_subject_name(certificate), name);
+    SetName(certificate, name);
     X509_set_issuer_name(certificate, X509_get_subject_name(certificate));
     X509_gmtime_adj(X509_getm_notBefore(certificate), -3600);
     X509_gmtime_adj(X509_getm_notAfter(certificate), 86400);
@@ -111,7 +114,7 @@ long TestAuthority::Issue(const std::string& name, const CertificateRequest& req
   X509* certificate = X509_new();
   X509_set_version(certificate, X509_VERSION_3);
   ASN1_INTEGER_set(X509_get_serialNumber(certificate), ++impl_->last_serial);
-  SetName(X509_get_subject_name(certificate), request.common_name);
+  SetName(certificate, request.common_name);
   X509_set_issuer_name(certificate, X509_get_subject_name(impl_->certificate));
   X509_gmtime_adj(X509_getm_notBefore(certificate), request.days < 0 ? 86400L * request.days - 3600 : -3600);
   X509_gmtime_adj(X509_getm_notAfter(certificate), 86400L * request.days);
