@@ -3,6 +3,9 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 include(KvdMissing)
 kvd_choose_compiler()
 project(kvd VERSION 0.5.0 LANGUAGES CXX)
+if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
+  message(FATAL_ERROR "kvd builds and runs only on Linux. The container image builds on any system:\n  docker build -t kvd .")
+endif()
 
 # Inside another project, only the library is built.
 option(KVD_BUILD_PROGRAMS "Build kvd, kvctl and kvutl" ${PROJECT_IS_TOP_LEVEL})

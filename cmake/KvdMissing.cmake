@@ -13,7 +13,8 @@ function(kvd_fail_for_missing)
   # CMake does not wrap an indented line, so the command can be copied.
   message(FATAL_ERROR "kvd needs packages that are not installed: ${missing}. On Debian and Ubuntu, run:\n"
     "  sudo apt-get install ${packages}\n"
-    "docs/embedding.md has the packages of conda-forge.")
+    "docs/embedding.md has the packages of conda-forge. The container image needs none:\n"
+    "  docker build -t kvd .")
 endfunction()
 
 # Before project(), whose own error names no package. Clang 14 builds kvd faster than GCC. Other versions

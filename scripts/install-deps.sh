@@ -63,9 +63,23 @@ if [[ -n ${only_names:-} ]]; then
   exit 0
 fi
 
+refuse() {
+  echo "install-deps: $1" >&2
+  echo "Nothing was installed. The container image builds on any system: docker build -t kvd ." >&2
+  exit 1
+}
+
+[[ $(uname -s) == Linux ]] || refuse "kvd builds and runs only on Linux."
+# Derived systems, such as Linux Mint, name their base in UBUNTU_CODENAME or DEBIAN_CODENAME.
+too_old='CODENAME="?(stretch|buster|bullseye|xenial|bionic|focal|jammy)'
+if grep -Eqs "$too_old" /etc/os-release && [[ -z ${CMAKE_PREFIX_PATH:-} ]]; then
+  refuse "CMake and gRPC of this system are too old. kvd needs Debian 12, Ubuntu 24.04 or newer, or conda-forge's packages (docs/embedding.md)."
+fi
 if ! command -v dpkg-query > /dev/null; then
-  echo "install-deps: this is not a Debian system; install by hand: ${wanted[*]}" >&2
-  exit 0
+  echo "install-deps: this is not a Debian system. Install conda-forge's packages (docs/embedding.md), or the equivalents of: ${wanted[*]}" >&2
+  # CMake names the missing libraries, but an old one cannot read the presets.
+  [[ $(cmake --version 2> /dev/null) =~ version\ ([0-9]+)\.([0-9]+) ]] && ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] >= 325)) && exit 0
+  refuse "CMake 3.25 or newer is missing."
 fi
 
 missing=()
