@@ -26,11 +26,13 @@ class Steps {
   Steps(const Steps&) = delete;
   Steps& operator=(const Steps&) = delete;
 
-  // `done` gets a Result<Response>. It may destroy this object.
+  // `done` gets a Result<Response>. It may destroy this object. `is_transfer`: see Limit.
   template <typename Response, typename Done>
-  void Ask(Method method, std::string message, Done done, std::chrono::milliseconds timeout = kPatience) {
+  void Ask(Method method, std::string message, Done done, std::chrono::milliseconds timeout = kPatience,
+           bool is_transfer = false) {
     const std::stop_token stop = Renew();
-    connection_.Step<Response>(method, std::move(message), {embed::After(timeout), stop, /*one_round=*/true},
+    connection_.Step<Response>(method, std::move(message),
+                               {embed::After(timeout), stop, /*one_round=*/true, is_transfer},
                                [stop, next = std::move(done)](Result<Response> response) {
                                  if (!stop.stop_requested()) next(std::move(response));
                                });

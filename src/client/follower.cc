@@ -39,7 +39,8 @@ void Follower::ReadPage(const KeyRange& rest) {
   steps_.Ask<pb::RangeResponse>(
       kRange, EncodeRead(rest, {.revision = loading_.revision, .limit = kKeysInPage}),
       [this, rest](Result<pb::RangeResponse> response) { OnPage(rest, std::move(response)); },
-      keys_.range_end().empty() ? Steps::kPatience : kPagePatience);
+      keys_.range_end().empty() ? Steps::kPatience : kPagePatience,
+      /*is_transfer=*/!keys_.range_end().empty());
 }
 
 void Follower::OnPage(const KeyRange& rest, Result<pb::RangeResponse> response) {

@@ -91,7 +91,7 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
   void Start(Waits& waits, const Status& refusal) {
     if (Status refused = refusal.ok() ? request_.limit.Check() : refusal; !refused.ok())
       return reply_(std::move(refused), "");
-    wait_ = waits.Begin(request_.limit, [self = shared_from_this()](const Status& why) { self->Abort(why); });
+    AbortAt(waits, request_.limit);
     Connect();
   }
 
@@ -104,6 +104,13 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
     grpc::Status status;
   };
 
+  void AbortAt(Waits& waits, const Limit& limit) {
+    wait_ = waits.Begin(limit, [this, self = shared_from_this(), &waits](const Status& why) {
+      is_overdue_ = request_.limit.is_transfer && sent_ != nullptr && why.code() == Code::kDeadlineExceeded &&
+                    !is_overdue_;
+      is_overdue_ ? AbortAt(waits, {.stop = request_.limit.stop}) : Abort(why);
+    });
+  }
   void Connect() {
     if (reply_ != nullptr)
       ticket_ = dialer_.WhenConnected(std::bind_front(&RemoteCall::Send, shared_from_this()));
@@ -111,13 +118,14 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
   void Send(const std::shared_ptr<grpc::Channel>& channel, uint64_t route) {
     sent_ = std::make_unique<Exchange>();
     sent_->route = route;
-    if (request_.limit.deadline != Time::max())
+    if (request_.limit.deadline != Time::max() && !request_.limit.is_transfer)
       sent_->context.set_deadline(channel::GrpcDeadline(request_.limit.deadline - Now()));
     AddMetadata(request_.token, dialer_.requires_leader() && request_.method.kind != Method::Kind::kStale,
                 &sent_->context);
     // The connection may just have ended. gRPC knows that such a write has had no effect, but its error does not say so.
     sent_->context.set_wait_for_ready(request_.method.kind == Method::Kind::kWrite &&
-                                      request_.endpoint.empty() && dialer_.size() == 1);
+                                      request_.endpoint.empty() && dialer_.size() == 1 &&
+                                      !request_.limit.is_transfer);
     if (request_.flag != nullptr) sent_->context.AddMetadata(request_.flag, "true");
     sent_->reader = grpc::GenericStub(channel).PrepareUnaryCall(
         &sent_->context, request_.method.name, ToBuffer(*request_.message), completions_.queue());
@@ -131,7 +139,7 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
     if (done->status.ok()) return End({}, ToString(done->response));
     Status status = ToStatus(done->status);
     if (IsTransient(status)) dialer_.Avoid(done->route);
-    if (!MayRepeat(status)) return EndAfterSending(status);
+    if (is_overdue_ || !MayRepeat(status)) return EndAfterSending(status);
     last_ = std::move(status);
     if (++repeats_ % dialer_.size() != 0) return Connect();
     loop_.PostAfter(kRoundPause, std::bind_front(&RemoteCall::Connect, shared_from_this()));
@@ -184,7 +192,8 @@ class RemoteCall : public std::enable_shared_from_this<RemoteCall> {
   uint64_t ticket_ = 0;
   std::unique_ptr<Exchange> sent_;  // null while the call waits for a connection
   size_t repeats_ = 0;
-  Status last_;  // of the attempt before
+  bool is_overdue_ = false;  // a transfer has passed its deadline
+  Status last_;              // of the attempt before
 };
 
 // Has at most one read and one write under way, as gRPC demands.

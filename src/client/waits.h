@@ -42,6 +42,9 @@ struct Limit {
   Time deadline = Time::max();
   std::stop_token stop = {};
   bool one_round = false;  // a call tries each member once, because its caller repeats it
+  // For a large request or response: the deadline does not end an attempt that a remote member has got. gRPC does not
+  // show the progress within a message. Its keepalive ends the attempt if the connection falls silent.
+  bool is_transfer = false;
 };
 
 class Wait;

@@ -16,6 +16,9 @@ constexpr size_t kWriteBytesPerTurn = size_t{2} * 1024 * 1024;
 constexpr int kMaxRanges = 64;
 // Time for the client to read the last bytes before the socket is closed.
 constexpr base::Nanos kLingerTime = std::chrono::seconds(1);
+// The same after each input of a client that sends while it reads. Socket buffers and proxies may hold megabytes for
+// it. Longer than the usual intervals between pings.
+constexpr base::Nanos kReaderSilence = std::chrono::seconds(75);
 // Time to send the queued output after a fatal error.
 constexpr base::Nanos kCloseTime = std::chrono::seconds(5);
 
@@ -87,6 +90,8 @@ void Connection::OnData(std::string_view data) {
       thread_.Arm(*this, thread_.Now() + kCloseTime);
     }
     OutputReady();
+  } else if (awaits_reader_) {
+    thread_.Arm(*this, thread_.Now() + kReaderSilence);
   }
   // In the other states the data is discarded.
 }
@@ -202,7 +207,7 @@ void Connection::OnWritable() {
   if (state_ != State::kClosed) Flush();
 }
 
-// Closes the sending side, and the socket only when the client has closed its side or kLingerTime has passed.
+// Closes the sending side, and the socket only when the client has closed its side or its time has passed.
 // Closing a socket with unread input resets the connection, and the client could lose the last output.
 void Connection::Linger() {
   transport_->ShutdownWrite();
@@ -211,10 +216,11 @@ void Connection::Linger() {
     return;
   }
   state_ = State::kLingering;
+  awaits_reader_ = !draining_ && session_->client_sends_while_reading();
   std::unique_ptr<Session> session = std::move(session_);
   session->Lost();
   memory_.Release();
-  thread_.Arm(*this, thread_.Now() + kLingerTime);
+  thread_.Arm(*this, thread_.Now() + (awaits_reader_ ? kReaderSilence : kLingerTime));
   WaitReadable();
 }
 
@@ -225,6 +231,8 @@ void Connection::Drain() {
   } else if (state_ == State::kServing) {
     session_->Drain();
     OutputReady();
+  } else if (state_ == State::kLingering && std::exchange(awaits_reader_, false)) {
+    thread_.Arm(*this, thread_.Now() + kLingerTime);
   }
 }
 

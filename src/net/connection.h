@@ -54,6 +54,8 @@ class Session {
   virtual void Produce(OutBuffer& out) = 0;
   // True if no more input is expected and no more output will follow.
   virtual bool finished() const = 0;
+  // After finished(): whether the client may still send, such as pings, while it reads the rest of the output.
+  virtual bool client_sends_while_reading() const { return false; }
   // True if the connection should read no more until output has been sent. `blocked`: the socket's send
   // buffer is full.
   virtual bool congested(bool blocked) const = 0;
@@ -158,6 +160,7 @@ class Connection final : public Flushable,
   bool waiting_writable_ = false;
   bool read_ended_ = false;
   bool draining_ = false;
+  bool awaits_reader_ = false;  // in state kLingering: input extends the wait
 };
 
 }  // namespace kvd::net

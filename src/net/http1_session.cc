@@ -68,6 +68,7 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
     }
   }
   bool finished() const override { return closing_ && call_ == nullptr && pending_.empty(); }
+  bool client_sends_while_reading() const override { return sent_close_frame_; }
   bool congested(bool) const override {
     return in_.size() >= kMaxAheadBytes || !connection_.memory().MayReceive();
   }
@@ -180,6 +181,7 @@ class Http1Session final : public Session, public WheelTimer, private WebSocket:
   std::shared_ptr<BodyStream> body_stream_;
   std::optional<HttpBodyReader> chunks_;  // unset after the last one
   std::shared_ptr<WebSocket> websocket_;
+  bool sent_close_frame_ = false;  // after a complete response
   bool head_only_ = false;
   bool keep_alive_ = true;
   bool http10_ = false;
@@ -488,7 +490,10 @@ void Http1Session::Body(Message part) {
 void Http1Session::EndResponse() {
   if (call_ == nullptr) return;
   if (chunked_ && !head_only_) pending_.AppendCopy(std::string_view("0\r\n\r\n"));
-  if (websocket_ != nullptr) websocket_->Close();
+  if (websocket_ != nullptr) {
+    websocket_->Close();
+    sent_close_frame_ = true;
+  }
   EndStream();
   call_.reset();
   call_bytes_ = 0;

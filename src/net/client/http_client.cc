@@ -1,5 +1,7 @@
 #include "net/client/http_client.h"
 
+#include <netinet/tcp.h>
+
 #include <array>
 #include <atomic>
 #include <boost/asio/io_context.hpp>
@@ -25,6 +27,8 @@ constexpr base::Nanos kPruneEvery = std::chrono::seconds(2);
 // A follower forwards each renewal of a lease in a request. A distant leader has many of them in flight, and a new
 // connection costs further round trips.
 constexpr size_t kIdlePerHost = 32;
+// The timeout restarts after this many bytes of a request or a response. A trickle does not keep a call alive.
+constexpr size_t kProgressBytes = size_t{256} << 10;
 
 }  // namespace
 
@@ -95,13 +99,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     if (client_->stopped) return Finish(absl::CancelledError("the HTTP client is stopped"));
     if (!url_.ok()) return Finish(url_.status());
     client_->exchanges.insert(shared_from_this());
-    timer_.expires_after(options_.timeout);
-    timer_.async_wait([self = shared_from_this()](error_code ec) {
-      if (ec) return;
-      const std::string step = self->dial_ ? "dial " + self->url_->HostAndPort() : "HTTP call";
-      const absl::Status late = absl::DeadlineExceededError(base::StrCat(step, ": timed out"));
-      self->Finish(self->dial_ ? base::kUnreachable.Mark(late) : late);
-    });
+    RestartTimeout();
     socket_ = client_->TakeIdle(host_);
     reused_ = socket_.has_value();
     if (reused_) {
@@ -136,6 +134,16 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
   }
 
  private:
+  void RestartTimeout() {
+    timer_.expires_after(options_.timeout);
+    timer_.async_wait([self = shared_from_this()](error_code ec) {
+      if (ec) return;
+      const std::string step = self->dial_ ? "dial " + self->url_->HostAndPort() : "HTTP call";
+      const absl::Status late = absl::DeadlineExceededError(base::StrCat(step, ": timed out"));
+      self->Finish(self->dial_ ? base::kUnreachable.Mark(late) : late);
+    });
+  }
+
   void Connect() {
     base::Nanos timeout = std::min(options_.connect_timeout, options_.timeout);
     dial_ = Dial::Start(
@@ -154,12 +162,25 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
       LimitUnacknowledged(socket_->base(), options_.silence_timeout);
       SetKeepAlive(socket_->base(), options_.silence_timeout, options_.silence_timeout);
     }
-    socket_->AsyncWriteAll(asio::buffer(out_), [self = shared_from_this()](error_code ec, size_t) {
-      if (!self->done_) return;
-      // A server that refuses a request early closes the connection. Its answer may still have arrived.
-      if (ec && self->reused_) return self->Retry();
-      self->Read();
-    });
+    if (out_.size() > kProgressBytes) {
+      // Otherwise the socket takes megabytes at once, and their progress cannot be seen.
+      const int unsent = kProgressBytes / 2;
+      setsockopt(socket_->base().native_handle(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
+    }
+    WriteFrom(0);
+  }
+
+  void WriteFrom(size_t offset) {
+    const asio::const_buffer piece = asio::buffer(asio::buffer(out_) + offset, kProgressBytes);
+    socket_->AsyncWriteAll(piece,
+                           [self = shared_from_this(), end = offset + piece.size()](error_code ec, size_t) {
+                             if (!self->done_) return;
+                             // A server that refuses a request early closes the connection. Its answer may still have arrived.
+                             if (ec && self->reused_) return self->Retry();
+                             if (ec || end == self->out_.size()) return self->Read();
+                             self->RestartTimeout();
+                             self->WriteFrom(end);
+                           });
   }
 
   // Sends the request again on a new connection, because the server had closed the idle one.
@@ -225,6 +246,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
       if (response_.body.size() + piece->size() > options_.max_body_bytes) {
         return Finish(absl::ResourceExhaustedError("HTTP response is too large"));
       }
+      if (response_.body.size() % kProgressBytes + piece->size() >= kProgressBytes) RestartTimeout();
       response_.body.append(*piece);
     }
     if (!body_.done()) return Read();

@@ -58,7 +58,7 @@ struct HttpProxy {
 
 struct HttpCallOptions {
   base::Nanos connect_timeout = std::chrono::seconds(2);  // as for Dial::Start
-  base::Nanos timeout = std::chrono::seconds(5);          // of the whole call
+  base::Nanos timeout = std::chrono::seconds(5);          // restarts after each 256 KiB sent or received
   size_t max_body_bytes = 4 << 20;
   NameOrigin origin = NameOrigin::kSettings;  // of the URL
   // How long the connection is kept for another call. Members close connections that are idle for 5 s

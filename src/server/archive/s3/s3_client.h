@@ -35,7 +35,7 @@ struct S3Request {
   std::vector<std::pair<std::string, std::string>> parameters;
   net::HttpFields headers;
   std::string body;
-  base::Nanos timeout = std::chrono::seconds(60);  // of one attempt
+  base::Nanos timeout = std::chrono::seconds(60);  // of one attempt, as in net::HttpCallOptions
   enum class Effort {
     kOnce,
     kNormal,

@@ -54,7 +54,6 @@ class PartReader {
 
 // Only a response with an ETag shows that the data are stored: a web server says 200 to anything.
 absl::StatusOr<net::PeerResponse> SendData(S3Client& client, S3Request request, std::string data) {
-  request.timeout *= static_cast<int64_t>(std::max<uint64_t>(1, data.size() / kUsualPartBytes));
   request.body = std::move(data);
   request.check = [](const net::PeerResponse& response) {
     if (!response.headers.Get("ETag").empty()) return absl::OkStatus();
