@@ -23,6 +23,7 @@ kvd_room(base
     rotating_file.cc
     uncached_file.cc
     url_parts.cc
+    user_text.cc
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::flat_hash_set absl::span absl::cord absl::time
     nlohmann_json::nlohmann_json Threads::Threads
   PRIVATE_DEPS absl::synchronization absl::flat_hash_map kvd_spdlog ZLIB::ZLIB)

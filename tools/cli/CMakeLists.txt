@@ -6,6 +6,7 @@ add_library(kvd_cli STATIC
   command_line.cc
   command_output.cc
   completion.cc
+  environment_file.cc
   flag_set.cc
   go_format.cc
   help_text.cc

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/str_split.h"
 #include "base/file_system.h"
+#include "base/strings.h"
+#include "environment_file.h"
 #include "server/config/own_place.h"
 #include "server/membership/peers_file.h"
 
@@ -16,40 +16,33 @@ std::string FindClusterFile() {
                                                                                    : "";
 }
 
-absl::StatusOr<std::vector<std::string>> ServiceEnvironment(const std::string& cluster_file) {
-  const absl::StatusOr<std::string> service = base::ReadFile(
-      base::PosixFileSystem(), std::filesystem::path(cluster_file).replace_filename("kvd.env"));
-  if (!service.ok()) return service.status();
-  std::map<std::string, std::string> variables;
-  for (const absl::string_view line : absl::StrSplit(*service, '\n')) {
-    auto [key, value] = std::pair<std::string, std::string>(absl::StrSplit(line, absl::MaxSplits('=', 1)));
-    absl::StripAsciiWhitespace(&key);
-    absl::StripAsciiWhitespace(&value);
-    const bool is_quoted =
-        value.size() >= 2 && (value[0] == '"' || value[0] == '\'') && value.back() == value[0];
-    variables[key] = is_quoted ? value.substr(1, value.size() - 2) : value;
-  }
-  std::vector<std::string> environment;
-  environment.reserve(variables.size());
-  for (const auto& [key, value] : variables) environment.emplace_back(key).append("=").append(value);
-  return environment;
+std::string ServiceFile(const std::string& cluster_file) {
+  return std::filesystem::path(cluster_file).replace_filename("kvd.env");
 }
 
 absl::StatusOr<server::Config> LocalMember(const std::string& cluster_file,
                                            const std::map<std::string, std::string>& overrides) {
-  std::vector<std::string> environment =
-      ServiceEnvironment(cluster_file).value_or(std::vector<std::string>());
-  const auto set = [&environment](const std::string& name, const std::string& value) {
-    const std::string prefix = name + "=";
-    std::erase_if(environment,
-                  [&prefix](const std::string& variable) { return variable.starts_with(prefix); });
-    environment.push_back(prefix + value);
-  };
-  set("ETCD_CLUSTER_FILE", cluster_file);
-  for (const auto& [name, value] : overrides) set(name, value);
-  server::ParseResult parsed = server::ParseCommandLine({}, environment);
-  if (!parsed.problems.empty()) return absl::InvalidArgumentError(parsed.problems.front().message);
-  return std::move(parsed.config);
+  const std::string path = ServiceFile(cluster_file);
+  absl::StatusOr<EnvironmentFile> service = EnvironmentFile::Read(path);
+  if (absl::IsNotFound(service.status())) service = EnvironmentFile();
+  if (!service.ok()) return absl::FailedPreconditionError(service.status().message());
+  service->variables["ETCD_CLUSTER_FILE"] = cluster_file;
+  for (const auto& [name, value] : overrides) service->variables[name] = value;
+  server::ParseResult parsed = server::ParseCommandLine({}, service->Assignments());
+  if (parsed.problems.empty()) return std::move(parsed.config);
+  const std::string& problem = parsed.problems.front().message;
+  for (const auto& [name, value] : service->variables) {
+    if (name != "ETCD_CLUSTER_FILE" && !overrides.contains(name) && problem.find(name) != std::string::npos)
+      return absl::FailedPreconditionError(base::StrCat(path, ": ", problem));
+  }
+  return absl::InvalidArgumentError(problem);
+}
+
+server::Config LocalMemberIfAny(const std::string& cluster_file, std::ostream& warnings) {
+  absl::StatusOr<server::Config> member = LocalMember(cluster_file);
+  if (absl::IsFailedPrecondition(member.status()))
+    warnings << "Warning: only the cluster file is used: " << member.status().message() << "\n";
+  return std::move(member).value_or(server::Config());
 }
 
 std::vector<server::Member> TodaysMembers(const server::Config& member) {

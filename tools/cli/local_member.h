@@ -4,6 +4,7 @@
 #pragma once
 
 #include <map>
+#include <ostream>
 #include <string>
 #include <vector>
 
@@ -15,11 +16,14 @@ namespace kvd::ctl {
 
 // The usual path of a cluster file if it exists and is within reach of this user; otherwise empty.
 std::string FindClusterFile();
-// The variables in the service's kvd.env beside this file, as NAME=VALUE. Errors: those of reading it.
-absl::StatusOr<std::vector<std::string>> ServiceEnvironment(const std::string& cluster_file);
-// From the file, and from that kvd.env. `overrides`: variables in the place of those there. Errors: kInvalidArgument.
+// The path of the service's kvd.env, which is beside the cluster file.
+std::string ServiceFile(const std::string& cluster_file);
+// From the file, and from that kvd.env if it exists. `overrides`: variables in the place of those there.
+// Errors: kFailedPrecondition if kvd.env is unreadable or has a wrong value; otherwise kInvalidArgument.
 absl::StatusOr<server::Config> LocalMember(const std::string& cluster_file,
                                            const std::map<std::string, std::string>& overrides = {});
+// For commands that also run on other machines: empty settings after an error. Writes an error in kvd.env to `warnings`.
+server::Config LocalMemberIfAny(const std::string& cluster_file, std::ostream& warnings);
 
 // The members that the data of this member know. Empty if it has no data of a cluster with TLS, or was removed.
 std::vector<server::Member> TodaysMembers(const server::Config& member);

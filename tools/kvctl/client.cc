@@ -4,11 +4,14 @@
 #include <future>
 #include <set>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "base/check.h"
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
+#include "base/user_text.h"
+#include "base/utf8.h"
 #include "client/channel/endpoint.h"
 #include "client/lease_keeper.h"
 #include "client/messages.h"
@@ -16,6 +19,7 @@
 #include "connection_options.h"
 #include "members/member_history.h"
 #include "net/status_code.h"
+#include "server/config/input_text.h"
 #include "srv_lookup.h"
 
 namespace kvd::ctl {
@@ -72,9 +76,42 @@ embed::Reply ReplyTo(const embed::Promise<Status>& done, Client::Message* respon
   };
 }
 
+// gRPC aborts the process if a header has an unprintable byte.
+absl::Status CheckToken(const std::string& given) {
+  const std::string_view token = server::WithoutBlanks(given);
+  if (token.empty() && !given.empty())
+    return absl::InvalidArgumentError("--auth-jwt-token has only white space");
+  for (size_t i = 0; i < token.size(); ++i) {
+    if (absl::ascii_isprint(static_cast<unsigned char>(token[i]))) continue;
+    return absl::InvalidArgumentError(base::StrCat(
+        "--auth-jwt-token: byte ", i + 1, " is not printable ASCII; a token is one line, not in UTF-16"));
+  }
+  return absl::OkStatus();
+}
+
+Status GetToken(embed::Connection& connection, const GlobalOptions& options) {
+  if (const auto [user, password] = options.Login(); !base::IsUtf8(user) || !base::IsUtf8(password))
+    return {Code::kInvalidArgument, "the user name or the password is not UTF-8"};
+  // Users of etcdctl raise --dial-timeout for a slow login.
+  const bool raised = options.dial_timeout > std::max(options.command_timeout, GlobalOptions().dial_timeout);
+  const embed::Limit limit = LimitOf(raised ? options.dial_timeout : options.command_timeout);
+  const auto done = connection.Begin<Status>();
+  connection.loop().Post([&connection, done, limit] {
+    connection.login().WithToken(limit, /*endpoint=*/"",
+                                 [done](const Result<std::string>& token) { done.Set(token.status()); });
+  });
+  return done.future().Get();
+}
+
+void Disconnect(embed::Connection& connection) {
+  connection.Close({Code::kUnavailable, embed::kClientStopped});
+  connection.Release();
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Client>> Client::Create(const GlobalOptions& options) {
+  if (absl::Status valid = CheckToken(options.auth_jwt_token); !valid.ok()) return valid;
   std::vector<std::string> endpoints = channel::SplitEndpoints(options.endpoints);
   for (std::string& endpoint : endpoints) HidePassword(endpoint);
   if (!options.discovery_srv.empty()) {
@@ -96,9 +133,7 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Create(const GlobalOptions& opti
 }
 
 Client::~Client() {
-  if (connection_ == nullptr) return;
-  connection_->Close({Code::kUnavailable, embed::kClientStopped});
-  connection_->Release();
+  if (connection_ != nullptr) Disconnect(*connection_);
 }
 
 const std::vector<std::string>& Client::endpoints() const {
@@ -115,9 +150,18 @@ const std::shared_ptr<embed::Connection>& Client::connection() {
                                       .diagnoses = false};
     const auto [user, password] = options_.Login();
     const bool logs_in = options_.auth_jwt_token.empty() && !password.empty();
-    connection_ = std::make_shared<embed::Connection>(std::bind_front(embed::MakeRemoteTransport, remote),
-                                                      logs_in ? user : "", password);
-    connection_->login().SetToken(options_.auth_jwt_token);
+    const auto transport = std::bind_front(embed::MakeRemoteTransport, remote);
+    connection_ = std::make_shared<embed::Connection>(transport, logs_in ? user : "", password);
+    connection_->login().SetToken(std::string(server::WithoutBlanks(options_.auth_jwt_token)));
+    // A BOM or a line end usually comes from a file, but it may be a part of the password.
+    const std::string bare_user(base::BareLine(user));
+    const std::string bare_password(base::BareLine(password));
+    if (!logs_in || bare_user.empty() || bare_password.empty() ||
+        (bare_user == user && bare_password == password))
+      return;
+    if (ErrorOf(GetToken(*connection_, options_)) != Error::kAuthFailed) return;
+    Disconnect(*connection_);
+    connection_ = std::make_shared<embed::Connection>(transport, bare_user, bare_password);
   });
   return connection_;
 }
@@ -141,16 +185,7 @@ std::string Client::WhyUnreachable(const std::string& endpoint) {
 
 Status Client::LogIn() {
   if (connection()->login().Known()) return {};
-  // Users of etcdctl raise --dial-timeout for a slow login.
-  const bool raised =
-      options_.dial_timeout > std::max(options_.command_timeout, GlobalOptions().dial_timeout);
-  const auto done = connection_->Begin<Status>();
-  connection_->loop().Post([this, done, raised] {
-    connection_->login().WithToken(LimitOf(raised ? options_.dial_timeout : options_.command_timeout),
-                                   /*endpoint=*/"",
-                                   [done](const Result<std::string>& token) { done.Set(token.status()); });
-  });
-  const Status status = Explained(done.future().Get());
+  const Status status = Explained(GetToken(*connection_, options_));
   const base::MutexLock lock(mutex_);
   return login_error_ = status;
 }
@@ -164,6 +199,18 @@ Status Client::Send(const embed::Request& call, Message* response) {
 Status Client::Call(const Message& request, Message* response, Retry retry) {
   if (Status login = LogIn(); !login.ok()) return login;
   return Send(CallOf(request, *response, retry, options_.command_timeout), response);
+}
+
+Status Client::TransferWithoutLimit(const Message& request, Message* response, Retry retry) {
+  if (Status login = LogIn(); !login.ok()) return login;
+  embed::Request call = CallOf(request, *response, retry, options_.command_timeout);
+  call.limit.is_transfer = true;
+  return Send(call, response);
+}
+
+Status Client::Transfer(const Message& request, Message* response, Retry retry) {
+  return options_.has_command_timeout ? Call(request, response, retry)
+                                      : TransferWithoutLimit(request, response, retry);
 }
 
 Status Client::CallEndpoint(const std::string& endpoint, const Message& request, Message* response,

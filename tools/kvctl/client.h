@@ -48,6 +48,10 @@ class Client {
 
   // A call within --command-timeout.
   Status Call(const Message& request, Message* response, Retry retry);
+  // A call with a large request or response. --command-timeout limits only the search for a member.
+  Status TransferWithoutLimit(const Message& request, Message* response, Retry retry);
+  // The same, but a --command-timeout that the user has set limits the whole call.
+  Status Transfer(const Message& request, Message* response, Retry retry);
   // One attempt at one endpoint, which need not be among endpoints(). `flag`: as in embed::Request.
   Status CallEndpoint(const std::string& endpoint, const Message& request, Message* response,
                       std::optional<absl::Duration> timeout = std::nullopt, const char* flag = nullptr);

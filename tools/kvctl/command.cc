@@ -92,7 +92,9 @@ Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, 
   if (absl::Status status = ApplyEnvironment(global_names, env, flags); !status.ok()) {
     return Fail(kExitError, std::string(status.message()));
   }
-  if (const absl::Status read = command->needs_client() ? options.UseClusterFile(flags) : absl::OkStatus();
+  options.has_command_timeout = flags.Changed("command-timeout");
+  if (const absl::Status read =
+          command->needs_client() ? options.UseClusterFile(flags, streams.err) : absl::OkStatus();
       !read.ok())
     return Fail(kExitBadArgs, std::string(read.message()));
   WarnOfIgnoredVariables(env, flags, streams.err);
@@ -127,12 +129,14 @@ Exit Session::Open() {
 
 Client& Session::client() {
   if (options_.LacksPassword() && !std::exchange(asked_password_, true)) {
-    options_.password = AskPassword(streams_.in, output_.prompt(), "Password: ");
+    options_.password = AskPassword(text_, output_.prompt(), "Password: ");
+    if (options_.password.empty()) err() << "Warning: the password is empty, so --user has no effect.\n";
   }
   return *client_;
 }
 
 Exit Session::Explain(Exit exit) {
+  if (!text_.status().ok()) base::StrAppend(&exit.message, "\nstdin: ", text_.status().message());
   const std::string cause = WhyTimedOut(*client_, exit.message);
   if (!cause.empty()) base::StrAppend(&exit.message, "\n", cause);
   return exit;

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/user_text.h"
 #include "client.h"
 #include "command_line.h"
 #include "command_output.h"
@@ -34,11 +35,14 @@ class Session {
 
   const GlobalOptions& options() const { return options_; }
   const Environment& env() const { return env_; }
-  std::istream& in() { return streams_.in; }
   CommandOutput& output() { return output_; }
   std::ostream& out() { return output_.text(); }
   // Passes control characters to the terminal.
   std::ostream& raw_out() { return streams_.out; }
+  // stdin as decoded lines, and as bytes. A command reads the bytes first, if at all.
+  std::istream& in() { return text_.stream(); }
+  base::TextInput& text_in() { return text_; }
+  std::istream& raw_in() { return streams_.in; }
   std::ostream& err() { return streams_.err; }
   std::ostream* terminal() { return streams_.terminal; }
 
@@ -50,7 +54,7 @@ class Session {
   // For commands that make clients of their own, or ask each endpoint. Errors: kExitBadConnection.
   Exit LogIn();
   Status login_error() const { return client_->login_error(); }
-  // Adds a line with the cause, if `exit` is a timeout.
+  // Adds a line with the cause, if `exit` is a timeout or stdin is damaged.
   Exit Explain(Exit exit);
   Printer& printer() { return *printer_; }
   // A printer of the same format with other options.
@@ -61,6 +65,7 @@ class Session {
   Environment env_;
   Streams streams_;
   CommandOutput& output_;
+  base::TextInput text_{streams_.in};
   std::unique_ptr<Client> client_;
   bool asked_password_ = false;
   std::unique_ptr<Printer> printer_;

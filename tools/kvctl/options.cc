@@ -6,6 +6,7 @@
 #include "absl/strings/str_replace.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
+#include "base/user_text.h"
 #include "go_format.h"
 #include "local_member.h"
 #include "server/config/cluster_file.h"
@@ -43,7 +44,7 @@ void GlobalOptions::Define(FlagSet& flags) {
                    "DNS servers to ask, address or address:port; empty: those of resolv.conf");
 }
 
-absl::Status GlobalOptions::UseClusterFile(const FlagSet& flags) {
+absl::Status GlobalOptions::UseClusterFile(const FlagSet& flags, std::ostream& warnings) {
   const bool is_named = flags.Changed("cluster-file"), has_endpoints = flags.Changed("endpoints");
   if (!is_named && cert.empty() && cacert.empty() && discovery_srv.empty()) cluster_file = FindClusterFile();
   if (cluster_file.empty()) return absl::OkStatus();
@@ -51,7 +52,7 @@ absl::Status GlobalOptions::UseClusterFile(const FlagSet& flags) {
   if (!file.ok()) return is_named || !has_endpoints ? file.status() : absl::OkStatus();
   // A file that is named beside --endpoints gives only the certificates.
   const server::Config local =
-      is_named && has_endpoints ? server::Config() : LocalMember(cluster_file).value_or(server::Config());
+      is_named && has_endpoints ? server::Config() : LocalMemberIfAny(cluster_file, warnings);
   const std::vector<server::Member> today = TodaysMembers(local);
   std::vector<std::string> members;
   if (!is_named) members = server::ToStrings(local.advertise_client_urls);
@@ -89,7 +90,9 @@ absl::Status ApplyEnvironment(const std::vector<std::string>& names, const Envir
     bool set = false;
     for (const char* prefix : {"KVCTL_", "ETCDCTL_"}) {
       const std::string variable = base::StrCat(prefix, suffix);
-      const std::optional<std::string> value = env(variable);
+      std::optional<std::string> value = env(variable);
+      // A login first tries its exact bytes.
+      if (value && name != "user" && name != "password") value = std::string(base::BareLine(*value));
       if (!value.has_value() || value->empty()) continue;
       if (on_command_line) {
         return absl::InvalidArgumentError(base::StrCat(

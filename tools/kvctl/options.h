@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <optional>
+#include <ostream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -21,6 +22,7 @@ struct GlobalOptions {
   bool debug = false;
   absl::Duration dial_timeout = absl::Seconds(2);
   absl::Duration command_timeout = absl::Seconds(5);
+  bool has_command_timeout = false;  // the user has set it
   absl::Duration keepalive_time = absl::Seconds(2);
   absl::Duration keepalive_timeout = absl::Seconds(6);
   int64_t max_request_bytes = 0;  // 0: no limit in the client
@@ -39,7 +41,7 @@ struct GlobalOptions {
 
   void Define(FlagSet& flags);
   // Takes the endpoints and the CA from the cluster file, if there is one. Errors: those of reading it.
-  absl::Status UseClusterFile(const FlagSet& flags);
+  absl::Status UseClusterFile(const FlagSet& flags, std::ostream& warnings);
   // The name and password to log in with. If one is empty, requests carry no token.
   std::pair<std::string, std::string> Login() const;
   // Whether the user has a name and is to be asked for the password.

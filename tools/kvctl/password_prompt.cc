@@ -49,9 +49,7 @@ class HiddenInput {
   std::array<struct sigaction, kEndingSignals.size()> before_;
 };
 
-}  // namespace
-
-std::string AskPassword(std::istream& in, std::ostream& out, std::string_view prompt) {
+std::string AskHidden(std::istream& in, std::ostream& out, std::string_view prompt) {
   std::string line;
   {
     const HiddenInput hidden;  // before the prompt, so that nothing that is typed after it is shown
@@ -59,14 +57,24 @@ std::string AskPassword(std::istream& in, std::ostream& out, std::string_view pr
     std::getline(in, line);
   }
   out << std::endl;
+  return line;
+}
+
+}  // namespace
+
+std::string AskPassword(base::TextInput& in, std::ostream& out, std::string_view prompt) {
+  std::string line = AskHidden(in.stream(), out, prompt);
+  if (in.had_mark()) line.insert(0, base::kByteOrderMark);
   return std::string(absl::StripAsciiWhitespace(line));
 }
 
 Exit AskNewPassword(std::istream& in, std::ostream& out, std::string_view user, std::string* password) {
-  *password = AskPassword(in, out, base::StrCat("Password of ", user, ": "));
+  const auto ask = [&](const std::string& prompt) {
+    return std::string(absl::StripAsciiWhitespace(AskHidden(in, out, prompt)));
+  };
+  *password = ask(base::StrCat("Password of ", user, ": "));
   if (password->empty()) return Fail(kExitBadArgs, "empty password");
-  if (AskPassword(in, out, base::StrCat("Type password of ", user, " again for confirmation: ")) !=
-      *password) {
+  if (ask(base::StrCat("Type password of ", user, " again for confirmation: ")) != *password) {
     return Fail(kExitBadArgs, "given passwords are different");
   }
   return Success();

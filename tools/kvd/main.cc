@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "environment_file.h"
 #include "local_member.h"
 #include "proxy_commands.h"
 #include "server/member/run_member.h"
@@ -32,8 +33,7 @@ bool TakeSettingsOfService(const std::vector<std::string>& args, std::vector<std
   if (args.size() != 1 || (args[0] != "--check-config" && args[0] != "-check-config") ||
       std::ranges::any_of(env, is_setting))
     return true;
-  const absl::StatusOr<std::vector<std::string>> service =
-      kvd::ctl::ServiceEnvironment(kvd::server::kUsualClusterFile);
+  const auto service = kvd::ctl::EnvironmentFile::Read(kvd::ctl::ServiceFile(kvd::server::kUsualClusterFile));
   if (absl::IsNotFound(service.status())) return true;
   if (!service.ok()) {
     std::fprintf(stderr, "kvd: cannot read the settings of the service: %s\n",
@@ -41,7 +41,9 @@ bool TakeSettingsOfService(const std::vector<std::string>& args, std::vector<std
     return false;
   }
   std::fputs("Checking the settings of the service, from /etc/kvd/kvd.env.\n", stderr);
-  env.insert(env.begin(), service->begin(), service->end());
+  for (const std::string& warning : service->warnings) std::fprintf(stderr, "warning: %s\n", warning.c_str());
+  const std::vector<std::string> assignments = service->Assignments();
+  env.insert(env.begin(), assignments.begin(), assignments.end());
   return true;
 }
 

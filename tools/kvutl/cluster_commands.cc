@@ -37,10 +37,6 @@ absl::Status MakeCas(ClusterFile& file) {
   return absl::OkStatus();
 }
 
-std::vector<server::Member> MembersInData(const std::string& cluster_file) {
-  return ctl::TodaysMembers(ctl::LocalMember(cluster_file).value_or(server::Config()));
-}
-
 Node ListedMembers(const ClusterFile& file) {
   Node members = Node::List("members");
   for (const auto& [name, at] : file.members)
@@ -138,12 +134,16 @@ class ClusterFileCommand final : public Command {
 
  private:
   absl::StatusOr<ClusterFile::Members> VotersWith(const ClusterFile::Members& added) const {
+    const absl::StatusOr<server::Config> member = ctl::LocalMember(path_);
+    if (!member.ok())
+      return absl::FailedPreconditionError(
+          base::StrCat("cannot find the data of a member on this machine: ", member.status().message()));
     // The data show a removal a moment after its command has returned.
     constexpr int kAttempts = 10;
     absl::Status taken;
     for (int attempt = 0; attempt < kAttempts; ++attempt, absl::SleepFor(absl::Milliseconds(300))) {
       ClusterFile list;
-      list.members = server::AddressesOfVoters(MembersInData(path_));
+      list.members = server::AddressesOfVoters(ctl::TodaysMembers(*member));
       if (list.members.empty())
         return absl::FailedPreconditionError(
             "this machine has no data of a member, so it does not know today's members; run the command on "
@@ -209,7 +209,8 @@ class ClientCommand final : public Command {
       if (written.ok()) written = base::WriteFileAtomically(fs, stem + suffix, text);
     }
     if (!written.ok()) return FailedWith(written);
-    const std::vector<std::string> servers = ctl::VoterEndpoints(MembersInData(path_), *file);
+    const std::vector<server::Member> today = ctl::TodaysMembers(ctl::LocalMemberIfAny(path_, streams.err));
+    const std::vector<std::string> servers = ctl::VoterEndpoints(today, *file);
     streams.output->Set({ctl::TextsNode("endpoints", servers), Node::Text("caFile", stem + "-ca.pem"),
                          Node::Text("certFile", stem + ".pem"), Node::Text("keyFile", stem + ".key")});
     streams.out << "--etcd-servers=" << absl::StrJoin(servers, ",") << "\n--etcd-cafile=" << stem

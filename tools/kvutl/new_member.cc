@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "cluster_seed.h"
+#include "environment_file.h"
 #include "local_member.h"
 #include "server/config/own_place.h"
 #include "server/disk/data_version.h"
@@ -120,6 +121,10 @@ Exit NewMemberFlags::TakeDefaultsOfMember() {
                                "; behind NAT, pass the --name of this machine"));
     overrides.emplace("ETCD_NAME", own->name);
     overrides["ETCD_INITIAL_ADVERTISE_PEER_URLS"] = own->address.PeerUrl();
+  }
+  if (const auto service = ctl::EnvironmentFile::Read(ctl::ServiceFile(cluster_file_)); service.ok()) {
+    for (const std::string& warning : service->warnings)
+      KVD_LOG(kWarn, "check the settings of the service", {"cause", warning});
   }
   const absl::StatusOr<server::Config> member = ctl::LocalMember(cluster_file_, overrides);
   if (!member.ok()) return FailedWith(member.status());

@@ -6,23 +6,15 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "base/strings.h"
+#include "base/user_text.h"
 
 namespace kvd::net::tls_internal {
 namespace {
 
 constexpr std::string_view kPemBegin = "-----BEGIN ";
 constexpr std::string_view kPemDashes = "-----";
-
-// PEM is ASCII, so UTF-16 only adds zeros. Each of several joined files may have a byte order mark.
-std::string PlainText(std::string_view text) {
-  std::string plain(text);
-  if (text.find(std::string_view("-\0-\0-\0", 6)) != std::string_view::npos) std::erase(plain, '\0');
-  return absl::StrReplaceAll(
-      plain, {{"\xef\xbb\xbf", ""}, {"\xff\xfe", ""}, {"\xfe\xff", ""}, {"\r\n", "\n"}, {"\r", "\n"}});
-}
 
 bool EndsWithLineStart(std::string_view before) {
   const size_t last = before.find_last_not_of(" \t");
@@ -60,7 +52,7 @@ size_t ReadBlock(std::string_view text, PemBlock& block) {
 }  // namespace
 
 std::vector<PemBlock> ReadPem(std::string_view text) {
-  const std::string plain = PlainText(text);
+  const std::string plain = base::DecodeAscii(text);
   const std::vector<absl::string_view> pieces =
       absl::StrSplit(plain, absl::ByString(base::ToAbsl(kPemBegin)));
   std::vector<PemBlock> blocks;
@@ -92,3 +84,25 @@ std::string DescribePem(std::string_view text) {
 }
 
 }  // namespace kvd::net::tls_internal
+
+namespace kvd::net {
+
+absl::StatusOr<std::string> NormalizePem(std::string_view text) {
+  constexpr int kLineLength = 64;
+  std::string plain;
+  std::string problem;
+  for (const tls_internal::PemBlock& block : tls_internal::ReadPem(text)) {
+    if (block.encrypted || !block.damage.empty()) {
+      problem = base::StrCat("line ", block.line, ": ", block.encrypted ? "it is encrypted" : block.damage);
+      continue;
+    }
+    const std::string base64 = absl::Base64Escape(block.der);
+    base::StrAppend(&plain, "-----BEGIN ", block.type, "-----\n",
+                    absl::StrJoin(absl::StrSplit(base64, absl::ByLength(kLineLength)), "\n"), "\n-----END ",
+                    block.type, "-----\n");
+  }
+  if (!plain.empty()) return plain;
+  return absl::InvalidArgumentError(problem.empty() ? tls_internal::DescribePem(text) : problem);
+}
+
+}  // namespace kvd::net

@@ -1,5 +1,5 @@
 // Reads the blocks of a PEM text as people save it: with a byte order mark, in UTF-16, with any line ends, indented,
-// with text around the blocks, or joined without a line end. For the source files of net/tls.
+// with text around the blocks, or joined without a line end.
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -7,6 +7,8 @@
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "absl/status/statusor.h"
 
 namespace kvd::net::tls_internal {
 
@@ -25,3 +27,10 @@ std::vector<PemBlock> ReadPem(std::string_view text);
 std::string DescribePem(std::string_view text);
 
 }  // namespace kvd::net::tls_internal
+
+namespace kvd::net {
+
+// The usable blocks in the strict form that OpenSSL reads. Errors: kInvalidArgument with the cause if there is none.
+absl::StatusOr<std::string> NormalizePem(std::string_view text);
+
+}  // namespace kvd::net

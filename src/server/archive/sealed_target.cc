@@ -15,6 +15,7 @@
 #include "base/file_system.h"
 #include "base/hex.h"
 #include "base/strings.h"
+#include "base/user_text.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -195,15 +196,16 @@ class SealedTarget final : public Target {
 }  // namespace
 
 absl::StatusOr<std::string> ReadKeyFile(base::FileSystem& fs, const std::string& path) {
-  absl::StatusOr<std::string> text = base::ReadFile(fs, path);
+  absl::StatusOr<std::string> text = base::ReadText(fs, path);
   if (!text.ok()) return text.status();
   absl::StripAsciiWhitespace(&*text);
-  const bool hexadecimal =
-      text->size() == 2 * kKeyBytes &&
-      std::all_of(text->begin(), text->end(), [](unsigned char c) { return absl::ascii_isxdigit(c); });
-  if (!hexadecimal) {
-    return absl::InvalidArgumentError(
-        base::StrCat(path, " must have a key of 64 hexadecimal digits: `openssl rand -hex 32` makes one"));
+  const size_t other = text->find_first_not_of("0123456789abcdefABCDEF");
+  if (other != std::string::npos || text->size() != 2 * kKeyBytes) {
+    const std::string found = other == std::string::npos
+                                  ? base::StrCat("it has ", text->size())
+                                  : base::StrCat("character ", other + 1, " is not such a digit");
+    return absl::InvalidArgumentError(base::StrCat(path, " must have a key of 64 hexadecimal digits, but ",
+                                                   found, ": `openssl rand -hex 32` makes one"));
   }
   std::string key(kKeyBytes, '\0');
   for (size_t i = 0; i < kKeyBytes; ++i) {

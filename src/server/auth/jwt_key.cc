@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "net/tls/pem.h"
 
 namespace kvd::server {
 namespace {
@@ -76,15 +77,22 @@ int NoPassphrase(char*, int, int, void*) {
   return 0;
 }
 
-KeyPtr ReadPrivateKey(const std::string& pem) {
+KeyPtr ReadPrivateKey(const std::string& text) {
+  const std::string pem = net::NormalizePem(text).value_or("");
   return KeyPtr(PEM_read_bio_PrivateKey(Open(pem).get(), nullptr, NoPassphrase, nullptr));
 }
 
-KeyPtr ReadPublicKey(const std::string& pem) {
+KeyPtr ReadPublicKey(const std::string& text) {
+  const std::string pem = net::NormalizePem(text).value_or("");
   KeyPtr key(PEM_read_bio_PUBKEY(Open(pem).get(), nullptr, NoPassphrase, nullptr));
   if (key != nullptr) return key;
   const CertificatePtr certificate(PEM_read_bio_X509(Open(pem).get(), nullptr, NoPassphrase, nullptr));
   return KeyPtr(certificate == nullptr ? nullptr : X509_get_pubkey(certificate.get()));
+}
+
+std::string PemProblem(const std::string& text) {
+  const absl::Status read = net::NormalizePem(text).status();
+  return read.ok() ? "" : base::StrCat(" (", read.message(), ")");
 }
 
 bool Suits(const Method& method, EVP_PKEY* key) {
@@ -210,10 +218,12 @@ absl::StatusOr<std::shared_ptr<const JwtKey>> JwtKey::Create(std::string_view me
   KeyPtr of_public;
   if (!public_key.empty()) {
     of_public = ReadPublicKey(public_key);
-    if (of_public == nullptr) return Invalid("the pub-key holds no public key or certificate in PEM form");
+    if (of_public == nullptr)
+      return Invalid("the pub-key holds no public key or certificate in PEM form" + PemProblem(public_key));
   }
   impl->key = private_key.empty() ? std::move(of_public) : ReadPrivateKey(private_key);
-  if (impl->key == nullptr) return Invalid("the priv-key holds no private key in PEM form");
+  if (impl->key == nullptr)
+    return Invalid("the priv-key holds no private key in PEM form" + PemProblem(private_key));
   if (of_public != nullptr && EVP_PKEY_eq(of_public.get(), impl->key.get()) != 1) {
     return Invalid("the priv-key and the pub-key do not belong together");
   }

@@ -55,6 +55,10 @@ absl::Status JwtTokens::Load() {
   absl::StatusOr<std::shared_ptr<const JwtKey>> key =
       JwtKey::Create(options_.method, private_key, public_key);
   if (!key.ok()) return key.status();
+  if (!options_.private_key_file.empty() && private_key.empty()) {
+    KVD_LOG(kWarn, "the priv-key is empty, so no user can log in at this member",
+            {"file", options_.private_key_file});
+  }
   private_key_ = std::move(private_key);
   public_key_ = std::move(public_key);
   base::MutexLock publish(mutex_);

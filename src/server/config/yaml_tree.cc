@@ -10,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "base/check.h"
 #include "base/strings.h"
+#include "base/user_text.h"
 #include "base/utf8.h"
 #include "server/config/input_text.h"
 
@@ -271,7 +272,7 @@ std::string WithoutOddComments(std::string_view text) {
 }  // namespace
 
 absl::StatusOr<YamlFile> ParseYaml(std::string_view bytes) {
-  const absl::StatusOr<std::string> text = DecodeText(bytes);
+  const absl::StatusOr<std::string> text = base::DecodeText(bytes);
   if (!text.ok()) return text.status();
   absl::StatusOr<YamlFile> file = TreeBuilder(*text).Run();
   if (file.ok()) return file;

@@ -83,7 +83,7 @@ def normalise(text):
     text = re.sub(r"^[+|].*", lambda row: re.sub(r"([ -])\1+", r"\1", row[0]), text, flags=re.MULTILINE)
     # The client's own log, and what etcdctl's prompt says about a standard input that is no terminal.
     # etcdctl cuts a password without a warning.
-    return [line for line in text.splitlines() if not line.startswith(('{"level"', "stty:", "Warning: the password ends"))]
+    return [line for line in text.splitlines() if not line.startswith(('{"level"', "stty:", "Warning: the password "))]
 
 
 def environment():

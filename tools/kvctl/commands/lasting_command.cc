@@ -68,6 +68,13 @@ Status LastingCommand::Call(const Client::Message& request, Client::Message* res
   return status;
 }
 
+Status LastingCommand::Transfer(const Client::Message& request, Client::Message* response) {
+  if (!contact_->may_wait()) return Call(request, response);
+  Status status = client_.TransferWithoutLimit(request, response, Retry::kRead);
+  while (Repeats(status)) status = client_.TransferWithoutLimit(request, response, Retry::kRead);
+  return status;
+}
+
 std::shared_ptr<embed::Messages> LastingCommand::Watch(const KeyRange& keys, const WatchOptions& options,
                                                        WithoutLeader rule) {
   const auto outlasts = [contact = contact_, rule](const Status& why) {

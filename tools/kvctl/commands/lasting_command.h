@@ -26,6 +26,8 @@ class LastingCommand {
   bool Repeats(const Status& attempt);
   // Client::Call for a request that may be repeated.
   Status Call(const Client::Message& request, Client::Message* response);
+  // The same for a large response, which may take any time.
+  Status Transfer(const Client::Message& request, Client::Message* response);
 
   // Whether a watch ends if its member has had no leader for --command-timeout. That of `etcdctl watch` does.
   enum class WithoutLeader { kEnd, kWait };

@@ -72,7 +72,7 @@ class Destination {
     Status status;
     for (bool told = false;; told = true) {
       etcdserverpb::TxnResponse response;
-      status = client_.Call(txn_, &response, Retry::kWrite);
+      status = client_.TransferWithoutLimit(txn_, &response, Retry::kWrite);
       const Code code = status.code();
       if (code != Code::kUnavailable && code != Code::kDeadlineExceeded) break;
       if (!told)
@@ -160,7 +160,7 @@ class MirrorCommand final : public Command {
     dest_.max_request_bytes = from.max_request_bytes;
     dest_.max_recv_bytes = from.max_recv_bytes;
     if (dest_.LacksPassword()) {
-      dest_.password = AskPassword(session.in(), session.out(), "Destination Password: ");
+      dest_.password = AskPassword(session.text_in(), session.out(), "Destination Password: ");
     }
   }
 
@@ -176,7 +176,7 @@ class MirrorCommand final : public Command {
     request.set_limit(kPageKeys);
     while (true) {
       RangeResponse page;
-      if (Status status = source.Call(request, &page); !status.ok()) {
+      if (Status status = source.Transfer(request, &page); !status.ok()) {
         return status;
       }
       if (request.revision() == 0) request.set_revision(page.header().revision());

@@ -50,10 +50,8 @@ Exit AddCompare(Session& session, const std::string& line, TxnRequest* request) 
 
 // Does not wait for more input: the writer may keep stdin open until it has the result.
 void WarnOfUnreadInput(Session& session) {
-  while (session.in().rdbuf()->in_avail() > 0) {
-    if (absl::ascii_isspace(static_cast<unsigned char>(session.in().get()))) continue;
+  if (session.text_in().HasUnreadText()) {
     session.err() << "Warning: the input after the third block is ignored. Each empty line ends a block.\n";
-    return;
   }
 }
 
@@ -99,6 +97,8 @@ class TxnCommand final : public Command {
       if (text.empty()) return Success();
       if (Exit exit = on_line(text); !exit.ok()) return exit;
     }
+    if (line.find('\r') != std::string::npos)
+      return Fail(kExitInvalidInput, "EOF: a line ends with CR alone, so nothing was sent; use LF or CRLF");
     return Fail(
         kExitInvalidInput,
         base::StrCat("EOF: the input ends in the ", name,

@@ -2,15 +2,14 @@
 #include <sstream>
 
 #include "base/strings.h"
+#include "base/utf8.h"
 #include "commands/auth_call.h"
 #include "password_prompt.h"
 
 namespace kvd::ctl {
 namespace {
 
-// Asks for a new password; with --interactive=false it is the first word of a line from stdin.
-Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, std::string* password) {
-  if (interactive) return AskNewPassword(session.in(), session.out(), user, password);
+Exit ReadFirstWord(Session& session, std::string* password) {
   std::string line;
   std::getline(session.in(), line);
   std::istringstream words(line);
@@ -20,11 +19,25 @@ Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, 
         << "Warning: the password ends at its first blank; the rest of the line is ignored. Without "
            "--interactive=false a password can have blanks.\n";
   }
-  if (password->starts_with("\xEF\xBB\xBF")) {
-    session.err()
-        << "Warning: the input begins with a byte order mark, which becomes a part of the password.\n";
-  }
   return Success();
+}
+
+Exit CheckNewPassword(Session& session, const std::string& password) {
+  if (!base::IsUtf8(password)) return Fail(kExitBadArgs, "the password is not UTF-8");
+  if (base::BareLine(password) != password)
+    session.err() << "Warning: a byte order mark or a line end becomes a part of the password.\n";
+  return Success();
+}
+
+// Asks for a new password; with --interactive=false it is the first word of a line from stdin.
+Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, std::string* password) {
+  Exit read = interactive ? AskNewPassword(session.in(), session.out(), user, password)
+                          : ReadFirstWord(session, password);
+  if (!read.ok()) return read;
+  if (session.text_in().had_mark())
+    session.err()
+        << "Warning: the input begins with a byte order mark, which is not a part of the password.\n";
+  return CheckNewPassword(session, *password);
 }
 
 class UserAddCommand final : public Command {
@@ -57,7 +70,7 @@ class UserAddCommand final : public Command {
     const size_t colon = name.find(':');
     if (!password_.empty()) {
       request->set_password(password_);
-      return Success();
+      return CheckNewPassword(session, request->password());
     }
     if (colon == std::string::npos) {
       return ReadNewPassword(session, interactive_, name, request->mutable_password());
@@ -66,7 +79,7 @@ class UserAddCommand final : public Command {
     if (colon + 1 == name.size()) return Fail(kExitBadArgs, "empty password");
     request->set_name(name.substr(0, colon));
     request->set_password(name.substr(colon + 1));
-    return Success();
+    return CheckNewPassword(session, request->password());
   }
 
   bool interactive_ = true;

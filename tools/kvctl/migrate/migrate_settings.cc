@@ -6,9 +6,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "base/strings.h"
+#include "base/user_text.h"
 #include "migrate/etcd_starts.h"
 #include "server/config/config.h"
-#include "server/config/input_text.h"
 #include "server/config/yaml_tree.h"
 
 namespace kvd::ctl {
@@ -61,12 +61,12 @@ void CheckStart(const EtcdStart& start, const decltype(server::HostAccess::read_
 
 SettingsFindings CheckEtcdSettings(const std::string& path, std::string_view content) {
   SettingsFindings findings;
-  const absl::StatusOr<std::string> text = server::DecodeText(content);
+  const absl::StatusOr<std::string> text = base::DecodeText(content);
   if (!text.ok()) return {{}, {std::string(text.status().message())}};
   EtcdStarts found = FindEtcdStarts(*text);
   if (!found.starts.empty()) {
     findings.notes = std::move(found.remarks);
-    if (server::IsWideText(content) || content.starts_with("\xef\xbb\xbf")) {
+    if (base::IsWideText(content) || content.starts_with(base::kByteOrderMark)) {
       findings.notes.emplace_back(
           "the file is UTF-16 or has a byte order mark (BOM), which shells and systemd may misread; save it "
           "as plain UTF-8");

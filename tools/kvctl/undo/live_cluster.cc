@@ -39,7 +39,7 @@ absl::StatusOr<LiveCluster> LiveCluster::Ask(Client& client, const Selection& se
 absl::Status LiveCluster::Read(const Selection& selection, int64_t at_revision,
                                absl::FunctionRef<void(const Change&)> visit) const {
   const auto read = [this](const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse* response) {
-    return StatusOfCall(client_->Call(request, response, Retry::kRead));
+    return StatusOfCall(client_->Transfer(request, response, Retry::kRead));
   };
   return selection.Read(read, at_revision, visit);
 }

@@ -92,7 +92,7 @@ void LiveObjects::Scan(const std::string& key, const std::string& end, bool keys
   request.set_keys_only(keys_only);
   for (request.set_limit(1); status_.ok(); request.set_limit(128)) {
     etcdserverpb::RangeResponse page;
-    const absl::Status read = StatusOfCall(cluster_.client().Call(request, &page, Retry::kRead));
+    const absl::Status read = StatusOfCall(cluster_.client().Transfer(request, &page, Retry::kRead));
     was_denied_ |= absl::IsPermissionDenied(read);
     if (!absl::IsPermissionDenied(read)) status_ = read;
     if (!std::all_of(page.kvs().begin(), page.kvs().end(), visit) || !page.more() || page.kvs().empty())

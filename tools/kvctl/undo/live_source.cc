@@ -11,7 +11,8 @@
 namespace kvd::ctl::undo {
 namespace {
 
-constexpr absl::Duration kLongestSilence = absl::Minutes(2);
+// Ends the wait for a server that never reports progress. One response can have many megabytes, on a slow link.
+constexpr absl::Duration kLongestSilence = absl::Minutes(15);
 // Each attempt fails only if a compaction overtakes it.
 constexpr int kMostAttempts = 6;
 

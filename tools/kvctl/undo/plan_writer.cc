@@ -104,7 +104,7 @@ class Batches {
 
 absl::Status SendTxn(Client& client, const TxnRequest& request, TxnResponse* response) {
   for (const absl::Time limit = base::SteadyNow() + kRepeatFor;;) {
-    absl::Status status = StatusOfCall(client.Call(request, response, Retry::kWrite));
+    absl::Status status = StatusOfCall(client.Transfer(request, response, Retry::kWrite));
     if (!MayPass(status) || base::SteadyNow() > limit) return status;
     absl::SleepFor(kRepeatAfter);
   }

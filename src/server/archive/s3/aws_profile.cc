@@ -6,6 +6,7 @@
 #include "absl/strings/strip.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "base/user_text.h"
 
 namespace kvd::server::archive {
 namespace {
@@ -96,7 +97,8 @@ absl::StatusOr<AwsProfile> ReadProfile(base::FileSystem& fs, const S3Access& acc
   for (const std::string& path : {SharedFilePath(access.config_file, access.home, "config"),
                                   SharedFilePath(access.credentials_file, access.home, "credentials")}) {
     if (path.empty()) continue;
-    const absl::StatusOr<std::string> text = ReadTextFile(fs, path);
+    const absl::StatusOr<std::string> text = base::ReadText(fs, path);
+    if (absl::IsInvalidArgument(text.status())) return text.status();
     base::StrAppend(&profile.files, profile.files.empty() ? "" : " and ", path);
     if (!text.ok()) {
       base::StrAppend(&profile.files, " (",
@@ -113,17 +115,6 @@ absl::StatusOr<AwsProfile> ReadProfile(base::FileSystem& fs, const S3Access& acc
   profile.settings = sections[profile.name];
   profile.settings.merge(sections["services " + profile.Get("services")]);
   return profile;
-}
-
-absl::StatusOr<std::string> ReadTextFile(base::FileSystem& fs, const std::string& path) {
-  absl::StatusOr<std::string> text = base::ReadFile(fs, path);
-  if (!text.ok()) return text;
-  if (text->starts_with("\xEF\xBB\xBF")) text->erase(0, 3);
-  if (text->starts_with("\xFF\xFE") || text->starts_with("\xFE\xFF")) {
-    text->erase(0, 2);
-    std::erase(*text, '\0');
-  }
-  return text;
 }
 
 }  // namespace kvd::server::archive

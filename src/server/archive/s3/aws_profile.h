@@ -33,9 +33,4 @@ struct AwsProfile {
 // A file may be missing. A profile may be missing only if it is "default".
 absl::StatusOr<AwsProfile> ReadProfile(base::FileSystem& fs, const S3Access& access);
 
-// The content of a text file as editors save it: without a byte order mark, and in UTF-8 if it is ASCII in
-// UTF-16.
-// Errors: those of the file system.
-absl::StatusOr<std::string> ReadTextFile(base::FileSystem& fs, const std::string& path);
-
 }  // namespace kvd::server::archive

@@ -6,6 +6,7 @@
 
 #include "absl/strings/ascii.h"
 #include "base/strings.h"
+#include "base/user_text.h"
 #include "server/archive/s3/aws_signature.h"
 #include "server/archive/s3/xml.h"
 
@@ -70,7 +71,7 @@ absl::StatusOr<AwsCredentials> KeysOf(const AwsProfile& profile) {
 
 // Tokens are rotated, so their files are read for each request.
 absl::StatusOr<std::string> ReadToken(base::FileSystem& fs, const std::string& path) {
-  absl::StatusOr<std::string> token = ReadTextFile(fs, path);
+  absl::StatusOr<std::string> token = base::ReadText(fs, path);
   if (!token.ok())
     return absl::InvalidArgumentError(base::StrCat("cannot read the token: ", token.status().message()));
   absl::StripAsciiWhitespace(&*token);
