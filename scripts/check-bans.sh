@@ -21,7 +21,7 @@ ban() {
 
 # src/client and src/embed block the threads of the program that uses them, and never run in the simulation.
 ban '\bstd::j?thread([^:a-zA-Z_]|$)|\bpthread_create\b|\bstd::async\b' \
-  'src/base/executor\.cc|src/base/log\.cc|src/net/io_thread|src/net/dns/host_lookup\.cc|src/client/|src/embed/' 'post to a base::Executor' src
+  'src/base/(on_demand_)?executor\.|src/base/threads\.|src/base/log\.cc|src/net/io_thread|src/net/dns/host_lookup\.cc|src/client/|src/embed/' 'post to a base::Executor' src
 ban '\bstd::random_device\b|\bs?rand\(\)|\bstd::mt19937|\babsl::BitGen\b|\bgetrandom\(' \
   'src/base/random\.cc' 'draw from the base::Random that was given' src
 ban '(system|high_resolution)_clock\b|\bclock_gettime\(|\bgettimeofday\(|[^_a-zA-Z]time\((nullptr|NULL|0)\)|\babsl::(Now|ToChronoTime)\(' \

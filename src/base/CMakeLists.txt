@@ -18,9 +18,12 @@ kvd_room(base
     memory_budget.cc
     metrics.cc
     mutant.cc
+    on_demand_executor.cc
+    paced_executor.cc
     random.cc
     removed_file.cc
     rotating_file.cc
+    threads.cc
     uncached_file.cc
     url_parts.cc
     user_text.cc

@@ -1,8 +1,6 @@
 #include "base/executor.h"
 
 #include <linux/futex.h>
-#include <pthread.h>
-#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -16,6 +14,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "base/check.h"
 #include "base/mutex.h"
+#include "base/threads.h"
 
 namespace kvd::base {
 namespace {
@@ -161,9 +160,7 @@ void ThreadExecutor::Impl::RunDueTimers() {
 
 void ThreadExecutor::Impl::Run() {
   current = this;
-  pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
-  // On Linux this sets the priority of the calling thread only. If it fails, the priority stays normal.
-  if (nice != 0) setpriority(PRIO_PROCESS, static_cast<id_t>(gettid()), nice);
+  SetUpThisThread(name, nice);
   std::vector<Task> batch;
   mutex.Lock();
   for (;;) {
@@ -185,7 +182,7 @@ void ThreadExecutor::Impl::Run() {
 
 ThreadExecutor::ThreadExecutor(std::string name, int nice, Clock& clock)
     : impl_(std::make_unique<Impl>(std::move(name), nice, clock)) {
-  impl_->thread = std::thread([this, impl = impl_.get()] {
+  impl_->thread = StartThread([this, impl = impl_.get()] {
     of_this_thread_ = this;
     impl->Run();
   });

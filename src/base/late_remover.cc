@@ -74,7 +74,8 @@ struct LateRemover::Shared : std::enable_shared_from_this<Shared> {
     if (seen.files != before.files) copied_until = now + copies->copy_time();
     if (seen.directories != before.directories) listed_until = now + kListingTime;
     const bool copied = now < copied_until;
-    const bool listed = now < std::min(listed_until, waiting.front().since + kMostListingTime);
+    // The owner lists its directory too, and after a short run that would keep all files.
+    const bool listed = !closed && now < std::min(listed_until, waiting.front().since + kMostListingTime);
     const bool crowded = bytes > kMostBytes || (free.ok() && bytes > *free / kShareOfFreeSpace);
     if (!crowded && !soon) return copied || listed;
     if (copied && now >= next_warning) {
@@ -121,6 +122,15 @@ struct LateRemover::Shared : std::enable_shared_from_this<Shared> {
       KVD_LOG(kWarn, "failed to remove a file that is no longer needed", {"path", path}, {"error", status});
     }
     return gone;
+  }
+
+  // Without steps, since the owner has no more syncs that this could delay.
+  void RemoveRest() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
+    while (!waiting.empty() && !MustStay(fs.FreeBytes(waiting.front().path)) &&
+           fs.Remove(waiting.front().path).ok()) {
+      bytes -= waiting.front().bytes;
+      waiting.pop_front();
+    }
   }
 
   // Returns the pause until the next run.
@@ -176,6 +186,7 @@ LateRemover::~LateRemover() {
     MutexLock lock(shared_->mutex);
     shared_->closed = true;
     while (shared_->removing) shared_->removed_one.Wait(shared_->mutex);
+    if (shared_->copies != nullptr) shared_->RemoveRest();
     shared_->waiting.clear();
     shared_->bytes = 0;
   }

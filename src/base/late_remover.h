@@ -9,7 +9,8 @@
 // With a CopyWatch, the disk space of a file is freed in steps (removed_file.h).
 //
 // Thread-safety: thread-safe. Ownership: borrows the file system and the executor. The destructor waits for a removal
-// that has begun. Files that still wait then stay; the next start of their owner has to find and remove them.
+// that has begun. With a CopyWatch it removes the files that no copy needs. Other files stay; the next start of their
+// owner has to find and remove them.
 #pragma once
 
 #include <memory>

@@ -24,6 +24,7 @@
 #include "base/mutex.h"
 #include "base/rotating_file.h"
 #include "base/strings.h"
+#include "base/threads.h"
 #include "spdlog/async_logger.h"
 #include "spdlog/details/thread_pool.h"
 #include "spdlog/pattern_formatter.h"
@@ -301,6 +302,7 @@ absl::Status InitLogging(const LogOptions& options) {
   }
   backend->counter = std::make_shared<CountingSink>();
   sinks.push_back(backend->counter);
+  const SignalsBlocked blocked;
   backend->pool = std::make_shared<spdlog::details::thread_pool>(kQueueLines, 1, [] {
     pthread_setname_np(pthread_self(), "kvd-log");
     sigset_t all;  // other threads handle the signals

@@ -16,6 +16,8 @@ kvd_test(base_test
     mem_file_system_test.cc
     memory_budget_test.cc
     metrics_test.cc
+    on_demand_executor_test.cc
+    paced_executor_test.cc
     protobuf_wire_test.cc
     random_test.cc
     sim_executor_test.cc
