@@ -33,6 +33,11 @@ class SegmentWriter {
   bool was_direct() const { return was_direct_; }
   absl::Status Sync() { return file_->Sync(); }
   absl::Status Truncate(uint64_t size);
+  uint64_t allocated() const { return allocated_; }
+  // After a failure, writes extend the file and report their own errors.
+  void TryAllocate(uint64_t size) {
+    if (size > allocated_ && file_->Preallocate(size).ok()) allocated_ = size;
+  }
 
  private:
   struct alignas(base::kDirectAlignment) Block {

@@ -27,6 +27,24 @@ namespace {
 
 using Mode = base::FileSystem::Mode;
 
+// A short log (Options::max_segments) allocates a segment in so many steps.
+constexpr uint64_t kAllocationSteps = 32;
+// It keeps this part of a segment in spite of a marker. So a small store can still be built again from its log.
+constexpr uint64_t kKeptPart = 8;
+
+bool IsShort(const Options& options) {
+  return options.max_segments == 1;
+}
+
+uint64_t AllocationStep(const Options& options) {
+  return IsShort(options) ? options.segment_bytes / kAllocationSteps + 1 : options.segment_bytes;
+}
+
+// The size to allocate for a segment whose records end at `end`.
+uint64_t AllocationFor(uint64_t end, const Options& options) {
+  return std::min(end + AllocationStep(options), options.segment_bytes);
+}
+
 std::string LockPath(const std::string& dir) {
   return base::JoinPath(dir, "lock");
 }
@@ -60,7 +78,7 @@ class Wal::Impl {
       : fs_(fs),
         dir_(std::move(dir)),
         options_(options),
-        source_(fs, dir_, options.segment_bytes, options.background),
+        source_(fs, dir_, AllocationStep(options), options.background),
         remover_(fs, options.background, options.copies) {}
 
   absl::Status Create(std::string_view metadata, const HardState& state, absl::Span<const Entry> entries);
@@ -110,8 +128,8 @@ class Wal::Impl {
   // A copy that overlaps a direct write can have a gap that begins with a block, and would be taken for damaged.
   bool MayBeCopied(base::Nanos now);
   // Starts a new segment. REQUIRES: the buffer is empty. After an error that can pass, the old one is still in
-  // use.
-  absl::Status Cut();
+  // use. `at`: a valid marker of the last entry. The new segment repeats it, and so needs no segment before it.
+  absl::Status Cut(const SnapshotMarker* at = nullptr);
   // Writes the first records of a new segment, then gives the file its name.
   absl::Status Install(PreparedSegment& segment, const SegmentName& name, const RecordEncoder& head);
   void WriteMark() {
@@ -281,7 +299,7 @@ absl::Status Wal::Impl::OpenTail(const Scan& scan) {
   offset_ = scan.end_offset;
   // Truncating and allocating again fills the space after the last record with zeros.
   if (absl::Status s = (*file)->Truncate(offset_); !s.ok()) return s;
-  if (absl::Status s = (*file)->Preallocate(options_.segment_bytes); !s.ok()) {
+  if (absl::Status s = (*file)->Preallocate(AllocationFor(offset_, options_)); !s.ok()) {
     if (!IsNoSpace(s)) return s;
     KVD_LOG(kWarn, "no disk space to preallocate the WAL segment", {"path", PathOf(segments_.back().name)},
             {"error", s});
@@ -342,7 +360,7 @@ absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
   return SyncDirectory();
 }
 
-absl::Status Wal::Impl::Cut() {
+absl::Status Wal::Impl::Cut(const SnapshotMarker* at) {
   auto segment = source_.Take();
   if (!segment.ok()) return FailUnlessItCanPass(segment.status());
   // Cut the unused space off the old segment, so that a reader goes on with the new one.
@@ -350,11 +368,13 @@ absl::Status Wal::Impl::Cut() {
   if (!status.ok()) return FailUnlessItCanPass(status);
   if (status = SyncFile(*file_); !status.ok()) return FailSync(status);
 
-  const SegmentName name{segments_.back().name.sequence + 1, last_index_ + 1};
+  // A reader begins with the last segment whose name has at most the index of its marker.
+  const SegmentName name{segments_.back().name.sequence + 1, at != nullptr ? at->index : last_index_ + 1};
   RecordEncoder head(encoder_.crc());
   head.AppendCrc();
   head.AppendMetadata(metadata_);
   if (!(state_ == HardState())) head.AppendHardState(state_);
+  if (at != nullptr) head.AppendSnapshotMarker(*at);
   status = Install(*segment, name, head);
   if (!status.ok()) {
     source_.Discard(*std::move(segment));
@@ -423,6 +443,9 @@ absl::Status Wal::Impl::Sync() {
   if (!failed_.ok()) return failed_;
   const std::string& buffer = encoder_.buffer();
   if (buffer.empty()) return absl::OkStatus();
+  const uint64_t end = offset_ + buffer.size();
+  if (IsShort(options_) && end + AllocationStep(options_) / 2 > file_->allocated())
+    file_->TryAllocate(AllocationFor(end, options_));
   // After an error a part may be written. The next attempt writes the same bytes to the same place.
   const base::Nanos begun = Now();
   const bool may_be_direct = !options_.no_fsync && !MayBeCopied(begun);
@@ -447,11 +470,18 @@ absl::Status Wal::Impl::Sync() {
 
 absl::Status Wal::Impl::SaveSnapshot(const SnapshotMarker& marker) {
   if (!failed_.ok()) return failed_;
+  const bool covers_all = marker.index == last_index_ && marker.index <= state_.commit &&
+                          marker.index >= segments_.back().name.first_index &&
+                          entries_.TermAt(marker.index) == marker.term;
   BeginWrite();
   encoder_.AppendSnapshotMarker(marker);
   entries_.AddMarker(marker);
   if (last_index_ < marker.index) last_index_ = marker.index;
-  return Sync();
+  if (absl::Status s = Sync(); !s.ok()) return s;
+  if (!IsShort(options_) || !covers_all || offset_ < options_.segment_bytes / kKeptPart)
+    return absl::OkStatus();
+  Cut(&marker).IgnoreError();  // after an error that can pass, the log only stays longer
+  return failed_;
 }
 
 bool Wal::Impl::ReleaseTo(Index index, Index wanted) {

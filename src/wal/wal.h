@@ -103,7 +103,8 @@ struct Options {
   // is etcd's SegmentSizeBytes.
   uint64_t segment_bytes = 64'000'000;
   // ReleaseTo removes segments that are no longer needed while there are more segments than this. 0: it
-  // removes none.
+  // removes none. 1: the log is kept short; segments are allocated in steps, and SaveSnapshot may start a new one
+  // (docs/decisions/0051-a-small-store-is-small.md).
   uint32_t max_segments = 5;
   uint64_t spare_bytes = 0;  // of disk space that segments which are only wanted must leave free
   // Prepares new segments and removes old ones. Null: the thread that uses the Wal does it. The executor must

@@ -2,6 +2,7 @@ kvd_test(wal_test
   SOURCES
     record_test.cc
     segment_writer_test.cc
+    short_log_test.cc
     verify_test.cc
     entry_index_test.cc wal_close_test.cc
     wal_crash_test.cc
