@@ -97,6 +97,13 @@ class EngineLogger final : public rocksdb::Logger {
 constexpr size_t kTableReadaheadBytes = 1 << 20;
 constexpr size_t kSliceReadaheadBytes = 256 << 10;
 
+// Whether a scan from this key reads records of keys. The other tables have a few rows, and a start scans each of them.
+bool HasRecords(std::string_view lower) {
+  if (lower.empty()) return true;
+  const auto table = static_cast<Table>(lower[0]);
+  return table == Table::kLatest || table == Table::kRevision || table == Table::kLarge;
+}
+
 bool IsFull(const rocksdb::Status& status) {
   return status.IsNoSpace();
 }
@@ -206,7 +213,7 @@ class RocksIterator final : public EngineIterator {
     // an error if it cannot read the first block of a file.
     read.ignore_range_deletions = true;
     read.max_skippable_internal_keys = static_cast<uint64_t>(options.most_skipped);
-    if (!options.keep_cached && !options.short_scan) {
+    if (!options.keep_cached && !options.short_scan && HasRecords(lower_)) {
       read.readahead_size = lower_.size() > sizeof(Table) ? kSliceReadaheadBytes : kTableReadaheadBytes;
     }
     it_.reset(db->NewIterator(read));
@@ -214,7 +221,7 @@ class RocksIterator final : public EngineIterator {
     it_->SeekToFirst();
     CheckStatus();
   }
-  bool Valid() const override { return it_->Valid(); }
+  bool Valid() const override { return valid_; }
   void Next() override {
     it_->Next();
     CheckStatus();
@@ -223,12 +230,14 @@ class RocksIterator final : public EngineIterator {
     it_->Seek(ToSlice(key));
     CheckStatus();
   }
-  std::string_view key() const override { return ToView(it_->key()); }
+  std::string_view key() const override { return key_; }
   std::string_view value() const override { return ToView(it_->value()); }
 
  private:
   void CheckStatus() {
-    if (it_->Valid()) return;
+    valid_ = it_->Valid();
+    key_ = valid_ ? ToView(it_->key()) : std::string_view();
+    if (valid_) return;
     const rocksdb::Status status = it_->status();
     if (!may_give_up_ || !status.IsIncomplete()) Succeeded(damage_, "iterate", status);
   }
@@ -240,6 +249,9 @@ class RocksIterator final : public EngineIterator {
   const rocksdb::Slice lower_slice_;
   const rocksdb::Slice upper_slice_;
   std::unique_ptr<rocksdb::Iterator> it_;
+  // Readers ask several times for each record, and each question would pass several layers of RocksDB.
+  bool valid_ = false;
+  std::string_view key_;
 };
 
 // Limits the rate of writes with low priority, which are compactions. RocksDB gives flushes a high priority,

@@ -8,12 +8,15 @@
 #include <memory>
 #include <string>
 
+#include "base/threads.h"
+
 namespace kvd::storage {
 
 enum class RocksAccess { kReadWrite, kReadOnly };
 
 inline rocksdb::Status OpenRocksDatabase(const rocksdb::Options& options, const std::string& path,
                                          rocksdb::DB** db, RocksAccess access = RocksAccess::kReadWrite) {
+  const base::SignalsBlocked blocked;  // RocksDB starts its threads here
   const auto open = [&](auto* opened) {
     return access == RocksAccess::kReadOnly ? rocksdb::DB::OpenForReadOnly(options, path, opened)
                                             : rocksdb::DB::Open(options, path, opened);

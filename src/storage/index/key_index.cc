@@ -1,7 +1,9 @@
 #include "storage/index/key_index.h"
 
 #include <algorithm>
+#include <array>
 #include <bit>
+#include <numeric>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
@@ -106,8 +108,18 @@ struct KeyIndex::Tree {
     std::vector<std::pair<int64_t, Entry*>> order;
     order.reserve(latest.size());
     for (Entry* entry : latest) order.emplace_back(entry->one.mod_main, entry);
-    std::stable_sort(order.begin(), order.end(),
-                     [](const auto& a, const auto& b) { return a.first < b.first; });
+    // A radix sort. It is stable, and makes a pass only for the bytes in which revisions differ.
+    uint64_t differing = 0;
+    for (const auto& one : order) differing |= static_cast<uint64_t>(one.first ^ order.front().first);
+    std::vector<std::pair<int64_t, Entry*>> sorted(order.size());
+    for (int shift = 0; shift < 64 && differing >> shift != 0; shift += 8) {
+      std::array<size_t, 256> next{};
+      for (const auto& one : order) ++next[static_cast<uint8_t>(one.first >> shift)];
+      std::exclusive_scan(next.begin(), next.end(), next.begin(), size_t{0});
+      for (const auto& one : order) sorted[next[static_cast<uint8_t>(one.first >> shift)]++] = one;
+      order.swap(sorted);
+    }
+    sorted = decltype(sorted)();
     by_revision.reserve(latest.size());
     for (const auto& [revision, entry] : order) by_revision.push_back(entry);
   }
@@ -121,6 +133,10 @@ struct KeyIndex::Tree {
       for (group_begin = group_end; group_begin < by_revision.size() && main(group_begin) < version.mod_main;)
         ++group_begin;
       for (group_end = group_begin; group_end < by_revision.size() && main(group_end) == version.mod_main;) {
+        constexpr size_t kAhead = 16;  // the entries lie in key order, so each would be a cache miss
+        const Entry* const later = by_revision[std::min(group_end + kAhead, by_revision.size() - 1)];
+        __builtin_prefetch(later);
+        __builtin_prefetch(later + 1);  // its key
         ++group_end;
       }
     }

@@ -7,6 +7,7 @@
 // Thread-safe.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -28,6 +29,9 @@ class ListCache {
 
   // Whether a list of this size is still here when it is repeated. A longer one would evict its own records.
   bool Fits(const LiveSum& list) const;
+  // Counts a page of `keys` keys. True until all pages together have had as many keys as the store. Many programs scan
+  // their store once after a start, and filling caches would double the time of that.
+  bool IsOfFirstScan(int64_t keys, int64_t live_keys) { return paged_keys_.fetch_add(keys) < live_keys; }
   // Appends the fields of the first versions to `out`, and returns their number. Stops at a version that is
   // not here, and when `out` has `max_size` bytes or more.
   size_t Append(absl::Span<const KeyVersion> versions, size_t max_size, std::string* out) const;
@@ -66,6 +70,7 @@ class ListCache {
 
   const size_t capacity_bytes_;
   const size_t block_bytes_;
+  std::atomic<int64_t> paged_keys_{0};
   mutable base::SharedMutex mutex_;
   std::vector<Block> blocks_ ABSL_GUARDED_BY(mutex_);  // a ring: used_ blocks from oldest_ on have records
   size_t oldest_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -16,6 +16,8 @@ namespace {
 constexpr size_t kLoadedKeys = 256;
 // It loads no further key once it has this many bytes of them. A list keeps them while its client does not read.
 constexpr size_t kLoadedKeyBytes = size_t{32} << 10;
+// Shorter pages would read the same blocks again and again without a cache.
+constexpr int64_t kLeastScanPage = 1000;
 
 bool Passes(const RangeArgs& a, const KeyVersion& v) {
   if (a.max_mod_revision != 0 && v.mod_main > a.max_mod_revision) return false;
@@ -83,11 +85,16 @@ uint64_t KvsFieldSize(const RangeQuery& query, std::string_view key, const KeyVe
   return bytes;
 }
 
-// A buffer that grows step by step is copied several times.
-void ReserveFor(absl::Span<const KeyVersion> versions, size_t max_size, std::string* out) {
+// A buffer that grows step by step is copied several times. `versions` are the first of `keys` keys.
+void ReserveFor(absl::Span<const KeyVersion> versions, size_t keys, size_t max_size, std::string* out) {
   size_t size = out->size();
   for (size_t i = 0; i < versions.size() && size < max_size; ++i) {
     size += static_cast<size_t>(versions[i].listed_bytes());
+  }
+  constexpr size_t kMostGuessedBytes = size_t{1} << 20;
+  if (!versions.empty() && size < max_size && max_size <= kMostGuessedBytes) {
+    const size_t each = (size - out->size()) / versions.size() + 1;
+    size = std::min(size + each * (keys - versions.size()), max_size + 2 * each);
   }
   out->reserve(size + kSpareBytes);
 }
@@ -179,7 +186,7 @@ size_t IndexSource::Next(size_t max_keys, size_t max_size, std::string* out) {
     if (next_ == versions_.size()) {
       LoadKeys(max_keys - keys);
       if (keys == 0 && !query_.args.keys_only)
-        ReserveFor(absl::MakeConstSpan(versions_).subspan(0, max_keys), max_size, out);
+        ReserveFor(absl::MakeConstSpan(versions_).subspan(0, max_keys), max_keys, max_size, out);
     }
     KVD_CHECK(next_ < versions_.size(), "the index has fewer keys than it counted");
     const auto wanted = absl::MakeConstSpan(versions_).subspan(next_, max_keys - keys);
@@ -355,6 +362,11 @@ void RangeReader::ChooseSource() {
   }
   more_ = args.limit > 0 && count_ > args.limit;
   total_ = left_ = more_ ? args.limit : count_;
+  if (more_ && total_ >= kLeastScanPage && ReadsRecords(query_.interval, args)) {
+    const int64_t live_keys = query_.store.index().Read()->live_keys();
+    if (query_.store.list_cache().IsOfFirstScan(total_, live_keys))
+      query_.view.use_list_cache = query_.keep_cached = false;
+  }
   source_.emplace<IndexSource>(query_);
 }
 
@@ -390,7 +402,7 @@ size_t RangeReader::Next(size_t max_keys, size_t max_bytes, std::string* out) {
                                        : std::get<CollectedSource>(source_).Next(wanted, max_size, out);
   left_ = DamageProbe::Found() ? 0 : left_ - static_cast<int64_t>(keys);
   given_bytes_ += out->size() - before;
-  query_.keep_cached = given_bytes_ < query_.store.options().cached_read_bytes;
+  query_.keep_cached &= given_bytes_ < query_.store.options().cached_read_bytes;
   if (done() || given_bytes_ - released_at_ >= query_.store.options().iterator_bytes) ReleaseIterator();
   return keys;
 }
