@@ -75,6 +75,7 @@ struct FrontDoor::Impl : std::enable_shared_from_this<FrontDoor::Impl> {
   void ForEachConnection(absl::FunctionRef<void(Connection&)> act);
 
   IoThreads& threads;
+  std::atomic<bool> has_listened{false};  // otherwise there is nothing for which to start the threads
   const std::shared_ptr<ServerConfig> config;
   std::vector<std::shared_ptr<Listener>>
       listeners;  // after Start only for the accepting thread, I/O thread 0
@@ -98,7 +99,10 @@ struct FrontDoor::Impl : std::enable_shared_from_this<FrontDoor::Impl> {
 
 template <typename Protocol>
 struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_this<ListenerOf<Protocol>> {
-  ListenerOf(Impl& i, ListenOptions o) : impl(i), options(o), acceptor(i.threads.thread(0).context()) {}
+  ListenerOf(Impl& i, ListenOptions o) : impl(i), options(o), acceptor(i.threads.thread(0).context()) {
+    impl.has_listened = true;
+    for (int n = 0; n < impl.threads.count(); ++n) impl.threads.thread(n).Start();
+  }
 
   void AcceptNext() override {
     this->accepts = true;
@@ -222,6 +226,7 @@ bool FrontDoor::Impl::Full() {
 
 template <typename F>
 void FrontDoor::Impl::OnEveryThread(F task) {
+  if (!has_listened) return;
   base::Mutex mutex;
   base::CondVar done;
   int left = threads.count();
@@ -281,7 +286,7 @@ void FrontDoor::DelayConnections(base::Nanos delay) {
 }
 
 void FrontDoor::ShunGrpcClients(bool shun) {
-  if (impl_->config->shuns_grpc.exchange(shun) || !shun) return;
+  if (impl_->config->shuns_grpc.exchange(shun) || !shun || !impl_->has_listened) return;
   for (int i = 0; i < impl_->threads.count(); ++i) {
     impl_->threads.executor(i).Post([impl = impl_, i] {
       const auto& open = impl->open[static_cast<size_t>(i)];
@@ -327,6 +332,7 @@ absl::Status FrontDoor::ListenUnix(const std::string& path, ListenOptions option
 void FrontDoor::Start() {
   KVD_CHECK(!impl_->started, "a front door starts once");
   impl_->started = true;
+  if (!impl_->has_listened) return;
   impl_->threads.executor(0).Post([impl = impl_] {
     for (const auto& listener : impl->listeners) listener->AcceptNext();
   });

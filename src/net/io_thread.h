@@ -56,7 +56,12 @@ class IoThread final : public base::Executor {
   ~IoThread() override;
 
   // The event loop for this thread's sockets. Their completion handlers must begin with an IoThread::Batch.
-  boost::asio::io_context& context() { return context_; }
+  boost::asio::io_context& context() {
+    Start();
+    return context_;
+  }
+  // For a caller that calls Start before it gives the loop any work.
+  boost::asio::io_context& idle_context() { return context_; }
 
   // Runs `node` once on this thread. Work runs in the order in which Push and Post were called. The node must
   // exist until it has run.
@@ -97,7 +102,9 @@ class IoThread final : public base::Executor {
   char* read_buffer() { return read_buffer_.get(); }
   static constexpr size_t kReadBufferBytes = size_t{64} * 1024;
 
+  // The first task and context() call it. Any thread; does nothing the second time, and after Stop.
   void Start();
+  bool was_started() const { return was_started_.load(std::memory_order_acquire); }
   void Stop();
 
  private:
@@ -117,6 +124,8 @@ class IoThread final : public base::Executor {
   base::Clock& clock_;
   boost::asio::io_context context_;
   boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
+  base::Mutex start_mutex_;
+  std::atomic<bool> was_started_{false};  // or stopped; written with the mutex held
   std::thread os_thread_;
 
   std::atomic<WorkNode*> queue_{nullptr};  // newest first

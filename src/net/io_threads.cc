@@ -8,6 +8,7 @@
 #include <cstddef>
 
 #include "base/check.h"
+#include "base/threads.h"
 #include "net/io_thread.h"
 
 namespace kvd::net {
@@ -38,7 +39,11 @@ IoThread::~IoThread() {
 }
 
 void IoThread::Start() {
-  os_thread_ = std::thread([this] { Run(); });
+  if (was_started()) return;
+  const base::MutexLock lock(start_mutex_);
+  if (was_started()) return;
+  os_thread_ = base::StartThread([this] { Run(); });
+  was_started_ = true;
   pthread_setname_np(os_thread_.native_handle(), name_.substr(0, 15).c_str());
 }
 
@@ -56,6 +61,10 @@ void IoThread::Run() {
 
 void IoThread::Stop() {
   KVD_CHECK(current_ != this, "an I/O thread cannot stop itself");
+  {
+    const base::MutexLock lock(start_mutex_);
+    was_started_ = true;
+  }
   context_.stop();
   if (os_thread_.joinable()) os_thread_.join();
   // Releasing the resources of one piece of work may queue another one.
@@ -75,6 +84,7 @@ void IoThread::Stop() {
 }
 
 void IoThread::Push(WorkNode* node) {
+  Start();
   WorkNode* head = queue_.load(std::memory_order_relaxed);
   do {
     node->next_ = head;
@@ -227,7 +237,6 @@ IoThreads::IoThreads(int count, const std::string& name) : impl_(std::make_uniqu
     impl_->threads.push_back(
         std::make_unique<IoThread>(name + "-" + std::to_string(i), static_cast<size_t>(i)));
   }
-  for (auto& thread : impl_->threads) thread->Start();
 }
 
 IoThreads::~IoThreads() {

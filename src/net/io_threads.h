@@ -21,7 +21,7 @@ class IoThreads {
  public:
   static constexpr size_t kMaxThreads = 16;
 
-  // Starts `count` (1 to kMaxThreads) threads named "<name>-<number>".
+  // `count` (1 to kMaxThreads) threads named "<name>-<number>". Each starts with its first task or socket.
   explicit IoThreads(int count, const std::string& name = "io");
   ~IoThreads();  // Stop()s
   IoThreads(const IoThreads&) = delete;

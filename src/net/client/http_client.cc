@@ -323,7 +323,7 @@ void HttpClient::Impl::StopOnThread() {
 
 HttpClient::HttpClient(IoThread& thread, std::shared_ptr<const TlsContext> tls,
                        std::shared_ptr<Routes> routes)
-    : impl_(std::make_shared<Impl>(thread.context(), &thread, std::move(tls), std::move(routes))) {}
+    : impl_(std::make_shared<Impl>(thread.idle_context(), &thread, std::move(tls), std::move(routes))) {}
 HttpClient::HttpClient(asio::io_context& io, std::shared_ptr<const TlsContext> tls,
                        std::shared_ptr<Routes> routes)
     : impl_(std::make_shared<Impl>(io, nullptr, std::move(tls), std::move(routes))) {}
@@ -335,6 +335,7 @@ void HttpClient::Call(std::string_view base_url, const PeerRequest& request, Htt
                       Done done) {
   auto exchange =
       std::make_shared<Impl::Exchange>(impl_, ParseHttpUrl(base_url), request, options, std::move(done));
+  if (impl_->thread != nullptr) impl_->thread->Start();
   asio::post(impl_->io, [exchange = std::move(exchange)] { exchange->Start(); });
 }
 

@@ -126,14 +126,18 @@ struct PeerTransport::Impl {
     core->client.Stop();
   }
 
+  // Before the first listener or peer there is nothing to check.
+  void StartTicking() {
+    if (!ticks.exchange(true)) core->thread.Post([ticking = core] { ticking->StartTicking(); });
+  }
+
   const std::shared_ptr<PeerCore> core;
+  std::atomic<bool> ticks{false};
 };
 
 PeerTransport::PeerTransport(IoThread& thread, base::Clock& clock, PeerTransportOptions options,
                              PeerHandler& handler)
-    : impl_(std::make_shared<Impl>(thread, clock, std::move(options), handler)) {
-  thread.Post([core = impl_->core] { core->StartTicking(); });
-}
+    : impl_(std::make_shared<Impl>(thread, clock, std::move(options), handler)) {}
 
 PeerTransport::~PeerTransport() {
   Stop();
@@ -146,6 +150,7 @@ void PeerTransport::Handle(std::string path, PathHandler handler) {
 absl::StatusOr<uint16_t> PeerTransport::ListenPeer(std::string_view host, uint16_t port,
                                                    std::shared_ptr<const TlsContext> tls) {
   PeerCore& core = *impl_->core;
+  impl_->StartTicking();
   tcp::acceptor acceptor(core.thread.context());
   if (const absl::Status status = ListenTcp(acceptor, host, port, core.options.listen); !status.ok()) {
     return absl::Status(absl::IsInvalidArgument(status) ? status.code() : absl::StatusCode::kUnavailable,
@@ -167,6 +172,7 @@ absl::Status PeerTransport::ListenUnix(const std::string& path, std::shared_ptr<
     return absl::InvalidArgumentError(base::StrCat("listen unix ", path, ": not a socket path"));
   }
   unlink(path.c_str());  // an earlier process may have left the file
+  impl_->StartTicking();
   Protocol::acceptor acceptor(core.thread.context());
   error_code ec;
   acceptor.open(Protocol(), ec);
@@ -197,6 +203,7 @@ void PeerTransport::AddPeer(uint64_t id, std::vector<std::string> urls) {
   }
   KVD_LOG(kInfo, "added remote peer", {"local-member-id", core->member_hex},
           {"remote-peer-id", peer->hex_id()}, {"remote-peer-urls", urls});
+  impl_->StartTicking();
   core->thread.Post([core, peer, remote] {
     if (remote) remote->Stop();
     if (core->running() && !peer->stopped()) peer->Start();
@@ -204,6 +211,7 @@ void PeerTransport::AddPeer(uint64_t id, std::vector<std::string> urls) {
 }
 
 void PeerTransport::AddRemote(uint64_t id, std::vector<std::string> urls) {
+  if (id != impl_->core->options.member_id) impl_->StartTicking();
   impl_->core->AddRemote(id, std::move(urls));
 }
 
@@ -274,6 +282,7 @@ void PeerTransport::Stop() {
     if (core->stop_called.exchange(true)) return;
   }
   KVD_CHECK(!core->thread.IsCurrent(), "the peer transport is not stopped from its own thread");
+  if (!core->thread.was_started()) return core->client.Stop();
   base::Mutex mutex;
   base::CondVar ended;
   bool done = false;
