@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import json
 import logging
+import signal
 import socket
 import sys
 import threading
@@ -36,7 +37,11 @@ class Forwarder:
         self._writer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _LONGEST_LINE // 2)  # Linux doubles it
         self._reader.settimeout(None)  # whatever socket.setdefaulttimeout says
         self._thread = threading.Thread(target=self._forward, name="kvd-log", daemon=True)
-        self._thread.start()
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # the thread inherits the mask
+        try:
+            self._thread.start()
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
         self._level = logging.WARNING  # the library's default
         lib.kvd_set_log_socket(self._writer.fileno())
 

@@ -2,14 +2,18 @@
 from __future__ import annotations
 
 import struct
+import sys
 from collections.abc import Iterable
-from ctypes import addressof, string_at
+from ctypes import addressof, c_char, string_at
+from typing import Any
 
 from . import _library as c
 from ._values import (ACCESSES, KINDS, Changes, Erased, Event, Item, LeaseInfo, MemberInfo, Page, Permission, Range, Status,
                       Written)
 
 _KEY_VALUE = struct.Struct("PNPNqqqq")  # c.KeyValue. This is several times as fast as its fields
+# The address space. A slice of it copies bytes as string_at does, but without a foreign call.
+_MEMORY: Any = (c_char * sys.maxsize).from_address(0)
 
 
 def raw(view: c.View) -> bytes:
@@ -21,11 +25,11 @@ def _texts(views: Iterable[c.View]) -> list[str]:
 
 
 def _items_at(address: int, count: int) -> list[Item]:
-    found = []
+    found, memory, new = [], _MEMORY, tuple.__new__
     for key, key_size, value, value_size, created, changed, version, lease in _KEY_VALUE.iter_unpack(
-            string_at(address, count * _KEY_VALUE.size)):
-        one = Item(string_at(key, key_size), string_at(value, value_size), changed)
-        one.create_revision, one.version, one.lease = created, version, lease
+            memory[address:address + count * _KEY_VALUE.size]):
+        one = new(Item, (memory[key:key + key_size], memory[value:value + value_size], changed))
+        one.__dict__ = {"create_revision": created, "version": version, "lease": lease}
         found.append(one)
     return found
 

@@ -7,6 +7,7 @@
 
 #include "client/codec.h"
 #include "client/connection.h"
+#include "client/page_response.h"
 #include "kvd/async_client.h"
 
 namespace kvd {
@@ -67,8 +68,8 @@ Future<Result<TxnResult>> AsyncClient::Execute(const Txn& txn, const CallOptions
 }
 
 struct Cursor::State {
-  Page Advance(pb::RangeResponse& response) {
-    Page page = embed::Take(response, read.revision);
+  Page Advance(Page page) {
+    if (read.revision > 0) page.revision = read.revision;
     if (!count) count = page.count;
     page.count = *count;
     read.revision = page.revision;
@@ -100,9 +101,11 @@ Future<Result<Page>> Cursor::NextAsync() {
 Future<Result<Page>> Cursor::NextAsync(const CallOptions& options) {
   const bool is_valid = state_->read.sort_by == SortBy::kKey && !state_->read.count_only;
   if (is_valid && !state_->is_done) {
-    return state_->connection->Ask<pb::RangeResponse>(
+    return state_->connection->Ask<embed::PageResponse>(
         embed::MethodOf(state_->read), embed::EncodeRead(state_->rest, state_->read), options,
-        [state = state_](pb::RangeResponse& response) -> Result<Page> { return state->Advance(response); });
+        [state = state_](embed::PageResponse& response) -> Result<Page> {
+          return state->Advance(std::move(response.page));
+        });
   }
   const embed::Promise<Result<Page>> promise(state_->connection->callbacks());
   if (is_valid) {

@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/threads.h"
 #include "server/requests/service_phase.h"
 
 namespace kvd::embed {
@@ -52,7 +53,7 @@ class Completions {
   grpc::CompletionQueue* queue() {
     if (queue_ == nullptr) {
       queue_ = std::make_unique<grpc::CompletionQueue>();
-      thread_ = std::thread([this] { Pass(); });
+      thread_ = base::StartThread([this] { Pass(); });
     }
     return queue_.get();
   }

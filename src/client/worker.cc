@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "base/threads.h"
+
 namespace kvd::embed {
 
 void Worker::Run(std::function<void()> task) {
@@ -12,8 +14,9 @@ void Worker::Run(std::function<void()> task) {
     lock.unlock();
     return task();
   }
+  if (!running_) thread_ = base::StartThread([self = shared_from_this()] { self->Work(); });
+  running_ = true;
   tasks_.push_back(std::move(task));
-  if (!std::exchange(running_, true)) thread_ = std::thread([self = shared_from_this()] { self->Work(); });
   wake_.notify_one();
 }
 

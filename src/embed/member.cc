@@ -25,6 +25,7 @@
 #include "base/io_error.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/threads.h"
 #include "client/client.h"
 #include "client/prefix_transport.h"
 #include "client/remote_transport.h"
@@ -34,6 +35,7 @@
 #include "embed/member_events.h"
 #include "embed/member_transport.h"
 #include "embed/process_exit.h"
+#include "embed/serving_sign.h"
 #include "embed/shared_options.h"
 #include "server/member/descriptors.h"
 #include "server/member/member_server.h"
@@ -98,7 +100,10 @@ class MemberImpl final : public Member {
          shared_ && !serves.ok() && patience.Pause(kMemberPoll).ok();)
       serves = TryToServe(limit);
     if (!serves.ok()) return serves.status();
-    tender_ = std::jthread([this](const std::stop_token& stop) { Tend({.stop = stop}); });
+    {
+      const base::SignalsBlocked blocked;
+      tender_ = std::jthread([this](const std::stop_token& stop) { Tend({.stop = stop}); });
+    }
     if (settings.wait) {
       const Status ready = Explained(limit, [&](const Limit& slice) {
         return *serves ? events_->Await(Stage::kWrites, slice) : AwaitWrites(slice);
@@ -194,6 +199,7 @@ class MemberImpl final : public Member {
     server = nullptr;
     if (turn_ != nullptr) shared_->EndServing();
     turn_ = nullptr;
+    sign_->Show(false);
   }
 
   Status LeaveCluster(const CallOptions& options) override {
@@ -263,6 +269,7 @@ class MemberImpl final : public Member {
     }
     config_.config.force_new_cluster = false;  // for a later start of this object
     HoldData();
+    sign_->Show(true);
     WatchForExit();
     serves_ = true;
     transport_->Attach(*server_, !config_.config.unsafe_no_fsync);
@@ -299,7 +306,8 @@ class MemberImpl final : public Member {
     constexpr base::Backoff kAttempts{kMemberPoll, std::chrono::seconds(2)};
     std::string logged;
     for (int failures = 0; !serves_;) {
-      if (!limit.Pause(kAttempts.Nth(failures)).ok()) return false;
+      const bool has_waited = had_data_ && failures == 0 && sign_->AwaitEnd(limit.stop);
+      if (!has_waited && !limit.Pause(kAttempts.Nth(failures)).ok()) return false;
       const ExitDelay delay;
       if (delay.is_too_late()) return false;
       const Status tried = TryToServe(limit).status();
@@ -381,7 +389,8 @@ class MemberImpl final : public Member {
     options.on_end = [events = events_](const absl::Status& why) {
       absl::IsAborted(why) ? events->OnFailure(FromAbsl(why)) : events->OnEnd(FromAbsl(why));
     };
-    options.on_displacement = [transport = transport_.get()](const std::string& what) {
+    options.on_displacement = [transport = transport_.get(), sign = sign_](const std::string& what) {
+      sign->Show(what.empty());  // the other processes have to notice it too
       transport->SetObstacle(what.empty() ? Status() : Status(Code::kUnavailable, what));
     };
     absl::StatusOr<std::unique_ptr<MemberServer>> started;
@@ -405,6 +414,7 @@ class MemberImpl final : public Member {
   const std::shared_ptr<MemberEvents> events_;
   std::mutex mutex_;  // of Stop
   const Alarm cancel_;
+  const std::shared_ptr<ServingSign> sign_ = std::make_shared<ServingSign>(config_.shared_dir.get());
   std::optional<ForkGuard> fork_guard_{std::in_place, config_.config};
   // Holds the data directory, so that a later start of this object finds no other store there, and founds none.
   std::unique_ptr<base::FileSystem> files_ = base::NewStoreFileSystem();

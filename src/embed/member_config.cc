@@ -242,6 +242,10 @@ void ClosePorts(Ports open, const server::ParseResult& parsed, server::Config& c
   config.advertise_peer_urls = NoUrl("peers");
   if (!parsed.Given("name")) config.name = kDefaultName;
   config.initial_cluster = server::ToString({{config.name, config.advertise_peer_urls}});
+  // Only other members and the archive read old entries.
+  if (!parsed.Given("max-wals") && !parsed.Given("backup-to")) config.max_wals = 1;
+  // There is no other digest to compare with.
+  if (!parsed.Given("digest-check-interval")) config.digest_check_interval = std::chrono::minutes(1);
   if (!parsed.Given("heartbeat-interval") && !parsed.Given("election-timeout")) {
     // No other member can be slow.
     config.heartbeat_interval_ms = 10;

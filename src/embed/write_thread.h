@@ -1,6 +1,7 @@
 // A thread that is lent to the member (base/lent_thread.h) in place of a caller that must stay free for its timeout,
 // its stop token or other work. It writes the log and applies the entry, which saves the wake-up between the two.
 // While writes follow one another closely, it polls for the next one, which saves a second wake-up.
+// The thread exists only while there are writes.
 //
 // Thread-safety: as base::Executor. Ownership: borrows the loop, which keeps its timers.
 #pragma once
@@ -16,7 +17,7 @@ namespace kvd::embed {
 
 class WriteThread final : public base::Executor {
  public:
-  explicit WriteThread(base::Executor& loop);
+  explicit WriteThread(base::Executor& loop) : loop_(loop) {}
   ~WriteThread() override { Finish(); }
 
   // Waits until the queue is empty, because the member would never repeat a dropped task. REQUIRES: no other
@@ -30,8 +31,9 @@ class WriteThread final : public base::Executor {
   bool IsCurrent() const override { return OfThisThread() == this; }
 
  private:
+  void Start(bool is_retry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Run();
-  // False: Finish has been called, and no task is left.
+  // False: no task is left, and the thread has to exit.
   bool AwaitTasks(std::vector<base::Task>* tasks);
 
   base::Executor& loop_;
@@ -41,6 +43,7 @@ class WriteThread final : public base::Executor {
   base::CondVar wake_;
   std::vector<base::Task> tasks_ ABSL_GUARDED_BY(mutex_);
   bool is_finishing_ ABSL_GUARDED_BY(mutex_) = false;
+  bool has_thread_ ABSL_GUARDED_BY(mutex_) = false;  // or the loop will try again to start one
   std::thread thread_;
 };
 

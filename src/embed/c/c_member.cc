@@ -9,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/threads.h"
 #include "embed/c/c_arguments.h"
 #include "embed/c/c_call.h"
 #include "embed/c/c_handles.h"
@@ -23,6 +24,7 @@ namespace {
 template <typename Work>
 kvd_call* OnNewThread(int64_t timeout_ms, Work work) {
   auto* call = new kvd_call;
+  const kvd::base::SignalsBlocked blocked;
   std::thread([ending = call->ending, run = std::optional(std::move(work)),
                limit =
                    kvd::CallOptions{kvd::embed::TimeoutFromC(timeout_ms), call->stop.get_token()}]() mutable {

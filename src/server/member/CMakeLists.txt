@@ -13,9 +13,11 @@ kvd_part(server member
     forced_alarms.cc
     founding_check.cc
     initial_check.cc
+    last_reclaim.cc
     lease_ends.cc
     member_server.cc
     member_start.cc
+    member_threads.cc
     memory_shares.cc
     memory_watch.cc
     part_options.cc

@@ -57,7 +57,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
                          base::MetricRegistry& metrics, MemberThreads& threads)
     : config_(config),
       gate_(gate),
-      services_(gate, {threads.background, threads.lists, threads.passwords}, {.settings = config}),
+      services_(gate, {threads.periodic(), threads.lists, threads.passwords}, {.settings = config}),
       http_(gate, metrics),
       door_(threads.client_io, DoorOptionsOf(config, descriptors.client_connections, memory)),
       metrics_door_(threads.client_io, DoorOptionsOf(config, descriptors.metrics_connections, memory)),
@@ -75,7 +75,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
     gateway_ = std::make_unique<Gateway>(door_.methods(), threads.lists,
                                          GatewayOptions{config.MaxReceiveBytes(), config.cors});
     gateway_->Register(door_);
-    recent_load_ = std::make_unique<RecentLoad>(methods_, gate.maintenance().LogSyncs(), threads.background);
+    recent_load_ = std::make_unique<RecentLoad>(methods_, gate.maintenance().LogSyncs(), threads.periodic());
     RegisterUiPages(door_, [&load = *recent_load_] { return load.Json(); });
   }
   v2_members_.Register(door_);

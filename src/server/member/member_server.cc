@@ -24,6 +24,7 @@
 #include "server/member/compaction/automatic_compaction.h"
 #include "server/member/credentials.h"
 #include "server/member/failover_start.h"
+#include "server/member/last_reclaim.h"
 #include "server/member/lease_ends.h"
 #include "server/member/member_start.h"
 #include "server/member/member_threads.h"
@@ -95,7 +96,7 @@ struct MemberServer::Impl {
   base::FileSystem& fs = *files;
   base::MetricRegistry metrics;
   base::MemoryBudget memory{options.memory.limit};
-  MemberThreads threads{config.client_threads};
+  MemberThreads threads{config};
   Credentials credentials;
   std::unique_ptr<MemberDisk> disk;
   std::unique_ptr<MemberStart> starting;  // destroyed after the node, which has the files open
@@ -249,6 +250,7 @@ absl::Status MemberServer::Impl::Start() {
   Node::Events events;
   events.on_ready = [this] {
     clients->LogReady();
+    threads.StartBeat();
     AwaitVoters();
     if (options.on_ready) options.on_ready();
   };
@@ -276,7 +278,7 @@ absl::Status MemberServer::Impl::Start() {
                  static_cast<double>(listed));
     });
   }
-  threads.MeasureDelaysIn(metrics);
+  if (config.library.has_ports) threads.MeasureDelaysIn(metrics);
   const uint64_t capacity = std::min<uint64_t>(
       config.library.volume_bytes, config.quota_backend_bytes > 0 ? config.quota_backend_bytes : INT64_MAX);
   gate = std::make_unique<Gate>(
@@ -317,7 +319,7 @@ absl::Status MemberServer::Impl::Start() {
   if (!config.library.has_ports) node->lessor().Resume(ReadLeaseEnds(fs, config.MemberDir(), last_term));
   node->Start();
   if (backup != nullptr) backup->Start();
-  compactors = StartAutomaticCompaction(*gate, threads.background,
+  compactors = StartAutomaticCompaction(*gate, threads.periodic(),
                                         {.keep_time = config.auto_compaction_period,
                                          .keep_revisions = config.auto_compaction_revisions,
                                          .when_no_space = config.no_space_compaction});
@@ -329,6 +331,10 @@ bool MemberServer::Impl::Stop() {
   if (std::exchange(stopped, true)) return threads.StopArchive(kArchiveLimit);
   if (node != nullptr) node->HandOver(kHandOverLimit);
   for (const std::shared_ptr<AutoCompactor>& compactor : compactors) compactor->Stop();
+  // The other processes of a shared store are still served meanwhile.
+  if (IsStoreAlone(config) && node != nullptr && !has_ended &&
+      node->service().phase() == ServicePhase::kServing)
+    ReclaimBeforeClose(node->store(), threads.bulk);
   if (clients != nullptr) clients->PrepareStop();
   // A member that has ended by itself may have wrong data, or cannot commit.
   if (clients != nullptr && !has_ended) {

@@ -1,94 +1,79 @@
-// The threads of a member: one for each executor, and those for sockets.
+// The threads of a member: one for each executor, and those for sockets. A member of the library starts most of them on
+// demand. Without a peer port, its periodic tasks also share their wake-ups (decision 51).
 //
 // Ownership: declared before the parts that run on them, and so destroyed after them.
 #pragma once
 
-#include <algorithm>
-#include <cstdint>
-#include <future>
-#include <memory>
+#include <list>
 #include <optional>
 
 #include "base/executor.h"
+#include "base/metrics.h"
+#include "base/on_demand_executor.h"
+#include "base/paced_executor.h"
 #include "net/io_threads.h"
-#include "server/member/cgroup.h"
-#include "server/member/thread_delays.h"
-#include "server/node/node.h"
+#include "server/config/config.h"
+#include "server/node/node_options.h"
 
 namespace kvd::server {
 
+// Whether this is a member of the library that no other member can reach.
+inline bool IsStoreAlone(const Config& config) {
+  return config.library.is_embedded && config.listen_peer_urls.empty();
+}
+
 class MemberThreads {
+  // These come first, because the public members are made from them.
+  const bool is_embedded_;
+  const bool is_alone_;
+  std::list<base::ThreadExecutor> permanent_;
+  std::list<base::OnDemandExecutor> on_demand_;
+
  public:
   // Lower priority for work that always has more to do, so that it does not delay the threads of a put.
   static constexpr int kBulkyNice = 5;
 
-  // `client_threads`: as --client-threads.
-  explicit MemberThreads(uint32_t client_threads)
-      : client_io(client_threads == 0 ? DefaultClientThreads() : static_cast<int>(client_threads), "client") {
-  }
+  explicit MemberThreads(const Config& config);
 
-  base::ThreadExecutor consensus{"consensus"};
-  base::ThreadExecutor log{"log"};
-  base::ThreadExecutor apply{"apply"};
-  base::ThreadExecutor watch{"watch"};
-  base::ThreadExecutor background{"background"};
-  base::ThreadExecutor bulk{"bulk"};
-  base::ThreadExecutor scans{"scans", kBulkyNice};
-  base::ThreadExecutor files{"files", kBulkyNice};  // snapshot files from and to other members
-  base::ThreadExecutor lists{"lists", kBulkyNice};
-  base::ThreadExecutor passwords{"passwords", kBulkyNice};
+  base::Executor& consensus = permanent_.emplace_back("consensus");
+  base::Executor& log = permanent_.emplace_back("log");
+  base::Executor& apply = permanent_.emplace_back("apply");
+  base::Executor& watch = Add("watch");
+  base::Executor& background = permanent_.emplace_back("background");
+  base::Executor& bulk = Add("bulk");
+  base::Executor& scans = Add("scans", kBulkyNice);
+  base::Executor& files = Add("files", kBulkyNice);  // snapshot files from and to other members
+  base::Executor& lists = Add("lists", kBulkyNice);
+  base::Executor& passwords = Add("passwords", kBulkyNice);
   std::optional<base::ThreadExecutor> audit;    // writes the audit log, if there is one
   std::optional<base::ThreadExecutor> tracing;  // sends traces to their collector, if there is one
   std::optional<base::ThreadExecutor> archive;  // writes the archive, if there is one
-  base::ThreadExecutor scrub{"scrub", kBulkyNice};
-  bool archive_stopped = false;
+  base::Executor& scrub = Add("scrub", kBulkyNice);
   net::IoThreads peer_io{1, "peer"};
   net::IoThreads client_io;
 
-  NodeExecutors ForNode() { return {consensus, log, apply, watch, background, bulk, scans, lists, &scrub}; }
-
-  void MeasureDelaysIn(base::MetricRegistry& metrics) {
-    MeasureDelays("consensus", consensus, metrics);
-    MeasureDelays("log", log, metrics);
-    MeasureDelays("apply", apply, metrics);
-    MeasureDelays("watch", watch, metrics);
-    MeasureDelays("background", background, metrics);
-    MeasureDelays("peer", peer_io.executor(0), metrics);
-    for (int i = 0; i < client_io.count(); ++i) MeasureDelays("client", client_io.executor(i), metrics);
-  }
+  // `background`, for parts with periodic tasks.
+  base::Executor& periodic() { return is_alone_ ? paced_background_ : background; }
+  NodeExecutors ForNode();
+  // Call it once, when the member is ready. Until then all timers are exact.
+  void StartBeat();
+  void MeasureDelaysIn(base::MetricRegistry& metrics);
 
   // Joins the thread that writes the archive. To be called before the others stop, since its tasks ask them.
   // False if the thread is still blocked after `limit`, for example by a directory on a mount that hangs.
-  bool StopArchive(base::Nanos limit) {
-    if (!archive || archive_stopped) return true;
-    auto idle = std::make_shared<std::promise<void>>();
-    std::future<void> reached = idle->get_future();
-    archive->Post([idle] { idle->set_value(); });
-    if (reached.wait_for(limit) != std::future_status::ready) return false;
-    archive->Stop();
-    archive_stopped = true;
-    return true;
-  }
+  bool StopArchive(base::Nanos limit);
   // Each finishes the running tasks, drops the others and joins the threads. Sockets still work between the
   // two.
-  void StopExecutors() {
-    for (base::ThreadExecutor* executor :
-         {&consensus, &log, &apply, &watch, &background, &bulk, &scans, &files, &lists, &passwords, &scrub}) {
-      executor->Stop();
-    }
-    if (audit) audit->Stop();
-    if (tracing) tracing->Stop();
-  }
-  void StopIo() {
-    peer_io.Stop();
-    client_io.Stop();
-  }
+  void StopExecutors();
+  void StopIo();
 
  private:
-  // Half of the CPUs: the log, apply and peer threads need the others.
-  static int DefaultClientThreads() {
-    return std::clamp(AvailableCpus() / 2, 1, static_cast<int>(net::IoThreads::kMaxThreads));
-  }
+  base::Executor& Add(const char* name, int nice = 0);
+  void Beat();
+
+  base::PacedExecutor paced_consensus_;
+  base::PacedExecutor paced_background_;
+  bool archive_stopped_ = false;
 };
 
 }  // namespace kvd::server

@@ -1,0 +1,124 @@
+"""A small store is small: its threads and its files. bench/embedded/footprint.py measures wake-ups and CPU time."""
+import pathlib
+import random
+import shutil
+import tempfile
+import unittest
+
+from test_api import WAIT, free_url
+from test_process import run
+
+import kvd
+
+MIB = 1 << 20
+VALUE = random.Random(1).randbytes(MIB)
+
+
+class FootprintTest(unittest.TestCase):
+    def setUp(self):
+        self.data = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "data")
+
+    def store(self, name="data", **options):
+        return self.enterContext(kvd.Store(self.data.with_name(name), timeout=WAIT, start_timeout=2 * WAIT, **options))
+
+    def disk_bytes(self, folder=""):
+        return sum(path.stat().st_blocks * 512 for path in (self.data / folder).rglob("*"))
+
+    def test_a_few_keys_take_little_disk_space_and_survive_a_lost_database(self):
+        with self.store() as store:
+            store.txn([], [kvd.Put(str(i), VALUE[:256]) for i in range(100)])
+            self.assertLess(self.disk_bytes(), 2 * MIB)
+        shutil.rmtree(self.data / "member/rocksdb")
+        self.assertEqual(len(self.store()), 100)
+
+    def test_a_store_that_has_dropped_its_log_grows_into_a_cluster(self):
+        with self.store() as store:
+            for i in range(6):
+                store[str(i)] = VALUE
+        self.assertLess(self.disk_bytes("member/wal"), 2 * MIB)
+        url = free_url()
+        first = self.store(peer_url=url)
+        second, third = (self.store(name, peer_url=free_url(), join=[url]) for name in ("second", "third"))
+        first.close()
+        self.assertEqual(second["5"], VALUE)
+        self.assertEqual([item.value for item in third.scan()], 6 * [VALUE])
+
+    def test_a_crash_after_a_dropped_log_loses_nothing(self):
+        run("""
+            with kvd.Store(sys.argv[1], timeout=60) as store:
+                for i in range(6):
+                    store[str(i)] = bytes(1 << 20)
+            store = kvd.Store(sys.argv[1], timeout=60)
+            store["last"] = "1"
+            os._exit(0)
+            """, self.data)
+        self.assertEqual(len(self.store()), 7)
+
+    def test_a_close_frees_compacted_data(self):
+        with self.store() as store:
+            for _ in range(12):
+                store["k"] = VALUE
+            store.compact(store.status().revision)
+        for _ in range(3):  # a close gives up after some seconds
+            with self.store() as store:
+                self.assertEqual(store["k"], VALUE)
+        self.assertLess(self.disk_bytes(), 4 * MIB)
+
+    def test_scans_with_and_without_caches_agree_with_a_read(self):
+        def whole(items):
+            return [(*item, item.create_revision, item.version, item.lease) for item in items]
+
+        with self.store(sync=False) as store:
+            for i in range(2600):
+                store[str(i % 2500)] = VALUE[:i % 300]
+        store = self.store()
+        store.put("leased", "", ttl=600)
+        scans = [whole(store.scan()) for _ in range(4)]
+        self.assertEqual(scans, 4 * [whole(store.list())])
+        self.assertEqual(len(scans[0]), 2501)
+
+    def test_threads_exit_after_their_work_and_wait_while_none_can_start(self):
+        run("""
+            import contextlib, ctypes, threading, time
+            store = kvd.Store(sys.argv[1], timeout=60)
+            store["a"] = store["b"] = bytes(1 << 20)
+            store["c"] = ""
+            assert len(list(store.scan())) == 3
+            deadline = time.monotonic() + 30
+            while len(os.listdir("/proc/self/task")) > 9 + threading.active_count():
+                assert time.monotonic() < deadline
+                time.sleep(0.1)
+
+            libc, attributes = ctypes.CDLL(None), ctypes.create_string_buffer(128)
+            libc.pthread_attr_init(attributes)
+            def set_stack_size(size):
+                libc.pthread_attr_setstacksize(attributes, ctypes.c_size_t(size))
+                assert libc.pthread_setattr_default_np(attributes) == 0
+            set_stack_size(1 << 60)
+            with contextlib.suppress(kvd.Error):
+                list(store.scan(timeout=0.3))
+                sys.exit("the scan needed no thread")
+            with contextlib.suppress(kvd.Error):
+                for _ in range(5):  # not every write needs one
+                    store.put("c", "", timeout=0.3)
+            set_stack_size(8 << 20)
+            store["d"] = ""
+            assert list(store.scan())[-1].key == b"d"
+            """, self.data)
+
+    def test_all_threads_block_signals(self):
+        run("""
+            import pathlib, re, signal
+            stores = [kvd.Store(sys.argv[1], shared=True, timeout=60) for _ in range(2)]
+            for store in stores:
+                store["a"] = store["b"] = bytes(1 << 20)
+                list(store.scan())
+            for thread in set(os.listdir("/proc/self/task")) - {str(os.getpid())}:
+                try:
+                    status = pathlib.Path("/proc/self/task", thread, "status").read_text()
+                except OSError:
+                    continue
+                blocked = int(re.search(r"SigBlk:(.*)", status)[1], 16)
+                assert blocked >> (signal.SIGTERM - 1) & 1 or "Threads:\\t0" in status, status
+            assert signal.SIGTERM not in signal.pthread_sigmask(signal.SIG_BLOCK, [])
+            """, self.data)
