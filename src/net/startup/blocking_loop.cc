@@ -89,9 +89,8 @@ absl::StatusOr<PeerResponse> BlockingHttpClient::Call(std::string_view base_url,
   const auto result = std::make_shared<std::optional<absl::StatusOr<PeerResponse>>>();
   client_.Call(base_url, request, options,
                [result](absl::StatusOr<PeerResponse> response) { *result = std::move(response); });
-  // The client ends the call when its time limit has passed. The limit here is only a safeguard.
-  absl::Status run = loop_.RunUntil([&result] { return result->has_value(); },
-                                    options.connect_timeout + options.timeout + std::chrono::seconds(1));
+  // The client has the timeout, which progress restarts.
+  absl::Status run = loop_.RunUntil([&result] { return result->has_value(); }, base::Nanos::max());
   if (!run.ok()) return run;
   return *std::move(*result);
 }
