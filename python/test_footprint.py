@@ -106,6 +106,12 @@ class FootprintTest(unittest.TestCase):
             assert list(store.scan())[-1].key == b"d"
             """, self.data)
 
+    def test_a_closed_shared_store_can_be_copied(self):
+        with kvd.Store(self.data, shared=True, timeout=WAIT) as store:
+            store["a"] = "b"
+        with kvd.Store(shutil.copytree(self.data, self.data.with_name("copy")), shared=True, timeout=WAIT) as copy:
+            self.assertEqual(copy["a"], b"b")
+
     def test_all_threads_block_signals(self):
         run("""
             import pathlib, re, signal

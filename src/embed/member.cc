@@ -197,7 +197,10 @@ class MemberImpl final : public Member {
     }
     if (server != nullptr) server->Stop();
     server = nullptr;
-    if (turn_ != nullptr) shared_->EndServing();
+    if (turn_ != nullptr) {
+      sign_->RemoveName();
+      shared_->EndServing();
+    }
     turn_ = nullptr;
     sign_->Show(false);
   }

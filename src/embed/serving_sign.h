@@ -22,7 +22,7 @@ namespace kvd::embed {
 
 class ServingSign {
  public:
-  // `directory`: of the shared store's lock. It is borrowed for Show(true) and AwaitEnd. Null: the store is not shared.
+  // `directory`: of the shared store's lock. It is borrowed, except by Show(false). Null: the store is not shared.
   explicit ServingSign(const Descriptor* directory) : directory_(directory == nullptr ? -1 : directory->fd) {}
 
   void Show(bool serves) {
@@ -32,6 +32,9 @@ class ServingSign {
     mkfifoat(directory_, kName, S_IRUSR | S_IWUSR);
     shown_.emplace(Open(O_RDWR));
   }
+
+  // A FIFO in a closed store would fail or block programs that copy it. REQUIRES: this process still has the lock.
+  void RemoveName() const { unlinkat(directory_, kName, 0); }
 
   // Waits while another process shows the sign, for at most 5 seconds. False if none does, and after a stop request.
   bool AwaitEnd(const std::stop_token& stop) const {
