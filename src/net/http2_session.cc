@@ -236,7 +236,7 @@ Session::After Http2Session::Receive(std::string_view data) {
   RunDeferred();
   if (draining_ == Draining::kNoticeSeen) OnTimer();
   if (unfinished_streams_ > 0 && !late_timer_.armed()) {
-    connection_.thread().Arm(late_timer_, last_received_ + options().request_timeout);
+    connection_.thread().Arm(late_timer_, last_received_ + options().request_timeout / 2);
   }
   if (n < 0)
     return After::kBroken;  // not HTTP/2, or an attack. For other errors nghttp2 has queued a GOAWAY.
@@ -296,7 +296,13 @@ void Http2Session::EndLargeRequests() {
 void Http2Session::EndLateRequests() {
   const base::Nanos now = connection_.thread().Now();
   for (Http2Stream* stream = streams_; stream != nullptr; stream = stream->next_) stream->EndIfLate(now);
-  if (unfinished_streams_ > 0) connection_.thread().Arm(late_timer_, now + options().request_timeout / 2);
+  if (unfinished_streams_ == 0) return;
+  connection_.thread().Arm(late_timer_, now + options().request_timeout / 2);
+  if (now - last_received_ >= options().request_timeout / 4) return;
+  // A request is still arriving. After 10 s without input, a gRPC client would send a ping, which waits behind the
+  // request, and give the connection up.
+  nghttp2_submit_ping(frames_, NGHTTP2_FLAG_NONE, nullptr);
+  connection_.OutputReady();
 }
 
 bool Http2Session::finished() const {

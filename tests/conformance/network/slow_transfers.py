@@ -17,6 +17,7 @@ from lib import testing
 from lib.bootstrap import Process
 from lib.cluster import Cluster, wait_until
 from lib.s3_server import S3Server
+from lib.slow_link import LinkedMember
 
 KEYS = 10  # of 100 kB: one page or transaction, which needs 8 s at 1 Mbit/s
 
@@ -46,6 +47,20 @@ def mirror(args, origin):
         finally:
             process.stop()
     testing.step("a mirror reads and writes over a slow link")
+
+
+def mirror_through_relay(args, origin):
+    """The relay buffers the whole request, so a ping of the client would wait behind it."""
+    with Cluster(args.implementation) as copy, LinkedMember(copy, "relay", 40_000) as relay:
+        relay.peer_port = copy.members[0].client_port
+        process = Process(origin.directory, "relayed",
+                          [f"{args.bin_dir}/kvctl", "--endpoints", origin.endpoints, "make-mirror", relay.peer_url])
+        try:
+            wait_until("the copy is complete", lambda: count(copy) == KEYS, 120, 2)
+            assert "trying again" not in process.log(), process.log()
+        finally:
+            process.stop()
+    testing.step("a write takes longer than the keepalive")
 
 
 def websocket_reader(cluster):
@@ -114,6 +129,7 @@ def main():
         websocket_reader(cluster)
         mirror(args, cluster)
         if args.length == "long":
+            mirror_through_relay(args, cluster)
             undo_and_backup(cluster)
             hung_member(args, cluster)
             archive(args, cluster)
