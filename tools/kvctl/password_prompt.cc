@@ -8,6 +8,7 @@
 
 #include "absl/strings/ascii.h"
 #include "base/strings.h"
+#include "base/utf8.h"
 
 namespace kvd::ctl {
 namespace {
@@ -66,6 +67,13 @@ std::string AskPassword(base::TextInput& in, std::ostream& out, std::string_view
   std::string line = AskHidden(in.stream(), out, prompt);
   if (in.had_mark()) line.insert(0, base::kByteOrderMark);
   return std::string(absl::StripAsciiWhitespace(line));
+}
+
+Exit CheckNewPassword(std::ostream& warnings, const std::string& password) {
+  if (!base::IsUtf8(password)) return Fail(kExitBadArgs, "the password is not UTF-8");
+  if (base::BareLine(password) != password)
+    warnings << "Warning: a byte order mark or a line end becomes a part of the password.\n";
+  return Success();
 }
 
 Exit AskNewPassword(std::istream& in, std::ostream& out, std::string_view user, std::string* password) {

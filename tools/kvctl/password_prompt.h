@@ -18,6 +18,9 @@ namespace kvd::ctl {
 // The BOM of UTF-8 stays, because an existing password may begin with it. Client also tries the login without it.
 std::string AskPassword(base::TextInput& in, std::ostream& out, std::string_view prompt);
 
+// Warns of a BOM or a line end in it. Errors: kExitBadArgs if it is not UTF-8.
+Exit CheckNewPassword(std::ostream& warnings, const std::string& password);
+
 // Asks twice for a new password of `user`. Errors: kExitBadArgs for an empty password, and for two different
 // ones.
 Exit AskNewPassword(std::istream& in, std::ostream& out, std::string_view user, std::string* password);

@@ -78,9 +78,17 @@ def odd_names(cluster, ctl, kvutl):
         assert "\x1b" not in shown and r"é\x1b[2J" in shown, (words, shown)
     assert key in run(*ctl, "ls").stdout and key in on_terminal(*ctl, "get", key)
     name = "a $HOME `id`"
-    steps = run(*ctl, "member", "recover", name, "--peer-urls", cluster.spare("a").peer_url, "--wait=0s", code=1).stdout
-    setting = next(line for line in steps.splitlines() if "ETCD_NAME" in line)
+    steps = run(*ctl, "member", "recover", name, "--peer-urls", cluster.spare("a").peer_url, "--wait=0s", code=1)
+    assert f"member recover '{name}' --peer-urls" in steps.stderr, steps
+    setting = next(line for line in steps.stdout.splitlines() if "ETCD_NAME" in line)
     assert run("sh", "-c", setting + '; printf %s "$ETCD_NAME"').stdout == name
+
+
+def doubtful_passwords(cluster, ctl):
+    bundle = run(*ctl, "--user=root:wrong", "support-bundle", "--output", cluster.directory + "/bundle")
+    assert "lacks the status" in bundle.stderr, bundle
+    run(*ctl, "--user=root:word", "auth", "disable")
+    assert "line end" in run(*ctl, "--user=root", "auth", "enable", "--create-root", ETCDCTL_PASSWORD="word\r\n").stderr
 
 
 def main():
@@ -94,6 +102,7 @@ def main():
         flags_without_effect(ctl, kvutl)
         odd_names(cluster, ctl, kvutl)
         unreadable_limit(ctl)
+        doubtful_passwords(cluster, ctl)
 
 
 main()

@@ -3,6 +3,7 @@
 #include "commands/access.h"
 #include "commands/auth_call.h"
 #include "commands/interval_words.h"
+#include "password_prompt.h"
 
 namespace kvd::ctl {
 namespace {
@@ -55,7 +56,10 @@ Exit PrepareRoot(Session& session, bool* enabled) {
     return Success();
   }
   *enabled = response.enabled();
-  if (status.ok() && !*enabled) status = PutRoot(session.client(), password);
+  if (status.ok() && !*enabled) {
+    if (Exit valid = CheckNewPassword(session.err(), password); !valid.ok()) return valid;
+    status = PutRoot(session.client(), password);
+  }
   return status.ok() ? Success() : FailedCall(status);
 }
 

@@ -48,8 +48,8 @@ class Reporter {
   std::thread thread_;  // the last member: it uses the others
 };
 
-// Writes to the destination, in transactions. While the destination does not answer, it tries again: to write
-// the same changes twice does no harm.
+// Writes to the destination, in transactions. While the destination does not answer, it tries again. To write
+// the same changes twice does no harm, unless the abandoned attempt arrives after later changes.
 class Destination {
  public:
   Destination(Client& client, Session& session, Reporter& reporter, size_t max_ops)
@@ -70,13 +70,17 @@ class Destination {
   Status Commit() {
     if (txn_.success_size() == 0) return {};
     Status status;
-    for (bool told = false;; told = true) {
+    for (bool told = false, warned = false;; told = true) {
       etcdserverpb::TxnResponse response;
       status = client_.TransferWithoutLimit(txn_, &response, Retry::kWrite);
       const Code code = status.code();
       if (code != Code::kUnavailable && code != Code::kDeadlineExceeded) break;
       if (!told)
         session_.err() << "the destination does not respond (" << ErrorText(status) << "): trying again\n";
+      if (status.outcome_unknown() && !std::exchange(warned, true)) {
+        session_.err() << "Warning: the destination may still apply the abandoned write, after later changes "
+                          "of its keys. Compare both clusters before you rely on the copy.\n";
+      }
       absl::SleepFor(kRetryEvery);
     }
     if (status.ok()) reporter_.Add(txn_.success_size());

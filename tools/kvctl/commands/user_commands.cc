@@ -2,7 +2,6 @@
 #include <sstream>
 
 #include "base/strings.h"
-#include "base/utf8.h"
 #include "commands/auth_call.h"
 #include "password_prompt.h"
 
@@ -22,13 +21,6 @@ Exit ReadFirstWord(Session& session, std::string* password) {
   return Success();
 }
 
-Exit CheckNewPassword(Session& session, const std::string& password) {
-  if (!base::IsUtf8(password)) return Fail(kExitBadArgs, "the password is not UTF-8");
-  if (base::BareLine(password) != password)
-    session.err() << "Warning: a byte order mark or a line end becomes a part of the password.\n";
-  return Success();
-}
-
 // Asks for a new password; with --interactive=false it is the first word of a line from stdin.
 Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, std::string* password) {
   Exit read = interactive ? AskNewPassword(session.in(), session.out(), user, password)
@@ -37,7 +29,7 @@ Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, 
   if (session.text_in().had_mark())
     session.err()
         << "Warning: the input begins with a byte order mark, which is not a part of the password.\n";
-  return CheckNewPassword(session, *password);
+  return CheckNewPassword(session.err(), *password);
 }
 
 class UserAddCommand final : public Command {
@@ -70,7 +62,7 @@ class UserAddCommand final : public Command {
     const size_t colon = name.find(':');
     if (!password_.empty()) {
       request->set_password(password_);
-      return CheckNewPassword(session, request->password());
+      return CheckNewPassword(session.err(), request->password());
     }
     if (colon == std::string::npos) {
       return ReadNewPassword(session, interactive_, name, request->mutable_password());
@@ -79,7 +71,7 @@ class UserAddCommand final : public Command {
     if (colon + 1 == name.size()) return Fail(kExitBadArgs, "empty password");
     request->set_name(name.substr(0, colon));
     request->set_password(name.substr(colon + 1));
-    return CheckNewPassword(session, request->password());
+    return CheckNewPassword(session.err(), request->password());
   }
 
   bool interactive_ = true;

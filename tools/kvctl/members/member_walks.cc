@@ -288,7 +288,11 @@ class RecoverCommand final : public Command {
     if (Status status = walk.changes().List(&list); !status.ok()) return FailedCall(status);
     walk.Say() << "start " << name << " now, with an empty data directory, as:\n";
     walk.ShowStart(list, *id, name, urls);
-    if (Exit exit = walk.Finish(*id, urls, base::SteadyNow() + wait_); !exit.ok()) return exit;
+    if (Exit exit = walk.Finish(*id, urls, base::SteadyNow() + wait_); !exit.ok()) {
+      // The cluster knows the name only once the member has started.
+      return Fail(exit.code,
+                  base::StrCat(exit.message, "\nUntil it has started, use ", walk.CommandToGoOn(name, urls)));
+    }
     walk.Say() << "member " << Hex(*id) << " (" << name << ") has caught up and " << walk.duty() << "\n";
     return Success();
   }

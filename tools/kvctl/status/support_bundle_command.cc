@@ -69,6 +69,7 @@ class SupportBundleCommand final : public Command {
       }
     } else {
       text << exit.message << "\n";
+      session.err() << "Warning: the file lacks the status of the cluster: " << exit.message << "\n";
       endpoints = session.client().endpoints();
     }
     for (const std::string& endpoint : endpoints) {

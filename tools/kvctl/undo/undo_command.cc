@@ -267,10 +267,10 @@ class UndoCommand final : public Command {
       session.err() << "writing: " << done << " of " << keys << " keys" << std::endl;
     });
     if (written.ok()) return Success();
-    return Fail(
-        kExitError,
-        base::StrCat(written.message(), "\nStopped after ", done, " of ", keys,
-                     " keys. To write the others, run the command again with --to-revision ", revision));
+    return Fail(kExitError, base::StrCat(written.message(), "\nStopped after ", done, " of ", keys,
+                                         " keys; the last transaction may have written more. To write the "
+                                         "others, run the command again with --to-revision ",
+                                         revision));
   }
 
   const FlagSet* flags_ = nullptr;
