@@ -1,8 +1,10 @@
 """A small store is small: its threads and its files. bench/embedded/footprint.py measures wake-ups and CPU time."""
+import contextlib
 import pathlib
 import random
 import shutil
 import tempfile
+import time
 import unittest
 
 from test_api import WAIT, free_url
@@ -111,6 +113,42 @@ class FootprintTest(unittest.TestCase):
             store["a"] = "b"
         with kvd.Store(shutil.copytree(self.data, self.data.with_name("copy")), shared=True, timeout=WAIT) as copy:
             self.assertEqual(copy["a"], b"b")
+
+    def test_a_process_that_a_callback_starts_can_be_terminated(self):
+        run("""
+            import queue, signal, subprocess
+            started = queue.Queue()
+            with kvd.Store(sys.argv[1], timeout=60, on_leader=lambda _: started.put(subprocess.Popen(["sleep", "20"]))):
+                child = started.get(timeout=60)
+                child.terminate()
+                assert child.wait() == -signal.SIGTERM
+            """, self.data)
+
+    def test_a_full_quota_does_not_outlive_its_option(self):
+        with kvd.Store(self.data, quota_bytes=2 * MIB, timeout=WAIT) as store:
+            for number in range(10):  # the alarm follows the first refusal
+                with contextlib.suppress(kvd.ResourceExhaustedError):
+                    store[str(number)] = VALUE
+                time.sleep(0.1)
+        with kvd.Store(self.data, timeout=WAIT) as store:
+            store["more"] = VALUE
+            self.assertEqual(store["more"], VALUE)
+
+    def test_a_database_that_has_lost_its_name_is_kept(self):
+        with kvd.Store(self.data, timeout=WAIT) as store:
+            store.update({str(number): VALUE for number in range(6)})
+        active, log = self.data / "member/rocksdb/ACTIVE", self.data / "member/wal"
+        active.unlink()
+        with self.assertRaises(kvd.DataLossError) as refusal:
+            kvd.Store(self.data)
+        self.assertNotIn("--force-new-cluster", str(refusal.exception))
+        aside = log.rename(log.with_name("aside"))
+        for flags in [], ["--force-new-cluster"]:
+            self.assertRaisesRegex(kvd.DataLossError, "ACTIVE", kvd.Store, self.data, flags=flags)
+        aside.rename(log)
+        active.write_text("1")
+        with kvd.Store(self.data, timeout=WAIT) as store:
+            self.assertEqual(len(store), 6)
 
     def test_all_threads_block_signals(self):
         run("""

@@ -122,13 +122,15 @@ absl::Status Inspection::RunWithoutDatabase(const absl::Status& error) {
   found_.stored = {};
   if (ReadWholeLog().ok()) return absl::OkStatus();
 
-  std::vector<Member>& members = found_.stored.members = ReadPeers(parts_.fs, options.member_dir);
+  std::vector<Member> members = ReadPeers(parts_.fs, options.member_dir);
   const auto can_send = [this](const Member& member) {
     return member.id != found_.version->member_id && !member.is_learner && member.IsStarted();
   };
   if (options.force_new_cluster || std::none_of(members.begin(), members.end(), can_send)) return error;
   const auto markers = wal::Wal::ReadSnapshotMarkers(parts_.fs, options.wal_dir);
   if (!markers.ok() || markers->empty()) return error;
+  found_.stored.members =
+      std::move(members);  // not earlier: after an error, they mean that the database is readable
   raft::ConfState membership;
   DecodeConfState(markers->back().conf_state, &membership);
   found_.applied = {markers->back().index, markers->back().term, membership};

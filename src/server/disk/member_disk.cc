@@ -27,6 +27,23 @@ namespace {
 
 constexpr raft::Term kBootstrapTerm = 1;
 
+// A new member would delete such a database, which may be the only copy of the data.
+absl::Status CheckNoUnnamedDatabase(base::FileSystem& fs, const std::string& backend_dir) {
+  const auto names_in = [&fs](const std::string& dir) {
+    return fs.List(dir).value_or(std::vector<std::string>());
+  };
+  for (const std::string& number : names_in(backend_dir)) {
+    const std::string path = base::JoinPath(backend_dir, number);
+    if (number.find_first_not_of("0123456789") != std::string::npos ||
+        std::ranges::none_of(names_in(path), [](const std::string& name) { return name.ends_with(".sst"); }))
+      continue;
+    return absl::DataLossError(absl::StrCat(
+        path, " has data, but its file CURRENT or ", base::JoinPath(backend_dir, file_name::kActive),
+        " is missing or damaged. The second has only the number of the database in use, without a line end"));
+  }
+  return absl::OkStatus();
+}
+
 // The entries that add the first members of a cluster. They are the same on each member (ETCD: raft's
 // StartNode).
 std::vector<raft::Entry> FoundingEntries(std::vector<Member> members) {
@@ -365,7 +382,12 @@ absl::StatusOr<MemberDisk::Contents> MemberDisk::Read(bool salvage) {
 absl::StatusOr<bool> MemberDisk::HasState() {
   absl::StatusOr<bool> has_database = databases_.FindActive();
   if (!has_database.ok()) return has_database;
-  if (!*has_database) return HasEtcdState();
+  if (!*has_database) {
+    const absl::StatusOr<bool> of_etcd = HasEtcdState();
+    if (!of_etcd.ok() || *of_etcd) return of_etcd;
+    if (absl::Status none = CheckNoUnnamedDatabase(fs_, options_.backend_dir); !none.ok()) return none;
+    return false;
+  }
   absl::StatusOr<std::unique_ptr<storage::Store>> store = databases_.OpenOnTrial(databases_.active());
   if (!store.ok()) return store.status();
   const storage::DamageProbe probe;

@@ -13,6 +13,7 @@
 #include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "base/strings.h"
+#include "etcdserverpb/rpc.pb.h"
 #include "net/peer/peer_transport.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/own_urls.h"
@@ -82,6 +83,7 @@ struct MemberServer::Impl {
   void CollectRepairMetrics(base::MetricSink& sink) const;
   void CollectSizeMetrics(base::MetricSink& sink) const;
   void AwaitVoters();
+  bool ClearOutdatedAlarm(const std::function<void()>& done);
   void End(Node::End cause, const std::string& message);
   auto EndOfStep(const std::function<void()>& done) {
     return [this, done](Error error, const std::vector<Member>&) {
@@ -391,6 +393,21 @@ bool MemberServer::RegisterPeerUrls(const std::function<void()>& done) {
   return true;
 }
 
+// A process with a quota may have raised the alarm NOSPACE. Without a quota only an operator would end it, and a program has none.
+bool MemberServer::Impl::ClearOutdatedAlarm(const std::function<void()>& done) {
+  const uint64_t id = node->member_id();
+  if (config.quota_backend_bytes > 0 || !config.no_space_auto_disarm ||
+      std::ranges::count(node->alarms().List(AlarmType::kNoSpace), id, &Alarm::member) == 0)
+    return false;
+  etcdserverpb::AlarmRequest request;
+  request.set_action(etcdserverpb::AlarmRequest::DEACTIVATE);
+  request.set_memberid(id);
+  request.set_alarm(etcdserverpb::NOSPACE);
+  gate->Propose(gate->OwnIdentity(), RequestField::kAlarm, request.SerializeAsString(),
+                [end = EndOfStep(done)](ApplyOutcome&& outcome) { end(outcome.error, {}); });
+  return true;
+}
+
 bool MemberServer::Prepare(const std::function<void()>& done) {
   if (RegisterPeerUrls(done)) return true;
   const Config& config = impl_->config;
@@ -402,7 +419,7 @@ bool MemberServer::Prepare(const std::function<void()>& done) {
              impl_->node->lessor().HasOverdue()) {
     done();
   } else {
-    return false;
+    return impl_->ClearOutdatedAlarm(done);
   }
   return true;
 }
