@@ -20,6 +20,7 @@ kvd_room(base
     mutant.cc
     on_demand_executor.cc
     paced_executor.cc
+    pem.cc
     random.cc
     removed_file.cc
     rotating_file.cc

@@ -6,7 +6,6 @@ kvd_part(net tls
     cipher_suites.cc
     names.cc
     peer_check.cc
-    pem.cc
     pem_files.cc
     self_signed.cc
     system_cas.cc

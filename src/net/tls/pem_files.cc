@@ -11,8 +11,8 @@
 #include <string_view>
 #include <utility>
 
+#include "base/pem.h"
 #include "base/strings.h"
-#include "net/tls/pem.h"
 
 namespace kvd::net::tls_internal {
 namespace {
@@ -25,12 +25,12 @@ absl::Status Unusable(std::string_view name, const T&... pieces) {
   return absl::InvalidArgumentError(base::StrCat(name, ": ", pieces...));
 }
 
-bool IsCertificateBlock(const PemBlock& block) {
+bool IsCertificateBlock(const base::PemBlock& block) {
   return block.type == "CERTIFICATE" || block.type == "X509 CERTIFICATE" ||
          block.type == "TRUSTED CERTIFICATE";
 }
 
-bool IsKeyBlock(const PemBlock& block) {
+bool IsKeyBlock(const base::PemBlock& block) {
   return block.type.ends_with("PRIVATE KEY");
 }
 
@@ -53,7 +53,7 @@ bool IsTrustedFor(X509* certificate, int usage) {
   return !has_usage(X509_get0_reject_objects(certificate)) && (trusted == nullptr || has_usage(trusted));
 }
 
-absl::StatusOr<Certificate> CertificateOf(const PemBlock& block) {
+absl::StatusOr<Certificate> CertificateOf(const base::PemBlock& block) {
   if (!block.damage.empty()) return absl::InvalidArgumentError(block.damage);
   if (block.type != "TRUSTED CERTIFICATE") return ParseCertificate(X509Ptr(FromDer(block.der, d2i_X509)));
   absl::StatusOr<Certificate> certificate = ParseCertificate(X509Ptr(FromDer(block.der, d2i_X509_AUX)));
@@ -65,15 +65,15 @@ absl::StatusOr<Certificate> CertificateOf(const PemBlock& block) {
   return certificate;
 }
 
-std::string BlockProblem(const PemBlock& block, std::string_view why) {
+std::string BlockProblem(const base::PemBlock& block, std::string_view why) {
   return base::StrCat("the ", block.type, " in line ", block.line, " cannot be used: ", why);
 }
 
 absl::StatusOr<KeyPtr> ReadKey(PemInput input) {
-  const std::vector<PemBlock> blocks = ReadPem(input.text);
+  const std::vector<base::PemBlock> blocks = base::ReadPem(input.text);
   const auto block = std::ranges::find_if(blocks, IsKeyBlock);
   if (block == blocks.end())
-    return Unusable(input.name, "no private key in PEM form (", DescribePem(input.text), ")");
+    return Unusable(input.name, "no private key in PEM form (", base::DescribePem(input.text), ")");
   if (block->encrypted) return Unusable(input.name, "the key is encrypted; decrypt it with `openssl pkey`");
   if (!block->damage.empty()) return Unusable(input.name, BlockProblem(*block, block->damage));
   KeyPtr key(FromDer(block->der, d2i_AutoPrivateKey));
@@ -84,13 +84,13 @@ absl::StatusOr<KeyPtr> ReadKey(PemInput input) {
 }
 
 absl::Status CheckFirstCertificate(PemInput certificate, PemInput key) {
-  const std::vector<PemBlock> blocks = ReadPem(certificate.text);
+  const std::vector<base::PemBlock> blocks = base::ReadPem(certificate.text);
   const auto first = std::ranges::find_if(blocks, IsCertificateBlock);
   if (first == blocks.end()) {
-    const bool swapped =
-        std::ranges::any_of(blocks, IsKeyBlock) && std::ranges::any_of(ReadPem(key.text), IsCertificateBlock);
-    return Unusable(certificate.name, "no certificate in PEM form (", DescribePem(certificate.text), ")",
-                    swapped ? "; the certificate and the key are swapped" : "");
+    const bool swapped = std::ranges::any_of(blocks, IsKeyBlock) &&
+                         std::ranges::any_of(base::ReadPem(key.text), IsCertificateBlock);
+    return Unusable(certificate.name, "no certificate in PEM form (", base::DescribePem(certificate.text),
+                    ")", swapped ? "; the certificate and the key are swapped" : "");
   }
   const absl::StatusOr<Certificate> parsed = CertificateOf(*first);
   const std::string problem = parsed.ok() ? parsed->key_problem : std::string(parsed.status().message());
@@ -120,7 +120,7 @@ absl::StatusOr<std::string> ReadTlsFile(const std::string& path) {
 Bundle ReadBundle(PemInput input) {
   Bundle bundle;
   std::set<std::string> seen;
-  for (const PemBlock& block : ReadPem(input.text)) {
+  for (const base::PemBlock& block : base::ReadPem(input.text)) {
     if (!IsCertificateBlock(block) || (block.damage.empty() && !seen.insert(block.der).second)) continue;
     absl::StatusOr<Certificate> certificate = CertificateOf(block);
     if (certificate.ok()) {
@@ -137,7 +137,7 @@ absl::StatusOr<Bundle> ReadCas(PemInput input) {
   Bundle bundle = ReadBundle(input);
   if (!bundle.certificates.empty()) return bundle;
   if (!bundle.skipped.empty()) return absl::InvalidArgumentError(bundle.skipped.front());
-  return Unusable(input.name, "no certificates in PEM form (", DescribePem(input.text), ")");
+  return Unusable(input.name, "no certificates in PEM form (", base::DescribePem(input.text), ")");
 }
 
 absl::StatusOr<KeyPair> ReadKeyPair(PemInput certificate, PemInput key) {
@@ -167,7 +167,7 @@ absl::StatusOr<KeyPair> ReadKeyPairFiles(const std::string& cert_file, const std
 
 absl::StatusOr<std::vector<CrlPtr>> ReadCrls(PemInput input) {
   std::vector<CrlPtr> lists;
-  for (const PemBlock& block : ReadPem(input.text)) {
+  for (const base::PemBlock& block : base::ReadPem(input.text)) {
     if (block.type != "X509 CRL") continue;
     if (lists.emplace_back(FromDer(block.der, d2i_X509_CRL)) == nullptr)
       return Unusable(input.name,

@@ -8,4 +8,4 @@ kvd_part(server auth
     permission_tree.cc
     simple_tokens.cc
   DEPS kvd_base kvd_server_errors absl::status absl::statusor absl::flat_hash_map absl::function_ref
-  PRIVATE_DEPS kvd_net_tls kvd_proto absl::strings crypt OpenSSL::Crypto)
+  PRIVATE_DEPS kvd_proto absl::strings crypt OpenSSL::Crypto)

@@ -15,8 +15,8 @@
 #include "absl/strings/escaping.h"
 #include "base/check.h"
 #include "base/json.h"
+#include "base/pem.h"
 #include "base/strings.h"
-#include "net/tls/pem.h"
 
 namespace kvd::server {
 namespace {
@@ -78,12 +78,12 @@ int NoPassphrase(char*, int, int, void*) {
 }
 
 KeyPtr ReadPrivateKey(const std::string& text) {
-  const std::string pem = net::NormalizePem(text).value_or("");
+  const std::string pem = base::NormalizePem(text).value_or("");
   return KeyPtr(PEM_read_bio_PrivateKey(Open(pem).get(), nullptr, NoPassphrase, nullptr));
 }
 
 KeyPtr ReadPublicKey(const std::string& text) {
-  const std::string pem = net::NormalizePem(text).value_or("");
+  const std::string pem = base::NormalizePem(text).value_or("");
   KeyPtr key(PEM_read_bio_PUBKEY(Open(pem).get(), nullptr, NoPassphrase, nullptr));
   if (key != nullptr) return key;
   const CertificatePtr certificate(PEM_read_bio_X509(Open(pem).get(), nullptr, NoPassphrase, nullptr));
@@ -91,7 +91,7 @@ KeyPtr ReadPublicKey(const std::string& text) {
 }
 
 std::string PemProblem(const std::string& text) {
-  const absl::Status read = net::NormalizePem(text).status();
+  const absl::Status read = base::NormalizePem(text).status();
   return read.ok() ? "" : base::StrCat(" (", read.message(), ")");
 }
 

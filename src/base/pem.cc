@@ -1,4 +1,4 @@
-#include "net/tls/pem.h"
+#include "base/pem.h"
 
 #include <algorithm>
 #include <set>
@@ -10,7 +10,7 @@
 #include "base/strings.h"
 #include "base/user_text.h"
 
-namespace kvd::net::tls_internal {
+namespace kvd::base {
 namespace {
 
 constexpr std::string_view kPemBegin = "-----BEGIN ";
@@ -23,7 +23,7 @@ bool EndsWithLineStart(std::string_view before) {
 
 void DecodeBody(std::string_view body, PemBlock& block) {
   std::string base64;
-  for (const absl::string_view line : absl::StrSplit(base::ToAbsl(body), '\n')) {
+  for (const absl::string_view line : absl::StrSplit(ToAbsl(body), '\n')) {
     if (line.find(':') == absl::string_view::npos) {
       base64.append(line.data(), line.size());
     } else if (line.find("ENCRYPTED") != absl::string_view::npos) {
@@ -39,7 +39,7 @@ size_t ReadBlock(std::string_view text, PemBlock& block) {
   block.type = text.substr(0, std::min(text.find(kPemDashes), text.find('\n')));
   block.encrypted = block.type.starts_with("ENCRYPTED ");
   const size_t body = block.type.size() + kPemDashes.size();
-  const std::string end_line = base::StrCat("-----END ", block.type, kPemDashes);
+  const std::string end_line = StrCat("-----END ", block.type, kPemDashes);
   const size_t end = text.find(end_line, body);
   if (end == std::string_view::npos) {
     block.damage = "its END line is missing";
@@ -52,14 +52,13 @@ size_t ReadBlock(std::string_view text, PemBlock& block) {
 }  // namespace
 
 std::vector<PemBlock> ReadPem(std::string_view text) {
-  const std::string plain = base::DecodeAscii(text);
-  const std::vector<absl::string_view> pieces =
-      absl::StrSplit(plain, absl::ByString(base::ToAbsl(kPemBegin)));
+  const std::string plain = DecodeAscii(text);
+  const std::vector<absl::string_view> pieces = absl::StrSplit(plain, absl::ByString(ToAbsl(kPemBegin)));
   std::vector<PemBlock> blocks;
   int line = 1;
   bool at_line_start = true;
   for (size_t i = 0; i < pieces.size(); ++i) {
-    const std::string_view piece = base::FromAbsl(pieces[i]);
+    const std::string_view piece = FromAbsl(pieces[i]);
     size_t used = 0;
     if (i > 0 && at_line_start) {
       blocks.emplace_back().line = line;
@@ -74,7 +73,7 @@ std::vector<PemBlock> ReadPem(std::string_view text) {
 std::string DescribePem(std::string_view text) {
   std::set<std::string> types;
   for (const PemBlock& block : ReadPem(text)) types.insert(block.type);
-  if (!types.empty()) return base::StrCat("it has only: ", absl::StrJoin(types, ", "));
+  if (!types.empty()) return StrCat("it has only: ", absl::StrJoin(types, ", "));
   if (text.empty()) return "it is empty";
   const bool binary = std::ranges::any_of(text, [](unsigned char c) { return c < '\t'; });
   if (text.front() == '\x30' && binary) return "it is in DER or PKCS #12 form; convert it to PEM";
@@ -83,26 +82,22 @@ std::string DescribePem(std::string_view text) {
   return "no line begins with -----BEGIN";
 }
 
-}  // namespace kvd::net::tls_internal
-
-namespace kvd::net {
-
 absl::StatusOr<std::string> NormalizePem(std::string_view text) {
   constexpr int kLineLength = 64;
   std::string plain;
   std::string problem;
-  for (const tls_internal::PemBlock& block : tls_internal::ReadPem(text)) {
+  for (const PemBlock& block : ReadPem(text)) {
     if (block.encrypted || !block.damage.empty()) {
-      problem = base::StrCat("line ", block.line, ": ", block.encrypted ? "it is encrypted" : block.damage);
+      problem = StrCat("line ", block.line, ": ", block.encrypted ? "it is encrypted" : block.damage);
       continue;
     }
     const std::string base64 = absl::Base64Escape(block.der);
-    base::StrAppend(&plain, "-----BEGIN ", block.type, "-----\n",
-                    absl::StrJoin(absl::StrSplit(base64, absl::ByLength(kLineLength)), "\n"), "\n-----END ",
-                    block.type, "-----\n");
+    StrAppend(&plain, "-----BEGIN ", block.type, "-----\n",
+              absl::StrJoin(absl::StrSplit(base64, absl::ByLength(kLineLength)), "\n"), "\n-----END ",
+              block.type, "-----\n");
   }
   if (!plain.empty()) return plain;
-  return absl::InvalidArgumentError(problem.empty() ? tls_internal::DescribePem(text) : problem);
+  return absl::InvalidArgumentError(problem.empty() ? DescribePem(text) : problem);
 }
 
-}  // namespace kvd::net
+}  // namespace kvd::base

@@ -10,7 +10,7 @@
 
 #include "absl/status/statusor.h"
 
-namespace kvd::net::tls_internal {
+namespace kvd::base {
 
 struct PemBlock {
   std::string type;  // "CERTIFICATE", "EC PRIVATE KEY", ...
@@ -26,11 +26,7 @@ std::vector<PemBlock> ReadPem(std::string_view text);
 // Says what a text has, for an error message: "it is in DER or another binary form", "it has only: PUBLIC KEY".
 std::string DescribePem(std::string_view text);
 
-}  // namespace kvd::net::tls_internal
-
-namespace kvd::net {
-
 // The usable blocks in the strict form that OpenSSL reads. Errors: kInvalidArgument with the cause if there is none.
 absl::StatusOr<std::string> NormalizePem(std::string_view text);
 
-}  // namespace kvd::net
+}  // namespace kvd::base
