@@ -71,7 +71,7 @@ def installing(args, cluster):
 
 def config_file(args, cluster):
     page = guide.Page("config-file.md")
-    page.names_only("kvctl migrate --settings")
+    page.names_only("kvctl migrate --settings", "kvctl put", "kvutl client", "kvutl cluster-file")
     page.leave("guides/production_guide.py", "kvd --check-config")
     certificates = services.make_certificates(cluster)
     for machine in cluster:
