@@ -12,6 +12,7 @@
 #include "base/late_remover.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "base/protobuf_wire.h"
 #include "base/sites.h"
 #include "base/strings.h"
 #include "wal/entry_index.h"
@@ -34,6 +35,15 @@ constexpr uint64_t kKeptPart = 8;
 
 bool IsShort(const Options& options) {
   return options.max_segments == 1;
+}
+
+// Other members may need the newest entries, before the owner of the log has learned that.
+bool NamesSeveralMembers(const SnapshotMarker& marker) {
+  constexpr uint32_t kLastListOfMembers = 4;  // the field of raftpb.ConfState
+  int members = 0;
+  for (base::FieldReader fields(marker.conf_state); fields.Next();)
+    members += fields.field() <= kLastListOfMembers ? 1 : 0;
+  return members > 1;
 }
 
 uint64_t AllocationStep(const Options& options) {
@@ -478,7 +488,8 @@ absl::Status Wal::Impl::SaveSnapshot(const SnapshotMarker& marker) {
   entries_.AddMarker(marker);
   if (last_index_ < marker.index) last_index_ = marker.index;
   if (absl::Status s = Sync(); !s.ok()) return s;
-  if (!IsShort(options_) || !covers_all || offset_ < options_.segment_bytes / kKeptPart)
+  if (!IsShort(options_) || !covers_all || NamesSeveralMembers(marker) ||
+      offset_ < options_.segment_bytes / kKeptPart)
     return absl::OkStatus();
   Cut(&marker).IgnoreError();  // after an error that can pass, the log only stays longer
   return failed_;

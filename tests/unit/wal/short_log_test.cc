@@ -35,6 +35,14 @@ TEST_F(ShortLog, Marker_OfTheLastEntry_DropsAllEntries) {
   EXPECT_EQ(MustOpen(marker_).contents.hard_state, (HardState{1, 1, 20}));
 }
 
+TEST_F(ShortLog, Marker_WithASecondMember_KeepsTheSegment) {
+  auto wal = CreateWith(20);
+  ASSERT_TRUE(wal->SaveSnapshot({20, 1, "\x08\x01\x10\x02"}).ok());  // a voter and a learner
+  wal->ReleaseTo(20);
+  wal.reset();
+  EXPECT_EQ(MustOpen().contents.entries, MakeEntries(1, 20, 1, 500));
+}
+
 TEST_F(ShortLog, Marker_OfAnEarlierEntry_KeepsTheLaterOnes) {
   Checkpoint(*CreateWith(22));
   EXPECT_EQ(MustOpen(marker_).contents.entries, MakeEntries(21, 22, 1, 500));
