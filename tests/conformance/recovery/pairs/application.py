@@ -16,7 +16,8 @@ def main():
             with kvd.Store(**arguments, on_end=ends.put):
                 sys.exit(f"the member has ended: {ends.get()}")
         kept = {"failover": kvd.failover, "recover": kvd.recover}[action](**arguments)
-        print(f"the result names the writes after revision {kept}")
+        # In one write, because the thread of the log shares this pipe.
+        sys.stdout.write(f"the result names the writes after revision {kept}\n")
     except kvd.Error as error:
         sys.exit(f"Error: {error}")
 
