@@ -2,7 +2,7 @@
 // durability, addresses and security are *binding*: no process gets less than it asks for. All others are *tuning*.
 //
 // Each option maps to one byte of the empty file shared/options, at the checksum of its text. A process holds a read
-// lock on the bytes of its binding options. The serving process holds write locks on all bytes but those of its options.
+// lock on the bytes of its binding options. The serving process write-locks each byte that none of its options has.
 // So a process cannot ask for what the serving one lacks, and cannot serve while another one asks for what it lacks. The
 // kernel releases the locks of a process that is killed. The texts must stay the same in later releases.
 //
@@ -31,7 +31,7 @@ class SharedOptions {
   SharedOptions(const Member::Options& options, const server::Config& config);
 
   // Logs a warning for tuning that the serving process lacks. Errors: kFailedPrecondition, with the binding option that it
-  // lacks; those of `limit` and of the file system. The other functions require this one.
+  // lacks; errors of `limit` and of the file system. Call it before the other functions.
   Status Ask(const std::string& directory, const Limit& limit);
   // Whether Ask has logged such a warning. True only once.
   bool TakeMissedTuning() { return std::exchange(missed_tuning_, false); }

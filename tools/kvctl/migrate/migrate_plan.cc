@@ -251,7 +251,7 @@ MigrateStep NextMigrateStep(const MigrateState& state, ServerProgram to) {
   if (state.replacement.has_value()) return ContinueReplacement(state, to);
   if (MigrateStep step = CheckCluster(state, to); step.kind != Kind::kDone) return step;
   const std::vector<const MigrateMember*> left = MembersToReplace(state, to);
-  // A member of etcd tells those that join of the downgrade, and they then refuse the cluster's version.
+  // A member of etcd reports the downgrade to new members. They then refuse the cluster's version.
   if (to == ServerProgram::kEtcd && !state.downgrade_target.empty() && left.size() < state.members.size()) {
     return {Kind::kFreeVersion};
   }
