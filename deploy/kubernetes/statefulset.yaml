@@ -183,7 +183,7 @@ spec:
           name: kvd-tmp
       containers:
         - name: kvd
-          image: "kvd:0.5.0"
+          image: "kvd:0.6.0"
           imagePullPolicy: IfNotPresent
           command: [etcd]
           env:
