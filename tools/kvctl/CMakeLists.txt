@@ -11,6 +11,7 @@ add_library(kvctl_lib STATIC
   commands/completion_command.cc
   commands/downgrade_commands.cc
   commands/endpoint_commands.cc
+  commands/endpoint_health.cc
   commands/interval_words.cc
   commands/kv_commands.cc
   commands/kv_requests.cc

@@ -3,11 +3,13 @@ top; support-bundle.
 
 `long` also runs check perf, which takes a minute.
 """
+import json
 import os
 import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
@@ -66,6 +68,11 @@ def old_commands(kvctl, cluster):
     run(kvctl, cluster, "rm", "/dir/a", code=4)
     assert run(kvctl, cluster, "ls", "/dir") == ""
     assert run(kvctl, cluster, "cluster-health").endswith("cluster is healthy\n")
+    member = cluster.members[0]
+    alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": str(member.status()["header"]["member_id"])}
+    urllib.request.urlopen(member.client_url + "/v3/maintenance/alarm", json.dumps(alarm).encode(), timeout=30).close()
+    assert run(kvctl, cluster, "cluster-health", code=5).endswith("cluster is unhealthy\n")
+    run(kvctl, cluster, "alarm", "disarm")
     testing.step("set, mk, ls, rm, cluster-health")
 
 

@@ -3,12 +3,11 @@
 #include <memory>
 #include <thread>
 
-#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
-#include "base/steady_time.h"
 #include "base/strings.h"
 #include "command.h"
 #include "commands/endpoint_command.h"
+#include "commands/endpoint_health.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "status/status_command.h"
 
@@ -26,8 +25,7 @@ class HealthCommand final : public EndpointCommand {
     if (Exit exit = Endpoints(session, &endpoints); !exit.ok()) return exit;
     std::vector<EndpointHealth> list = Probe(session.client(), session.options().command_timeout, endpoints);
     bool all_healthy = true;
-    for (EndpointHealth& health : list) {
-      if (health.healthy) CheckAlarms(session.client(), &health);
+    for (const EndpointHealth& health : list) {
       all_healthy = all_healthy && health.healthy;
       if (!health.healthy && session.options().write_out == "simple") {
         session.err() << health.endpoint << " is unhealthy: failed to commit proposal: " << health.error
@@ -47,17 +45,6 @@ class HealthCommand final : public EndpointCommand {
     return list;
   }
 
-  static EndpointHealth Read(Client& client, const std::string& endpoint, absl::Duration timeout) {
-    const absl::Time start = base::SteadyNow();
-    etcdserverpb::RangeRequest request;
-    request.set_key("health");
-    etcdserverpb::RangeResponse response;
-    const Status status = client.CallEndpoint(endpoint, request, &response, timeout);
-    // Permission denied also proves that a quorum has answered.
-    const bool healthy = status.ok() || status.code() == Code::kPermissionDenied;
-    return {endpoint, healthy, base::SteadyNow() - start, healthy ? "" : ErrorText(status)};
-  }
-
   // The fastest first.
   static std::vector<EndpointHealth> Probe(Client& client, absl::Duration timeout,
                                            const std::vector<std::string>& endpoints) {
@@ -65,29 +52,12 @@ class HealthCommand final : public EndpointCommand {
     std::vector<EndpointHealth> list(endpoints.size());
     std::vector<std::thread> threads;
     for (size_t i = 0; i < endpoints.size(); ++i) {
-      threads.emplace_back([&, i] { list[i] = Read(client, endpoints[i], timeout); });
+      threads.emplace_back([&, i] { list[i] = CheckEndpointHealth(client, endpoints[i], timeout); });
     }
     for (std::thread& thread : threads) thread.join();
     std::stable_sort(list.begin(), list.end(),
                      [](const EndpointHealth& a, const EndpointHealth& b) { return a.took < b.took; });
     return list;
-  }
-
-  static void CheckAlarms(Client& client, EndpointHealth* health) {
-    etcdserverpb::AlarmRequest request;
-    request.set_action(etcdserverpb::AlarmRequest::GET);
-    etcdserverpb::AlarmResponse response;
-    const Status status = client.CallEndpoint(health->endpoint, request, &response);
-    if (status.code() == Code::kPermissionDenied) return;
-    if (!status.ok()) {
-      health->error = "Unable to fetch the alarm list";
-    } else if (response.alarms_size() > 0) {
-      health->error = base::StrCat(
-          "Active Alarm(s): ", absl::StrJoin(response.alarms(), " ", [](std::string* to, const auto& alarm) {
-            to->append(etcdserverpb::AlarmType_Name(alarm.alarm()));
-          }));
-    }
-    health->healthy = health->error.empty();
   }
 };
 

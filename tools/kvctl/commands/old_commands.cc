@@ -5,6 +5,7 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "command.h"
+#include "commands/endpoint_health.h"
 #include "etcdserverpb/rpc.pb.h"
 
 namespace kvd::ctl {
@@ -134,16 +135,15 @@ class ClusterHealthCommand final : public Command {
         session.out() << "member " << id << " is unreachable: no available published client urls\n";
         continue;
       }
-      etcdserverpb::RangeRequest request;
-      request.set_key("health");
-      etcdserverpb::RangeResponse response;
-      const Status answer = session.client().CallEndpoint(member.clienturls(0), request, &response);
-      const bool well = answer.ok() || answer.code() == Code::kPermissionDenied;
-      healthy += well ? 1 : 0;
-      entry.Add(BoolNode("healthy", well));
+      const EndpointHealth health =
+          CheckEndpointHealth(session.client(), member.clienturls(0), session.options().command_timeout);
+      healthy += health.healthy ? 1 : 0;
+      entry.Add(BoolNode("healthy", health.healthy));
       session.out() << "member " << id
-                    << (well ? " is healthy: got healthy result from " : " is unhealthy: got no result from ")
-                    << member.clienturls(0) << "\n";
+                    << (health.healthy ? " is healthy: got healthy result from "
+                                       : " is unhealthy: got no result from ")
+                    << health.endpoint << "\n";
+      if (!health.healthy) session.err() << health.endpoint << ": " << health.error << "\n";
     }
     const bool all = healthy == members.members_size();
     const char* const state = all                                    ? "healthy"
