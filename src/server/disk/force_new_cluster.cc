@@ -19,8 +19,8 @@ using raft::ConfChangeType;
 
 constexpr std::string_view kClusterFromItsData =
     "To make a cluster of these data anyway: `kvutl export DATA-DIR --to-etcd COPY`, then `kvutl snapshot "
-    "restore "
-    "--skip-hash-check COPY/member/snap/db`";
+    "restore --skip-hash-check COPY/member/snap/db`. That cluster lacks the writes that are only in the log, "
+    "such as the last ones before a crash";
 
 absl::Status CannotForce(uint64_t member_id, std::string_view why, std::string_view advice) {
   return absl::FailedPreconditionError(

@@ -228,6 +228,7 @@ TEST_F(InspectionTest, Force_OnAMemberThatIsNone_IsRefused) {
   ExpectRefused(/*force=*/true, "has received no data");
   CreateWithLog({other});
   ExpectRefused(/*force=*/true, "its data end before it was added");
+  ExpectRefused(/*force=*/true, "lacks the writes that are only in the log");
   CreateWithLog({other, MemberChange(ConfChangeType::kAddNode, MemberWithId(kOwn)),
                  MemberChange(ConfChangeType::kRemoveNode, MemberWithId(kOwn))});
   ExpectRefused(/*force=*/true, "was removed from its cluster");
