@@ -314,7 +314,10 @@ class SickRun {
       Expect(Serves(i) != should_leave, "out of the way", i,
              should_leave ? "serves" : "is needed, and has left");
     } else if (sickness_ > kAllStall) {
-      Expect(Serves(i) || (damaged && node.repair().running()), "patience", i, "has not returned");
+      // A member that has restarted before its repair first publishes itself after it.
+      const auto is_back = [&] { return Serves(i) || (damaged && node.repair().running()); };
+      Expect(Await(Seconds(node.repair().record().repairs > 0 ? 1 : 0), is_back), "patience", i,
+             "has not returned");
     } else if (!damaged || node.repair().wanted()) {
       if (sickness_ > kDiskFull) CheckMemory(i);
       Expect(!node.replica().is_leader(), "out of the way", i, "leads");
