@@ -62,8 +62,8 @@ absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const Fai
   Evidence evidence;
   evidence.old_data.cluster_id = state->cluster_id;
   const Succession earlier = SuccessionIn(*state->store, state->cluster_id);
-  evidence.old_data.Add(earlier);
   evidence.old_data.Add(record);
+  evidence.old_data.Add(earlier);
   const Past past = PastOf(config, evidence);
   if (absl::Status raised = RaiseForFailover(config, *std::move(state), past, now); !raised.ok())
     return raised;

@@ -70,10 +70,10 @@ absl::Status ReplayInMemory(MemberDisk::Contents contents, int64_t max_learners,
   if (facts.history == 0) facts.history = NewestHistoryIn(store);
   facts.members = MembersIn(store).members;
   facts.past.Add(facts.members);
-  facts.past.Add(SuccessionIn(store, facts.past.cluster_id));
   facts.past.Add(Past{.revision = facts.revision,
                       .term = store.applied().term,
                       .voters = std::ranges::count(facts.members, false, &Member::is_learner)});
+  facts.past.Add(SuccessionIn(store, facts.past.cluster_id));
   return store.damage().empty() ? status : absl::DataLossError(store.damage());
 }
 
@@ -90,7 +90,8 @@ void Past::Add(const Past& other) {
   }
   revision = std::max(revision, other.revision);
   term = std::max(term, other.term);
-  voters = std::max(voters, other.voters);
+  // With fewer than three voters, an earlier recovery may be unfinished.
+  if (voters < 3) voters = std::max(voters, other.voters);
 }
 
 void Past::Add(const Succession& succession) {
@@ -109,7 +110,7 @@ void Past::Add(const FailoverRecord& record) {
   }
   peer_urls.insert(record.successor_urls().begin(), record.successor_urls().end());
   histories.insert(record.standing().history());
-  voters = std::max(voters, record.voters());
+  Add(Past{.voters = record.voters()});
   Add(record.standing().succession());
 }
 

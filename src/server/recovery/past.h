@@ -20,7 +20,7 @@
 namespace kvd::server {
 
 struct Past {
-  // The union. The cluster ID stays if there is one.
+  // The union. The cluster ID stays if there is one, and so do three or more voters: add newer facts first.
   void Add(const Past& other);
   void Add(const Succession& succession);
   void Add(const FailoverRecord& record);
@@ -32,7 +32,7 @@ struct Past {
   std::set<std::string> peer_urls = {};  // of the members of both
   int64_t revision = 0;                  // the highest one
   uint64_t term = 0;                     // likewise
-  int64_t voters = 0;                    // likewise, as in Succession
+  int64_t voters = 0;                    // as in Succession
   uint64_t source_history = 0;           // of the backup that is restored; Add leaves it alone
 };
 

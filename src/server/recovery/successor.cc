@@ -87,6 +87,8 @@ Past PastOf(const Config& member, const Evidence& evidence) {
   }
   past.Add(Past{.cluster_id = Founders{InitialMembers(member).value_or(std::vector<Member>())}.cluster_id()});
   past.Add(PastInArchive(evidence.own_timelines, past.cluster_id));
+  // The cluster may have grown or shrunk since the recovery that the backup records.
+  past.voters = evidence.old_data.voters;
   // A store without a port has no member to stop, and cannot tell whether it is a copy of one that runs.
   if (past.peer_urls.empty()) past.histories.clear();
   return past;

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 
@@ -128,21 +129,24 @@ def commands(kvd):
         testing.step("the advised command works with odd and relative paths, for a member that is not listed")
 
 
-def bring_copies_back(kvctl, members, set_aside):
-    assert "copies" not in expect_status(kvctl, "The cluster is healthy").stdout
+def bring_copies_back(kvctl, members, set_aside, is_first_recovery=True):
+    assert ("copies" not in expect_status(kvctl, "The cluster is healthy").stdout) == is_first_recovery
     fail_over(kvctl, *members)
     for count, member in enumerate(members[1:], 1):
-        result = expect_status(kvctl, f"it has {count} of 3")
-        assert result.returncode == 1 and "set the old data aside" in result.stdout and ALL_BACK not in result.stdout, result
+        result = expect_status(kvctl, f"it has {count} of {len(members)}")
+        assert result.returncode == (1 if count < 3 else 0), result
+        assert "set the old data aside" in result.stdout and ALL_BACK not in result.stdout, result
         set_aside(member)
         member.start()
     expect_status(kvctl, ALL_BACK)
 
 
 def copies(kvd):
-    with Cluster(kvd, size=3, args=["--initial-cluster-state=auto"]) as cluster:
+    with Cluster(kvd, size=4, args=["--initial-cluster-state=auto"]) as cluster:
         kvctl = ["kvctl", "--endpoints", cluster.members[0].endpoint]
         bring_copies_back(kvctl, cluster.members, lambda member: os.rename(member.data_dir, member.data_dir + ".broken"))
+        remove(cluster, cluster.members[-1])
+        bring_copies_back(kvctl, cluster.members, lambda member: shutil.rmtree(member.data_dir), is_first_recovery=False)
         for member in cluster.members[1:]:
             remove(cluster, member)
         assert "copies" not in expect_status(kvctl, "The cluster is healthy").stdout

@@ -125,6 +125,22 @@ Evidence BackupOf(const Config& config) {
   return evidence;
 }
 
+TEST(PastOf, VotersOfAnEarlierRecovery_CountOnlyWhileFewerThanThreeAreBack) {
+  const auto awaited = [](int64_t in_old_data, int64_t at_earlier_recovery) {
+    const Succession earlier = SuccessionAfter({.voters = at_earlier_recovery}, 2, 100);
+    Evidence evidence;
+    evidence.is_own_archive = true;
+    evidence.source.past.Add(earlier);
+    evidence.old_data.voters = in_old_data;
+    if (in_old_data > 0) evidence.old_data.Add(earlier);
+    return PastOf(Config(), evidence).voters;
+  };
+  EXPECT_EQ(awaited(3, 5), 3);
+  EXPECT_EQ(awaited(5, 3), 5);
+  EXPECT_EQ(awaited(2, 5), 5);
+  EXPECT_EQ(awaited(0, 3), 0) << "the cluster may have grown since then";
+}
+
 TEST(PastOf, BackupOfAClusterThatHasGrown_KeepsTheIdOfItsFounders) {
   const Config founded = MemberOf("a=http://a:1,b=http://b:1");
   const Past past = PastOf(MemberOf("a=http://a:1,b=http://b:1,c=http://c:1"), BackupOf(founded));
