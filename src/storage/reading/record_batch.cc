@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "base/protobuf_wire.h"
+#include "storage/engine/rocks_engine.h"
 #include "storage/reading/stepping.h"
 #include "storage/store_impl.h"
 
@@ -13,7 +14,6 @@ namespace {
 
 // The engine holds a whole block for each small record of a lookup.
 constexpr size_t kMostGroupRecords = 64;
-constexpr size_t kMostGroupBytes = size_t{1} << 20;
 
 struct StoredAt {
   bool large;
@@ -46,16 +46,24 @@ void ReadRecords(Engine& engine, absl::Span<const KeyVersion> versions, bool kee
   order.reserve(versions.size());
   for (const KeyVersion& v : versions) order.push_back({v.large, v.revision(), order.size()});
   std::sort(order.begin(), order.end());
+  // RocksDB's MultiGet aborts on a blob file with a damaged header or a wrong length. A single read reports that.
+  const auto is_in_blob_file = [&](const StoredAt& at) {
+    return versions[at.position].record_bytes >= kSeparateValueBytes;
+  };
+  for (const StoredAt& at : order) {
+    if (!is_in_blob_file(at) || DamageProbe::Found()) continue;
+    const std::string key = RecordTableKey(versions[at.position]);
+    const auto take = [&](std::string_view record) { use(at.position, record); };
+    keep_cached ? engine.Get(key, take) : engine.GetOnce(key, take, nullptr);
+  }
+  std::erase_if(order, is_in_blob_file);
+
   std::unique_ptr<EngineIterator> history;
   std::vector<std::string> keys;
   for (absl::Span<const StoredAt> left = order; !left.empty() && !DamageProbe::Found();) {
     keys.clear();
-    for (size_t bytes = 0;
-         keys.size() < std::min(left.size(), kMostGroupRecords) && bytes < kMostGroupBytes;) {
-      const KeyVersion& version = versions[left[keys.size()].position];
-      keys.push_back(RecordTableKey(version));
-      bytes += version.record_bytes;
-    }
+    for (const StoredAt& at : left.subspan(0, kMostGroupRecords))
+      keys.push_back(RecordTableKey(versions[at.position]));
     if (IsDense(left.first(keys.size()))) {
       if (history == nullptr) {
         history = engine.NewIterator({.lower = keys[0],

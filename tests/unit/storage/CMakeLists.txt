@@ -25,7 +25,7 @@ kvd_test(storage_test
   LABELS unit threads)
 
 kvd_test(storage_checks_test
-  SOURCES block_cache_test.cc digest_test.cc history_pass_test.cc read_cost_test.cc rocks_manifest_test.cc
+  SOURCES block_cache_test.cc digest_test.cc history_pass_test.cc read_cost_test.cc record_batch_test.cc rocks_manifest_test.cc
     rocks_verify_test.cc rocks_writeback_test.cc storage_test_util.cc
   DEPS kvd_storage kvd_base
   LABELS unit threads)
