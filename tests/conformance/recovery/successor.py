@@ -225,6 +225,7 @@ def again(args):
     with cluster:
         member = cluster.members[0]
         backup = save(cluster)
+        await_archive(args, member, source)  # or its first base could be newer than the backup
 
         def seed(*words):
             return kvutl(args, *words, "--seed-cluster", f"--name={member.name}", f"--data-dir={member.data_dir}",
