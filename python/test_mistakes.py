@@ -203,6 +203,14 @@ class MistakeTest(unittest.TestCase):
         kvd.recover(self.directory / "backup", self.directory / "data")
         self.assertEqual({path.stat().st_uid for path in (self.directory / "data/member").rglob("*")}, {NOBODY})
 
+    def test_a_short_first_run_leaves_an_archive_that_restores(self):
+        archive = self.directory / "archive"
+        archive.mkdir()
+        with self.store(flags=[f"--backup-to={archive.as_uri()}"]) as store:
+            store["k"] = "v"
+        kvd.recover(archive.as_uri(), self.directory / "restored")
+        self.assertEqual(self.store("restored")["k"], b"v")
+
     def test_an_open_peer_port_is_warned_of(self):
         for host, warns in (("127.0.0.1", False), ("0.0.0.0", True)):
             port = free_url().rpartition(":")[2]

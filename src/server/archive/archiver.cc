@@ -114,8 +114,21 @@ void Archiver::WriteRest() {
   const std::optional<RecordedHash> hash = ReadyHash();
   absl::Status written = writing_->segments->Flush();
   if (written.ok() && hash) written = WriteHash(*hash);
+  if (written.ok()) written = MakeMissingBase();
   if (written.ok()) return;
   KVD_LOG(kWarn, "the archive misses the last entries", {"archive", target_.url()}, {"error", written});
+}
+
+// Segments alone restore nothing, and a program may never run until a base is due.
+absl::Status Archiver::MakeMissingBase() {
+  role_.AssertHeld();
+  if (found_ && !found_->own->timeline.bases.empty()) return absl::OkStatus();
+  const absl::StatusOr<Timeline> own = ReadTimeline(target_, writing_->segments->timeline());
+  if (!own.ok() || !own->bases.empty()) return own.status();
+  writing_->pumped_at = Now();  // WriteMeanwhile cancels the base after one mark_interval
+  const absl::Status made = MakeBase();
+  if (made.ok()) return made;
+  return {made.code(), base::StrCat("their timeline has no base yet: ", made.message())};
 }
 
 base::Nanos Archiver::age() const {

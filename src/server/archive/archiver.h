@@ -62,7 +62,8 @@ class Archiver {
   ~Archiver();
 
   void Start();
-  // Writes what has been applied so far, if this member leads. Blocks for at most `limit`.
+  // Writes what has been applied so far, if this member leads. That includes the first base, unless it takes
+  // longer than mark_interval. Blocks for at most `limit`.
   void Stop(base::Nanos limit);
 
   // How long ago the newest point in time was that the target can restore; since the start if none is known.
@@ -86,6 +87,7 @@ class Archiver {
   void Run();
   bool AwaitsHistory() const;
   void WriteRest();
+  absl::Status MakeMissingBase();
   // On `timer`: the executor may be blocked by the target.
   void WarnIfBehind();
   void TakeMarks();

@@ -50,14 +50,14 @@ absl::Status CheckArchiveBeforeFounding(const Config& config, archive::Target& t
   }
   if (!has_data) return absl::OkStatus();
   return UnlessSkipped(config, StartCheck::kArchive,
-                       absl::FailedPreconditionError(
-                           base::StrCat(config.data_dir, " has no data, but the archive ", target.url(),
-                                        " has the data of a cluster, so no empty cluster is founded. Start "
-                                        "the members that have data. If none has, "
-                                        "stop all members, and run ",
-                                        config.library.is_embedded ? "Member::Recover" : "`kvutl recover`",
-                                        " on one of them. A new cluster needs an empty --backup-to, unless "
-                                        "it is meant to share this one")));
+                       absl::FailedPreconditionError(base::StrCat(
+                           config.data_dir, " has no data, but the archive ", target.url(),
+                           " has the data of a cluster, so no empty cluster is founded. Start "
+                           "the members that have data. If none has, "
+                           "stop all members, and run ",
+                           config.library.is_embedded ? "Member::Recover (kvd.recover)" : "`kvutl recover`",
+                           " on one of them. A new cluster needs an empty --backup-to, unless "
+                           "it is meant to share this one")));
 }
 
 absl::Status CheckArchiveBeforeFounding(const Config& config, base::FileSystem& fs, uint64_t cluster_id,

@@ -253,6 +253,20 @@ TEST_F(ArchiverTest, Stop_WritesTheLastEntries) {
   member.archiver.Stop(base::Nanos(0));
   scheduler_.RunFor(seconds(1));
   EXPECT_EQ(RestorableRanges(Timelines().at(0)).back().last.index, 10);
+  EXPECT_EQ(member.log.images, 1);
+}
+
+TEST_F(ArchiverTest, Stop_RightAfterTheStart_WritesOnlyAMissingBase) {
+  for (const int run : {1, 2}) {
+    Member member(*this, static_cast<uint64_t>(run));
+    member.log.Write(5 * run);
+    member.archiver.Start();
+    member.archiver.Stop(base::Nanos(0));
+    scheduler_.RunFor(minutes(2));
+    ASSERT_THAT(Timelines(), SizeIs(1));
+    ASSERT_THAT(Timelines()[0].bases, SizeIs(1));
+    EXPECT_EQ(RestorableRanges(Timelines()[0]).at(0).last.index, 5 * run);
+  }
 }
 
 TEST_F(ArchiverTest, Retention_ClockJumpsAhead_KeepsTheFiles) {
