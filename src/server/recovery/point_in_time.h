@@ -19,7 +19,7 @@ inline absl::StatusOr<archive::WallTime> ParsePointInTime(const std::string& tex
     if (absl::ParseTime(format, text, &time, nullptr)) return absl::ToUnixMillis(time);
   }
   return absl::InvalidArgumentError(
-      base::StrCat("--to-time: \"", text, "\" is no time like 2026-12-17T04:00:30Z"));
+      base::StrCat("--to-time: \"", text, "\" is no time with a zone, like 2026-12-17T04:00:30Z"));
 }
 
 // Errors: kInvalidArgument.

@@ -67,10 +67,12 @@ def wrong_flags(scene):
     for says, *words in [("choose the keys", "--before-delete"),
                          ("choose the keys", "--prefix=a", "--namespace=b", "--before-delete"),
                          ("follows the flag: --prefix a/", "a/", "--prefix", "--before-delete"),
+                         ("follows the flag: --prefix a/", "a/", "--prefix", "--from", "backup.db"),
                          ("is empty", "--prefix=", "--before-delete"),
                          ("choose the state", "--prefix=a"),
                          ("exclude each other", "a", "--before-delete", "--to-revision=2"),
                          ("is no time", "a", "--to-time=yesterday"),
+                         ("with a zone", "a", "--to-time=2020-01-01T00:00:00"),
                          ("needs --from", "a", "--before-delete", "--other-cluster")]:
         scene.refuses(says, *words, code=128)
     scene.refuses("--to-time needs --from", "a", "--to-time=2020-01-01T00:00Z")
@@ -575,6 +577,8 @@ def several_bases(args):
             scene.refuses("encrypted", *words[:-1])
             testing.step("a deletion is found across bases")
 
+            keys.put("old", "before")
+            [written] = scene.json("history", "old", *source)
             first = os.listdir(archive)[0]
             member.stop()
             shutil.rmtree(member.data_dir)
@@ -588,6 +592,12 @@ def several_bases(args):
             scene.refuses("has no deletion", *words)
             scene.refuses("from before a restore", *words, f"--timeline={first}")
             scene.run("undo", *words, f"--timeline={first}", "--other-cluster", "--yes", says="created 2")
+            for point in (f"--to-time={written['time']}", f"--to-revision={written['revision']}"):
+                keys.put("old", "after")
+                scene.refuses("add --other-cluster", "old", point, *source)
+                scene.run("undo", "old", point, *source, "--other-cluster", "--overwrite", "--yes")
+                assert keys.values("old") == {"old": b"before"}
+            scene.refuses(f"--timeline {first}", "b/1", "--to-time=2020-01-01T00:00Z", *source)
             testing.step("the history before a restore is read only on request")
 
 

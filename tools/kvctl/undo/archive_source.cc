@@ -157,15 +157,17 @@ class ArchiveSource final : public Source {
     if (point.time || (context_.cluster && point.revision <= context_.cluster->revision())) {
       if (absl::Status listed = Await(is_reached); !listed.ok()) return listed;
     }
+    const auto has_begun = [&](const archive::Timeline& t) {
+      if (t.bases.empty()) return false;
+      return point.time ? t.bases.front().mark.time <= *point.time
+                        : t.bases.front().mark.revision <= point.revision;
+    };
+    archive::Wanted wanted{point.time, point.revision, "", WallNow()};
+    if (named_timeline_.empty() && has_others_ && std::ranges::none_of(timelines_, has_begun)) {
+      if (absl::Status chosen = ChooseEarlierTimeline(wanted); !chosen.ok()) return chosen;
+    }
     // The last timeline that has begun by then. The planner says why it does not have the point, if so.
-    const auto timeline =
-        std::find_if(timelines_.rbegin(), timelines_.rend() - 1, [&](const archive::Timeline& t) {
-          if (t.bases.empty()) return false;
-          return point.time ? t.bases.front().mark.time <= *point.time
-                            : t.bases.front().mark.revision <= point.revision;
-        });
-    const archive::Wanted wanted{point.time, point.revision, timeline->directory(),
-                                 archive::ToWallTime(base::SystemClock().Wall())};
+    wanted.timeline = std::find_if(timelines_.rbegin(), timelines_.rend() - 1, has_begun)->directory();
     const absl::StatusOr<archive::RecoveryPlan> plan = planner_->Plan(wanted);
     if (absl::IsNotFound(plan.status()) && has_others_) {
       return absl::NotFoundError(base::StrCat(
@@ -225,12 +227,24 @@ class ArchiveSource final : public Source {
            !timeline.IsOfOtherHistoryThan(context_.cluster->history());
   }
 
+  // The timeline that a restore would take. Later reads stay in it, because revisions can repeat in another one.
+  absl::Status ChooseEarlierTimeline(const archive::Wanted& wanted) {
+    const absl::StatusOr<archive::RecoveryPlan> plan = planner_->Plan(wanted);
+    if (!plan.ok()) {
+      return {plan.status().code(),
+              base::StrCat("the current history has no base that early, and ", plan.status().message())};
+    }
+    named_timeline_ = plan->directory;
+    return List();
+  }
+
   absl::Status OfOtherCluster(const std::vector<const archive::Timeline*>& offered) const {
-    return absl::FailedPreconditionError(base::StrCat(
-        description(), " is of another cluster, or from before a restore: this cluster has the ID ",
-        base::HexId(context_.cluster->id()), " and the history ",
-        archive::ShownHistory(context_.cluster->history()), ". To read it anyway, add --other-cluster and ",
-        archive::DescribeChoices(offered)));
+    return absl::FailedPreconditionError(
+        base::StrCat(description(),
+                     " is of another cluster, or from before a restore or failover: this cluster has the ID ",
+                     base::HexId(context_.cluster->id()), " and the history ",
+                     archive::ShownHistory(context_.cluster->history()),
+                     ". To read it anyway, add --other-cluster and ", archive::DescribeChoices(offered)));
   }
 
   // The revisions of different histories say nothing about each other.
@@ -313,7 +327,7 @@ class ArchiveSource final : public Source {
 
   const SourceContext& context_;
   const std::unique_ptr<archive::Target> target_;
-  const std::string named_timeline_;
+  std::string named_timeline_;
   std::unique_ptr<archive::RecoveryPlanner> planner_;
   std::vector<archive::Timeline> timelines_;  // ascending, of one history; not empty after List
   bool has_others_ = false;                   // the archive has further timelines

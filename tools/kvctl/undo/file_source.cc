@@ -92,9 +92,9 @@ class FileSource final : public Source {
     });
     if (!read.ok()) return read;
     const auto refusal = [&](const std::string& reason) {
-      return absl::FailedPreconditionError(
-          base::StrCat(description(), " is of another cluster, or from before a restore: ", reason,
-                       "; --other-cluster takes it anyway"));
+      return absl::FailedPreconditionError(base::StrCat(
+          description(), " is of another cluster, or from before a restore or failover: ", reason,
+          "; --other-cluster takes it anyway"));
     };
     if (history != 0 && cluster.history() != 0) {
       if (history == cluster.history()) return absl::OkStatus();

@@ -25,7 +25,7 @@ void SourceFlags::Define(FlagSet& flags) {
   archive_.Define(flags);
   flags.String("timeline", &timeline_, "the timeline of the archive, as `kvctl backup list` names it");
   flags.Bool("other-cluster", &other_cluster_,
-             "accept an archive or a backup file of another cluster, or from before a restore");
+             "accept an archive or a backup file of another cluster, or from before a restore or failover");
   flags.Bool("skip-hash-check", &skip_hash_check_,
              "accept an archive or a backup file whose hashes differ or are missing");
   flags.String("scratch-dir", &scratch_dir_, "directory for temporary files; $TMPDIR or /tmp if not set");

@@ -117,7 +117,7 @@ class UndoCommand final : public Command {
 
  private:
   Exit CheckFlags(const std::string& format, const std::vector<std::string>& args) {
-    if (args.size() == 1 && flags_->Changed("prefix")) {
+    if (!args.empty() && flags_->Changed("prefix")) {
       return Fail(
           kExitBadArgs,
           base::StrCat("choose the keys with KEY or with --prefix. Unlike in get and del, the prefix follows "
