@@ -119,6 +119,7 @@ def check_users(cluster, what):
             assert text in refused.stderr, refused.stderr
         assert not allowed(cluster, member, "ann:wrong")
         assert "user name is empty" in cluster.etcdctl("get", "a", endpoint=member, check=False).stderr
+        assert "add --user" in cluster.kvctl("status", endpoint=member, check=False).stderr
     testing.step(what)
 
 

@@ -30,8 +30,10 @@ Exit FindMembers(Client& client, ClusterFacts* facts) {
   etcdserverpb::MemberListResponse response;
   const Status status = client.Call(request, &response, Retry::kRead);
   if (!status.ok()) {
-    return Fail(kExitNoMember, "no endpoint says who the members are: " + ErrorText(status) +
-                                   "\nAre --endpoints right, and do members run there?");
+    const char* const advice = embed::ErrorOf(status) == Error::kUserEmpty
+                                   ? "\nAuthentication is on, so add --user."
+                                   : "\nAre --endpoints right, and do members run there?";
+    return Fail(kExitNoMember, "no endpoint says who the members are: " + ErrorText(status) + advice);
   }
   for (const etcdserverpb::Member& member : response.members()) {
     MemberFacts& known = facts->members.emplace_back();
