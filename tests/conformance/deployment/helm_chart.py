@@ -113,6 +113,18 @@ def check_refusals(scratch):
     testing.step("each value that cannot be honoured is named")
 
 
+def check_notes():
+    def notes(values):
+        done = run("helm", "install", "shop", CHART, "--dry-run=client", f"--set={values}")
+        assert done.returncode == 0, done.stderr
+        return done.stdout.rpartition("NOTES:")[2]
+
+    for name, source in (("backup", "url"), ("startFromArchive", "existingClaim"), ("startFromSnapshot", "existingClaim")):
+        assert f"{name}.enabled is false" in notes(f"{name}.{source}=s3://saved")
+    assert "enabled is false" not in notes("backup.enabled=true,backup.existingClaim=saved")
+    testing.step("the notes name a backup or a restore that is set but not enabled")
+
+
 def overlay(below, above):
     return {**below, **{key: overlay(below.get(key, {}), value) if isinstance(value, dict) else value
                         for key, value in above.items()}}
@@ -268,6 +280,7 @@ def main():
     with Scratch() as scratch:
         check_files(args.implementation.binary)
         check_refusals(scratch)
+        check_notes()
         check_parents(scratch)
         check_options(scratch)
         check_without_cluster(scratch)

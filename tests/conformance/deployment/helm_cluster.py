@@ -150,6 +150,7 @@ def keep_archive(release):
     put_and_verify(release, "key-archived")
     release.follow_page("Backups", 1)
     release.kubectl("delete", "job", "verify-now")
+    release.follow_page("Restore some keys")
     release.ctl("snapshot", "save", "/mnt/backup/saved.db")
     shutil.move(f"{archive}/saved.db", release.make_claim("saved"))
     release.step("the members write an archive, and the job verifies it")
