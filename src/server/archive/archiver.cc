@@ -114,21 +114,20 @@ void Archiver::WriteRest() {
   const std::optional<RecordedHash> hash = ReadyHash();
   absl::Status written = writing_->segments->Flush();
   if (written.ok() && hash) written = WriteHash(*hash);
-  if (written.ok()) written = MakeMissingBase();
-  if (written.ok()) return;
+  if (written.ok()) return MakeMissingBase();
   KVD_LOG(kWarn, "the archive misses the last entries", {"archive", target_.url()}, {"error", written});
 }
 
-// Segments alone restore nothing, and a program may never run until a base is due.
-absl::Status Archiver::MakeMissingBase() {
+// A short program may never run for long enough to reach Maintain.
+void Archiver::MakeMissingBase() {
   role_.AssertHeld();
-  if (found_ && !found_->own->timeline.bases.empty()) return absl::OkStatus();
-  const absl::StatusOr<Timeline> own = ReadTimeline(target_, writing_->segments->timeline());
-  if (!own.ok() || !own->bases.empty()) return own.status();
+  CheckNow();
+  if (!found_ || found_->own->problem.ok()) return;
   writing_->pumped_at = Now();  // WriteMeanwhile cancels the base after one mark_interval
   const absl::Status made = MakeBase();
-  if (made.ok()) return made;
-  return {made.code(), base::StrCat("their timeline has no base yet: ", made.message())};
+  if (made.ok()) return;
+  KVD_LOG(kWarn, "the archive cannot restore the newest state; run the member until it has written a base",
+          {"archive", target_.url()}, {"error", made});
 }
 
 base::Nanos Archiver::age() const {
@@ -210,7 +209,11 @@ void Archiver::TakeMarks() {
 
 void Archiver::Check() {
   role_.AssertHeld();
-  if (stopping_ || Now() < next_check_) return;
+  if (!stopping_ && Now() >= next_check_) CheckNow();
+}
+
+void Archiver::CheckNow() {
+  role_.AssertHeld();
   std::optional<ChainWatch::Written> written;
   if (writing_ != nullptr) {
     written = ChainWatch::Written{writing_->segments->timeline(), writing_->segments->archived(),

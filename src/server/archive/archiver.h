@@ -62,7 +62,7 @@ class Archiver {
   ~Archiver();
 
   void Start();
-  // Writes what has been applied so far, if this member leads. That includes the first base, unless it takes
+  // Writes what has been applied so far, if this member leads. That includes a missing base, unless it takes
   // longer than mark_interval. Blocks for at most `limit`.
   void Stop(base::Nanos limit);
 
@@ -87,13 +87,14 @@ class Archiver {
   void Run();
   bool AwaitsHistory() const;
   void WriteRest();
-  absl::Status MakeMissingBase();
+  void MakeMissingBase();
   // On `timer`: the executor may be blocked by the target.
   void WarnIfBehind();
   void TakeMarks();
 
   // Checks the chain if that is due, and derives the numbers from it.
   void Check();
+  void CheckNow();
   void CheckAllNames();
   void CountBreak();
   void Follow();

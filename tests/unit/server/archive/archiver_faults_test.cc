@@ -125,6 +125,24 @@ TEST_P(ArchiveLossTest, Restore_Fails_UntilTheLeaderHasWrittenOneNewBase) {
   }
 }
 
+TEST_P(ArchiveLossTest, ThatALeaderCouldNotRepair_IsRepairedByTheNextOneThatStopsAtOnce) {
+  Member first(*this, 1), next(*this, 2);
+  first.archiver.Start();
+  Work({&first, &next}, 100);
+  first.log.while_reading = [&first, this] {
+    first.log.leads = false;
+    RefuseWrites(true);
+  };
+  Lose();
+  Work({&first, &next}, 100);
+  ASSERT_FALSE(Restore().ok());
+  RefuseWrites(false);
+  next.archiver.Start();
+  next.archiver.Stop(base::Nanos(0));
+  scheduler_.RunFor(seconds(1));
+  EXPECT_EQ(Restore().value_or(0), 200) << Refusal();
+}
+
 TEST_P(ArchiveLossTest, WithoutWrites_IsRepairedToo) {
   Member leader(*this, 1);
   leader.archiver.Start();
