@@ -590,6 +590,7 @@ def several_bases(args):
             member.wait_healthy()
             await_base()
             scene.refuses("has no deletion", *words)
+            scene.run("history", "old", *source, says="--other-cluster and --timeline")
             scene.refuses("from before a restore", *words, f"--timeline={first}")
             scene.run("undo", *words, f"--timeline={first}", "--other-cluster", "--yes", says="created 2")
             for point in (f"--to-time={written['time']}", f"--to-revision={written['revision']}"):

@@ -141,6 +141,10 @@ class ArchiveSource final : public Source {
     for (const archive::Timeline* timeline : chosen)
       timelines_.emplace_back(*timeline).Exclude(timeline->unreadable);
     has_others_ = timelines_.size() < all->size();
+    has_earlier_ = std::any_of(all->begin(), std::ranges::find(*all, chosen.front()),
+                               [&](const archive::Timeline* timeline) {
+                                 return timeline->name.cluster_id == chosen.front()->name.cluster_id;
+                               });
     follows_cluster_ = IsOwn(timelines_.back()) && (named_timeline_.empty() || !timelines_.back().next);
     return absl::OkStatus();
   }
@@ -183,6 +187,11 @@ class ArchiveSource final : public Source {
     const absl::Status listed =
         Await([&](const archive::Mark& end) { return end.revision >= context_.cluster->revision(); });
     if (!listed.ok()) return listed;
+    if (has_earlier_ && named_timeline_.empty()) {
+      context_.err
+          << "Warning: changes from before the last restore or failover are left out. To read them, add "
+             "--other-cluster and --timeline, with a name from `kvctl backup list`\n";
+    }
     std::vector<int64_t> parts;
     for (const archive::Timeline& timeline : timelines_) {
       for (archive::RecoveryPlan& plan : archive::PlanEveryBase(timeline)) {
@@ -331,6 +340,7 @@ class ArchiveSource final : public Source {
   std::unique_ptr<archive::RecoveryPlanner> planner_;
   std::vector<archive::Timeline> timelines_;  // ascending, of one history; not empty after List
   bool has_others_ = false;                   // the archive has further timelines
+  bool has_earlier_ = false;                  // some of them are of an earlier history with this cluster ID
   bool follows_cluster_ = false;              // the running cluster continues the last timeline
   std::vector<archive::RecoveryPlan> plans_;  // the parts
   std::unique_ptr<Source> present_;           // the part behind them; may be null
