@@ -148,7 +148,8 @@ def keep_archive(release):
     release.follow_page("Backups")
     release.await_members(3)
     put_and_verify(release, "key-archived")
-    release.follow_page("Backups", 1)
+    for _ in range(2):
+        release.follow_page("Backups", 1)
     release.kubectl("delete", "job", "verify-now")
     release.follow_page("Restore some keys")
     release.ctl("snapshot", "save", "/mnt/backup/saved.db")
