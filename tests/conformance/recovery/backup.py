@@ -194,7 +194,7 @@ def bad_requests(archive, directory, known):
     archive.refuses(new, "is before the archive begins", "--to-time", "2020-01-01T00:00Z")
     archive.refuses(new, "its oldest revision is restored with", "--to-time", "2020-01-01T00:00Z")
     archive.refuses(new, "nothing at 2099", "--to-time", "2099-01-01T00:00Z")
-    archive.refuses(new, "no time like", "--to-time", "yesterday")
+    archive.refuses(new, "no time with a zone, like", "--to-time", "yesterday")
     archive.refuses(new, "does not have revision|ends at revision", "--to-revision", "123456789", "--timeline", known["timeline"])
     archive.refuses(new, "exclude each other", "--to-revision", "5", "--to-time", "2099-01-01T00:00Z")
     archive.refuses(new, "there is no timeline", "--timeline", "x")
