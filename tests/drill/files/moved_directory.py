@@ -24,6 +24,15 @@ def contents(directory):
     return {path.relative_to(directory): path.is_file() and zlib.crc32(path.read_bytes()) for path in directory.rglob("*")}
 
 
+def delete_in_use(directory):
+    """The store may create a file after a directory was listed, and rmtree() then leaves that directory."""
+    def is_deleted():
+        shutil.rmtree(directory, ignore_errors=True)
+        return not directory.exists()
+
+    wait_until(f"{directory} is deleted", is_deleted, PATIENCE)
+
+
 def error_of(call):
     try:
         call()
@@ -79,7 +88,7 @@ def shared_store_deleted(work):
     """The next process in line must not found an empty store."""
     with kvd.Store(work, shared=True, timeout=PATIENCE) as first, kvd.Store(work, shared=True, timeout=PATIENCE) as second:
         second["k"] = "v"
-        shutil.rmtree(work / "member")
+        delete_in_use(work / "member")
         first.close()
         await_refusal(second)
     assert not (work / "member").exists()
@@ -103,7 +112,7 @@ def library_deleted(work):
     data = work / "data"
     with kvd.Store(data, timeout=PATIENCE) as store:
         store["k"] = "v"
-        shutil.rmtree(data)
+        delete_in_use(data)
         await_refusal(store)
         store.snapshot(work / "backup.db")
     kvd.restore(work / "backup.db", data)
@@ -125,7 +134,7 @@ def server_deleted(args):
         member, = cluster.members
         data, backup = pathlib.Path(member.data_dir), os.path.join(cluster.directory, "backup.db")
         cluster.kvctl("put", "k", "v")
-        shutil.rmtree(data)
+        delete_in_use(data)
         await_unhealthy(cluster, member)
         assert cluster.etcdctl("--command-timeout=1s", "put", "k", "lost", check=False).returncode != 0
         cluster.kvctl("snapshot", "save", backup)
