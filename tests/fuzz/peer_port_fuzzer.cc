@@ -77,6 +77,7 @@ class World {
       respond(std::move(response));
     });
     auto port = transport_->ListenPeer("127.0.0.1", 0);
+    transport_->Accept();
     Must(port.ok());
     port_ = *port;
     // A peer that does not answer, so that requests for its streams are accepted.

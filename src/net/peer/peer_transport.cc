@@ -45,8 +45,7 @@ class PeerListener final : public PeerConnection {
         file_(std::move(file)) {}
 
   void Start() {
-    core_->Track(shared_from_this());
-    Accept();
+    if (!closed_) Accept();
   }
   void Close(const absl::Status&) override {
     if (std::exchange(closed_, true)) return;
@@ -131,8 +130,20 @@ struct PeerTransport::Impl {
     if (!ticks.exchange(true)) core->thread.Post([ticking = core] { ticking->StartTicking(); });
   }
 
+  // Stop closes the listener even if it has never accepted.
+  template <typename Protocol>
+  void Add(const std::shared_ptr<PeerListener<Protocol>>& listener) {
+    core->thread.Post([listener, owner = core] {
+      if (owner->running()) owner->Track(listener);
+    });
+    listener_starts.emplace_back([weak = std::weak_ptr(listener)] {
+      if (const auto tracked = weak.lock()) tracked->Start();
+    });
+  }
+
   const std::shared_ptr<PeerCore> core;
   std::atomic<bool> ticks{false};
+  std::vector<absl::AnyInvocable<void()>> listener_starts;  // until Accept
 };
 
 PeerTransport::PeerTransport(IoThread& thread, base::Clock& clock, PeerTransportOptions options,
@@ -159,9 +170,7 @@ absl::StatusOr<uint16_t> PeerTransport::ListenPeer(std::string_view host, uint16
   error_code ec;
   uint16_t bound = acceptor.local_endpoint(ec).port();
   auto listener = std::make_shared<PeerListener<tcp>>(impl_->core, std::move(acceptor), std::move(tls));
-  core.thread.Post([listener, core = impl_->core] {
-    if (core->running()) listener->Start();
-  });
+  impl_->Add(listener);
   return bound;
 }
 
@@ -182,10 +191,12 @@ absl::Status PeerTransport::ListenUnix(const std::string& path, std::shared_ptr<
   if (ec) return absl::UnavailableError(base::StrCat("listen unix ", path, ": ", ec.message()));
   auto listener = std::make_shared<PeerListener<Protocol>>(impl_->core, std::move(acceptor), std::move(tls),
                                                            SocketFile(path));
-  core.thread.Post([listener, core = impl_->core] {
-    if (core->running()) listener->Start();
-  });
+  impl_->Add(listener);
   return absl::OkStatus();
+}
+
+void PeerTransport::Accept() {
+  for (auto& start : std::exchange(impl_->listener_starts, {})) impl_->core->thread.Post(std::move(start));
 }
 
 void PeerTransport::AddPeer(uint64_t id, std::vector<std::string> urls) {

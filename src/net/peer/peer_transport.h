@@ -213,6 +213,9 @@ class PeerTransport {
                                       std::shared_ptr<const TlsContext> tls = nullptr);
   // Listens on a Unix domain socket, and replaces an existing file at `path`.
   absl::Status ListenUnix(const std::string& path, std::shared_ptr<const TlsContext> tls = nullptr);
+  // Serves the addresses that were bound so far. Until then their connections wait in the backlog. To be called on the
+  // thread that has bound them.
+  void Accept();
 
   // Connects to a peer. The URLs are tried in turn. Does nothing if the peer was added before.
   void AddPeer(uint64_t id, std::vector<std::string> urls);

@@ -99,9 +99,7 @@ absl::Status ClientPorts::Listen(std::shared_ptr<const net::TlsContext> tls) {
   absl::Status status = ListenOn(door_, config_.listen_client_urls, {.http = !separate_http, .tls = tls});
   if (status.ok()) status = ListenOn(door_, config_.listen_client_http_urls, {.grpc = false, .tls = tls});
   if (status.ok()) status = ListenOn(metrics_door_, config_.listen_metrics_urls, {.grpc = false, .tls = tls});
-  if (!status.ok()) return status;
-  metrics_door_.Start();
-  return absl::OkStatus();
+  return status;
 }
 
 absl::Status ClientPorts::OpenAuditLog(base::Executor& writer) {

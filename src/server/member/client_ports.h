@@ -41,9 +41,11 @@ class ClientPorts {
               Gate& gate, const net::AppendStats& appends, base::MetricRegistry& metrics,
               MemberThreads& threads);
 
-  // Binds all URLs, and serves those of --listen-metrics-urls at once. `tls`: for secure URLs. Errors: those
-  // of net::FrontDoor::Listen, with the URL.
+  // Binds all URLs. To be called before the node starts. `tls`: for secure URLs. Errors: those of
+  // net::FrontDoor::Listen, with the URL.
   absl::Status Listen(std::shared_ptr<const net::TlsContext> tls);
+  // Serves --listen-metrics-urls. The other URLs open with the first change of the gate's phase.
+  void ServeMetrics() { metrics_door_.Start(); }
   // Starts the audit log, which writes its file on `writer`. To be called before the node starts, and only if
   // --audit-log is set. Errors: kInvalidArgument if the file cannot be opened.
   absl::Status OpenAuditLog(base::Executor& writer);

@@ -320,6 +320,9 @@ absl::Status MemberServer::Impl::Start() {
   if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
   if (!config.library.has_ports) node->lessor().Resume(ReadLeaseEnds(fs, config.MemberDir(), last_term));
   node->Start();
+  // No port is served earlier: a message of the leader would make the node run before its start has finished.
+  peers->Accept();
+  clients->ServeMetrics();
   if (backup != nullptr) backup->Start();
   compactors = StartAutomaticCompaction(*gate, threads.periodic(),
                                         {.keep_time = config.auto_compaction_period,

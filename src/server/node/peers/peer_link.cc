@@ -269,6 +269,9 @@ absl::Status PeerLink::ListenUnix(const std::string& path, bool secure) {
 absl::StatusOr<uint16_t> PeerLink::Listen(std::string_view host, uint16_t port, bool secure) {
   return impl_->Listen(host, port, secure);
 }
+void PeerLink::Accept() {
+  impl_->transport().Accept();
+}
 void PeerLink::Stop() {
   impl_->transport().Stop();
 }

@@ -47,7 +47,7 @@ class PeerLink final : public PeerNetwork {
     std::shared_ptr<net::Routes> routes;  // null: connect directly
   };
 
-  // `receiver` returns the node, which is made after the link. It is called only once the link listens or has
+  // `receiver` returns the node, which is made after the link. It is called only once the link accepts or has
   // peers.
   PeerLink(const Options& options, net::IoThread& io, base::Executor& files,
            std::function<PeerReceiver&()> receiver);
@@ -55,6 +55,8 @@ class PeerLink final : public PeerNetwork {
 
   absl::StatusOr<uint16_t> Listen(std::string_view host, uint16_t port, bool secure = false);
   absl::Status ListenUnix(const std::string& path, bool secure = false);
+  // Serves the addresses that Listen and ListenUnix have bound.
+  void Accept();
   void Stop();
 
   void Send(std::vector<raft::Message> messages) override;

@@ -324,6 +324,7 @@ TEST_F(EtcdInterop, JoinsEtcdCluster_GetsSnapshotThenAppends) {
   PeerTransport real(threads.thread(0), base::SystemClock(), options, follower);
   transport = &real;
   ASSERT_TRUE(real.ListenPeer("127.0.0.1", port).ok());
+  real.Accept();
   real.AddPeer(etcd_id_, {etcd_->peer_url()});
 
   EXPECT_TRUE(Eventually([&] {

@@ -99,6 +99,7 @@ TEST(PeerTransport, UnixSockets_MessagesArrive) {
     paths.push_back(directory + "/kvd-peer-" + std::to_string(getpid()) + "-" + std::to_string(id));
     peers.push_back(std::make_unique<TestPeer>(id));
     ASSERT_TRUE(peers.back()->transport->ListenUnix(paths.back()).ok());
+    peers.back()->transport->Accept();
   }
   peers[0]->transport->AddPeer(2, {"unix://" + paths[1]});
   peers[1]->transport->AddPeer(1, {"unix://" + paths[0]});

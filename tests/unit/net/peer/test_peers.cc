@@ -95,6 +95,7 @@ TestPeer::TestPeer(uint64_t member_id, const std::function<void(PeerTransportOpt
   secure = options.tls != nullptr;
   transport = std::make_unique<PeerTransport>(threads->thread(0), base::SystemClock(), options, handler);
   absl::StatusOr<uint16_t> bound = transport->ListenPeer("127.0.0.1", want_port, options.tls);
+  transport->Accept();
   KVD_CHECK(bound.ok(), "a test's port must be free");
   port = *bound;
 }
