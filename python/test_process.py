@@ -42,6 +42,29 @@ class ProcessTest(unittest.TestCase):
             """, *(free_url() for _ in range(3)))
         self.assertEqual(done.stdout, "interrupted\n" * 6 + "the watch goes on\n")
 
+    def test_close_leaves_a_call_alone_that_another_thread_frees(self):
+        done = run("""
+            import threading
+            from kvd._library import lib
+            store, free, cancel = kvd.Store(), lib.kvd_call_free, lib.kvd_call_cancel
+            closer = threading.Thread(target=store.close)
+
+            def free_slowly(call):
+                lib.kvd_call_free, lib.kvd_call_cancel = free, lambda _: print("used while it is freed")
+                closer.start()
+                closer.join(0.2)
+                print("close waits:", closer.is_alive())
+                lib.kvd_call_cancel = cancel
+                free(call)
+
+            lib.kvd_call_free = free_slowly
+            try:
+                store.acquire("door")
+            except kvd.ClosedError:
+                closer.join()
+            """)
+        self.assertEqual(done.stdout, "close waits: True\n")
+
     def test_a_child_does_not_keep_the_directory(self):
         run("""
             import tempfile

@@ -65,6 +65,7 @@ class Connection:
         self._closing = threading.RLock()
         self._children: weakref.WeakSet[Child] = weakref.WeakSet()
         self._queued: weakref.WeakSet[Handle] = weakref.WeakSet()  # the calls that wait for a lock or an election
+        self._cancellable: weakref.WeakSet[Handle] = weakref.WeakSet()  # views of those that are not being freed
         _process.close_at_exit(self)
 
     @property
@@ -104,6 +105,8 @@ class Connection:
                         lambda pointer: Made(self, Handle(pointer, free), detail), getattr(lib, f"kvd_take_{kind}"))
             if kind == "claim":
                 self._queued.add(call.handle)
+                call.handle = call.handle.view()
+                self._cancellable.add(call.handle)
         return call
 
     def adopt(self, child: Child, keep: bool) -> None:
@@ -127,7 +130,7 @@ class Connection:
         """A key that stays in the queue of a lock blocks it for a TTL. Only its own thread or task may wait for such a call."""
         while self._queued and time.monotonic() < deadline:
             with self._lock:
-                list(map(lib.kvd_call_cancel, self._queued))
+                list(map(lib.kvd_call_cancel, self._cancellable))
             time.sleep(0.005)
 
     def close(self) -> None:

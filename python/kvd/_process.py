@@ -31,6 +31,10 @@ class Handle:
         self._free = free
         self._owner = owner
 
+    def view(self) -> Handle:
+        """For use through a weak reference. One to this handle still returns it while another thread runs __del__."""
+        return Handle(self._as_parameter_, None, self)
+
     def __del__(self) -> None:
         if self.frees and self._free is not None:
             self._free(self._as_parameter_)
