@@ -641,9 +641,14 @@ raft::Index RaftDriver::Unneeded(base::Nanos now) const {
 // Entries stay in memory until they are applied, and a leader can send gigabytes of old ones faster than that. It
 // repeats a dropped append. A member that applies nothing takes all, because the quorum may need it, and leaves them on
 // disk.
-bool RaftDriver::OutrunsApplier(const raft::Message& append) const {
-  return append.commit > append.index + append.entries.size() && log_->bytes() > 2 * options_.max_log_bytes &&
-         core_->commit() > reported_applied_ && last_tick_ - applied_at_ < options_.request_timeout / 2;
+//
+// The appends after a dropped one are dropped too. The core would reject them, and the leader would send everything
+// again at once.
+bool RaftDriver::OutrunsApplier(const raft::Message& append) {
+  drops_appends_ = (drops_appends_ || append.commit > append.index + append.entries.size()) &&
+                   log_->bytes() > 2 * options_.max_log_bytes && core_->commit() > reported_applied_ &&
+                   last_tick_ - applied_at_ < options_.request_timeout / 2;
+  return drops_appends_;
 }
 
 // The core reads them back when the applier goes on. A change of the membership stays in memory, and so does what

@@ -246,7 +246,7 @@ class RaftDriver {
   void NoteLateHeartbeat(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   // The last index up to which neither another member nor the archive needs the log.
   raft::Index Unneeded(base::Nanos now) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
-  bool OutrunsApplier(const raft::Message& append) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  bool OutrunsApplier(const raft::Message& append) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
 
   const Options options_;
   base::Executor& consensus_;
@@ -280,6 +280,7 @@ class RaftDriver {
   base::Nanos applied_at_ ABSL_GUARDED_BY(consensus_role_){
       0};  // the last tick that found more entries applied
   raft::Index applied_at_tick_ ABSL_GUARDED_BY(consensus_role_) = 0;
+  bool drops_appends_ ABSL_GUARDED_BY(consensus_role_) = false;
   std::shared_ptr<const raft::Snapshot> replacement_ ABSL_GUARDED_BY(consensus_role_);  // of ReplaceState
   base::Nanos next_refusal_log_ ABSL_GUARDED_BY(consensus_role_){0};
   base::Nanos next_heartbeat_log_ ABSL_GUARDED_BY(consensus_role_){0};
