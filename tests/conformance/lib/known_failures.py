@@ -22,6 +22,8 @@ KNOWN = [
      "it reaches the quorum over its own connections and stays healthy.", "TestHTTPHealthHandler"),
     ("e2e", "Depends on timing. The test removes the data directory without waiting for the member to exit, while kvd flushes "
      "its database.", "TestEtcdUnixPeers"),
+    ("e2e", "Depends on timing. The test deletes the data directory of a removed member that still runs, and expects its exit "
+     "within a second. RocksDB pauses for a second when the last flush fails.", "TestReproduce20340"),
 ]
 
 
