@@ -36,10 +36,16 @@ def installed_libraries(system: pathlib.Path) -> dict[str, str]:
     return {name: versions[name] for name in sorted(reached)}
 
 
-def offered_versions(names: set[str]) -> dict[str, str]:
+def architectures_of(system: pathlib.Path) -> set[str]:
+    return set(output("dpkg-query", f"--admindir={system / 'var/lib/dpkg'}", "--show", "--showformat=${Architecture}\n").split())
+
+
+def offered_versions(names: set[str], architectures: set[str]) -> dict[str, str]:
     with tempfile.TemporaryDirectory() as lists:
         # Without dpkg's status, because apt would offer the installed version of a package that no source has.
         options = [f"-oDir::State::lists={lists}", "-oDir::State::status=/dev/null", f"-oDir::Cache={lists}"]
+        # Some libraries exist only for the target of a cross compiler.
+        options.append(f"-oAPT::Architectures={','.join(sorted(architectures - {'all'}))}")
         pathlib.Path(lists).chmod(0o755)  # apt downloads as a user of its own
         output("apt-get", *options, "update", "--error-on=any")
         records = output("apt-cache", *options, "show", "--no-all-versions", *names)
@@ -58,7 +64,8 @@ def main() -> None:
     parser.add_argument("systems", nargs="*", type=pathlib.Path, metavar="ROOT_DIR",
                         default=[host, *(mark.parent for mark in ROOT.glob("build/cross/*/installed"))])
     systems = {system: installed_libraries(system) for system in parser.parse_args().systems}
-    offered = offered_versions({name for libraries in systems.values() for name in libraries})
+    offered = offered_versions({name for libraries in systems.values() for name in libraries},
+                               {architecture for system in systems for architecture in architectures_of(system)})
     failed = False
     for system, libraries in systems.items():
         outdated = [name for name in libraries if name not in offered or not is_current(libraries[name], offered[name])]

@@ -10,18 +10,21 @@ PACKAGES = {"libssl-dev": "Section: libdevel\nDepends: tool, libssl3 (>= 1)", "l
             "libother": "Section: libs", "tool": "Section: utils"}
 
 
-def records(versions, field):
-    return "".join(f"Package: {name}\n{field}\nArchitecture: all\nVersion: {version}\nMaintainer: test\nDescription: test\n"
+def records(versions, fields):
+    return "".join(f"Package: {name}\n{fields}\nVersion: {version}\nMaintainer: test\nDescription: test\n"
                    f"{PACKAGES[name]}\n\n" for name, version in {**dict.fromkeys(PACKAGES, "1-9"), **versions}.items() if version)
 
 
 class LibraryUpdates(unittest.TestCase):
-    def check(self, code, text, sources=("source",), **offered):
+    def check(self, code, text, sources=("source",), architecture="all", **offered):
         top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        files = {"var/lib/dpkg/status": records({}, "Status: install ok installed"),
-                 "source/Packages": records(offered, "Filename: none.deb"),
-                 "sources.list": "".join(f"deb [trusted=yes] file:{top}/{source} ./\n" for source in sources),
-                 "config": f'Dir::Etc "{top}";\n'}
+        files = {"var/lib/dpkg/status": records({}, f"Architecture: {architecture}\nStatus: install ok installed"),
+                 "source/dists/test/main/binary-amd64/Packages": "",
+                 "source/dists/test/main/binary-all/Packages": "",
+                 f"source/dists/test/main/binary-{architecture}/Packages":
+                     records(offered, f"Architecture: {architecture}\nFilename: none.deb"),
+                 "sources.list": "".join(f"deb [trusted=yes] file:{top}/{source} test main\n" for source in sources),
+                 "config": f'Dir::Etc "{top}";\nAPT::Architecture "amd64";\nAPT::Architectures "amd64";\n'}
         for name, content in files.items():
             (top / name).parent.mkdir(parents=True, exist_ok=True)
             (top / name).write_text(content)
@@ -35,6 +38,10 @@ class LibraryUpdates(unittest.TestCase):
 
     def test_update_of_a_dependency_fails(self):
         self.check(1, "libssl3 1-9: apt's sources have 1-10", libssl3="1-10")
+
+    def test_libraries_of_another_architecture_are_checked(self):
+        self.check(0, "2 of 2", architecture="arm64")
+        self.check(1, "apt's sources have 1-10", architecture="arm64", libssl3="1-10")
 
     def test_library_without_a_source_fails(self):
         self.check(1, "have no version", libssl3=None)
