@@ -49,12 +49,17 @@ test-all:
 release-check:
 	$(MAKE) test-all PARTS=release
 
+# The programs name the commit at which CMake last ran, and published results repeat it.
+.PHONY: name-commit
+name-commit: $(BUILD)/build.ninja
+	cmake $(BUILD) > /dev/null
+
 # Each step of a release that has not passed on this version. CONTRIBUTING.md has the procedure.
-release:
+release: name-commit
 	$(MAKE) test-all STEP_FLAGS=--missing
 
 # The test suites of etcd and Kubernetes, and etcd's robustness checker, on kvd. Needs root. Writes docs/compatibility.md.
-proof: $(BUILD)/build.ninja
+proof: name-commit
 	cmake --build $(BUILD) -j $(JOBS) --target kvd
 	scripts/install-deps.sh test
 	/usr/bin/python3 tests/conformance/compatibility/proof.py all --bin-dir $(BUILD)/bin --work-dir $(BUILD)/tests/conformance
