@@ -36,6 +36,18 @@ SIMULATIONS = {
     "operator_read_replicas": ["--seeds=3000", "--operator", "--read-replicas"],
     "sickness": ["--seeds=10000", "--sickness"],
 }
+# The flags of bench/cluster/run.py for each scenario that the README or the manual relies on.
+BENCHMARKS = {
+    "kubernetes": ["--rounds=3", "--seconds=60", "--fixed-rate-seconds=45"],
+    "control-plane": ["--rounds=3", "--seconds=90"],
+    "idle": ["--rounds=3"],
+    "million": ["--rounds=3"],
+    "distance": ["--rounds=1", "--scale=0.5"],
+    # These write many gigabytes, after which a virtual disk can be slow for a while.
+    "lifecycle-growth": ["--rounds=1"],
+    "hyperscale": ["--rounds=1"],
+    "large": ["--rounds=1"],
+}
 
 
 class Step(NamedTuple):
@@ -70,9 +82,9 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
     def tests(part: str, name: str, *selection: str) -> Step:
         return Step(part, name, ["scripts/run-tests.sh", str(build), *selection])
 
-    def benchmark(scenario: str, *duration: str) -> Step:
+    def benchmark(scenario: str, flags: list[str]) -> Step:
         out = records / f"bench_{scenario}"
-        measure = ["bench/cluster/run.py", f"--scenarios={scenario}", "--rounds=3", *duration, "--resume", f"--out={out}",
+        measure = ["bench/cluster/run.py", f"--scenarios={scenario}", *flags, "--resume", f"--out={out}",
                    f"--bin-dir={build / 'bin'}"]
         publish = ["bench/cluster/publish.py", f"--from={out}"]
         return Step("bench", out.name, ["sh", "-c", f"{shlex.join(measure)} && {shlex.join(publish)}"])
@@ -92,8 +104,7 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),
         *(step for step in long_tests if step.part == "release"),
         Step("proof", "proof", proof),
-        benchmark("kubernetes", "--seconds=60", "--fixed-rate-seconds=45"),
-        benchmark("control-plane", "--seconds=90"),
+        *(benchmark(scenario, flags) for scenario, flags in BENCHMARKS.items()),
     ]
 
 

@@ -3,15 +3,18 @@
 
   publish.py [--from DIRECTORY] [SCENARIO...]    default: all scenarios in build/bench
 
-Each of these scenarios replaces its section of bench/results/table.md. The other sections stay, with the version on
-which they were measured. "kubernetes" and "control-plane" also replace their tables
-in README.md.
+Each of these scenarios replaces its section of bench/results/table.md. Sections of another version of kvd are removed.
+"kubernetes" and "control-plane" also replace their tables in README.md.
+
+The results must be of today's sources. A commit after a release still reports the release's version, so its results are
+refused until the version is raised.
 """
 import argparse
 import os
 import pathlib
 import re
 import statistics
+import subprocess
 import sys
 import textwrap
 from typing import Any
@@ -20,6 +23,9 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import report
 from scenarios import SCENARIOS
 from session import Failed
+
+# isort: split
+from lib import kvd_releases
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 Results = dict[str, dict[str, Any]]
@@ -73,17 +79,36 @@ def with_headlines(readme: str, results: Results) -> str:
     return readme
 
 
-def publish(results: Results, root: pathlib.Path) -> None:
-    """Checks all results before it writes a file."""
+def has_sources_of(root: pathlib.Path, commit: str) -> bool:
+    """Whether the product's files in `root` are those of the commit. False if git does not know the commit."""
+    compare = ["git", "diff", "--quiet", commit, "--", "src", "include", "proto"]
+    return subprocess.run(compare, cwd=root, stderr=subprocess.DEVNULL, check=False).returncode == 0
+
+
+def check_label(result: dict[str, Any], root: pathlib.Path, releases: dict[str, str]) -> None:
+    name, version = result["scenario"], result["versions"]["kvd"].removeprefix("kvd ")
+    if not has_sources_of(root, result["commit"]):
+        raise Failed(f"{name} was measured on {result['commit']}, whose sources are not today's; commit, and measure it again")
+    if version in releases and not has_sources_of(root, releases[version]):
+        raise Failed(f"{name} would be labelled kvd {version}, but the sources are not those of the release {version}; "
+                     "raise the version, and measure it again")
+
+
+def publish(results: Results, root: pathlib.Path, releases: dict[str, str]) -> None:
+    """Checks all results before it writes a file. `releases`: the commit of each released version."""
     for name, result in results.items():
         if name not in SCENARIOS:
             raise Failed(f"there is no scenario {name}")
         for system in {"kvd", "etcd"} & set(SCENARIOS[name].systems):
             if not any(set(one.get(system, {})) - {"machine"} for one in result["rounds"]):
                 raise Failed(f"{name} has no figures of {system}; measure it again, or name the other scenarios")
+        check_label(result, root, releases)
     readme = with_headlines((root / "README.md").read_text(), results)
     directory = root / "bench" / "results"
-    report.write(directory, results, sections_of((directory / "table.md").read_text()))
+    versions = {result["versions"]["kvd"] for result in results.values()}
+    kept = {name: text for name, text in sections_of((directory / "table.md").read_text()).items()
+            if re.split("[,;]", report.measured_on(text))[0] in versions}
+    report.write(directory, results, kept)
     (root / "README.md").write_text(readme)
 
 
@@ -97,7 +122,7 @@ def main() -> None:
     if missing or not results:
         raise Failed(f"{args.source} has no results of {', '.join(missing) or 'any scenario'}; `make bench` writes them")
     chosen = {name: results[name] for name in args.scenarios or results}
-    publish(chosen, ROOT)
+    publish(chosen, ROOT, kvd_releases.COMMITS)
     for name, result in chosen.items():
         print(f"published {name}: commit {result['commit']}, {report.extent(result)}")
 

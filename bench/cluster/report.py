@@ -21,8 +21,8 @@ PREAMBLE = """\
 
 Each figure is the median [least–greatest] of the rounds. **behind** marks a figure of kvd that is worse than etcd's.
 Memory and bytes are compared only at equal rates. CPU and memory are sums over the members, unless the column names a
-member. Compare figures only within a scenario. Each section names the commit on which it was measured, and the version
-that the program reported. A commit between two releases can report either one. [Benchmarks](../README.md) has the method.
+member. Compare figures only within a scenario. Each section names the commit on which it was measured, and its command.
+[Benchmarks](../README.md) has the method, and the commands for further scenarios.
 """
 # The columns. More is better for a name that ends in "_second", less for the others.
 HEADERS = {
@@ -186,12 +186,16 @@ def section(result):
     return "\n".join(part for part in parts if part.strip())
 
 
+def measured_on(text: str) -> str:
+    """The versions and the extent that a section names. The version of kvd comes first."""
+    return re.findall(r"^\*\*(.*?)\.\*\* Commit", text, re.MULTILINE)[0]
+
+
 def table(sections):
     """`sections`: the text of each scenario that has one, by its name."""
-    overview = [[f"[{name}](#{name})", re.search(r"^\*\*(.*?)\.\*\* Commit", sections[name], re.MULTILINE)[1]]
-                if name in sections else [name, "not measured"] for name in SCENARIOS]
-    return "\n".join([PREAMBLE, markdown(["scenario", "measured on"], overview),
-                      *(sections[name] for name in SCENARIOS if name in sections)])
+    names = [name for name in SCENARIOS if name in sections]
+    overview = [[f"[{name}](#{name})", measured_on(sections[name])] for name in names]
+    return "\n".join([PREAMBLE, markdown(["scenario", "measured on"], overview), *(sections[name] for name in names)])
 
 
 def write(directory, results=None, kept=None):

@@ -123,15 +123,61 @@ def check_overload(measured: dict[str, Any]) -> None:
     assert verdicts() == ["DOES NOT HOLD"] * 5
 
 
+def commit_source(root: pathlib.Path, text: str) -> str:
+    """Returns the commit."""
+    (root / "src/store.cc").write_text(text)
+    git = ["git", "-C", str(root), "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false"]
+    for command in (["init", "-q"], ["add", "src"], ["commit", "-q", "--no-verify", "-m", text]):
+        subprocess.run([*git, *command], check=True)
+    return subprocess.check_output([*git, "rev-parse", "HEAD"], text=True).strip()
+
+
+def copy_pages(root: pathlib.Path) -> list[pathlib.Path]:
+    """Returns the copies of the table and of the README."""
+    pages = [root / "bench/results/table.md", root / "README.md"]
+    for folder in (pages[0].parent, root / "src"):
+        folder.mkdir(parents=True)
+    for path in pages:
+        path.write_text((publish.ROOT / path.relative_to(root)).read_text())
+    return pages
+
+
+def check_labels() -> None:
+    """The page has one version, and only figures of the sources that this version stands for."""
+    with tempfile.TemporaryDirectory() as directory:
+        root = pathlib.Path(directory)
+        table, _ = copy_pages(root)
+        releases = {"8": commit_source(root, "released")}
+
+        def attempt(name: str, version: str, commit: str) -> list[str] | str:
+            """The sections of the page, or the reason of a refusal."""
+            before = table.read_text()
+            try:
+                publish.publish({name: result_of(name, {name: {"cpu_percent": 1}}, version) | {"commit": commit}}, root, releases)
+            except Failed as error:
+                assert table.read_text() == before
+                return str(error)
+            assert "not measured" not in table.read_text()
+            return list(publish.sections_of(table.read_text()))
+
+        assert attempt("idle", "kvd 8", releases["8"]) == ["idle"]
+        assert attempt("list", "kvd 8", releases["8"]) == ["list", "idle"]
+        later = commit_source(root, "later")
+        assert "not those of the release 8" in attempt("list", "kvd 8", later)
+        for commit in (releases["8"], later + "+changes", "unknown"):
+            assert "not today's" in attempt("list", "kvd 9", commit)
+        assert attempt("list", "kvd 9", later) == ["list"]
+        (root / "src/store.cc").write_text("not committed")
+        assert "not today's" in attempt("list", "kvd 9", later)
+
+
 def check_publishing(results: publish.Results) -> None:
     """On a copy of the repository's files."""
     with tempfile.TemporaryDirectory() as directory:
         root = pathlib.Path(directory)
-        table, readme = root / "bench/results/table.md", root / "README.md"
-        table.parent.mkdir(parents=True)
-        for path in (table, readme):
-            path.write_text((publish.ROOT / path.relative_to(root)).read_text())
-        before = publish.sections_of(table.read_text())
+        table, readme = copy_pages(root)
+        measured = {"commit": commit_source(root, "measured")}
+        results = {name: result | measured for name, result in results.items()}
 
         for figures in results["kubernetes"]["rounds"][0].values():
             figures["4k_saturated"] |= {"ops_per_second": 100, "cpu_us_per_op": 100}
@@ -139,10 +185,10 @@ def check_publishing(results: publish.Results) -> None:
         results["kubernetes"]["rounds"][0]["etcd"]["4k_1000"]["cpu_us_per_op"] = 500
         results["kubernetes"]["rounds"][0]["etcd"]["4k_saturated"] |= {
             "ops_per_second": 200, "cpu_us_per_op": 500, "member_peak_mib": 1}
-        publish.publish(results, root)
+        publish.publish(results, root, {})
         text = table.read_text()
         after = publish.sections_of(text)
-        assert after == before | {name: report.section(result) for name, result in results.items()}
+        assert after == {name: report.section(result) for name, result in results.items()}
         assert all("not measured" not in after[name] and "kvd 9" in after[name] for name in results), text
         assert after["kubernetes"].count("behind") == 1 and "| **100 behind** |" in after["kubernetes"], text
         goals = [" ".join(line.split()) for line in report.summary(results)]
@@ -154,14 +200,14 @@ def check_publishing(results: publish.Results) -> None:
         plane = result_of("control-plane", {"control_plane": {"cpu_seconds": 7, "member_peak_mib": 1}}, "kvd 9")
         plane["rounds"][0]["etcd"]["control_plane"]["cpu_seconds"] = 100
         paragraphs = readme.read_text().split("\n\n")
-        publish.publish({"control-plane": plane}, root)
+        publish.publish({"control-plane": plane | measured}, root, {})
         changed = [new for old, new in zip(paragraphs, readme.read_text().split("\n\n"), strict=True) if old != new]
         assert len(changed) == 2 and "| CPU time | 7 s | 100 s |" in changed[1], changed
 
         text = table.read_text()
         del results["kubernetes"]["rounds"][0]["etcd"]
         try:
-            publish.publish(results, root)
+            publish.publish(results, root, {})
         except Failed:
             assert table.read_text() == text
         else:
@@ -217,6 +263,7 @@ def short(kvbench: str, implementation: Implementation) -> None:
     check_values(kvbench)
     check_drift()
     check_durations()
+    check_labels()
     check_watches(kvbench, implementation)
     check_resuming(kvbench, implementation)
     testing.step("values, watches, the verdict on drift, and an interrupted run")
