@@ -89,6 +89,10 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         publish = ["bench/cluster/publish.py", f"--from={out}"]
         return Step("bench", out.name, ["sh", "-c", f"{shlex.join(measure)} && {shlex.join(publish)}"])
 
+    def for_the_manual(name: str, *command: str) -> Step:
+        """It prints a table, which has to be copied."""
+        return Step("bench", f"bench_{name}", ["env", "PYTHONPATH=python", f"KVD_LIBRARY={build}/src/embed/libkvd.so", *command])
+
     long_tests = [tests(label.removeprefix("part-"), test["name"], "-R", f"^{test['name']}$")
                   for test in json.loads(output("ctest", "--test-dir", str(build), "--show-only=json-v1"))["tests"]
                   for one in test.get("properties", []) if one["name"] == "LABELS"
@@ -104,6 +108,11 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),
         *(step for step in long_tests if step.part == "release"),
         Step("proof", "proof", proof),
+        for_the_manual("footprint", "bench/embedded/footprint.py", f"--build={build}"),
+        for_the_manual("embedded", str(build / "bench" / "embedded_bench")),
+        for_the_manual("python", "bench/embedded/python_bench.py", "3"),
+        for_the_manual("shared", "bench/embedded/shared_bench.py"),
+        for_the_manual("read_replicas", "bench/read_replicas.py", f"--bin-dir={build / 'bin'}"),
         *(benchmark(scenario, flags) for scenario, flags in BENCHMARKS.items()),
     ]
 
