@@ -185,6 +185,17 @@ TEST(MigratePlan, ClusterOfAnOlderVersion_KeepsItUntilMembersOfThatVersionAreBac
               HasSubstr("a downgrade to 3.5.0 is in progress"));
 }
 
+TEST(MigratePlan, WayBack_MemberOfEtcdEndsTheDowngrade) {
+  for (size_t back : {0, 1, 2}) {
+    MigrateState state = ThreeOf(ServerProgram::kKvd);
+    state.version = state.downgrade_target = "3.6.0";
+    state.members[back].program = ServerProgram::kEtcd;
+    const MigrateStep step = NextMigrateStep(state, ServerProgram::kEtcd);
+    EXPECT_EQ(step.kind, Kind::kFreeVersion);
+    EXPECT_EQ(step.member, state.members[back].listed.id());
+  }
+}
+
 TEST(MigratePlan, UnhealthyMember_NobodyIsRemoved) {
   for (bool begun : {false, true}) {
     MigrateState state = ThreeOf(ServerProgram::kEtcd);

@@ -317,7 +317,7 @@ class Migration {
       case Kind::kFinish:
         return FinishMember(state);
       case Kind::kFreeVersion:
-        return Downgrade(state, etcdserverpb::DowngradeRequest::CANCEL);
+        return FreeVersion(*state.Find(step.member));
     }
     return Success();
   }
@@ -395,23 +395,29 @@ class Migration {
 
   // Only members of kvd can keep a version without a change of it.
   Exit KeepVersion(const MigrateState& state) {
-    if (Exit exit = Downgrade(state, etcdserverpb::DowngradeRequest::ENABLE); !exit.ok()) return exit;
-    Say(base::StrCat("    the cluster keeps version ", state.version,
-                     ", so that etcd of this version can return"));
-    return Success();
-  }
-
-  Exit Downgrade(const MigrateState& state, etcdserverpb::DowngradeRequest::DowngradeAction action) {
     const auto kvd =
         std::find_if(state.members.begin(), state.members.end(), [](const MigrateMember& member) {
           return member.program == ServerProgram::kKvd && !member.listed.islearner();
         });
     const std::string& endpoint = kvd == state.members.end() ? state.members.front().endpoint : kvd->endpoint;
     etcdserverpb::DowngradeRequest request;
-    request.set_action(action);
+    request.set_action(etcdserverpb::DowngradeRequest::ENABLE);
     request.set_version(state.version);
     etcdserverpb::DowngradeResponse response;
-    return Settled(observer_.client().CallEndpoint(endpoint, request, &response));
+    const Status status = observer_.client().CallEndpoint(endpoint, request, &response);
+    if (!status.ok()) return Settled(status);
+    Say(base::StrCat("    the cluster keeps version ", state.version,
+                     ", so that etcd of this version can return"));
+    return Success();
+  }
+
+  Exit FreeVersion(const MigrateMember& etcd) {
+    etcdserverpb::DowngradeRequest request;
+    request.set_action(etcdserverpb::DowngradeRequest::CANCEL);
+    etcdserverpb::DowngradeResponse response;
+    const Status status = observer_.client().CallEndpoint(etcd.endpoint, request, &response);
+    // etcd 3.5 refuses a second cancel. A member that is behind can still report the downgrade.
+    return status.code() == Code::kFailedPrecondition ? Wait(ErrorText(status)) : Settled(status);
   }
 
   // Has the old member stopped, once, and then waits until it does not answer any more.

@@ -252,8 +252,11 @@ MigrateStep NextMigrateStep(const MigrateState& state, ServerProgram to) {
   if (MigrateStep step = CheckCluster(state, to); step.kind != Kind::kDone) return step;
   const std::vector<const MigrateMember*> left = MembersToReplace(state, to);
   // A member of etcd reports the downgrade to new members. They then refuse the cluster's version.
-  if (to == ServerProgram::kEtcd && !state.downgrade_target.empty() && left.size() < state.members.size()) {
-    return {Kind::kFreeVersion};
+  // A member of kvd must not cancel it, because kvd also stores a request to raise the version. A snapshot
+  // could take that request into etcd's database, where it would stay until the next takeover.
+  const auto etcd = std::ranges::find(state.members, ServerProgram::kEtcd, &MigrateMember::program);
+  if (to == ServerProgram::kEtcd && !state.downgrade_target.empty() && etcd != state.members.end()) {
+    return {Kind::kFreeVersion, etcd->listed.id()};
   }
   if (left.empty()) return {Kind::kDone};
   return {Kind::kBegin, left.front()->listed.id()};

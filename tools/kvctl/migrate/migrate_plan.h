@@ -83,7 +83,7 @@ struct MigrateStep {
     kPromote,      // let `member` vote once it has caught up
     kCatchUp,      // wait for the new member, which votes: `reason`
     kFinish,       // compare the members' data, and forget the replacement
-    kFreeVersion,  // a member of etcd is back, which limits the version: end kKeepVersion
+    kFreeVersion,  // `member` runs etcd, which limits the version: it ends kKeepVersion
   };
   Kind kind;
   uint64_t member = 0;
