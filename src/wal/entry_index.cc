@@ -22,7 +22,7 @@ absl::StatusOr<std::unique_ptr<SegmentReader>> EntryIndex::Open(const Place& pla
   return reader;
 }
 
-absl::Status EntryIndex::Load(Index from) {
+absl::Status EntryIndex::Load(Index from, Index last_marker) {
   const absl::StatusOr<std::vector<SegmentName>> segments = ListSegments(fs_, dir_);
   if (!segments.ok() || segments->empty()) return segments.status();
   size_t at = segments->size() - 1;
@@ -31,11 +31,11 @@ absl::Status EntryIndex::Load(Index from) {
          (*segments)[at - 1].sequence + 1 == (*segments)[at].sequence)
     --at;
   absl::Status read;
-  for (; read.ok() && at < segments->size(); ++at) read = LoadSegment((*segments)[at]);
+  for (; read.ok() && at < segments->size(); ++at) read = LoadSegment((*segments)[at], last_marker);
   return read;
 }
 
-absl::Status EntryIndex::LoadSegment(const SegmentName& segment) {
+absl::Status EntryIndex::LoadSegment(const SegmentName& segment, Index last_marker) {
   const auto reader = Open({segment});
   if (!reader.ok()) return reader.status();
   SnapshotMarker at;
@@ -50,7 +50,7 @@ absl::Status EntryIndex::LoadSegment(const SegmentName& segment) {
           base::StrCat(base::JoinPath(dir_, segment.ToString()), " is damaged at offset ", place.offset));
     }
     if (record.type == RecordType::kEntry) AddEntry(at.index, at.term, place);
-    if (record.type == RecordType::kSnapshot) AddMarker(at);
+    if (record.type == RecordType::kSnapshot && at.index <= last_marker) AddMarker(at);
   }
 }
 

@@ -32,8 +32,9 @@ class EntryIndex {
       : fs_(fs), dir_(std::move(dir)), copies_(std::move(copies)) {}
 
   // Adds the records of the log from the segment with the entry `from` on. Errors: kDataLoss at the first damage, and
-  // those of reading. The entries before that stay.
-  absl::Status Load(Index from);
+  // those of reading. The entries before that stay. `last_marker`: the index of the last valid marker. A
+  // higher one is of a snapshot that a crash has interrupted, and replaces no entry.
+  absl::Status Load(Index from, Index last_marker);
   // In the order of the log. An entry replaces those from its index on.
   void AddEntry(Index index, Term term, const Place& place);
   void AddMarker(const SnapshotMarker& marker);
@@ -62,7 +63,7 @@ class EntryIndex {
   };
 
   absl::StatusOr<std::unique_ptr<SegmentReader>> Open(const Place& place) const;
-  absl::Status LoadSegment(const SegmentName& segment);
+  absl::Status LoadSegment(const SegmentName& segment, Index last_marker);
   std::deque<Run>::const_iterator RunAfter(Index index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Index First() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return runs_.empty() ? last_ + 1 : runs_[0].first;

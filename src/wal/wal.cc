@@ -352,9 +352,11 @@ absl::Status Wal::Impl::Open(const SnapshotMarker& from, Contents* contents) {
   }
   if (absl::Status s = RewriteTail(*scan); !s.ok()) return s;
   if (absl::Status s = OpenTail(*scan); !s.ok()) return s;
+  Index last_marker = from.index;
+  for (const SnapshotMarker& marker : contents->snapshots) last_marker = std::max(last_marker, marker.index);
   // The scan has verified the segments from the marker on. The state machine may need them.
   for (const Index first : {Index(), from.index}) {
-    if (entries_.Load(first).ok()) break;
+    if (entries_.Load(first, last_marker).ok()) break;
     entries_.Clear();
   }
   encoder_ = RecordEncoder(scan->crc);

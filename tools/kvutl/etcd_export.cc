@@ -32,7 +32,7 @@ std::vector<wal::Entry> EntriesUpTo(const raft::SnapshotMeta& last, const server
   const raft::Index first =
       last.index - std::min<uint64_t>(disk.settings.snapshot_catchup_entries, last.index - 2);
   wal::EntryIndex log(base::PosixFileSystem(), disk.wal_dir);
-  log.Load(first).IgnoreError();
+  log.Load(first, last.index).IgnoreError();
   if (log.TermAt(last.index) != last.term) return {};
   return log.ReadAll(std::max(first, log.first_index()), last.index);
 }

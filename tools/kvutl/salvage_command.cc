@@ -123,15 +123,17 @@ class SalvageCommand final : public Command {
   // Also those that are not known to be committed, because they may have been acknowledged.
   std::vector<raft::Entry> EntriesAfter(raft::Index applied, absl::Status& damage) {
     if (salvaged_.lacks_position) return {};
+    // Only this knows which markers are valid, and whether the log ends too early.
+    const auto markers = wal::Wal::ReadSnapshotMarkers(fs_, disk_.wal_dir);
+    const bool has_markers = markers.ok() && !markers->empty();
     wal::EntryIndex log(fs_, disk_.wal_dir);
-    damage = log.Load(applied + 1);
+    damage = log.Load(applied + 1,
+                      has_markers ? std::max(applied, markers->back().index) : raft::Index(UINT64_MAX));
     const std::vector<wal::Entry> entries = log.ReadAll(applied + 1, log.last_index());
     const raft::Index last = applied + entries.size();
-    // Only this knows whether the log ends too early.
-    const auto markers = wal::Wal::ReadSnapshotMarkers(fs_, disk_.wal_dir);
     damage.Update(markers.status());
     if (last < log.last_index() || (damage.ok() && log.last_index() < applied) ||
-        (markers.ok() && !markers->empty() && markers->back().index > last))
+        (has_markers && markers->back().index > last))
       damage = absl::DataLossError("the log does not continue the database");
     return server::FromWal(entries);
   }

@@ -41,7 +41,7 @@ TEST(EntryIndexTest, ReplacedEntriesAndSnapshots_GiveTheLastEntries) {
     ASSERT_TRUE(wal->Append(nullptr, {model.back()}).ok() && wal->Sync().ok());
     ExpectEntries(wal->entries(), model);
     EntryIndex loaded(fs, "/wal");
-    ASSERT_TRUE(loaded.Load(0).ok());
+    ASSERT_TRUE(loaded.Load(0, last).ok());
     ExpectEntries(loaded, model);
   }
 }

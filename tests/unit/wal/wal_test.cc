@@ -53,6 +53,19 @@ TEST_F(WalTest, ReadLimit_LeavesOutCommittedEntries_UpToAnUnappliedChangeOfTheMe
   }
 }
 
+TEST_F(WalTest, MarkerOfAnAbandonedSnapshot_LeavesTheEntriesReadable) {
+  auto wal = MustCreate();
+  MustSave(*wal, {1, 7, 10}, MakeEntries(1, 10, 1));
+  ASSERT_TRUE(wal->SaveSnapshot({20, 1, ""}).ok());
+  // The marker is the last record, then lies before further entries, and then below the commit index.
+  for (const Index last : {Index(10), Index(20), Index(30)}) {
+    wal.reset();
+    wal = MustOpen().wal;
+    EXPECT_EQ(wal->entries().ReadAll(1, last).size(), last);
+    MustSave(*wal, {1, 7, last + 5}, MakeEntries(last + 1, last + 10, 1));
+  }
+}
+
 TEST_F(WalTest, Append_WithoutSync_IsInTheBufferOnly) {
   auto wal = MustCreate();
   ASSERT_TRUE(wal->Append(nullptr, MakeEntries(1, 3, 1)).ok());
