@@ -32,8 +32,9 @@ class EntryIndex {
       : fs_(fs), dir_(std::move(dir)), copies_(std::move(copies)) {}
 
   // Adds the records of the log from the segment with the entry `from` on. Errors: kDataLoss at the first damage, and
-  // those of reading. The entries before that stay. `last_marker`: the index of the last valid marker. A
-  // higher one is of a snapshot that a crash has interrupted, and replaces no entry.
+  // those of reading. The entries before that stay.
+  // `last_marker` is the index of the last valid snapshot marker (Contents::snapshots). Load ignores markers
+  // with a higher index, because a crash has interrupted their snapshots.
   absl::Status Load(Index from, Index last_marker);
   // In the order of the log. An entry replaces those from its index on.
   void AddEntry(Index index, Term term, const Place& place);
