@@ -15,6 +15,7 @@ if(KVD_BUILD_TESTS)
 endif()
 
 include(KvdCompiler)
+include(KvdHardening)
 include(KvdDependencies)
 include(KvdHeaders)
 include(KvdRoom)

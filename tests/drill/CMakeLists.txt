@@ -65,6 +65,7 @@ set_tests_properties(drill_full_leader PROPERTIES LABELS drill TIMEOUT 300 SKIP_
 if(NOT KVD_SANITIZE)
   add_library(drill_faults MODULE faults.cc)
   set_target_properties(drill_faults PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  target_compile_options(drill_faults PRIVATE -Wp,-U_FORTIFY_SOURCE)  # glibc would define the functions that it replaces
   target_link_libraries(drill_faults PRIVATE kvd_warnings ${CMAKE_DL_LIBS})
   add_executable(drill_split_tables split_tables.cc)
   target_link_libraries(drill_split_tables PRIVATE kvd_warnings kvd_storage)
