@@ -305,9 +305,11 @@ KVD_C_API kvd_call* kvd_start_member_with(const kvd_member_options* options, con
                                           int64_t timeout_ms);
 KVD_C_API int kvd_open_client_with(const kvd_client_options* options, const kvd_more_options* more,
                                    kvd_client** client);
-/* Member::FailOver and Member::Recover. `more`, `to_time` and `timeline` may be null; `to_revision` 0: none. Response:
+/* Member::FailOver, TakeBack and Recover. `more`, `to_time` and `timeline` may be null; `to_revision` 0: none. Response:
    revision, the last one that is kept. */
 KVD_C_API kvd_call* kvd_fail_over(const kvd_member_options* options, const kvd_more_options* more,
+                                  int64_t timeout_ms);
+KVD_C_API kvd_call* kvd_take_back(const kvd_member_options* options, const kvd_more_options* more,
                                   int64_t timeout_ms);
 KVD_C_API kvd_call* kvd_recover(const char* source, const kvd_member_options* options,
                                 const kvd_more_options* more, int64_t to_revision, const char* to_time,

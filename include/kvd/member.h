@@ -129,17 +129,19 @@ class KVD_API Member {
   static Future<Result<std::unique_ptr<Member>>> StartAsync(Options options);
   // Makes `options.data_dir` from a backup, as `kvutl snapshot restore` does; Start(options) then runs it.
   // The directory must be empty or missing. With `cluster`, each member is restored from the same file. Otherwise one
-  // member is restored, by the rules of Recover. Returns the revision of the new store. Errors: kDataLoss if the file
-  // is damaged. A failure leaves no data behind.
+  // member is restored, and others can join it. It is a copy, which ends if it meets the original cluster. Returns the
+  // revision of the new store. Errors: kDataLoss if the file is damaged. A failure leaves no data behind.
   static Result<int64_t> Restore(const std::string& snapshot, const Options& options,
                                  const RestoreOptions& restore = {});
-  // These two make a stopped member the only voter of its cluster; Start(options) then runs it. Call one of them for one
-  // member. The others end when they meet it, and join it once their data are set aside. Both block, and return the last
+  // These three make a stopped member the only voter of its cluster; Start(options) then runs it. Call one of them for one
+  // member. The others end when they meet it, and join it once their data are set aside. They block, and return the last
   // revision that is kept; later writes are dropped. Errors: kFailedPrecondition while a majority of the cluster responds,
   // also from that Start; kUnavailable while this member runs.
   //
   // After the loss of a majority: the member keeps its own data.
   static Result<int64_t> FailOver(const Options& options);
+  // The same for a member that has given way to another side, which must be stopped.
+  static Result<int64_t> TakeBack(const Options& options);
   // `source` is a backup file, or the URL of an archive as in "--backup-to". The old data move to
   // `data_dir`/before-restore-N. Errors: also kFailedPrecondition if they are newer than the archive, and `recover`
   // has no revision or time.

@@ -15,7 +15,7 @@ A process that is forked after the first Store or call cannot use kvd. The log g
 import importlib
 from typing import TYPE_CHECKING
 
-from ._client import Client, Store, connect, failover, recover, restore
+from ._client import Client, Store, connect, failover, recover, restore, take_back
 from ._errors import (AbortedError, AlreadyExistsError, CancelledError, ClosedError, CompactedError, DataLossError,
                       DeadlineExceededError, Error, FailedPreconditionError, ForkError, InternalError, InvalidArgumentError,
                       NotFoundError, OutOfRangeError, PermissionDeniedError, ResourceExhaustedError, UnauthenticatedError,
@@ -27,7 +27,7 @@ from ._txn import (Condition, CreateRevision, Delete, Get, LeaseId, ModRevision,
 from ._values import (Changes, Erased, Event, Item, LeaderChange, LeaseInfo, MemberInfo, Page, Permission, Range, Status, Tls,
                       TxnResult, Written)
 
-__all__ = ["Client", "Store", "connect", "failover", "recover", "restore",
+__all__ = ["Client", "Store", "connect", "failover", "recover", "restore", "take_back",
            "AbortedError", "AlreadyExistsError", "CancelledError", "ClosedError",
            "CompactedError", "DataLossError", "DeadlineExceededError", "Error", "FailedPreconditionError", "ForkError",
            "InternalError", "InvalidArgumentError", "NotFoundError", "OutOfRangeError", "PermissionDeniedError",

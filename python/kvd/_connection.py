@@ -252,6 +252,14 @@ def failover(directory: Path, flags: Iterable[str] = (), *, timeout: float | Non
     return Call(lib.kvd_fail_over(*arguments), _responses.revision)
 
 
+def take_back(directory: Path, flags: Iterable[str] = (), *, timeout: float | None = None,
+              **options: Unpack[StartOptions]) -> Call[int]:
+    """As `failover`, for a member that has given way to another side. That side must be stopped."""
+    arguments = _closed_member(directory, flags, timeout, options)
+    _process.before_open()
+    return Call(lib.kvd_take_back(*arguments), _responses.revision)
+
+
 def recover(source: Path, directory: Path, flags: Iterable[str] = (), *, to_revision: int | None = None,
             to_time: str | None = None, timeline: str | None = None, timeout: float | None = None,
             **options: Unpack[StartOptions]) -> Call[int]:

@@ -200,7 +200,7 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "queue_take": [c_size_t, c_void_p, POINTER(c_uint64), c_size_t],
     "member_client_url member_peer_url": [c_char_p, c_void_p],
     "recover": [c_void_p, c_char_p, POINTER(MemberOptions), POINTER(MoreOptions), c_int64, c_char_p, c_char_p, c_int64],
-    "start_member_with fail_over": [c_void_p, POINTER(MemberOptions), POINTER(MoreOptions), c_int64],
+    "start_member_with fail_over take_back": [c_void_p, POINTER(MemberOptions), POINTER(MoreOptions), c_int64],
     "restore": [c_void_p, c_char_p, POINTER(MemberOptions), c_int64, c_int, c_int64],
     "open_client_with": [c_int, POINTER(ClientOptions), POINTER(MoreOptions), POINTER(c_void_p)],
     "scan": [c_void_p, c_void_p, Range, POINTER(ReadOptions)],

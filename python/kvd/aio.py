@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 __all__ = ["Attempt", "Claim", "Client", "Lease", "Mirror", "Observer", "Scan", "Store", "Watch", "connect", "failover",
-           "recover", "restore", "wrap"]
+           "recover", "restore", "take_back", "wrap"]
 
 T = TypeVar("T")
 
@@ -230,3 +230,4 @@ connect = immediate(_connection.connect, Client)
 failover = _awaited(_connection.failover, _loop.settled_result)
 recover = _awaited(_connection.recover, _loop.settled_result)
 restore = _awaited(_connection.restore, _loop.settled_result)
+take_back = _awaited(_connection.take_back, _loop.settled_result)

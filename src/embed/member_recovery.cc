@@ -9,7 +9,7 @@
 #include "kvd/member.h"
 #include "server/recovery/point_in_time.h"
 #include "server/recovery/restoration.h"
-#include "server/recovery/successor.h"
+#include "server/recovery/stopped_member.h"
 
 namespace kvd {
 namespace embed {
@@ -50,6 +50,16 @@ absl::StatusOr<server::RestoredRevisions> RecoverFrom(const std::string& source,
   return archive.ok() ? server::RestoreArchive(**archive, *wanted, request) : archive.status();
 }
 
+Result<int64_t> TakeOver(const Member::Options& options, bool takes_back) {
+  const Result<server::RestoreRequest> request = RequestFor(options);
+  if (!request.ok()) return request.status();
+  if (IsOfOtherUser(request->member)) return RefusalOfRoot(request->member);
+  const absl::StatusOr<int64_t> revision =
+      server::FailOverStopped(request->member, {.takes_back = takes_back}, request->go_on);
+  if (!revision.ok()) return FromAbsl(revision.status());
+  return *revision;
+}
+
 }  // namespace
 }  // namespace embed
 
@@ -66,6 +76,7 @@ Result<int64_t> Member::Restore(const std::string& snapshot, const Options& opti
     if (!voters.ok()) return embed::FromAbsl(voters.status());
     request->voters = *voters;
   }
+  request->is_copy = !request->voters;
   const absl::StatusOr<server::RestoredRevisions> revisions = server::RestoreBackup(snapshot, *request);
   if (!revisions.ok()) return embed::FromAbsl(revisions.status());
   return revisions->restored;
@@ -76,18 +87,18 @@ Result<int64_t> Member::Recover(const std::string& source, const Options& option
   Result<server::RestoreRequest> request = embed::RequestFor(options);
   if (!request.ok()) return request.status();
   request->in_place = true;
+  request->given_up.emplace();
   const absl::StatusOr<server::RestoredRevisions> revisions = embed::RecoverFrom(source, recover, *request);
   if (!revisions.ok()) return embed::FromAbsl(revisions.status());
   return revisions->in_backup;
 }
 
 Result<int64_t> Member::FailOver(const Options& options) {
-  const Result<server::RestoreRequest> request = embed::RequestFor(options);
-  if (!request.ok()) return request.status();
-  if (embed::IsOfOtherUser(request->member)) return embed::RefusalOfRoot(request->member);
-  const absl::StatusOr<int64_t> revision = server::FailOverStopped(request->member, request->go_on);
-  if (!revision.ok()) return embed::FromAbsl(revision.status());
-  return *revision;
+  return embed::TakeOver(options, /*takes_back=*/false);
+}
+
+Result<int64_t> Member::TakeBack(const Options& options) {
+  return embed::TakeOver(options, /*takes_back=*/true);
 }
 
 }  // namespace kvd

@@ -60,6 +60,7 @@ struct CommandEntry : CommandInfo {
 // Each group of commands is a file of its own.
 std::vector<CommandEntry> ClusterCommands();
 std::unique_ptr<Command> MakeRestoreCommand();  // snapshot restore
+std::unique_ptr<Command> MakeTakeBackCommand();
 std::vector<CommandEntry> SnapshotCommands();
 std::vector<CommandEntry> ArchiveCommands();
 std::vector<CommandEntry> HashKvCommands();

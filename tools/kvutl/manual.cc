@@ -25,6 +25,10 @@ const ctl::Manual& KvutlManual() {
                {{"recover",
                  "kvutl recover\nkvutl recover --to-time 2026-12-17T03:59Z\nkvutl recover backup.db",
                  "Stop all members, and run it on one machine. Without FILE it reads the member's archive.\n"
+                 "Then start that member, set the data of the others aside, and start them. The old data of\n"
+                 "this member move to before-restore-N in its data directory."},
+                {"take-back", "kvutl take-back\nkvutl take-back --data-dir /var/lib/kvd",
+                 "Stop all members, and run it on the machine whose member has reported the most revisions.\n"
                  "Then start that member, set the data of the others aside, and start them."}}},
               {"Backup files",
                {{"snapshot status", "kvutl snapshot status backup.db -w table"},

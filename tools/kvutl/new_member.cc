@@ -26,9 +26,9 @@ void NewMemberFlags::Define(FlagSet& flags, bool recovers) {
   flags.String("cluster-file", &cluster_file_,
                "the cluster file, which gives the defaults of the other flags; /etc/kvd/cluster.yaml if that "
                "exists, unless the flags name a cluster");
-  flags.String("data-dir", &data_dir_,
-               recovers ? "the data directory; its old data move to before-restore-N within it"
-                        : "the new data directory; NAME.etcd if there is none");
+  flags.String(
+      "data-dir", &data_dir_,
+      recovers ? "the data directory of this member" : "the new data directory; NAME.etcd if there is none");
   flags.String("wal-dir", &wal_dir_, "directory for the log; within --data-dir if there is none");
   flags.String("name", &name_, "name of this member");
   flags.String("initial-cluster", &initial_cluster_,
@@ -38,6 +38,10 @@ void NewMemberFlags::Define(FlagSet& flags, bool recovers) {
   if (recovers) {
     flags.StringList("as", &members_,
                      "with a cluster file: NAME=ADDRESS of this machine, if the file lacks it");
+    flags.StringList(
+        "give-up", &given_up_,
+        "names or peer URLs of members to leave out although their state is unknown; writes that "
+        "only they have are lost");
   } else {
     DefineForEachMachine(flags);
   }
@@ -223,6 +227,7 @@ absl::StatusOr<server::RestoreRequest> NewMemberFlags::Request() const {
   absl::StatusOr<server::Config> config = MemberConfig();
   if (!config.ok()) return config.status();
   return server::RestoreRequest{.member = *std::move(config),
+                                .given_up = recovers_ ? std::optional(given_up_) : std::nullopt,
                                 .given_raise = given_raise_,
                                 .in_place = in_place_,
                                 .again_over = seeds_ ? std::optional(again_) : std::nullopt,
@@ -239,6 +244,7 @@ absl::Status NewMemberFlags::ChooseVoters(const RestoreSource& source,
     request.voters = *identity;
     return absl::OkStatus();
   }
+  request.is_copy = true;
   request.member.name = identity->members[0].name;
   request.member.advertise_peer_urls =
       server::ParseUrls(identity->members[0].peer_urls).value_or(server::Urls());

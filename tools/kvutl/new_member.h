@@ -16,7 +16,7 @@ namespace kvd::utl {
 
 class NewMemberFlags {
  public:
-  // `recovers`: for `kvutl recover`, which has no flags for other voters or for the revision.
+  // `recovers`: for `kvutl recover` and `take-back`, which have no flags for other voters or for the revision.
   void Define(FlagSet& flags, bool recovers);
   // Checks the flags, and derives those that were not given. Before the functions below.
   Exit Resolve();
@@ -37,7 +37,7 @@ class NewMemberFlags {
 
   FlagSet* flags_ = nullptr;
   std::string cluster_file_;
-  std::vector<std::string> members_;
+  std::vector<std::string> members_, given_up_;
   std::optional<RestoredCluster> cluster_;  // with a cluster file, unless the flags name a cluster
   std::string data_dir_, wal_dir_;
   std::string name_ = "default";

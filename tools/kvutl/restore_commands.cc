@@ -141,6 +141,8 @@ std::vector<CommandEntry> ArchiveCommands() {
   return {
       {"recover", "[FILE]", "restore the archive or a backup file on one member, which the others then join",
        [] { return std::make_unique<RestoreCommand>(RestoreCommand::Kind::kRecovery); }},
+      {"take-back", "", "make the data of a member that has given way to a recovery the cluster again",
+       MakeTakeBackCommand},
       {"restore", "--from URL --data-dir DIR", "make the data directory of a new member from an archive",
        [] { return std::make_unique<RestoreCommand>(RestoreCommand::Kind::kArchive); }},
       {"backup verify", "--from URL",

@@ -14,8 +14,8 @@
 #include "server/disk/data_version.h"
 #include "server/membership/founders.h"
 #include "server/membership/peers_file.h"
+#include "server/recovery/failover_record.h"
 #include "server/recovery/restoration.h"
-#include "server/recovery/succession.h"
 
 namespace kvd::utl {
 namespace {
@@ -47,8 +47,7 @@ OldMember ReadOldMember(const std::string& data_dir) {
         server::ReadDataVersion(fs, member).value_or(std::nullopt);
     return {std::move(voters), version ? version->cluster_id : 0,
             fs.Exists(server::MemberPath(dir, server::file_name::kRemoved)).value_or(false) ||
-                server::ReadFailover(fs, member).value_or(server::FailoverRecord()).state() >=
-                    server::FailoverRecord::SUPERSEDED};
+                server::HasGivenWay(server::ReadFailover(fs, member).value_or(server::FailoverRecord()))};
   }
   return {};
 }

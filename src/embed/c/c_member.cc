@@ -123,6 +123,10 @@ kvd_call* kvd_fail_over(const kvd_member_options* options, const kvd_more_option
   return OnStoppedMember(options, more, timeout_ms, &kvd::Member::FailOver);
 }
 
+kvd_call* kvd_take_back(const kvd_member_options* options, const kvd_more_options* more, int64_t timeout_ms) {
+  return OnStoppedMember(options, more, timeout_ms, &kvd::Member::TakeBack);
+}
+
 kvd_call* kvd_recover(const char* source, const kvd_member_options* options, const kvd_more_options* more,
                       int64_t to_revision, const char* to_time, const char* timeline, int64_t timeout_ms) {
   kvd::RecoverOptions recover{.to_time = FromC(to_time), .timeline = FromC(timeline)};

@@ -27,7 +27,9 @@ constexpr base::Nanos kLeastHandshakeLimit = std::chrono::seconds(10);
 
 absl::Status SocketError(std::string_view what, const error_code& ec) {
   absl::Status error = absl::UnavailableError(base::StrCat(what, ": ", ec.message()));
-  if (ec == asio::error::connection_refused) return base::kConnectionRefused.Mark(error);
+  // A Unix domain socket is removed when its program exits.
+  if (ec == asio::error::connection_refused || ec == boost::system::errc::no_such_file_or_directory)
+    return base::kConnectionRefused.Mark(error);
   const bool is_lost = ec == asio::error::network_unreachable || ec == asio::error::host_unreachable ||
                        ec == asio::error::timed_out;
   return is_lost ? base::kUnreachable.Mark(error) : error;

@@ -10,6 +10,7 @@ kvd_part(server bootstrap
     discovery_v3.cc
     environment.cc
     founding_record.cc
+    founding_rules.cc
     identity_check.cc
     member_network.cc
     member_tls.cc

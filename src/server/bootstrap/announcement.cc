@@ -46,7 +46,7 @@ void Announcement::Publish(const char* path, FounderState from, const std::strin
 
 void Announcement::NoteCaller(const net::HttpRequest& request) {
   const absl::StatusOr<Member> caller = CallerOf(request);
-  if (!caller.ok() || (caller->id != cluster_id_ && !has_own_ca_)) return;
+  if (!caller.ok() || (caller->id != cluster_id_ && cluster_id_ != 0 && !has_own_ca_)) return;
   const absl::StatusOr<Urls> urls = ParseUrls(caller->peer_urls);
   if (!urls.ok()) return;
   const base::MutexLock lock(mutex_);

@@ -48,9 +48,9 @@ class Announcement final : public Announcer {
   void Publish(const char* path, FounderState from, const std::string& cluster);
   void NoteCaller(const net::HttpRequest& request);
 
-  const uint64_t cluster_id_;
-  const bool unix_peers_;  // this member has a peer URL on a Unix domain socket
-  const bool has_own_ca_;  // so each caller is of this cluster, whichever founders its file has
+  const uint64_t cluster_id_;  // 0: it notes the members of any cluster
+  const bool unix_peers_;      // this member has a peer URL on a Unix domain socket
+  const bool has_own_ca_;      // so each caller is of this cluster, whichever founders its file has
   std::atomic<FounderState> state_{FounderState::kNone};
   mutable base::Mutex mutex_;
   std::set<std::string> callers_ ABSL_GUARDED_BY(mutex_);

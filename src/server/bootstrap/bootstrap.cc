@@ -15,6 +15,7 @@
 #include "net/client/http_client.h"
 #include "server/bootstrap/cluster_wait.h"
 #include "server/bootstrap/discovery.h"
+#include "server/bootstrap/founding_rules.h"
 #include "server/bootstrap/own_urls.h"
 #include "server/bootstrap/recovery.h"
 #include "server/bootstrap/replica_start.h"
@@ -161,51 +162,13 @@ const Member* ByName(const std::vector<Member>& members, std::string_view name) 
   return nullptr;
 }
 
-// Refuses a member that already runs elsewhere, or has lost its data. With its old ID and no data it could
-// vote twice in one term.
-absl::Status CheckNotBootstrapped(const Config& config, const std::vector<Member>& members, uint64_t local_id,
-                                  uint64_t cluster_id, const BootstrapEnvironment& environment) {
-  const auto views = ViewsOfOthers(members, config.name, kAskBeforeNew, environment);
+absl::Status CheckListedMembers(const Config& config, const BootstrapResult& founding,
+                                const BootstrapEnvironment& environment) {
+  const auto views = ViewsOfOthers(founding.members, config.name, kAskBeforeNew, environment);
   if (!views.ok()) return absl::IsCancelled(views.status()) ? views.status() : absl::OkStatus();
-  const Member* own = ByName(members, config.name);
   for (const RemoteCluster& remote : *views) {
-    for (const Member& member : remote.members) {
-      // A member that was removed and added again has the same URLs and another ID. A member of another cluster
-      // is not this one, because its votes do not count here.
-      const bool ours =
-          member.id == local_id || (remote.cluster_id == cluster_id && member.peer_urls == own->peer_urls);
-      // `member add` leaves the name empty. Founders from DNS have none either, but the ID that follows from their URLs.
-      if (member.id != local_id && member.peer_urls == own->peer_urls && member.name.empty() &&
-          member.client_urls.empty() && config.discovery_srv.empty()) {
-        absl::Status kept = UnlessSkipped(
-            config, StartCheck::kBootstrapped,
-            Refused(base::StrCat("the running cluster has added this member as ", base::HexId(member.id),
-                                 "; start it with --initial-cluster-state=existing")));
-        if (!kept.ok()) return kept;
-      }
-      if (!ours || member.client_urls.empty()) continue;
-      const absl::Status refused = Refused(base::StrCat(
-          "member ", base::HexId(member.id),
-          " has already been bootstrapped, and its data directory is empty. Check --data-dir, and that its "
-          "disk is mounted. If the data are lost: `",
-          RecoverCommand(config, remote.members, member.id), "`, which shows how to start it again"));
-      if (remote.cluster_id == cluster_id) return refused;
-      // A cluster with another ID accepts no vote of this member.
-      if (absl::Status kept = UnlessSkipped(config, StartCheck::kBootstrapped, refused); !kept.ok())
-        return kept;
-    }
-    // After a recovery, the other founders could still be a majority of a second, empty cluster.
-    const bool has_run =
-        std::ranges::any_of(remote.members, [](const Member& member) { return !member.client_urls.empty(); });
-    if (remote.cluster_id != cluster_id || !has_run ||
-        std::ranges::count(remote.members, local_id, &Member::id) > 0)
-      continue;
-    absl::Status kept =
-        UnlessSkipped(config, StartCheck::kBootstrapped,
-                      Refused(base::StrCat("the cluster runs, and this member has been permanently removed "
-                                           "from it, so no empty cluster is founded; to join it: `",
-                                           RecoverCommand(config, remote.members, local_id), "`")));
-    if (!kept.ok()) return kept;
+    if (absl::Status is_free = CheckMayFound(config, founding, remote, /*is_listed=*/true); !is_free.ok())
+      return is_free;
   }
   return absl::OkStatus();
 }
@@ -286,10 +249,8 @@ absl::StatusOr<BootstrapResult> StartNew(const Config& config, const BootstrapEn
     if (!members.ok()) return members.status();
   }
   result.cluster_id = IdOfCluster(*members);
-  const absl::Status fresh =
-      CheckNotBootstrapped(config, *members, result.local_id, result.cluster_id, environment);
-  if (!fresh.ok()) return fresh;
   result.members = *std::move(members);
+  if (absl::Status is_free = CheckListedMembers(config, result, environment); !is_free.ok()) return is_free;
   if (!config.discovery_srv.empty()) {
     // The names are numbers that differ from member to member, but all logs must begin with the same entries.
     for (Member& member : result.members) member.name.clear();

@@ -12,6 +12,7 @@
 #include "server/bootstrap/announcement.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/discovery.h"
+#include "server/bootstrap/founding_rules.h"
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
 #include "server/config/sd_notify.h"
@@ -31,7 +32,7 @@ absl::StatusOr<RemoteCluster> ReadCluster(const net::PeerResponse& response) {
   auto members = MembersFromJson(response.body);
   if (!members.ok())
     return absl::UnavailableError(base::StrCat("a peer's response: ", members.status().message()));
-  if (members->empty()) return absl::UnavailableError("a peer knows no members yet");
+  if (members->empty()) return kNoMember.Mark(absl::UnavailableError("a peer knows no members yet"));
   return RemoteCluster{*cluster_id, *std::move(members)};
 }
 
@@ -57,7 +58,9 @@ absl::StatusOr<net::PeerResponse> Get(const PeerClient& client, const std::strin
   request.path = path;
   auto response = client.Call(url, request, timeout);
   if (response.ok() && response->status != 200) {
-    return absl::UnavailableError(base::StrCat(path, ": HTTP status ", response->status));
+    const absl::Status error = absl::UnavailableError(base::StrCat(path, ": HTTP status ", response->status));
+    const bool waits = response->status == 404 && !response->headers.Get("X-Etcd-Cluster-ID").empty();
+    return waits ? kNoMember.Mark(error) : error;
   }
   return response;
 }
@@ -70,8 +73,12 @@ absl::StatusOr<RemoteCluster> FetchCluster(const PeerClient& client,
     if (absl::IsCancelled(response.status())) return response.status();
     auto cluster = response.ok() ? ReadCluster(*response) : absl::StatusOr<RemoteCluster>(response.status());
     if (cluster.ok()) return cluster;
-    last = absl::UnavailableError(base::StrCat(url, ": ", cluster.status().message()));
-    if (base::kUnreachable.Of(cluster.status())) last = base::kUnreachable.Mark(last);
+    const absl::Status& error = cluster.status();
+    last = absl::UnavailableError(base::StrCat(url, ": ", error.message()));
+    if (base::kUnreachable.Of(error)) last = base::kUnreachable.Mark(last);
+    if (base::kUnreachable.Of(error) || base::kConnectionRefused.Of(error) || kNoMember.Of(error))
+      last = kNoMember.Mark(last);
+    if (absl::IsDeadlineExceeded(error)) last = kSilentMember.Mark(last);
   }
   return last;
 }

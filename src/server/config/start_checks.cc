@@ -28,8 +28,8 @@ absl::Status ValidateSkippedChecks(const Config& config) {
   return absl::OkStatus();
 }
 
-bool IsSkipped(const Config& config, StartCheck check) {
-  return std::ranges::count(config.skip_start_checks, kStartCheckNames.at(static_cast<size_t>(check))) > 0;
+bool IsSkipped(const Settings& settings, StartCheck check) {
+  return std::ranges::count(settings.skip_start_checks, kStartCheckNames.at(static_cast<size_t>(check))) > 0;
 }
 
 absl::Status UnlessSkipped(const Config& config, StartCheck check, const absl::Status& result) {

@@ -63,7 +63,7 @@ class NodeLog final : public LogSource {
   std::optional<raft::Term> leads_in() const override {
     // A stopped node responds to nothing, so the archiver must not begin to write.
     if (node_.replica().stopped() || node_.service().phase() == ServicePhase::kOutOfService ||
-        node_.failover().is_tentative())
+        !node_.failover().may_archive())
       return std::nullopt;
     const RaftDriver::State state = node_.replica().driver().state();
     if (state.role != raft::Role::kLeader) return std::nullopt;

@@ -7,7 +7,7 @@
 
 #include "server/config/config.h"
 #include "server/disk/member_disk.h"
-#include "server/recovery/succession.h"
+#include "server/recovery/failover_record.h"
 
 namespace kvd::server {
 

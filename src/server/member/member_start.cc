@@ -10,6 +10,7 @@
 #include "base/io_error.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "server/bootstrap/founding_rules.h"
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
@@ -68,7 +69,7 @@ absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const st
         ". If this member took over in the last failover, rename that file. If another did, join it: `",
         RecoverCommand(config, {}, 0), "`"));
   }
-  if (record->state() >= FailoverRecord::SUPERSEDED)
+  if (HasGivenWay(*record))
     return absl::FailedPreconditionError(
         absl::StrCat(FailoverMessage(*record), "; to join it: `", RecoverCommand(config, {}, 0), "`"));
   const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
@@ -176,9 +177,9 @@ absl::Status MemberStart::CheckData() {
   const absl::StatusOr<FailoverRecord> failover = ReadFailover(disk_.file_system(), config_.MemberDir());
   if (!failover.ok()) return failover.status();
   // A cancelled successor would stop the cluster that has cancelled it, also as a forced cluster.
-  if (failover->is_tentative() && failover->state() == FailoverRecord::SUPERSEDED)
+  if (PhaseOf(*failover) == FailoverPhase::kCancelled)
     return CheckNotBarred(config_, disk_.file_system(), members, state.member_id);
-  const bool is_successor = failover->state() == FailoverRecord::PENDING || failover->is_tentative();
+  const bool is_successor = AwaitsFirstService(*failover);
   for (const Url& url : members.size() == 1 && !is_successor ? config_.library.join : Urls()) {
     const absl::StatusOr<RemoteCluster> other =
         environment_.fetch_cluster({url.ToString()}, std::chrono::seconds(1));
@@ -316,6 +317,12 @@ absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
   if (how->mode == StartMode::kNew) {
     if (absl::Status is_new = environment_.check_founding(how->cluster_id, how->local_id); !is_new.ok())
       return is_new;
+    founds_alone_ = !simulation_ && FoundsAloneInReach(config_, *how);
+  }
+  // With `auto`, the member has listened already.
+  if (founds_alone_ && config_.initial_cluster_state != ClusterState::kAuto) {
+    ports_.ReleaseForPeers();
+    if (absl::Status is_free = CheckNotCalled(config_, *how, environment_); !is_free.ok()) return is_free;
   }
   if (absl::Status reserved = ports_.ReserveForPeers(); !reserved.ok()) return reserved;
   return how;
@@ -351,6 +358,10 @@ absl::StatusOr<MemberStart::Opened> MemberStart::Open() {
     new_files_.clear();  // they may be those of another process
   }
   if (!state.ok()) return state.status();
+  if (founds_alone_) {
+    const absl::Status saved = RecordEvent(fs, config_.MemberDir(), failover_event::FoundedAlone{}).status();
+    if (!saved.ok()) return saved;
+  }
   if (!has_data_ && config_.HasClusterFile()) {
     // The running member writes this file only once it has caught up.
     std::vector<Member> members = how->members;

@@ -88,6 +88,7 @@ class MemberStart {
   Credentials credentials_;
   BootstrapEnvironment environment_;
   bool has_data_ = false;
+  bool founds_alone_ = false;
   // To be removed after a failure.
   std::vector<NewFiles> new_files_;
   std::vector<NewFiles>

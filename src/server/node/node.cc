@@ -177,8 +177,9 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       ReadReplicaRole::Parts{cluster_, lessor_, *replica_, *access_, executors.background});
   failover_ = std::make_unique<Failover>(
       *this, network, disk.file_system(), disk.options().member_dir, [this](const FailoverRecord& record) {
-        events_.on_end(record.state() == FailoverRecord::SUPERSEDED ? End::kOtherHistory : End::kFailover,
-                       FailoverMessage(record));
+        const bool restarts =
+            PhaseOf(record) == FailoverPhase::kChosen || PhaseOf(record) == FailoverPhase::kRejoining;
+        events_.on_end(restarts ? End::kFailover : End::kOtherHistory, FailoverMessage(record));
       });
   joins_ = std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_,
                                           *failover_, executors.background.clock());
@@ -367,7 +368,7 @@ void Node::Start() {
 void Node::HandOver(base::Nanos limit) {
   service_->Withdraw();
   leadership_->Withdraw();
-  if (!replica_->is_leader()) return;
+  if (!replica_->is_leader() || replica_->stopped()) return;
   auto done = std::make_shared<std::promise<void>>();
   std::future<void> finished = done->get_future();
   handover_->Replace(member_id_, [this, done](bool ok) {

@@ -14,6 +14,7 @@
 #include "base/strings.h"
 #include "kvdpb/peers.pb.h"
 #include "server/archive/histories.h"
+#include "server/recovery/quorum_search.h"
 #include "server/restore/former_directories.h"
 #include "server/restore/repeated_revisions.h"
 
@@ -111,19 +112,27 @@ std::string NewDirectory::NewerInOldData(int64_t revision) const {
   return has_newer_users ? "later changes of users or roles" : "";
 }
 
-absl::Status NewDirectory::CheckIsNewest(const Source& source, int64_t revision) const {
+// A staging cluster that was filled from a shared archive looks like the successor of production.
+absl::Status NewDirectory::CheckIsOwnHistory(const Source& source, const Evidence& evidence) const {
   for (const archive::Timeline* late :
        archive::WrittenAfterTheirSuccessor(source_.history, source.timelines)) {
     const std::string finding =
         "superseded members have run beside the last recovery, and their writes are only in " +
         archive::DescribeChoices({late});
-    if (old_ && old_->history == late->history && !old_->is_superseded && !source.is_timeline_given) {
-      return absl::FailedPreconditionError(finding +
-                                           ". The old data of this machine belong to them. Nothing has "
-                                           "changed. Choose a timeline; `kvctl backup list` shows all");
+    const bool has_its_data = old_ && old_->history == late->history && !old_->is_superseded;
+    if (!source.is_timeline_given && (has_its_data || IsLeftBehind(request_.member, evidence))) {
+      return absl::FailedPreconditionError(
+          base::StrCat(finding,
+                       has_its_data ? ". The old data of this machine belong to them"
+                                    : ". This machine took no part in that recovery",
+                       ". Nothing has changed. Choose a timeline; `kvctl backup list` shows all"));
     }
     KVD_LOG(kWarn, finding);
   }
+  return absl::OkStatus();
+}
+
+absl::Status NewDirectory::CheckIsNewest(int64_t revision) const {
   const std::string newer = NewerInOldData(revision);
   if (!old_ || newer.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(base::StrCat(
@@ -134,10 +143,9 @@ absl::Status NewDirectory::CheckIsNewest(const Source& source, int64_t revision)
       request_.member.library.is_embedded ? "to_revision=" : "--to-revision ", revision));
 }
 
-Past NewDirectory::ReadPast(const Source& source, const std::vector<const archive::Timeline*>& own) const {
-  Evidence evidence{source_, source.archive, source.is_own_archive, old_ ? old_->past : Past(), own};
+Past NewDirectory::ReadPast(Evidence evidence) const {
   if (request_.voters) evidence.old_data.Add(request_.voters->members);
-  Past past = PastOf(request_.member, evidence);
+  Past past = request_.is_copy ? PastOfCopy(request_.member, evidence) : PastOf(request_.member, evidence);
   if (request_.voters) past.cluster_id = request_.voters->cluster_id;
   return past;
 }
@@ -152,25 +160,30 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
   std::vector<const archive::Timeline*> own_timelines;
   own_timelines.reserve(own.size());
   for (const archive::Timeline& timeline : own) own_timelines.push_back(&timeline);
-  Past past = ReadPast(source, own_timelines);
+  const Evidence evidence{source_, source.archive, source.is_own_archive, old_ ? old_->past : Past(),
+                          own_timelines};
+  Past past = ReadPast(evidence);
   identity_ = request_.voters.value_or(SuccessorIdentity(request_.member, past, base::SystemSeed()));
   if (!request_.voters) {
-    if (absl::Status is_down = CheckNoQuorum(request_.member, past, go_on); !is_down.ok()) return is_down;
+    std::vector<Member> members = old_ ? old_->members : std::vector<Member>();
+    members.insert(members.end(), source_.members.begin(), source_.members.end());
+    if (absl::Status is_down = CheckNoQuorum(request_.member, past, members, request_.given_up, go_on);
+        !is_down.ok())
+      return is_down;
     // The operator may have renamed the old directory.
     for (const FormerDirectory& beside : DirectoriesBeyond(target_.data_dir(), identity_, past.revision)) {
       past.Add(Past{.revision = beside.revision});
     }
   }
-  if (source.newest_revision) {
-    if (absl::Status is_newest = CheckIsNewest(source, *source.newest_revision); !is_newest.ok())
-      return is_newest;
-  }
+  absl::Status is_wanted = CheckIsOwnHistory(source, evidence);
+  if (is_wanted.ok() && source.newest_revision) is_wanted = CheckIsNewest(*source.newest_revision);
+  if (!is_wanted.ok()) return is_wanted;
 
   const auto choose = [&](int64_t in_backup) -> absl::StatusOr<FirstState> {
     const archive::WallTime now = archive::ToWallTime(base::SystemClock().Wall());
     if (!request_.voters) {
-      absl::StatusOr<FirstState> state =
-          FirstStateOfSuccessor(past, in_backup, request_.given_raise, now, base::SystemSeed());
+      absl::StatusOr<FirstState> state = FirstStateOfSuccessor(past, in_backup, request_.given_raise, now,
+                                                               base::SystemSeed(), request_.is_copy);
       if (state.ok() && source.newest_revision) MarkSourceAsNewest(*state);
       return state;
     }

@@ -39,8 +39,9 @@ class NewDirectory {
   const RestoredIdentity& identity() const { return identity_; }  // after Build
 
  private:
-  Past ReadPast(const Source& source, const std::vector<const archive::Timeline*>& own) const;
-  absl::Status CheckIsNewest(const Source& source, int64_t revision) const;
+  Past ReadPast(Evidence evidence) const;
+  absl::Status CheckIsOwnHistory(const Source& source, const Evidence& evidence) const;
+  absl::Status CheckIsNewest(int64_t revision) const;
   // What the old data have beyond the source at this revision; empty if nothing.
   std::string NewerInOldData(int64_t revision) const;
 

@@ -38,7 +38,8 @@ void NoteRow(std::string_view bucket, std::string_view key, std::string_view val
     const LeaseRecord lease = DecodeLeaseRecord(value).value_or(LeaseRecord());
     facts.history = std::max(facts.history, HistoryOfLease(lease.id, lease.ttl_s));
   } else if (bucket == "cluster" && key == kSuccessionKey) {
-    if (Succession succession; succession.ParseFromString(std::string(value))) facts.past.Add(succession);
+    if (!facts.succession.ParseFromString(std::string(value))) facts.succession.Clear();
+    facts.past.Add(facts.succession);
   }
 }
 
@@ -47,7 +48,9 @@ absl::Status ReplayInMemory(MemberDisk::Contents contents, int64_t max_learners,
                             const RecoveryExecutors& executors, MemberFacts& facts) {
   const storage::Store& store = *contents.store;
   std::vector<raft::Entry> entries;
+  uint64_t commit = 0;
   if (contents.log != nullptr) {
+    commit = contents.log->hard_state.commit;
     facts.member_id = contents.member_id;
     facts.past.Add(Past{.cluster_id = contents.cluster_id, .term = contents.log->hard_state.term});
     entries = FromWal(contents.log->entries);
@@ -61,8 +64,15 @@ absl::Status ReplayInMemory(MemberDisk::Contents contents, int64_t max_learners,
     status.Update(absl::DataLossError("the database is missing"));
   if (!entries.empty() && entries.front().index != store.applied().index + 1)
     status.Update(absl::DataLossError("the log does not continue the database"));
-  if (status.ok() && !entries.empty() && !machine.TryApply(std::move(entries)))
-    status = absl::DataLossError("the database cannot apply the log");
+  const auto apply = [&](std::vector<raft::Entry> some) {
+    if (status.ok() && !some.empty() && !machine.TryApply(std::move(some)))
+      status = absl::DataLossError("the database cannot apply the log");
+  };
+  const auto open =
+      std::ranges::find_if(entries, [commit](const raft::Entry& entry) { return entry.index > commit; });
+  apply({std::make_move_iterator(entries.begin()), std::make_move_iterator(open)});
+  facts.committed_revision = store.current_revision();
+  apply({std::make_move_iterator(open), std::make_move_iterator(entries.end())});
 
   facts.revision = store.current_revision();
   if (std::string value; store.GetTable(storage::Table::kAuth, kAuthRevisionKey, &value))
@@ -73,7 +83,8 @@ absl::Status ReplayInMemory(MemberDisk::Contents contents, int64_t max_learners,
   facts.past.Add(Past{.revision = facts.revision,
                       .term = store.applied().term,
                       .voters = std::ranges::count(facts.members, false, &Member::is_learner)});
-  facts.past.Add(SuccessionIn(store, facts.past.cluster_id));
+  facts.succession = SuccessionIn(store, facts.past.cluster_id);
+  facts.past.Add(facts.succession);
   return store.damage().empty() ? status : absl::DataLossError(store.damage());
 }
 
@@ -101,6 +112,7 @@ void Past::Add(const Succession& succession) {
            .peer_urls = std::set<std::string>(succession.peer_urls().begin(), succession.peer_urls().end()),
            .revision = succession.revision(),
            .voters = succession.voters()});
+  histories.insert(succession.originals().begin(), succession.originals().end());
 }
 
 void Past::Add(const FailoverRecord& record) {
@@ -109,7 +121,9 @@ void Past::Add(const FailoverRecord& record) {
     peer_urls.insert(former.peer_urls().begin(), former.peer_urls().end());
   }
   peer_urls.insert(record.successor_urls().begin(), record.successor_urls().end());
+  peer_urls.insert(record.standing().voter_urls().begin(), record.standing().voter_urls().end());
   histories.insert(record.standing().history());
+  if (!record.ancestors().empty()) histories.insert(record.ancestors().rbegin()->history());
   Add(Past{.voters = record.voters()});
   Add(record.standing().succession());
 }
@@ -149,6 +163,13 @@ Past PastInArchive(const std::vector<const archive::Timeline*>& timelines, uint6
   return past;
 }
 
+void AddOwnRecord(const FailoverRecord& record, Past& past) {
+  past.Add(record);
+  // A recovery that has not taken effect, or has given way, has superseded no member.
+  if (AwaitsFirstService(record) || PhaseOf(record) == FailoverPhase::kCancelled || record.is_newer_history())
+    past.histories.merge(std::exchange(past.superseded, {}));
+}
+
 std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
                                            const RecoveryExecutors& executors) {
   const DataVersion version =
@@ -164,7 +185,7 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
   MemberFacts facts;
   facts.member_dir = disk.member_dir;
   facts.history = history.id;
-  facts.is_superseded = record.state() >= FailoverRecord::SUPERSEDED;
+  facts.is_superseded = HasGivenWay(record);
   facts.past.cluster_id = version.cluster_id;
   DiskOptions options = disk;
   options.may_drop_v2_data = true;
@@ -176,10 +197,7 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
     facts.failure.Update(ReplayInMemory(*std::move(contents), disk.settings.max_learners, executors, facts));
   facts.past.Add(Past{.histories = {facts.history}});
   facts.past.Add(ReadPeers(fs, disk.member_dir));
-  facts.past.Add(record);
-  // A failover that has not taken effect has superseded no member.
-  if (record.state() == FailoverRecord::PENDING || record.is_tentative())
-    facts.past.histories.merge(std::exchange(facts.past.superseded, {}));
+  AddOwnRecord(record, facts.past);
   return facts;
 }
 

@@ -13,7 +13,7 @@
 #include "absl/status/statusor.h"
 #include "server/archive/catalogue.h"
 #include "server/disk/disk_options.h"
-#include "server/recovery/succession.h"
+#include "server/recovery/failover_record.h"
 #include "server/replica/offline_machine.h"
 #include "server/restore/old_data.h"
 
@@ -33,7 +33,7 @@ struct Past {
   int64_t revision = 0;                  // the highest one
   uint64_t term = 0;                     // likewise
   int64_t voters = 0;                    // as in Succession
-  uint64_t source_history = 0;           // of the backup that is restored; Add leaves it alone
+  kvdpb::Standing source = {};  // history and record of the backup that is restored; Add leaves it alone
 };
 
 struct BackupFacts {
@@ -42,6 +42,7 @@ struct BackupFacts {
   std::set<uint64_t> member_ids;  // also of removed members
   uint64_t history = 0;
   uint64_t auth_revision = 0;
+  Succession succession;
 };
 // Errors: kDataLoss if the file is not an intact database; I/O errors.
 absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup);
@@ -58,10 +59,14 @@ struct MemberFacts {
   uint64_t member_id = 0;
   uint64_t history = 0;
   int64_t revision = 0;
+  int64_t committed_revision = 0;  // after the entries that are known to be committed
   uint64_t auth_revision = 0;
+  Succession succession;
   bool is_superseded = false;  // and knows it
   absl::Status failure;        // why a part of the data cannot be read; the member may then have had more
 };
+// What the file member/failover adds to the past of its member.
+void AddOwnRecord(const FailoverRecord& record, Past& past);
 // Nothing if there are no data, or only data of a restore that has never served. Holds the member's locks meanwhile:
 // `failure` is kUnavailable while the member runs.
 std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,

@@ -24,6 +24,10 @@ absl::StatusOr<RestoredIdentity> IdentityIn(const Config& config);
 struct RestoreRequest {
   Config member;                                          // its name, directories, URLs, TLS and archive
   std::optional<RestoredIdentity> voters = std::nullopt;  // nothing: the member is a successor
+  bool is_copy =
+      false;  // without `voters`: the member starts alone as a successor does, but supersedes no history
+  // Names or peer URLs of members whose errors do not stop a recovery. Nothing: no error does.
+  std::optional<std::vector<std::string>> given_up = std::nullopt;
   // How much the operator wants the revision to be raised; nothing if the restore chooses.
   std::optional<int64_t> given_raise = std::nullopt;
   bool skip_hash_check = false;

@@ -1,27 +1,21 @@
 #include "server/recovery/succession.h"
 
 #include <algorithm>
-#include <utility>
+#include <span>
+#include <string>
 
-#include "absl/strings/str_join.h"
-#include "base/io_error.h"
-#include "base/mutant.h"
-#include "base/strings.h"
-#include "server/membership/member_files.h"
 #include "server/restore/restored_member.h"
 #include "storage/store.h"
 
 namespace kvd::server {
 namespace {
 
-bool BeganLater(const kvdpb::Standing& a, const kvdpb::Standing& b) {
-  return std::pair(a.succession().revision(), a.history()) >
-         std::pair(b.succession().revision(), b.history());
-}
-
-// A forced cluster and a restore by etcdutl inherit the record of an earlier history.
-bool BeganWithRecovery(const kvdpb::Standing& member) {
-  return member.history() != 0 && member.succession().history() == member.history();
+// Of the first stretch, only the revisions after `parted` count.
+int64_t WritesIn(std::span<const kvdpb::Stretch> lineage, int64_t parted) {
+  int64_t writes = std::max<int64_t>(lineage.front().last() - parted, 0);
+  for (const kvdpb::Stretch& later : lineage.subspan(1))
+    writes += std::max<int64_t>(later.last() - later.first(), 0);
+  return writes;
 }
 
 }  // namespace
@@ -36,11 +30,6 @@ Succession SuccessionIn(const storage::Store& store, uint64_t cluster_id) {
 
 bool Supersedes(const Succession& succession, uint64_t history) {
   return std::count(succession.superseded().begin(), succession.superseded().end(), history) > 0;
-}
-
-bool SharePredecessor(const Succession& a, const Succession& b) {
-  return std::any_of(a.superseded().begin(), a.superseded().end(),
-                     [&b](uint64_t history) { return Supersedes(b, history); });
 }
 
 void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
@@ -58,74 +47,37 @@ void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
   }
 }
 
-bool Yields(const kvdpb::Standing& own, const kvdpb::Standing& other) {
-  if (own.history() == 0 || own.history() == other.history()) return false;
-  const Succession& ours = own.succession();
-  const Succession& theirs = other.succession();
-  const bool same_id = own.cluster_id() == other.cluster_id();
-  const bool is_related = same_id || SharePredecessor(ours, theirs) || Supersedes(ours, other.history());
-  if (other.is_tentative()) return own.is_tentative() && is_related && BeganLater(other, own);
-  if (own.is_tentative() && is_related && other.has_leader()) return true;
-  if (Supersedes(theirs, own.history())) return !KVD_MUTANT("superseded_member_serves");
-  if (Supersedes(ours, other.history())) return false;
-  // The ID alone does not tell, because unrelated stores of the library can share it.
-  const bool same_source = ours.source_revision() != 0 && theirs.source_revision() != 0 &&
-                           ours.source_history() == theirs.source_history();
-  const bool are_rivals = SharePredecessor(ours, theirs) || (same_id && same_source);
-  return are_rivals && BeganWithRecovery(own) && BeganWithRecovery(other) && BeganLater(other, own);
+// A forced cluster inherits the record of the history that it continues, so its stretch includes the writes of that one.
+std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
+  const Succession& succession = member.succession();
+  const int dropped = std::max(succession.ancestors_size() + 1 - kMostHistories, 0);
+  std::vector<kvdpb::Stretch> lineage(succession.ancestors().begin() + dropped, succession.ancestors().end());
+  kvdpb::Stretch& own = lineage.emplace_back();
+  own.set_history(member.history());
+  own.set_first(succession.first_revision() != 0 ? succession.first_revision()
+                                                 : std::max<int64_t>(succession.revision(), 1));
+  own.set_last(member.revision());
+  own.set_committed(member.revision());
+  return lineage;
 }
 
-absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir) {
-  const std::string path = base::JoinPath(member_dir, file_name::kFailover);
-  const absl::StatusOr<std::string> bytes = base::ReadFile(fs, path);
-  if (!bytes.ok() && !absl::IsNotFound(bytes.status())) return bytes.status();
-  FailoverRecord record;
-  if (!record.ParseFromString(bytes.value_or(""))) return absl::DataLossError(path + " is damaged");
-  return record;
-}
-
-absl::StatusOr<FailoverRecord> ReadFailover(base::FileSystem& fs, const std::string& member_dir) {
-  const absl::StatusOr<FailoverRecord> record = TryReadFailover(fs, member_dir);
-  return record.ok() || base::CanPass(record.status()) ? record : FailoverRecord();
-}
-
-absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir,
-                           const FailoverRecord& record) {
-  return base::WriteFileAtomically(fs, base::JoinPath(member_dir, file_name::kFailover),
-                                   record.SerializeAsString());
-}
-
-std::string FailoverMessage(const FailoverRecord& record) {
-  if (record.state() == FailoverRecord::PENDING) return "`kvctl failover` has chosen this member";
-  const std::string other = absl::StrJoin(record.successor_urls(), ",");
-  if (record.is_tentative()) {
-    return base::StrCat("the recovery of this member was cancelled, because the member at ", other,
-                        " has a quorum or was recovered too. ",
-                        record.is_restored() ? "" : "This member may have writes that the other one lacks. ",
-                        "If that cluster has the wrong data, stop its "
-                        "members, and repeat the recovery on one machine");
+Divergence DivergenceOf(const kvdpb::Standing& own, const kvdpb::Standing& other) {
+  const std::vector<kvdpb::Stretch> ours = LineageOf(own);
+  // kvd 0.6 does not tell its revision.
+  if (other.revision() == 0) return {.own = WritesIn({&ours.back(), 1}, ours.back().first())};
+  const std::vector<kvdpb::Stretch> theirs = LineageOf(other);
+  for (auto our = ours.end(); our != ours.begin();) {
+    const uint64_t history = (--our)->history();
+    const auto their = std::ranges::find(theirs, history, &kvdpb::Stretch::history);
+    if (history == 0 || their == theirs.end()) continue;
+    const int64_t parted = std::min(our->committed(), their->committed());
+    return {WritesIn({our, ours.end()}, parted), WritesIn({their, theirs.end()}, parted), true};
   }
-  return base::StrCat(
-      "the cluster has failed over to the member at ", other,
-      ", or was recovered there, and the data of this member may have writes that the cluster lacks");
-}
-
-FailoverRecord PendingFailover(FailoverRecord record, const std::vector<Member>& members, uint64_t own_id,
-                               uint64_t history, const std::set<uint64_t>& survivors) {
-  if (record.state() == FailoverRecord::PENDING) return record;
-  record.set_before(record.SerializeAsString());
-  record.set_state(FailoverRecord::PENDING);
-  record.set_is_restored(false);
-  record.set_voters(std::ranges::count(members, false, &Member::is_learner));
-  // The members of earlier failovers stay, because kvd 0.4 and 0.5 have no other record of them.
-  for (const Member& member : members) {
-    if (member.id == own_id) continue;
-    FailoverRecord::Former& former = *record.add_former();
-    for (const std::string& url : member.peer_urls) former.add_peer_urls(url);
-    former.set_history(history);
-    former.set_survives(survivors.contains(member.id));
-  }
-  return record;
+  // A lineage that begins with a recovery lacks the writes before it, so the total of the other side would be too large.
+  const bool is_whole = ours.front().first() == 1;
+  return {.own = WritesIn(ours, ours.front().first()),
+          .other = is_whole ? WritesIn(theirs, theirs.front().first()) : 0,
+          .is_known = own.is_sole_founder()};
 }
 
 }  // namespace kvd::server

@@ -1,18 +1,13 @@
-// The two records of recoveries, and the rule by which a member stops for another one (decision 48). A Succession is in
-// the database of each member. A FailoverRecord is the file member/failover, with the part of this member.
+// The record of a cluster's recoveries, which is in the database of each member: whom they have superseded, and where the
+// data come from (decision 48).
 //
-// Thread-safety: functions of their arguments. Those with a file system or a store block.
+// Thread-safety: functions of their arguments. SuccessionIn blocks.
 #pragma once
 
 #include <cstdint>
-#include <set>
-#include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
-#include "base/file_system.h"
 #include "kvdpb/peers.pb.h"
-#include "server/membership/member.h"
 
 namespace kvd::storage {
 class Store;
@@ -23,30 +18,26 @@ namespace kvd::server {
 using kvdpb::FailoverRecord;
 using kvdpb::Succession;
 
+// Each notice carries the histories of a record, and a program may restore its store at every start.
+inline constexpr int kMostHistories = 100;
+
 // Empty if the store has none, or has that of another cluster.
 Succession SuccessionIn(const storage::Store& store, uint64_t cluster_id);
 bool Supersedes(const Succession& succession, uint64_t history);
-// Whether recoveries on both sides have superseded one history.
-bool SharePredecessor(const Succession& a, const Succession& b);
 
 // Adds the former members of the failovers in this record.
 void AddFormerMembers(const FailoverRecord& record, Succession& succession);
 
-// Whether the member with `own` must stop for the one with `other`. It is never true in both directions.
-bool Yields(const kvdpb::Standing& own, const kvdpb::Standing& other);
+// The histories in which the data of this member were written, the oldest first. The last one is its own.
+std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member);
 
-// Returns an empty record if the file does not exist. Errors: kDataLoss if it cannot be parsed; file system errors.
-absl::StatusOr<FailoverRecord> TryReadFailover(base::FileSystem& fs, const std::string& member_dir);
-// Fails only with an error that can pass, and returns an empty record after the others. A start without
-// --force-new-cluster reports those.
-absl::StatusOr<FailoverRecord> ReadFailover(base::FileSystem& fs, const std::string& member_dir);
-absl::Status WriteFailover(base::FileSystem& fs, const std::string& member_dir, const FailoverRecord& record);
-// Why a member with this record exits.
-std::string FailoverMessage(const FailoverRecord& record);
-
-// The record with which the next start of the member `own_id` takes over from the other `members` of `history`.
-// `survivors`: the members that have no write which this member lacks.
-FailoverRecord PendingFailover(FailoverRecord record, const std::vector<Member>& members, uint64_t own_id,
-                               uint64_t history, const std::set<uint64_t>& survivors);
+// The revisions that each of two members has written since their data were equal. The jump of a recovery does not count.
+struct Divergence {
+  int64_t own = 0;
+  int64_t other = 0;
+  // `own` is an upper bound. Otherwise the numbers are all that each lineage shows, and only serve to compare the sides.
+  bool is_known = false;
+};
+Divergence DivergenceOf(const kvdpb::Standing& own, const kvdpb::Standing& other);
 
 }  // namespace kvd::server

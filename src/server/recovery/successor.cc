@@ -1,27 +1,59 @@
 #include "server/recovery/successor.h"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
-#include "base/executor.h"
-#include "base/log.h"
 #include "base/mutant.h"
 #include "base/random.h"
 #include "base/strings.h"
 #include "server/archive/restored_revision.h"
-#include "server/disk/log_start.h"
+#include "server/bootstrap/bootstrap.h"
 #include "server/membership/founders.h"
 #include "server/membership/history.h"
-#include "server/restore/former_directories.h"
 
 namespace kvd::server {
 namespace {
 
-// Each notice carries them, and a program may restore its store at every start.
-constexpr int kMostSuperseded = 100;
 // A past that is ahead of the clock by less comes from a recovery just before, and not from a wrong clock.
 constexpr int kSecondsOfRecentPast = 60;
+
+// The ID of a founder follows from its URL, and a backup has the IDs of all members that there have been. Today's
+// settings may name more members than the founders. Returns 0 if no founder is found.
+uint64_t IdOfFounders(const Config& member, const Past& past, const BackupFacts& source) {
+  std::set<std::vector<std::string>> candidates = {{base::StrCat(kNoUrl, "peers")}};
+  for (const std::string& url : past.peer_urls) candidates.insert({url});
+  for (const Member& known : source.members) candidates.insert(known.peer_urls);
+  std::vector<uint64_t> founders;
+  for (const std::vector<std::string>& urls : candidates) {
+    const uint64_t id = BootstrapMemberId(urls, member.initial_cluster_token);
+    if (source.member_ids.contains(id)) founders.push_back(id);
+  }
+  return founders.empty() ? 0 : ClusterIdOf(std::move(founders));
+}
+
+bool Overlap(const auto& a, const auto& b) {
+  return std::ranges::find_first_of(a, b) != a.end();
+}
+
+// As StoreBuilder::RaiseRevision, which raises a store without a write from 0.
+int64_t RaisedRevision(int64_t in_backup, int64_t raise) {
+  return in_backup == 1 && raise > 0 ? raise : in_backup + std::min(raise, INT64_MAX - in_backup);
+}
+
+void AddLineage(const Past& past, int64_t in_backup, int64_t raise, Succession& succession) {
+  kvdpb::Standing source = past.source;
+  source.set_revision(in_backup);
+  for (kvdpb::Stretch& stretch : LineageOf(source)) *succession.add_ancestors() = std::move(stretch);
+  succession.set_first_revision(RaisedRevision(in_backup, raise));
+}
+
+std::set<std::string> KnownUrls(const Config& member, const Evidence& evidence) {
+  std::set<std::string> known = UrlsInSettings(member);
+  known.insert(evidence.old_data.peer_urls.begin(), evidence.old_data.peer_urls.end());
+  return known;
+}
+
+}  // namespace
 
 std::set<std::string> UrlsInSettings(const Config& member) {
   std::set<std::string> urls(member.listed_peers.begin(), member.listed_peers.end());
@@ -41,36 +73,22 @@ bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>
   });
 }
 
-// The ID of a founder follows from its URL, and a backup has the IDs of all members that there have been. Today's
-// settings may name more members than the founders. Returns 0 if no founder is found.
-uint64_t IdOfFounders(const Config& member, const Past& past, const BackupFacts& source) {
-  std::set<std::vector<std::string>> candidates = {{base::StrCat(kNoUrl, "peers")}};
-  for (const std::string& url : past.peer_urls) candidates.insert({url});
-  for (const Member& known : source.members) candidates.insert(known.peer_urls);
-  std::vector<uint64_t> founders;
-  for (const std::vector<std::string>& urls : candidates) {
-    const uint64_t id = BootstrapMemberId(urls, member.initial_cluster_token);
-    if (source.member_ids.contains(id)) founders.push_back(id);
-  }
-  return founders.empty() ? 0 : ClusterIdOf(std::move(founders));
-}
-
-FailoverRecord RecordOfRestore() {
-  FailoverRecord record;
-  record.set_state(FailoverRecord::SUCCESSOR);
-  record.set_is_restored(true);
-  return record;
-}
-
-}  // namespace
-
 Past PastOf(const Config& member, const Evidence& evidence) {
-  std::set<std::string> known = UrlsInSettings(member);
-  known.insert(evidence.old_data.peer_urls.begin(), evidence.old_data.peer_urls.end());
-  const bool is_own = evidence.is_own_archive || HasMemberAt(evidence.source.members, known);
+  std::set<std::string> known = KnownUrls(member, evidence);
+  const Past& of_source = evidence.source.past;
+  const uint64_t id_in_settings =
+      Founders{InitialMembers(member).value_or(std::vector<Member>())}.cluster_id();
+  // The cluster may have moved to other machines in a recovery.
+  const bool has_left_this_machine =
+      Overlap(of_source.superseded, evidence.old_data.histories) ||
+      (of_source.cluster_id == id_in_settings && Overlap(of_source.peer_urls, known));
+  const bool is_own =
+      evidence.is_own_archive || HasMemberAt(evidence.source.members, known) || has_left_this_machine;
 
   // The first cluster ID stays.
-  Past past{.source_history = evidence.source.history};
+  Past past;
+  past.source.set_history(evidence.source.history);
+  *past.source.mutable_succession() = evidence.source.succession;
   if (is_own) past.Add(evidence.source_archive);
   past.Add(evidence.old_data);
   if (is_own) past.Add(evidence.source.past);
@@ -85,7 +103,7 @@ Past PastOf(const Config& member, const Evidence& evidence) {
     // The chart's restore does not know whether a release with another name goes on writing this archive.
     if (member.backup_to.empty()) past.Add(Past{.cluster_id = evidence.source_archive.cluster_id});
   }
-  past.Add(Past{.cluster_id = Founders{InitialMembers(member).value_or(std::vector<Member>())}.cluster_id()});
+  past.Add(Past{.cluster_id = id_in_settings});
   past.Add(PastInArchive(evidence.own_timelines, past.cluster_id));
   // The cluster may have grown or shrunk since the recovery that the backup records.
   past.voters = evidence.old_data.voters;
@@ -94,11 +112,30 @@ Past PastOf(const Config& member, const Evidence& evidence) {
   return past;
 }
 
+Past PastOfCopy(const Config& member, const Evidence& evidence) {
+  Past past = PastOf(member, evidence);
+  const std::vector<std::string> own = ToStrings(member.advertise_peer_urls);
+  if (!member.library.join.empty() || !evidence.old_data.peer_urls.empty() ||
+      Overlap(own, evidence.source.past.peer_urls))
+    return past;
+  past.histories.clear();
+  past.superseded.clear();
+  past.peer_urls.clear();
+  return past;
+}
+
+bool IsLeftBehind(const Config& member, const Evidence& evidence) {
+  const std::set<std::string> known = UrlsInSettings(member);
+  return !HasMemberAt(evidence.source.members, known) &&
+         !evidence.old_data.histories.contains(evidence.source.history) &&
+         (evidence.is_own_archive || Overlap(known, evidence.source.past.peer_urls));
+}
+
 Succession InheritedSuccession(const Past& past) {
   Succession succession;
   succession.set_cluster_id(past.cluster_id);
   for (auto history = past.superseded.rbegin();
-       history != past.superseded.rend() && succession.superseded_size() < kMostSuperseded; ++history)
+       history != past.superseded.rend() && succession.superseded_size() < kMostHistories; ++history)
     succession.add_superseded(*history);
   for (const std::string& url : past.peer_urls) succession.add_peer_urls(url);
   return succession;
@@ -110,6 +147,25 @@ Succession SuccessionAfter(Past past, uint64_t history, int64_t revision) {
   succession.set_history(history);
   succession.set_revision(revision);
   succession.set_voters(past.voters);
+  return succession;
+}
+
+Past PastOfFailover(const Config& member, uint64_t cluster_id, const FailoverRecord& record,
+                    const Succession& earlier) {
+  Evidence evidence;
+  evidence.old_data.cluster_id = cluster_id;
+  evidence.old_data.Add(record);
+  evidence.old_data.Add(earlier);
+  return PastOf(member, evidence);
+}
+
+Succession SuccessionOfFailover(const Past& past, const FailoverRecord& record, const Succession& earlier,
+                                uint64_t history, int64_t revision) {
+  Succession succession = SuccessionAfter(past, history, revision);
+  AddFormerMembers(record, succession);
+  succession.set_source_history(earlier.source_history());
+  succession.set_source_revision(earlier.source_revision());
+  *succession.mutable_ancestors() = record.ancestors();
   return succession;
 }
 
@@ -132,44 +188,6 @@ raft::Term TermAfter(uint64_t highest, int64_t revision, archive::WallTime now) 
                                                               : highest + kUnseenElections);
 }
 
-absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id, std::set<std::string> urls,
-                                       const BootstrapEnvironment& environment) {
-  const std::vector<std::string> joined = ToStrings(member.library.join);
-  const std::vector<std::string> own = ToStrings(member.advertise_peer_urls);
-  for (const std::string& url : own) urls.erase(url);
-  const Duration election = std::chrono::milliseconds(member.election_timeout_ms);
-  for (const std::string& url : urls) {
-    const absl::StatusOr<RemoteCluster> cluster =
-        environment.fetch_cluster({url}, std::chrono::seconds(1) + election);
-    // Another cluster may have got the address of a former member.
-    if (cluster.ok() && cluster->cluster_id != cluster_id && std::ranges::count(joined, url) == 0 &&
-        !HasMemberAt(cluster->members, std::set(own.begin(), own.end())))
-      continue;
-    absl::Status read = cluster.status();
-    // If this member has led until now, the others first need an election, or two.
-    if (read.ok()) read = environment.read_with_quorum({url}, std::chrono::seconds(1) + 4 * election);
-    if (absl::IsCancelled(read)) return read;
-    if (read.ok()) return url;
-  }
-  return "";
-}
-
-absl::Status CheckNoQuorum(const Config& member, const Past& past, GoOn go_on) {
-  const absl::StatusOr<BootstrapEnvironment> network = SystemBootstrapEnvironment(member);
-  if (!network.ok()) return network.status();
-  absl::StatusOr<std::string> url = "";
-  for (auto next = past.peer_urls.begin(); next != past.peer_urls.end() && url.ok() && url->empty(); ++next) {
-    const absl::Status wanted = go_on();
-    url = wanted.ok() ? FindQuorum(member, past.cluster_id, {*next}, *network) : wanted;
-  }
-  if (!url.ok() || url->empty()) return url.status();
-  return absl::FailedPreconditionError(base::StrCat(
-      "the member at ", *url,
-      " has a quorum, and a recovery would split its cluster. Nothing has changed. A member joins a running "
-      "cluster without a recovery (\"A disk is lost\" in docs/recovery.md). To replace the data of the whole "
-      "cluster, stop all members first"));
-}
-
 RestoredIdentity SuccessorIdentity(const Config& member, const Past& past, uint64_t seed) {
   Member own;
   own.name = member.name;
@@ -181,7 +199,7 @@ RestoredIdentity SuccessorIdentity(const Config& member, const Past& past, uint6
 
 absl::StatusOr<FirstState> FirstStateOfSuccessor(const Past& past, int64_t in_backup,
                                                  std::optional<int64_t> given_raise, archive::WallTime now,
-                                                 uint64_t seed) {
+                                                 uint64_t seed, bool is_copy) {
   const absl::StatusOr<int64_t> chosen = RevisionAfter(std::max(past.revision, in_backup), now);
   if (!given_raise && !chosen.ok()) return chosen.status();
   FirstState state =
@@ -190,58 +208,32 @@ absl::StatusOr<FirstState> FirstStateOfSuccessor(const Past& past, int64_t in_ba
   const uint32_t generation = succession.superseded().empty() ? 1 : GenerationOf(succession.superseded(0));
   state.history = MakeHistoryId(std::min(generation + 1, kLastGeneration), /*named_late=*/false,
                                 base::Random(seed).Next());
+  if (is_copy) {
+    // It goes on stopping the histories that a recovery has superseded, unless its own data are of one of them.
+    for (const uint64_t history : std::exchange(*succession.mutable_superseded(), {})) {
+      const bool is_original = !past.superseded.contains(history) || history == past.source.history();
+      is_original ? succession.add_originals(history) : succession.add_superseded(history);
+    }
+    succession.set_is_copy(true);
+  }
   succession.set_history(state.history);
-  succession.set_source_history(past.source_history);
+  succession.set_source_history(past.source.history());
   succession.set_source_revision(in_backup);
+  AddLineage(past, in_backup, state.raise, succession);
   state.succession = succession.SerializeAsString();
-  FailoverRecord record = RecordOfRestore();
-  record.set_is_tentative(true);
-  *record.mutable_old_urls() = succession.peer_urls();
-  state.failover = record.SerializeAsString();
+  const failover_event::Restored restored{true, {past.peer_urls.begin(), past.peer_urls.end()}};
+  state.failover = After({}, restored).SerializeAsString();
   return state;
 }
 
 FirstState FirstStateOfVoter(const Past& past, int64_t in_backup, int64_t raise, archive::WallTime now) {
-  FirstState state{.raise = raise, .failover = RecordOfRestore().SerializeAsString()};
+  FirstState state{.raise = raise, .failover = After({}, failover_event::Restored{}).SerializeAsString()};
   if (raise > 0) state.term = TermAfter(past.term, in_backup + std::min(raise, INT64_MAX - in_backup), now);
-  if (!past.superseded.empty()) state.succession = InheritedSuccession(past).SerializeAsString();
+  if (past.superseded.empty()) return state;
+  Succession succession = InheritedSuccession(past);
+  AddLineage(past, in_backup, raise, succession);
+  state.succession = succession.SerializeAsString();
   return state;
-}
-
-absl::StatusOr<int64_t> FailOverStopped(const Config& member, GoOn go_on) {
-  base::ThreadExecutor apply("apply"), background("background");
-  DiskOptions disk = DiskOptionsFor(member.data_dir, member.wal_dir);
-  disk.settings.max_learners = member.max_learners;
-  const std::optional<MemberFacts> facts =
-      ReadMemberFacts(disk, *base::NewStoreFileSystem(), {apply, background});
-  if (!facts)
-    return absl::FailedPreconditionError(member.data_dir + " has no data on which a member has served");
-  if (!facts->failure.ok()) return facts->failure;
-  const auto own = std::ranges::find(facts->members, facts->member_id, &Member::id);
-  if (facts->history == 0 || own == facts->members.end() || own->client_urls.empty())
-    return absl::FailedPreconditionError(
-        "this member cannot take over: it was removed, or has never caught up with its cluster");
-  base::FileSystem& fs = base::PosixFileSystem();
-  const absl::StatusOr<std::unique_ptr<base::FileLock>> lock = LockLog(fs, member.WalDir());
-  if (!lock.ok()) return lock.status();
-  const absl::StatusOr<FailoverRecord> record = ReadFailover(fs, member.MemberDir());
-  if (!record.ok()) return record.status();
-  if (record->state() >= FailoverRecord::SUPERSEDED && !record->is_tentative()) {
-    return absl::FailedPreconditionError(FailoverMessage(*record) +
-                                         ". They lack all writes since then, so take a member of that "
-                                         "cluster, its archive or a backup. If all of "
-                                         "these are lost, start this member once with --force-new-cluster");
-  }
-  absl::Status status = CheckNoQuorum(member, PastOf(member, {.source = {}, .old_data = facts->past}), go_on);
-  status.Update(go_on());
-  // The logs of the other members are unknown, so they all keep their data.
-  if (status.ok())
-    status = WriteFailover(fs, member.MemberDir(),
-                           PendingFailover(*record, facts->members, own->id, facts->history, {}));
-  if (!status.ok()) return status;
-  KVD_LOG(kWarn, base::StrCat("the next start of this member takes over; any writes after revision ",
-                              facts->revision, " are dropped"));
-  return facts->revision;
 }
 
 }  // namespace kvd::server

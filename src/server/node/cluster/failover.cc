@@ -4,28 +4,67 @@
 
 #include "absl/strings/str_join.h"
 #include "base/log.h"
+#include "server/config/start_checks.h"
+#include "server/disk/log_membership.h"
 #include "server/membership/founders.h"
 #include "server/node/cluster/founder_notices.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
+#include "server/recovery/meeting.h"
+#include "server/requests/log_entry.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kStandingInterval = std::chrono::milliseconds(500);
 constexpr base::Nanos kStandingTimeout = std::chrono::seconds(2);
+// A cluster that this member does not know may know its address, and calls twice in this time.
+constexpr base::Nanos kListeningTime = 2 * kStandingInterval;
+constexpr base::Nanos kStandingLifetime = kStandingTimeout + 2 * kStandingInterval;
+// The notices come from the network.
+constexpr size_t kMostStandings = 256;
+constexpr base::Nanos kReplayLimit = std::chrono::seconds(30);
+constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
+// An ordinary election is over before so many election timeouts.
+constexpr int kTimeoutsBeforeProbation = 3;
 
 bool HaveCommonUrl(const auto& a, const auto& b) {
   return std::find_first_of(a.begin(), a.end(), b.begin(), b.end()) != a.end();
 }
 
 // The notice of kvd 0.4 and 0.5 names one history, and says nothing of its sender.
-kvdpb::Standing StandingIn(const FailoverRecord& message) {
+bool IsOldNotice(const FailoverRecord& message) {
+  return !message.has_standing() && message.former_size() == 1 && HasGivenWay(message);
+}
+
+// kvd 0.6 has the URLs only outside the standing.
+kvdpb::Standing StandingIn(const FailoverRecord& message, const kvdpb::Standing& receiver) {
   kvdpb::Standing standing = message.standing();
-  if (!message.has_standing() && message.former_size() == 1 && message.state() >= FailoverRecord::SUPERSEDED)
-    standing.mutable_succession()->add_superseded(message.former(0).history());
+  *standing.mutable_peer_urls() = message.successor_urls();
+  *standing.mutable_join_urls() = message.join_urls();
+  if (!IsOldNotice(message)) return standing;
+  Succession& succession = *standing.mutable_succession();
+  succession.add_superseded(message.former(0).history());
+  if (PhaseOf(message) == FailoverPhase::kRejoining) {
+    succession.set_survivors_history(message.former(0).history());
+    *succession.mutable_survivor_urls() = receiver.peer_urls();
+  }
   return standing;
+}
+
+// An upper bound. Each of these entries may have been acknowledged, and adds at most one revision.
+int64_t CountUnappliedWrites(const Node& node, const raft::MemoryLog& log) {
+  const raft::Index applied(node.replica().applier().applied_index());
+  const uint64_t only_on_disk = log.FirstIndex() > applied + 1 ? log.FirstIndex() - applied - 1 : 0;
+  const auto may_write = [](const raft::Entry& entry) {
+    LogRequest request;
+    return entry.type == raft::EntryType::kNormal && DecodeLogEntry(entry.data.view(), &request) &&
+           (request.field == RequestField::kPut || request.field == RequestField::kDeleteRange ||
+            request.field == RequestField::kTxn || request.field == RequestField::kLeaseRevoke);
+  };
+  return static_cast<int64_t>(only_on_disk) +
+         std::ranges::count_if(EntriesBetween(log, applied, log.LastIndex()), may_write);
 }
 
 // For a member of kvd 0.4 or 0.5 at `url`. Every other round names the last history, and the rest take turns.
@@ -55,8 +94,9 @@ absl::Status Failover::Load() {
   if (!record.ok()) return record.status();
   {
     const base::MutexLock lock(mutex_);
-    record_ = *record;
-    unasked_.insert(record_.old_urls().begin(), record_.old_urls().end());
+    // The start records this event only in its last step.
+    record_ = node_.options().settings.force_new_cluster ? After(*record, failover_event::Forced{}) : *record;
+    holds_ = IsSkipped(node_.options().settings, StartCheck::kLeader);
   }
   LoadSuccession();
   return absl::OkStatus();
@@ -66,8 +106,13 @@ void Failover::LoadSuccession() {
   Succession succession = SuccessionIn(node_.store(), node_.cluster_id());
   const base::MutexLock lock(mutex_);
   // Only the file has the failovers of kvd 0.4 and 0.5.
-  if (record_.state() == FailoverRecord::SUCCESSOR) AddFormerMembers(record_, succession);
+  if (PhaseOf(record_) == FailoverPhase::kUnserved || PhaseOf(record_) == FailoverPhase::kSuccessor)
+    AddFormerMembers(record_, succession);
   succession_ = std::move(succession);
+}
+
+base::Nanos Failover::Now() const {
+  return node_.background().clock().Monotonic();
 }
 
 std::string Failover::Refusal() const {
@@ -92,9 +137,10 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
       FailoverRecord record;
       {
         const base::MutexLock lock(mutex_);
-        record = PendingFailover(record_, node_.cluster().View()->Members(), node_.member_id(),
-                                 node_.history().id(),
-                                 std::set<uint64_t>(request.survivors().begin(), request.survivors().end()));
+        record =
+            After(record_, failover_event::Chosen{
+                               OwnStanding(), node_.cluster().View()->Members(), node_.member_id(),
+                               std::set<uint64_t>(request.survivors().begin(), request.survivors().end())});
       }
       response.set_refusal(std::string(WriteFailover(fs_, member_dir_, record).message()));
       reply(response);
@@ -106,80 +152,123 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
   });
 }
 
+bool Failover::IsOnProbation() const {
+  return PhaseOf(record_) == FailoverPhase::kUnserved || (!holds_ && NeedsProbation(succession_));
+}
+
+kvdpb::Standing Failover::OwnStanding() const {
+  kvdpb::Standing own;
+  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  for (const auto& [id, member] : view->members) {
+    if (id != view->local_id && member.is_learner) continue;
+    for (const std::string& url : member.peer_urls)
+      id == view->local_id ? own.add_peer_urls(url) : own.add_voter_urls(url);
+  }
+  own.set_cluster_id(node_.cluster_id());
+  own.set_history(node_.history().id());
+  own.set_revision(node_.store().current_revision());
+  own.set_is_tentative(IsOnProbation());
+  own.set_has_served(PhaseOf(record_) != FailoverPhase::kUnserved);
+  // A learner never campaigns, so it keeps a leader that is long gone.
+  own.set_has_leader(node_.replica().has_leader() && !view->IsLocalLearner());
+  own.set_is_current(own.has_leader() && (!own.has_served() || node_.own_membership().ready()));
+  own.set_is_sole_founder(record_.is_sole_founder() && own.voter_urls().empty());
+  *own.mutable_join_urls() = record_.join_urls();
+  *own.mutable_succession() = succession_;
+  return own;
+}
+
 FailoverRecord Failover::OwnMessage() const {
   FailoverRecord message;
-  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
-  if (const Member* const own = view->Find(view->local_id)) {
-    for (const std::string& url : own->peer_urls) message.add_successor_urls(url);
-  }
-  kvdpb::Standing& standing = *message.mutable_standing();
-  if (has_ended_) return message;
-  standing.set_cluster_id(node_.cluster_id());
-  standing.set_history(node_.history().id());
-  standing.set_is_tentative(record_.is_tentative());
-  // A learner never campaigns, so it keeps a leader that is long gone.
-  standing.set_has_leader(node_.replica().has_leader() && !view->IsLocalLearner());
-  *message.mutable_join_urls() = record_.join_urls();
-  *standing.mutable_succession() = succession_;
+  kvdpb::Standing own = OwnStanding();
+  message.mutable_successor_urls()->Swap(own.mutable_peer_urls());
+  message.mutable_join_urls()->Swap(own.mutable_join_urls());
+  *message.mutable_standing() = has_ended_ ? kvdpb::Standing() : std::move(own);
   return message;
 }
 
-void Failover::Meet(const FailoverRecord& message) {
-  const FailoverRecord own_message = OwnMessage();
-  const kvdpb::Standing& own = own_message.standing();
-  kvdpb::Standing other = StandingIn(message);
-  if (HaveCommonUrl(record_.join_urls(), message.successor_urls()) ||
-      HaveCommonUrl(message.join_urls(), own_message.successor_urls()))
-    other.set_cluster_id(own.cluster_id());
-  const Succession& theirs = other.succession();
-  if (Yields(own, other)) {
-    Yield(message, message.has_standing()
-                       ? theirs.survivors_history() == own.history() &&
-                             HaveCommonUrl(theirs.survivor_urls(), own_message.successor_urls())
-                       : message.state() == FailoverRecord::REJOINS);
-    return;
-  }
-  if (Yields(other, own)) return;
-  const bool serves_beside = message.has_standing()
-                                 ? other.cluster_id() == own.cluster_id() && other.has_leader() &&
-                                       other.history() != 0 && other.history() != own.history()
-                                 : SharePredecessor(succession_, theirs);
-  if (serves_beside && own.has_leader() && own.history() != 0) {
+void Failover::Meet(const std::string& url, const FailoverRecord& message) {
+  const kvdpb::Standing own = OwnStanding();
+  kvdpb::Standing other = StandingIn(message, own);
+  if (AreRivals(own, other)) {
     if (rival_.empty())
       KVD_LOG(kError,
               "another history of this cluster takes writes too; save a backup of each side, and stop one",
-              {"other-member", absl::StrJoin(message.successor_urls(), ",")});
-    rival_ = absl::StrJoin(message.successor_urls(), ",");
-    rival_seen_ = node_.background().clock().Monotonic();
+              {"other-member", absl::StrJoin(other.peer_urls(), ",")});
+    rival_ = absl::StrJoin(other.peer_urls(), ",");
+    rival_seen_ = Now();
   }
+  if (met_.size() >= kMostStandings) met_.erase(met_.begin());
+  met_[url] = {std::move(other), Now()};
+  Obey();
 }
 
-void Failover::Yield(const FailoverRecord& message, bool survives) {
+bool Failover::Obey() {
+  if (has_ended_) return false;
+  std::erase_if(met_, [now = Now()](const auto& met) { return now > met.second.at + kStandingLifetime; });
+  std::vector<kvdpb::Standing> met;
+  met.reserve(met_.size());
+  for (const auto& [url, entry] : met_) met.push_back(entry.standing);
+  const bool has_listened =
+      !NeedsProbation(succession_) || (listens_since_ && Now() >= *listens_since_ + kListeningTime);
+  const Judgement judgement = Judge(OwnStanding(), met, has_listened && HasAskedAll());
+  if (judgement.kind == Judgement::Kind::kGivesWay) GiveWay(*judgement.to);
+  return judgement.kind == Judgement::Kind::kHolds;
+}
+
+void Failover::GiveWay(const kvdpb::Standing& other) {
   has_ended_ = true;
-  FailoverRecord record = record_;
-  record.set_state(survives ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
-  *record.mutable_successor_urls() = message.successor_urls();
-  *record.mutable_standing() = StandingIn(message);
-  node_.background().Post([this, record] {
-    // Without the record, the next notice stops the member again.
-    WriteFailover(fs_, member_dir_, record).IgnoreError();
-    on_end_(record);
+  node_.background().Post([this, other, until = Now() + kReplayLimit] { StopAfterReplay(other, until); });
+}
+
+// After a crash, the store is behind the log.
+void Failover::StopAfterReplay(const kvdpb::Standing& other, base::Nanos until) {
+  Replica& replica = node_.replica();
+  if (!node_.own_membership().ready() && replica.applier().applied_index() < replica.driver().commit() &&
+      !replica.applier().halted() && Now() < until) {
+    node_.background().PostAfter(kReplayPoll, [this, other, until] { StopAfterReplay(other, until); });
+    return;
+  }
+  replica.driver().WithLog([this, other](const raft::MemoryLog& log) {
+    // No write may be acknowledged after they were counted.
+    node_.replica().Stop();
+    const int64_t unapplied = CountUnappliedWrites(node_, log);
+    node_.background().Post([this, other, unapplied] {
+      FailoverRecord record;
+      {
+        const base::MutexLock lock(mutex_);
+        record = After(record_, failover_event::GaveWay{OwnStanding(), other, unapplied});
+      }
+      // Without the record, the next notice stops the member again.
+      WriteFailover(fs_, member_dir_, record).IgnoreError();
+      on_end_(record);
+    });
   });
 }
 
 PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
   FailoverRecord message;
   if (request.method != "POST" || !message.ParseFromString(request.body) ||
-      (!message.has_standing() && !StandingIn(message).has_succession()))
+      (!message.has_standing() && !IsOldNotice(message)))
     return {400, "not a notice\n"};
   const base::MutexLock lock(mutex_);
-  Meet(message);
+  Meet(message.successor_urls().empty() ? "" : message.successor_urls(0), message);
   return {200, OwnMessage().SerializeAsString()};
 }
 
 bool Failover::is_tentative() const {
   const base::MutexLock lock(mutex_);
-  return record_.is_tentative();
+  return PhaseOf(record_) == FailoverPhase::kUnserved;
+}
+
+// It does not wait for the end of a probation, because a program may close its store before that.
+bool Failover::may_archive() const {
+  const base::MutexLock lock(mutex_);
+  if (PhaseOf(record_) == FailoverPhase::kUnserved || (has_ended_ && node_.replica().stopped())) return false;
+  const auto serves_beside = [own = node_.history().id()](const auto& met) {
+    return met.second.standing.has_leader() && met.second.standing.history() != own;
+  };
+  return !IsOnProbation() || (HasAskedAll() && std::ranges::none_of(met_, serves_beside));
 }
 
 Succession Failover::succession() const {
@@ -190,7 +279,7 @@ Succession Failover::succession() const {
 std::string Failover::Rival() const {
   constexpr std::chrono::seconds kSilence{5};  // ten of its notices
   const base::MutexLock lock(mutex_);
-  return node_.background().clock().Monotonic() - rival_seen_ < kSilence ? rival_ : "";
+  return Now() - rival_seen_ < kSilence ? rival_ : "";
 }
 
 bool Failover::Awaits(const std::vector<std::string>& peer_urls) const {
@@ -199,21 +288,25 @@ bool Failover::Awaits(const std::vector<std::string>& peer_urls) const {
 }
 
 std::set<std::string> Failover::UrlsToTell() const {
-  std::set<std::string> urls;
-  {
-    const base::MutexLock lock(mutex_);
-    if (record_.is_tentative()) return unasked_;
-    urls.insert(succession_.peer_urls().begin(), succession_.peer_urls().end());
-    urls.insert(record_.join_urls().begin(), record_.join_urls().end());
-  }
-  for (const Member& member : node_.cluster().View()->Members()) {
-    if (member.id == node_.member_id() || network_.ActiveSince(member.id)) {
-      for (const std::string& url : member.peer_urls) urls.erase(url);
-    } else if (!member.is_learner) {
+  std::set<std::string> urls(succession_.peer_urls().begin(), succession_.peer_urls().end());
+  urls.insert(record_.old_urls().begin(), record_.old_urls().end());
+  urls.insert(record_.join_urls().begin(), record_.join_urls().end());
+  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  // Another voter may hold already, or have more writes.
+  const bool asks_own_side = IsOnProbation() && !view->IsLocalLearner();
+  for (const auto& [id, member] : view->members) {
+    const bool is_connected = id == view->local_id || network_.ActiveSince(id);
+    if (id != view->local_id && !member.is_learner && (asks_own_side || !is_connected)) {
       urls.insert(member.peer_urls.begin(), member.peer_urls.end());
+    } else if (is_connected) {
+      for (const std::string& url : member.peer_urls) urls.erase(url);
     }
   }
   return urls;
+}
+
+bool Failover::HasAskedAll() const {
+  return std::ranges::includes(asked_, UrlsToTell());
 }
 
 void Failover::Tell(const std::string& url) {
@@ -240,35 +333,46 @@ void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswe
       response.ok() && response->status == 200 && message.ParseFromString(response->body);
   const base::MutexLock lock(mutex_);
   in_flight_.erase(url);
-  if (has_message) Meet(message);
-  unasked_.erase(url);
+  asked_.insert(url);
+  met_.erase(url);
+  if (has_message) Meet(url, message);
 }
 
-void Failover::ConfirmIfAlone() {
+void Failover::EndProbation() {
   FailoverRecord confirmed;
+  bool is_first_service = false;
   {
     const base::MutexLock lock(mutex_);
-    // A later successor yields only to a member with a leader.
-    if (!record_.is_tentative() || has_ended_ || !unasked_.empty() || !node_.replica().has_leader()) return;
-    confirmed = record_;
+    if (!listens_since_) listens_since_ = Now();
+    const bool held = holds_;
+    if (node_.cluster().View()->IsLocalLearner() ||
+        node_.time_without_leader() > kTimeoutsBeforeProbation * node_.options().ElectionTimeout())
+      holds_ = false;
+    if (!IsOnProbation() || !Obey()) return;
+    is_first_service = PhaseOf(record_) == FailoverPhase::kUnserved;
+    holds_ = true;
+    if (!held) next_round_ = {};
+    confirmed = After(record_, failover_event::Confirmed{});
   }
-  confirmed.clear_is_tentative();
-  confirmed.clear_old_urls();
+  if (!is_first_service) return;
   if (const absl::Status saved = WriteFailover(fs_, member_dir_, confirmed); !saved.ok()) {
     KVD_LOG(kError, "cannot record that this member has taken over; trying again", {"error", saved});
     return;
   }
   const base::MutexLock lock(mutex_);
   if (!has_ended_) record_ = std::move(confirmed);
-  next_round_ = {};
 }
 
 void Failover::Check() {
-  ConfirmIfAlone();
-  const base::Nanos now = node_.background().clock().Monotonic();
-  if (now < next_round_) return;
-  next_round_ = now + kStandingInterval;
-  for (const std::string& url : UrlsToTell()) Tell(url);
+  EndProbation();
+  if (Now() < next_round_) return;
+  next_round_ = Now() + kStandingInterval;
+  std::set<std::string> urls;
+  {
+    const base::MutexLock lock(mutex_);
+    urls = UrlsToTell();
+  }
+  for (const std::string& url : urls) Tell(url);
 }
 
 }  // namespace kvd::server

@@ -390,7 +390,7 @@ void HistoryKeeper::StopIfInMinority() {
   const bool outvoted = state().blank ? 2 * against >= voters : 2 * against > voters;
   if (against == 0 || !outvoted || parts_.cluster.has_leader()) return;
   Fail(base::StrCat(against, " of ", voters, " voting members do not share the history of this member (",
-                    ReasonOf(reason), ")"));
+                    ReasonOf(reason), "). This member cannot tell how many revisions only it has"));
 }
 
 void HistoryKeeper::Fail(std::string why) {

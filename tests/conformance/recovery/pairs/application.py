@@ -1,4 +1,4 @@
-"""A program with an embedded member: application.py serve|failover|recover ARGUMENTS-IN-JSON"""
+"""A program with an embedded member: application.py serve|failover|recover|take_back ARGUMENTS-IN-JSON"""
 import json
 import logging
 import queue
@@ -15,7 +15,7 @@ def main():
             ends = queue.Queue()
             with kvd.Store(**arguments, on_end=ends.put):
                 sys.exit(f"the member has ended: {ends.get()}")
-        kept = {"failover": kvd.failover, "recover": kvd.recover}[action](**arguments)
+        kept = {"failover": kvd.failover, "recover": kvd.recover, "take_back": kvd.take_back}[action](**arguments)
         # In one write, because the thread of the log shares this pipe.
         sys.stdout.write(f"the result names the writes after revision {kept}\n")
     except kvd.Error as error:

@@ -21,7 +21,7 @@ class Installation:
         self.backups = []  # (file, revision); the archive has these revisions too
         self.has_written = {}  # machine -> the last revision that it has acknowledged
         self._directory = directory
-        self._client = Client(setting.pem_files)
+        self.client = Client(setting.pem_files)
         self._keys = (f"key{number}" for number in itertools.count())
 
     def note(self, text):
@@ -66,7 +66,7 @@ class Installation:
         return process.returncode == 0, said
 
     def kvctl(self, machine, *words):
-        login = [f"--user=root:{self._client.password}"] if self._client.password else []
+        login = [f"--user=root:{self.client.password}"] if self.client.password else []
         return self.run([self.setting.kvctl, *self.setting.kvctl_flags, f"--endpoints={machine.client_url}", *login, *words])
 
     def found(self, password):
@@ -74,15 +74,15 @@ class Installation:
             machine.boot(self.setting.first_service(machine))
         self.await_copies()
         if password:
-            self._client.password = password
+            self.client.password = password
             self.wait("authentication", lambda: self.kvctl(self.machines[0], "auth", "enable", "--create-root")[0], 1)
 
     def serves(self, machine):
-        return self._client.read_all(machine) is not None
+        return self.client.read_all(machine) is not None
 
     def try_write(self, machine):
         key = next(self._keys)
-        response = self._client.put(machine, key)
+        response = self.client.put(machine, key)
         if response:
             self.note(f"{machine} acknowledges {key}: revision {response.header.revision}, term {response.header.raft_term}")
             self.ledger.acknowledge(key, response.header)
@@ -98,14 +98,14 @@ class Installation:
         self.write(*self.machines)
         goal = "All copies of the data are back" if self.ledger.has_recovered else "It survives the failure of 1 more voter"
         self.wait(f"the status says: {goal}", lambda: goal in self.kvctl(self.machines[0], "status")[1], 1)
-        listed = self.wait("the members", lambda: self._client.members(self.machines[0])).members
+        listed = self.wait("the members", lambda: self.client.members(self.machines[0])).members
         assert sorted(url for member in listed for url in member.peerURLs) == sorted(m.peer_url for m in self.machines), listed
 
     def check(self):
         """The running machines are one cluster with all writes, and the archive can restore its newest state."""
         self.write(*self.running())
         for machine in self.running():
-            self.ledger.check(machine, self.wait(f"a read at {machine}", lambda at=machine: self._client.read_all(at)))
+            self.ledger.check(machine, self.wait(f"a read at {machine}", lambda at=machine: self.client.read_all(at)))
         self.wait(f"revision {self.ledger.revision} is in the archive", self._is_archived, 1)
         verified, said = self.run([self.setting.kvutl, "backup", "verify", f"--from={self.setting.archive}"])
         assert verified, f"the archive does not verify: {said}"
@@ -123,4 +123,4 @@ class Installation:
 
     def report(self):
         logs = [f"--- log of {machine}\n{machine.log_excerpt()}" for machine in self.machines]
-        return "\n".join([*self.story, f"the last error of a call: {self._client.last_error}", *logs])
+        return "\n".join([*self.story, f"the last error of a call: {self.client.last_error}", *logs])

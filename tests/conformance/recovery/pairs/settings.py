@@ -43,6 +43,16 @@ class Setting:
         """The commands of the day on which the cluster is founded."""
         return self.service(machine)
 
+    def take_back(self, machine):
+        return [self.kvutl, "take-back", *self._identity(machine)]
+
+    def recover(self, machine, source):
+        return [self.kvutl, "recover", *source.arguments(), *self._identity(machine)]
+
+    def _identity(self, machine):
+        """The flags that the member and kvutl share."""
+        raise NotImplementedError
+
 
 class ClusterFile(Setting):
     scheme = "https"
@@ -62,8 +72,21 @@ class ClusterFile(Setting):
     def service(self, machine):
         return [[self.kvd, *self._identity(machine), *self.flags]]
 
-    def recover(self, machine, source):
-        return [self.kvutl, "recover", *source.arguments(), *self._identity(machine)]
+
+class Kubeadm(Setting):
+    """The manifests after `kubeadm upgrade`, in which each member lists only itself."""
+
+    def _identity(self, machine):
+        return [f"--name={machine.name}", f"--data-dir={machine.data_dir}", f"--initial-advertise-peer-urls={machine.peer_url}",
+                f"--initial-cluster={machine.name}={machine.peer_url}"]
+
+    def service(self, machine):
+        return [[self.kvd, *self._identity(machine), f"--listen-peer-urls={machine.peer_url}",
+                 f"--listen-client-urls={machine.client_url}", f"--advertise-client-urls={machine.client_url}", *self.flags]]
+
+    def first_service(self, machine):
+        founders = ",".join(f"{one.name}={one.peer_url}" for one in self.machines)
+        return [[*self.service(machine)[0], f"--initial-cluster={founders}"]]
 
 
 class Chart(Setting):
@@ -113,3 +136,6 @@ class Library(Setting):
 
     def fail_over(self, machine):
         return self._application("failover", machine)
+
+    def take_back(self, machine):
+        return self._application("take_back", machine)

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "server/archive/restored_revision.h"
+#include "server/bootstrap/bootstrap.h"
 #include "server/membership/founders.h"
 
 namespace kvd::server {
@@ -15,68 +16,6 @@ using ::testing::IsEmpty;
 
 constexpr archive::WallTime kYear2027 = 1'798'761'600'000;
 constexpr archive::WallTime kYear = 365LL * 24 * 3600 * 1000;
-
-kvdpb::Standing Founded(uint64_t history) {
-  kvdpb::Standing standing;
-  standing.set_cluster_id(7);
-  standing.set_history(history);
-  standing.set_has_leader(true);
-  return standing;
-}
-
-kvdpb::Standing Serving(uint64_t history, int64_t revision, const std::set<uint64_t>& superseded) {
-  kvdpb::Standing standing = Founded(history);
-  *standing.mutable_succession() = SuccessionAfter({.histories = superseded}, history, revision);
-  return standing;
-}
-
-kvdpb::Standing Tentative(kvdpb::Standing standing) {
-  standing.set_is_tentative(true);
-  return standing;
-}
-
-kvdpb::Standing WithoutLeader(kvdpb::Standing standing) {
-  standing.set_has_leader(false);
-  return standing;
-}
-
-// The histories that stop.
-std::vector<uint64_t> Stopped(const kvdpb::Standing& a, const kvdpb::Standing& b) {
-  std::vector<uint64_t> stopped;
-  if (Yields(a, b)) stopped.push_back(a.history());
-  if (Yields(b, a)) stopped.push_back(b.history());
-  return stopped;
-}
-
-TEST(Yields, SupersededHistory_Stops_WhateverItsRevision) {
-  EXPECT_THAT(Stopped(Founded(1), WithoutLeader(Serving(2, 100, {1}))), ElementsAre(1));
-  EXPECT_THAT(Stopped(Serving(2, 900, {1}), Serving(3, 100, {1, 2})), ElementsAre(2));
-}
-
-TEST(Yields, SuccessorThatHasNotServed_StopsNoClusterThatHas) {
-  const kvdpb::Standing late = Tentative(Serving(3, 200, {1}));
-  EXPECT_THAT(Stopped(Founded(1), late), ElementsAre(3));
-  EXPECT_THAT(Stopped(Serving(2, 100, {1}), late), ElementsAre(3));
-  EXPECT_THAT(Stopped(WithoutLeader(Founded(1)), late), IsEmpty());
-}
-
-TEST(Yields, OfTwoRecoveries_TheEarlierOneStops) {
-  EXPECT_THAT(Stopped(Serving(3, 100, {1}), Serving(2, 200, {1})), ElementsAre(3));
-  kvdpb::Standing earlier = Serving(3, 100, {}), later = Serving(2, 200, {});
-  for (kvdpb::Standing* restored : {&earlier, &later}) restored->mutable_succession()->set_source_revision(9);
-  EXPECT_THAT(Stopped(earlier, later), ElementsAre(3));
-  later.mutable_succession()->set_source_history(5);
-  EXPECT_THAT(Stopped(earlier, later), IsEmpty()) << "the backups are of different clusters";
-  EXPECT_THAT(Stopped(Tentative(Serving(2, 100, {1})), Tentative(Serving(3, 100, {1}))), ElementsAre(2));
-}
-
-TEST(Yields, OtherClusterAtAFormerAddress_GoesOn) {
-  EXPECT_THAT(Stopped(Founded(5), Serving(2, 100, {1})), IsEmpty());
-  EXPECT_THAT(Stopped(Serving(6, 50, {5}), Serving(2, 100, {1})), IsEmpty());
-  kvdpb::Standing stranger = Founded(5);
-  stranger.set_cluster_id(8);
-  EXPECT_THAT(Stopped(stranger, Tentative(Serving(2, 100, {1}))), IsEmpty());
-}
 
 TEST(RevisionAndTerm, RecoveryThatKnowsOfNoEarlierOne_PassesThemAll) {
   int64_t revision = 5;
@@ -161,6 +100,29 @@ TEST(PastOf, BackupOfAnotherCluster_SupersedesNothing_AlsoOnASharedTarget) {
   EXPECT_THAT(SuccessionAfter(past, 3, 100).superseded(), IsEmpty());
   EXPECT_THAT(past.peer_urls, ElementsAre("http://copy:1"));
   EXPECT_EQ(past.term, 40);
+}
+
+TEST(PastOf, BackupOfTheSuccessorOfTheOldData_HasTheMembersToAsk) {
+  Evidence evidence = BackupOf(MemberOf("new=http://new:1"));
+  evidence.old_data.histories = {1};
+  EXPECT_THAT(PastOf(MemberOf("a=http://a:1"), evidence).peer_urls,
+              ElementsAre("http://a:1", "http://new:1"));
+}
+
+TEST(FirstStateOfSuccessor, Copy_SupersedesOnlyWhatARecoveryHas) {
+  const Config real = MemberOf("a=http://a:1,b=http://b:1");
+  const auto record_of_copy = [&real](const Config& member) {
+    const Past past = PastOfCopy(member, BackupOf(real));
+    Succession succession;
+    succession.ParseFromString(FirstStateOfSuccessor(past, 9, 0, kYear2027, 1, /*is_copy=*/true)->succession);
+    return succession;
+  };
+  EXPECT_THAT(record_of_copy(real).superseded(), ElementsAre(1));
+  EXPECT_THAT(record_of_copy(real).originals(), ElementsAre(2));
+  EXPECT_EQ(record_of_copy(real).first_revision(), 9);
+  const Succession elsewhere = record_of_copy(MemberOf("a=http://copy:1,b=http://b:1"));
+  EXPECT_THAT(elsewhere.superseded(), IsEmpty());
+  EXPECT_THAT(elsewhere.peer_urls(), IsEmpty());
 }
 
 }  // namespace

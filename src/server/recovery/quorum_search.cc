@@ -1,0 +1,92 @@
+#include "server/recovery/quorum_search.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "base/shell_word.h"
+#include "base/strings.h"
+#include "server/bootstrap/founding_rules.h"
+#include "server/config/start_checks.h"
+#include "server/recovery/successor.h"
+
+namespace kvd::server {
+namespace {
+
+// Errors: those of BootstrapEnvironment::fetch_cluster.
+absl::StatusOr<bool> HasQuorumAt(const std::string& url, const Config& member, uint64_t cluster_id,
+                                 const BootstrapEnvironment& environment) {
+  const std::vector<std::string> own = ToStrings(member.advertise_peer_urls);
+  if (std::ranges::count(own, url) > 0) return false;
+  const Duration election = std::chrono::milliseconds(member.election_timeout_ms);
+  const absl::StatusOr<RemoteCluster> cluster =
+      environment.fetch_cluster({url}, std::chrono::seconds(1) + election);
+  if (!cluster.ok()) return cluster.status();
+  // Another cluster may have got the address of a former member.
+  if (cluster->cluster_id != cluster_id && std::ranges::count(ToStrings(member.library.join), url) == 0 &&
+      !HasMemberAt(cluster->members, std::set(own.begin(), own.end())))
+    return false;
+  // If this member has led until now, the others first need an election, or two.
+  const absl::Status read = environment.read_with_quorum({url}, std::chrono::seconds(1) + 4 * election);
+  if (absl::IsCancelled(read)) return read;
+  return read.ok();
+}
+
+absl::Status CheckIsLost(const std::string& url, const absl::Status& error, const Config& member,
+                         const std::vector<Member>& members, const std::vector<std::string>& given_up) {
+  const bool is_embedded = member.library.is_embedded;
+  // A program has no operator who could stop a member that hangs. That member gives way when it wakes up.
+  if (kNoMember.Of(error) || (is_embedded && kSilentMember.Of(error)) ||
+      IsSkipped(member, StartCheck::kLeader))
+    return absl::OkStatus();
+  // An unrelated program may have got the address that a member had long ago.
+  bool is_member = UrlsInSettings(member).contains(url);
+  bool is_given_up = std::ranges::count(given_up, url) > 0;
+  for (const Member& known : members) {
+    if (std::ranges::count(known.peer_urls, url) == 0) continue;
+    is_member = true;
+    is_given_up = is_given_up || std::ranges::count(given_up, known.name) > 0;
+  }
+  if (!is_member || is_given_up) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      base::StrCat("the state of a member is unknown, and it may be part of a quorum: ", error.message(),
+                   ". Nothing has changed. Correct that, stop that member, or go on without its data with ",
+                   is_embedded ? "the flag --skip-start-checks=leader for this call"
+                               : "--give-up=" + base::ShellWord(url)));
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id,
+                                       const std::set<std::string>& urls,
+                                       const BootstrapEnvironment& environment) {
+  for (const std::string& url : urls) {
+    const absl::StatusOr<bool> has_quorum = HasQuorumAt(url, member, cluster_id, environment);
+    if (absl::IsCancelled(has_quorum.status())) return has_quorum.status();
+    if (has_quorum.value_or(false)) return url;
+  }
+  return "";
+}
+
+absl::Status CheckNoQuorum(const Config& member, const Past& past, const std::vector<Member>& members,
+                           const std::optional<std::vector<std::string>>& given_up, GoOn go_on) {
+  const absl::StatusOr<BootstrapEnvironment> network = SystemBootstrapEnvironment(member);
+  if (!network.ok()) return network.status();
+  absl::Status unknown;
+  for (const std::string& url : past.peer_urls) {
+    if (absl::Status wanted = go_on(); !wanted.ok()) return wanted;
+    const absl::StatusOr<bool> has_quorum = HasQuorumAt(url, member, past.cluster_id, *network);
+    if (!has_quorum.ok() && given_up)
+      unknown.Update(CheckIsLost(url, has_quorum.status(), member, members, *given_up));
+    if (!has_quorum.value_or(false)) continue;
+    return absl::FailedPreconditionError(
+        base::StrCat("the member at ", url,
+                     " has a quorum, and a recovery would split its cluster. Nothing has changed. A member "
+                     "joins a running "
+                     "cluster without a recovery (\"A disk is lost\" in docs/recovery.md). To replace the "
+                     "data of the whole "
+                     "cluster, stop all members first"));
+  }
+  return unknown;
+}
+
+}  // namespace kvd::server

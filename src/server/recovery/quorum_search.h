@@ -1,0 +1,32 @@
+// Looks for a quorum of the old cluster before a recovery takes effect (decision 48).
+//
+// Thread-safety: functions of their arguments. They block on the network.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "server/bootstrap/bootstrap.h"
+#include "server/config/config.h"
+#include "server/disk/snapshot_file.h"
+#include "server/recovery/past.h"
+
+namespace kvd::server {
+
+// The first of these peer URLs at which a member of the cluster confirms a quorum; empty if there is none. At an address
+// that a library member joins, any cluster counts. Errors: kCancelled.
+absl::StatusOr<std::string> FindQuorum(const Config& member, uint64_t cluster_id,
+                                       const std::set<std::string>& urls,
+                                       const BootstrapEnvironment& environment);
+
+// Asks at all URLs of `past`. As for `kvctl failover`, a member that accepts a connection and gives no state may be part
+// of a quorum. That applies to the last known `members` and to those in the settings, unless `given_up` has their name or
+// URL, or is nothing. Errors: kFailedPrecondition; errors of the peer TLS and of `go_on`.
+absl::Status CheckNoQuorum(const Config& member, const Past& past, const std::vector<Member>& members,
+                           const std::optional<std::vector<std::string>>& given_up, GoOn go_on);
+
+}  // namespace kvd::server

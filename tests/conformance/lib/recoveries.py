@@ -1,0 +1,52 @@
+"""What the tests of `kvutl recover` share."""
+import os
+import subprocess
+
+from lib import testing
+from lib.cluster import Cluster, wait_until
+
+PATIENCE = 90
+
+
+def kvutl(args, *words):
+    return subprocess.run([testing.need_helper(args, "kvutl"), *words], capture_output=True, text=True, timeout=180, check=False)
+
+
+def recover(args, member, *words, fails=False):
+    done = kvutl(args, "recover", f"--data-dir={member.data_dir}", f"--name={member.name}",
+                 f"--initial-advertise-peer-urls={member.peer_url}", *words)
+    assert done.returncode == int(fails), done
+    return done.stderr
+
+
+def start(*members):
+    for member in members:
+        member.start()
+    for member in members:
+        member.wait_healthy()
+
+
+def exits_with(member, text):
+    assert member.ended(PATIENCE) == 1 and text in member.log_tail(1), member.log_tail()
+
+
+def save(cluster):
+    path = f"{cluster.directory}/backup.db"
+    cluster.kvctl("put", "precious", "data")
+    cluster.kvctl("snapshot", "save", path)
+    return path
+
+
+def with_archive(args, size):
+    cluster = Cluster(args.implementation, size)
+    archive = f"{cluster.directory}/archive"
+    os.mkdir(archive)
+    cluster.args = [f"--backup-to=file://{archive}", "--backup-sync-interval=1s", "--initial-cluster-state=auto"]
+    return cluster, archive, f"--from=file://{archive}"
+
+
+def await_archive(args, member, source):
+    revision = member.status()["header"]["revision"]
+    wait_until("the archive", lambda: f"revision {revision} " in kvutl(args, "backup", "verify", source).stdout, PATIENCE,
+               pause=0.5)
+    return revision

@@ -1,0 +1,212 @@
+"""A machine with stale data, or with none, makes no second cluster and stops no healthy one.
+
+master: a founder that lists only itself is called as a voter. founders: their list has a member of another cluster.
+copy: a restore of one member stops no original. former: a restore on a former machine, and on an unknown history.
+unknown: a member that gives no state stops a recovery. staging: a restore does not take another cluster's data unasked.
+"""
+import os
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import members, testing
+from lib.cluster import Cluster, Member, wait_until
+from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, recover, save, start, with_archive
+from pairs.machine import adjacent_ports
+
+
+def listing(*listed):
+    return "--initial-cluster=" + ",".join(f"{member.name}={member.peer_url}" for member in listed)
+
+
+def wipe(*wiped):
+    for member in wiped:
+        if member.alive():
+            member.kill()
+        shutil.rmtree(member.data_dir)
+
+
+def master(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = cluster.members
+        for number in range(3):
+            cluster.kvctl("put", f"object/{number}", "x")
+        wipe(first)
+        first.extra_args = [listing(first)]
+        first.start()
+        exits_with(first, "member recover " + first.name)
+        testing.step("a master without data is refused, or gives way, while the others call it")
+
+        for member in others:
+            member.kill()
+        shutil.rmtree(first.data_dir, ignore_errors=True)
+        start(first)
+        cluster.kvctl("put", "stray", "x", endpoint=first)
+        start(*others)
+        exits_with(first, "has up to 1 revision that")
+        cluster.kvctl("put", "later", "x")
+        testing.step("one that has booted first gives way to them")
+
+        members.until_settled(cluster, "member", "remove", cluster.member_ids()[first.name])
+        cluster.settle()
+        wipe(first)
+        start(first)
+        cluster.kvctl("put", "unrelated", "x", endpoint=first)
+        assert cluster.kvctl("get", "unrelated", endpoint=others[0]).stdout == ""
+    testing.step("an unrelated cluster is founded at the address that they have given up")
+
+
+def founders(args):
+    with Cluster(args.implementation, 1) as cluster:
+        running, *empty = cluster.members[0], cluster.spare("b"), cluster.spare("c")
+        cluster.members += empty
+        for member in empty:
+            member.extra_args = [listing(*cluster.members)]
+            member.start()
+        for member in empty:
+            exits_with(member, "no empty cluster is founded; to join it: `kvctl")
+            member.extra_args.append("--skip-start-checks=bootstrapped")
+        start(*empty)
+
+
+class MemberWithFile(Member):
+    def __init__(self, cluster, name):
+        super().__init__(cluster, name)
+        self.client_port, self.peer_port = adjacent_ports()
+
+    def command(self):
+        return [self.implementation.binary, *self.cluster.args, "--data-dir", self.data_dir, "--name", self.name]
+
+
+def copy(args):
+    cluster = Cluster(args.implementation)
+    cluster.found([MemberWithFile(cluster, f"m{i}") for i in range(3)])
+    first, *others = originals = list(cluster.members)
+    elsewhere = MemberWithFile(cluster, "copy")
+    cluster.members.append(elsewhere)
+    file, backup = f"{cluster.directory}/cluster.yaml", f"{cluster.directory}/backup.db"
+    kvutl(args, "init", *(f"{one.name}={one.endpoint}" for one in originals), f"--output={file}").check_returncode()
+    cluster.args = [f"--cluster-file={file}"]
+
+    def run(member, *words):
+        def attempt():
+            assert member.alive(), member.log_tail()
+            done = subprocess.run([testing.need_helper(args, "kvctl"), *cluster.args, f"--endpoints=https://{member.endpoint}",
+                                   *words], capture_output=True, text=True, timeout=60, check=False)
+            return done.returncode == 0 and done
+        return wait_until(" ".join(words), attempt, PATIENCE, pause=0.3).stdout
+
+    def restore(member, *flags):
+        kvutl(args, "snapshot", "restore", backup, *cluster.args, f"--data-dir={member.data_dir}", f"--name={member.name}",
+              f"--members={member.name}={member.endpoint}", *flags).check_returncode()
+        member.start()
+        assert run(member, "get", "key", "--print-value-only") == "old\n"
+
+    try:
+        for member in originals:
+            member.start()
+        run(others[0], "put", "key", "old")
+        run(others[0], "snapshot", "save", backup)
+        run(others[0], "put", "key", "new")
+        restore(elsewhere)
+        for member in originals:
+            member.stop()
+        restore(first, "--in-place")
+        for member in others:
+            member.start()
+        exits_with(first, "has given way to the cluster")
+        assert all(run(member, "get", "key", "--print-value-only") == "new\n" for member in others)
+        assert run(elsewhere, "get", "key", "--print-value-only") == "old\n"
+    finally:
+        cluster.close()
+    testing.step("a copy elsewhere runs beside the original, and one at a member's address gives way")
+
+
+def former(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = old = list(cluster.members)
+        backup = save(cluster)
+        for member in old:
+            member.stop()
+        for member in old:
+            kvutl(args, "snapshot", "restore", backup, "--in-place", f"--name={member.name}", f"--data-dir={member.data_dir}",
+                  f"--initial-advertise-peer-urls={member.peer_url}", listing(*old)).check_returncode()
+        start(*old)
+        for member in others:
+            member.stop()
+        wipe(first)
+        recover(args, first, backup, listing(*old))
+        start(first)
+        for member in others:
+            member.start()
+            exits_with(member, "has failed over")
+        testing.step("a recovery stops a history of its machines that it has not known")
+
+        new = cluster.spare("new")
+        cluster.members.append(new)
+        backup = save(cluster)
+        first.stop()
+        recover(args, new, backup, listing(*old))
+        start(new)
+        assert "has a quorum" in recover(args, first, save(cluster), fails=True)
+    testing.step("a recovery on a former machine asks the members of its source")
+
+
+def unknown(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, odd, silent = cluster.members
+        backup = save(cluster)
+        cluster.settle()
+        first.stop()
+        silent.pause()
+        odd.kill()
+        odd.extra_args = ["--peer-auto-tls", f"--listen-peer-urls={odd.peer_url.replace('http', 'https')}"]
+        odd.start()
+        wait_until("its port", lambda: odd.log().count("serving peer traffic") > 1, PATIENCE)
+        assert f"--give-up={odd.peer_url}" in recover(args, first, backup, f"--give-up={silent.name}", fails=True)
+        assert f"--give-up={silent.peer_url}" in recover(args, first, backup, f"--give-up={odd.peer_url}", fails=True)
+        assert os.listdir(first.data_dir) == ["member"]
+        recover(args, first, backup, f"--give-up={silent.name},{odd.peer_url}")
+        start(first)
+        silent.resume()
+        exits_with(silent, "has failed over")
+
+
+def staging(args):
+    cluster, _, source = with_archive(args, 1)
+    with cluster:
+        production, other = cluster.members[0], cluster.spare("staging")
+        cluster.kvctl("put", "precious", "data")
+        await_archive(args, production, source)
+        production.stop()
+        recover(args, other, source, listing(production))
+        other.extra_args = [listing(other)]
+        cluster.members.append(other)
+        start(other)
+        cluster.kvctl("put", "precious", "test", endpoint=other)
+        await_archive(args, other, source)
+        # The two do not run at the same time, because they would meet on loopback.
+        other.kill()
+        start(production)
+        cluster.kvctl("put", "last", "write", endpoint=production)
+        wait_until("two writers", lambda: kvutl(args, "backup", "verify", source).returncode != 0, PATIENCE, pause=0.5)
+        wipe(production)
+        start(other)
+        cluster.kvctl("put", "more", "tests", endpoint=other)
+        await_archive(args, other, source)
+        other.kill()
+        refusal = recover(args, production, source, fails=True)
+        assert "took no part in that recovery" in refusal, refusal
+        recover(args, production, source, "--timeline=" + refusal.rpartition("--timeline ")[2].split()[0])
+        start(production)
+        assert cluster.kvctl("get", "precious", "--print-value-only", endpoint=production).stdout == "data\n"
+
+
+def main():
+    scenes = {"master": master, "founders": founders, "copy": copy, "former": former, "unknown": unknown, "staging": staging}
+    args = testing.arguments(__doc__, scene=list(scenes))
+    scenes[args.scene](args)
+
+
+main()
