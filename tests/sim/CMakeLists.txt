@@ -30,6 +30,7 @@ target_link_libraries(kvd_sim PUBLIC kvd_server_api kvd_server_node kvd_storage 
 kvd_compile_together(kvd_sim proto)
 
 add_subdirectory(operator)
+add_subdirectory(stories)
 
 add_executable(kvd-sim main.cc)
 target_link_libraries(kvd-sim PRIVATE kvd_warnings kvd_sim kvd_sim_operator kvd_allocator)
