@@ -40,8 +40,10 @@ bool HaveOneId(const kvdpb::Standing& a, const kvdpb::Standing& b) {
 }
 
 bool SharePredecessor(const kvdpb::Standing& a, const kvdpb::Standing& b) {
-  return Intersect(a.succession().superseded(), b.succession().superseded()) ||
-         Intersect(a.succession().originals(), b.succession().originals());
+  const auto is_before_b = [&theirs = b.succession()](const auto& histories) {
+    return Intersect(histories, theirs.superseded()) || Intersect(histories, theirs.originals());
+  };
+  return is_before_b(a.succession().superseded()) || is_before_b(a.succession().originals());
 }
 
 bool ShareSource(const kvdpb::Standing& a, const kvdpb::Standing& b) {
@@ -98,7 +100,7 @@ bool IsContender(const kvdpb::Standing& other, const kvdpb::Standing& own) {
 }  // namespace
 
 bool NeedsProbation(const Succession& succession) {
-  return !succession.peer_urls().empty();
+  return succession.history() != 0 || !succession.peer_urls().empty();
 }
 
 Judgement Judge(const kvdpb::Standing& own, std::span<const kvdpb::Standing> met, bool is_complete) {

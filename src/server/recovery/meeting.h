@@ -12,7 +12,7 @@
 
 namespace kvd::server {
 
-// Whether a member with this record is ever on probation. A cluster without a recovery never is.
+// Whether a member with this record is ever on probation. A cluster without a recovery or a copy in its past never is.
 bool NeedsProbation(const Succession& succession);
 
 struct Judgement {

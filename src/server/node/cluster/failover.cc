@@ -210,7 +210,7 @@ bool Failover::Obey() {
   met.reserve(met_.size());
   for (const auto& [url, entry] : met_) met.push_back(entry.standing);
   const bool has_listened =
-      !NeedsProbation(succession_) || (listens_since_ && Now() >= *listens_since_ + kListeningTime);
+      succession_.peer_urls().empty() || (listens_since_ && Now() >= *listens_since_ + kListeningTime);
   const Judgement judgement = Judge(OwnStanding(), met, has_listened && HasAskedAll());
   if (judgement.kind == Judgement::Kind::kGivesWay) GiveWay(*judgement.to);
   return judgement.kind == Judgement::Kind::kHolds;
