@@ -127,7 +127,12 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
   if (config.force_new_cluster && owner->name == config.name) return absl::OkStatus();
 
   absl::Status fits;
+  // The list may be out of date, and the cluster refuses an address that is still taken. Without `cluster`, the name of a
+  // member of the library is its address, and so tells nothing.
+  const bool may_have_moved =
+      RegistersPeerUrls(config, members) && (config.library.is_open || owner->name == config.name);
   if (std::any_of(members.begin(), members.end(), is_advertised)) {
+    if (may_have_moved) return absl::OkStatus();
     fits = OfAnotherMember(config, *owner, cluster_id);
   } else if (NamesOnlyStrangers(config, members)) {
     fits = NoAddressMatches(config, *owner, cluster_id, members);

@@ -34,6 +34,16 @@ PeerAnswer AnswerOf(Error error, const std::vector<Member>& members) {
   return {error == Error::kReadReplicasNotSupported ? 412 : 503, std::string(ErrorText(error))};
 }
 
+std::string WhyUnhealthy(const ClusterView& view, const PeerNetwork& network) {
+  std::string why(ErrorText(Error::kUnhealthy));
+  for (const auto& [id, member] : view.members) {
+    if (member.is_learner || id == view.local_id || network.ActiveSince(id)) continue;
+    base::StrAppend(&why, "; the voter ", base::HexId(id), " at ", absl::StrJoin(member.peer_urls, ","),
+                    " is not connected: start it, or remove it if it is lost");
+  }
+  return why;
+}
+
 PeerAnswer NoMajorityAnswer(Error error) {
   return {503, base::StrCat("it reaches no majority of the members (", ErrorText(error), ")")};
 }
@@ -140,6 +150,8 @@ void JoinRequests::Add(const Member& sender, PeerReceiver::Respond respond) {
                [this, respond = std::move(respond)](Error error, const std::vector<Member>& members) mutable {
                  if (error == Error::kTooManyLearners && !founders_.token.empty())
                    return MakeWay(std::move(respond));
+                 if (error == Error::kUnhealthy)
+                   return respond({503, WhyUnhealthy(*cluster_.View(), network_)});
                  respond(AnswerOf(error, members));
                });
 }
