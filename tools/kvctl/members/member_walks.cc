@@ -107,6 +107,7 @@ class Walk {
                    << "\n    ETCD_INITIAL_ADVERTISE_PEER_URLS=" << SettingValue(absl::StrJoin(urls, ","))
                    << "\n    ETCD_INITIAL_CLUSTER_STATE=\"existing\"\n";
     if (read_replica_) session_.out() << "    ETCD_READ_REPLICA=\"true\"\n";
+    Note() << "leave out its settings for discovery, if it has any\n";
     Flush();
   }
 
@@ -165,8 +166,7 @@ class ReplaceCommand final : public Command {
     const Member* added = MemberChanges::FindByUrls(list, urls);
     const Member* old = nullptr;
     if (Exit exit = FindMember(list, args[0], &old, added); !exit.ok()) return exit;
-    if (old == nullptr) return Fail(kExitError, NoSuchMemberText(list, args[0]));
-    if (added == old) return Fail(kExitBadArgs, "the old member has these peer URLs; use `member recover`");
+    if (old == nullptr || old == added) return GoOnWithoutOld(session, walk, list, args[0], urls);
     if (added != nullptr && IsReadReplica(*added) != IsReadReplica(*old)) {
       return Fail(kExitBadArgs, base::StrCat("member ", Hex(added->id()), " has these peer URLs; it is a ",
                                              RoleName(*added), ", and the old member is a ", RoleName(*old)));
@@ -201,20 +201,43 @@ class ReplaceCommand final : public Command {
       if (status.ok()) status = walk.changes().List(&list);
       if (!status.ok()) return FailedCall(status);
     }
-    walk.Say() << "member " << Hex(new_id) << " is added as " << walk.role()
-               << "; start it now, with an empty data "
-               << "directory, as:\n";
-    walk.ShowStart(list, new_id, name, urls);
-    if (Exit exit = walk.Finish(new_id, urls, base::SteadyNow() + wait_); !exit.ok()) return exit;
-    walk.Say() << "member " << Hex(new_id) << " has caught up and " << walk.duty() << "\n";
-    walk.Flush();
-    if (is_removed) return Success();
+    if (Exit exit = AwaitNew(walk, list, new_id, name, urls); !exit.ok() || is_removed) return exit;
     if (Status status = walk.Remove(old_id); !status.ok()) return FailedCall(status);
     walk.Say() << "member " << Hex(old_id) << " is removed\n";
     return Success();
   }
 
  private:
+  Exit AwaitNew(Walk& walk, const MemberListResponse& list, uint64_t id, const std::string& name,
+                const std::vector<std::string>& urls) const {
+    walk.Say() << "member " << Hex(id) << " is added as " << walk.role()
+               << "; start it now, with an empty data directory, as:\n";
+    walk.ShowStart(list, id, name, urls);
+    if (Exit exit = walk.Finish(id, urls, base::SteadyNow() + wait_); !exit.ok()) return exit;
+    walk.Say() << "member " << Hex(id) << " has caught up and " << walk.duty() << "\n";
+    walk.Flush();
+    return Success();
+  }
+
+  // An earlier run may have removed the old member, whose name the new one may have by now.
+  Exit GoOnWithoutOld(Session& session, Walk& walk, const MemberListResponse& list, const std::string& which,
+                      const std::vector<std::string>& urls) const {
+    const Member* const added = MemberChanges::FindByUrls(list, urls);
+    const std::string name = name_.empty() ? which : name_;
+    const bool is_new = added != nullptr && which != Hex(added->id()) &&
+                        (added->name().empty() ||
+                         ((added->islearner() || added->name() == name_) && RespondingUrl(session, *added)));
+    if (is_new) {
+      walk.SetReadReplica(IsReadReplica(*added));
+      return AwaitNew(walk, list, added->id(), added->name().empty() ? name : added->name(), urls);
+    }
+    if (added != nullptr && (which == added->name() || which == Hex(added->id())))
+      return Fail(kExitBadArgs, "the old member has these peer URLs; use `member recover`");
+    return Fail(kExitError, base::StrCat(NoSuchMemberText(list, which),
+                                         ". If an interrupted run has removed it, go on with ",
+                                         walk.CommandToGoOn(name, urls)));
+  }
+
   std::string peer_urls_, name_;
   absl::Duration wait_ = absl::Minutes(10);
 };
@@ -294,6 +317,9 @@ class RecoverCommand final : public Command {
                   base::StrCat(exit.message, "\nUntil it has started, use ", walk.CommandToGoOn(name, urls)));
     }
     walk.Say() << "member " << Hex(*id) << " (" << name << ") has caught up and " << walk.duty() << "\n";
+    walk.Note() << "if it was restored alone or has begun empty, restart its clients, such as its API "
+                   "server: their caches "
+                   "have those other data\n";
     return Success();
   }
 
