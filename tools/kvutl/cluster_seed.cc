@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/bootstrap/bootstrap.h"
+#include "server/membership/set_aside.h"
 #include "server/restore/staged_directory.h"
 
 namespace kvd::utl {
@@ -34,7 +35,7 @@ absl::StatusOr<bool> HasRunBefore(const server::Config& config) {
     absl::StatusOr<bool> has_data = fs.Exists(config.MemberDir());
     if (!has_data.ok() || *has_data) return has_data;
   }
-  return fs.Exists(base::StrCat(config.MemberDir(), ".removed"));
+  return fs.Exists(base::JoinPath(config.data_dir, server::file_name::kRemovedMember));
 }
 
 struct OtherFounders {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -13,6 +14,11 @@
 #include "server/recovery/restoration.h"
 
 namespace kvd::utl {
+
+inline constexpr std::string_view kHowOthersJoin =
+    "Start each other member once this one serves. Unless it joins by itself, it exits, and prints the "
+    "command that "
+    "sets its old data aside and lets it join (\"Restore the cluster\" in docs/recovery.md).\n";
 
 class NewMemberFlags {
  public:

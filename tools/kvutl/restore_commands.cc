@@ -78,8 +78,8 @@ class RestoreCommand final : public Command {
                          Node::Number("revision", restored->restored)});
     if (kind_ == Kind::kRecovery) {
       streams.out << request->member.name
-                  << " is now the only voter. Start it. The other machines need no recovery: set their old "
-                     "data aside, and let them join (\"A disk is lost\" in docs/recovery.md).\n";
+                  << " is now the only voter. Start it. The other machines need no recovery. "
+                  << kHowOthersJoin;
     }
     return Success();
   }

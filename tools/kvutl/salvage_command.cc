@@ -20,6 +20,7 @@
 #include "server/disk/snapshot_file.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/set_aside.h"
 #include "server/recovery/restoration.h"
 #include "server/restore/file_owner.h"
 #include "storage/engine/rocks_engine.h"
@@ -49,7 +50,7 @@ class SalvageCommand final : public Command {
     recover_command_ =
         base::StrCat("`kvutl recover ", base::ShellWord(file_), " --data-dir=", base::ShellWord(args[0]),
                      wal_dir_.empty() ? "" : " --wal-dir=" + base::ShellWord(wal_dir_), "`");
-    kept_ = base::JoinPath(args[0], "before-salvage");
+    kept_ = base::JoinPath(args[0], server::file_name::kBeforeSalvage);
     base::SetLogLevel(base::LogLevel::kFatal);
     const absl::Status done = Salvage(streams.out);
     base::SetLogLevel(base::LogLevel::kInfo);

@@ -37,9 +37,7 @@ class TakeBackCommand final : public Command {
     }
     streams.output->Set({Node::Text("dataDir", member.data_dir), Node::Number("sourceRevision", *revision)});
     streams.out << member.name << " takes over at its next start, with all its writes up to revision "
-                << *revision
-                << ". Start it. Set the data of the other machines aside, and let them join (\"A disk is "
-                   "lost\" in docs/recovery.md).\n";
+                << *revision << ". Start it. " << kHowOthersJoin;
     return Success();
   }
 

@@ -151,8 +151,8 @@ class DataDir {
   absl::Status Prepare();
   // Removes the directories that Prepare has created, if they are empty.
   void Undo();
-  // Renames the data of a member that was removed from its cluster to "member.removed", and --wal-dir likewise, so
-  // that the next start finds no data. Replaces what an earlier call has left. The member must be stopped.
+  // Renames the data of a member that was removed from its cluster to "member.removed"
+  // (membership/set_aside.h), so that the next start finds no data. The member must be stopped.
   // `members`: the remaining ones, which the next start queries.
   absl::Status SetAside(const std::vector<Member>& members);
   // Ends the member's right to take its founding ID without data. Call it in every start, after the log was created

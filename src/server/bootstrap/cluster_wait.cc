@@ -13,6 +13,7 @@
 #include "server/bootstrap/cluster_search.h"
 #include "server/bootstrap/founding_record.h"
 #include "server/bootstrap/url_matcher.h"
+#include "server/membership/set_aside.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {
@@ -110,8 +111,8 @@ class ClusterWait {
     if (has_left_) {
       return Outcome{base::StrCat(
           "this member has left a cluster, and no member of it responds; start them. To found a ",
-          "new cluster instead, move its old data in ", config_.MemberDir(), kSetAside,
-          " elsewhere, and restart")};
+          "new cluster instead, move its old data in ",
+          base::JoinPath(config_.data_dir, file_name::kRemovedMember), " elsewhere, and restart")};
     }
     if (founding_.local_id == 0) return Outcome{"no member of the cluster is found" + search_.silence()};
     return Outcome{base::StrCat(

@@ -7,12 +7,12 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/founding_record.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/set_aside.h"
 
 namespace kvd::server {
 namespace {
 
 using bootstrap_internal::FoundingRecord;
-using bootstrap_internal::kSetAside;
 
 absl::Status Annotated(std::string_view what, const absl::Status& status) {
   return base::Prefixed(base::StrCat(what, ": "), status);
@@ -47,8 +47,7 @@ absl::Status CheckEntries(const Config& config, base::FileSystem& fs) {
     }
     // "fixtures" holds the certificates that --auto-tls has made, and "shared" the socket of a shared store.
     const bool known = name == "member" || name == "fixtures" || name == "shared" || name == ".touch" ||
-                       name == "lost+found" || name == base::StrCat("member", kSetAside) ||
-                       name.starts_with("member.broken") || name.starts_with(file_name::kBeforeRestore);
+                       name == "lost+found" || ReasonOfName(name);
     if (known) continue;
     KVD_LOG(kWarn, "found invalid file under data directory", {"filename", name},
             {"data-dir", config.data_dir});
@@ -93,15 +92,10 @@ absl::Status DataDir::SetAside(const std::vector<Member>& members) {
   if (absl::Status saved = WritePeers(fs_, config_.MemberDir(), members); !saved.ok()) {
     KVD_LOG(kWarn, "cannot save the peer URLs of the remaining members", {"error", saved});
   }
-  std::vector<std::string> dirs = {config_.MemberDir()};
-  if (!config_.wal_dir.empty()) dirs.push_back(config_.WalDir());
-  for (const std::string& dir : dirs) {
-    const std::string target = base::StrCat(dir, kSetAside);
-    if (absl::Status cleared = fs_.RemoveAll(target); !cleared.ok()) return cleared;
-    if (absl::Status renamed = fs_.Rename(dir, target); !renamed.ok()) return renamed;
-    KVD_LOG(kInfo, "the data of the removed member are set aside; the next start joins the cluster again",
-            {"directory", target});
-  }
+  if (absl::Status moved = MoveRemovedAside(fs_, config_.data_dir, config_.wal_dir); !moved.ok())
+    return moved;
+  KVD_LOG(kInfo, "the data of the removed member are set aside; the next start joins the cluster again",
+          {"directory", base::JoinPath(config_.data_dir, file_name::kRemovedMember)});
   return absl::OkStatus();
 }
 

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/set_aside.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {
@@ -48,7 +49,7 @@ absl::Status FoundingRecord::Clear() {
 }
 
 absl::StatusOr<std::optional<std::vector<std::string>>> FoundingRecord::LastPeers() const {
-  const std::string dir = base::StrCat(config_.MemberDir(), kSetAside);
+  const std::string dir = base::JoinPath(config_.data_dir, file_name::kRemovedMember);
   const absl::StatusOr<bool> exists = fs_.Exists(dir);
   if (!exists.ok()) return exists.status();
   if (!*exists) return std::nullopt;

@@ -20,8 +20,6 @@
 
 namespace kvd::server::bootstrap_internal {
 
-inline constexpr std::string_view kSetAside = ".removed";
-
 class FoundingRecord {
  public:
   FoundingRecord(const Config& config, base::FileSystem& fs) : config_(config), fs_(fs) {}

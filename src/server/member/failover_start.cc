@@ -2,12 +2,12 @@
 
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/bootstrap/founding_record.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
 #include "server/membership/member_files.h"
+#include "server/membership/set_aside.h"
 #include "server/recovery/quorum_search.h"
 #include "server/recovery/successor.h"
 #include "server/replica/offline_machine.h"
@@ -17,7 +17,7 @@ namespace kvd::server {
 namespace {
 
 std::string AsideDir(const Config& config) {
-  return base::StrCat(config.MemberDir(), bootstrap_internal::kSetAside);
+  return base::JoinPath(config.data_dir, file_name::kRemovedMember);
 }
 
 std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& record) {
@@ -103,6 +103,14 @@ absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs) {
   config.discovery_url.clear();
   config.discovery.endpoints.clear();
   return config;
+}
+
+std::string CommandToJoin(const Config& config, base::FileSystem& fs) {
+  const FailoverRecord record = ReadFailover(fs, config.MemberDir()).value_or(FailoverRecord());
+  std::vector<Member> others(HasGivenWay(record) ? 1 : 0);
+  for (Member& other : others)
+    other.client_urls.assign(record.standing().client_urls().begin(), record.standing().client_urls().end());
+  return RecoverCommand(config, others, 0);
 }
 
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,

@@ -18,6 +18,9 @@ absl::StatusOr<Config> AfterFailover(Config config, base::FileSystem& fs);
 // The settings with which a member without data finds its cluster. A survivor asks only the successor.
 absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs);
 
+// As RecoverCommand. It names the other side if the member has given way.
+std::string CommandToJoin(const Config& config, base::FileSystem& fs);
+
 // For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
 // recovery, and this is the only check of a start that writes. `is_alone`: the data have no other member any more. Errors:
 // also kFailedPrecondition and kCancelled.

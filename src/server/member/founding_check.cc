@@ -8,17 +8,20 @@
 #include "server/archive/catalogue.h"
 #include "server/config/start_checks.h"
 #include "server/member/backup_writer.h"
-#include "server/membership/member_files.h"
+#include "server/membership/set_aside.h"
 
 namespace kvd::server {
 
 absl::Status CheckNoDataAside(const Config& config, base::FileSystem& fs) {
   for (const std::string& name : fs.List(config.data_dir).value_or(std::vector<std::string>())) {
-    if (!name.starts_with("member.broken") && !name.starts_with(file_name::kBeforeRestore)) continue;
+    // A member that has left on purpose may begin a store of its own.
+    if (ReasonOfName(name).value_or(AsideReason::kRemoved) == AsideReason::kRemoved) continue;
     return absl::FailedPreconditionError(base::StrCat(
         base::JoinPath(config.data_dir, name), " has the data of a cluster, so no empty cluster is founded. ",
         config.library.is_open ? "To join its other members, set `join` to their addresses"
-                               : "Start the members that have data",
+        : config.initial_cluster_state == ClusterState::kAuto
+            ? "Start the members that have data"
+            : "To join its other members, use the settings that `kvctl member recover` shows",
         ". If none has data, see \"Restore the cluster\" in docs/recovery.md. To begin anew, move that "
         "directory out of ",
         config.data_dir));

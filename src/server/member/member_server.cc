@@ -31,6 +31,7 @@
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
 #include "server/member/part_options.h"
+#include "server/membership/set_aside.h"
 #include "server/membership/version.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"
@@ -188,7 +189,7 @@ void MemberServer::Impl::End(Node::End cause, const std::string& message) {
     case Node::End::kLostLog:
     case Node::End::kOtherHistory:
       why = absl::FailedPreconditionError(
-          absl::StrCat(message, "; to join them: `", RecoverCommand(config, {}, 0), "`"));
+          absl::StrCat(message, "; to join them: `", CommandToJoin(config, fs), "`"));
       break;
     case Node::End::kFailover:
       failed_over = true;
@@ -373,6 +374,9 @@ MemberServer::~MemberServer() = default;
 
 absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& config,
                                                                   const Options& options) {
+  if (absl::Status moved = FinishRemovedAside(base::PosixFileSystem(), config.data_dir, config.wal_dir);
+      !moved.ok())
+    return moved;
   absl::StatusOr<Config> settings = AfterFailover(config, base::PosixFileSystem());
   if (!settings.ok()) return settings.status();
   auto impl = std::make_unique<Impl>(*std::move(settings), options);

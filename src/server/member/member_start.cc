@@ -71,7 +71,7 @@ absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const st
   }
   if (HasGivenWay(*record))
     return absl::FailedPreconditionError(
-        absl::StrCat(FailoverMessage(*record), "; to join it: `", RecoverCommand(config, {}, 0), "`"));
+        absl::StrCat(FailoverMessage(*record), "; to join it: `", CommandToJoin(config, fs), "`"));
   const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
   if (!marker.ok()) return marker.status();
   const std::optional<std::string>& message = *marker;

@@ -7,6 +7,7 @@ kvd_part(server membership
     member.cc
     read_replicas.cc
     second_voter.cc
+    set_aside.cc
     v2_store.cc
     version.cc
   DEPS kvd_server_errors absl::status absl::statusor absl::strings absl::span absl::synchronization

@@ -14,6 +14,7 @@
 #include "server/disk/member_disk.h"
 #include "server/lease/lease_record.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/set_aside.h"
 #include "server/restore/former_directories.h"
 #include "storage/image/image_reader.h"
 #include "wal/wal.h"
@@ -214,10 +215,21 @@ std::optional<MemberFacts> ReadLastData(const OldData& old, const Settings& sett
     if (last && &place == places.data()) return last;
     if (last) break;
   }
-  std::optional<MemberFacts> aside =
-      read(DiskOptionsIn(MemberPath(places.front().data_dir) + ".broken",
-                         settings.wal_dir.empty() ? "" : settings.wal_dir + ".broken"));
-  return last && (!aside || aside->revision <= last->revision) ? last : aside;
+  base::FileSystem& fs = base::PosixFileSystem();
+  std::vector<std::string> logs = {""};
+  if (!settings.wal_dir.empty()) {
+    logs = LogsAside(fs, settings.wal_dir);
+    logs.push_back(settings.wal_dir);  // the operator may have moved only "member"
+  }
+  for (const std::string& member : MembersAside(fs, places.front().data_dir)) {
+    std::optional<MemberFacts> aside;
+    for (auto log = logs.begin(); log != logs.end() && !(aside && aside->failure.ok()); ++log) {
+      std::optional<MemberFacts> facts = read(DiskOptionsIn(member, *log));
+      if (!aside || (facts && facts->failure.ok())) aside = std::move(facts);
+    }
+    if (aside && (!last || aside->revision > last->revision)) last = std::move(aside);
+  }
+  return last;
 }
 
 }  // namespace kvd::server

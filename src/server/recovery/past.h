@@ -71,8 +71,8 @@ void AddOwnRecord(const FailoverRecord& record, Past& past);
 // `failure` is kUnavailable while the member runs.
 std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
                                            const RecoveryExecutors& executors);
-// The data on which the member of this directory has last served. They may have been set aside by a restore, or by the
-// recipe for a lost disk.
+// The data on which the member of this directory has last served. They may have been set aside for any
+// reason (membership/set_aside.h).
 std::optional<MemberFacts> ReadLastData(const OldData& old, const Settings& settings);
 
 }  // namespace kvd::server

@@ -10,33 +10,38 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
-#include <system_error>
 #include <vector>
 
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "server/membership/member_files.h"
+#include "server/membership/set_aside.h"
 
 namespace kvd::ctl {
 namespace {
-
-std::string FreeNameAside(const std::string& path) {
-  std::error_code error;
-  std::string aside = path + ".broken";
-  for (int i = 1; std::filesystem::exists(aside, error); ++i) aside = base::StrCat(path, ".broken.", i);
-  return aside;
-}
 
 absl::Status CannotMoveAside(const std::string& path) {
   return absl::UnavailableError(base::StrCat("cannot move ", path, " aside: ", std::strerror(errno)));
 }
 
-absl::StatusOr<std::string> MoveMemberAside(const std::string& directory) {
-  const std::string member = server::MemberPath(directory);
-  const std::string aside = FreeNameAside(member);
-  if (std::rename(member.c_str(), aside.c_str()) == 0) return base::StrCat(member, " is moved to ", aside);
-  if (errno == ENOENT) return std::string();
-  return CannotMoveAside(member);
+absl::StatusOr<std::string> Sentence(const std::string& what, const absl::StatusOr<std::string>& aside) {
+  return !aside.ok() || aside->empty() ? aside : base::StrCat(what, " is moved to ", *aside);
+}
+
+// In one step, because a member that found an empty directory could found a cluster. The link keeps it from that, also
+// in a container that does not see `aside`. Only root can give a directory away; for others, the member's user runs this.
+bool ExchangeForEmpty(const std::string& directory, const struct stat& old, const std::string& aside) {
+  if (mkdir(aside.c_str(), S_IRWXU) != 0) return false;
+  const std::string link = server::MemberPath(aside) + ".broken";
+  const std::string target = server::MemberPath("../" + std::filesystem::path(aside).filename().string());
+  if (symlink(target.c_str(), link.c_str()) == 0 &&
+      (geteuid() != 0 || chown(aside.c_str(), old.st_uid, old.st_gid) == 0) &&
+      chmod(aside.c_str(), (old.st_mode & ALLPERMS) | S_IRWXU) == 0 &&
+      renameat2(AT_FDCWD, directory.c_str(), AT_FDCWD, aside.c_str(), RENAME_EXCHANGE) == 0)
+    return true;
+  unlink(link.c_str());
+  rmdir(aside.c_str());
+  return false;
 }
 
 std::vector<std::string> NamesIn(const std::string& directory) {
@@ -44,10 +49,12 @@ std::vector<std::string> NamesIn(const std::string& directory) {
 }
 
 // Also what a restore, a removal or a repair has left counts.
+bool IsFileOfMember(const std::string& name) {
+  return name == "member" || name.starts_with("member.");
+}
+
 bool HasMemberFiles(const std::string& directory) {
-  return std::ranges::any_of(NamesIn(directory), [](const std::string& name) {
-    return name == "member" || name.starts_with("member.");
-  });
+  return std::ranges::any_of(NamesIn(directory), IsFileOfMember);
 }
 
 // RocksDB locks its file with fcntl, and etcd with flock.
@@ -86,24 +93,8 @@ absl::Status CheckIsNoParentOfMembers(const std::string& data_dir) {
 }
 
 absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir) {
-  base::FileSystem& fs = base::PosixFileSystem();
-  absl::StatusOr<std::vector<std::string>> names = fs.List(wal_dir);
-  if (absl::IsNotFound(names.status())) return std::string();
-  if (!names.ok()) return names.status();
-  std::erase_if(*names, [](const std::string& name) { return !name.ends_with(".wal") && name != "synced"; });
-  if (names->empty()) return std::string();
-  const std::string aside = FreeNameAside(base::JoinPath(wal_dir, "log"));
-  absl::Status moved = fs.CreateDirs(aside);
-  // A member refuses to start if it cannot write to a directory within --wal-dir.
-  struct stat old = {};
-  if (moved.ok() && geteuid() == 0 && lstat(base::JoinPath(wal_dir, names->front()).c_str(), &old) == 0 &&
-      lchown(aside.c_str(), old.st_uid, old.st_gid) != 0)
-    return CannotMoveAside(wal_dir);
-  for (const std::string& name : *names) {
-    if (moved.ok()) moved = fs.Rename(base::JoinPath(wal_dir, name), base::JoinPath(aside, name));
-  }
-  if (!moved.ok()) return moved;
-  return base::StrCat("the log in ", wal_dir, " is moved to ", aside);
+  return Sentence("the log in " + wal_dir,
+                  server::MoveLogAside(base::PosixFileSystem(), wal_dir, server::AsideReason::kBroken));
 }
 
 absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir) {
@@ -114,26 +105,20 @@ absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir) {
     if (errno == ENOENT) return std::string();
     return CannotMoveAside(directory);
   }
-  if (S_ISLNK(old.st_mode)) return MoveMemberAside(directory);
-  const absl::StatusOr<std::vector<std::string>> names = base::PosixFileSystem().List(directory);
+  base::FileSystem& fs = base::PosixFileSystem();
+  absl::StatusOr<std::vector<std::string>> names = fs.List(directory);
   if (!names.ok()) return names.status();
+  // An earlier run may have left these.
+  std::erase_if(*names, [](const std::string& name) {
+    return server::ReasonOfName(name) == server::AsideReason::kBroken;
+  });
   if (names->empty()) return std::string();
-  if (!HasMemberFiles(directory)) return base::StrCat(directory, " has no data of a member, and stays");
-
-  const std::string aside = FreeNameAside(directory);
-  if (std::rename(directory.c_str(), aside.c_str()) != 0) {
-    if (errno == EBUSY || errno == EXDEV) return MoveMemberAside(directory);
-    return CannotMoveAside(directory);
-  }
-  const std::string moved = base::StrCat(directory, " is moved to ", aside);
-  // Only root can give a directory away. For others, the member's user is the one who runs this.
-  if (mkdir(directory.c_str(), S_IRWXU) != 0 ||
-      (geteuid() == 0 && chown(directory.c_str(), old.st_uid, old.st_gid) != 0) ||
-      chmod(directory.c_str(), (old.st_mode & ALLPERMS) | S_IRWXU) != 0) {
-    return absl::UnavailableError(
-        base::StrCat(moved, ", but an empty one cannot be made in its place: ", std::strerror(errno)));
-  }
-  return moved;
+  if (std::ranges::none_of(*names, IsFileOfMember))
+    return base::StrCat(directory, " has no data of a member, and stays");
+  const std::string aside = server::FreeName(fs, directory + ".broken");
+  if (!S_ISLNK(old.st_mode) && ExchangeForEmpty(directory, old, aside)) return Sentence(directory, aside);
+  return Sentence(server::MemberPath(directory),
+                  server::MoveMemberAside(fs, directory, server::AsideReason::kBroken));
 }
 
 }  // namespace kvd::ctl

@@ -15,9 +15,9 @@ bool IsInUse(const std::string& data_dir, const std::string& wal_dir);
 // Errors: kInvalidArgument if a directory within `data_dir` is a data directory, and `data_dir` is none.
 absl::Status CheckIsNoParentOfMembers(const std::string& data_dir);
 
-// The directory becomes DIR.broken. An empty one with the same owner and mode takes its place, because the
-// member's user may not be allowed to create it. A mount point or a symbolic link stays, and its `member`
-// becomes `member.broken`. A directory without a member's files stays as it is. Returns a sentence for the user;
+// The directory becomes DIR.broken. A new one with the same owner and mode takes its place, because the member's
+// user may not be allowed to create it. That one has only a link `member.broken` to the old data. A mount point
+// or a symbolic link stays, and its `member` becomes `member.broken`. A directory without a member's files stays as it is. Returns a sentence for the user;
 // it is empty if there were no files.
 absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir);
 

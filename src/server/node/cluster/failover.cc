@@ -164,6 +164,7 @@ kvdpb::Standing Failover::OwnStanding() const {
     for (const std::string& url : member.peer_urls)
       id == view->local_id ? own.add_peer_urls(url) : own.add_voter_urls(url);
   }
+  own.mutable_client_urls()->Assign(node_.options().client_urls.begin(), node_.options().client_urls.end());
   own.set_cluster_id(node_.cluster_id());
   own.set_history(node_.history().id());
   own.set_revision(node_.store().current_revision());

@@ -14,7 +14,6 @@
 namespace kvd::server {
 namespace {
 
-using testing::ElementsAre;
 using testing::HasSubstr;
 
 constexpr char kM1[] = "http://10.0.0.1:2380";
@@ -302,20 +301,6 @@ TEST_F(ClusterWaitTest, SoleFounder_FoundsUnlessAnotherMemberConnects) {
   EXPECT_EQ(Start(), "founds");
   on_pause_ = [this] { port_->callers = {kM2}; };
   EXPECT_EQ(Start(), "interrupted");
-}
-
-TEST_F(ClusterWaitTest, SetAside_ReplacesEarlierDataAndMovesTheLog) {
-  config_.wal_dir = "/log/";
-  ASSERT_TRUE(fs_.CreateDirs("/data/member/snap").ok());
-  ASSERT_TRUE(fs_.CreateDirs("/log").ok());
-  ASSERT_TRUE(fs_.CreateDirs("/data/member.removed/older").ok());
-  ASSERT_TRUE(DataDir(config_, fs_).SetAside({}).ok());
-  ASSERT_TRUE(
-      base::WriteFileAtomically(fs_, "/data/member.removed/peers", std::string(kM2) + "\n").ok());  // as 0.3
-  EXPECT_THAT(*fs_.List("/data"), ElementsAre("member.removed"));
-  EXPECT_THAT(*fs_.List("/data/member.removed"), ElementsAre("peers", "snap"));
-  EXPECT_FALSE(*fs_.Exists("/log"));
-  EXPECT_TRUE(*fs_.Exists("/log.removed"));
 }
 
 }  // namespace

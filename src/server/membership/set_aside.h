@@ -1,0 +1,55 @@
+// Data of a member that are set aside: their names in all releases, and the moves. They stay on their volumes, and no
+// move replaces earlier ones. A restore moves them as one step of its own exchange (restore/old_data.h).
+//
+//   reason    "member" becomes                                the files of a --wal-dir move to
+//   kBroken   member.broken*, or DATA-DIR.broken*/member      log.broken*, or WAL-DIR.broken*
+//   kRemoved  member.removed*                                 log.removed*, or WAL-DIR.removed
+//   kRestore  before-restore-N/member                         before-restore-N
+//   kSalvage  before-salvage/member
+//
+// Thread-safety: functions of their arguments. They block. `wal_dir`: empty if the log is in "member". The member must be
+// stopped for a move. Errors: those of the file system.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "base/file_system.h"
+
+namespace kvd::server {
+
+namespace file_name {
+inline constexpr std::string_view kRemovedMember = "member.removed";
+inline constexpr std::string_view kBeforeSalvage = "before-salvage";
+}  // namespace file_name
+
+enum class AsideReason { kBroken, kRemoved, kRestore, kSalvage };
+
+// Of a name in a data directory; nothing if it is no name of data that are set aside.
+std::optional<AsideReason> ReasonOfName(std::string_view name);
+
+// The paths, except those of a restore. Their numbers do not tell which log belongs to which member.
+std::vector<std::string> MembersAside(base::FileSystem& fs, const std::string& data_dir);
+std::vector<std::string> LogsAside(base::FileSystem& fs, const std::string& wal_dir);
+
+// `path`, or else the first of `path`.1, `path`.2, ... that does not exist.
+std::string FreeName(base::FileSystem& fs, const std::string& path);
+
+// These return the new path, or an empty one if there was nothing to move. `reason` is kBroken or kRemoved. The newest
+// data of a removed member always have the name without a number, because its next start reads them.
+absl::StatusOr<std::string> MoveMemberAside(base::FileSystem& fs, const std::string& data_dir,
+                                            AsideReason reason);
+// The directory stays, because it is often a mount point. A repetition completes an interrupted move.
+absl::StatusOr<std::string> MoveLogAside(base::FileSystem& fs, const std::string& wal_dir,
+                                         AsideReason reason);
+
+// Both moves for a member that has left its cluster.
+absl::Status MoveRemovedAside(base::FileSystem& fs, const std::string& data_dir, const std::string& wal_dir);
+// Before a start: moves the rest of the log if a crash has interrupted MoveRemovedAside after "member" had left.
+absl::Status FinishRemovedAside(base::FileSystem& fs, const std::string& data_dir,
+                                const std::string& wal_dir);
+
+}  // namespace kvd::server

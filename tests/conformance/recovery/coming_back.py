@@ -1,0 +1,166 @@
+"""A member comes back into its cluster: docs/recovery.md.
+
+survivor: a survivor of a failover joins again, although its --wal-dir is a mount point.
+aside: `kvutl recover` finds newer writes wherever kvd has set them aside.
+unedited: after `member recover`, the member founds no cluster with its old settings.
+static: the other members of a static cluster follow the commands that they print.
+replace: `member replace` finishes when it is repeated. library: members reuse addresses, and learn who is in their way.
+"""
+import json
+import os
+import re
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import members, registry, testing
+from lib.cluster import Cluster, free_port, wait_until
+from lib.recoveries import PATIENCE, await_archive, exits_with, recover, save, start, with_archive
+
+LIBRARY = """
+import sys
+import kvd
+A, B, C, D, E = ALL = sys.argv[1:]
+def options(url, patience=90):
+    return {"peer_url": url, "join": ALL, "start_timeout": patience, "timeout": 90}
+with kvd.Store("a", peer_url=A, timeout=90) as a:
+    with kvd.Store("b", **options(B)) as b, kvd.Store("c", **options(C)) as c:
+        a["k"] = "v"
+        b["k"], c["k"]
+    with kvd.Store("c", **options(D)) as c:
+        try:
+            kvd.Store("e", **options(E, 15))
+        except kvd.Error as error:
+            assert f"at http://{B} is not connected" in str(error), error
+        else:
+            sys.exit("a member has joined beside a dead voter")
+        with kvd.Store("b", **options(C)) as b:
+            assert b["k"] == b"v"
+kvd.failover("c", **options(A))
+with kvd.Store("c", **options(A)) as c:
+    assert c["k"] == b"v"
+"""
+
+
+def survivor(args):
+    testing.enter_own_network()
+    cluster = Cluster(args.implementation, 5)
+    first, second, *lost = cluster.members
+    logs = {member: member.data_dir + "-log" for member in (first, second)}
+    try:
+        for member, log in logs.items():
+            os.mkdir(log)
+            subprocess.run(["mount", "--bind", log, log], check=True)
+            member.extra_args = [f"--wal-dir={log}"]
+        with cluster:
+            cluster.kvctl("put", "key", "value")
+            cluster.settle()
+            for member in lost:
+                member.kill()
+            wait_until("a plan", lambda: cluster.kvctl("failover", "--dry-run", check=False).returncode == 0, PATIENCE, pause=0.5)
+            with members.Walk([testing.need_helper(args, "kvctl"), f"--endpoints={first.endpoint}", "failover", "--yes"]) as walk:
+                for _ in logs:
+                    last = wait_until("an exit", lambda: next((one for one in logs if not one.alive()), None), PATIENCE)
+                    last.start()
+                walk.finish()
+            assert "value" in cluster.kvctl("get", "key", endpoint=last).stdout
+            assert any(name.endswith(".wal") for name in os.listdir(f"{logs[last]}/log.removed"))
+    finally:
+        for log in logs.values():
+            subprocess.run(["umount", "--lazy", log], check=False)
+        cluster.close()
+
+
+def aside(args):
+    cluster, archive, source = with_archive(args, 1)
+    member = cluster.members[0]
+    data, log = member.data_dir, member.data_dir + "-log"
+    member.extra_args = [f"--wal-dir={log}"]
+    with cluster:
+        await_archive(args, member, source)
+        os.rename(archive, archive + ".away")
+        cluster.kvctl("put", "late", "write")
+        member.kill()
+        os.rename(archive + ".away", archive)
+        os.mkdir(data + ".broken")
+        old_member, old_log = f"{data}/member", f"{log}.moved"
+        os.rename(log, old_log)
+        os.makedirs(f"{log}/log.broken")
+        for new_member, new_log in ((f"{data}/member.broken.~1~", f"{log}/log.broken.1"), (f"{data}.broken/member", f"{log}.broken"),
+                                    (f"{data}/member.removed", f"{log}/log.removed")):
+            os.rename(old_member, new_member)
+            os.rename(old_log, new_log)
+            old_member, old_log = new_member, new_log
+            assert "writes up to revision 2" in recover(args, member, source, f"--wal-dir={log}", fails=True), new_member
+
+
+def unedited(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = cluster.members
+        first.stop()
+        command = ["member", "recover", first.name, f"--peer-urls={first.peer_url}", f"--data-dir={first.data_dir}"]
+        for moves in (True, False):
+            said = cluster.kvctl(*command, "--wait=1ms", check=False).stdout
+            assert ("is moved to" in said) == moves and "ETCD_INITIAL_CLUSTER" in said, said
+        assert os.path.samefile(f"{first.data_dir}/member.broken", f"{first.data_dir}.broken/member")
+        for member in others:
+            member.kill()
+        first.extra_args = [f"--initial-cluster={first.name}={first.peer_url}"]
+        first.start()
+        exits_with(first, "no empty cluster is founded")
+        start(*others)
+        first.extra_args = []
+        members.recover(cluster, first, [testing.need_helper(args, "kvctl"), f"--endpoints={others[0].endpoint}", *command])
+
+
+def static(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = cluster.members
+        backup = save(cluster)
+        for member in cluster.members:
+            member.stop()
+        recover(args, first, backup)
+        start(first)
+        for member in others:
+            member.start()
+            exits_with(member, "has no revision that the other side lacks")
+            command = re.findall(r"`kvctl ([^`]*)`", member.log_tail(1))[-1]
+            members.recover(cluster, member, [testing.need_helper(args, "kvctl"), *command.split()])
+            assert "data" in cluster.kvctl("get", "precious", endpoint=member).stdout
+
+
+def replace(args):
+    with Cluster(args.implementation, 3) as cluster:
+        dead = cluster.follower()
+        new = cluster.spare(dead.name)
+        new.data_dir += "-new"
+        cluster.settle()
+        dead.kill()
+        command = ["member", "replace", dead.name, f"--peer-urls={new.peer_url}", "-w", "json"]
+        for _ in range(2):
+            new.joins = json.loads(cluster.kvctl(*command, "--wait=0s", check=False).stdout)["initialCluster"]
+        cluster.members[cluster.members.index(dead)] = new
+        new.start()
+        wait_until("its start", lambda: new.name in cluster.member_ids(cluster.leader()), PATIENCE)
+        cluster.kvctl(*command, endpoint=cluster.leader(), timeout=PATIENCE)
+        assert f"{new.client_url}, false" in cluster.kvctl("member", "list").stdout
+        assert "use `member recover`" in cluster.kvctl(*command, check=False).stderr
+        assert "there is no member" in cluster.kvctl("member", "replace", "typo", f"--peer-urls={dead.peer_url}", check=False).stderr
+
+
+def library(args):
+    cluster = Cluster(args.implementation, 0)
+    try:
+        subprocess.run([sys.executable, "-c", LIBRARY, *(f"127.0.0.1:{free_port()}" for _ in range(5))], cwd=cluster.directory,
+                       env=registry.environment_of_tree(args), check=True, timeout=350)
+    finally:
+        cluster.close()
+
+
+def main():
+    scenes = {"survivor": survivor, "aside": aside, "unedited": unedited, "static": static, "replace": replace, "library": library}
+    args = testing.arguments(__doc__, scene=list(scenes))
+    scenes[args.scene](args)
+
+
+main()
