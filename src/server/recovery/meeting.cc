@@ -51,10 +51,11 @@ bool ShareSource(const kvdpb::Standing& a, const kvdpb::Standing& b) {
          a.succession().source_history() == b.succession().source_history() && HaveOneId(a, b);
 }
 
-// The recovery was made for the machines of `old`, although it has found no trace of that history.
+// The recovery was made for the machines of `old`, although it has found no trace of that history. Once the
+// successor has further voters, the same picture is a later restore on each machine that has not reached it yet.
 bool TookPlaceOf(const kvdpb::Standing& successor, const kvdpb::Standing& old) {
-  return successor.has_leader() && HaveOneId(successor, old) &&
-         Intersect(successor.peer_urls(), old.voter_urls()) &&
+  const bool is_alone = successor.is_current() && successor.voter_urls().empty();
+  return is_alone && HaveOneId(successor, old) && Intersect(successor.peer_urls(), old.voter_urls()) &&
          Intersect(successor.succession().peer_urls(), old.peer_urls());
 }
 

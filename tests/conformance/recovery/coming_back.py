@@ -86,7 +86,8 @@ def aside(args):
         old_member, old_log = f"{data}/member", f"{log}.moved"
         os.rename(log, old_log)
         os.makedirs(f"{log}/log.broken")
-        for new_member, new_log in ((f"{data}/member.broken.~1~", f"{log}/log.broken.1"), (f"{data}.broken/member", f"{log}.broken"),
+        for new_member, new_log in ((f"{data}/member.broken.~1~", f"{log}/log.broken.1"),
+                                    (f"{data}.broken/member", f"{log}.broken"),
                                     (f"{data}/member.removed", f"{log}/log.removed")):
             os.rename(old_member, new_member)
             os.rename(old_log, new_log)
@@ -145,7 +146,8 @@ def replace(args):
         cluster.kvctl(*command, endpoint=cluster.leader(), timeout=PATIENCE)
         assert f"{new.client_url}, false" in cluster.kvctl("member", "list").stdout
         assert "use `member recover`" in cluster.kvctl(*command, check=False).stderr
-        assert "there is no member" in cluster.kvctl("member", "replace", "typo", f"--peer-urls={dead.peer_url}", check=False).stderr
+        typo = cluster.kvctl("member", "replace", "typo", f"--peer-urls={dead.peer_url}", check=False)
+        assert "there is no member" in typo.stderr
 
 
 def library(args):
@@ -158,7 +160,7 @@ def library(args):
 
 
 def main():
-    scenes = {"survivor": survivor, "aside": aside, "unedited": unedited, "static": static, "replace": replace, "library": library}
+    scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, replace, library)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

@@ -59,7 +59,7 @@ def master(args):
 
 def founders(args):
     with Cluster(args.implementation, 1) as cluster:
-        running, *empty = cluster.members[0], cluster.spare("b"), cluster.spare("c")
+        empty = [cluster.spare("b"), cluster.spare("c")]
         cluster.members += empty
         for member in empty:
             member.extra_args = [listing(*cluster.members)]

@@ -9,7 +9,16 @@ namespace kvd::server {
 namespace {
 
 using enum FailoverPhase;
-using namespace failover_event;
+using failover_event::Chosen;
+using failover_event::Confirmed;
+using failover_event::Forced;
+using failover_event::FoundedAlone;
+using failover_event::GaveWay;
+using failover_event::LogApplied;
+using failover_event::Opened;
+using failover_event::QuorumFound;
+using failover_event::Rejoined;
+using failover_event::Restored;
 
 Chosen ChosenAt(int64_t revision) {
   Chosen chosen{.own = {}, .members = std::vector<Member>(2), .own_id = 1};

@@ -113,6 +113,17 @@ TEST(Judge, MemberThatMayBeBehindItsSide_DoesNotGiveWayForIt) {
   EXPECT_EQ(Result(own, {Founded(1, 3), Starting(Serving(2, 100, {1}, 4))}), Kind::kHolds);
 }
 
+TEST(Judge, UnknownHistoryOnTheSameMachines_GivesWayOnlyToASuccessorThatIsAlone) {
+  Side successor = Serving(2, 100, {1}), restored = Founded(5);
+  successor.add_peer_urls("http://a:1");
+  successor.mutable_succession()->add_peer_urls("http://b:1");
+  restored.add_peer_urls("http://b:1");
+  restored.add_voter_urls("http://a:1");
+  EXPECT_THAT(Stopped(restored, successor), ElementsAre(5));
+  successor.add_voter_urls("http://b:1");
+  EXPECT_THAT(Stopped(restored, successor), IsEmpty());
+}
+
 TEST(Judge, WithoutTheFactsThatKvd06Lacks_OnlyASuccessorWithoutWritesGivesWay) {
   Side old_member = Founded(1);
   old_member.clear_revision();
