@@ -124,6 +124,29 @@ class FootprintTest(unittest.TestCase):
                 assert child.wait() == -signal.SIGTERM
             """, self.data)
 
+    def test_each_callback_has_the_signal_mask_of_the_program(self):
+        run("""
+            import logging, queue, signal
+            masks = queue.Queue()
+            def report(name):
+                return lambda *_: masks.put((name, signal.pthread_sigmask(signal.SIG_BLOCK, [])))
+            logging.getLogger("kvd").setLevel(logging.INFO)
+            logging.getLogger("kvd").addFilter(report("log"))
+            logging.getLogger("kvd").addHandler(logging.NullHandler())
+            signal.pthread_sigmask(signal.SIG_SETMASK, [signal.SIGUSR1])
+            with kvd.Store(sys.argv[1], timeout=60, on_leader=report("on_leader")) as store:
+                signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR2])
+                store.mirror(on_change=report("on_change"))
+                store.revoke_lease(store.acquire("door", on_lost=report("on_lost")).lease)
+                early, late = {signal.SIGUSR1}, {signal.SIGUSR1, signal.SIGUSR2}
+                expected = {"log": early, "on_leader": early, "on_change": late, "on_lost": late}
+                missing = set(expected)
+                while missing:
+                    name, mask = masks.get(timeout=60)
+                    assert mask == expected[name], (name, mask)
+                    missing.discard(name)
+            """, self.data)
+
     def test_a_full_quota_does_not_outlive_its_option(self):
         with kvd.Store(self.data, quota_bytes=2 * MIB, timeout=WAIT) as store:
             for number in range(10):  # the alarm follows the first refusal

@@ -562,6 +562,9 @@ KVD_C_API void kvd_set_log_handler(void (*handler)(int level, kvd_bytes message,
 /* A handler for languages that cannot run on any thread: it sends each line of JSON as one message on a socket of type
  * SOCK_SEQPACKET or SOCK_DGRAM. Fatal lines, and lines that the socket does not take at once, go to stderr. */
 KVD_C_API void kvd_set_log_socket(int fd);
+/* For a thread that reads this socket and blocks all signals. Calls `handler` on that thread, with the signal mask of a log
+ * handler. */
+KVD_C_API void kvd_run_log_handler(void (*handler)(void* context), void* context);
 /* As Member::OnFatalError: the process ends when `handler` has returned. */
 KVD_C_API void kvd_on_fatal_error(void (*handler)(const char* what, void* context), void* context);
 

@@ -6,6 +6,7 @@
 //
 // Threads: one thread at a time uses a Future. Callbacks run one after the other on one thread of their
 // client. They may make blocking calls, which delays the other callbacks. They must not throw.
+// A callback runs with the signal mask that the calling thread had when it got the Future.
 // Ownership: a Future may outlive its client. Destroying it does not cancel the call: CallOptions::stop does.
 #pragma once
 

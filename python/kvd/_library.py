@@ -207,6 +207,7 @@ _FUNCTIONS: dict[str, list[Any]] = {
     "mirror_get mirror_list": [c_void_p, c_void_p, Bytes],
     "claim_guard": [CompareView, c_void_p],
     "set_log_level set_log_socket": [None, c_int],
+    "run_log_handler": [None, OnDone, c_void_p],
     "set_log_handler": [None, c_void_p, c_void_p],
 }
 

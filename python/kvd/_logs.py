@@ -11,7 +11,7 @@ import socket
 import sys
 import threading
 
-from ._library import lib
+from ._library import OnDone, lib
 
 logger = logging.getLogger("kvd")
 
@@ -56,12 +56,17 @@ class Forwarder:
 
     def _forward(self) -> None:
         buffer = memoryview(bytearray(_LONGEST_LINE))
+
+        def emit(size: int) -> None:
+            try:
+                _emit(str(buffer[:size], "utf-8", "replace"))
+            except Exception:  # a filter or stderr has failed; the next line may get through
+                sys.excepthook(*sys.exc_info())
+
+        handler = OnDone(emit)
         with self._reader:
             while size := self._reader.recv_into(buffer):
-                try:
-                    _emit(str(buffer[:size], "utf-8", "replace"))
-                except Exception:  # a filter or stderr has failed; the next line may get through
-                    sys.excepthook(*sys.exc_info())
+                lib.kvd_run_log_handler(handler, size)
 
     def stop(self) -> None:
         self.leave_to_library()

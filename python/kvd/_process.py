@@ -5,7 +5,6 @@ import atexit
 import ctypes
 import itertools
 import os
-import signal
 import sys
 import threading
 import weakref
@@ -53,28 +52,11 @@ kept: set[Closable] = set()  # members that serve others run on without a refere
 callbacks: dict[int, Callable[..., object]] = {}
 _numbers = itertools.count(1)
 this_thread = threading.local()  # has `is_library` on threads that run on_change
-_SignalSet = ctypes.c_uint64 * 16
-_set_mask = ctypes.PyDLL(None).pthread_sigmask  # signal.pthread_sigmask makes an object for each blocked signal
-
-
-def _with_own_signals(callback: Callable[..., object]) -> Callable[..., object]:
-    """Runs it with the signal mask of this caller. A process that it starts would otherwise inherit a blocked SIGTERM."""
-    own = _SignalSet()
-    _set_mask(signal.SIG_SETMASK, None, own)
-
-    def run(*arguments: object) -> object:
-        before = _SignalSet()
-        _set_mask(signal.SIG_SETMASK, own, before)
-        try:
-            return callback(*arguments)
-        finally:
-            _set_mask(signal.SIG_SETMASK, before, None)
-    return run
 
 
 def add_callback(callback: Callable[..., object]) -> int:
     number = next(_numbers)
-    callbacks[number] = _with_own_signals(callback)
+    callbacks[number] = callback
     return number
 
 

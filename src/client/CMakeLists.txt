@@ -18,6 +18,7 @@ add_library(kvd_client OBJECT
   mirror.cc
   observer.cc
   prefix_transport.cc
+  program_signals.cc
   remote_transport.cc
   snapshot.cc
   transact.cc

@@ -9,6 +9,7 @@
 #include "client/call_executor.h"
 #include "client/channel/endpoint.h"
 #include "client/prefix_transport.h"
+#include "client/program_signals.h"
 #include "client/recipes.h"
 #include "client/remote_transport.h"
 
@@ -55,11 +56,13 @@ ClientImpl::~ClientImpl() {
 Result<int64_t> ClientImpl::Put(std::string_view key, std::string_view value, int64_t lease,
                                 const CallOptions& options) {
   const BlockingWrite blocking(options);
+  const NoProgramCallbacks no_callbacks;
   return calls_.Put(key, value, lease, options).Get();
 }
 
 Result<std::optional<KeyValue>> ClientImpl::Get(std::string_view key, int64_t revision,
                                                 const CallOptions& options) {
+  const NoProgramCallbacks no_callbacks;
   return calls_.Get(key, revision, options).Get();
 }
 
@@ -132,6 +135,7 @@ Result<std::optional<std::string>> ClientImpl::Leader(std::string_view election,
 }  // namespace embed
 
 Result<std::unique_ptr<Client>> Client::Connect(Options options) {
+  embed::NoteHandlersSignalMask();
   channel::Options settings{.proxy = channel::ProxyFromEnvironment()};
   channel::Credentials& tls = settings.credentials;
   for (const auto& [pem, text, option, file] :

@@ -10,6 +10,7 @@
 
 #include "client/activity.h"
 #include "client/follower.h"
+#include "client/program_signals.h"
 #include "kvd/async_client.h"
 
 namespace kvd {
@@ -79,7 +80,7 @@ class Mirroring final : public Activity {
       : Activity(std::move(shared)),
         range_(std::move(range)),
         has_callback_(options.on_change != nullptr),
-        on_change_(std::move(options.on_change)) {}
+        on_change_(WithCallersSignals(std::move(options.on_change))) {}
 
   Future<Started> future() const { return started_.future(); }
 

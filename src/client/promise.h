@@ -8,6 +8,7 @@
 #include <mutex>
 #include <utility>
 
+#include "client/program_signals.h"
 #include "kvd/future.h"
 #include "kvd/status.h"
 
@@ -18,8 +19,9 @@ inline constexpr char kClientStopped[] = "the client has stopped";
 template <typename R>
 class Promise {
  public:
+  // The callback of the future runs with the signal mask of the calling thread.
   explicit Promise(std::shared_ptr<detail::Dispatcher> callbacks)
-      : owner_(std::make_shared<Owner>(std::move(callbacks))) {}
+      : owner_(std::make_shared<Owner>(WithCallersSignals(std::move(callbacks)))) {}
 
   // At most once.
   Future<R> future() const { return Future<R>(owner_->state); }

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/log_handler.h"
 #include "client/connection.h"
+#include "client/program_signals.h"
 #include "kvd/log.h"
 #include "server/member/run_member.h"
 
@@ -67,6 +68,10 @@ void SetLogLevel(LogLevel level) {
 }
 
 void SetLogHandler(std::function<void(const LogRecord&)> handler) {
+  embed::SetOwnLogHandler(embed::WithHandlersSignals(std::move(handler)));
+}
+
+void embed::SetOwnLogHandler(std::function<void(const LogRecord&)> handler) {
   ProcessLog& log = ProcessLog::Get();
   const std::lock_guard lock(log.handler_mutex);
   log.handler.swap(handler);

@@ -28,6 +28,7 @@
 #include "base/threads.h"
 #include "client/client.h"
 #include "client/prefix_transport.h"
+#include "client/program_signals.h"
 #include "client/remote_transport.h"
 #include "embed/cluster_steps.h"
 #include "embed/fork_guard.h"
@@ -434,36 +435,48 @@ class MemberImpl final : public Member {
   std::jthread tender_;
 };
 
-}  // namespace
-}  // namespace embed
-
-void Member::OnFatalError(std::function<void(const std::string& what)> handler) {
-  base::OnFatalLine(std::move(handler));
+// For the thread of the program that asks for the start.
+Member::Options BindCallbacks(Member::Options options) {
+  NoteHandlersSignalMask();
+  options.on_end = WithCallersSignals(std::move(options.on_end));
+  options.on_leader = WithCallersSignals(std::move(options.on_leader));
+  return options;
 }
 
-Result<std::unique_ptr<Member>> Member::Start(Options options) {
-  const embed::Limit limit = embed::Limit::Of({options.start_timeout, options.stop});
+Result<std::unique_ptr<Member>> StartMember(Member::Options options) {
+  const Limit limit = Limit::Of({options.start_timeout, options.stop});
   if (Status over = limit.Check(); !over.ok()) return over;
-  Result<embed::MemberConfig> config = embed::ConfigOf(options);
+  Result<MemberConfig> config = ConfigOf(options);
   if (!config.ok()) return config.status();
-  std::optional<embed::SharedOptions> asked;
+  std::optional<SharedOptions> asked;
   if (options.shared) asked.emplace(options, config->config);
-  if (Status shared = options.shared ? embed::AddSharedSocket(&*config) : Status(); !shared.ok())
+  if (Status shared = options.shared ? AddSharedSocket(&*config) : Status(); !shared.ok())
     return shared;
   // As the program kvd does: the search takes time in every lock, and Debian's Abseil has it on.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   auto member =
-      std::make_unique<embed::MemberImpl>(*std::move(config), std::move(asked), std::move(options.on_end));
+      std::make_unique<MemberImpl>(*std::move(config), std::move(asked), std::move(options.on_end));
   if (Status status = member->Start(std::move(options), limit); !status.ok()) return status;
   return std::unique_ptr<Member>(std::move(member));
+}
+
+}  // namespace
+}  // namespace embed
+
+void Member::OnFatalError(std::function<void(const std::string& what)> handler) {
+  base::OnFatalLine(embed::WithHandlersSignals(std::move(handler)));
+}
+
+Result<std::unique_ptr<Member>> Member::Start(Options options) {
+  return embed::StartMember(embed::BindCallbacks(std::move(options)));
 }
 
 Future<Result<std::unique_ptr<Member>>> Member::StartAsync(Options options) {
   const auto worker = std::make_shared<embed::Worker>("kvd-start");
   const embed::Promise<Result<std::unique_ptr<Member>>> promise(worker);
   auto future = promise.future();
-  worker->Run([worker, promise, settings = std::move(options)] {
-    promise.Set(Start(settings));
+  worker->Run([worker, promise, settings = embed::BindCallbacks(std::move(options))] {
+    promise.Set(embed::StartMember(settings));
     worker->Close();
   });
   return future;

@@ -127,9 +127,9 @@ void kvd_call_cancel(kvd_call* call) {
 }
 
 void kvd_call_notify(kvd_call* call, void (*done)(void* context), void* context) {
-  kvd::embed::NotifyOf(call, [done, context] {
-    if (done != nullptr) done(context);
-  });
+  if (done == nullptr) return kvd::embed::NotifyOf(call, [] {});
+  kvd::embed::NotifyOf(call,
+                       kvd::embed::WithCallersSignals(std::function([done, context] { done(context); })));
 }
 
 void kvd_call_free(kvd_call* call) {

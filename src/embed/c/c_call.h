@@ -14,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include "client/program_signals.h"
 #include "embed/c/c_response.h"
 #include "kvd/c.h"
 #include "kvd/kvd.h"
@@ -106,6 +107,7 @@ namespace kvd::embed {
 // `start` takes CallOptions and returns a Future.
 template <typename Start>
 kvd_call* BeginCall(int64_t timeout_ms, Start start) {
+  const NoProgramCallbacks no_callbacks;  // kvd_call_notify takes the signal mask of its own caller
   auto* call = new kvd_call;
   call->source.reset(new CFutureSource(start(CallOptions{TimeoutFromC(timeout_ms), call->stop.get_token()})));
   return call;

@@ -10,9 +10,11 @@
 #include <utility>
 
 #include "base/threads.h"
+#include "client/program_signals.h"
 #include "embed/c/c_arguments.h"
 #include "embed/c/c_call.h"
 #include "embed/c/c_handles.h"
+#include "embed/log.h"
 
 using kvd::embed::CArguments;
 using kvd::embed::FromC;
@@ -180,7 +182,8 @@ void kvd_set_log_handler(void (*handler)(int level, kvd_bytes message, kvd_bytes
 }
 
 void kvd_set_log_socket(int fd) {
-  kvd::SetLogHandler([fd](const kvd::LogRecord& record) {
+  kvd::embed::NoteHandlersSignalMask();
+  kvd::embed::SetOwnLogHandler([fd](const kvd::LogRecord& record) {
     std::string_view line = record.json;
     if (line.ends_with('\n')) line.remove_suffix(1);
     // The process ends after a fatal line, before the other side can read it.
@@ -190,6 +193,11 @@ void kvd_set_log_socket(int fd) {
     }
     std::fprintf(stderr, "%.*s\n", static_cast<int>(line.size()), line.data());
   });
+}
+
+void kvd_run_log_handler(void (*handler)(void* context), void* context) {
+  const kvd::embed::ProgramSignals signals(kvd::embed::HandlersSignalMask());
+  handler(context);
 }
 
 void kvd_on_fatal_error(void (*handler)(const char* what, void* context), void* context) {

@@ -1,7 +1,7 @@
 # The distribution's gRPC is not built for ThreadSanitizer.
 if(NOT KVD_SANITIZE MATCHES "thread")
   kvd_test(embed_test
-    SOURCES application_test.cc embed_test.cc hanging_sync_test.cc io_error_test.cc member_test.cc
+    SOURCES application_test.cc embed_test.cc hanging_sync_test.cc io_error_test.cc member_test.cc signals_test.cc
     DEPS kvd_embed)
   target_compile_definitions(embed_test PRIVATE PROJECT_VERSION="${PROJECT_VERSION}")
   add_test(NAME embed_test_long COMMAND embed_test --gtest_filter=Long*)

@@ -2,6 +2,7 @@
 #define _POSIX_C_SOURCE 200809L
 #include <kvd/c.h>
 #include <semaphore.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -117,6 +118,34 @@ static void CancelAndNotify(kvd_client* client) {
   CHECK(kvd_call_finish(kvd_claim_lock(client, kvd_text("door"), NULL, kWaitMs)) == KVD_OK);
 }
 
+static volatile sig_atomic_t signals_taken;
+
+static void TakeSignal(int number) {
+  signals_taken += number == SIGUSR1;
+}
+
+static void RaiseAndPost(void* semaphore) {
+  raise(SIGUSR1);
+  sem_post(semaphore);
+}
+
+/* The second call ends on a thread of its own. */
+static void RaiseInCallbacks(kvd_member* member) {
+  const struct sigaction action = {.sa_handler = TakeSignal};
+  sem_t ended;
+  sem_init(&ended, 0, 0);
+  sigaction(SIGUSR1, &action, NULL);
+  kvd_call* waiting = kvd_claim_lock(kvd_member_client(member), kvd_text("door"), NULL, kWaitMs);
+  kvd_call_notify(waiting, RaiseAndPost, &ended);
+  sem_wait(&ended);
+  kvd_call_free(waiting);
+  waiting = kvd_wait_ready(member, kWaitMs);
+  kvd_call_notify(waiting, RaiseAndPost, &ended);
+  sem_wait(&ended);
+  kvd_call_free(waiting);
+  CHECK(signals_taken == 2);
+}
+
 static void CountLine(int level, kvd_bytes message, kvd_bytes json, void* lines) {
   if (level == KVD_LOG_INFO && message.size > 0 && json.data[0] == '{') ++*(int*)lines;
 }
@@ -138,6 +167,7 @@ int main(void) {
   Transact(client);
   InvalidArguments(client);
   CancelAndNotify(client);
+  RaiseInCallbacks(member);
   kvd_stop(member);
   return 0;
 }
