@@ -230,19 +230,56 @@ class MistakeTest(unittest.TestCase):
         self.assertRaises(TypeError, store.put, "k", None, ttl=600)
         self.assertEqual(store.list_leases(), [store.get("long").lease])
 
-    def test_puts_with_a_ttl_leave_one_lease_for_each_key(self):
-        store, day = self.store(None), 86400
+    def test_a_replaced_lease_can_still_take_its_key(self):
+        store = self.store(None)
+        for refresh in (store.put, lambda *put, ttl: asyncio.run(kvd.aio.wrap(store).put(*put, ttl=ttl))):
+            store.put("k", "new", ttl=600)
+            seen = store.get("k").lease
+            refresh("k", "refreshed", ttl=600)
+            store.put("k", "changed", lease=seen)
+            self.assertEqual(store["k"], b"changed")
+
+    def test_a_program_may_revoke_the_leases_that_it_replaces(self):
+        store = self.store(None)
+        store.put("k", "", ttl=600)
+        for _ in range(20):
+            replaced = store.get("k").lease
+            store.put("k", "", ttl=600)
+            store.revoke_lease(replaced)
+            self.assertEqual(store.list_leases(), [store.get("k").lease])
+
+    def test_refreshes_use_leases_again_and_get_the_whole_ttl(self):
+        store = self.store(None)
+        for _ in range(8):
+            store.put("k", "", ttl=600)
+        leases = store.list_leases()
+        time.sleep(4)
+        for i in range(20):
+            self.assertEqual(store.put("k", str(i), ttl=600), store.get("k").mod_revision)
+            self.assertGreater(store.describe_lease(store.get("k").lease).remaining, 596)
+        self.assertCountEqual(store.list_leases(), leases)
+        store.put("k", "", ttl=60)
+        self.assertEqual(store.describe_lease(store.get("k").lease).ttl, 60)
+
+    def test_each_of_many_refreshes_at_once_is_put(self):
+        store = self.store(None)
 
         async def at_once():
-            await asyncio.gather(*(kvd.aio.wrap(store).put("a", "", ttl=day) for _ in range(50)))
+            return await asyncio.gather(*(kvd.aio.wrap(store).put("k", "", ttl=600) for _ in range(50)))
 
-        asyncio.run(at_once())
-        for more in range(50):
-            store.put("b", "", ttl=day + more)
-        self.assertCountEqual(store.list_leases(), [store.get("a").lease, store.get("b").lease])
-        self.assertEqual(store.describe_lease(store.get("b").lease).ttl, day + 49)
-        store.revoke_lease(store.get("a").lease)
-        self.assertEqual(list(store), [b"b"])
+        store.put("k", "", ttl=600)
+        self.assertEqual((len(set(asyncio.run(at_once()))), store.get("k").version), (50, 51))
+
+    def test_a_put_with_a_ttl_needs_no_permission_to_read(self):
+        store = self.store(None, client_url="127.0.0.1:0")
+        for name in ("root", "writer"):
+            store.add_user(name, "secret")
+            store.add_role(name)
+            store.grant_role(name, name)
+        store.grant_permission("writer", kvd.Range.key("k"), "write")
+        store.enable_auth()
+        writer = self.enterContext(kvd.connect(store.client_url, user="writer", password="secret", timeout=WAIT))
+        self.assertLess(writer.put("k", "", ttl=600), writer.put("k", "", ttl=600))
 
     def test_a_put_with_a_ttl_spares_leases_that_the_program_uses(self):
         store = self.store(None)
@@ -250,6 +287,7 @@ class MistakeTest(unittest.TestCase):
         store.put("k", "", lease=own)
         store.put("k", "", ttl=600)
         store.put("companion", "", lease=store.get("k").lease)
-        store.put("k", "", ttl=600)
-        self.assertIn("companion", store)
+        for _ in range(10):
+            store.put("k", "", ttl=600)
+            self.assertNotEqual(store.get("k").lease, store.get("companion").lease)
         self.assertIn(own.id, store.list_leases())

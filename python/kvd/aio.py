@@ -108,7 +108,7 @@ class Client(Base):
                   timeout: float | None = None) -> int:
         """Returns the store's new revision. With a lease, the key is deleted when that ends.
 
-        With `ttl` the key gets a lease of its own for so many seconds. That takes two to four calls, each with the timeout.
+        With `ttl` the key gets a lease of its own for so many seconds. That takes several calls, each with the timeout.
         """
         if ttl is not None:
             return await _run(_expiring.put(self, key, value, lease, ttl, timeout))
