@@ -45,6 +45,8 @@ class Made(NamedTuple):
 class Child:
     """What a connection ends when it closes."""
 
+    _handle: Handle | None
+
     def _end(self) -> Call[None] | None:
         """May return a call that the connection is to wait for."""
         raise NotImplementedError
@@ -133,6 +135,11 @@ class Connection:
                 list(map(lib.kvd_call_cancel, self._cancellable))
             time.sleep(0.005)
 
+    def handles(self) -> list[Handle | None]:
+        """Freeing a handle can wait for a running callback. So a close keeps them until it has ended that callback's waits."""
+        with self._lock:
+            return [self._client, self._member, *(child._handle for child in self._children)]
+
     def close(self) -> None:
         if _process.is_forked:
             return
@@ -146,6 +153,7 @@ class Connection:
 
     def _close(self) -> None:
         with self._lock:
+            handles = self.handles()
             client, self._client = self._client, None
             member, self._member = self._member, None
             children = list(self._children)
@@ -162,6 +170,7 @@ class Connection:
             if member is not None:
                 lib.kvd_halt(member)
             _process.kept.discard(self)
+            handles.clear()
 
 
 def _report_end(code: int, why: bytes, number: int) -> None:

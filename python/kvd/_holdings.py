@@ -27,9 +27,10 @@ class Holding(Child):
     """Is renewed until it is given up or lost. Its client keeps it meanwhile."""
 
     def __init__(self, made: Made, ended: Any, give_up: Any) -> None:
-        self._connection, self._handle = made.connection, made.handle
+        self._connection = made.connection
+        self._handle: _process.Handle = made.handle
         self._on_lost: Callable[[Error | None], object] | None = made.detail
-        self._give_up_function = give_up
+        self._ended_function, self._give_up_function = ended, give_up
         self._is_given_up = False
         self._is_closed = False
         self._ended = Call(ended(self._handle), _responses.nothing)
@@ -67,6 +68,8 @@ class Holding(Child):
 
     def _ending(self) -> Call[None]:
         _process.check_fork()
+        if hasattr(_process.this_thread, "is_library"):  # the thread of callbacks ends self._ended, so it cannot wait for that
+            return Call(self._ended_function(self._handle), _responses.nothing)
         return self._ended
 
 

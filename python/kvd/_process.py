@@ -16,6 +16,8 @@ from ._errors import ForkError
 
 
 class Closable(Protocol):
+    def handles(self) -> list[Handle | None]: ...
+
     def close(self) -> None: ...
 
 
@@ -114,9 +116,11 @@ def _at_exit() -> None:
         return
     with _lock:
         still_open = list(_open)
+    handles = [closable.handles() for closable in still_open]  # a callback of one store may wait for another store
     # Clients first, which may have to release locks at a member of this process.
     for closable in sorted(still_open, key=lambda one: one in kept):
         closable.close()
+    handles.clear()
     Handle.frees = False
     _forwarder.stop()
 
