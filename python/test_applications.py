@@ -172,6 +172,9 @@ class ApplicationTest(unittest.TestCase):
         with self.store("b", peer_url=urls[1], join=urls) as second:
             second["k"] = "v"
         self.assertIn(0, (changes.get(timeout=WAIT).leader_id for _ in range(10)))
+        for expected in (kvd.UnavailableError, kvd.DeadlineExceededError):
+            for call, *arguments in (first.get, "k"), (first.put, "k", "late"):
+                self.assertRaisesRegex(expected, "no leader", call, *arguments, timeout=0.1)
         first.close()
         second = self.store("b", peer_url=urls[1], join=urls, wait=False)
         self.assertEqual(second.get("k", serializable=True).value, b"v")

@@ -82,6 +82,10 @@ class UnavailableError(Error):
     """No member responds, or there is no leader."""
 
 
+class _NoLeaderInTimeError(UnavailableError, DeadlineExceededError):
+    """The program's own member has had no leader until the timeout. A program may expect either error for that."""
+
+
 class DataLossError(Error):
     """The data or the backup is damaged."""
 
@@ -105,7 +109,10 @@ _BY_CODE: dict[int, type[Error]] = dict(enumerate([
 
 
 def error_of(code: int, message: bytes) -> Error:
-    return _BY_CODE.get(code, Error)(code, message.decode(errors="replace"))
+    kind = _BY_CODE.get(code, Error)
+    if kind is UnavailableError and message.startswith(b"etcdserver: no leader; "):  # only an own member adds a cause
+        kind = _NoLeaderInTimeError
+    return kind(code, message.decode(errors="replace"))
 
 
 def timed_out(message: str) -> DeadlineExceededError:
