@@ -104,7 +104,8 @@ class KVD_API Member {
 
     // Any number of processes may open `data_dir`. One runs the member with its own options, the others call it through
     // `data_dir`/shared/socket, and one of them takes over when it ends. Start fails with kFailedPrecondition if the
-    // serving process lacks an option of this one for durability, addresses or security.
+    // serving process lacks an option of this one for durability, addresses or security. The store keeps the longest
+    // `history` of all open processes.
     bool shared = false;
     // Peer URLs of running members that have no `cluster`. Without data, this member joins them. Needs `peer_url`,
     // and their `cluster_token`. A member in memory gets no vote, and a store in memory admits only such members.

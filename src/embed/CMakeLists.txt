@@ -13,6 +13,7 @@ add_library(kvd_embed SHARED c/c.cc
   member_sockets.cc
   member_transport.cc
   process_exit.cc
+  shared_history.cc
   shared_options.cc
   temporary_directory.cc
   write_thread.cc)

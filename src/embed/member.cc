@@ -93,7 +93,8 @@ class MemberImpl final : public Member {
 
   Status Start(Options settings, const Limit& limit) {
     MakeClient(settings);
-    if (Status asked = shared_ ? shared_->Ask(SharedDir(config_.config), limit) : Status(); !asked.ok())
+    if (Status asked = shared_ ? shared_->Ask(SharedDir(config_.config), config_.config, limit) : Status();
+        !asked.ok())
       return asked;
     Result<bool> serves = TryToServe(limit);
     // A process that is killed releases its locks and ports one after the other.
@@ -369,8 +370,11 @@ class MemberImpl final : public Member {
     const Admin admin = client_->admin();
     const Result<MemberStatus> member = admin.GetStatus(limit.Rest()).Get();
     Status done = member.status();
-    if (kept > 0 && member.ok() && member->is_leader && member->revision > kept)
-      done = admin.Compact(member->revision - kept, limit.Rest()).Get();
+    if (kept > 0 && member.ok() && member->is_leader && member->revision > kept) {
+      const server::PlannedCompaction plan{member->revision - kept, member->revision};
+      const int64_t oldest = shared_ ? shared_->history().OldestWanted(plan) : plan.revision;
+      if (oldest > 0) done = admin.Compact(oldest, limit.Rest()).Get();
+    }
     if (!done.ok() && !done.is_compacted())
       KVD_LOG(kWarn, "the history was not compacted at the start", {"error", done.message()});
   }
@@ -389,6 +393,8 @@ class MemberImpl final : public Member {
     if (config_.config.memory_limit) options.memory = server::PrepareMemory(config_.config.memory_limit);
     options.memory.owns_process = false;
     options.cancel_fd = cancel_.fd();
+    if (shared_)
+      options.compaction_limit = std::bind_front(&SharedHistory::OldestWanted, &shared_->history());
     options.on_ready = [events = events_] { events->Reach(Stage::kServes); };
     options.on_end = [events = events_](const absl::Status& why) {
       absl::IsAborted(why) ? events->OnFailure(FromAbsl(why)) : events->OnEnd(FromAbsl(why));
@@ -450,12 +456,10 @@ Result<std::unique_ptr<Member>> StartMember(Member::Options options) {
   if (!config.ok()) return config.status();
   std::optional<SharedOptions> asked;
   if (options.shared) asked.emplace(options, config->config);
-  if (Status shared = options.shared ? AddSharedSocket(&*config) : Status(); !shared.ok())
-    return shared;
+  if (Status shared = options.shared ? AddSharedSocket(&*config) : Status(); !shared.ok()) return shared;
   // As the program kvd does: the search takes time in every lock, and Debian's Abseil has it on.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
-  auto member =
-      std::make_unique<MemberImpl>(*std::move(config), std::move(asked), std::move(options.on_end));
+  auto member = std::make_unique<MemberImpl>(*std::move(config), std::move(asked), std::move(options.on_end));
   if (Status status = member->Start(std::move(options), limit); !status.ok()) return status;
   return std::unique_ptr<Member>(std::move(member));
 }

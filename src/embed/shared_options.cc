@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "client/connection.h"
+#include "embed/byte_locks.h"
 #include "server/restore/file_owner.h"
 
 namespace kvd::embed {
@@ -72,11 +73,6 @@ Status OpenLockFile(const std::string& directory, const char* name, std::unique_
   return owner ? FromAbsl(server::GiveTo(*owner, path)) : Status();
 }
 
-struct ByteRange {
-  int64_t first = 0;
-  int64_t length = 1;  // 0: all bytes from `first` on
-};
-
 std::vector<ByteRange> AllBytesBut(const std::set<int64_t>& bytes) {
   std::vector<ByteRange> ranges;
   int64_t first = 0;
@@ -88,23 +84,13 @@ std::vector<ByteRange> AllBytesBut(const std::set<int64_t>& bytes) {
   return ranges;
 }
 
-struct flock LockRequest(int type, ByteRange bytes) {
-  struct flock request {};
-  request.l_type = static_cast<decltype(request.l_type)>(type);
-  request.l_whence = SEEK_SET;
-  request.l_start = bytes.first;
-  request.l_len = bytes.length;
-  return request;
+bool IsHistory(std::string_view name) {
+  return std::ranges::count(SharedHistory::kOptions, name) > 0;
 }
 
-bool LockBytes(const Descriptor& file, int type, ByteRange bytes) {
-  struct flock request = LockRequest(type, bytes);
-  return fcntl(file.fd, F_OFD_SETLK, &request) == 0;
-}
-
-bool WouldConflict(const Descriptor& file, int type, ByteRange bytes) {
-  struct flock request = LockRequest(type, bytes);
-  return fcntl(file.fd, F_OFD_GETLK, &request) == 0 && request.l_type != F_UNLCK;
+// A serving process of kvd 0.5 or 0.6 locks this byte of shared/options, because it has no such option.
+int64_t ByteOfLongestHistory() {
+  return base::Crc32c(0, "longest history=true");
 }
 
 }  // namespace
@@ -121,6 +107,7 @@ SharedOptions::SharedOptions(const Member::Options& options, const server::Confi
   Add(tuning_, "history (time)", number(options.history.time.count()));
   Add(tuning_, "quota_bytes", number(options.quota_bytes));
   Add(tuning_, "election_timeout", number(options.election_timeout.count()));
+  own_bytes_.insert(ByteOfLongestHistory());
   for (const std::string& flag : JoinedFlags(options.flags)) {
     const std::string name = flag.substr(0, flag.find('='));
     if (IsOwnAffair(name)) continue;
@@ -136,11 +123,14 @@ void SharedOptions::Add(Names& names, const std::string& name, const std::string
   own_bytes_.insert(byte);
 }
 
-Status SharedOptions::Ask(const std::string& directory, const Limit& limit) {
+Status SharedOptions::Ask(const std::string& directory, const server::Config& config, const Limit& limit) {
   Status status = OpenLockFile(directory, "options", &options_file_);
   if (status.ok()) status = OpenLockFile(directory, "tuning", &tuning_file_);
   if (status.ok()) status = AskBinding(limit);
-  return status.ok() ? AnnounceTuning() : status;
+  if (status.ok()) status = AnnounceTuning();
+  if (!status.ok()) return status;
+  history_ = std::make_unique<SharedHistory>(*tuning_file_);
+  return FromAbsl(history_->Announce(config));
 }
 
 Status SharedOptions::AskBinding(const Limit& limit) {
@@ -166,10 +156,15 @@ Status SharedOptions::AnnounceTuning() {
   for (const auto& [byte, name] : tuning_) {
     const int64_t of_name = base::Crc32c(0, name);
     tuning_bytes_.insert(of_name);
-    if (!LockBytes(*tuning_file_, F_RDLCK, {of_name}))
+    if (!IsHistory(name) && !LockBytes(*tuning_file_, F_RDLCK, {of_name}))
       return FromAbsl(absl::ErrnoToStatus(errno, "cannot lock shared/tuning"));
     if (!WouldConflict(*options_file_, F_RDLCK, {byte})) continue;
     missed_tuning_ = true;
+    if (IsHistory(name) && !WouldConflict(*options_file_, F_RDLCK, {ByteOfLongestHistory()})) {
+      KVD_LOG(kWarn, "the process that serves the shared store has another history; the longest one applies",
+              {"option", name});
+      continue;
+    }
     KVD_LOG(
         kWarn,
         "the process that serves the shared store has another value of an option, which applies until that "
@@ -180,9 +175,13 @@ Status SharedOptions::AnnounceTuning() {
 }
 
 bool SharedOptions::OthersHaveMoreTuning() const {
-  return std::ranges::any_of(AllBytesBut(tuning_bytes_), [this](ByteRange bytes) {
-    return WouldConflict(*tuning_file_, F_WRLCK, bytes);
-  });
+  std::set<int64_t> known = tuning_bytes_;
+  for (const std::string_view name : SharedHistory::kOptions) known.insert(base::Crc32c(0, name));
+  known.insert(SharedHistory::kFirstByte);
+  std::vector<ByteRange> others = AllBytesBut(known);
+  others.pop_back();  // the bytes of the history
+  return std::ranges::any_of(
+      others, [this](ByteRange bytes) { return WouldConflict(*tuning_file_, F_WRLCK, bytes); });
 }
 
 bool SharedOptions::BeginServing() {

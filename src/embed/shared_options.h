@@ -6,7 +6,8 @@
 // So a process cannot ask for what the serving one lacks, and cannot serve while another one asks for what it lacks. The
 // kernel releases the locks of a process that is killed. The texts must stay the same in later releases.
 //
-// In shared/tuning, a process holds a read lock at the checksum of the name of each of its tuning options.
+// In shared/tuning, a process holds a read lock at the checksum of the name of each of its tuning options. The
+// history is the exception (shared_history.h). Its locks make a process of kvd 0.6 let this one take over first.
 //
 // Thread-compatible.
 #pragma once
@@ -20,6 +21,7 @@
 
 #include "client/waits.h"
 #include "embed/descriptor.h"
+#include "embed/shared_history.h"
 #include "kvd/member.h"
 #include "server/config/config.h"
 
@@ -32,10 +34,12 @@ class SharedOptions {
 
   // Logs a warning for tuning that the serving process lacks. Errors: kFailedPrecondition, with the binding option that it
   // lacks; errors of `limit` and of the file system. Call it before the other functions.
-  Status Ask(const std::string& directory, const Limit& limit);
-  // Whether Ask has logged such a warning. True only once.
+  Status Ask(const std::string& directory, const server::Config& config, const Limit& limit);
+  // It stays in its place when this object is moved.
+  SharedHistory& history() { return *history_; }
+  // Whether Ask has logged a warning. True only once.
   bool TakeMissedTuning() { return std::exchange(missed_tuning_, false); }
-  // Whether another process sets a tuning option that this one leaves at its default.
+  // Whether another process sets a tuning option that this one leaves at its default. The history does not count.
   bool OthersHaveMoreTuning() const;
   // False if another process has a binding option that this one lacks.
   bool BeginServing();
@@ -55,6 +59,7 @@ class SharedOptions {
   std::set<int64_t> tuning_bytes_;  // in shared/tuning
   std::unique_ptr<Descriptor> options_file_;
   std::unique_ptr<Descriptor> tuning_file_;
+  std::unique_ptr<SharedHistory> history_;
   bool missed_tuning_ = false;
 };
 

@@ -71,7 +71,7 @@ std::optional<std::string_view> TokenOf(const net::CallContext& call) {
 
 Gate::Gate(Node& node, GateOptions options)
     : node_(node),
-      options_(options),
+      options_(std::move(options)),
       keys_(node),
       leases_(*this, node),
       cluster_(*this, node),
@@ -235,11 +235,17 @@ bool Gate::HasRoomFor(const RequestView& request) const {
   return growth == 0 || !node_.space().WouldExceed(growth);
 }
 
+int64_t Gate::LimitCompaction(int64_t revision, bool is_for_space) const {
+  if (revision <= 0 || options_.compaction_limit == nullptr) return revision;
+  return options_.compaction_limit({revision, node_.store().current_revision(), is_for_space});
+}
+
 void Gate::CompactIfDue(size_t bytes) {
   constexpr size_t kRecordBytes = 64;
   if ((uncompacted_bytes_ += bytes + kRecordBytes) < options_.compact_after_bytes) return;
   uncompacted_bytes_ = 0;
-  const int64_t revision = node_.store().current_revision() - options_.keep_revisions;
+  const int64_t revision =
+      LimitCompaction(node_.store().current_revision() - options_.keep_revisions, /*is_for_space=*/false);
   std::string request;
   base::AppendInt64Field(request, 1, revision);
   if (revision > 0) Propose(OwnIdentity(), RequestField::kCompaction, request, [](ApplyOutcome&&) {});

@@ -27,6 +27,7 @@
 #include "server/errors/error.h"
 #include "server/gate/client_versions.h"
 #include "server/gate/cluster_gate.h"
+#include "server/gate/compaction_limit.h"
 #include "server/gate/key_gate.h"
 #include "server/gate/lease_gate.h"
 #include "server/gate/maintenance_gate.h"
@@ -53,6 +54,7 @@ struct GateOptions {
   // late for a small quota.
   int64_t keep_revisions = 0;
   uint64_t compact_after_bytes = 0;
+  CompactionLimit compaction_limit = nullptr;  // may be null
 };
 
 class Gate {
@@ -122,6 +124,9 @@ class Gate {
   // Calls `done` when this member has applied everything that the cluster had committed at the time of the
   // call. A read of the store after that is linearizable. Errors: the kTimeout family, kStopped.
   void LinearizableRead(absl::AnyInvocable<void(Error)> done);
+
+  // What GateOptions::compaction_limit leaves of a compaction that the member plans by itself. Below 1: nothing.
+  int64_t LimitCompaction(int64_t revision, bool is_for_space) const;
 
   KeyGate& keys() { return keys_; }
   LeaseGate& leases() { return leases_; }

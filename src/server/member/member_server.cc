@@ -288,7 +288,8 @@ absl::Status MemberServer::Impl::Start() {
       *node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
                          .jwt = credentials.jwt.get(),
                          .keep_revisions = config.library.is_embedded ? config.auto_compaction_revisions : 0,
-                         .compact_after_bytes = capacity / 16});
+                         .compact_after_bytes = capacity / 16,
+                         .compaction_limit = options.compaction_limit});
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRequestMetrics(*node, *gate, sink); });
   clients = std::make_unique<ClientPorts>(config, options.descriptors, memory, *gate, peers->appends(),
                                           metrics, threads);

@@ -31,6 +31,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/config/config.h"
+#include "server/gate/compaction_limit.h"
 #include "server/member/descriptors.h"
 #include "server/member/memory_shares.h"
 
@@ -50,6 +51,8 @@ class MemberServer {
     // A start can wait for other members or a discovery service. It ends with kCancelled once this descriptor
     // is readable: an eventfd, or a signalfd. It is not read. -1: the start cannot be cancelled.
     int cancel_fd = -1;
+    // Is called until Stop has returned. Null: only the settings decide.
+    CompactionLimit compaction_limit = nullptr;
 
     // The callbacks come on a thread of the member, each at most once, perhaps before Start returns. They
     // must not call Stop.

@@ -63,6 +63,7 @@ std::optional<int64_t> AutoCompactor::Target() {
   } else {
     target = hooks_.revision() - options_.keep_revisions;
   }
+  if (hooks_.limit != nullptr) target = hooks_.limit(target);
   if (target <= 0 || target == compacted_) return std::nullopt;
   return target;
 }

@@ -33,6 +33,8 @@ class AutoCompactor : public std::enable_shared_from_this<AutoCompactor> {
   struct Hooks {
     std::function<bool()> may_compact;  // whether this member should compact now; only a leader does
     std::function<int64_t()> revision;  // the current revision
+    // The revision to compact in place of a planned one; below 1: none. May be null.
+    std::function<int64_t(int64_t planned)> limit;
     // `done` may be called on any thread.
     std::function<void(int64_t revision, absl::AnyInvocable<void(Error)> done)> compact;
   };

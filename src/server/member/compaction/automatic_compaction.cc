@@ -13,11 +13,14 @@ namespace {
 constexpr base::Nanos kNoSpaceKeepTime = std::chrono::minutes(10);
 
 std::shared_ptr<AutoCompactor> StartCompactor(Gate& gate, base::Executor& executor,
-                                              AutoCompactor::Options options,
+                                              AutoCompactor::Options options, bool is_for_space,
                                               std::function<bool()> may_compact) {
   AutoCompactor::Hooks hooks;
   hooks.may_compact = std::move(may_compact);
   hooks.revision = [&gate] { return gate.keys().current_revision(); };
+  hooks.limit = [&gate, is_for_space](int64_t planned) {
+    return gate.LimitCompaction(planned, is_for_space);
+  };
   hooks.compact = [&gate](int64_t revision, absl::AnyInvocable<void(Error)> done) {
     std::string request;
     AppendInt64Field(request, 1, revision);
@@ -37,12 +40,12 @@ std::vector<std::shared_ptr<AutoCompactor>> StartAutomaticCompaction(
   if (options.keep_time > base::Nanos(0) || options.keep_revisions > 0) {
     started.push_back(StartCompactor(
         gate, executor, {.keep_time = options.keep_time, .keep_revisions = options.keep_revisions},
-        [&gate] { return gate.maintenance().Health().is_leader; }));
+        /*is_for_space=*/false, [&gate] { return gate.maintenance().Health().is_leader; }));
   }
   if (options.when_no_space) {
     started.push_back(StartCompactor(
         gate, executor, {.keep_time = kNoSpaceKeepTime, .spacing = base::Nanos(0), .reason = "no space"},
-        [&gate] {
+        /*is_for_space=*/true, [&gate] {
           const MemberHealth health = gate.maintenance().Health();
           return health.is_leader && health.no_space;
         }));

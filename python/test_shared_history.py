@@ -1,0 +1,108 @@
+"""A shared store keeps the longest history that one of its open processes wants."""
+import fcntl
+import pathlib
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from typing import Any
+
+from test_api import ROOT, WAIT
+
+import kvd
+
+QUOTA = 16 << 20  # a member compacts whenever it has written a sixteenth of it
+
+
+def crc32c(text: bytes) -> int:
+    crc = 0xFFFFFFFF
+    for byte in text:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF
+
+
+def has(store: kvd.Store, revision: int) -> bool:
+    try:
+        store.get("k", revision=revision)
+    except kvd.CompactedError:
+        return False
+    return True
+
+
+def fill(store: kvd.Store) -> int:
+    """Writes enough for two compactions, and returns the first of its 50 revisions."""
+    return min(store.put("k", bytes(50_000)) for _ in range(50))
+
+
+class SharedHistoryTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.data = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "data"
+
+    def store(self, **options: Any) -> kvd.Store:
+        return self.enterContext(kvd.Store(self.data, shared=True, quota_bytes=QUOTA, timeout=WAIT, **options))
+
+    def await_compaction(self, store: kvd.Store, revision: int) -> None:
+        for _ in range(10 * WAIT):
+            if not has(store, revision):
+                return
+            time.sleep(0.1)
+        self.fail(f"revision {revision} was not compacted")
+
+    def test_equal_options_compact(self) -> None:
+        serving, _ = self.store(history_revisions=2), self.store(history_revisions=2)
+        self.assertFalse(has(serving, fill(serving)))
+
+    def test_each_kind_of_longer_history_holds_until_its_process_closes(self) -> None:
+        serving = self.store(history_revisions=2)
+        for options in ({"history_revisions": 1000}, {"history_revisions": 2**63 - 1}, {"history_seconds": 3600}, {},
+                        {"flags": ["--auto-compaction-retention=1"]}):
+            with self.subTest(options), self.store(**options):
+                self.assertTrue(has(serving, fill(serving)))
+            self.assertFalse(has(serving, fill(serving)))
+
+    def test_the_longest_of_several_is_kept_and_no_more(self) -> None:
+        serving, *_ = [self.store(history_revisions=revisions) for revisions in (2, 5, 60, 7)]
+        first, second = fill(serving), fill(serving)
+        self.assertEqual((has(serving, first), has(serving, second - 10)), (False, True))
+
+    def test_a_time_ends_for_a_process_that_counts_revisions(self) -> None:
+        serving, _ = self.store(history_revisions=2), self.store(history_seconds=1)
+        first = fill(serving)
+        time.sleep(1.1)
+        fill(serving)
+        self.assertFalse(has(serving, first))
+
+    def test_a_process_that_keeps_a_time_keeps_the_revisions_of_another(self) -> None:
+        serving, other = self.store(history_seconds=1), self.store(history_revisions=10)
+        revisions = [other.put("k", "") for _ in range(30)]
+        self.await_compaction(serving, revisions[-12])
+        self.assertTrue(has(serving, revisions[-11]))
+
+    def test_a_script_that_takes_over_keeps_the_history_of_a_worker(self) -> None:
+        # The script has more tuning, so it takes over.
+        first, worker = self.store(history_revisions=30), self.store(history_revisions=30)
+        revisions = [worker.put("k", "") for _ in range(50)]
+        script = self.store(history_revisions=2, flags=["--max-txn-ops=99"])
+        first.close()
+        self.await_compaction(script, revisions[-32])
+        self.assertTrue(has(worker, revisions[-31]))
+
+    def test_a_killed_process_wants_nothing(self) -> None:
+        serving = self.store(history_revisions=2)
+        program = "import kvd, sys; store = kvd.Store(sys.argv[1], shared=True); print(flush=True); sys.stdin.read()"
+        with subprocess.Popen([sys.executable, "-c", program, self.data], cwd=ROOT / "python", stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE) as other:
+            other.stdout.readline()
+            self.assertTrue(has(serving, fill(serving)))
+            other.kill()
+        self.assertFalse(has(serving, fill(serving)))
+
+    def test_a_process_of_kvd_0_6_with_a_history_may_want_any_length(self) -> None:
+        serving = self.store(history_revisions=2)
+        with open(self.data / "shared/tuning") as tuning:
+            fcntl.lockf(tuning, fcntl.LOCK_SH, 1, crc32c(b"history (revisions)"))  # all that such a process tells
+            self.assertTrue(has(serving, fill(serving)))
+        self.assertFalse(has(serving, fill(serving)))

@@ -1,0 +1,79 @@
+#include "embed/shared_history.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <utility>
+
+#include "base/crc32c.h"
+#include "base/log.h"
+#include "embed/byte_locks.h"
+
+namespace kvd::embed {
+namespace {
+
+// The areas do not touch, because the kernel joins the adjacent locks of one file.
+constexpr int64_t kAlsoWithoutSpaceByte = SharedHistory::kFirstByte;
+constexpr int64_t kRevisionsArea = int64_t{1} << 60;
+constexpr int64_t kSecondsArea = int64_t{2} << 60;
+constexpr int64_t kAllHistory = int64_t{1} << 59;  // the highest number in an area
+
+constexpr int kSamplesPerHistory = 100;
+
+}  // namespace
+
+absl::Status SharedHistory::Announce(const server::Config& config) const {
+  const int64_t seconds = std::chrono::ceil<std::chrono::seconds>(config.auto_compaction_period).count();
+  const int64_t revisions = config.auto_compaction_revisions;
+  const int64_t byte =
+      seconds > 0 ? kSecondsArea + seconds
+                  : kRevisionsArea + (revisions > 0 ? std::min(revisions, kAllHistory) : kAllHistory);
+  const bool is_locked = LockBytes(file_, F_RDLCK, {byte}) &&
+                         (config.no_space_compaction || LockBytes(file_, F_RDLCK, {kAlsoWithoutSpaceByte}));
+  return is_locked ? absl::OkStatus() : absl::ErrnoToStatus(errno, "cannot lock shared/tuning");
+}
+
+int64_t SharedHistory::OldestWanted(const server::PlannedCompaction& plan) {
+  // Each process would make this compaction too, whatever its history, unless it has switched that off.
+  if (plan.is_for_space) return WouldConflict(file_, F_WRLCK, {kAlsoWithoutSpaceByte}) ? 0 : plan.revision;
+  const std::lock_guard lock(mutex_);
+  const int64_t revisions = HasUnknownWish() ? kAllHistory : Longest(kRevisionsArea);
+  if (!std::exchange(keeps_all_, revisions == kAllHistory) && keeps_all_)
+    KVD_LOG(
+        kWarn,
+        "the history is not compacted while a process without the option `history`, or one of kvd 0.6, has "
+        "the shared store open");
+  const int64_t oldest = std::min(plan.revision, plan.current_revision - revisions);
+  const std::chrono::seconds age(Longest(kSecondsArea));
+  return age.count() == 0 ? oldest : std::min(oldest, RevisionBefore(age, plan.current_revision));
+}
+
+int64_t SharedHistory::Longest(int64_t first) const {
+  int64_t longest = 0;
+  while (longest < kAllHistory) {
+    const auto higher = ConflictingLock(file_, F_WRLCK, {first + longest + 1, kAllHistory - longest});
+    if (!higher) break;
+    longest = std::max(longest + 1, higher->first - first);
+    if (higher->length != 1) return kAllHistory;  // no lock of this class
+  }
+  return longest;
+}
+
+// A process of kvd 0.6 announces that it has an option for the history, but not its value.
+bool SharedHistory::HasUnknownWish() const {
+  return std::ranges::any_of(kOptions, [this](std::string_view name) {
+    return WouldConflict(file_, F_WRLCK, {base::Crc32c(0, name)});
+  });
+}
+
+int64_t SharedHistory::RevisionBefore(std::chrono::seconds age, int64_t current_revision) {
+  const Time now = Now();
+  const auto age_of = [now](const Sample& sample) { return now - sample.time; };
+  const std::chrono::duration<double> wanted = age;  // the longest one does not fit into nanoseconds
+  if (samples_.empty() || age_of(samples_.back()) >= wanted / kSamplesPerHistory)
+    samples_.push_back({now, current_revision});
+  while (samples_.size() > 1 && age_of(samples_[1]) >= wanted) samples_.pop_front();
+  return age_of(samples_.front()) >= wanted ? samples_.front().revision : 0;
+}
+
+}  // namespace kvd::embed

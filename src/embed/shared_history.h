@@ -1,0 +1,58 @@
+// Keeps the longest key history that any open process of a shared store wants. A compaction cannot be undone, so the
+// option of the serving process does not decide alone.
+//
+// Each process holds a read lock in shared/tuning, above the checksums of shared_options.h. The position of the lock is
+// its number of revisions or seconds. The serving process looks for the highest ones before each compaction. The
+// positions must stay the same in later releases.
+//
+// Thread-safety: thread-safe. Ownership: borrows the file.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <deque>
+#include <mutex>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "client/waits.h"
+#include "embed/descriptor.h"
+#include "server/config/config.h"
+#include "server/gate/compaction_limit.h"
+
+namespace kvd::embed {
+
+class SharedHistory {
+ public:
+  // The bytes from here on belong to this class.
+  static constexpr int64_t kFirstByte = int64_t{1} << 32;
+  // The names of the options in shared_options.h. Only a process of kvd 0.6 locks their checksums in shared/tuning.
+  static constexpr std::array<std::string_view, 4> kOptions = {
+      "history (revisions)", "history (time)", "--auto-compaction-mode", "--auto-compaction-retention"};
+
+  explicit SharedHistory(const Descriptor& tuning_file) : file_(tuning_file) {}
+
+  // Tells the other processes what this one wants, until the file is closed. Errors: those of the file system.
+  absl::Status Announce(const server::Config& config) const;
+  // As server::CompactionLimit, for the wishes of the other processes.
+  int64_t OldestWanted(const server::PlannedCompaction& plan);
+
+ private:
+  struct Sample {
+    Time time;
+    int64_t revision = 0;
+  };
+
+  // The highest number that another process has locked in the area that begins at `first`; 0: none.
+  int64_t Longest(int64_t first) const;
+  bool HasUnknownWish() const;
+  // A revision that was current at least `age` ago; 0: none is known yet. REQUIRES: mutex_.
+  int64_t RevisionBefore(std::chrono::seconds age, int64_t current_revision);
+
+  const Descriptor& file_;
+  std::mutex mutex_;
+  std::deque<Sample> samples_;  // the oldest one first
+  bool keeps_all_ = false;      // at the last compaction
+};
+
+}  // namespace kvd::embed
