@@ -27,6 +27,7 @@ kvd_room(base
     threads.cc
     uncached_file.cc
     url_parts.cc
+    user_file.cc
     user_text.cc
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::flat_hash_set absl::span absl::cord absl::time
     nlohmann_json::nlohmann_json Threads::Threads

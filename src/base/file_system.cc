@@ -124,6 +124,8 @@ class PosixFile final : public File, public DirectIo {
   absl::StatusOr<uint64_t> Size() const override {
     struct stat st;
     if (RetryRead([&] { return fstat(fd_, &st); }) == -1) return Error("stat");
+    if (S_ISFIFO(st.st_mode))
+      return absl::InvalidArgumentError(path_ + " is a pipe, but a regular file is needed");
     return static_cast<uint64_t>(st.st_size);
   }
   absl::StatusOr<uint64_t> Id() const override {

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "absl/strings/str_replace.h"
-#include "base/file_system.h"
 #include "base/strings.h"
+#include "base/user_file.h"
 
 namespace kvd::base {
 namespace {
@@ -88,7 +88,7 @@ std::string DecodeAscii(std::string_view bytes) {
 }
 
 absl::StatusOr<std::string> ReadText(FileSystem& fs, const std::string& path) {
-  const absl::StatusOr<std::string> bytes = ReadFile(fs, path);
+  const absl::StatusOr<std::string> bytes = ReadUserFile(fs, path);
   if (!bytes.ok()) return bytes.status();
   absl::StatusOr<std::string> text = DecodeText(*bytes);
   if (!text.ok()) return absl::InvalidArgumentError(StrCat(path, ": ", text.status().message()));

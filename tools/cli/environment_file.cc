@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "base/user_file.h"
 #include "base/user_text.h"
 #include "base/utf8.h"
 
@@ -150,7 +151,7 @@ class EnvironmentParser {
 }  // namespace
 
 absl::StatusOr<EnvironmentFile> EnvironmentFile::Read(const std::string& path) {
-  const absl::StatusOr<std::string> bytes = base::ReadFile(base::PosixFileSystem(), path);
+  const absl::StatusOr<std::string> bytes = base::ReadUserFile(base::PosixFileSystem(), path);
   if (!bytes.ok()) return bytes.status();
   return EnvironmentParser(path, *bytes).Parse();
 }

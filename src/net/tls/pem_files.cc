@@ -3,21 +3,19 @@
 #include <openssl/pem.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstring>
-#include <fstream>
 #include <set>
 #include <string_view>
 #include <utility>
 
+#include "base/io_error.h"
 #include "base/pem.h"
 #include "base/strings.h"
+#include "base/user_file.h"
 
 namespace kvd::net::tls_internal {
 namespace {
-
-constexpr size_t kMaxTlsFileBytes = size_t{256} << 20;
 
 template <typename... T>
 absl::Status Unusable(std::string_view name, const T&... pieces) {
@@ -100,21 +98,14 @@ absl::Status CheckFirstCertificate(PemInput certificate, PemInput key) {
 }  // namespace
 
 absl::StatusOr<std::string> ReadTlsFile(const std::string& path) {
-  errno = 0;
-  std::ifstream file(path, std::ios::binary);
+  absl::StatusOr<std::string> text = base::ReadUserFile(path, kMaxTlsFileBytes);
+  if (text.ok() && !text->empty()) return text;
+  const int error = base::ErrnoOf(text.status());
+  if (error == EFBIG) return Unusable(path, "the file is too large");
+  if (error == 0 || error == EISDIR) return Unusable(path, "the file is empty or cannot be read");
   // The text is that of Go.
-  if (!file.is_open())
-    return Unusable(base::StrCat("open ", path),
-                    errno == ENOENT ? "no such file or directory" : strerror(errno));
-  std::string text;
-  std::array<char, 8192> piece;
-  while (file && text.size() <= kMaxTlsFileBytes) {
-    file.read(piece.data(), piece.size());
-    text.append(piece.data(), static_cast<size_t>(file.gcount()));
-  }
-  if (text.size() > kMaxTlsFileBytes) return Unusable(path, "the file is too large");
-  if (text.empty() || file.bad()) return Unusable(path, "the file is empty or cannot be read");
-  return text;
+  return Unusable(base::StrCat("open ", path),
+                  error == ENOENT ? "no such file or directory" : strerror(error));
 }
 
 Bundle ReadBundle(PemInput input) {

@@ -23,6 +23,8 @@ struct KeyPair {
   KeyPtr key;
 };
 
+inline constexpr size_t kMaxTlsFileBytes = size_t{256} << 20;
+
 // An empty file is an error.
 absl::StatusOr<std::string> ReadTlsFile(const std::string& path);
 

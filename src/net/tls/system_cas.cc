@@ -16,6 +16,7 @@
 #include "absl/strings/str_split.h"
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "base/user_file.h"
 #include "net/tls/tls_internal.h"
 
 namespace kvd::net {
@@ -64,7 +65,7 @@ absl::StatusOr<tls_internal::Bundle> ReadSystemCas() {
   }
   std::set<std::string> texts;
   for (const std::string& file : files) {
-    absl::StatusOr<std::string> text = base::ReadFile(fs, file);
+    absl::StatusOr<std::string> text = base::ReadUserFile(fs, file, tls_internal::kMaxTlsFileBytes);
     if (absl::IsResourceExhausted(text.status())) return text.status();
     if (text.ok()) texts.insert(*std::move(text));
   }

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <functional>
 
-#include "base/file_system.h"
 #include "base/hex.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "base/user_file.h"
 
 namespace kvd::server {
 namespace {
@@ -46,7 +46,7 @@ absl::Status JwtTokens::Load() {
   for (auto [path, text] : {std::pair(&options_.private_key_file, &private_key),
                             std::pair(&options_.public_key_file, &public_key)}) {
     if (path->empty()) continue;
-    absl::StatusOr<std::string> read = base::ReadFile(fs_, *path);
+    absl::StatusOr<std::string> read = base::ReadUserFile(fs_, *path);
     if (!read.ok()) return read.status();
     *text = *std::move(read);
   }

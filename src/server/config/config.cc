@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <fstream>
 #include <system_error>
 
@@ -16,10 +15,12 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/file_system.h"
+#include "base/io_error.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/spelling.h"
 #include "base/strings.h"
+#include "base/user_file.h"
 #include "server/config/flag.h"
 #include "server/config/input_text.h"
 #include "server/membership/member_files.h"
@@ -38,7 +39,6 @@ constexpr Duration kMinRaftTimeout = std::chrono::seconds(5);
 constexpr std::string_view kDefaultRotation =
     R"({"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false})";
 constexpr Duration kMinProgressInterval = std::chrono::milliseconds(100);
-constexpr size_t kMaxFileBytes = 16 << 20;
 
 using config_internal::Draft;
 using config_internal::Invalid;
@@ -328,23 +328,12 @@ std::string DefaultHost() {
   return host;
 }
 
-// Also reads a pipe, whose size is not known.
+// The text of an error is that of Go.
 absl::StatusOr<std::string> ReadWholeFile(const std::string& path) {
-  std::FILE* file = std::fopen(path.c_str(), "rbe");
-  const auto failure = [&path](int error) {
-    return Invalid(
-        base::StrCat("open ", path, ": ", absl::AsciiStrToLower(std::generic_category().message(error))));
-  };
-  if (file == nullptr) return failure(errno);
-  std::string text;
-  char buffer[4096];
-  while (text.size() <= kMaxFileBytes && std::feof(file) == 0 && std::ferror(file) == 0) {
-    text.append(buffer, std::fread(buffer, 1, sizeof(buffer), file));
-  }
-  const int error = std::ferror(file) != 0 ? errno : text.size() > kMaxFileBytes ? EFBIG : 0;
-  std::fclose(file);
-  if (error != 0) return failure(error);
-  return text;
+  absl::StatusOr<std::string> text = base::ReadUserFile(path);
+  if (text.ok()) return text;
+  const std::string cause = std::generic_category().message(base::ErrnoOf(text.status()));
+  return Invalid(base::StrCat("open ", path, ": ", absl::AsciiStrToLower(cause)));
 }
 
 }  // namespace

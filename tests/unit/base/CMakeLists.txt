@@ -23,6 +23,7 @@ kvd_test(base_test
     sim_executor_test.cc
     slot_ring_test.cc
     thread_role_test.cc
+    user_file_test.cc
     utf8_test.cc
   DEPS kvd_base
   LABELS unit threads)

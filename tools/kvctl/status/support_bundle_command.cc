@@ -14,6 +14,7 @@
 #include "absl/time/clock.h"
 #include "base/clock.h"
 #include "base/strings.h"
+#include "base/user_file.h"
 #include "command.h"
 #include "go_format.h"
 #include "google/protobuf/text_format.h"
@@ -82,12 +83,22 @@ class SupportBundleCommand final : public Command {
   }
 
   Exit AddLog(std::ostream& text) const {
+    if (base::IsStream(log_)) return AddStreamedLog(text);
     std::ifstream file(log_, std::ios::binary | std::ios::ate);
     const std::streamoff size = file ? static_cast<std::streamoff>(file.tellg()) : -1;
     if (size < 0) return Fail(kExitIo, base::StrCat("cannot read ", log_));
     Title(text, base::StrCat("the end of ", log_));
     file.seekg(std::max<std::streamoff>(0, size - kMaxLogBytes));
     text << file.rdbuf();
+    return Success();
+  }
+
+  Exit AddStreamedLog(std::ostream& text) const {
+    constexpr size_t kMaxStreamBytes = size_t{256} << 20;
+    const absl::StatusOr<std::string> log = base::ReadUserFile(log_, kMaxStreamBytes);
+    if (!log.ok()) return Fail(kExitIo, std::string(log.status().message()));
+    Title(text, base::StrCat("the end of ", log_));
+    text << std::string_view(*log).substr(log->size() - std::min<size_t>(log->size(), kMaxLogBytes));
     return Success();
   }
 
