@@ -50,6 +50,7 @@ class JwtTokens {
   // The user and the revision in the token; `refused` is kInvalidAuthToken if it is not valid now.
   // Sets *password_id to that in the token. Tokens that others have signed have none.
   Caller Find(std::string_view token, std::optional<uint64_t>* password_id = nullptr);
+  base::Nanos time_to_live() const { return options_.time_to_live; }
 
  private:
   struct Claims {

@@ -137,11 +137,11 @@ bool Gate::IsJudgedAlone(const net::CallContext& call) const {
   return (phase() != Phase::kServing || LacksLeader()) && IsAboutMember(call);
 }
 
-bool Gate::IsAloneSince(base::Nanos time) const {
-  const std::optional<base::Nanos> out_since = node_.service().out_of_service_since();
-  if (out_since && *out_since <= time) return true;
-  const base::Nanos passed = node_.background().clock().Monotonic() - time;
-  return time_without_leader() > passed;
+bool Gate::Permits(const LocalToken& token, const net::CallContext& call) const {
+  const base::Nanos age = node_.background().clock().Monotonic() - token.given_at;
+  if (token.for_recovery) return IsAboutMember(call) && time_without_leader() > age;
+  // Each use prolongs a simple token, but not the JSON Web Token that this one stands for.
+  return options_.jwt == nullptr || age < options_.jwt->time_to_live();
 }
 
 bool Gate::MustAwaitLogin(const net::CallContext& call) const {
@@ -175,8 +175,7 @@ Caller Gate::CallerOf(const net::CallContext& call) const {
   if (const std::optional<std::string_view> token = TokenOf(call)) {
     const std::optional<LocalToken> local = LocalToken::Read(*token);
     if (!local && options_.jwt != nullptr) return CallerOfWebToken(call, *token);
-    if (local && (!IsAloneSince(local->given_at) || (local->for_recovery && !IsAboutMember(call))))
-      return {.refused = Error::kInvalidAuthToken};
+    if (local && !Permits(*local, call)) return {.refused = Error::kInvalidAuthToken};
     const base::Nanos now = node_.background().clock().Monotonic();
     if (!auth.tokens().Find(*token, now, &caller.user)) caller.refused = Error::kInvalidAuthToken;
     return caller;

@@ -30,6 +30,7 @@
 #include "server/gate/compaction_limit.h"
 #include "server/gate/key_gate.h"
 #include "server/gate/lease_gate.h"
+#include "server/gate/local_token.h"
 #include "server/gate/maintenance_gate.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_view.h"
@@ -161,8 +162,8 @@ class Gate {
   Error CheckLearner(Learner learner) const;
   // Whether the call is about this member, which cannot catch up with its cluster now.
   bool IsJudgedAlone(const net::CallContext& call) const;
-  // Whether the member has had no leader, or has been out of service, ever since that monotonic time.
-  bool IsAloneSince(base::Nanos time) const;
+  // Whether the kind and the age of the token allow the call.
+  bool Permits(const LocalToken& token, const net::CallContext& call) const;
   Caller CallerOfWebToken(const net::CallContext& call, std::string_view token) const;
   Error CheckBeforeLog(const Caller& caller, const RequestView& request) const;
   void ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done);

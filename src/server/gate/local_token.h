@@ -1,6 +1,6 @@
 // The text of a local token. A member gives one for a login that no quorum has confirmed, so the majority may have
-// changed the password since. Only that member knows the token, as a simple token. The text has the time of the
-// login, by which Gate::CallerOf ends the token when the member is back in its cluster.
+// changed the password since. Only that member knows the token, as a simple token, and forgets it when it applies
+// such a change. The text has the time of the login, from which the gate knows the token's age.
 //
 // Thread-safety: a value.
 #pragma once
@@ -19,7 +19,8 @@ struct LocalToken {
   // `random` is a text of letters.
   std::string Text(std::string_view random) const;
 
-  // A recovery token, of a running member that has lost its leader. It permits only calls about the member itself.
+  // A recovery token, of a running member that has lost its leader. It permits only calls about the member itself,
+  // and ends with the next leader.
   bool for_recovery = false;
   base::Nanos given_at{0};  // on the member's monotonic clock
 };

@@ -47,10 +47,6 @@ void ServiceState::OnReady() {
   Publish();
 }
 
-std::optional<base::Nanos> ServiceState::out_of_service_since() const {
-  return phase() == ServicePhase::kOutOfService ? std::optional(phase_since_.load()) : std::nullopt;
-}
-
 bool ServiceState::auth_in_doubt() const {
   return phase() == ServicePhase::kWithoutQuorum ? unapplied_auth_.load() : !node_.own_membership().ready();
 }
@@ -215,7 +211,6 @@ void ServiceState::Publish() {
                               : ready_          ? ServicePhase::kServing
                               : without_quorum_ ? ServicePhase::kWithoutQuorum
                                                 : ServicePhase::kStarting;
-    if (next != phase()) phase_since_ = Now();
     const ServicePhase before = phase_.exchange(next);
     const bool shuns = cause != nullptr && others_serve_;
     if (shuns_.exchange(shuns) == shuns && before == next) return;

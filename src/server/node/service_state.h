@@ -48,8 +48,6 @@ class ServiceState {
   void Withdraw() { withdrawn_ = true; }
 
   ServicePhase phase() const { return phase_.load(std::memory_order_acquire); }
-  // Since when the member is out of service, as a monotonic time. Nothing in other phases.
-  std::optional<base::Nanos> out_of_service_since() const;
   // Whether the member is out of service, and knows a voter that serves.
   bool leaves_clients_to_others() const { return shuns_; }
   // Why the member should not lead; empty: it is fit. The text is static.
@@ -107,7 +105,6 @@ class ServiceState {
   std::atomic<bool> without_quorum_{false};
   std::atomic<bool> unapplied_auth_{false};
   std::atomic<ServicePhase> phase_{ServicePhase::kStarting};
-  std::atomic<base::Nanos> phase_since_{};
   base::Mutex mutex_;  // orders the changes of the phase
   std::vector<std::function<void(ServicePhase)>> observers_ ABSL_GUARDED_BY(mutex_);
 };

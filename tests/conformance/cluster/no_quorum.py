@@ -202,20 +202,26 @@ def survivor_of_three(args, others):
         testing.step("with a quorum it serves everything again")
 
 
-def web_token_without_quorum(args):
-    cluster = Cluster(args.implementation, 3)
+def token_without_quorum(args, is_web_token):
+    cluster = Cluster(args.implementation, 3, FAST)
     key = pathlib.Path(cluster.directory, "token.key")
     key.write_text("x" * 32)
-    cluster.args = [*FAST, f"--auth-token=jwt,priv-key={key},sign-method=HS256"]
+    if is_web_token:
+        cluster.args.append(f"--auth-token=jwt,priv-key={key},sign-method=HS256")
     with cluster:
-        survivor = lose_quorum(cluster)
+        survivor, other = lose_quorum(cluster), cluster.members[1]
         token = log_in(survivor, "root", "secret")
         assert call(survivor, "maintenance/status", {}, token)[0] == 200
-        cluster.members[1].start()
-        for member in cluster.members[:2]:
-            member.wait_healthy()
-            assert call(member, "maintenance/status", {}, token)[0] == 401
-    testing.step("a login without a quorum counts only at that member, until it has a leader")
+        other.start()
+        other.wait_healthy()
+        survivor.wait_healthy()
+        put = {"key": b64("k")}
+        assert call(survivor, "kv/put", put, token)[0] == 200
+        assert call(other, "kv/put", put, token)[0] == call(other, "maintenance/status", {}, token)[0] == 401
+        assert call(other, "auth/user/changepw", {"name": "root", "password": "new"}, log_in(other, "root", "secret"))[0] == 200
+        assert log_in(survivor, "root", "new")
+        assert call(survivor, "kv/put", put, token)[0] == call(survivor, "maintenance/status", {}, token)[0] == 401
+    testing.step("a login without a quorum counts only at that member, until the password changes")
 
 
 def add_wrong(cluster):
@@ -257,7 +263,8 @@ def main():
     with Cluster(args.implementation, 1, FAST) as others:
         survivor_of_three(args, others)
         unapplied_auth_changes(args, others)
-    web_token_without_quorum(args)
+    for is_web_token in False, True:
+        token_without_quorum(args, is_web_token)
     second_voter(args, args.implementation)
     if args.length == "long":
         blank_member(args)

@@ -151,6 +151,12 @@ class EndedAccess : public ::testing::WithParamInterface<bool>,
     });
     ASSERT_TRUE(cluster_.RunUntil([&] { return done; }));
   }
+  void HangDatabase(bool hangs) {
+    cluster_.Hang(0, /*log=*/false, /*database=*/hangs);
+    ApplyAtSecondMember(RequestField::kPut, PutOf("a"));
+    cluster_.RunFor(std::chrono::seconds(20));
+    ASSERT_EQ(gate_.phase(), hangs ? ServicePhase::kOutOfService : ServicePhase::kServing);
+  }
   std::string StatusWith(const std::string& token) {
     return As(token, "Maintenance/Status", pb::StatusRequest());
   }
@@ -259,23 +265,35 @@ TEST_P(EndedAccess, RecoveryToken_OpensNoKeyAndEndsWithTheNextLeader) {
   EXPECT_EQ(StatusWith(token), kBadToken) << "at the next loss of the leader";
 }
 
-TEST_P(EndedAccess, LoginOutOfService_CountsOnlyThereAndUntilTheMemberServes) {
-  const auto hang = [this](bool hangs) {
-    cluster_.Hang(0, /*log=*/false, /*database=*/hangs);
-    ApplyAtSecondMember(RequestField::kPut, PutOf("a"));
-    cluster_.RunFor(std::chrono::seconds(20));
-    ASSERT_EQ(gate_.phase(), hangs ? ServicePhase::kOutOfService : ServicePhase::kServing);
-  };
-  hang(true);
+TEST_P(EndedAccess, LoginOutOfService_CountsOnlyThereAndEndsWithItsPassword) {
+  HangDatabase(true);
   const std::string token = LogIn("root", "root-pw");
   cluster_.RunFor(std::chrono::seconds(10));
   EXPECT_EQ(StatusWith(token), "");
   EXPECT_FALSE(SecondMemberAccepts(token));
-  hang(false);
+  HangDatabase(false);
+  EXPECT_EQ(As(token, "KV/Put", PutOf("a")), "");
+  EXPECT_FALSE(SecondMemberAccepts(token));
+  ApplyAtSecondMember(RequestField::kAuthUserChangePassword, NewPassword("root", ""));
   ExpectEveryMethodRefuses({{"token", token}});
-  hang(true);
-  EXPECT_EQ(StatusWith(token), kBadToken);
-  hang(false);
+}
+
+TEST_P(EndedAccess, LoginOutOfServiceWithAFormerPassword_EndsWhenTheMemberServes) {
+  HangDatabase(true);
+  ApplyAtSecondMember(RequestField::kAuthUserChangePassword, NewPassword("root", ""));
+  const std::string token = LogIn("root", "root-pw");
+  HangDatabase(false);
+  ExpectEveryMethodRefuses({{"token", token}});
+}
+
+TEST_P(EndedAccess, LoginOutOfService_UseProlongsItOnlyWithSimpleTokens) {
+  HangDatabase(true);
+  const std::string token = LogIn("root", "root-pw");
+  HangDatabase(false);
+  cluster_.RunFor(std::chrono::minutes(3));
+  EXPECT_EQ(StatusWith(token), "");
+  cluster_.RunFor(std::chrono::minutes(3));
+  EXPECT_EQ(StatusWith(token), GetParam() ? kBadToken : "");
 }
 
 TEST_P(EndedAccess, RequestsWithoutPermission_ChangeNeitherLogNorAlarms) {
