@@ -95,6 +95,8 @@ def passwords():
     for number, saved in enumerate(forms(WORD + "\n")):
         log_in(f"u{number}", ETCDCTL_PASSWORD=WORD)
         log_in("u0", stdin=saved)
+    other_client = ["etcdctl", "--endpoints", os.environ["ETCDCTL_ENDPOINTS"], "--user=root:\ufeffsecret", "user", "list"]
+    subprocess.run(other_client, env=clean_environment(), check=True, capture_output=True, timeout=60)
     log_in("marked", stdin="secret\n".encode("utf-8-sig"))
     log_in("ended", ETCDCTL_PASSWORD="secret\n")
     log_in("root", ETCDCTL_PASSWORD="\ufeffsecret\r\n")
