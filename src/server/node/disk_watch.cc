@@ -1,6 +1,9 @@
 #include "server/node/disk_watch.h"
 
+#include <algorithm>
 #include <chrono>
+#include <memory>
+#include <optional>
 #include <utility>
 
 #include "base/backoff.h"
@@ -8,15 +11,42 @@
 #include "base/file_system.h"
 #include "base/io_error.h"
 #include "base/log.h"
+#include "base/uncached_file.h"
+#include "server/disk/data_version.h"
+#include "server/disk/member_disk.h"
+#include "server/membership/member_files.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "storage/store.h"
+#include "wal/synced_mark.h"
+#include "wal/wal.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr base::Backoff kVerifyPauses{std::chrono::milliseconds(500), std::chrono::seconds(5)};
+constexpr base::Nanos kBetweenReadsOfLog = std::chrono::seconds(5);
 constexpr char kReadableAgain[] = "the database could not be read for a while, and its files are intact";
+
+// The page cache can outlive its device.
+bool DeviceFailsToRead(base::FileSystem& fs, const std::string& path) {
+  const absl::StatusOr<base::ResolvedPath> held = fs.Resolve(path, base::FileSystem::Access::kRead);
+  if (!held.ok()) return false;
+  const auto at_once = [](size_t) { return true; };
+  const absl::StatusOr<std::unique_ptr<base::File>> file = base::OpenUncached(held->name, at_once);
+  std::string byte;
+  return base::FaultOf(file.ok() ? (*file)->ReadAt(0, 1, &byte) : file.status()) == base::IoFault::kDevice;
+}
+
+bool LogReaches(base::FileSystem& fs, const std::string& wal_dir, base::Index index) {
+  const auto markers = wal::Wal::ReadSnapshotMarkers(fs, wal_dir);
+  if (!markers.ok() || markers->empty()) return false;
+  const absl::StatusOr<wal::Contents> log =
+      wal::Wal::Read(fs, wal_dir, markers->back(), {.bytes = 0, .applied = index});
+  if (!log.ok()) return false;
+  const base::Index last = log->entries.empty() ? log->left_out.index : log->entries.back().index;
+  return std::max(last, markers->back().index) >= index;
+}
 
 }  // namespace
 
@@ -24,9 +54,15 @@ DiskWatch::DiskWatch(Node& node, MemberDisk& disk, bool start_was_unreadable, Ev
     : node_(node), disk_(disk), events_(std::move(events)), start_was_unreadable_(start_was_unreadable) {}
 
 bool DiskWatch::Check() {
+  const base::Index applied = node_.replica().applier().applied_index();
+  if (node_.replica().log_writer().waiting_for() == base::Nanos(0)) synced_ = applied;
   // In this order, because a displacement causes failures.
   const std::string why = failure();
-  if (!CheckPlace()) return false;
+  if (!CheckPlace()) {
+    if (IsAttachedAgain())
+      events_.on_failed("the volume of the data directory has failed, and is mounted again");
+    return false;
+  }
   why.empty() ? CheckUnreadable() : events_.on_failed(why);
   return true;
 }
@@ -60,12 +96,41 @@ bool DiskWatch::CheckPlace() {
   } else {
     KVD_LOG(
         kError, "the data directory is not in its place; this member writes nothing", {"error", place},
-        {"advice", "move it back; a restart uses what is at that path then, and may found an empty cluster"});
+        {"advice",
+         "move it back, or mount its volume again; a restart uses what is at that path then, and may found "
+         "an empty cluster"});
   }
   if (events_.on_displacement) events_.on_displacement(std::string(place.message()));
   const base::MutexLock lock(mutex_);
   displacement_ = std::string(place.message());
   return place.ok();
+}
+
+bool DiskWatch::IsAttachedAgain() {
+  base::FileSystem& held = disk_.file_system();
+  base::Clock& clock = node_.background().clock();
+  if (!held.is_real() || clock.Monotonic() < next_read_of_log_) return false;
+  // What a new start would find.
+  base::FileSystem& fs = base::PosixFileSystem();
+  const DiskOptions& options = disk_.options();
+  const std::string active = base::JoinPath(options.backend_dir, file_name::kActive);
+  const std::optional<DataVersion> found = ReadDataVersion(fs, options.member_dir).value_or(std::nullopt);
+  if (!found || found->is_restored || found->member_id != node_.member_id() ||
+      found->cluster_id != node_.cluster_id() ||
+      found->history.value_or(HistoryState()).id != node_.history().id() ||
+      !wal::Wal::Exists(fs, options.wal_dir).value_or(false) || !fs.Exists(active).value_or(false))
+    return false;
+  // While the held files can be read, those at the path are a copy of them.
+  if (!DeviceFailsToRead(held, active) &&
+      !DeviceFailsToRead(held, base::JoinPath(options.wal_dir, wal::kSyncedMarkName)))
+    return false;
+  if (LogReaches(fs, options.wal_dir, synced_)) return true;
+  if (next_read_of_log_ == base::Nanos(0)) {
+    KVD_LOG(kError, "the log at the path of the data directory lacks entries that this member has written",
+            {"advice", "mount the right volume; a restart uses this one"});
+  }
+  next_read_of_log_ = clock.Monotonic() + kBetweenReadsOfLog;
+  return false;
 }
 
 void DiskWatch::CheckUnreadable() {

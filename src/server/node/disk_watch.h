@@ -2,6 +2,7 @@
 //
 //  - While its directory is moved, replaced or deleted, it writes nothing and is out of service. It does not exit,
 //    because its supervisor would start it on whatever is at the path then.
+//  - It stops if its volume has failed, and its own data are at the path again on another device.
 //  - After an I/O error that its log or database could not wait out, it stops. The next start applies the log again.
 //  - Files that could not be read are verified again and again. If they prove intact, the member continues with them.
 //
@@ -15,6 +16,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "base/clock.h"
+#include "base/log_position.h"
 #include "base/mutex.h"
 #include "storage/engine/damage.h"
 
@@ -45,6 +47,7 @@ class DiskWatch {
 
  private:
   bool CheckPlace();
+  bool IsAttachedAgain();
   std::string failure() const;
   void CheckUnreadable();
   // These two run on the bulk executor.
@@ -61,6 +64,8 @@ class DiskWatch {
   storage::Damage::Unreadable seen_;
   base::Nanos pause_{0};
   base::Nanos next_look_{0};
+  base::Index synced_{0};  // the log on disk reaches at least this index
+  base::Nanos next_read_of_log_{0};
 
   mutable base::Mutex mutex_;
   std::string displacement_ ABSL_GUARDED_BY(mutex_);
