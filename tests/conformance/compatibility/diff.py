@@ -3,6 +3,7 @@
 The real one is Debian's, or the release that DIFF_ETCD names: 3.5, 3.6 or 3.7."""
 import concurrent.futures
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -13,6 +14,7 @@ from lib.cluster import Cluster, clean_environment, die_with_parent
 from lib.releases import released_etcd
 
 MEMORY = "/dev/shm"  # nothing here is about disks
+NEEDED_BYTES = 4 << 30  # a container has only 64 MB there
 
 
 def main():
@@ -20,7 +22,7 @@ def main():
     program = testing.need_helper(args, "conformance_diff")
     release = os.environ.get("DIFF_ETCD")
     etcd = released_etcd(release) if release else testing.real_etcd()
-    if os.access(MEMORY, os.W_OK):
+    if os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free >= NEEDED_BYTES:
         tempfile.tempdir = MEMORY
     operations = int(os.environ.get("DIFF_OPERATIONS", "50000"))
     seed = int(os.environ.get("DIFF_SEED", "1"))
