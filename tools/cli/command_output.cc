@@ -28,7 +28,6 @@ CommandOutput::CommandOutput(OutputKind kind, std::string_view format, const Fla
       err_(err),
       shown_(out, STDOUT_FILENO) {
   if (format == "simple") return;
-  if (kind == OutputKind::kEtcdText) NoEffect({"write-out"}, "on this command, which has only one format");
   if (has_result() && !is_tree_) NoEffect({"write-out"}, "on this command, unless it is json or yaml");
 }
 

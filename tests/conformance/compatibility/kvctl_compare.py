@@ -48,8 +48,6 @@ def normalise(text):
         snake = re.sub(r"(?<!^)([A-Z])", r"_\1", name).lower()
         text = text.replace(f'"Response{name}":', f'"response_{snake}":')
     text = re.sub(r"remaining\(\d+s\)|\"TTL\" : \d+|\"ttl\":\d+", "REMAINING", text)
-    # etcdctl does not say that it ignores the format.
-    text = re.sub(r"Warning: --write-out has no effect.*\n", "", text)
     return "\n".join(line for line in text.splitlines() if not line.startswith('{"level"')).strip()
 
 

@@ -60,13 +60,14 @@ def unreadable_limit(ctl):
 
 
 def flags_without_effect(ctl, kvutl):
-    for words, flag in (([*ctl, "ls"], "--write-out=table"), ([*ctl, "ls"], "--hex"), ([*ctl, "version"], "--write-out=json"),
+    for words, flag in (([*ctl, "ls"], "--write-out=table"), ([*ctl, "ls"], "--hex"),
                         ([*ctl, "get", "k"], "--show-secrets"), ([*ctl, "get", "k"], "--password=word"),
                         ([*ctl, "get", "k"], "--discovery-srv-name=x"), ([kvutl, "version"], "--timeout=1s")):
         plain, warned = run(*words), run(*words, flag)
         assert plain.stdout == warned.stdout and not plain.stderr, plain
         assert f"{flag.split('=')[0]} has no effect" in warned.stderr, warned
     assert not run(*ctl, "ls", ETCDCTL_WRITE_OUT="table").stderr
+    assert not run(*ctl, "version", "--write-out=json").stderr, "etcdctl ignores the format silently"
 
 
 def odd_names(cluster, ctl, kvutl):
