@@ -107,6 +107,7 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         *search_steps(build, version),
         Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),
         *(step for step in long_tests if step.part == "release"),
+        Step("release", "released_tests", ["scripts/run-released-tests.py", f"--build-dir={build}"]),
         Step("proof", "proof", proof),
         for_the_manual("footprint", "bench/embedded/footprint.py", f"--build={build}"),
         for_the_manual("embedded", str(build / "bench" / "embedded_bench")),

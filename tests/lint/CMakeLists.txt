@@ -29,7 +29,7 @@ add_test(NAME new_files COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}
 add_test(NAME run_steps COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/run_steps.py $<TARGET_FILE:kvd>)
 set_tests_properties(skip_check new_files run_steps PROPERTIES LABELS lint TIMEOUT 120)
 
-foreach(name ci_run library_updates)
+foreach(name ci_run library_updates released_tests)
   add_test(NAME ${name} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)
   set_tests_properties(${name} PROPERTIES LABELS lint TIMEOUT 120)
 endforeach()
