@@ -76,15 +76,21 @@ def mark_statements(tree: pathlib.Path, entries: list[Entry]) -> None:
     for place in dict.fromkeys(entry.place for entry in entries if ".py:" in entry.place):
         name, _, line = place.partition(":")
         source = (tree / name).read_bytes()
-        statements = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.stmt) and node.lineno == int(line)]
-        if len(statements) != 1 or (hasattr(statements[0], "body") and not isinstance(statements[0], ast.With)):
-            sys.exit(f"{place} is not the first line of one simple statement or `with`")
+        lines, at = source.splitlines(keepends=True), int(line) - 1
+        nodes = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.stmt) and node.lineno == at + 1]
+        if len(nodes) != 1:
+            sys.exit(f"{place} is not the first line of one statement")
         errors = {entry.number: entry.error for entry in entries if entry.place == place}
-        marker = f"with __import__('listed_failure').at({errors!r})".encode()
-        lines = source.splitlines(keepends=True)
-        indent, rest = lines[int(line) - 1][:statements[0].col_offset], lines[int(line) - 1][statements[0].col_offset:]
-        is_with = isinstance(statements[0], ast.With)
-        lines[int(line) - 1] = indent + marker + (b"," + rest.removeprefix(b"with") if is_with else b": " + rest)
+        marker = f"__import__('listed_failure').at({errors!r})".encode()
+        indent, rest = lines[at][:nodes[0].col_offset], lines[at][nodes[0].col_offset:]
+        if isinstance(nodes[0], ast.FunctionDef) and at > 0 and not lines[at - 1].strip():
+            lines[at - 1] = indent + b"@" + marker + b"\n"
+        elif isinstance(nodes[0], ast.With):
+            lines[at] = indent + b"with " + marker + b"," + rest.removeprefix(b"with")
+        elif not hasattr(nodes[0], "body"):
+            lines[at] = indent + b"with " + marker + b": " + rest
+        else:
+            sys.exit(f"{place} is no simple statement, no `with`, and no function below an empty line")
         (tree / name).write_bytes(b"".join(lines))
 
 

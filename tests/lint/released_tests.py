@@ -22,6 +22,11 @@ for word in sys.argv[1:]:
     with contextlib.nullcontext():
         assert word != "block", word
     assert word != "late", word
+
+def scene():
+    assert "scene" not in sys.argv, "in the scene"
+scene()
+assert "last" not in sys.argv
 """
 CASES = """<testsuites><testcase classname="A" name="B" result="completed">
 <failure message="/tree/a_test.cc:7&#10;Expected one"/><failure message="/tree/a_test.cc:9&#10;Expected two"/>
@@ -54,6 +59,10 @@ class ReleasedTests(unittest.TestCase):
             self.assertIn("FAULT: a", self.verdict({"a": f"t.py {words}"}, "a t.py:3 old"))
         printed = self.verdict({"a": "t.py old", "b": "t.py old"}, "a t.py:3 old")
         self.assertTrue("FAULT: b" in printed and "FAULT: a" not in printed, printed)
+
+    def test_listed_function_ends_early(self):
+        self.assertIsNone(self.verdict({"a": "t.py scene"}, "a t.py:9 in the scene"))
+        self.assertIn("FAULT: a", self.verdict({"a": "t.py scene last"}, "a t.py:9 in the scene"))
 
     def test_needless_entries_are_reported(self):
         self.assertIn("line 2, but passes", self.verdict({"a": "t.py fine"}, "a t.py:3 old"))
