@@ -5,11 +5,12 @@
   run-released-tests.py 0.5.0                another release, or a commit
   run-released-tests.py --only 'tls|python'  the tests whose names match
 
-tests/released/VERSION.txt lists the checks that fail for a good reason; tests/released/README.md has its format. The exit code is 0
-if each other check passes, each listed one fails, and nothing is skipped.
+tests/released/VERSION.txt lists the checks that fail for a good reason; tests/released/README.md has its format.
+The exit code is 0 if each other check passes, each listed one fails, and nothing is skipped.
 
-The release's product is not compiled. Its test programs are, against its own headers unless the soname has changed. The tests run
-on a copy of the programs, in BUILD_DIR/released-tests/VERSION. `make build etcd` must have run. SLOTS limits the tests at one time.
+The release's product is not compiled. Its test programs are, against its own headers unless the soname has changed.
+The tests run on a copy of the programs, in BUILD_DIR/released-tests/VERSION. `make build etcd` must have run. SLOTS limits
+the tests at one time.
 """
 import argparse
 import ast
@@ -157,8 +158,8 @@ def judge(test: ElementTree.Element, results: pathlib.Path, entries: list[Entry]
     # GoogleTest writes its report only if the program has come to its end.
     report = results / "gtest" / f"{test.attrib['name']}.xml"
     messages = [failure.attrib["message"] for failure in ElementTree.parse(report).iter("failure")] if report.exists() else []
-    matches = [{entry for entry in entries if re.search(entry.error, message) and message.partition("\n")[0].endswith(entry.place)}
-               for message in messages]
+    matches = [{entry for entry in entries if message.partition("\n")[0].endswith(entry.place)
+                and re.search(entry.error, message)} for message in messages]
     matches = matches or [{entry for entry in entries if entry.place == WHOLE_TEST and re.search(entry.error, text)}]
     return not all(matches), failed.union(*matches)
 
@@ -175,7 +176,8 @@ def summarize(results: pathlib.Path, entries: list[Entry], names: list[str], is_
         if is_fault:
             complaints.append(f"FAULT: {name}")
         else:
-            complaints += [f"listed in line {entry.number}, but passes: {name} {entry.place}" for entry in own if entry not in failed]
+            complaints += [f"listed in line {entry.number}, but passes: {name} {entry.place}"
+                           for entry in own if entry not in failed]
     complaints += [f"listed in line {entry.number}, but there is no such test: {entry.test}"
                    for entry in entries if is_complete and entry.test not in names]
     print(*complaints, f"{len(names)} tests: {counts['passed']} pass, {counts['changed']} fail only as listed, "
