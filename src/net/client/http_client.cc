@@ -200,7 +200,7 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
 
   void OnRead(const error_code& ec, std::string_view bytes) {
     if (ec) {
-      if (reused_ && !have_head_ && leftover_.empty()) return Retry();
+      if (reused_ && options_.may_arrive_twice && !have_head_ && leftover_.empty()) return Retry();
       if (ec == asio::error::eof && have_head_ && body_.EndOfStream()) return Finish(std::move(response_));
       return Finish(SocketError("HTTP response", ec));
     }

@@ -68,6 +68,9 @@ struct HttpCallOptions {
   // Gives the connection up if the server's machine is silent for about this time, and does not keep it for
   // another call. Only for requests that may be sent twice. 0: never.
   base::Nanos silence_timeout{0};
+  // Whether the request is sent again if a kept connection ends without a response. The server has usually closed it
+  // before, but may have acted on the request.
+  bool may_arrive_twice = true;
 };
 
 class HttpClient {

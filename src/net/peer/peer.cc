@@ -280,6 +280,7 @@ void Peer::Post(const OutgoingMessage& message) {
   const bool is_append = message.type == raftpb::MsgApp;
   if (is_append && QueueBytes(message) >= kLargeAppendBytes)
     options.silence_timeout = core_->options.write_timeout;
+  options.may_arrive_twice = message.type != raftpb::MsgProp;
   options.max_body_bytes = 65536;
   options.origin = origin();
   std::string url = Url();

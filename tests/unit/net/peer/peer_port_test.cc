@@ -3,6 +3,10 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/read_until.hpp>
+#include <boost/asio/write.hpp>
 #include <deque>
 #include <thread>
 
@@ -340,6 +344,37 @@ TEST(PeerPort, Client_ReusesConnectionsAndSurvivesTheirEnd) {
   base::Nanos end = base::SystemClock().Monotonic() + std::chrono::milliseconds(800);
   EXPECT_TRUE(Eventually([&] { return base::SystemClock().Monotonic() > end; }));
   EXPECT_EQ(get(), 200);
+}
+
+// The receiver has read the second message when the connection ends. A proposal that arrives again is applied again.
+TEST(PeerPort, KeptConnectionEndsWithoutAResponse_OnlyAProposalIsNotPostedAgain) {
+  namespace asio = boost::asio;
+  for (const raftpb::MessageType type : {raftpb::MsgProp, raftpb::MsgReadIndex}) {
+    asio::io_context io;
+    asio::ip::tcp::acceptor acceptor(io, {asio::ip::address_v4::loopback(), 0});
+    TestPeer a(1);
+    a.transport->AddRemote(2, {"http://127.0.0.1:" + std::to_string(acceptor.local_endpoint().port())});
+    const auto read_message = [](asio::ip::tcp::socket& socket) {
+      std::string request;
+      asio::read_until(socket, asio::dynamic_buffer(request), "payload");
+    };
+    a.Send(2, {TestMessage(type, 1, 2, 0, "payload")});
+    asio::ip::tcp::socket socket = acceptor.accept();
+    read_message(socket);
+    asio::write(socket, asio::buffer(std::string_view("HTTP/1.1 204 No Content\r\n\r\n")));
+    ASSERT_TRUE(Eventually([&] { return a.transport->Counters(2)->sent_bytes > 0; }));
+    a.Send(2, {TestMessage(type, 1, 2, 0, "payload")});
+    read_message(socket);
+    socket.close();
+
+    acceptor.non_blocking(true);
+    ASSERT_TRUE(Eventually([&] {
+      boost::system::error_code none_waits;
+      acceptor.accept(socket, none_waits);
+      return socket.is_open() || a.handler.Unreachable(2) > 0;
+    }));
+    EXPECT_EQ(socket.is_open(), type != raftpb::MsgProp);
+  }
 }
 
 TEST(PeerPort, Client_ErrorsAndLimits) {
