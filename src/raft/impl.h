@@ -77,7 +77,9 @@ struct RaftCore::Impl {
   // Leader only: appends entries, of which type and data are set. If a configuration change is not allowed
   // now, an empty entry takes its place if `forwarded`, otherwise all entries are refused.
   ProposeResult AppendProposals(std::vector<Entry> entries, bool forwarded);
-  ProposeResult ForwardProposals(std::vector<Entry> entries);
+  // `bound_to`: the only term in which they may be appended; 0: any.
+  ProposeResult ForwardProposals(std::vector<Entry> entries, Term bound_to = 0);
+  bool BindsProposals() const { return role_ == Role::kLeader || (term_ != 0 && binding_term_ == term_); }
   ProposeResult Dropped(ProposeResult why) const;
   // Leader only: whether this configuration change may be appended now.
   ProposeResult CheckConfChange(const Entry& entry) const;
@@ -174,6 +176,8 @@ struct RaftCore::Impl {
   // Follower only: the commit index in the last heartbeat of the present leader. This member has acknowledged
   // the entries up to it, perhaps before a restart.
   Index relied_on_ = 0;
+  // The last term whose leader has said that it takes bound proposals.
+  Term binding_term_ = 0;
 
   // Candidate only.
   std::vector<std::pair<NodeId, bool>> votes_;

@@ -22,8 +22,9 @@ ProposeResult Impl::Propose(absl::Span<base::SharedBytes> payloads) {
     return ForwardProposals({});
   std::vector<Entry> entries(payloads.size());
   for (size_t i = 0; i < payloads.size(); ++i) entries[i].data = payloads[i];
-  const ProposeResult result = role_ == Role::kLeader ? AppendProposals(std::move(entries), false)
-                                                      : ForwardProposals(std::move(entries));
+  const ProposeResult result = role_ == Role::kLeader
+                                   ? AppendProposals(std::move(entries), false)
+                                   : ForwardProposals(std::move(entries), BindsProposals() ? term_ : Term());
   if (result == ProposeResult::kOk) {
     for (base::SharedBytes& payload : payloads) payload = base::SharedBytes();
   }
@@ -38,10 +39,12 @@ ProposeResult Impl::ProposeChange(EntryType type, std::string data) {
   return ForwardProposals(std::move(entries));
 }
 
-ProposeResult Impl::ForwardProposals(std::vector<Entry> entries) {
+// The leader may run etcd or kvd 0.6 by the time that the message arrives. Both drop a proposal with an earlier `term`,
+// but would pass one on that names its term in another field (docs/decisions/0055-a-proposal-is-good-for-one-term.md).
+ProposeResult Impl::ForwardProposals(std::vector<Entry> entries, Term bound_to) {
   if (leader_ == kNoNode) return Dropped(ProposeResult::kNoLeader);
   if (!config_.forward_proposals) return Dropped(ProposeResult::kNotLeader);
-  Send({.type = MessageType::kProp, .to = leader_, .entries = std::move(entries)});
+  Send({.type = MessageType::kProp, .to = leader_, .term = bound_to, .entries = std::move(entries)});
   return ProposeResult::kOk;
 }
 

@@ -109,8 +109,8 @@ bool AreConsecutive(const Message& m) {
 }  // namespace
 
 bool Impl::IsWellFormed(const Message& m) const {
-  // Forwarded proposals and reads have no term.
-  if (m.type == MessageType::kProp || m.type == MessageType::kReadIndex) return m.term == 0;
+  if (m.type == MessageType::kReadIndex) return m.term == 0;
+  if (m.type == MessageType::kProp && m.term == 0) return true;
   if (m.term == 0 || (m.term >= kLargeTerm && m.term > term_ && m.term - term_ > kFarAhead)) return false;
   // The sender of MsgTransferLeader is the target, which can be this member.
   if (m.from == id_ && m.type != MessageType::kTransferLeader) return false;
@@ -130,6 +130,7 @@ StepResult Impl::Refuse(const Message& m, StepResult why) const {
 StepResult Impl::Step(Message m) {
   if (IsLocal(m.type) || (m.to != kNoNode && m.to != id_)) return StepResult::kIgnored;
   if (!IsWellFormed(m)) return Refuse(m, StepResult::kMalformed);
+  if (m.type == MessageType::kProp && KVD_MUTANT("old_proposal_accepted")) m.term = 0;
   if (m.term != 0 && m.term != term_ && !CheckTerm(m)) return StepResult::kOk;
   if (IsVoteRequest(m.type)) {
     if (!OutrankRival(m)) AnswerVoteRequest(m);
@@ -172,6 +173,8 @@ bool Impl::CheckTerm(const Message& m) {
     Send({.type = MessageType::kAppResp, .to = m.from});
   } else if (m.type == MessageType::kPreVote) {
     AnswerVoteRequest(m);
+  } else if (m.type == MessageType::kProp) {
+    KVD_PROBE("raft/proposal of an earlier term dropped");
   }
   return false;
 }
@@ -207,12 +210,14 @@ StepResult Impl::StepFollower(Message& m) {
     case MessageType::kSnap:
       election_elapsed_ = 0;
       SetRole(Role::kFollower, m.from);
+      if (m.vote == m.from && !KVD_BUGGIFY("raft/leader seems to be older")) binding_term_ = term_;
       if (m.type == MessageType::kHeartbeat) return HandleHeartbeat(m);
       if (m.type == MessageType::kApp) return HandleAppend(m);
       HandleSnapshot(m);
       return StepResult::kOk;
     case MessageType::kProp:
-      (void)ForwardProposals(std::move(m.entries));
+      // A bound one was sent to this member as the leader of its term.
+      if (m.term == 0) (void)ForwardProposals(std::move(m.entries));
       return StepResult::kOk;
     case MessageType::kTransferLeader:
     case MessageType::kReadIndex:
@@ -252,8 +257,14 @@ void Impl::Send(Message m) {
   if (m.from == kNoNode) m.from = id_;
   switch (m.type) {
     case MessageType::kProp:
+      break;
     case MessageType::kReadIndex:
       m.term = 0;
+      break;
+    case MessageType::kApp:
+    case MessageType::kHeartbeat:
+      m.term = term_;
+      m.vote = id_;
       break;
     case MessageType::kVote:
     case MessageType::kVoteResp:
@@ -302,6 +313,9 @@ StepResult RaftCore::Step(Message m) {
 }
 ProposeResult RaftCore::Propose(absl::Span<base::SharedBytes> payloads) {
   return impl_->Propose(payloads);
+}
+bool RaftCore::BindsProposals() const {
+  return impl_->BindsProposals();
 }
 ProposeResult RaftCore::ProposeConfChange(const ConfChange& change) {
   return impl_->ProposeChange(EntryType::kConfChange, EncodeConfChange(change));

@@ -41,8 +41,8 @@
 //      membership (Change in raft/membership.h), and pass it to SetMembership before OnApplied reports the
 //      index. An entry that the application rejects or cannot read, or whose change is impossible, changes
 //      nothing.
-//   5. Reads and forwarded proposals can get lost with a message or with a change of leader. Ask again after
-//      a timeout.
+//   5. Reads and forwarded proposals can get lost with a message or with a change of leader. Ask again for a
+//      read after a timeout. Repeat a proposal only as BindsProposals allows.
 //
 // Thread-safety: thread-compatible; used on one thread, that of the consensus executor. Ownership: the
 // LogView and the TraceSink are borrowed and must outlive the core. Errors: result codes for everything that
@@ -217,6 +217,10 @@ class RaftCore {
   StepResult Step(Message m);
   // Appends all payloads in this order, or none. If the result is kOk, the payloads are moved from.
   [[nodiscard]] ProposeResult Propose(absl::Span<base::SharedBytes> payloads);
+  // Whether Propose binds its payloads to the present term: they become entries of this term, or none at all. One
+  // that is not among the committed entries before a later term is then lost, and may be proposed again. Otherwise,
+  // and for a configuration change, a former leader may pass the proposal on to a later one at any time.
+  bool BindsProposals() const;
   [[nodiscard]] ProposeResult ProposeConfChange(const ConfChange& change);
   [[nodiscard]] ProposeResult ProposeConfChange(const ConfChangeV2& change);
   // Starts a linearizable read. A later Ready contains a ReadState with this token and the index that must be

@@ -100,7 +100,7 @@ struct Message {
   bool reject = false;
   NodeId to = kNoNode;
   NodeId from = kNoNode;
-  Term term = 0;  // 0 in MsgProp and MsgReadIndex
+  Term term = 0;  // 0 in MsgReadIndex, and in a MsgProp that is not bound (RaftCore::BindsProposals)
   // Positions in the log:
   //
   //   MsgApp                       index, log_term: the entry before `entries`
@@ -114,6 +114,7 @@ struct Message {
   Index index = 0;
   Index commit = 0;
   Index reject_hint = 0;
+  // MsgApp, MsgHeartbeat: the sender, which thereby says that it takes bound proposals. Not from etcd and kvd 0.6
   NodeId vote = kNoNode;
   std::vector<Entry> entries = {};
   std::shared_ptr<const Snapshot> snapshot = {};  // MsgSnap; the driver adds its `data`

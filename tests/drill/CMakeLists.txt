@@ -60,6 +60,13 @@ add_test(NAME drill_full_leader COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOU
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill_full_leader PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77)
 
+foreach(rounds 1 20)
+  add_test(NAME drill_dead_leader_${rounds} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/dead_leader.py
+    --rounds ${rounds} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(drill_dead_leader_${rounds} PROPERTIES LABELS drill TIMEOUT 1200 SKIP_RETURN_CODE 77)
+endforeach()
+kvd_long_tests(crashes drill_ dead_leader_20)
+
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.
 if(NOT KVD_SANITIZE)

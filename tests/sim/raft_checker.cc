@@ -7,6 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/crc32c.h"
 #include "base/strings.h"
+#include "server/requests/log_entry.h"
 
 namespace kvd::sim {
 
@@ -16,8 +17,11 @@ using raft::Term;
 namespace trace = raft::trace;
 
 RaftChecker::Mark RaftChecker::MarkOf(const raft::Entry& entry) {
-  return {entry.term, base::Crc32c(static_cast<uint32_t>(entry.type), entry.data.view()),
-          entry.type != raft::EntryType::kNormal};
+  const bool is_normal = entry.type == raft::EntryType::kNormal;
+  server::LogRequest request;
+  const bool has_request = is_normal && server::DecodeLogEntry(entry.data.view(), &request);
+  return {entry.term, base::Crc32c(static_cast<uint32_t>(entry.type), entry.data.view()), !is_normal,
+          has_request ? request.id : 0};
 }
 
 std::pair<bool, Term> RaftChecker::Member::TermAt(Index index) const {
@@ -66,6 +70,8 @@ bool RaftChecker::OnStart(NodeId node, const raft::HardState& hard, const raft::
     if (!disk_has_lied) Fail("promises", node, why_not);
     return false;
   }
+  // IDs begin with the member and its time. After a step of its clock, a new process may use one again.
+  std::erase_if(requests_, [node](const auto& known) { return known.first.first >> 48 == (node & 0xffff); });
   m.term = hard.term;
   m.role = raft::Role::kFollower;
   m.before = log.FirstIndex() - 1;
@@ -169,6 +175,15 @@ void RaftChecker::Handle(NodeId id, Member& m, const trace::LogTruncated& e) {
   }
 }
 
+void RaftChecker::SeeRequest(NodeId id, Index index, const Mark& mark) {
+  if (mark.request == 0) return;
+  const auto [known, first] = requests_.try_emplace({mark.request, mark.hash}, index);
+  if (first) return;
+  Fail("once", id,
+       base::StrCat("commits request ", absl::Hex(mark.request), " as entry ", index, ", and entry ",
+                    known->second, " has it too"));
+}
+
 void RaftChecker::Commit(NodeId id, Member& m, Index index, Term in_term) {
   if (index < m.commit) return Fail("commit", id, base::StrCat("goes back from ", m.commit, " to ", index));
   for (Index i = m.commit + 1; i <= index; ++i) {
@@ -180,6 +195,7 @@ void RaftChecker::Commit(NodeId id, Member& m, Index index, Term in_term) {
                   base::StrCat("commits entry ", i, " of term ", m.At(i).term,
                                ", another member has committed one of term ", known->second.mark.term));
     }
+    if (first) SeeRequest(id, i, m.At(i));
     known->second.in_term = std::min(known->second.in_term, in_term);
   }
   m.commit = index;

@@ -6,6 +6,7 @@
 //   leader completeness  a new leader lacks a committed entry
 //   leader's log         a leader removes its own entries
 //   commit               a committed entry differs between members, or is lost
+//   once                 a request is in two committed entries
 //   own term             a leader commits an entry of an older term by counting members
 //   one change           a leader proposes a second membership change before the first is applied
 //   terms                a member's term decreases
@@ -49,6 +50,7 @@ class RaftChecker final : public raft::TraceSink {
     raft::Term term = 0;
     uint32_t hash = 0;  // of type and data
     bool changes_members = false;
+    uint64_t request = 0;  // its ID; 0 if the entry has none
     friend bool operator==(const Mark&, const Mark&) = default;
   };
   struct Member {
@@ -94,6 +96,7 @@ class RaftChecker final : public raft::TraceSink {
   void SeeTerm(raft::NodeId id, Member& m, raft::Term term);
   void See(raft::NodeId id, const Member& m, raft::Index index);
   void Commit(raft::NodeId id, Member& m, raft::Index index, raft::Term in_term);
+  void SeeRequest(raft::NodeId id, raft::Index index, const Mark& mark);
   static bool KeepsPromises(const Member& before, const raft::HardState& hard, const raft::LogView& log,
                             bool disk_has_lied, std::string* why_not);
   void Fail(const std::string& checker, raft::NodeId id, const std::string& what);
@@ -105,6 +108,8 @@ class RaftChecker final : public raft::TraceSink {
   // Every entry that any log has contained, with the term of the entry before it.
   std::map<std::pair<raft::Index, raft::Term>, std::pair<Mark, raft::Term>> entries_;
   std::map<raft::Index, Committed> committed_;
+  // The indexes of committed requests, by ID and hash.
+  std::map<std::pair<uint64_t, uint32_t>, raft::Index> requests_;
 };
 
 }  // namespace kvd::sim

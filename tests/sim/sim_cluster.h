@@ -142,6 +142,9 @@ class SimCluster {
   // Sets the member's apply level (server/replica/apply_level.h) from its next start on.
   void SetApplyLevel(size_t i, int level) { members_[i].apply_level = level; }
 
+  // The member's messages are handled as with etcd or kvd 0.6: it offers no bound proposals, and takes none.
+  void SetTakesNoBoundProposals(size_t i) { members_[i].takes_bound_proposals = false; }
+
   // Cuts a member off from all others, or connects it again.
   void Isolate(size_t i, bool cut) { cut ? (void)isolated_.insert(i) : (void)isolated_.erase(i); }
   // Loses all messages from one member to another, or delivers them again.
@@ -234,6 +237,7 @@ class SimCluster {
     int snapshots_received = 0;
     int apply_level = server::kNewestApplyLevel;
     bool read_replica = false;
+    bool takes_bound_proposals = true;
     bool created = false;
     bool removed = false;
     // The member has ended in the middle of a task. The rest of the task has no effect, and after_crash is

@@ -40,6 +40,10 @@ void SimCluster::Network::Send(std::vector<raft::Message> messages) {
     if (cluster_.options_.checker != nullptr) cluster_.options_.checker->OnSend(message);
     std::optional<size_t> to = cluster_.SlotOf(message.to);
     if (!to) continue;
+    if (!cluster_.members_[self_].takes_bound_proposals) message.vote = raft::kNoNode;
+    if (message.type == raft::MessageType::kProp && message.term != 0 &&
+        !cluster_.members_[*to].takes_bound_proposals)
+      continue;
     if (message.type == raft::MessageType::kSnap) {
       SendSnapshot(*to, std::move(message));
       continue;

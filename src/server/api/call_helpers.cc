@@ -56,12 +56,13 @@ std::string WithHeader(const ResponseHeaderFields& header, std::string body) {
 }
 
 void ProposeAndReply(Gate& gate, net::UnaryCall call, const Caller& caller, const RequestView& request) {
+  const Requester requester = Requester::Of(call.context());
   auto reply = [&gate, call = std::move(call)](ApplyOutcome&& outcome) {
     if (outcome.error != Error::kOk) return Fail(call, outcome.error);
     call.Reply(WithHeader(gate.Header(outcome.revision), std::move(outcome.body)));
   };
   static_assert(kFitsInline<decltype(reply)>, "each put would allocate");
-  gate.Propose(caller, request, std::move(reply));
+  gate.Propose(caller, request, std::move(reply), requester);
 }
 
 }  // namespace kvd::server

@@ -184,11 +184,15 @@ void KvService::Txn(net::UnaryCall call, RequestView request, const Caller& call
 }
 
 void KvService::ProposeTxn(const net::UnaryCall& call, const RequestView& request, const Caller& caller) {
-  gate_.Propose(caller, request, [this, call](ApplyOutcome&& outcome) {
-    if (outcome.error != Error::kOk) return Fail(call, outcome.error);
-    if (outcome.late_body != nullptr) return ReplyLateBody(gate_, lists_, call, std::move(outcome.late_body));
-    call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
-  });
+  gate_.Propose(
+      caller, request,
+      [this, call](ApplyOutcome&& outcome) {
+        if (outcome.error != Error::kOk) return Fail(call, outcome.error);
+        if (outcome.late_body != nullptr)
+          return ReplyLateBody(gate_, lists_, call, std::move(outcome.late_body));
+        call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
+      },
+      Requester::Of(call.context()));
 }
 
 void KvService::RunTxn(net::UnaryCall call, RequestView request, const Caller& caller) {

@@ -122,18 +122,24 @@ void LeaseService::Register(Handlers& handlers) {
 void LeaseService::Grant(const net::UnaryCall& call, const etcdserverpb::LeaseGrantRequest& request,
                          const Caller& caller) {
   const int64_t id = request.id() == 0 ? gate_.leases().NewId() : request.id();
-  gate_.leases().Grant(caller, id, request.ttl(), [this, call](ApplyOutcome&& outcome) {
-    if (outcome.error != Error::kOk) return Fail(call, outcome.error);
-    call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
-  });
+  gate_.leases().Grant(
+      caller, id, request.ttl(),
+      [this, call](ApplyOutcome&& outcome) {
+        if (outcome.error != Error::kOk) return Fail(call, outcome.error);
+        call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
+      },
+      Requester::Of(call.context()));
 }
 
 void LeaseService::Revoke(const net::UnaryCall& call, const etcdserverpb::LeaseRevokeRequest& request,
                           const Caller& caller) {
-  gate_.leases().Revoke(caller, request.id(), [this, call](ApplyOutcome&& outcome) {
-    if (outcome.error != Error::kOk) return Fail(call, outcome.error);
-    call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
-  });
+  gate_.leases().Revoke(
+      caller, request.id(),
+      [this, call](ApplyOutcome&& outcome) {
+        if (outcome.error != Error::kOk) return Fail(call, outcome.error);
+        call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));
+      },
+      Requester::Of(call.context()));
 }
 
 void LeaseService::TimeToLive(const net::UnaryCall& call, const etcdserverpb::LeaseTimeToLiveRequest& request,

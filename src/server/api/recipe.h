@@ -23,10 +23,12 @@ class Recipe : public std::enable_shared_from_this<Recipe> {
 
  protected:
   // `caller`: in whose name the requests are made.
-  Recipe(Gate& gate, base::Executor& executor, std::function<Caller()> caller)
-      : gate_(gate), client_(gate, executor, std::move(caller)) {}
+  Recipe(Gate& gate, base::Executor& executor, std::function<Caller()> caller, Requester requester = {})
+      : gate_(gate), client_(gate, executor, std::move(caller), requester) {}
   Recipe(Gate& gate, const net::UnaryCall& call)
-      : Recipe(gate, call.executor(), [&gate, call] { return gate.CallerOf(call.context()); }) {}
+      : Recipe(
+            gate, call.executor(), [&gate, call] { return gate.CallerOf(call.context()); },
+            Requester::Of(call.context())) {}
 
   Gate& gate() { return gate_; }
   LocalClient& client() { return client_; }

@@ -250,9 +250,10 @@ void Gate::CompactIfDue(size_t bytes) {
   if (revision > 0) Propose(OwnIdentity(), RequestField::kCompaction, request, [](ApplyOutcome&&) {});
 }
 
-void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done) {
+void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done,
+                   Requester requester) {
   const Error refused = CheckBeforeLog(caller, request);
-  if (refused == Error::kOk) return ProposePermitted(caller, request, std::move(done));
+  if (refused == Error::kOk) return ProposePermitted(caller, request, std::move(done), requester);
   if (caller.refused != Error::kOk) return done(RefusedBeforeLog(refused));
   // In etcd's order of errors, the size comes after the token and before the permission.
   if (request.bytes().size() > node_.options().settings.max_request_bytes)
@@ -260,19 +261,20 @@ void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallba
   // Anybody can send such requests, so their copies get only a part of the memory for proposals.
   if (unconfirmed_bytes_ >= node_.options().limits.max_pending_bytes / 4)
     return done(RefusedBeforeLog(refused));
-  ConfirmRefusal(caller, request, std::move(done));
+  ConfirmRefusal(caller, request, std::move(done), requester);
 }
 
-void Gate::ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done) {
+void Gate::ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done,
+                          Requester requester) {
   unconfirmed_bytes_ += request.bytes().size();
-  auto decide = [this, caller, field = request.field(), bytes = std::string(request.bytes()),
+  auto decide = [this, caller, requester, field = request.field(), bytes = std::string(request.bytes()),
                  done = std::move(done)](Error error) mutable {
     unconfirmed_bytes_ -= bytes.size();
     if (error != Error::kOk) return done(RefusedBeforeLog(error));
     const RequestView copy = RequestView::FromClient(field, bytes);
     error = CheckBeforeLog(caller, copy);
     if (error != Error::kOk) return done(RefusedBeforeLog(error));
-    ProposePermitted(caller, copy, std::move(done));
+    ProposePermitted(caller, copy, std::move(done), requester);
   };
   if (request.bytes().size() <= kShortRequestBytes) return LinearizableRead(std::move(decide));
   LinearizableRead([this, decide = std::move(decide)](Error error) mutable {
@@ -281,7 +283,8 @@ void Gate::ConfirmRefusal(const Caller& caller, const RequestView& request, Appl
   });
 }
 
-void Gate::ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done) {
+void Gate::ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done,
+                            Requester requester) {
   if (options_.keep_revisions > 0 && request.field() != RequestField::kCompaction)
     CompactIfDue(request.bytes().size());
   if (!HasRoomFor(request)) {
@@ -292,7 +295,7 @@ void Gate::ProposePermitted(const Caller& caller, const RequestView& request, Ap
     return done(RefusedBeforeLog(refused));
   // The store may wait for disk space, and the program that lends its thread may be the one that frees it.
   if (node_.space().disk_nearly_full()) base::LentThread::Decline();
-  node_.replica().Propose(request, caller, std::move(done));
+  node_.replica().Propose(request, caller, std::move(done), requester);
 }
 
 void Gate::LinearizableRead(absl::AnyInvocable<void(Error)> done) {

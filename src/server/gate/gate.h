@@ -34,6 +34,7 @@
 #include "server/gate/maintenance_gate.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_view.h"
+#include "server/requests/requester.h"
 #include "server/requests/service_phase.h"
 
 namespace kvd::base {
@@ -118,9 +119,12 @@ class Gate {
   // the entry (replica/permission.h). Errors:
   // kNoSpace, kRequestTooLarge, kTooManyRequests, kStopped, the kTimeout family, the errors of
   // WriteLimits::Admit, and every error of a permission check or of applying the entry.
-  void Propose(const Caller& caller, const RequestView& request, ApplyCallback done);
-  void Propose(const Caller& caller, RequestField field, std::string_view request, ApplyCallback done) {
-    Propose(caller, RequestView::FromClient(field, request), std::move(done));
+  // With kCanceled, the requester has left before a leader had the request.
+  void Propose(const Caller& caller, const RequestView& request, ApplyCallback done,
+               Requester requester = {});
+  void Propose(const Caller& caller, RequestField field, std::string_view request, ApplyCallback done,
+               Requester requester = {}) {
+    Propose(caller, RequestView::FromClient(field, request), std::move(done), requester);
   }
   // Calls `done` when this member has applied everything that the cluster had committed at the time of the
   // call. A read of the store after that is linearizable. Errors: the kTimeout family, kStopped.
@@ -166,8 +170,10 @@ class Gate {
   bool Permits(const LocalToken& token, const net::CallContext& call) const;
   Caller CallerOfWebToken(const net::CallContext& call, std::string_view token) const;
   Error CheckBeforeLog(const Caller& caller, const RequestView& request) const;
-  void ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done);
-  void ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done);
+  void ConfirmRefusal(const Caller& caller, const RequestView& request, ApplyCallback done,
+                      Requester requester);
+  void ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done,
+                        Requester requester);
   bool HasRoomFor(const RequestView& request) const;
   void CompactIfDue(size_t bytes);
 

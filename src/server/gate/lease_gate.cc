@@ -20,7 +20,8 @@ int64_t LeaseGate::NewId() {
   return id;
 }
 
-void LeaseGate::Grant(const Caller& caller, int64_t id, int64_t ttl_s, ApplyCallback done) {
+void LeaseGate::Grant(const Caller& caller, int64_t id, int64_t ttl_s, ApplyCallback done,
+                      Requester requester) {
   ApplyOutcome refused;
   refused.error = gate_.CheckUser(caller);
   if (refused.error == Error::kOk && ttl_s > kMaxLeaseTtlSeconds) refused.error = Error::kLeaseTtlTooLarge;
@@ -29,17 +30,17 @@ void LeaseGate::Grant(const Caller& caller, int64_t id, int64_t ttl_s, ApplyCall
   std::string request;
   AppendInt64Field(request, 1, ttl_s);
   AppendInt64Field(request, 2, id);
-  gate_.Propose(caller, RequestField::kLeaseGrant, request, std::move(done));
+  gate_.Propose(caller, RequestField::kLeaseGrant, request, std::move(done), requester);
 }
 
-void LeaseGate::Revoke(const Caller& caller, int64_t id, ApplyCallback done) {
+void LeaseGate::Revoke(const Caller& caller, int64_t id, ApplyCallback done, Requester requester) {
   ApplyOutcome refused;
   refused.error = gate_.CheckUser(caller);
   if (refused.error == Error::kOk && IsReservedLease(id)) refused.error = Error::kLeaseNotFound;
   if (refused.error != Error::kOk) return done(std::move(refused));
   std::string request;
   AppendInt64Field(request, 1, id);
-  gate_.Propose(caller, RequestField::kLeaseRevoke, request, std::move(done));
+  gate_.Propose(caller, RequestField::kLeaseRevoke, request, std::move(done), requester);
 }
 
 void LeaseGate::Renew(const Caller& caller, std::vector<int64_t> ids,

@@ -13,6 +13,7 @@
 #include "server/errors/error.h"
 #include "server/lease/lessor.h"
 #include "server/requests/apply_outcome.h"
+#include "server/requests/requester.h"
 
 namespace kvd::server {
 
@@ -26,9 +27,9 @@ class LeaseGate {
   // An ID that no lease has.
   int64_t NewId();
   // Errors, besides those of Gate::Propose: kLeaseTtlTooLarge, kLeaseExists.
-  void Grant(const Caller& caller, int64_t id, int64_t ttl_s, ApplyCallback done);
+  void Grant(const Caller& caller, int64_t id, int64_t ttl_s, ApplyCallback done, Requester requester = {});
   // Errors, besides those of Gate::Propose: kLeaseNotFound.
-  void Revoke(const Caller& caller, int64_t id, ApplyCallback done);
+  void Revoke(const Caller& caller, int64_t id, ApplyCallback done, Requester requester = {});
   // As LeaseKeeper::Renew. A renewal that is refused gets its error once it is the first one. Errors: kStopped,
   // the kTimeout family, and those of permissions.
   void Renew(const Caller& caller, std::vector<int64_t> ids,

@@ -47,8 +47,9 @@ void AnswerOn(base::Executor& executor, LocalClient::TxnCallback done, Error err
 
 }  // namespace
 
-LocalClient::LocalClient(Gate& gate, base::Executor& executor, std::function<Caller()> caller)
-    : gate_(gate), executor_(executor), caller_(std::move(caller)) {}
+LocalClient::LocalClient(Gate& gate, base::Executor& executor, std::function<Caller()> caller,
+                         Requester requester)
+    : gate_(gate), executor_(executor), caller_(std::move(caller)), requester_(requester) {}
 
 ResponseHeader LocalClient::Header(int64_t revision) const {
   return ToMessage(gate_.Header(revision));
@@ -83,7 +84,8 @@ void LocalClient::Txn(const TxnRequest& request, TxnCallback done) {
           *response.mutable_header() = ToMessage(gate.Header(outcome.revision));
           AnswerOn(executor, std::move(done), outcome.error, std::move(response));
         });
-      });
+      },
+      requester_);
 }
 
 void LocalClient::ReadTxn(const TxnRequest& request, TxnCallback done) {

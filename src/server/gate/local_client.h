@@ -15,6 +15,7 @@
 #include "server/auth/auth_store.h"
 #include "server/errors/error.h"
 #include "server/requests/request_view.h"
+#include "server/requests/requester.h"
 #include "server/watch/watch_stream.h"
 
 namespace kvd::server {
@@ -27,8 +28,9 @@ class LocalClient {
   using RangeCallback = absl::AnyInvocable<void(Error, etcdserverpb::RangeResponse)>;
   using WatchCallback = std::function<void(Error, const etcdserverpb::WatchResponse&)>;
 
-  // `caller` says in whose name each request is made. It is called on any thread.
-  LocalClient(Gate& gate, base::Executor& executor, std::function<Caller()> caller);
+  // `caller` says in whose name each request is made. It is called on any thread. The callback of each Txn
+  // must keep the call of `requester` alive.
+  LocalClient(Gate& gate, base::Executor& executor, std::function<Caller()> caller, Requester requester = {});
 
   Caller caller() const { return caller_(); }
 
@@ -56,6 +58,7 @@ class LocalClient {
   Gate& gate_;
   base::Executor& executor_;
   const std::function<Caller()> caller_;
+  const Requester requester_;
 };
 
 class LocalClient::Subscription {

@@ -29,7 +29,8 @@ namespace {
 constexpr base::Nanos kHousekeeping = std::chrono::milliseconds(250);
 // For the last writes of an orderly stop. What is missing is applied from the log at the next start.
 constexpr base::Nanos kStopLimit = std::chrono::seconds(5);
-// How long a former leader stays to pass on the proposals of followers that do not know its successor yet.
+// How long a former leader stays to pass on the proposals of followers that do not know its successor yet. Only
+// changes of the membership, and followers of etcd or kvd 0.6, need that.
 constexpr base::Nanos kRelayTime = std::chrono::milliseconds(200);
 // The log on disk is cut at least once in so many entries.
 constexpr uint64_t kCheckpointEvery = 10'000;

@@ -261,6 +261,7 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     Publish(index, term, bytes);
     if (batch.sets_version) hooks_.on_membership();  // a new member may need a snapshot now (replay_check.h)
     parts_.proposals.CompleteAll(batch.results, written);
+    OnAnswered();
     if (written - started > parts_.settings.warning_apply_duration && !batch.entries().empty())
       ReportSlow(batch, started, decided, written);
   }
@@ -293,6 +294,12 @@ void Applier::Publish(raft::Index index, raft::Term term, size_t bytes) {
   const bool is_new_term = applied_term_.exchange(term, std::memory_order_acq_rel) != term;
   applied_index_.store(index, std::memory_order_release);
   hooks_.on_applied({index, term, is_new_term, bytes});
+}
+
+void Applier::OnAnswered() {
+  const raft::Term term = applied_term();
+  if (std::exchange(answered_term_, term) != term && hooks_.on_earlier_terms_over)
+    hooks_.on_earlier_terms_over(term);
 }
 
 void Applier::ApplyEntry(const raft::Entry& entry, Batch& batch) {
@@ -659,6 +666,7 @@ void Applier::FinishConfChange(const raft::Entry& entry, const raft::ConfChange&
   outcome.error = refused;
   outcome.revision = parts_.store.current_revision();
   parts_.proposals.Complete(change.id, std::move(outcome));
+  OnAnswered();
   ApplyQueued();
 }
 
@@ -693,6 +701,7 @@ void Applier::BeginSnapshot(const std::shared_ptr<const raft::Snapshot>& snapsho
 }
 
 void Applier::InstallSnapshot(const raft::Snapshot& snapshot) {
+  if (!KVD_MUTANT("repeated_after_snapshot")) parts_.proposals.ForgetKept();
   if (!hooks_.install_snapshot(snapshot)) {
     failed_ = true;
     halted_ = true;
@@ -701,6 +710,7 @@ void Applier::InstallSnapshot(const raft::Snapshot& snapshot) {
   halted_ = false;
   conf_changed_at_.store(snapshot.meta.index, std::memory_order_release);
   Publish(snapshot.meta.index, snapshot.meta.term, 0);
+  OnAnswered();
   hooks_.on_membership();
 }
 

@@ -75,6 +75,9 @@ class Applier final : public CommitSink {
     std::function<bool(const raft::Snapshot&)> install_snapshot;
     // halted() has become true. Null: the process aborts.
     std::function<void()> on_halt = nullptr;
+    // The first entry of this term has taken effect, and the requests in all entries before it are answered. May be
+    // null.
+    std::function<void(raft::Term term)> on_earlier_terms_over = nullptr;
   };
   struct Parts {
     uint64_t member_id = 0;
@@ -156,6 +159,8 @@ class Applier final : public CommitSink {
   // Whether the rules of this level hold for the current entry.
   bool InForce(ApplyLevel level) const;
   void Publish(raft::Index index, raft::Term term, size_t bytes);
+  // The requests in all applied entries are answered.
+  void OnAnswered() ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
   base::Nanos CommittedAt(raft::Index index) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
   base::Nanos Now() const { return parts_.executor.clock().Monotonic(); }
   void ReportSlow(const Batch& batch, base::Nanos started, base::Nanos decided, base::Nanos written)
@@ -182,7 +187,8 @@ class Applier final : public CommitSink {
       false;                                          // entries wait until the core has the new membership
   bool failed_ ABSL_GUARDED_BY(apply_role_) = false;  // a snapshot could not be installed
 
-  raft::Index halted_at_ ABSL_GUARDED_BY(apply_role_) = 0;  // entries_ lacks the entries up to here
+  raft::Term answered_term_ ABSL_GUARDED_BY(apply_role_) = 0;  // at the last OnAnswered
+  raft::Index halted_at_ ABSL_GUARDED_BY(apply_role_) = 0;     // entries_ lacks the entries up to here
   std::atomic<bool> held_{false};
   std::atomic<bool> halted_{parts_.halted};
   std::atomic<raft::Index> applied_index_{0};

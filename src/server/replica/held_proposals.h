@@ -1,6 +1,7 @@
 // Keeps the proposals that other members have forwarded to this one while the consensus core would drop them:
 // during a transfer of the leadership, until the next leader is known, and while too much is uncommitted. The core has
-// never seen a held proposal, so it takes effect once at most.
+// never seen a held proposal, so it takes effect once at most. One that is bound to a term is of use only if this member
+// still leads afterwards. Otherwise the core drops it, and its sender repeats it.
 //
 // Thread-safety: thread-compatible, used on the consensus executor.
 #pragma once

@@ -1,4 +1,6 @@
-// The requests that this member has proposed and not answered yet, by ID. It measures how long they take.
+// The requests that this member has proposed and not answered yet, by ID. It measures how long they take. It also
+// keeps the entries of clients, to repeat those that are lost with a leader
+// (docs/decisions/0055-a-proposal-is-good-for-one-term.md).
 //
 // Thread-safety: thread-safe. Callbacks run on the thread that completes or expires them, outside the lock.
 #pragma once
@@ -7,6 +9,7 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
@@ -15,13 +18,26 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/types/span.h"
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/durations.h"
+#include "base/log_position.h"
 #include "base/mutex.h"
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_durations.h"
+#include "server/requests/requester.h"
 
 namespace kvd::server {
+
+// A request on its way to the consensus core.
+struct Proposal {
+  uint64_t id = 0;
+  base::SharedBytes data = {};  // an encoded log entry with that ID
+  // A client's request is valid under any leader, so it is repeated. The member's own may rest on what it knew then.
+  bool of_client = false;
+  std::optional<base::Term> only_in = {};  // it is dropped unless this member leads in that term
+  base::Nanos deadline{0};                 // monotonic
+};
 
 class ProposalTable {
  public:
@@ -43,30 +59,107 @@ class ProposalTable {
 
   // `field`: the kind of request, for durations().
   void Add(uint64_t id, base::Nanos now, ApplyCallback callback,
-           RequestField field = RequestField::kNoRequest, size_t bytes = 0) {
+           RequestField field = RequestField::kNoRequest, size_t bytes = 0, Requester requester = {}) {
     base::MutexLock lock(mutex_);
     bytes_ += bytes;
-    waiters_.emplace(id,
-                     Waiter{.callback = std::move(callback), .field = field, .bytes = bytes, .added = now});
+    waiters_.emplace(id, Waiter{.callback = std::move(callback),
+                                .requester = requester,
+                                .field = field,
+                                .bytes = bytes,
+                                .added = now});
     deadlines_.emplace_back(now + timeout_, id);
   }
 
-  // These requests have been given to the leader of `term`.
-  void SetTerm(absl::Span<const uint64_t> ids, uint64_t term, base::Nanos now = base::Nanos(0)) {
+  // The core has taken these proposals, and bound them to a term (raft::RaftCore::BindsProposals) unless that is 0.
+  // Moves from their data. REQUIRES: the core has not sent or appended them yet.
+  void SetGiven(absl::Span<Proposal> proposals, base::Term bound_to, base::Nanos now) {
     base::MutexLock lock(mutex_);
-    for (uint64_t id : ids) {
-      auto it = waiters_.find(id);
+    size_t kept = 0;
+    for (Proposal& proposal : proposals) {
+      auto it = waiters_.find(proposal.id);
       if (it == waiters_.end()) continue;
-      it->second.term = term;
+      it->second.bound_to = bound_to;
       it->second.given = now;
+      if (bound_to == 0 || !proposal.of_client) continue;
+      it->second.kept = std::move(proposal.data);
+      ++kept;
     }
+    kept_ += kept;
+  }
+
+  // Whether a request may have to be repeated.
+  bool KeepsAny() const {
+    base::MutexLock lock(mutex_);
+    return kept_ > 0;
+  }
+
+  // No request that the core has taken so far will be repeated. To be called before a snapshot replaces entries,
+  // because any of them may be among those.
+  void ForgetKept() {
+    base::MutexLock lock(mutex_);
+    for (auto& [id, waiter] : waiters_) waiter.kept = {};
+    kept_ = 0;
+  }
+
+  struct Lost {
+    std::vector<Proposal> to_repeat;  // in their order; they wait for a leader again
+    size_t failed = 0;
+  };
+  // Ends the wait of the requests that are bound to a term before `term`. Those that are not repeated get `error`.
+  // REQUIRES: an entry of `term` is applied, and the requests in the entries before it are answered or SetApplied.
+  Lost TakeLost(base::Term term, Error error) {
+    Lost lost;
+    std::vector<uint64_t> ids;
+    std::vector<ApplyCallback> failed;
+    {
+      base::MutexLock lock(mutex_);
+      for (const auto& [id, waiter] : waiters_) {
+        if (waiter.bound_to != 0 && waiter.bound_to < term && !waiter.applied) ids.push_back(id);
+      }
+      std::sort(ids.begin(), ids.end());
+      for (uint64_t id : ids) {
+        auto it = waiters_.find(id);
+        Waiter& waiter = it->second;
+        if (waiter.kept.empty()) {
+          failed.push_back(std::move(waiter.callback));
+          Erase(it);
+          continue;
+        }
+        waiter.bound_to = 0;
+        lost.to_repeat.push_back(
+            {.id = id, .data = TakeKept(waiter), .of_client = true, .deadline = waiter.added + timeout_});
+      }
+      failed_.Add(failed.size());
+    }
+    Fail(failed, error);
+    lost.failed = failed.size();
+    return lost;
+  }
+
+  // Whether a request that waits for the core is still worth proposing. If its client has left, it gets kCanceled.
+  bool IsAwaited(uint64_t id, base::Nanos now) {
+    std::vector<ApplyCallback> abandoned;
+    {
+      base::MutexLock lock(mutex_);
+      auto it = waiters_.find(id);
+      if (it == waiters_.end() || it->second.added + timeout_ <= now) return false;
+      if (!it->second.requester.HasLeft()) return true;
+      abandoned.push_back(std::move(it->second.callback));
+      Erase(it);
+      failed_.Add();
+    }
+    Fail(abandoned, Error::kCanceled);
+    return false;
   }
 
   // The request has taken effect. It is answered when its work in the background is done, and does not expire
   // meanwhile.
   void SetApplied(uint64_t id) {
     base::MutexLock lock(mutex_);
-    if (auto it = waiters_.find(id); it != waiters_.end()) it->second.applied = true;
+    auto it = waiters_.find(id);
+    if (it == waiters_.end()) return;
+    it->second.applied = true;
+    TakeKept(it->second);
   }
 
   // Whether the request still waits for an answer.
@@ -121,29 +214,6 @@ class ProposalTable {
     Fail(late, error);
   }
 
-  // Answers requests that were given to a leader of an earlier term and have not taken effect with `error`.
-  // Returns how many there were.
-  size_t FailBefore(uint64_t term, Error error) {
-    std::vector<uint64_t> ids;
-    std::vector<ApplyCallback> lost;
-    {
-      base::MutexLock lock(mutex_);
-      for (const auto& [id, waiter] : waiters_) {
-        if (waiter.term != 0 && waiter.term < term && !waiter.applied) ids.push_back(id);
-      }
-      // The map has no fixed order, and a simulation must repeat itself.
-      std::sort(ids.begin(), ids.end());
-      for (uint64_t id : ids) {
-        auto it = waiters_.find(id);
-        lost.push_back(std::move(it->second.callback));
-        Erase(it);
-      }
-      failed_.Add(lost.size());
-    }
-    Fail(lost, error);
-    return lost.size();
-  }
-
   void FailAll(Error error) {
     std::vector<ApplyCallback> all;
     {
@@ -154,6 +224,7 @@ class ProposalTable {
       }
       waiters_.clear();
       bytes_ = 0;
+      kept_ = 0;
       deadlines_.clear();
     }
     Fail(all, error);
@@ -168,7 +239,7 @@ class ProposalTable {
     return oldest.applied ? base::Nanos(0) : now - oldest.added;
   }
 
-  // Of the requests that wait.
+  // Of the requests that wait, and so of the entries that are kept.
   size_t bytes() const { return bytes_; }
   size_t size() const {
     base::MutexLock lock(mutex_);
@@ -184,8 +255,10 @@ class ProposalTable {
  private:
   struct Waiter {
     ApplyCallback callback;
-    uint64_t term = 0;     // of the leader that got the request; 0: it waits for a leader
-    bool applied = false;  // see SetApplied
+    Requester requester = {};
+    base::Term bound_to = 0;      // 0: it waits for the core, or a leader of any term may append it
+    base::SharedBytes kept = {};  // its entry, while it is bound and may be repeated
+    bool applied = false;         // see SetApplied
     RequestField field = RequestField::kNoRequest;
     size_t bytes = 0;
     base::Nanos added{0};
@@ -202,8 +275,13 @@ class ProposalTable {
     stages_.apply.Observe(now - result.committed);
   }
 
+  base::SharedBytes TakeKept(Waiter& waiter) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (!waiter.kept.empty()) --kept_;
+    return std::exchange(waiter.kept, {});
+  }
   void Erase(absl::flat_hash_map<uint64_t, Waiter>::iterator it) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     bytes_ -= it->second.bytes;
+    TakeKept(it->second);
     waiters_.erase(it);
   }
   ApplyCallback Take(uint64_t id) {
@@ -226,6 +304,7 @@ class ProposalTable {
   mutable base::Mutex mutex_;
   absl::flat_hash_map<uint64_t, Waiter> waiters_ ABSL_GUARDED_BY(mutex_);
   mutable std::deque<std::pair<base::Nanos, uint64_t>> deadlines_ ABSL_GUARDED_BY(mutex_);
+  size_t kept_ ABSL_GUARDED_BY(mutex_) = 0;  // waiters that have their entry
   // Changed with the lock, and read without it.
   std::atomic<size_t> bytes_{0};
   base::OwnedCounter failed_;

@@ -14,7 +14,6 @@
 #include "base/sites.h"
 #include "raft/membership.h"
 #include "server/replica/log_writer.h"
-#include "server/replica/proposal_table.h"
 #include "server/replica/replay_check.h"
 #include "wal/entry_index.h"
 
@@ -105,13 +104,9 @@ void RaftDriver::Run(Task task) {
              is_lent ? RunMode::kInlineLater : RunMode::kPost);
 }
 
-void RaftDriver::Propose(uint64_t id, base::SharedBytes data, std::optional<raft::Term> only_in) {
-  const base::Nanos deadline = consensus_.clock().Monotonic() + options_.request_timeout;
-  inbox_.Put(
-      [&](Input& input) {
-        input.proposals.push_back({id, std::move(data), deadline, only_in});
-      },
-      RunMode::kInlineLater);
+void RaftDriver::Propose(Proposal proposal) {
+  proposal.deadline = consensus_.clock().Monotonic() + options_.request_timeout;
+  inbox_.Put([&](Input& input) { input.proposals.push_back(std::move(proposal)); }, RunMode::kInlineLater);
 }
 
 void RaftDriver::ReadIndex(ReadCallback done) {
@@ -220,6 +215,25 @@ void RaftDriver::OnApplied(raft::Index index) {
   // cluster may have its first leader.
   const bool has_leader = leader_.load(std::memory_order_acquire) != raft::kNoNode;
   if (!has_leader || before / options_.trim_every != index / options_.trim_every) Run([](raft::RaftCore&) {});
+}
+
+void RaftDriver::OnEarlierTermsOver(raft::Term term) {
+  Run([this, term](raft::RaftCore&) {
+    consensus_role_.AssertHeld();
+    ProposalTable::Lost lost = proposals_.TakeLost(term, Error::kTimeoutDueToLeaderFail);
+    if (lost.failed > 0) {
+      KVD_PROBE("node/requests given to an earlier leader are lost");
+      KVD_LOG(kWarn, "requests given to an earlier leader have failed", {"count", lost.failed},
+              {"term", term});
+    }
+    if (lost.to_repeat.empty()) return;
+    KVD_PROBE("node/requests are proposed again");
+    KVD_LOG(kInfo, "requests given to an earlier leader are proposed again", {"count", lost.to_repeat.size()},
+            {"term", term});
+    pending_.insert(pending_.begin(), std::make_move_iterator(lost.to_repeat.begin()),
+                    std::make_move_iterator(lost.to_repeat.end()));
+    pending_have_waited_ = true;
+  });
 }
 
 void RaftDriver::SetMembership(raft::Index index, raft::ConfState membership, base::Task done) {
@@ -389,32 +403,52 @@ void RaftDriver::ProposePending() {
   if (pending_.empty()) return;
   const raft::Term term = core_->term();
   const bool leads = core_->role() == raft::Role::kLeader;
-  std::erase_if(pending_, [term, leads](const PendingProposal& p) {
+  std::erase_if(pending_, [term, leads](const Proposal& p) {
     if (KVD_MUTANT("revocation_outlives_term")) return false;
     if (p.only_in && *p.only_in != term) KVD_PROBE("node/revocation of an older term dropped");
     return p.only_in && !(leads && *p.only_in == term);
   });
+  const size_t count = CountProposable();
+  const base::Nanos now = consensus_.clock().Monotonic();
   size_t at = 0;
-  absl::InlinedVector<base::SharedBytes, 8> chunk;
-  absl::InlinedVector<uint64_t, 8> ids;
-  while (at < pending_.size()) {
-    size_t end = std::min(pending_.size(), at + kProposeChunk);
-    chunk.clear();
-    ids.clear();
-    for (size_t i = at; i < end; ++i) {
-      chunk.push_back(pending_[i].data);
-      ids.push_back(pending_[i].id);
+  absl::InlinedVector<base::SharedBytes, 8> payloads;
+  while (at < count) {
+    absl::Span<Proposal> chunk = absl::MakeSpan(pending_).subspan(at, std::min(count - at, kProposeChunk));
+    if (pending_have_waited_) {
+      // A client that has given up may have made a newer write by now. The dropped ones go to the front.
+      const auto kept = std::remove_if(chunk.rbegin(), chunk.rend(), [&](const Proposal& p) {
+        return p.of_client && !proposals_.IsAwaited(p.id, now);
+      });
+      const auto dropped = static_cast<size_t>(chunk.rend() - kept);
+      chunk.remove_prefix(dropped);
+      at += dropped;
+      if (chunk.empty()) continue;
     }
+    payloads.clear();
+    for (const Proposal& proposal : chunk) payloads.push_back(proposal.data);
     // The rest stays in pending_ until the core accepts it or its deadline passes.
-    if (core_->Propose(absl::MakeSpan(chunk)) != raft::ProposeResult::kOk) break;
-    proposals_.SetTerm(ids, term, consensus_.clock().Monotonic());
-    at = end;
+    if (core_->Propose(absl::MakeSpan(payloads)) != raft::ProposeResult::kOk) break;
+    proposals_.SetGiven(chunk, core_->BindsProposals() ? term : raft::Term(), now);
+    at += chunk.size();
   }
   pending_.erase(pending_.begin(), pending_.begin() + static_cast<ptrdiff_t>(at));
+  pending_have_waited_ = !pending_.empty();
+}
+
+// The number of proposals at the front of pending_ that may go to the core. Those of clients must not overtake one of
+// an earlier term that may be repeated. The member's own may be what its applier waits for.
+size_t RaftDriver::CountProposable() {
+  if (proposed_in_ == core_->term() || !proposals_.KeepsAny()) {
+    proposed_in_ = core_->term();
+    return pending_.size();
+  }
+  const auto of_clients =
+      std::stable_partition(pending_.begin(), pending_.end(), [](const Proposal& p) { return !p.of_client; });
+  return static_cast<size_t>(of_clients - pending_.begin());
 }
 
 void RaftDriver::DropExpired(base::Nanos now) {
-  std::erase_if(pending_, [now](const PendingProposal& p) { return p.deadline <= now; });
+  std::erase_if(pending_, [now](const Proposal& p) { return p.deadline <= now; });
   stats_.slow_reads.Add(reads_.FailUntil(now, Error::kTimeout));
 }
 

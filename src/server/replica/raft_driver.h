@@ -36,6 +36,7 @@
 #include "server/replica/held_proposals.h"
 #include "server/replica/inbox.h"
 #include "server/replica/lost_log_watch.h"
+#include "server/replica/proposal_table.h"
 #include "server/replica/raft_transport.h"
 #include "server/replica/read_rounds.h"
 #include "server/replica/stored_log.h"
@@ -43,7 +44,6 @@
 namespace kvd::server {
 
 class LogWriter;
-class ProposalTable;
 
 // Unapplied entries leave the memory once the log there is this many times Options::max_log_bytes.
 inline constexpr uint64_t kUnappliedLogFactor = 3;
@@ -82,7 +82,7 @@ class RaftDriver {
     LogWriter& writer;
     RaftTransport& transport;
     CommitSink& sink;
-    ProposalTable& proposals;  // learns in which term a request was given to a leader
+    ProposalTable& proposals;  // learns to which term a request is bound
   };
   // The core's state at one moment.
   struct State {
@@ -104,10 +104,9 @@ class RaftDriver {
   // Ends the ticks and fails waiting reads. Does not wait for running tasks: the caller stops the executors.
   void Stop();
 
-  // Proposes `data`, an encoded log entry with the request `id`. Without a leader the proposal waits for one.
-  // The applier reports the outcome through the ProposalTable. With `only_in` the proposal is dropped unless
-  // this member leads in that term.
-  void Propose(uint64_t id, base::SharedBytes data, std::optional<raft::Term> only_in = std::nullopt);
+  // Sets the deadline of the proposal. Without a leader it waits for one. The applier reports the outcome through the
+  // ProposalTable, which must have the request of a client.
+  void Propose(Proposal proposal);
   // `done` gets the core's answer. kOk means accepted, not committed.
   void ProposeConfChange(raft::ConfChange change, absl::AnyInvocable<void(raft::ProposeResult)> done);
   // `done` gets the index that must be applied before a linearizable read that starts now. Errors: kTimeout,
@@ -135,6 +134,8 @@ class RaftDriver {
   void OnPersisted(const raft::Persisted& ack);
   // From the applier.
   void OnApplied(raft::Index index);
+  // From the applier, as Applier::Hooks::on_earlier_terms_over. Repeats or fails the proposals that are lost.
+  void OnEarlierTermsOver(raft::Term term);
   // From the applier: as raft::RaftCore::SetMembership. Calls `done` afterwards, on the consensus executor.
   void SetMembership(raft::Index index, raft::ConfState membership, base::Task done);
   // Sets the log position of a snapshot that a follower would get now. Applied entries are trimmed from memory up
@@ -177,17 +178,11 @@ class RaftDriver {
 
  private:
   using Read = ReadRounds::Read;
-  struct PendingProposal {
-    uint64_t id;
-    base::SharedBytes data;
-    base::Nanos deadline;
-    std::optional<raft::Term> only_in;
-  };
   using Task = absl::AnyInvocable<void(raft::RaftCore& core)>;
   // Input for the core.
   struct Input {
     std::vector<raft::Message> messages;
-    std::vector<PendingProposal> proposals;
+    std::vector<Proposal> proposals;
     std::vector<Read> reads;
     std::vector<Task> tasks;
     std::optional<raft::Persisted> persisted;
@@ -225,6 +220,7 @@ class RaftDriver {
   void ProcessInbox();
   void OnTick();
   void ProposePending() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  size_t CountProposable() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void DropExpired(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void StartRead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void StepMessage(raft::Message message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
@@ -263,7 +259,10 @@ class RaftDriver {
   AbsentVoter absent_voter_;
   HeldProposals held_ ABSL_GUARDED_BY(consensus_role_);
   HeldProposals held_changes_ ABSL_GUARDED_BY(consensus_role_);  // while RaftCore::ConfChangeAwaitsApply
-  std::vector<PendingProposal> pending_ ABSL_GUARDED_BY(consensus_role_);
+  std::vector<Proposal> pending_ ABSL_GUARDED_BY(consensus_role_);
+  bool pending_have_waited_ ABSL_GUARDED_BY(consensus_role_) = false;  // so their clients may have left
+  raft::Term proposed_in_ ABSL_GUARDED_BY(consensus_role_) =
+      0;  // the term of the entries that proposals_ keeps
   ReadRounds reads_ ABSL_GUARDED_BY(consensus_role_);
   bool read_timer_runs_ ABSL_GUARDED_BY(consensus_role_) = false;
   std::vector<UnackedReady> unacked_ ABSL_GUARDED_BY(consensus_role_);  // in order

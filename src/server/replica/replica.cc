@@ -71,7 +71,8 @@ Replica::Replica(Options options, Executors executors, const StateMachine& machi
                 .on_membership = hooks_.on_membership,
                 .on_removed = hooks_.on_removed,
                 .install_snapshot = hooks_.install_snapshot,
-                .on_halt = [this] { FailWaiting(); }}),
+                .on_halt = [this] { FailWaiting(); },
+                .on_earlier_terms_over = [this](raft::Term term) { driver_.OnEarlierTermsOver(term); }}),
       driver_(options_.core, std::move(log), options_.seed,
               {.consensus = executors.consensus,
                .reads = executors.reads,
@@ -98,7 +99,8 @@ void Replica::FailWaiting() {
 
 // --- Requests. ---
 
-void Replica::Propose(const RequestView& request, const Caller& caller, ApplyCallback done) {
+void Replica::Propose(const RequestView& request, const Caller& caller, ApplyCallback done,
+                      Requester requester) {
   // A revocation deletes keys, and so takes load off the cluster.
   const bool has_priority =
       options_.settings.features.priority_request && request.field() == RequestField::kLeaseRevoke;
@@ -111,24 +113,25 @@ void Replica::Propose(const RequestView& request, const Caller& caller, ApplyCal
   std::string buffer;
   const std::optional<std::string_view> canonical = CanonicalRequest(request, &buffer);
   if (!canonical) return done(Refused(Error::kInternal));
-  Submit(request.field(), *canonical, caller, std::nullopt, std::move(done));
+  Submit(request.field(), *canonical, caller, {.of_client = true}, std::move(done), requester);
 }
 
 // While authentication is enabled, members of etcd accept changes of keys from a user only, so the member's
 // own requests come from root.
 void Replica::ProposeOwn(RequestField field, std::string_view request, std::optional<raft::Term> only_in,
                          ApplyCallback done) {
-  Submit(field, request, auth_.Root(), only_in, std::move(done));
+  Submit(field, request, auth_.Root(), {.only_in = only_in}, std::move(done));
 }
 
-void Replica::Submit(RequestField field, std::string_view request, const Caller& caller,
-                     std::optional<raft::Term> only_in, ApplyCallback done) {
-  const uint64_t id = ids_.Next();
-  std::string data = EncodeLogEntry(id, field, request, caller);
+void Replica::Submit(RequestField field, std::string_view request, const Caller& caller, Proposal proposal,
+                     ApplyCallback done, Requester requester) {
+  proposal.id = ids_.Next();
+  std::string data = EncodeLogEntry(proposal.id, field, request, caller);
   if (stopped()) return done(Refused(Error::kStopped));
   if (data.size() > options_.settings.max_request_bytes) return done(Refused(Error::kRequestTooLarge));
-  proposals_.Add(id, Now(), std::move(done), field, data.size());
-  driver_.Propose(id, base::SharedBytes(std::move(data)), only_in);
+  proposals_.Add(proposal.id, Now(), std::move(done), field, data.size(), requester);
+  proposal.data = base::SharedBytes(std::move(data));
+  driver_.Propose(std::move(proposal));
 }
 
 void Replica::ProposeConfChange(raft::ConfChange change, std::function<Error()> check, ApplyCallback done) {
@@ -286,33 +289,9 @@ void Replica::OnStateChange(const RaftDriver::State& state) {
 
 void Replica::OnApplied(const Applier::Applied& applied) {
   driver_.OnApplied(applied.index);
-  if (applied.is_new_term) {
-    hooks_.on_applied_term(applied.term);
-    FailLostProposals(applied.term);
-  }
+  if (applied.is_new_term) hooks_.on_applied_term(applied.term);
   waiters_.Advance(applied.index);
   hooks_.on_applied(applied.index, applied.bytes);
-}
-
-// After the first entry of a new term no entry of an earlier term can follow. So requests that were given to
-// earlier leaders, and are not applied yet, are lost. The one exception is a request that an earlier leader
-// passes on to the new one. It gets the time of a heartbeat; if it takes longer it may still take effect,
-// which the error allows for. After a transfer of the leadership that is the rule (HeldProposals), and such
-// requests get the time of two elections.
-void Replica::FailLostProposals(raft::Term applied) {
-  if (proposals_.size() == 0) return;
-  executors_.background.PostAfter(options_.driver.tick, [this, applied] {
-    if (driver_.transferred_term() != applied) return FailProposalsBefore(applied);
-    executors_.background.PostAfter(2 * ElectionTimeout(), [this, applied] { FailProposalsBefore(applied); });
-  });
-}
-
-void Replica::FailProposalsBefore(raft::Term term) {
-  const size_t lost = proposals_.FailBefore(term, Error::kTimeoutDueToLeaderFail);
-  if (lost == 0) return;
-  KVD_PROBE("node/requests given to an earlier leader are lost");
-  KVD_LOG(kWarn, "requests given to an earlier leader have not taken effect", {"count", lost},
-          {"term", term});
 }
 
 }  // namespace kvd::server

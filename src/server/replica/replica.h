@@ -37,6 +37,7 @@
 #include "server/requests/apply_outcome.h"
 #include "server/requests/request_id.h"
 #include "server/requests/request_view.h"
+#include "server/requests/requester.h"
 #include "server/requests/wire_codec.h"
 
 namespace kvd::server {
@@ -100,11 +101,12 @@ class Replica {
   // --- Requests. Errors besides those of applying one: kStopped and the kTimeout family. ---
 
   uint64_t NextId() { return ids_.Next(); }
-  // Proposes a request of a client. Errors: kRequestTooLarge; kTooManyRequests while the state
-  // machine or the log is too far behind.
-  void Propose(const RequestView& request, const Caller& caller, ApplyCallback done);
+  // Proposes a request of a client, and again if it is known to be lost with a leader. Errors: kRequestTooLarge;
+  // kTooManyRequests while the state machine or the log is too far behind; kCanceled if the requester has left.
+  void Propose(const RequestView& request, const Caller& caller, ApplyCallback done,
+               Requester requester = {});
   // Proposes a request of this member itself. It is accepted however far the state machine is behind, since
-  // such requests may be what helps. For `only_in` see RaftDriver::Propose.
+  // such requests may be what helps. It is never repeated. For `only_in` see Proposal.
   void ProposeOwn(RequestField field, std::string_view request, std::optional<raft::Term> only_in,
                   ApplyCallback done);
   // Proposes a change of the membership, and again until the core accepts it: it does not while an earlier
@@ -153,14 +155,13 @@ class Replica {
   // Why a request was not answered in time.
   Error TimeoutError() const;
 
-  void Submit(RequestField field, std::string_view request, const Caller& caller,
-              std::optional<raft::Term> only_in, ApplyCallback done);
+  // Sets the ID and the data of `proposal`.
+  void Submit(RequestField field, std::string_view request, const Caller& caller, Proposal proposal,
+              ApplyCallback done, Requester requester = {});
   void TryConfChange(raft::ConfChange change, std::function<Error()> check, base::Nanos deadline);
   void AwaitTransfer(uint64_t target, base::Nanos deadline, absl::AnyInvocable<void(Error)> done);
   void OnStateChange(const RaftDriver::State& state);
   void OnApplied(const Applier::Applied& applied);
-  void FailLostProposals(raft::Term applied);
-  void FailProposalsBefore(raft::Term term);
 
   const Options options_;
   const Executors executors_;

@@ -65,6 +65,47 @@ TEST(Proposals, Follower_ForwardsOrRefuses) {
   }
 }
 
+TEST(Proposals, Follower_BindsThemOnlyForALeaderThatOffersIt) {
+  Solo s;
+  const auto term_of_proposal = [&s] {
+    EXPECT_EQ(s.Propose("x"), ProposeResult::kOk);
+    const Term term = OfType(s.Settle(), MessageType::kProp).at(0).term;
+    EXPECT_EQ(s.core().BindsProposals(), term != 0);
+    return term;
+  };
+  s.Step({.type = MessageType::kApp, .from = 2, .term = 1, .vote = 2});
+  EXPECT_EQ(term_of_proposal(), 1);
+  // The same member, after a downgrade.
+  s.Step({.type = MessageType::kHeartbeat, .from = 2, .term = 2});
+  EXPECT_EQ(term_of_proposal(), 0);
+  s.Step({.type = MessageType::kHeartbeat, .from = 3, .term = 3, .vote = 3});
+  EXPECT_EQ(term_of_proposal(), 3);
+}
+
+TEST(Proposals, Leader_AppendsABoundOneOnlyInItsTerm) {
+  Solo s({.hard = {.term = 4}});
+  LeadAndSettle(s);
+  ASSERT_EQ(s.core().term(), 5);
+  s.Tick();
+  EXPECT_EQ(OfType(s.Settle(), MessageType::kHeartbeat).at(0).vote, 1);
+  for (const auto& [term, last_index] : {std::pair(4, 1), std::pair(5, 2), std::pair(0, 3)}) {
+    s.Step({.type = MessageType::kProp, .from = 2, .term = term, .entries = {MakeEntry(0, 0, "x")}});
+    EXPECT_EQ(s.core().last_index(), last_index) << term;
+  }
+}
+
+// The sender of an unbound proposal does not repeat it, so it must stay valid for any leader.
+TEST(Proposals, FormerLeader_PassesOnOnlyThoseThatAreNotBound) {
+  Solo s;
+  s.Step({.type = MessageType::kHeartbeat, .from = 2, .term = 5, .vote = 2});
+  const auto passed_on = [&s](Term term) {
+    return s.Step({.type = MessageType::kProp, .from = 3, .term = term, .entries = {MakeEntry(0, 0, "x")}});
+  };
+  EXPECT_THAT(passed_on(4), IsEmpty());
+  EXPECT_THAT(passed_on(5), IsEmpty());
+  EXPECT_EQ(passed_on(0).at(0).term, 0);
+}
+
 TEST(Proposals, SecondConfChange_RefusedOrReplacedByAnEmptyEntry) {
   Solo s = Led();
   LeadAndSettle(s);

@@ -13,6 +13,10 @@ kvd_test(server_node_handover_test
   SOURCES handover_test.cc
   DEPS kvd_sim
   LABELS unit sim)
+kvd_test(server_node_lost_leader_test
+  SOURCES lost_leader_test.cc
+  DEPS kvd_sim kvd_proto
+  LABELS unit sim)
 kvd_test(server_node_etcd_entries_test
   SOURCES etcd_entries_test.cc
   DEPS kvd_sim kvd_proto

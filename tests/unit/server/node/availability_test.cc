@@ -143,8 +143,12 @@ class PreferredLeader : public ::testing::Test {
     options.node.settings.digest_check_interval = seconds(0);  // so that a fence stays
     cluster_ = std::make_unique<SimCluster>(options);
     ASSERT_TRUE(cluster_->WaitForLeader());
+    // Founders refuse each other's messages for a moment, while they store their history.
+    cluster_->RunFor(milliseconds(100));
     node(cluster_->Leader().value_or(0)).replica().MoveLeader(cluster_->id(0), [](Error) {});
     ASSERT_TRUE(Leads(0, seconds(2)));
+    // The former leader may be the last to learn that.
+    ASSERT_TRUE(cluster_->RunUntil([this] { return !node(1).replica().is_leader(); }, milliseconds(20)));
   }
 
   Node& node(size_t member) { return cluster_->node(member); }

@@ -182,26 +182,6 @@ TEST(NodeCluster, WatchFromThePast_WorksWithoutALeader) {
   EXPECT_TRUE(cluster.RunUntil([&] { return sink->responses.size() == 2; }, milliseconds(500)));
 }
 
-// Requests that were lost with a leader fail as soon as the next leader is known, not after their timeout.
-TEST(NodeCluster, RequestsGivenToADeadLeader_FailOnceTheNextOneIsKnown) {
-  SimCluster cluster({.members = 3, .seed = 19});
-  ASSERT_TRUE(cluster.WaitForLeader());
-  ASSERT_TRUE(
-      cluster.RunUntil([&] { return cluster.Converged() && cluster.node(0).own_membership().ready(); }));
-  cluster.RunFor(seconds(2));
-  const size_t leader = *cluster.Leader();
-  const size_t follower = (leader + 1) % 3;
-  cluster.Kill(leader);
-  auto lost = cluster.Put(follower, "k", "lost");
-  // A request without a leader waits for the next one.
-  ASSERT_TRUE(cluster.RunUntil([&] { return !cluster.node(follower).replica().has_leader(); }));
-  auto kept = cluster.Put(follower, "k", "kept");
-  ASSERT_TRUE(cluster.RunUntil([&] { return kept->finished; }, seconds(4)));
-  EXPECT_EQ(kept->outcome.error, Error::kOk);
-  ASSERT_TRUE(cluster.RunUntil([&] { return lost->finished; }, milliseconds(200)));
-  EXPECT_EQ(lost->outcome.error, Error::kTimeoutDueToLeaderFail);
-}
-
 TEST(NodeCluster, WithoutQuota_OnlyTheDiskLimitsTheDatabase) {
   SimCluster cluster({.members = 1, .seed = 21});
   ASSERT_TRUE(cluster.WaitForLeader());

@@ -152,7 +152,7 @@ TEST(RaftDriverTest, CommitIndex_IsPublishedBeforeItIsSent) {
   EXPECT_EQ(members[0]->states().back().role, raft::Role::kLeader);
   EXPECT_EQ(members[1]->states().back().leader, 1u);
   for (int i = 0; i < 20; ++i) {
-    members[0]->driver().Propose(0, base::SharedBytes(std::string("entry")));
+    members[0]->driver().Propose({.data = base::SharedBytes(std::string("entry"))});
     scheduler.RunFor(std::chrono::milliseconds(100));
   }
   EXPECT_GT(members[0]->told(), 20u);
@@ -170,7 +170,7 @@ TEST(RaftDriverTest, CommitIndex_IsSentToFollowersAtOnce) {
   scheduler.RunFor(std::chrono::seconds(1));
   ASSERT_TRUE(members[0]->driver().is_leader());
   for (int i = 0; i < 20; ++i) {
-    members[0]->driver().Propose(0, base::SharedBytes(std::string("entry")));
+    members[0]->driver().Propose({.data = base::SharedBytes(std::string("entry"))});
     scheduler.RunFor(std::chrono::milliseconds(1));
     for (const auto& member : members) {
       EXPECT_EQ(member->driver().commit(), members[0]->driver().state().last_index);
@@ -197,7 +197,7 @@ class DistantMembers {
     int served = 0;
     RaftDriver& driver = members_[at]->driver();
     for (int i = 0; i < reads; ++i) {
-      members_[0]->driver().Propose(0, base::SharedBytes(std::string("entry")));
+      members_[0]->driver().Propose({.data = base::SharedBytes(std::string("entry"))});
       driver.ReadIndex([&, start = scheduler_.clock().Monotonic(), known = members_[0]->driver().commit()](
                            Error error, raft::Index index) {
         EXPECT_EQ(error, Error::kOk);
@@ -252,7 +252,7 @@ TEST(RaftDriverTest, EntriesForCatchingUp_AreKeptOnlyIfThereAreOtherMembers) {
     members[0]->driver().Campaign();
     scheduler.RunFor(std::chrono::seconds(1));
     for (int i = 0; i < 80; ++i) {
-      members[0]->driver().Propose(0, base::SharedBytes(std::string(10'000, 'x')));
+      members[0]->driver().Propose({.data = base::SharedBytes(std::string(10'000, 'x'))});
       scheduler.RunFor(std::chrono::milliseconds(1));
     }
     ASSERT_GT(members[0]->driver().commit(), 80u);
@@ -279,7 +279,7 @@ class SnapshotUnderLoad : public ::testing::Test {
   // 1,000 entries a second.
   void Write(int entries) {
     for (int i = 0; i < entries; ++i) {
-      leader().driver().Propose(0, base::SharedBytes(std::string(100, 'x')));
+      leader().driver().Propose({.data = base::SharedBytes(std::string(100, 'x'))});
       scheduler_.RunFor(std::chrono::milliseconds(1));
     }
   }
@@ -385,7 +385,7 @@ TEST_F(SnapshotUnderLoad, FollowerThatCatchesUp_WaitsForASlowApplierButNotForASt
   Start({.catch_up_entries = 50, .max_log_bytes = 100'000, .trim_every = 10});
   follower().Isolate(true);
   for (int i = 0; i < 100; ++i) {
-    leader().driver().Propose(0, base::SharedBytes(std::string(100'000, 'x')));
+    leader().driver().Propose({.data = base::SharedBytes(std::string(100'000, 'x'))});
     scheduler_.RunFor(std::chrono::milliseconds(1));
   }
   follower().PauseApply(true);
