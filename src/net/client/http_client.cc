@@ -24,8 +24,8 @@ using boost::system::error_code;
 namespace {
 
 constexpr base::Nanos kPruneEvery = std::chrono::seconds(2);
-// A follower forwards each renewal of a lease in a request. A distant leader has many of them in flight, and a new
-// connection costs further round trips.
+// A follower has up to so many requests about leases under way to its leader, and a new connection costs further round
+// trips.
 constexpr size_t kIdlePerHost = 32;
 // The timeout restarts after this many bytes of a request or a response. A trickle does not keep a call alive.
 constexpr size_t kProgressBytes = size_t{256} << 10;

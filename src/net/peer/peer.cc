@@ -365,8 +365,11 @@ void Peer::OnProbed(base::Nanos started, const absl::StatusOr<PeerResponse>& res
 
 void Peer::UpdateUrls(std::vector<std::string> urls) {
   base::MutexLock lock(mutex_);
+  // Open streams stay at the URL in use, so they would not notice that a new first one is dead.
+  const auto kept =
+      urls_.empty() ? urls.end() : std::find(urls.begin(), urls.end(), urls_[url_ % urls_.size()]);
+  url_ = kept == urls.end() ? 0 : static_cast<size_t>(kept - urls.begin());
   urls_ = std::move(urls);
-  url_ = 0;
 }
 
 std::string Peer::Url() const {

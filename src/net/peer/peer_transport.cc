@@ -282,6 +282,16 @@ std::optional<PeerCounters> PeerTransport::Counters(uint64_t id) const {
   return peer->Counters();
 }
 
+bool PeerTransport::IsUrlInUse(std::string_view url) const {
+  std::vector<std::shared_ptr<Peer>> peers;
+  {
+    PeerCore& core = *impl_->core;
+    base::MutexLock lock(core.mutex);
+    for (const auto& [id, peer] : core.peers) peers.push_back(peer);
+  }
+  return std::any_of(peers.begin(), peers.end(), [url](const auto& peer) { return peer->Url() == url; });
+}
+
 HttpClient& PeerTransport::http_client() {
   return impl_->core->client;
 }

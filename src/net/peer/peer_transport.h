@@ -238,6 +238,8 @@ class PeerTransport {
   // The monotonic time at which the peer became reachable, or nullopt if it is unreachable.
   std::optional<base::Nanos> ActiveSince(uint64_t id) const;
   std::optional<PeerCounters> Counters(uint64_t id) const;
+  // Whether this is the one of its URLs at which a peer is reached now.
+  bool IsUrlInUse(std::string_view url) const;
 
   // A client on the same I/O thread, for other requests to members (/members, /leases, ...).
   HttpClient& http_client();

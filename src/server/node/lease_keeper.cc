@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <limits>
 #include <memory>
 #include <utility>
 
@@ -31,6 +32,11 @@ constexpr uint32_t kRenewalTtl = 3;
 constexpr uint32_t kFurtherRenewals = 1000;
 // Of one request from another member, since they are renewed under a lock.
 constexpr size_t kMostRenewals = 1024;
+// Requests that a follower has under way at a time. A leader of etcd renews one lease in each, so a few would not do.
+constexpr size_t kRenewalRequests = 24;
+constexpr size_t kQuestionRequests = 8;
+// That of any response to a client.
+constexpr size_t kMostListBytes = std::numeric_limits<int32_t>::max();
 
 // REQUIRES: there is a number.
 void AppendRenewals(std::string& out, uint32_t first_field, const std::vector<int64_t>& numbers) {
@@ -112,6 +118,9 @@ LeaseKeeper::LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& 
       apply_(apply),
       background_(background),
       lists_(lists),
+      renewals_(kRenewalRequests, kMostRenewals, std::bind_front(&LeaseKeeper::ForwardRenewals, this)),
+      questions_(kQuestionRequests, /*room=*/1,
+                 [this](std::vector<Question> one) { ForwardQuestion(std::move(one.front())); }),
       consensus_role_(consensus),
       apply_role_(apply),
       applied_term_(options.applied_term) {}
@@ -177,13 +186,54 @@ void LeaseKeeper::RenewAsLeader(const std::vector<int64_t>& ids, Renewed done) {
 
 void LeaseKeeper::Renew(std::vector<int64_t> ids, Renewed done) {
   if (cluster_.is_leader()) return RenewHere(std::move(ids), std::move(done));
+  renewals_.Add({std::move(ids), Now() + options_.request_timeout, std::move(done)});
+}
+
+void LeaseKeeper::ForwardRenewals(std::vector<Renewal> renewals) {
+  std::vector<int64_t> ids;
+  base::Nanos deadline = base::Nanos::max();
+  for (const Renewal& renewal : renewals) {
+    ids.insert(ids.end(), renewal.ids.begin(), renewal.ids.end());
+    deadline = std::min(deadline, renewal.deadline);
+  }
   PeerRequest request{"POST", std::string(peer_path::kLeases), {}, options_.request_timeout};
   AppendRenewals(request.body, kRenewalId, ids);
-  AskLeader(std::move(request), Now() + options_.request_timeout,
-            [asked = ids.size(), done = std::move(done)](const absl::StatusOr<PeerAnswer>& answer) mutable {
-              if (!answer.ok()) return done(AnswerError(answer), {});
-              if (answer->status == kHttpNotFound) return done(Error::kOk, {0});
-              done(Error::kOk, ReadRenewals(answer->body, kRenewalTtl, asked));
+  AskLeader(std::move(request), deadline,
+            [this, renewals = std::move(renewals)](const absl::StatusOr<PeerAnswer>& answer) mutable {
+              OnRenewalsAnswered(std::move(renewals), answer);
+            });
+}
+
+// The response covers the first IDs of the request. A call of which it covers none is sent again.
+void LeaseKeeper::OnRenewalsAnswered(std::vector<Renewal> renewals,
+                                     const absl::StatusOr<PeerAnswer>& answer) {
+  std::vector<int64_t> ttls;
+  if (answer.ok()) {
+    ttls = answer->status == kHttpNotFound ? std::vector<int64_t>{0}
+                                           : ReadRenewals(answer->body, kRenewalTtl, kMostRenewals);
+  }
+  std::vector<Renewal> again;
+  auto next = ttls.begin();
+  for (Renewal& renewal : renewals) {
+    if (next != ttls.end()) {
+      const auto first = std::exchange(next, next + std::min(std::ssize(renewal.ids), ttls.end() - next));
+      renewal.done(Error::kOk, std::vector<int64_t>(first, next));
+    } else if (cluster_.stopped()) {
+      renewal.done(Error::kStopped, {});
+    } else if (Now() >= renewal.deadline) {
+      renewal.done(Error::kTimeout, {});
+    } else {
+      again.push_back(std::move(renewal));
+    }
+  }
+  renewals_.Finish(std::move(again));
+}
+
+void LeaseKeeper::ForwardQuestion(Question question) {
+  AskLeader(std::move(question.request), question.deadline,
+            [this, done = std::move(question.done)](absl::StatusOr<PeerAnswer> answer) mutable {
+              done(std::move(answer));
+              questions_.Finish({});
             });
 }
 
@@ -240,16 +290,16 @@ void LeaseKeeper::TimeToLive(int64_t id, bool keys, absl::AnyInvocable<void(Erro
   AppendBoolField(query, 2, keys);
   PeerRequest request{"POST", std::string(peer_path::kLeasesInternal), {}, options_.request_timeout};
   AppendBytesField(request.body, 1, query);
-  AskLeader(std::move(request), Now() + options_.request_timeout,
-            [this, done = std::move(done),
-             may_list = std::move(may_list)](absl::StatusOr<PeerAnswer> answer) mutable {
-              if (!answer.ok() || answer->status != kOk) return done(AnswerError(answer), {});
-              const size_t size = answer->body.size();
-              MakeList(size, std::move(may_list),
-                       [done = std::move(done), body = std::move(answer->body)]() mutable {
-                         done(Error::kOk, DecodeTimeToLive(body));
-                       });
-            });
+  if (keys) request.max_response_bytes = kMostListBytes;
+  auto decode = [this, done = std::move(done),
+                 may_list = std::move(may_list)](absl::StatusOr<PeerAnswer> answer) mutable {
+    if (!answer.ok() || answer->status != kOk) return done(AnswerError(answer), {});
+    const size_t size = answer->body.size();
+    MakeList(size, std::move(may_list), [done = std::move(done), body = std::move(answer->body)]() mutable {
+      done(Error::kOk, DecodeTimeToLive(body));
+    });
+  };
+  questions_.Add({std::move(request), Now() + options_.request_timeout, std::move(decode)});
 }
 
 // Asks the leader again and again until it answers, or until the deadline.

@@ -1,6 +1,6 @@
 // The leader's duties for leases. Only the leader knows when a lease expires, so it renews leases, tells
 // their remaining time and revokes expired ones. Other members pass these requests on to its peer port, as
-// etcd's members do (ETCD: server/lease/leasehttp).
+// etcd's members do (ETCD: server/lease/leasehttp), over a few connections (peers/call_queue.h).
 //
 // Thread-safety: every method may be called from any thread unless it says otherwise. Ownership: borrows the
 // lessor, the cluster access and the executors, which must have stopped before it is destroyed.
@@ -21,6 +21,7 @@
 #include "base/thread_role.h"
 #include "server/errors/error.h"
 #include "server/lease/lessor.h"
+#include "server/node/peers/call_queue.h"
 #include "server/node/peers/cluster_access.h"
 #include "server/node/peers/peer_network.h"
 
@@ -71,6 +72,23 @@ class LeaseKeeper {
   uint64_t expired() const { return expired_.value(); }
 
  private:
+  // The calls that a follower forwards. Deadlines are monotonic.
+  struct Renewal {
+    std::vector<int64_t> ids;
+    base::Nanos deadline{0};
+    Renewed done;
+    size_t size() const { return ids.size(); }
+  };
+  struct Question {
+    PeerRequest request;
+    base::Nanos deadline{0};
+    PeerNetwork::Done done;
+    static size_t size() { return 1; }
+  };
+
+  void ForwardRenewals(std::vector<Renewal> renewals);
+  void OnRenewalsAnswered(std::vector<Renewal> renewals, const absl::StatusOr<PeerAnswer>& answer);
+  void ForwardQuestion(Question question);
   void RenewHere(std::vector<int64_t> ids, Renewed done);
   void RenewAsLeader(const std::vector<int64_t>& ids, Renewed done);
   void ResumeExpiry(base::Nanos paused_at);
@@ -88,6 +106,8 @@ class LeaseKeeper {
   base::Executor& apply_;
   base::Executor& background_;
   base::Executor& lists_;
+  CallQueue<Renewal> renewals_;
+  CallQueue<Question> questions_;  // for the time to live; a long list must not hold up renewals
 
   base::ThreadRole consensus_role_;
   // The term in which this member leads; 0: it does not.

@@ -96,6 +96,7 @@ void AskInTurn(net::HttpClient& client, std::vector<std::string> urls, PeerReque
   if (!request.token.empty()) call.headers.Add("Authorization", request.token);
   net::HttpCallOptions options;
   options.timeout = request.timeout;
+  options.max_body_bytes = request.max_response_bytes;
   const std::string url = urls.front();
   urls.erase(urls.begin());
   client.Call(url, call, options,
@@ -163,6 +164,11 @@ class PeerLink::Impl final : public net::PeerHandler {
   }
 
   void Ask(std::vector<std::string> urls, PeerRequest request, Done done) {
+    if (urls.size() > 1) {
+      // A URL on a dead network would cost each request the time limit for a connection.
+      std::stable_partition(urls.begin(), urls.end(),
+                            [this](const std::string& url) { return transport_.IsUrlInUse(url); });
+    }
     AskInTurn(transport_.http_client(), std::move(urls), std::move(request), std::move(done));
   }
 

@@ -2,6 +2,7 @@
 // simulation has a network of its own.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -23,6 +24,7 @@ struct PeerRequest {
   std::string body;
   base::Nanos timeout = std::chrono::seconds(5);
   std::string token = {};  // of the client that the request is made for; a leader of etcd checks it
+  size_t max_response_bytes = size_t{4} << 20;
 };
 struct PeerAnswer {
   int status = 200;  // of HTTP
@@ -37,7 +39,7 @@ class PeerNetwork : public RaftTransport {
   virtual void AddPeer(uint64_t id, std::vector<std::string> urls) = 0;
   virtual void UpdatePeer(uint64_t id, std::vector<std::string> urls) = 0;
   virtual void RemovePeer(uint64_t id) = 0;
-  // Tries the URLs of one member in turn. `done` runs on a thread of the network.
+  // Tries the URLs of one member in turn, first the one that is known to work. `done` runs on a thread of the network.
   virtual void Ask(std::vector<std::string> urls, PeerRequest request, Done done) = 0;
 };
 

@@ -34,6 +34,7 @@ class FakeClusterAccess final : public ClusterAccess {
   }
   void AskLeader(PeerRequest request, PeerNetwork::Done done) override {
     questions.push_back(std::move(request));
+    if (holds_answers) return unanswered.push_back(std::move(done));
     done(answer);
   }
 
@@ -43,6 +44,8 @@ class FakeClusterAccess final : public ClusterAccess {
   absl::StatusOr<PeerAnswer> answer = absl::NotFoundError("no leader");
   std::vector<Proposal> proposals;
   std::vector<PeerRequest> questions;
+  bool holds_answers = false;
+  std::vector<PeerNetwork::Done> unanswered;  // while holds_answers
 };
 
 }  // namespace kvd::server

@@ -207,6 +207,71 @@ TEST_F(LeaseKeeperTest, ManyRenewalsOfAFollower_AreOneRequest_OfWhichAnOlderLead
   EXPECT_EQ(Renew({404, kLease}), (Numbers{0, 10})) << "more TTLs than IDs";
 }
 
+// Lease N has the TTL 100 + N. Each of 300 streams at a follower renews two of them, and asks until it has both.
+class ManyStreams : public LeaseKeeperTest {
+ protected:
+  static constexpr int64_t kStreams = 300;
+
+  ManyStreams() {
+    cluster_.holds_answers = true;
+    for (int64_t stream = 0; stream < kStreams; ++stream) RenewAll({2 * stream + 1, 2 * stream + 2});
+  }
+  void RenewAll(Numbers ids) {
+    keeper_.Renew(ids, [this, ids](Error error, const Numbers& ttls) mutable {
+      if (error != Error::kOk) return errors_.push_back(error);
+      ASSERT_LE(ttls.size(), ids.size());
+      for (size_t i = 0; i < ttls.size(); ++i) EXPECT_EQ(ttls[i], 100 + ids[i]);
+      renewed_.insert(renewed_.end(), ttls.begin(), ttls.end());
+      ids.erase(ids.begin(), ids.begin() + std::ssize(ttls));
+      if (!ids.empty()) RenewAll(ids);
+    });
+  }
+  // Returns the number of round trips, if the leader renews `most` leases of each request.
+  int Serve(size_t most) {
+    int round_trips = 0;
+    for (; !cluster_.unanswered.empty() && round_trips < 1000; ++round_trips) {
+      EXPECT_LE(cluster_.unanswered.size(), 24U);
+      const std::vector<PeerRequest> questions = std::exchange(cluster_.questions, {});
+      std::vector<PeerNetwork::Done> waiting = std::exchange(cluster_.unanswered, {});
+      for (size_t i = 0; i < waiting.size(); ++i) {
+        PeerAnswer answer;
+        FieldReader ids(questions[i].body);
+        for (size_t served = 0; served < most && ids.Next(); ++served)
+          AppendInt64Field(answer.body, served == 0 ? 3 : ids.field(),
+                           100 + static_cast<int64_t>(ids.varint()));
+        waiting[i](answer);
+      }
+    }
+    return round_trips;
+  }
+
+  std::vector<Error> errors_;
+};
+
+TEST_F(ManyStreams, WaitingRenewals_ShareARequest) {
+  EXPECT_EQ(Serve(1024), 2);
+  EXPECT_EQ(renewed_.size(), 2 * kStreams);
+}
+
+TEST_F(ManyStreams, OlderLeader_GetsAllRequestsAtOnce) {
+  EXPECT_LE(Serve(1), 2 * (2 * kStreams / 24));
+  EXPECT_EQ(renewed_.size(), 2 * kStreams);
+}
+
+TEST_F(ManyStreams, NoLeader_EachRenewalFailsAtItsOwnTimeout) {
+  cluster_.holds_answers = false;
+  for (PeerNetwork::Done& done : std::exchange(cluster_.unanswered, {})) done(cluster_.answer);
+  world_.RunFor(seconds(3));
+  RenewAll({1});
+  world_.RunFor(std::chrono::milliseconds(4100));
+  EXPECT_EQ(errors_, std::vector<Error>(kStreams, Error::kTimeout));
+  cluster_.questions.clear();
+  cluster_.holds_answers = true;
+  world_.RunFor(seconds(1));
+  Serve(1);
+  EXPECT_EQ(renewed_, Numbers{101});
+}
+
 // It takes long to copy, sort and encode many keys. Client threads and the peer thread have other work.
 TEST_F(LeaseKeeperTest, ManyKeys_AreListedOnTheExecutorForLists) {
   enum class Where { kNotYet, kHere, kOnLists } where = Where::kNotYet;
