@@ -3,8 +3,10 @@ top; support-bundle.
 
 `long` also runs check perf, which takes a minute.
 """
+import contextlib
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -42,7 +44,11 @@ def mirror(kvctl, source):
             wait_until("all keys are copied", lambda: keys(target, "to/") == keys(source, "from/"), 30, 0.2)
             source.etcdctl("put", "from/new", "1")
             source.etcdctl("del", "from/0001")
+            # A kill during a write would leave its outcome unknown, which ends the command.
+            wait_until("the deletion", lambda: "0001" not in keys(target, "to/"), 30, 0.2)
+            time.sleep(1)
             target.members[0].kill()
+            time.sleep(1)
             source.etcdctl("put", "from/while-it-is-down", "2")
             time.sleep(1)
             target.members[0].start()
@@ -56,6 +62,51 @@ def mirror(kvctl, source):
             process.kill()
             process.communicate()
     testing.step("make-mirror copies, follows, and outlives a restart of the destination")
+
+
+@contextlib.contextmanager
+def mirroring(kvctl, source, endpoints, *flags):
+    with subprocess.Popen([kvctl, "--endpoints", source.endpoints, "make-mirror", *flags, endpoints], text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, preexec_fn=die_with_parent,
+                          env=clean_environment()) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def mirror_onto_itself(kvctl, implementation):
+    with Cluster(implementation, size=1) as cluster, Cluster(implementation, size=1) as twin:
+        cluster.etcdctl("put", "a/k", "1")
+        for flags in ([], ["--prefix=a/"], ["--prefix=a/", "--dest-prefix=a/copy/"], ["--dest-prefix=copy/"]):
+            with mirroring(kvctl, cluster, cluster.endpoints, *flags) as process:
+                assert process.wait(30) == 128 and "is the source cluster" in process.stderr.read(), flags
+        assert cluster.members[0].status()["header"]["revision"] == 2
+        assert "found 0 leases" in cluster.etcdctl("lease", "list").stdout
+        with mirroring(kvctl, cluster, cluster.endpoints, "--prefix=a/", "--dest-prefix=b/"):
+            wait_until("a copy beside the range", lambda: keys(cluster, "b/") == {"k": "1"}, 30)
+
+        # The advertised peer URL determines the IDs.
+        (member,), url = twin.members, cluster.members[0].peer_url
+        member.stop()
+        shutil.rmtree(member.data_dir)
+        member.extra_args = [f"--initial-advertise-peer-urls={url}", f"--initial-cluster={member.name}={url}"]
+        member.start()
+        member.wait_healthy()
+        assert member.status()["header"]["cluster_id"] == cluster.members[0].status()["header"]["cluster_id"]
+        with mirroring(kvctl, cluster, twin.endpoints):
+            wait_until("a copy in a cluster with the same ID", lambda: keys(twin, "a/") == {"k": "1"}, 30)
+    testing.step("make-mirror refuses to mirror a range onto itself, and nothing else")
+
+
+def mirror_with_unknown_outcome(kvctl, source):
+    with Cluster(source.implementation, size=2) as target, mirroring(kvctl, source, target.members[0].endpoint, "--prefix=lost/") as process:
+        source.etcdctl("put", "lost/k", "1")
+        wait_until("the copy", lambda: keys(target, "lost/") == {"k": "1"}, 30)
+        target.members[1].kill()
+        source.etcdctl("put", "lost/k", "2")
+        assert process.wait(30) == 1 and "may still apply it" in process.stderr.read()
+    testing.step("make-mirror exits after a write whose outcome is unknown")
 
 
 def old_commands(kvctl, cluster):
@@ -183,6 +234,8 @@ def main():
         with tempfile.TemporaryDirectory() as directory:
             support_bundle(kvctl, cluster, directory)
         mirror(kvctl, cluster)
+        mirror_onto_itself(kvctl, cluster.implementation)
+        mirror_with_unknown_outcome(kvctl, cluster)
         said = run(kvctl, cluster, "check", "datascale", "--auto-compact", "--auto-defrag")
         assert "PASS: Approximate system memory used" in said, said
         assert not keys(cluster, "/etcdctl-check-datascale/")

@@ -23,6 +23,7 @@ using etcdserverpb::WatchResponse;
 constexpr int64_t kPageKeys = 1000;
 constexpr size_t kTxnBytes = size_t{1} << 20;  // members take requests of up to 1.5 MiB by default
 constexpr base::Nanos kReportEvery = std::chrono::seconds(30);
+constexpr int64_t kProbeLeaseSeconds = 60;
 constexpr absl::Duration kRetryEvery = absl::Seconds(1);
 
 // Prints how many keys were written every 30 seconds, as etcdctl does.
@@ -48,12 +49,27 @@ class Reporter {
   std::thread thread_;  // the last member: it uses the others
 };
 
-// Writes to the destination, in transactions. While the destination does not answer, it tries again. To write
-// the same changes twice does no harm, unless the abandoned attempt arrives after later changes.
+// Writes to the destination, in transactions. It waits for a destination that is away. A write that may have reached
+// it is not repeated: the first attempt could take effect after later changes of its keys.
 class Destination {
  public:
   Destination(Client& client, Session& session, Reporter& reporter, size_t max_ops)
       : client_(client), session_(session), reporter_(reporter), max_ops_(max_ops) {}
+
+  // Tries again while the destination does not respond, unless a write may have had an effect.
+  Status Call(const Client::Message& request, Client::Message* response, Retry retry) {
+    for (bool told = false;; told = true) {
+      Status status = client_.LogIn();
+      if (status.ok()) {
+        status = client_.TransferWithoutLimit(request, response, retry);
+        if (status.outcome_unknown()) return status;
+      }
+      if (status.code() != Code::kUnavailable && status.code() != Code::kDeadlineExceeded) return status;
+      if (!told)
+        session_.err() << "the destination does not respond (" << ErrorText(status) << "): trying again\n";
+      absl::SleepFor(kRetryEvery);
+    }
+  }
 
   Status Put(std::string key, const std::string& value) {
     if (Status status = MakeRoom(key.size() + value.size()); !status.ok()) return status;
@@ -69,20 +85,10 @@ class Destination {
   }
   Status Commit() {
     if (txn_.success_size() == 0) return {};
-    Status status;
-    for (bool told = false, warned = false;; told = true) {
-      etcdserverpb::TxnResponse response;
-      status = client_.TransferWithoutLimit(txn_, &response, Retry::kWrite);
-      const Code code = status.code();
-      if (code != Code::kUnavailable && code != Code::kDeadlineExceeded) break;
-      if (!told)
-        session_.err() << "the destination does not respond (" << ErrorText(status) << "): trying again\n";
-      if (status.outcome_unknown() && !std::exchange(warned, true)) {
-        session_.err() << "Warning: the destination may still apply the abandoned write, after later changes "
-                          "of its keys. Compare both clusters before you rely on the copy.\n";
-      }
-      absl::SleepFor(kRetryEvery);
-    }
+    etcdserverpb::TxnResponse response;
+    Status status = Call(txn_, &response, Retry::kWrite);
+    if (status.outcome_unknown())
+      session_.err() << "The destination may have applied the last write, or may still apply it.\n";
     if (status.ok()) reporter_.Add(txn_.success_size());
     txn_.Clear();
     bytes_ = 0;
@@ -106,6 +112,31 @@ class Destination {
   etcdserverpb::TxnRequest txn_;
   size_t bytes_ = 0;
 };
+
+// Cluster IDs alone do not tell: a restored copy has the ID of its original, and equal settings give equal IDs. So
+// the source must also know a lease that the destination has just granted. A call that is refused counts as "no".
+Result<bool> AreOneCluster(LastingCommand& source, Destination& destination) {
+  etcdserverpb::LeaseTimeToLiveRequest question;
+  etcdserverpb::LeaseTimeToLiveResponse of_source;
+  etcdserverpb::LeaseTimeToLiveResponse of_destination;
+  if (Status status = source.Call(question, &of_source); !status.ok())
+    return embed::IsTransient(status) ? Result<bool>(status) : Result<bool>(false);
+  if (!destination.Call(question, &of_destination, Retry::kRead).ok() ||
+      of_source.header().cluster_id() != of_destination.header().cluster_id()) {
+    return false;
+  }
+  etcdserverpb::LeaseGrantRequest grant;
+  grant.set_ttl(kProbeLeaseSeconds);
+  etcdserverpb::LeaseGrantResponse granted;
+  if (!destination.Call(grant, &granted, Retry::kWrite).ok()) return false;
+  question.set_id(granted.id());
+  const bool is_known = source.Call(question, &of_source).ok() && of_source.grantedttl() > 0;
+  etcdserverpb::LeaseRevokeRequest revoke;
+  revoke.set_id(granted.id());
+  etcdserverpb::LeaseRevokeResponse revoked;
+  (void)destination.Call(revoke, &revoked, Retry::kWrite);  // otherwise it expires
+  return is_known;
+}
 
 class MirrorCommand final : public Command {
  public:
@@ -143,6 +174,16 @@ class MirrorCommand final : public Command {
     LastingCommand source(session, *flags_);
     Reporter reporter(session.out());
     Destination destination(**client, session, reporter, max_txn_ops_);
+    if (dest_prefix_.starts_with(prefix_)) {
+      const Result<bool> same = AreOneCluster(source, destination);
+      if (!same.ok()) return FailedCall(same.status());
+      if (*same) {
+        return Fail(
+            kExitBadArgs,
+            "the destination is the source cluster, so each copy would be copied again; set --prefix, and "
+            "a --dest-prefix outside it");
+      }
+    }
     int64_t next = revision_;
     if (next <= 1) {
       if (Status status = CopyAll(source, destination, &next); !status.ok()) {
