@@ -133,7 +133,8 @@ void Problems::OfPeers(const Add& add) const {
   if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
     add("rivalSuccessor",
         base::StrCat("and the member at ", rival,
-                     " have both taken over in a failover or a restore, and take different writes"),
+                     " take different writes: one has been restored or has begun empty, or they have both "
+                     "taken over in a failover"),
         "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members. With a "
         "cluster file, follow \"A disk is lost\" in docs/recovery.md for them instead.");
   }

@@ -65,8 +65,15 @@ bool IsOriginalOf(const kvdpb::Standing& member, const kvdpb::Standing& copy) {
          Intersect(originals, member.succession().superseded());
 }
 
+// The address alone may be a typo in `member add` or `member update`, and belong to an unrelated cluster.
 bool CallsAsVoter(const kvdpb::Standing& member, const kvdpb::Standing& called) {
-  return member.has_leader() && Intersect(member.voter_urls(), called.peer_urls());
+  if (!member.has_leader() || called.name().empty()) return false;
+  for (int i = 0; i < std::min(member.voter_urls_size(), member.voter_names_size()); ++i) {
+    if (member.voter_names(i) == called.name() &&
+        std::ranges::count(called.peer_urls(), member.voter_urls(i)) > 0)
+      return true;
+  }
+  return false;
 }
 
 // Whether `b` gives way if `a` holds. It is never true in both directions.

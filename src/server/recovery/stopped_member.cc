@@ -38,6 +38,12 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
         ". This member lacks the writes of that cluster. To go on without them, "
         "call Member::TakeBack (kvd_take_back in C, kvd.take_back in Python)");
   }
+  // Nothing shows that such a member has all writes of its side.
+  if (failover.takes_back && !HasGivenWay(*record) && !AwaitsFirstService(*record)) {
+    return absl::FailedPreconditionError(
+        "this member has not given way to another side, so there is nothing to take back. Stop the other "
+        "side, and start this member as usual");
+  }
   std::vector<Member> members = facts->members;
   members.emplace_back().peer_urls.assign(record->successor_urls().begin(), record->successor_urls().end());
   absl::Status status = CheckNoQuorum(member, PastOf(member, {.source = {}, .old_data = facts->past}),

@@ -14,7 +14,7 @@
 namespace kvd::server {
 
 struct StoppedFailover {
-  bool takes_back = false;                 // the member may have given way to another side
+  bool takes_back = false;                 // the member has given way to another side
   std::vector<std::string> given_up = {};  // as for CheckNoQuorum
 };
 // Lets the next start of a stopped member take over, as `kvctl failover` does for a running one. Returns the last revision

@@ -167,6 +167,7 @@ def directories(member, ctl, utl, archive):
     assert utl("check", member.data_dir)["intact"] and utl("check", "missing", codes=(1,)) is None
     assert utl("export", member.data_dir, "--to-etcd=exported")["etcdVersion"] == "3.7"
     salvaged = utl("salvage", member.data_dir, "salvaged.db")
+    Path(member.data_dir, "member/failover").write_bytes(b"\x08\x03")  # the state SUPERSEDED
     assert utl("take-back", "--data-dir", member.data_dir)["sourceRevision"] == salvaged["revision"]
     own = ["--name=m0", f"--initial-cluster=m0={member.peer_url}", f"--initial-advertise-peer-urls={member.peer_url}"]
     assert utl("restore", archive, "--data-dir=restored", *own)["restored"]

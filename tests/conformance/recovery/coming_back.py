@@ -146,6 +146,8 @@ def replace(args):
         cluster.kvctl(*command, endpoint=cluster.leader(), timeout=PATIENCE)
         assert f"{new.client_url}, false" in cluster.kvctl("member", "list").stdout
         assert "use `member recover`" in cluster.kvctl(*command, check=False).stderr
+        done = cluster.kvctl("member", "replace", "former", f"--name={new.name}", f"--peer-urls={new.peer_url}", check=False)
+        assert done.returncode == 1 and "there is no member" in done.stderr and done.stdout == "", done
         typo = cluster.kvctl("member", "replace", "typo", f"--peer-urls={dead.peer_url}", check=False)
         assert "there is no member" in typo.stderr
 

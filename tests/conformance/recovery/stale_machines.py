@@ -1,6 +1,7 @@
 """A machine with stale data, or with none, makes no second cluster and stops no healthy one.
 
 master: a founder that lists only itself is called as a voter. founders: their list has a member of another cluster.
+bystander: a cluster calls an unrelated store by mistake.
 copy: a restore of one member stops no original. former: a restore on a former machine, and on an unknown history.
 unknown: a member that gives no state stops a recovery. staging: a restore does not take another cluster's data unasked.
 """
@@ -8,12 +9,15 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, Member, wait_until
 from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, recover, save, start, with_archive
 from pairs.machine import adjacent_ports
+
+MEETING = 4  # seconds; members of two clusters that reach each other have met by then
 
 
 def listing(*listed):
@@ -55,6 +59,34 @@ def master(args):
         cluster.kvctl("put", "unrelated", "x", endpoint=first)
         assert cluster.kvctl("get", "unrelated", endpoint=others[0]).stdout == ""
     testing.step("an unrelated cluster is founded at the address that they have given up")
+
+
+def bystander(args):
+    with Cluster(args.implementation, 3) as cluster, Cluster(args.implementation, 1) as unrelated:
+        store, = unrelated.members
+        wipe(store)
+        store.name = "unrelated"
+        store.extra_args = [listing(store)]
+        start(store)
+        for number in range(5):
+            cluster.kvctl("put", f"object/{number}", "x")
+        members.until_settled(cluster, "member", "add", "typo", f"--peer-urls={store.peer_url}")
+        time.sleep(MEETING)
+        unrelated.kvctl("put", "mine", "x")
+        testing.step("a wrong address in `member add` does not stop the store that has it")
+
+        ids = [line.split(",")[0] for line in cluster.kvctl("member", "list").stdout.splitlines() if store.peer_url in line]
+        members.until_settled(cluster, "member", "remove", *ids)
+        members.until_settled(cluster, "member", "update", cluster.member_ids()[cluster.members[2].name],
+                              f"--peer-urls={store.peer_url}")
+        time.sleep(MEETING)
+        unrelated.kvctl("put", "mine", "y")
+        testing.step("nor does one in `member update`")
+
+        store.kill()
+        refused = kvutl(args, "take-back", f"--data-dir={store.data_dir}")
+        assert refused.returncode != 0 and "has not given way" in refused.stderr, refused
+    testing.step("a member that has not given way takes nothing back")
 
 
 def founders(args):
@@ -204,7 +236,7 @@ def staging(args):
 
 
 def main():
-    scenes = {"master": master, "founders": founders, "copy": copy, "former": former, "unknown": unknown, "staging": staging}
+    scenes = {scene.__name__: scene for scene in (master, bystander, founders, copy, former, unknown, staging)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

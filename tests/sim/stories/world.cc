@@ -221,8 +221,11 @@ kvdpb::Standing World::StandingOf(int machine) const {
   own.set_revision(data.revision);
   own.set_has_served(server::PhaseOf(*data.record) != FailoverPhase::kUnserved);
   for (int other = 0; other < size_; ++other) {
-    if (other != machine && Has(data.voters, other)) own.add_voter_urls(UrlOf(other));
+    if (other == machine || !Has(data.voters, other)) continue;
+    own.add_voter_urls(UrlOf(other));
+    own.add_voter_names(UrlOf(other));
   }
+  own.set_name(UrlOf(machine));
   own.set_is_sole_founder(data.record->is_sole_founder() && own.voter_urls().empty());
   return own;
 }

@@ -225,14 +225,14 @@ class ReplaceCommand final : public Command {
     const Member* const added = MemberChanges::FindByUrls(list, urls);
     const std::string name = name_.empty() ? which : name_;
     const bool is_new = added != nullptr && which != Hex(added->id()) &&
-                        (added->name().empty() ||
-                         ((added->islearner() || added->name() == name_) && RespondingUrl(session, *added)));
+                        (added->name().empty() || (added->islearner() && RespondingUrl(session, *added)));
     if (is_new) {
       walk.SetReadReplica(IsReadReplica(*added));
       return AwaitNew(walk, list, added->id(), added->name().empty() ? name : added->name(), urls);
     }
     if (added != nullptr && (which == added->name() || which == Hex(added->id())))
       return Fail(kExitBadArgs, "the old member has these peer URLs; use `member recover`");
+    if (added != nullptr) return Fail(kExitError, NoSuchMemberText(list, which));
     return Fail(kExitError, base::StrCat(NoSuchMemberText(list, which),
                                          ". If an interrupted run has removed it, go on with ",
                                          walk.CommandToGoOn(name, urls)));

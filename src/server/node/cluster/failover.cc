@@ -160,9 +160,15 @@ kvdpb::Standing Failover::OwnStanding() const {
   kvdpb::Standing own;
   const std::shared_ptr<const ClusterView> view = node_.cluster().View();
   for (const auto& [id, member] : view->members) {
-    if (id != view->local_id && member.is_learner) continue;
-    for (const std::string& url : member.peer_urls)
-      id == view->local_id ? own.add_peer_urls(url) : own.add_voter_urls(url);
+    if (id == view->local_id) {
+      own.set_name(member.name);
+      own.mutable_peer_urls()->Assign(member.peer_urls.begin(), member.peer_urls.end());
+    } else if (!member.is_learner) {
+      for (const std::string& url : member.peer_urls) {
+        own.add_voter_urls(url);
+        own.add_voter_names(member.name);
+      }
+    }
   }
   own.mutable_client_urls()->Assign(node_.options().client_urls.begin(), node_.options().client_urls.end());
   own.set_cluster_id(node_.cluster_id());
