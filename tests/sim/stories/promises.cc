@@ -112,7 +112,9 @@ std::string_view Check(const World& before, World& world) {
   if (!Settle(world, defeats)) return "B: the meetings do not end";
   for (const Defeat defeat : defeats) {
     if (const std::string_view broken = CheckDefeat(before, world, defeat); !broken.empty()) return broken;
-    if (HasStoppedAllWrites(met, world, defeat)) return "B: no side takes writes";
+    // A winner that has given way in turn has its own defeat to explain the outage.
+    if (world[defeat.winner].runs && HasStoppedAllWrites(met, world, defeat))
+      return "B: no side takes writes";
   }
   for (int caller = 0; caller < world.size(); ++caller) {
     for (int called = 0; called < world.size(); ++called) {
