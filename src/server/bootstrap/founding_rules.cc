@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,14 @@ absl::Status RefusedUnlessSkipped(const Config& config, const std::string& messa
   return UnlessSkipped(config, StartCheck::kBootstrapped, absl::FailedPreconditionError(message));
 }
 
+std::set<std::set<std::string>> AddressesOfVoters(const std::vector<Member>& members) {
+  std::set<std::set<std::string>> addresses;
+  for (const Member& member : members) {
+    if (!member.is_learner) addresses.emplace(member.peer_urls.begin(), member.peer_urls.end());
+  }
+  return addresses;
+}
+
 }  // namespace
 
 absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding, const RemoteCluster& remote,
@@ -37,6 +46,10 @@ absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding
   }
   const bool is_known = known != remote.members.end();
   if (is_known && !known->client_urls.empty()) {
+    // A new token replaces a cluster member by member, as in etcd. On the same addresses, only one can have a quorum.
+    if (!is_same_cluster && known->id != own.id &&
+        AddressesOfVoters(remote.members) == AddressesOfVoters(founding.members))
+      return absl::OkStatus();
     const std::string message = base::StrCat(
         "member ", base::HexId(known->id),
         " has already been bootstrapped, and its data directory is empty. Check --data-dir, and that its "

@@ -207,14 +207,12 @@ TEST_F(BootstrapTest, MemberThatRunsElsewhere_IsRefused) {
     if (member.id == first->local_id) member.id = 4711;
   }
   EXPECT_THAT(Failure(First()), StartsWith("member 1267 has already been bootstrapped"));
-  // A cluster with another ID on these addresses may be the real one, or an old one with another token.
+  // The members of another cluster on these addresses are others, for instance of one with another token.
   remote_->cluster_id += 1;
-  EXPECT_THAT(Failure(First()), HasSubstr("--skip-start-checks=bootstrapped"));
-  Config anew = First();
-  anew.skip_start_checks = {"bootstrapped"};
-  EXPECT_TRUE(Bootstrap(anew, false, environment_).ok());
-  for (Member& member : remote_->members) member.client_urls.clear();
   EXPECT_TRUE(Bootstrap(First(), false, environment_).ok());
+  // With a further voter, that cluster could keep a quorum beside the new one.
+  remote_->members.emplace_back().peer_urls = {"http://10.0.0.9:2380"};
+  EXPECT_THAT(Failure(First()), HasSubstr("--skip-start-checks=bootstrapped"));
 }
 
 TEST_F(BootstrapTest, EtcdsDataBesideAnOldMember_AreRefused) {
