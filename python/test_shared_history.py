@@ -1,5 +1,7 @@
 """A shared store keeps the longest history that one of its open processes wants."""
+import contextlib
 import fcntl
+import os
 import pathlib
 import subprocess
 import sys
@@ -100,9 +102,19 @@ class SharedHistoryTest(unittest.TestCase):
             other.kill()
         self.assertFalse(has(serving, fill(serving)))
 
-    def test_a_process_of_kvd_0_6_with_a_history_may_want_any_length(self) -> None:
+    def test_a_process_of_kvd_0_6_stops_no_compaction(self) -> None:
         serving = self.store(history_revisions=2)
         with open(self.data / "shared/tuning") as tuning:
             fcntl.lockf(tuning, fcntl.LOCK_SH, 1, crc32c(b"history (revisions)"))  # all that such a process tells
-            self.assertTrue(has(serving, fill(serving)))
-        self.assertFalse(has(serving, fill(serving)))
+            self.assertFalse(has(serving, fill(serving)))
+
+    def test_a_full_store_is_compacted_once_the_long_history_is_not_wanted(self) -> None:
+        serving = self.store(history_revisions=2)
+        with self.store(), self.assertRaises(kvd.ResourceExhaustedError):
+            first = fill(serving)
+            for _ in range(1000):
+                serving.put("k", os.urandom(100_000))
+                time.sleep(0.01)
+        with contextlib.suppress(kvd.ResourceExhaustedError):
+            serving.put("k", "")
+        self.await_compaction(serving, first)

@@ -5,7 +5,6 @@
 #include <chrono>
 #include <utility>
 
-#include "base/crc32c.h"
 #include "base/log.h"
 #include "embed/byte_locks.h"
 
@@ -37,12 +36,11 @@ int64_t SharedHistory::OldestWanted(const server::PlannedCompaction& plan) {
   // Each process would make this compaction too, whatever its history, unless it has switched that off.
   if (plan.is_for_space) return WouldConflict(file_, F_WRLCK, {kAlsoWithoutSpaceByte}) ? 0 : plan.revision;
   const std::lock_guard lock(mutex_);
-  const int64_t revisions = HasUnknownWish() ? kAllHistory : Longest(kRevisionsArea);
+  const int64_t revisions = Longest(kRevisionsArea);
   if (!std::exchange(keeps_all_, revisions == kAllHistory) && keeps_all_)
-    KVD_LOG(
-        kWarn,
-        "the history is not compacted while a process without the option `history`, or one of kvd 0.6, has "
-        "the shared store open");
+    KVD_LOG(kWarn,
+            "the history is not compacted while a process without the option `history` has the shared store "
+            "open");
   const int64_t oldest = std::min(plan.revision, plan.current_revision - revisions);
   const std::chrono::seconds age(Longest(kSecondsArea));
   return age.count() == 0 ? oldest : std::min(oldest, RevisionBefore(age, plan.current_revision));
@@ -57,13 +55,6 @@ int64_t SharedHistory::Longest(int64_t first) const {
     if (higher->length != 1) return kAllHistory;  // no lock of this class
   }
   return longest;
-}
-
-// A process of kvd 0.6 announces that it has an option for the history, but not its value.
-bool SharedHistory::HasUnknownWish() const {
-  return std::ranges::any_of(kOptions, [this](std::string_view name) {
-    return WouldConflict(file_, F_WRLCK, {base::Crc32c(0, name)});
-  });
 }
 
 int64_t SharedHistory::RevisionBefore(std::chrono::seconds age, int64_t current_revision) {

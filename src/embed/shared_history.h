@@ -3,7 +3,8 @@
 //
 // Each process holds a read lock in shared/tuning, above the checksums of shared_options.h. The position of the lock is
 // its number of revisions or seconds. The serving process looks for the highest ones before each compaction. The
-// positions must stay the same in later releases.
+// positions must stay the same in later releases. A process of kvd 0.6 tells no value, and does not count: to keep
+// everything for it would fill the quota during an upgrade.
 //
 // Thread-safety: thread-safe. Ownership: borrows the file.
 #pragma once
@@ -45,7 +46,6 @@ class SharedHistory {
 
   // The highest number that another process has locked in the area that begins at `first`; 0: none.
   int64_t Longest(int64_t first) const;
-  bool HasUnknownWish() const;
   // A revision that was current at least `age` ago; 0: none is known yet. REQUIRES: mutex_.
   int64_t RevisionBefore(std::chrono::seconds age, int64_t current_revision);
 

@@ -247,7 +247,8 @@ void Gate::CompactIfDue(size_t bytes) {
       LimitCompaction(node_.store().current_revision() - options_.keep_revisions, /*is_for_space=*/false);
   std::string request;
   base::AppendInt64Field(request, 1, revision);
-  if (revision > 0) Propose(OwnIdentity(), RequestField::kCompaction, request, [](ApplyOutcome&&) {});
+  if (revision > 0 && revision > node_.store().compact_revision())
+    Propose(OwnIdentity(), RequestField::kCompaction, request, [](ApplyOutcome&&) {});
 }
 
 void Gate::Propose(const Caller& caller, const RequestView& request, ApplyCallback done,
@@ -285,9 +286,11 @@ void Gate::ConfirmRefusal(const Caller& caller, const RequestView& request, Appl
 
 void Gate::ProposePermitted(const Caller& caller, const RequestView& request, ApplyCallback done,
                             Requester requester) {
+  const bool is_full = !HasRoomFor(request);
+  // A full store gets no further bytes, and its compactions may have been held back until now.
   if (options_.keep_revisions > 0 && request.field() != RequestField::kCompaction)
-    CompactIfDue(request.bytes().size());
-  if (!HasRoomFor(request)) {
+    CompactIfDue(is_full ? options_.compact_after_bytes : request.bytes().size());
+  if (is_full) {
     node_.space().RaiseAlarm();
     return done(RefusedBeforeLog(Error::kNoSpace));
   }
