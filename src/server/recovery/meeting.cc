@@ -4,13 +4,10 @@
 #include <tuple>
 
 #include "base/mutant.h"
+#include "server/recovery/intersect.h"
 
 namespace kvd::server {
 namespace {
-
-bool Intersect(const auto& a, const auto& b) {
-  return std::find_first_of(a.begin(), a.end(), b.begin(), b.end()) != a.end();
-}
 
 // A forced cluster and a restore by etcdutl inherit the record of an earlier history.
 bool BeganAlone(const kvdpb::Standing& member) {

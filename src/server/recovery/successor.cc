@@ -10,6 +10,7 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/membership/founders.h"
 #include "server/membership/history.h"
+#include "server/recovery/intersect.h"
 
 namespace kvd::server {
 namespace {
@@ -29,10 +30,6 @@ uint64_t IdOfFounders(const Config& member, const Past& past, const BackupFacts&
     if (source.member_ids.contains(id)) founders.push_back(id);
   }
   return founders.empty() ? 0 : ClusterIdOf(std::move(founders));
-}
-
-bool Overlap(const auto& a, const auto& b) {
-  return std::ranges::find_first_of(a, b) != a.end();
 }
 
 // As StoreBuilder::RaiseRevision, which raises a store without a write from 0.
@@ -68,9 +65,8 @@ std::set<std::string> UrlsInSettings(const Config& member) {
 }
 
 bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>& urls) {
-  return std::ranges::any_of(members, [&urls](const Member& member) {
-    return std::ranges::find_first_of(member.peer_urls, urls) != member.peer_urls.end();
-  });
+  return std::ranges::any_of(members,
+                             [&urls](const Member& member) { return Intersect(member.peer_urls, urls); });
 }
 
 Past PastOf(const Config& member, const Evidence& evidence) {
@@ -80,8 +76,8 @@ Past PastOf(const Config& member, const Evidence& evidence) {
       Founders{InitialMembers(member).value_or(std::vector<Member>())}.cluster_id();
   // The cluster may have moved to other machines in a recovery.
   const bool has_left_this_machine =
-      Overlap(of_source.superseded, evidence.old_data.histories) ||
-      (of_source.cluster_id == id_in_settings && Overlap(of_source.peer_urls, known));
+      Intersect(of_source.superseded, evidence.old_data.histories) ||
+      (of_source.cluster_id == id_in_settings && Intersect(of_source.peer_urls, known));
   const bool is_own =
       evidence.is_own_archive || HasMemberAt(evidence.source.members, known) || has_left_this_machine;
 
@@ -116,7 +112,7 @@ Past PastOfCopy(const Config& member, const Evidence& evidence) {
   Past past = PastOf(member, evidence);
   const std::vector<std::string> own = ToStrings(member.advertise_peer_urls);
   if (!member.library.join.empty() || !evidence.old_data.peer_urls.empty() ||
-      Overlap(own, evidence.source.past.peer_urls))
+      Intersect(own, evidence.source.past.peer_urls))
     return past;
   past.histories.clear();
   past.superseded.clear();
@@ -128,7 +124,7 @@ bool IsLeftBehind(const Config& member, const Evidence& evidence) {
   const std::set<std::string> known = UrlsInSettings(member);
   return !HasMemberAt(evidence.source.members, known) &&
          !evidence.old_data.histories.contains(evidence.source.history) &&
-         (evidence.is_own_archive || Overlap(known, evidence.source.past.peer_urls));
+         (evidence.is_own_archive || Intersect(known, evidence.source.past.peer_urls));
 }
 
 Succession InheritedSuccession(const Past& past) {

@@ -11,6 +11,7 @@
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
+#include "server/recovery/intersect.h"
 #include "server/recovery/meeting.h"
 #include "server/requests/log_entry.h"
 
@@ -28,10 +29,6 @@ constexpr base::Nanos kReplayLimit = std::chrono::seconds(30);
 constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
 // An ordinary election is over before so many election timeouts.
 constexpr int kTimeoutsBeforeProbation = 3;
-
-bool HaveCommonUrl(const auto& a, const auto& b) {
-  return std::find_first_of(a.begin(), a.end(), b.begin(), b.end()) != a.end();
-}
 
 // The notice of kvd 0.4 and 0.5 names one history, and says nothing of its sender.
 bool IsOldNotice(const FailoverRecord& message) {
@@ -74,7 +71,7 @@ void AddOldNotice(const std::string& url, uint64_t round, FailoverRecord& messag
   const uint64_t turn = round % 2 == 0 ? 0 : round / 2 % static_cast<uint64_t>(succession.superseded_size());
   const uint64_t history = succession.superseded(static_cast<int>(turn));
   const bool survives =
-      history == succession.survivors_history() && HaveCommonUrl(succession.survivor_urls(), std::set{url});
+      history == succession.survivors_history() && Intersect(succession.survivor_urls(), std::set{url});
   message.set_state(survives ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
   message.add_former()->set_history(history);
 }
@@ -291,7 +288,7 @@ std::string Failover::Rival() const {
 
 bool Failover::Awaits(const std::vector<std::string>& peer_urls) const {
   const base::MutexLock lock(mutex_);
-  return HaveCommonUrl(succession_.survivor_urls(), peer_urls);
+  return Intersect(succession_.survivor_urls(), peer_urls);
 }
 
 std::set<std::string> Failover::UrlsToTell() const {
