@@ -130,8 +130,8 @@ class KVD_API Member {
   static Future<Result<std::unique_ptr<Member>>> StartAsync(Options options);
   // Makes `options.data_dir` from a backup, as `kvutl snapshot restore` does; Start(options) then runs it.
   // The directory must be empty or missing. With `cluster`, each member is restored from the same file. Otherwise one
-  // member is restored, and others can join it. It is a copy, which ends if it meets the original cluster. Returns the
-  // revision of the new store. Errors: kDataLoss if the file is damaged. A failure leaves no data behind.
+  // member is restored, and others can join it. It is a copy: at a member's address, it ends beside the original. Returns
+  // the revision of the new store. Errors: kDataLoss if the file is damaged. A failure leaves no data behind.
   static Result<int64_t> Restore(const std::string& snapshot, const Options& options,
                                  const RestoreOptions& restore = {});
   // These three make a stopped member the only voter of its cluster; Start(options) then runs it. Call one of them for one
@@ -141,7 +141,8 @@ class KVD_API Member {
   //
   // After the loss of a majority: the member keeps its own data.
   static Result<int64_t> FailOver(const Options& options);
-  // The same for a member that has given way to another side, which must be stopped.
+  // The same for a member that has given way to another side, which must be stopped. Errors: also
+  // kFailedPrecondition if the member has not given way.
   static Result<int64_t> TakeBack(const Options& options);
   // `source` is a backup file, or the URL of an archive as in "--backup-to". The old data move to
   // `data_dir`/before-restore-N. Errors: also kFailedPrecondition if they are newer than the archive, and `recover`

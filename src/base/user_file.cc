@@ -41,7 +41,7 @@ class PipeContents {
   std::map<Key, std::string> contents_ ABSL_GUARDED_BY(mutex_);
 };
 
-// `awaits_writer`: whether to wait for a named pipe that nobody has opened.
+// `awaits_writer`: whether to block until a named pipe has a writer.
 absl::StatusOr<std::string> ReadToTheEnd(const std::string& path, size_t max_bytes, bool awaits_writer) {
   const int flags = O_RDONLY | O_CLOEXEC | O_NOCTTY | (awaits_writer ? 0 : O_NONBLOCK);
   const auto fd = static_cast<int>(TEMP_FAILURE_RETRY(open(path.c_str(), flags)));

@@ -12,7 +12,7 @@ thread_local constinit int scopes_without_callbacks = 0;
 constinit std::mutex handlers_mask_mutex;
 constinit sigset_t handlers_mask = {};
 
-// Programs do not use SIGPWR. So a thread that blocks it blocks all signals, as those of the library do.
+// The library's threads block SIGPWR. A thread of the program blocks it only if it blocks all signals.
 bool IsMaskOfLibrary(const sigset_t& mask) {
   return sigismember(&mask, SIGPWR) == 1;
 }

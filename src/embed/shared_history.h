@@ -33,7 +33,7 @@ class SharedHistory {
 
   explicit SharedHistory(const Descriptor& tuning_file) : file_(tuning_file) {}
 
-  // Tells the other processes what this one wants, until the file is closed. Errors: those of the file system.
+  // Publishes the history option of this process until the file is closed. Errors: the lock cannot be set.
   absl::Status Announce(const server::Config& config) const;
   // As server::CompactionLimit, for the wishes of the other processes.
   int64_t OldestWanted(const server::PlannedCompaction& plan);

@@ -140,7 +140,7 @@ bool Gate::IsJudgedAlone(const net::CallContext& call) const {
 bool Gate::Permits(const LocalToken& token, const net::CallContext& call) const {
   const base::Nanos age = node_.background().clock().Monotonic() - token.given_at;
   if (token.for_recovery) return IsAboutMember(call) && time_without_leader() > age;
-  // Each use prolongs a simple token, but not the JSON Web Token that this one stands for.
+  // Each use prolongs a simple token. A local token that replaces a JSON Web Token must expire as that would.
   return options_.jwt == nullptr || age < options_.jwt->time_to_live();
 }
 

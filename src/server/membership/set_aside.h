@@ -31,7 +31,7 @@ enum class AsideReason { kBroken, kRemoved, kRestore, kSalvage };
 // Of a name in a data directory; nothing if it is no name of data that are set aside.
 std::optional<AsideReason> ReasonOfName(std::string_view name);
 
-// The paths, except those of a restore. Their numbers do not tell which log belongs to which member.
+// The paths of all data that are set aside, except for kRestore. A log and its member may have different numbers.
 std::vector<std::string> MembersAside(base::FileSystem& fs, const std::string& data_dir);
 std::vector<std::string> LogsAside(base::FileSystem& fs, const std::string& wal_dir);
 

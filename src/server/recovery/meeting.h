@@ -24,8 +24,8 @@ struct Judgement {
   Kind kind = Kind::kUndecided;
   const kvdpb::Standing* to = nullptr;  // with kGivesWay: one of `met`
 };
-// `met`: what other members have last said, also those of the own history. `is_complete`: each address that the member
-// knows was asked, and others have had time to call. Two sides never give way to each other.
+// `met`: the latest standing of each other member, of any history. `is_complete`: the member has asked each address
+// that it knows, and others have had time to call. Two sides never give way to each other.
 Judgement Judge(const kvdpb::Standing& own, std::span<const kvdpb::Standing> met, bool is_complete);
 
 // Whether both take writes for one cluster, and neither will give way.

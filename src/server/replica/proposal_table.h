@@ -1,5 +1,5 @@
 // The requests that this member has proposed and not answered yet, by ID. It measures how long they take. It also
-// keeps the entries of clients, to repeat those that are lost with a leader
+// keeps the entries of clients, so that an entry that is lost with a leader can be repeated
 // (docs/decisions/0055-a-proposal-is-good-for-one-term.md).
 //
 // Thread-safety: thread-safe. Callbacks run on the thread that completes or expires them, outside the lock.
@@ -105,7 +105,7 @@ class ProposalTable {
     std::vector<Proposal> to_repeat;  // in their order; they wait for a leader again
     size_t failed = 0;
   };
-  // Ends the wait of the requests that are bound to a term before `term`. Those that are not repeated get `error`.
+  // Ends the wait of the requests that are bound to a term before `term`. A request without a kept entry gets `error`.
   // REQUIRES: an entry of `term` is applied, and the requests in the entries before it are answered or SetApplied.
   Lost TakeLost(base::Term term, Error error) {
     Lost lost;

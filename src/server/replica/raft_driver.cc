@@ -435,8 +435,8 @@ void RaftDriver::ProposePending() {
   pending_have_waited_ = !pending_.empty();
 }
 
-// The number of proposals at the front of pending_ that may go to the core. Those of clients must not overtake one of
-// an earlier term that may be repeated. The member's own may be what its applier waits for.
+// The number of proposals at the front of pending_ that may go to the core. A client's proposal must not overtake
+// one of an earlier term that may be repeated. The member's own proposals pass, because its applier may wait for them.
 size_t RaftDriver::CountProposable() {
   if (proposed_in_ == core_->term() || !proposals_.KeepsAny()) {
     proposed_in_ = core_->term();
