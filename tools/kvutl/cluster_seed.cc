@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/membership/set_aside.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/restore/staged_directory.h"
 
 namespace kvd::utl {

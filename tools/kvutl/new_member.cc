@@ -16,9 +16,27 @@
 #include "local_member.h"
 #include "server/config/own_place.h"
 #include "server/disk/data_version.h"
+#include "server/membership/aside/old_data.h"
 #include "server/membership/peers_file.h"
 
 namespace kvd::utl {
+namespace {
+
+// An earlier recovery, which may have been killed, has set the data aside. Its own data name no member before their start.
+std::optional<server::Member> OwnerOfOldData(const std::string& data_dir) {
+  base::FileSystem& fs = base::PosixFileSystem();
+  for (const server::OldData::Place& place :
+       server::OldData(data_dir, "", /*is_separate=*/false, fs).Places()) {
+    const std::string member = server::MemberPath(place.data_dir);
+    const std::optional<server::DataVersion> old = server::ReadDataVersion(fs, member).value_or(std::nullopt);
+    const std::vector<server::Member> members = server::ReadPeers(fs, member);
+    const auto own = std::ranges::find(members, old ? old->member_id : 0, &server::Member::id);
+    if (own != members.end()) return *own;
+  }
+  return std::nullopt;
+}
+
+}  // namespace
 
 void NewMemberFlags::Define(FlagSet& flags, bool recovers) {
   flags_ = &flags;
@@ -79,12 +97,7 @@ void NewMemberFlags::DefineForEachMachine(FlagSet& flags) {
 
 // The defaults of etcdutl would give the successor an address at which nobody finds it.
 Exit NewMemberFlags::TakeDefaultsOfOldData() {
-  base::FileSystem& fs = base::PosixFileSystem();
-  const std::string member = server::MemberPath(data_dir_);
-  const std::optional<server::DataVersion> old = server::ReadDataVersion(fs, member).value_or(std::nullopt);
-  const std::vector<server::Member> members = server::ReadPeers(fs, member);
-  const auto own = std::ranges::find(members, old ? old->member_id : 0, &server::Member::id);
-  if (own != members.end()) {
+  if (const std::optional<server::Member> own = OwnerOfOldData(data_dir_)) {
     if (!flags_->Changed("name")) name_ = own->name;
     if (!flags_->Changed("initial-advertise-peer-urls")) peer_urls_ = absl::StrJoin(own->peer_urls, ",");
   } else if (!flags_->Changed("name") || !flags_->Changed("initial-advertise-peer-urls")) {

@@ -9,6 +9,7 @@
 #include "command.h"
 #include "new_member.h"
 #include "progress.h"
+#include "server/config/kubeadm.h"
 #include "server/recovery/past.h"
 #include "server/recovery/point_in_time.h"
 #include "server/recovery/restoration.h"
@@ -80,6 +81,7 @@ class RestoreCommand final : public Command {
       streams.out << request->member.name
                   << " is now the only voter. Start it. The other machines need no recovery. "
                   << kHowOthersJoin;
+      if (server::IsUnderKubeadm()) streams.out << server::kKubeadmAdvice << ".\n";
     }
     return Success();
   }

@@ -1,8 +1,4 @@
 // `kvutl salvage`: a backup of all that can be read from a damaged data directory.
-#include <fcntl.h>
-
-#include <cerrno>
-#include <cstdio>
 #include <filesystem>
 
 #include "absl/cleanup/cleanup.h"
@@ -18,9 +14,9 @@
 #include "server/disk/log_records.h"
 #include "server/disk/log_start.h"
 #include "server/disk/snapshot_file.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
-#include "server/membership/set_aside.h"
 #include "server/recovery/restoration.h"
 #include "server/restore/file_owner.h"
 #include "storage/engine/rocks_engine.h"
@@ -50,7 +46,8 @@ class SalvageCommand final : public Command {
     recover_command_ =
         base::StrCat("`kvutl recover ", base::ShellWord(file_), " --data-dir=", base::ShellWord(args[0]),
                      wal_dir_.empty() ? "" : " --wal-dir=" + base::ShellWord(wal_dir_), "`");
-    kept_ = base::JoinPath(args[0], server::file_name::kBeforeSalvage);
+    data_dir_ = args[0];
+    kept_ = base::JoinPath(data_dir_, server::file_name::kBeforeSalvage);
     base::SetLogLevel(base::LogLevel::kFatal);
     const absl::Status done = Salvage(streams.out);
     base::SetLogLevel(base::LogLevel::kInfo);
@@ -203,12 +200,7 @@ class SalvageCommand final : public Command {
     if (const auto owner = server::OtherOwnerOf(disk_.member_dir); owner && status.ok())
       status = server::GiveTo(*owner, kept_);
     if (!status.ok()) return status;
-    // In one step: a member that found no data would found an empty cluster.
-    const std::string other = base::JoinPath(kept_, server::file_name::kMember);
-    if (renameat2(AT_FDCWD, other.c_str(), AT_FDCWD, disk_.member_dir.c_str(), RENAME_EXCHANGE) != 0) {
-      return absl::ErrnoToStatus(errno, base::StrCat("the restored data are in ", other,
-                                                     "; cannot exchange them with ", disk_.member_dir));
-    }
+    if (status = server::ExchangeForSalvaged(data_dir_); !status.ok()) return status;
     output_->Set({ctl::BoolNode("restored", true), Node::Text("oldData", kept_)});
     status = fs_.SyncDir(kept_);
     status.Update(fs_.SyncDir(base::JoinPath(kept_, "..")));
@@ -222,7 +214,7 @@ class SalvageCommand final : public Command {
   bool restore_ = false;
   server::DiskOptions disk_;
   std::string file_;
-  std::string kept_;
+  std::string data_dir_, kept_;
   std::string recover_command_;
   storage::Salvaged salvaged_;
   std::vector<std::string> losses_;

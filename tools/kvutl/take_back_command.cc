@@ -37,8 +37,7 @@ class TakeBackCommand final : public Command {
     }
     streams.output->Set({Node::Text("dataDir", member.data_dir), Node::Number("sourceRevision", *revision)});
     streams.out << member.name << " takes over at its next start, with all its writes up to revision "
-                << *revision << ". Start it. " << kHowOthersJoin
-                << "In that command, give --endpoints the client URL of " << member.name << ".\n";
+                << *revision << ". Start it. " << kHowOthersJoin;
     return Success();
   }
 

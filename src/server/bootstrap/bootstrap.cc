@@ -173,6 +173,18 @@ absl::Status CheckListedMembers(const Config& config, const BootstrapResult& fou
   return absl::OkStatus();
 }
 
+// For the refusal of a member without data whose cluster runs, as after a recovery.
+std::string AdviceToJoin(const Config& config, const RemoteCluster& running) {
+  const std::vector<std::string> urls = ToStrings(config.advertise_peer_urls);
+  const auto own = std::ranges::find_if(running.members, [&urls](const Member& member) {
+    return std::ranges::find_first_of(member.peer_urls, urls) != member.peer_urls.end();
+  });
+  const bool is_listed = own != running.members.end();
+  return base::StrCat(is_listed ? "; for the settings with which this member joins: `"
+                                : "; the cluster runs without this member. To join it: `",
+                      RecoverCommand(config, running.members, is_listed ? own->id : 0), "`");
+}
+
 // The registered members. Each entry must have the ID that belongs to its URLs.
 absl::StatusOr<UrlsMap> ReadEntries(const Config& config,
                                     const std::vector<DiscoveryService::Entry>& entries) {
@@ -198,6 +210,17 @@ absl::StatusOr<UrlsMap> ReadEntries(const Config& config,
   return all;
 }
 
+// Empty unless this member has registered, and another one that has registered runs.
+std::string AdviceAfterDiscovery(const Config& config, DiscoveryService& service,
+                                 const BootstrapEnvironment& environment) {
+  const absl::StatusOr<DiscoveryService::Listing> listing = service.List();
+  const absl::StatusOr<UrlsMap> map = listing.ok() ? ReadEntries(config, listing->entries) : listing.status();
+  if (!map.ok() || !map->contains(config.name)) return "";
+  const auto views = ViewsOfOthers(MembersOf(*map, TokenOf(config)).value_or(std::vector<Member>()),
+                                   config.name, kAskBeforeNew, environment);
+  return views.ok() ? AdviceToJoin(config, views->front()) : "";
+}
+
 absl::StatusOr<UrlsMap> Discover(const Config& config, uint64_t local_id, const UrlsMap& self,
                                  const BootstrapEnvironment& environment) {
   std::unique_ptr<DiscoveryService> service = environment.discovery(config);
@@ -207,7 +230,8 @@ absl::StatusOr<UrlsMap> Discover(const Config& config, uint64_t local_id, const 
     map = Refused(base::StrCat("discovery: \"", config.name, "\" is listed under another name"));
   }
   if (!map.ok() && !absl::IsCancelled(map.status())) {
-    return Refused(base::StrCat("failed to join discovery cluster (", map.status().message(), ")"));
+    return Refused(base::StrCat("failed to join discovery cluster (", map.status().message(), ")",
+                                entries.ok() ? "" : AdviceAfterDiscovery(config, *service, environment)));
   }
   return map;
 }
@@ -387,7 +411,7 @@ absl::StatusOr<uint64_t> UnusedId(const Config& config, const std::vector<Member
   auto local = FindLocal(listed, running, config.name, environment, may_pass);
   if (!local.ok()) {
     return Refused(base::StrCat("error validating peerURLs of cluster ", base::HexId(remote.cluster_id), ": ",
-                                local.status().message()));
+                                local.status().message(), AdviceToJoin(config, remote)));
   }
   const uint64_t id = (*local)->id;
   for (const RemoteCluster& view : views) {

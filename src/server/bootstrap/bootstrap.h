@@ -152,7 +152,7 @@ class DataDir {
   // Removes the directories that Prepare has created, if they are empty.
   void Undo();
   // Renames the data of a member that was removed from its cluster to "member.removed"
-  // (membership/set_aside.h), so that the next start finds no data. The member must be stopped.
+  // (membership/aside/set_aside.h), so that the next start finds no data. The member must be stopped.
   // `members`: the remaining ones, which the next start queries.
   absl::Status SetAside(const std::vector<Member>& members);
   // Ends the member's right to take its founding ID without data. Call it in every start, after the log was created

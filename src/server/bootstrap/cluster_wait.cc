@@ -13,7 +13,7 @@
 #include "server/bootstrap/cluster_search.h"
 #include "server/bootstrap/founding_record.h"
 #include "server/bootstrap/url_matcher.h"
-#include "server/membership/set_aside.h"
+#include "server/membership/aside/set_aside.h"
 
 namespace kvd::server::bootstrap_internal {
 namespace {

@@ -6,8 +6,8 @@
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/founding_record.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/peers_file.h"
-#include "server/membership/set_aside.h"
 
 namespace kvd::server {
 namespace {

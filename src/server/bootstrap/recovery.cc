@@ -1,13 +1,11 @@
 #include "server/bootstrap/recovery.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <system_error>
 
 #include "absl/strings/str_join.h"
-#include "base/file_system.h"
 #include "base/shell_word.h"
 #include "base/strings.h"
+#include "server/membership/aside/shell_commands.h"
 
 namespace kvd::server {
 namespace {
@@ -16,49 +14,17 @@ bool IsLocal(const Config& config, const Member& member, uint64_t local_id) {
   return local_id != 0 ? member.id == local_id : member.name == config.name;
 }
 
-bool JoinsWithoutKvctl(const Config& config) {
-  return config.library.is_embedded ||
-         (config.initial_cluster_state == ClusterState::kAuto && config.HasClusterFile());
-}
-
-// The operator's shell has another working directory than the member.
-std::string PathWord(const std::string& path) {
-  std::error_code error;
-  const std::string whole = std::filesystem::absolute(path, error);
-  return base::ShellWord(error ? path : whole);
-}
-
 std::string WalDirFlag(const Config& config) {
   return config.wal_dir.empty() ? "" : " --wal-dir=" + PathWord(config.WalDir());
 }
 
-std::string RenameCommand(const std::string& dir) {
-  return base::StrCat("mv -T --backup=numbered ", PathWord(dir), " ", PathWord(dir + ".broken"));
+// As the functions that set data aside take it.
+std::string SeparateLogOf(const Config& config) {
+  return config.wal_dir.empty() ? "" : config.WalDir();
 }
 
-// Empty if there is no log. A --wal-dir stays in place: it may be a mount point or a link, and the member may lack
-// the permission to create it again.
-std::string MoveLogCommand(const Config& config) {
-  const std::vector<std::string> names =
-      base::PosixFileSystem().List(config.WalDir()).value_or(std::vector<std::string>());
-  const auto has = [&names](const std::string& name) { return std::ranges::count(names, name) > 0; };
-  const auto segment =
-      std::ranges::find_if(names, [](const std::string& name) { return name.ends_with(".wal"); });
-  if (segment == names.end() && !has("synced")) return "";
-  if (config.wal_dir.empty()) return RenameCommand(config.WalDir());
-  std::string aside = "log.broken";
-  for (int i = 1; has(aside); ++i) aside = base::StrCat("log.broken.", i);
-  // A member refuses to start if it cannot write to a directory within --wal-dir.
-  return base::StrCat("(cd ", PathWord(config.WalDir()), " && mkdir ", aside,
-                      " && chown --reference=", has("synced") ? "synced" : base::ShellWord(*segment), " ",
-                      aside, " && mv ", segment == names.end() ? "" : "*.wal ",
-                      has("synced") ? "synced " : "", aside, ")");
-}
-
-std::string MoveDataCommand(const Config& config) {
-  std::string command = config.wal_dir.empty() ? "" : MoveLogCommand(config);
-  if (command.empty() || base::PosixFileSystem().Exists(config.MemberDir()).value_or(true))
-    base::StrAppend(&command, command.empty() ? "" : " && ", RenameCommand(config.MemberDir()));
+std::string CommandsToJoin(const Config& config) {
+  std::string command = MoveDataCommand(config.data_dir, SeparateLogOf(config));
   // Without `join`, the next start would found an empty store.
   if (config.library.is_open) {
     command += " # then start it with join set to the addresses of the other members";
@@ -86,8 +52,13 @@ std::string FlagsToAddAgain(const Config& config, const std::vector<Member>& mem
 
 }  // namespace
 
+bool JoinsWithoutKvctl(const Config& config) {
+  return config.library.is_embedded ||
+         (config.initial_cluster_state == ClusterState::kAuto && config.HasClusterFile());
+}
+
 std::string RecoverCommand(const Config& config, const std::vector<Member>& members, uint64_t local_id) {
-  if (JoinsWithoutKvctl(config)) return MoveDataCommand(config);
+  if (JoinsWithoutKvctl(config)) return CommandsToJoin(config);
   std::vector<std::string> endpoints;
   for (const Member& member : members) {
     if (IsLocal(config, member, local_id)) continue;
@@ -119,7 +90,7 @@ std::string HowToRecover(const Config& config, const std::vector<Member>& member
                     PathWord(config.data_dir), " salvaged.db", WalDirFlag(config),
                     in_place ? " --restore`" : "`, then restore that backup");
   } else if (has_state) {
-    const std::string move = MoveLogCommand(config);
+    const std::string move = MoveLogCommand(config.data_dir, SeparateLogOf(config));
     base::StrAppend(&text, "to go on with what the database holds, without what only the log held: ",
                     move.empty() ? "" : "`" + move + "`, and ", "start once with --force-new-cluster");
   } else {

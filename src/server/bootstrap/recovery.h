@@ -12,6 +12,9 @@
 
 namespace kvd::server {
 
+// Whether the member needs only an empty data directory to join its cluster again.
+bool JoinsWithoutKvctl(const Config& config);
+
 // One line for a shell: "kvctl --endpoints=… member recover m1 --data-dir=…". With a cluster file, and for a
 // member of libkvd, it is the command that moves the data aside.
 // `members`: the known members of the cluster; `local_id`: this member's ID, or 0 if it is not known.

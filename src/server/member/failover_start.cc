@@ -6,8 +6,8 @@
 #include "server/config/start_checks.h"
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
-#include "server/membership/set_aside.h"
 #include "server/recovery/quorum_search.h"
 #include "server/recovery/successor.h"
 #include "server/replica/offline_machine.h"
@@ -113,6 +113,23 @@ std::string CommandToJoin(const Config& config, base::FileSystem& fs) {
   return RecoverCommand(config, others, 0);
 }
 
+std::string CommandToJoin(const Config& config, base::FileSystem& fs, uint64_t cluster_id,
+                          const std::vector<Member>& members, const BootstrapEnvironment& environment) {
+  if (JoinsWithoutKvctl(config) || !environment.fetch_cluster) return CommandToJoin(config, fs);
+  const FailoverRecord record = ReadFailover(fs, config.MemberDir()).value_or(FailoverRecord());
+  const std::set<std::string> met(record.successor_urls().begin(), record.successor_urls().end());
+  Past past{.peer_urls = UrlsToAsk(config, record)};
+  past.Add(members);
+  std::erase_if(past.peer_urls, [&met](const std::string& url) { return met.contains(url); });
+  for (const std::set<std::string>& urls : {met, past.peer_urls}) {
+    const std::string url = FindQuorum(config, cluster_id, urls, environment).value_or("");
+    if (url.empty()) continue;
+    const absl::StatusOr<RemoteCluster> running = environment.fetch_cluster({url}, std::chrono::seconds(1));
+    if (running.ok()) return RecoverCommand(config, running->members, 0);
+  }
+  return CommandToJoin(config, fs);
+}
+
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
                                         const BootstrapEnvironment& environment) {
   absl::StatusOr<FailoverRecord> record = ReadFailover(*environment.fs, config.MemberDir());
@@ -125,7 +142,8 @@ absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_i
   if (!record.ok()) return record.status();
   return absl::FailedPreconditionError(
       HasGivenWay(*record)
-          ? base::StrCat(FailoverMessage(*record), "; to join it: `", RecoverCommand(config, {}, 0), "`")
+          ? base::StrCat(FailoverMessage(*record), "; to join it: `",
+                         CommandToJoin(config, *environment.fs, cluster_id, {}, environment), "`")
           : base::StrCat("the failover was cancelled, because the member at ", *url,
                          " has a quorum. The data of this member are unchanged; start it again"));
 }

@@ -20,6 +20,10 @@ absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs);
 
 // As RecoverCommand. It names the other side if the member has given way.
 std::string CommandToJoin(const Config& config, base::FileSystem& fs);
+// The same for a start. Another recovery may have followed, so it asks who has the quorum now. `members`: the last known ones.
+// With an empty `environment`, it asks nobody.
+std::string CommandToJoin(const Config& config, base::FileSystem& fs, uint64_t cluster_id,
+                          const std::vector<Member>& members, const BootstrapEnvironment& environment);
 
 // For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
 // recovery, and this is the only check of a start that writes. `is_alone`: the data have no other member any more. Errors:

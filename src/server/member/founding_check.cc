@@ -8,7 +8,7 @@
 #include "server/archive/catalogue.h"
 #include "server/config/start_checks.h"
 #include "server/member/backup_writer.h"
-#include "server/membership/set_aside.h"
+#include "server/membership/aside/set_aside.h"
 
 namespace kvd::server {
 

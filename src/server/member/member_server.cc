@@ -31,7 +31,7 @@
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
 #include "server/member/part_options.h"
-#include "server/membership/set_aside.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/version.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"

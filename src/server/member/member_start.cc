@@ -52,7 +52,7 @@ absl::Status CheckForcedWithoutData(const Config& config) {
 }
 
 absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const std::vector<Member>& members,
-                            uint64_t member_id) {
+                            const MemberDisk::State& state, const BootstrapEnvironment& environment) {
   const absl::StatusOr<bool> was_removed = fs.Exists(MemberPath(config.data_dir, file_name::kRemoved));
   if (!was_removed.ok()) return was_removed.status();
   if (*was_removed) {
@@ -71,7 +71,8 @@ absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const st
   }
   if (HasGivenWay(*record))
     return absl::FailedPreconditionError(
-        absl::StrCat(FailoverMessage(*record), "; to join it: `", CommandToJoin(config, fs), "`"));
+        absl::StrCat(FailoverMessage(*record), "; to join it: `",
+                     CommandToJoin(config, fs, state.cluster_id, members, environment), "`"));
   const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
   if (!marker.ok()) return marker.status();
   const std::optional<std::string>& message = *marker;
@@ -79,7 +80,7 @@ absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const st
   return UnlessSkipped(config, StartCheck::kLostLog,
                        absl::FailedPreconditionError(
                            absl::StrCat("an earlier run has found that ", *message, "; to join them: `",
-                                        RecoverCommand(config, members, member_id), "`")));
+                                        RecoverCommand(config, members, state.member_id), "`")));
 }
 
 absl::Status MemberRuns(const Config& config) {
@@ -162,7 +163,7 @@ absl::StatusOr<const MemberDisk::State*> MemberStart::InspectOwnData() {
   const std::vector<Member>& members = disk_.known_members();
   absl::Status status = CheckIdentity(config_, state.member_id, state.cluster_id, members);
   if (status.ok() && !config_.force_new_cluster) {
-    status = CheckNotBarred(config_, disk_.file_system(), members, state.member_id);
+    status = CheckNotBarred(config_, disk_.file_system(), members, state, environment_);
   }
   if (!status.ok()) return status;
   return &state;
@@ -178,7 +179,7 @@ absl::Status MemberStart::CheckData() {
   if (!failover.ok()) return failover.status();
   // A cancelled successor would stop the cluster that has cancelled it, also as a forced cluster.
   if (PhaseOf(*failover) == FailoverPhase::kCancelled)
-    return CheckNotBarred(config_, disk_.file_system(), members, state.member_id);
+    return CheckNotBarred(config_, disk_.file_system(), members, state, environment_);
   const bool is_successor = AwaitsFirstService(*failover);
   for (const Url& url : members.size() == 1 && !is_successor ? config_.library.join : Urls()) {
     const absl::StatusOr<RemoteCluster> other =

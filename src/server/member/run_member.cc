@@ -23,6 +23,7 @@
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/config/input_text.h"
+#include "server/config/kubeadm.h"
 #include "server/config/sd_notify.h"
 #include "server/member/config_check.h"
 #include "server/member/descriptors.h"
@@ -67,7 +68,9 @@ absl::Status InitLoggingFrom(const ParseResult& parsed) {
 
 // Whoever has started the member at a terminal sees why it exits, also if the log goes to a file.
 void LogCauseOfExit(const Config& config, std::string_view error) {
-  const std::string cause = WithoutUrlPasswords(std::string(error));
+  std::string cause = WithoutUrlPasswords(std::string(error));
+  const bool advises_command = cause.find("`kv") != std::string::npos;
+  if (advises_command && IsUnderKubeadm()) base::StrAppend(&cause, ". ", kKubeadmAdvice);
   KVD_LOG(kFatal, cause);
   SdNotify("STATUS=" + cause.substr(0, cause.find('\n'))).IgnoreError();
   if (IsTerminal("stderr") &&

@@ -1,5 +1,8 @@
 kvd_part(server membership
   SOURCES
+    aside/old_data.cc
+    aside/set_aside.cc
+    aside/shell_commands.cc
     cluster.cc
     history.cc
     json.cc
@@ -7,7 +10,6 @@ kvd_part(server membership
     member.cc
     read_replicas.cc
     second_voter.cc
-    set_aside.cc
     v2_store.cc
     version.cc
   DEPS kvd_server_errors absl::status absl::statusor absl::strings absl::span absl::synchronization

@@ -170,6 +170,13 @@ absl::Status NewDirectory::Build(const Source& source, GoOn go_on) {
     if (absl::Status is_down = CheckNoQuorum(request_.member, past, members, request_.given_up, go_on);
         !is_down.ok())
       return is_down;
+    if (past.has_lost_id && !request_.member.library.is_embedded)
+      KVD_LOG(kWarn,
+              "the cluster gets a new ID, because no old data show its former one. To keep that, repeat this "
+              "with "
+              "the --initial-cluster-token of its first start. For a cluster from discovery, that is its "
+              "discovery "
+              "URL or token");
     // The operator may have renamed the old directory.
     for (const FormerDirectory& beside : DirectoriesBeyond(target_.data_dir(), identity_, past.revision)) {
       past.Add(Past{.revision = beside.revision});

@@ -13,9 +13,9 @@
 #include "absl/status/statusor.h"
 #include "server/archive/catalogue.h"
 #include "server/disk/disk_options.h"
+#include "server/membership/aside/old_data.h"
 #include "server/recovery/failover_record.h"
 #include "server/replica/offline_machine.h"
-#include "server/restore/old_data.h"
 
 namespace kvd::server {
 
@@ -33,6 +33,7 @@ struct Past {
   int64_t revision = 0;                  // the highest one
   uint64_t term = 0;                     // likewise
   int64_t voters = 0;                    // as in Succession
+  bool has_lost_id = false;     // no fact shows the ID of the member's own cluster; Add leaves it alone
   kvdpb::Standing source = {};  // history and record of the backup that is restored; Add leaves it alone
 };
 
@@ -72,7 +73,7 @@ void AddOwnRecord(const FailoverRecord& record, Past& past);
 std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
                                            const RecoveryExecutors& executors);
 // The data on which the member of this directory has last served. They may have been set aside for any
-// reason (membership/set_aside.h).
+// reason (membership/aside/set_aside.h).
 std::optional<MemberFacts> ReadLastData(const OldData& old, const Settings& settings);
 
 }  // namespace kvd::server

@@ -98,11 +98,18 @@ Past PastOf(const Config& member, const Evidence& evidence) {
     if (is_own) past.Add(Past{.cluster_id = IdOfFounders(member, past, evidence.source)});
     // The chart's restore does not know whether a release with another name goes on writing this archive.
     if (member.backup_to.empty()) past.Add(Past{.cluster_id = evidence.source_archive.cluster_id});
+    past.has_lost_id = is_own && past.cluster_id == 0;
   }
   past.Add(Past{.cluster_id = id_in_settings});
   past.Add(PastInArchive(evidence.own_timelines, past.cluster_id));
   // The cluster may have grown or shrunk since the recovery that the backup records.
   past.voters = evidence.old_data.voters;
+  // Members that join by themselves have that number in their settings. Others have only the backup.
+  if (past.voters == 0 && is_own && !member.HasClusterFile() && !member.library.is_embedded) {
+    past.voters = std::max(std::ranges::count(evidence.source.members, false, &Member::is_learner),
+                           std::ssize(InitialMembers(member).value_or(std::vector<Member>())));
+    past.Add(Past{.voters = of_source.voters});
+  }
   // A store without a port has no member to stop, and cannot tell whether it is a copy of one that runs.
   if (past.peer_urls.empty()) past.histories.clear();
   return past;

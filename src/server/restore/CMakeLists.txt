@@ -2,7 +2,6 @@ kvd_part(server restore
   SOURCES
     file_owner.cc
     former_directories.cc
-    old_data.cc
     repeated_revisions.cc
     restored_member.cc
     staged_directory.cc

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/restore/old_data.h"
+#include "server/membership/aside/old_data.h"
 #include "server/restore/restored_member.h"
 
 namespace kvd::server {

@@ -6,7 +6,7 @@
 // A log outside "member" is built as "LOG.unfinished", and gets its name second. A crash in between leaves a
 // "member" that counts as unfinished too.
 //
-// In place, the data that are there move aside just before that (old_data.h).
+// In place, the data that are there move aside just before that (membership/aside/old_data.h).
 //
 // Thread-compatible.
 #pragma once
@@ -18,8 +18,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/membership/aside/old_data.h"
 #include "server/restore/file_owner.h"
-#include "server/restore/old_data.h"
 
 namespace kvd::base {
 class FileLock;

@@ -4,18 +4,23 @@ survivor: a survivor of a failover joins again, although its --wal-dir is a moun
 aside: `kvutl recover` finds newer writes wherever kvd has set them aside.
 unedited: after `member recover`, the member founds no cluster with its old settings.
 static: the other members of a static cluster follow the commands that they print.
+repeat: `member recover` finishes when it is repeated, but adds no member that was removed on purpose.
+obstacles: a refused change names the member in its way. again: `kvutl recover` needs no more flags when it is repeated.
+cancelled: `kvctl failover` says that the quorum has returned.
 replace: `member replace` finishes when it is repeated. library: members reuse addresses, and learn who is in their way.
 """
 import json
 import os
+import pathlib
 import re
+import shutil
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, registry, testing
 from lib.cluster import Cluster, free_port, wait_until
-from lib.recoveries import PATIENCE, await_archive, exits_with, recover, save, start, with_archive
+from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, recover, save, start, with_archive
 
 LIBRARY = """
 import sys
@@ -130,6 +135,92 @@ def static(args):
             assert "data" in cluster.kvctl("get", "precious", endpoint=member).stdout
 
 
+def repeat(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, second, third = cluster.members
+
+        def attempt(*words):
+            return cluster.kvctl("member", "recover", *words, "--wait=0s", endpoint=first, check=False, timeout=PATIENCE)
+
+        def finish(member, *words):
+            members.recover(cluster, member, [testing.need_helper(args, "kvctl"), f"--endpoints={first.endpoint}", "member",
+                                              "recover", *words])
+            assert f"{member.name}, {member.peer_url}, {member.client_url}, false" in cluster.kvctl("member", "list").stdout
+
+        second.kill()
+        shutil.rmtree(second.data_dir)
+        assert "did not catch up" in attempt(second.name).stderr
+        finish(second, second.name)
+        testing.step("the repetition finds the learner of a lost disk")
+
+        peers = pathlib.Path(second.data_dir, "member/peers")
+        wait_until("its data name it", lambda: peers.exists() and f'"{second.name}"' in peers.read_text(), PATIENCE)
+        words = [cluster.member_ids(first)[second.name], f"--data-dir={second.data_dir}"]
+        second.kill()
+        learner = json.loads(attempt(*words, "-w", "json").stdout)["id"]
+        cluster.kvctl("member", "remove", learner, endpoint=first)  # as if the first run had not got that far
+        finish(second, *words)
+        testing.step("the repetition finds the member in the data that are set aside")
+
+        members.remove(cluster, third)
+        refused = attempt(third.name, f"--data-dir={third.data_dir}")
+        assert "there is no member" in refused.stderr and os.path.exists(f"{third.data_dir}/member/version"), refused
+        assert len(cluster.kvctl("member", "list").stdout.splitlines()) == 2
+
+
+def obstacles(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, second, third = cluster.members
+        new, other = cluster.spare("new"), cluster.spare("other")
+
+        def refuses(error, obstacle, *words):
+            done = cluster.kvctl("member", *words, endpoint=first, check=False, timeout=PATIENCE)
+            *hint, last = done.stderr.splitlines()
+            assert done.returncode == 1 and last == f"Error: etcdserver: {error}" and obstacle.peer_url in "".join(hint), done
+            assert first.peer_url not in done.stderr, done
+
+        members.until_settled(cluster, "member", "add", new.name, f"--peer-urls={new.peer_url}", "--learner")
+        cluster.settle()
+        refuses("too many learner members in cluster", new, "add", other.name, f"--peer-urls={other.peer_url}", "--learner")
+        refuses("Peer URLs already exists", second, "update", third.name, f"--peer-urls={second.peer_url}")
+        known = len(first.log())
+        third.stop()
+        wait_until("the loss is known", lambda: "peer became inactive" in first.log()[known:], PATIENCE)
+        refuses("unhealthy cluster", third, "remove", second.name)
+
+
+def again(args):
+    with Cluster(args.implementation, 1, ["--initial-cluster-token=blue"]) as cluster:
+        member = cluster.members[0]
+        backup = save(cluster)
+        member.stop()
+        command = ["recover", backup, f"--data-dir={member.data_dir}"]
+        for _ in range(2):
+            done = kvutl(args, *command)
+            assert done.returncode == 0 and f"{member.name} is now the only voter" in done.stdout, done
+        shutil.rmtree(member.data_dir)
+        command += [f"--name={member.name}", f"--initial-advertise-peer-urls={member.peer_url}"]
+        assert "gets a new ID" in kvutl(args, *command).stderr
+        done = kvutl(args, *command, "--initial-cluster-token=blue")
+        assert done.returncode == 0 and "gets a new ID" not in done.stderr, done
+
+
+def cancelled(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = cluster.members
+        for member in others:
+            member.kill()
+        wait_until("a plan", lambda: cluster.kvctl("failover", "--dry-run", check=False).returncode == 0, PATIENCE, pause=0.5)
+        with members.Walk([testing.need_helper(args, "kvctl"), f"--endpoints={first.endpoint}", "failover", "--yes"]) as walk:
+            wait_until("its exit", lambda: not first.alive(), PATIENCE)
+            start(*others)
+            first.start()
+            exits_with(first, "the failover was cancelled")
+            start(first)
+            said = walk.process.communicate(timeout=PATIENCE)[0]
+            assert walk.process.returncode == 1 and "was cancelled" in said, said
+
+
 def replace(args):
     with Cluster(args.implementation, 3) as cluster:
         dead = cluster.follower()
@@ -162,7 +253,8 @@ def library(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, replace, library)}
+    scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, repeat, obstacles, again, cancelled, replace,
+                                                   library)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

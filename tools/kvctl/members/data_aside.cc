@@ -2,46 +2,26 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
-#include <cstring>
-#include <filesystem>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "base/file_system.h"
 #include "base/strings.h"
+#include "server/disk/data_version.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
-#include "server/membership/set_aside.h"
+#include "server/membership/peers_file.h"
 
 namespace kvd::ctl {
 namespace {
 
-absl::Status CannotMoveAside(const std::string& path) {
-  return absl::UnavailableError(base::StrCat("cannot move ", path, " aside: ", std::strerror(errno)));
-}
-
 absl::StatusOr<std::string> Sentence(const std::string& what, const absl::StatusOr<std::string>& aside) {
   return !aside.ok() || aside->empty() ? aside : base::StrCat(what, " is moved to ", *aside);
-}
-
-// In one step, because a member that found an empty directory could found a cluster. The link keeps it from that, also
-// in a container that does not see `aside`. Only root can give a directory away; for others, the member's user runs this.
-bool ExchangeForEmpty(const std::string& directory, const struct stat& old, const std::string& aside) {
-  if (mkdir(aside.c_str(), S_IRWXU) != 0) return false;
-  const std::string link = server::MemberPath(aside) + ".broken";
-  const std::string target = server::MemberPath("../" + std::filesystem::path(aside).filename().string());
-  if (symlink(target.c_str(), link.c_str()) == 0 &&
-      (geteuid() != 0 || chown(aside.c_str(), old.st_uid, old.st_gid) == 0) &&
-      chmod(aside.c_str(), (old.st_mode & ALLPERMS) | S_IRWXU) == 0 &&
-      renameat2(AT_FDCWD, directory.c_str(), AT_FDCWD, aside.c_str(), RENAME_EXCHANGE) == 0)
-    return true;
-  unlink(link.c_str());
-  rmdir(aside.c_str());
-  return false;
 }
 
 std::vector<std::string> NamesIn(const std::string& directory) {
@@ -98,15 +78,8 @@ absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir) {
 }
 
 absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir) {
-  std::string directory = data_dir;
-  while (directory.size() > 1 && directory.back() == '/') directory.pop_back();
-  struct stat old = {};
-  if (lstat(directory.c_str(), &old) != 0) {
-    if (errno == ENOENT) return std::string();
-    return CannotMoveAside(directory);
-  }
-  base::FileSystem& fs = base::PosixFileSystem();
-  absl::StatusOr<std::vector<std::string>> names = fs.List(directory);
+  absl::StatusOr<std::vector<std::string>> names = base::PosixFileSystem().List(data_dir);
+  if (absl::IsNotFound(names.status())) return std::string();
   if (!names.ok()) return names.status();
   // An earlier run may have left these.
   std::erase_if(*names, [](const std::string& name) {
@@ -114,11 +87,29 @@ absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir) {
   });
   if (names->empty()) return std::string();
   if (std::ranges::none_of(*names, IsFileOfMember))
-    return base::StrCat(directory, " has no data of a member, and stays");
-  const std::string aside = server::FreeName(fs, directory + ".broken");
-  if (!S_ISLNK(old.st_mode) && ExchangeForEmpty(directory, old, aside)) return Sentence(directory, aside);
-  return Sentence(server::MemberPath(directory),
-                  server::MoveMemberAside(fs, directory, server::AsideReason::kBroken));
+    return base::StrCat(data_dir, " has no data of a member, and stays");
+  const absl::StatusOr<server::MovedDirectory> moved = server::MoveDirectoryAside(data_dir);
+  if (!moved.ok()) return moved.status();
+  return Sentence(moved->from, moved->to);
+}
+
+bool HasMemberData(const std::string& data_dir) {
+  return !data_dir.empty() && base::PosixFileSystem().Exists(server::MemberPath(data_dir)).value_or(true);
+}
+
+std::vector<server::Member> OwnersOfDataAside(const std::string& data_dir, uint64_t cluster_id) {
+  if (data_dir.empty()) return {};
+  base::FileSystem& fs = base::PosixFileSystem();
+  std::vector<server::Member> owners;
+  for (const std::string& dir : server::MembersAside(fs, data_dir, server::AsideReason::kBroken)) {
+    const std::optional<server::DataVersion> version =
+        server::ReadDataVersion(fs, dir).value_or(std::nullopt);
+    if (!version || version->cluster_id != cluster_id) continue;
+    for (server::Member& member : server::ReadPeers(fs, dir)) {
+      if (member.id == version->member_id) owners.push_back(std::move(member));
+    }
+  }
+  return owners;
 }
 
 }  // namespace kvd::ctl

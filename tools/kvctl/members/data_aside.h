@@ -3,9 +3,12 @@
 // Thread-safety: functions of their arguments. They block on the file system.
 #pragma once
 
+#include <cstdint>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
+#include "server/membership/member.h"
 
 namespace kvd::ctl {
 
@@ -15,14 +18,17 @@ bool IsInUse(const std::string& data_dir, const std::string& wal_dir);
 // Errors: kInvalidArgument if a directory within `data_dir` is a data directory, and `data_dir` is none.
 absl::Status CheckIsNoParentOfMembers(const std::string& data_dir);
 
-// The directory becomes DIR.broken. A new one with the same owner and mode takes its place, because the member's
-// user may not be allowed to create it. That one has only a link `member.broken` to the old data. A mount point
-// or a symbolic link stays, and its `member` becomes `member.broken`. A directory without a member's files stays as it is. Returns a sentence for the user;
+// As server::MoveDirectoryAside, but a directory without a member's files stays as it is. Returns a sentence for the user;
 // it is empty if there were no files.
 absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir);
 
 // Moves the files in the directory of --wal-dir to its subdirectory `log.broken`. The directory itself is often a
 // mount point. Returns a sentence for the user; it is empty if there were no files.
 absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir);
+
+// Both take an empty `data_dir` for one without files.
+bool HasMemberData(const std::string& data_dir);
+// The members of this cluster whose data MoveDataAside has moved, as those data describe them.
+std::vector<server::Member> OwnersOfDataAside(const std::string& data_dir, uint64_t cluster_id);
 
 }  // namespace kvd::ctl

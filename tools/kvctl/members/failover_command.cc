@@ -10,6 +10,7 @@
 #include "go_format.h"
 #include "members/member_changes.h"
 #include "members/member_history.h"
+#include "server/config/kubeadm.h"
 #include "server/membership/member_word.h"
 #include "status/cluster_facts.h"
 #include "table.h"
@@ -54,6 +55,7 @@ class FailoverCommand final : public Command {
                      "In a survivor's container, this command is killed when that member exits (code 137).\n"
                      "The failover goes on, and `kvctl status` shows the result."
                   << std::endl;
+    if (server::IsUnderKubeadm()) session.out() << server::kKubeadmAdvice << "." << std::endl;
     if (dry_run_) return Success();
     if (!yes_) {
       session.out() << "Type yes to fail over: " << std::flush;
@@ -209,6 +211,8 @@ class FailoverCommand final : public Command {
     if (!client.ok()) return Fail(kExitError, std::string(client.status().message()));
     MemberChanges changes(**client);
     std::vector<Survivor> missing = survivors_;
+    // The member exits at once after its response. Only a later quorum shows that its next start has cancelled the failover.
+    const absl::Time has_exited = base::SteadyNow() + absl::Seconds(10);
     for (const absl::Time end = base::SteadyNow() + wait_; !missing.empty();
          absl::SleepFor(absl::Milliseconds(250))) {
       if (base::SteadyNow() >= end)
@@ -217,9 +221,14 @@ class FailoverCommand final : public Command {
                                     "then `kvctl status`");
       etcdserverpb::StatusResponse status;
       etcdserverpb::MemberListResponse list;
-      if (!(*client)->Probe(chosen.endpoint, &status).ok() || HistoryIn(status) == chosen.history ||
-          !changes.List(&list).ok())
-        continue;
+      if (!(*client)->Probe(chosen.endpoint, &status).ok()) continue;
+      if (HistoryIn(status) == chosen.history) {
+        if (base::SteadyNow() < has_exited || status.leader() == 0 || !changes.List(&list).ok()) continue;
+        return Fail(kExitError,
+                    base::StrCat("the failover was cancelled, because the cluster has a quorum again; ",
+                                 NameOf(chosen), " serves with its old data"));
+      }
+      if (!changes.List(&list).ok()) continue;
       std::erase_if(missing, [&](const Survivor& survivor) {
         const etcdserverpb::Member* const member = MemberChanges::FindByUrls(list, survivor.member.peer_urls);
         if (member == nullptr || member->clienturls().empty()) return false;

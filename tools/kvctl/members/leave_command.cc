@@ -12,6 +12,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "members/member_changes.h"
 #include "members/member_names.h"
+#include "members/obstacle.h"
 #include "members/stateful_set.h"
 
 namespace kvd::ctl {
@@ -116,7 +117,7 @@ class LeaveCommand final : public Command {
       if (Exit exit = CheckIsLeaving(session.client(), which, id); !exit.ok()) return exit;
     }
     MemberChanges changes(session.client());
-    if (const Status status = changes.Remove(id); !status.ok()) return FailedCall(status);
+    if (const Status status = changes.Remove(id); !status.ok()) return RefusedChange(session, status);
     session.output().Set(
         {BoolNode("left", true), IdNode("id", id), IdNode("clusterId", leaving.cluster_id())});
     session.out() << "Member " << base::HexId(id) << " has left the cluster "

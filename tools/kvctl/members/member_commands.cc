@@ -9,6 +9,7 @@
 #include "members/member_changes.h"
 #include "members/member_names.h"
 #include "members/member_role.h"
+#include "members/obstacle.h"
 #include "server/config/url.h"
 
 namespace kvd::ctl {
@@ -67,7 +68,8 @@ class AddCommand final : public Command {
     }
     etcdserverpb::MemberAddResponse response;
     const Status status = session.client().Call(request, &response, Retry::kWrite);
-    if (!status.ok()) return FailedCall(status);
+    if (!status.ok())
+      return RefusedChange(session, status, {request.peerurls().begin(), request.peerurls().end()});
     if (Exit exit = session.printer().MemberAdd(response); !exit.ok()) return exit;
     if (session.options().write_out == "simple") ShowSettings(session, args[0], response);
     return Success();
@@ -99,7 +101,7 @@ class RemoveCommand final : public Command {
     request.set_id(id);
     etcdserverpb::MemberRemoveResponse response;
     const Status status = session.client().Call(request, &response, Retry::kWrite);
-    return status.ok() ? session.printer().MemberRemove(id, response) : FailedCall(status);
+    return status.ok() ? session.printer().MemberRemove(id, response) : RefusedChange(session, status);
   }
 };
 
@@ -118,7 +120,8 @@ class UpdateCommand final : public Command {
     request.set_id(id);
     etcdserverpb::MemberUpdateResponse response;
     const Status status = session.client().Call(request, &response, Retry::kWrite);
-    return status.ok() ? session.printer().MemberUpdate(id, response) : FailedCall(status);
+    if (status.ok()) return session.printer().MemberUpdate(id, response);
+    return RefusedChange(session, status, {request.peerurls().begin(), request.peerurls().end()});
   }
 
  private:

@@ -9,14 +9,11 @@
 #include "go_format.h"
 
 namespace kvd::ctl {
-namespace {
 
 std::string NameAndId(const etcdserverpb::Member& member) {
   return base::StrCat(member.name().empty() ? "one that has not started" : member.name(), " (",
                       Hex(member.id()), ")");
 }
-
-}  // namespace
 
 Exit FindMember(const etcdserverpb::MemberListResponse& list, const std::string& which,
                 const etcdserverpb::Member** member, const etcdserverpb::Member* last_choice) {

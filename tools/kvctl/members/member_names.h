@@ -17,6 +17,9 @@ namespace kvd::ctl {
 Exit FindMember(const etcdserverpb::MemberListResponse& list, const std::string& which,
                 const etcdserverpb::Member** member, const etcdserverpb::Member* last_choice = nullptr);
 
+// For messages.
+std::string NameAndId(const etcdserverpb::Member& member);
+
 // For an argument that matches no member: says which members there are.
 std::string NoSuchMemberText(const etcdserverpb::MemberListResponse& list, const std::string& which);
 

@@ -1,4 +1,5 @@
 // member replace, recover: changes in several steps. An interruption after any step is safe.
+#include <algorithm>
 #include <filesystem>
 #include <optional>
 #include <system_error>
@@ -17,6 +18,8 @@
 #include "members/member_changes.h"
 #include "members/member_names.h"
 #include "members/member_role.h"
+#include "members/obstacle.h"
+#include "server/config/kubeadm.h"
 #include "server/config/url.h"
 #include "server/membership/member_files.h"
 #include "status/member_page.h"
@@ -51,6 +54,9 @@ class Walk {
     Status status = changes_.Remove(id);
     if (status.ok()) session_.output().SetOne(IdNode("removedId", id));
     return status;
+  }
+  Exit Refused(const Status& status, const std::vector<std::string>& urls = {}) {
+    return RefusedChange(session_, status, urls);
   }
   // Refuses what the cluster would refuse only after `old` is removed. `old` may be null.
   Exit CheckCanAdd(const MemberListResponse& list, const Member* old, const std::vector<std::string>& urls) {
@@ -108,6 +114,7 @@ class Walk {
                    << "\n    ETCD_INITIAL_CLUSTER_STATE=\"existing\"\n";
     if (read_replica_) session_.out() << "    ETCD_READ_REPLICA=\"true\"\n";
     Note() << "leave out its settings for discovery, if it has any\n";
+    if (server::IsUnderKubeadm()) Note() << server::kKubeadmAdvice << "\n";
     Flush();
   }
 
@@ -130,18 +137,6 @@ class Walk {
 
 std::vector<std::string> SplitUrls(const std::string& text) {
   return absl::StrSplit(text, ',', absl::SkipEmpty());
-}
-
-// An error is a response too: such a member may run and vote.
-std::optional<std::string> RespondingUrl(Session& session, const Member& member) {
-  for (const std::string& url : member.clienturls()) {
-    etcdserverpb::StatusResponse state;
-    Presence presence = Presence::kResponse;
-    if (session.client().Probe(url, &state, &presence).ok() ? state.header().member_id() == member.id()
-                                                            : presence == Presence::kResponse)
-      return url;
-  }
-  return std::nullopt;
 }
 
 // Replaces an old member, which may be dead, by a new one. The cluster never has fewer running voters than before:
@@ -190,19 +185,19 @@ class ReplaceCommand final : public Command {
       // As etcd does, a cluster of three refuses even a learner while one voter is down.
       if (ErrorOf(status) == Error::kUnhealthy && !old->islearner() && !RespondingUrl(session, *old)) {
         if (Exit exit = walk.CheckCanAdd(list, old, urls); !exit.ok()) return exit;
-        if (status = walk.Remove(old_id); !status.ok()) return FailedCall(status);
-        is_removed = true;
         walk.Say() << "member " << Hex(old_id)
                    << " is down, and is removed first. After an interruption, go on with "
                    << walk.CommandToGoOn(name, urls) << "\n";
         walk.Flush();
+        if (status = walk.Remove(old_id); !status.ok()) return walk.Refused(status);
+        is_removed = true;
         status = walk.Add(urls, &new_id);
       }
       if (status.ok()) status = walk.changes().List(&list);
-      if (!status.ok()) return FailedCall(status);
+      if (!status.ok()) return walk.Refused(status, urls);
     }
     if (Exit exit = AwaitNew(walk, list, new_id, name, urls); !exit.ok() || is_removed) return exit;
-    if (Status status = walk.Remove(old_id); !status.ok()) return FailedCall(status);
+    if (Status status = walk.Remove(old_id); !status.ok()) return walk.Refused(status);
     walk.Say() << "member " << Hex(old_id) << " is removed\n";
     return Success();
   }
@@ -266,9 +261,10 @@ class RecoverCommand final : public Command {
     std::vector<std::string> urls = SplitUrls(peer_urls_);
     const Member* member = nullptr;
     if (Exit exit = FindMember(list, args[0], &member); !exit.ok()) return exit;
+    std::string name = args[0];
+    if (member == nullptr && urls.empty()) FindEarlierRun(walk, list, &name, &urls);
     if (member == nullptr && !urls.empty()) member = MemberChanges::FindByUrls(list, urls);
     if (Exit exit = ChooseRole(walk, member); !exit.ok()) return exit;
-    std::string name = args[0];
     std::optional<uint64_t> id;
     const std::optional<std::string> runs_at =
         member != nullptr ? RespondingUrl(session, *member) : std::nullopt;
@@ -304,7 +300,7 @@ class RecoverCommand final : public Command {
         walk.Note() << name << " is not added. Correct the error below, and go on with "
                     << walk.CommandToGoOn(name, urls) << "\n";
         walk.Flush();
-        return FailedCall(status);
+        return walk.Refused(status, urls);
       }
       walk.Say() << "member " << Hex(*id) << " (" << name << ") is added as " << walk.role() << "\n";
     }
@@ -318,12 +314,43 @@ class RecoverCommand final : public Command {
     }
     walk.Say() << "member " << Hex(*id) << " (" << name << ") has caught up and " << walk.duty() << "\n";
     walk.Note() << "if it was restored alone or has begun empty, restart its clients, such as its API "
-                   "server: their caches "
-                   "have those other data\n";
+                   "server: their caches have those other data\n";
     return Success();
   }
 
  private:
+  // The cluster learns the name of a member only at its start. So a repetition finds the member by what the first run has
+  // left: the data that it has moved aside, or else the learner that it has added. A member that was removed on purpose
+  // has neither. Changes nothing if there is no such trace.
+  void FindEarlierRun(Walk& walk, const MemberListResponse& list, std::string* name,
+                      std::vector<std::string>* urls) {
+    if (HasMemberData(data_dir_) && !IsInUse(data_dir_, wal_dir_)) return;
+    std::vector<server::Member> owners = OwnersOfDataAside(data_dir_, list.header().cluster_id());
+    std::erase_if(owners,
+                  [name](const server::Member& one) { return one.name != *name && Hex(one.id) != *name; });
+    std::vector<const Member*> unstarted;
+    for (const Member& member : list.members()) {
+      if (member.islearner() && member.name().empty()) unstarted.push_back(&member);
+    }
+    const bool has_one_address = std::ranges::all_of(
+        owners, [&owners](const server::Member& one) { return one.peer_urls == owners[0].peer_urls; });
+    const Member* const taken =
+        owners.empty() ? nullptr : MemberChanges::FindByUrls(list, owners[0].peer_urls);
+    if (!owners.empty() && has_one_address &&
+        (taken == nullptr || std::ranges::count(unstarted, taken) > 0)) {
+      *name = owners[0].name;
+      *urls = owners[0].peer_urls;
+      read_replica_ = read_replica_ || owners[0].is_read_replica;
+    } else if (constexpr size_t kShortestId = 12;
+               unstarted.size() == 1 && !(name->size() >= kShortestId && ParseGoUint(*name, 16).ok())) {
+      urls->assign(unstarted[0]->peerurls().begin(), unstarted[0]->peerurls().end());
+    } else {
+      return;
+    }
+    walk.Say() << "there is no member " << Quote(*name) << "; going on with the one at "
+               << absl::StrJoin(*urls, ",") << ", as after an interrupted run\n";
+  }
+
   // `member` is null if an interrupted run has removed it.
   Exit ChooseRole(Walk& walk, const Member* member) const {
     if (member == nullptr) {
@@ -360,7 +387,7 @@ class RecoverCommand final : public Command {
       *keep = member.id();
       return Success();
     }
-    if (Status status = walk.Remove(member.id()); !status.ok()) return FailedCall(status);
+    if (Status status = walk.Remove(member.id()); !status.ok()) return walk.Refused(status);
     walk.Say() << "member " << Hex(member.id()) << " (" << member.name() << ") is removed\n";
     walk.Flush();
     return Success();

@@ -1,4 +1,4 @@
-#include "server/membership/set_aside.h"
+#include "server/membership/aside/set_aside.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

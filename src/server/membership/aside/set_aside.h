@@ -1,5 +1,5 @@
 // Data of a member that are set aside: their names in all releases, and the moves. They stay on their volumes, and no
-// move replaces earlier ones. A restore moves them as one step of its own exchange (restore/old_data.h).
+// move replaces earlier ones. old_data.h has the moves of a restore, and shell_commands.h those of an operator.
 //
 //   reason    "member" becomes                                the files of a --wal-dir move to
 //   kBroken   member.broken*, or DATA-DIR.broken*/member      log.broken*, or WAL-DIR.broken*
@@ -22,6 +22,7 @@
 namespace kvd::server {
 
 namespace file_name {
+inline constexpr std::string_view kBrokenSuffix = ".broken";
 inline constexpr std::string_view kRemovedMember = "member.removed";
 inline constexpr std::string_view kBeforeSalvage = "before-salvage";
 }  // namespace file_name
@@ -33,8 +34,11 @@ std::optional<AsideReason> ReasonOfName(std::string_view name);
 
 // The paths of all data that are set aside, except for kRestore. A log and its member may have different numbers.
 std::vector<std::string> MembersAside(base::FileSystem& fs, const std::string& data_dir);
+std::vector<std::string> MembersAside(base::FileSystem& fs, const std::string& data_dir, AsideReason reason);
 std::vector<std::string> LogsAside(base::FileSystem& fs, const std::string& wal_dir);
 
+// The first name for the files of a --wal-dir. `reason` is kBroken or kRemoved.
+std::string LogAsideIn(const std::string& wal_dir, AsideReason reason);
 // `path`, or else the first of `path`.1, `path`.2, ... that does not exist.
 std::string FreeName(base::FileSystem& fs, const std::string& path);
 
@@ -45,6 +49,19 @@ absl::StatusOr<std::string> MoveMemberAside(base::FileSystem& fs, const std::str
 // The directory stays, because it is often a mount point. A repetition completes an interrupted move.
 absl::StatusOr<std::string> MoveLogAside(base::FileSystem& fs, const std::string& wal_dir,
                                          AsideReason reason);
+
+// For kBroken on the real file system. The directory becomes DIR.broken. A new one with the same owner and mode takes its
+// place, and has only a link "member.broken" to the old data. A mount point or a symbolic link stays, and only its "member"
+// moves.
+struct MovedDirectory {
+  std::string from, to;
+};
+absl::StatusOr<MovedDirectory> MoveDirectoryAside(std::string data_dir);
+// For kSalvage on the real file system. Exchanges "member" for the one in kBeforeSalvage. The caller syncs both directories.
+absl::Status ExchangeForSalvaged(const std::string& data_dir);
+
+// Creates a directory for data that `model` is a part of. If root does that, the directory gets the owner of `model`.
+absl::Status CreateLike(base::FileSystem& fs, const std::string& dir, const std::string& model);
 
 // Both moves for a member that has left its cluster.
 absl::Status MoveRemovedAside(base::FileSystem& fs, const std::string& data_dir, const std::string& wal_dir);

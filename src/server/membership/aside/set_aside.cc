@@ -1,10 +1,12 @@
-#include "server/membership/set_aside.h"
+#include "server/membership/aside/set_aside.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <filesystem>
 #include <utility>
 
@@ -15,30 +17,45 @@ namespace kvd::server {
 namespace {
 
 std::string_view SuffixOf(AsideReason reason) {
-  return reason == AsideReason::kRemoved ? ".removed" : ".broken";
-}
-
-std::string LogAsideIn(const std::string& wal_dir, AsideReason reason) {
-  return base::JoinPath(wal_dir, base::StrCat("log", SuffixOf(reason)));
+  return reason == AsideReason::kRemoved ? ".removed" : file_name::kBrokenSuffix;
 }
 
 std::string UnfinishedLogIn(const std::string& wal_dir, AsideReason reason) {
   return LogAsideIn(wal_dir, reason) + ".unfinished";
 }
 
-// The paths that begin with `path` and the suffix of either reason.
-std::vector<std::string> PathsBeside(base::FileSystem& fs, std::string path) {
+// The paths that begin with `path` and the suffix of the reason.
+void AddPathsBeside(base::FileSystem& fs, std::string path, AsideReason reason,
+                    std::vector<std::string>& paths) {
   while (path.size() > 1 && path.back() == '/') path.pop_back();
   const std::filesystem::path whole(path);
   const std::string parent = whole.has_parent_path() ? whole.parent_path().string() : ".";
-  std::vector<std::string> paths;
   for (const std::string& name : fs.List(parent).value_or(std::vector<std::string>())) {
-    for (const AsideReason reason : {AsideReason::kBroken, AsideReason::kRemoved}) {
-      if (name.starts_with(base::StrCat(whole.filename().string(), SuffixOf(reason))))
-        paths.push_back(base::JoinPath(parent, name));
-    }
+    if (name.starts_with(base::StrCat(whole.filename().string(), SuffixOf(reason))))
+      paths.push_back(base::JoinPath(parent, name));
   }
-  return paths;
+}
+
+// In one step, because a member that found an empty directory could found a cluster. The link keeps it from that, also
+// in a container that does not see `aside`. Only root can give a directory away; for others, the member's user runs this.
+bool ExchangeForEmpty(const std::string& directory, const struct stat& old, const std::string& aside) {
+  if (mkdir(aside.c_str(), S_IRWXU) != 0) return false;
+  const std::string link = base::StrCat(MemberPath(aside), file_name::kBrokenSuffix);
+  const std::string target = MemberPath("../" + std::filesystem::path(aside).filename().string());
+  if (symlink(target.c_str(), link.c_str()) == 0 &&
+      (geteuid() != 0 || chown(aside.c_str(), old.st_uid, old.st_gid) == 0) &&
+      chmod(aside.c_str(), (old.st_mode & ALLPERMS) | S_IRWXU) == 0 &&
+      renameat2(AT_FDCWD, directory.c_str(), AT_FDCWD, aside.c_str(), RENAME_EXCHANGE) == 0)
+    return true;
+  unlink(link.c_str());
+  rmdir(aside.c_str());
+  return false;
+}
+
+}  // namespace
+
+std::string LogAsideIn(const std::string& wal_dir, AsideReason reason) {
+  return base::JoinPath(wal_dir, base::StrCat("log", SuffixOf(reason)));
 }
 
 // A member refuses to start if it cannot write to a directory within --wal-dir.
@@ -50,8 +67,6 @@ absl::Status CreateLike(base::FileSystem& fs, const std::string& dir, const std:
   return absl::ErrnoToStatus(errno, "cannot change the owner of " + dir);
 }
 
-}  // namespace
-
 std::optional<AsideReason> ReasonOfName(std::string_view name) {
   if (name.starts_with(file_name::kBeforeRestore)) return AsideReason::kRestore;
   if (name == file_name::kBeforeSalvage) return AsideReason::kSalvage;
@@ -61,17 +76,33 @@ std::optional<AsideReason> ReasonOfName(std::string_view name) {
   return std::nullopt;
 }
 
-std::vector<std::string> MembersAside(base::FileSystem& fs, const std::string& data_dir) {
-  std::vector<std::string> paths = PathsBeside(fs, MemberPath(data_dir));
-  for (const std::string& whole : PathsBeside(fs, data_dir)) paths.push_back(MemberPath(whole));
-  paths.push_back(MemberPath(base::JoinPath(data_dir, file_name::kBeforeSalvage)));
+std::vector<std::string> MembersAside(base::FileSystem& fs, const std::string& data_dir, AsideReason reason) {
+  std::vector<std::string> paths, whole_directories;
+  if (reason == AsideReason::kSalvage) {
+    whole_directories.push_back(base::JoinPath(data_dir, file_name::kBeforeSalvage));
+  } else if (reason != AsideReason::kRestore) {
+    AddPathsBeside(fs, MemberPath(data_dir), reason, paths);
+    AddPathsBeside(fs, data_dir, reason, whole_directories);
+  }
+  for (const std::string& whole : whole_directories) paths.push_back(MemberPath(whole));
   std::erase_if(paths, [&fs](const std::string& path) { return !fs.Exists(path).value_or(true); });
   return paths;
 }
 
+std::vector<std::string> MembersAside(base::FileSystem& fs, const std::string& data_dir) {
+  std::vector<std::string> paths;
+  for (const AsideReason reason : {AsideReason::kBroken, AsideReason::kRemoved, AsideReason::kSalvage}) {
+    for (std::string& path : MembersAside(fs, data_dir, reason)) paths.push_back(std::move(path));
+  }
+  return paths;
+}
+
 std::vector<std::string> LogsAside(base::FileSystem& fs, const std::string& wal_dir) {
-  std::vector<std::string> paths = PathsBeside(fs, base::JoinPath(wal_dir, "log"));
-  for (std::string& whole : PathsBeside(fs, wal_dir)) paths.push_back(std::move(whole));
+  std::vector<std::string> paths;
+  for (const std::string& path : {base::JoinPath(wal_dir, "log"), wal_dir}) {
+    for (const AsideReason reason : {AsideReason::kBroken, AsideReason::kRemoved})
+      AddPathsBeside(fs, path, reason, paths);
+  }
   return paths;
 }
 
@@ -123,6 +154,29 @@ absl::StatusOr<std::string> MoveLogAside(base::FileSystem& fs, const std::string
   if (moved.ok()) moved = fs.SyncDir(wal_dir);
   if (!moved.ok()) return moved;
   return aside;
+}
+
+absl::StatusOr<MovedDirectory> MoveDirectoryAside(std::string data_dir) {
+  while (data_dir.size() > 1 && data_dir.back() == '/') data_dir.pop_back();
+  struct stat old = {};
+  if (lstat(data_dir.c_str(), &old) != 0)
+    return absl::ErrnoToStatus(errno, "cannot move " + data_dir + " aside");
+  base::FileSystem& fs = base::PosixFileSystem();
+  const std::string aside = FreeName(fs, base::StrCat(data_dir, file_name::kBrokenSuffix));
+  if (!S_ISLNK(old.st_mode) && ExchangeForEmpty(data_dir, old, aside)) return MovedDirectory{data_dir, aside};
+  const absl::StatusOr<std::string> member = MoveMemberAside(fs, data_dir, AsideReason::kBroken);
+  if (!member.ok()) return member.status();
+  return MovedDirectory{MemberPath(data_dir), *member};
+}
+
+// In one step, because a member that found no data would found an empty cluster.
+absl::Status ExchangeForSalvaged(const std::string& data_dir) {
+  const std::string member = MemberPath(data_dir);
+  const std::string other = MemberPath(base::JoinPath(data_dir, file_name::kBeforeSalvage));
+  if (renameat2(AT_FDCWD, other.c_str(), AT_FDCWD, member.c_str(), RENAME_EXCHANGE) == 0)
+    return absl::OkStatus();
+  return absl::ErrnoToStatus(
+      errno, base::StrCat("the restored data are in ", other, "; cannot exchange them with ", member));
 }
 
 absl::Status MoveRemovedAside(base::FileSystem& fs, const std::string& data_dir, const std::string& wal_dir) {

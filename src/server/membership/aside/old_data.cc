@@ -1,9 +1,10 @@
-#include "server/restore/old_data.h"
+#include "server/membership/aside/old_data.h"
 
 #include <algorithm>
 
 #include "absl/strings/numbers.h"
 #include "base/strings.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 
 namespace kvd::server {
@@ -85,7 +86,7 @@ absl::StatusOr<Moves> OldData::Prepare() {
   for (const auto& [from, to] : moves) {
     if (fs_.Exists(to).value_or(true))
       return absl::AlreadyExistsError(base::StrCat("cannot set ", from, " aside: ", to, " exists"));
-    if (absl::Status made = fs_.CreateDirs(to.substr(0, to.rfind('/'))); !made.ok()) return made;
+    if (absl::Status made = CreateLike(fs_, to.substr(0, to.rfind('/')), from); !made.ok()) return made;
   }
   return moves;
 }
