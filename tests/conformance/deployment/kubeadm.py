@@ -2,7 +2,8 @@
 
   new       kubeadm writes certificates and manifests for the files of deploy/kubeadm. Their commands run as processes
   takeover  one node moves from etcd 3.6 to kvd, and back
-  migrate   three nodes move from etcd 3.6 to kvd, go through the recipes of docs/recovery-kubeadm.md, and move back
+  migrate   three nodes move from etcd 3.6 to kvd, and back
+  recover   three nodes run `kubeadm upgrade`, and go through the recipes of docs/recovery-kubeadm.md. They reboot before each
   upgrade   one node moves from etcd 3.5 to kvd. `kubeadm upgrade` then goes to the next release
 """
 import contextlib
@@ -65,7 +66,8 @@ def control_plane(layout, programs, bin_dir):
 
 def lose_node(scene):
     scene.cluster.nodes["m3"].stop()
-    scene.first.until(f"{scene.shell}kvctl endpoint health")
+    scene.reboot(*scene.running())
+    scene.first.until(f"{scene.shell}kvctl endpoint health && {KUBECTL} get nodes")
     scene.first.run(scene.shell + scene.recovery.take_block("kvctl member remove"))
     scene.join(3)
     scene.check("a new machine has replaced a lost node")
@@ -76,19 +78,34 @@ def join_again(scene, node):
     command = node.start(scene.shell + scene.recovery.take_block("kvctl --endpoints", fill))
     shown = command.wait_for(lambda output: re.search(r'ETCD_INITIAL_CLUSTER="(.+)"', output))
     scene.start_member(node, initial_cluster=shown[1])
-    command.finish(says="has caught up and votes")
+    assert "docs/recovery-kubeadm.md" in command.finish(says="has caught up and votes")
+    node.run(scene.recovery.take_block("pkill -x"))
+
+
+def lose_data(scene):
+    """After the upgrade, its manifest lists no other member."""
+    node = scene.running()[-1]
+    node.run("mv /var/lib/etcd/member /root/lost")
+    scene.reboot(*scene.running())
+    scene.first.until(f"{scene.shell}kvctl endpoint health")
+    node.until("grep -r docs/recovery-kubeadm.md /var/log/pods/*etcd*")
+    scene.stop_member(node)
+    join_again(scene, node)
+    scene.check("a member has lost its data, and has joined again")
 
 
 def lose_quorum(scene):
     first, second, third = scene.running()
     second.stop()
     third.stop()
+    scene.reboot(first)
     first.until(f"{scene.shell}kvctl failover --dry-run")
     first.run(f"{scene.shell}{scene.recovery.take_block('kvctl failover')} <<< yes", says="m1 serves")
     scene.check("two nodes are lost, and the third has failed over")
     first.run(scene.recovery.take("kubectl delete node"))
     second.power_on()
     scene.join(3)
+    second.until("grep -r 'has failed over' /var/log/pods/*etcd*")
     scene.stop_member(second)
     join_again(scene, second)
     scene.check("one of them is replaced, and the other has come back")
@@ -98,9 +115,17 @@ def restore(scene):
     first, *others = scene.running()
     first.run(scene.shell + scene.recovery.take_block("kvctl snapshot save"))
     first.run("kubectl delete deployment web; kubectl delete configmap step-2; kubectl create configmap step-0")
-    for node in scene.running():
+    for node in others:
+        node.stop()
+    scene.reboot(first)
+    first.until(f"{scene.shell}kvctl failover --dry-run")  # its member runs without a quorum
+    scene.stop_member(first)
+    for node in others:
+        node.power_on()
+        node.until("pgrep -x etcd")
         scene.stop_member(node)
     first.run(scene.shell + scene.recovery.take_block("kvutl recover"))
+    scene.start_member(first)
     first.until(f"{scene.shell}kvctl endpoint health")
     for node in others:
         join_again(scene, node)
@@ -110,10 +135,23 @@ def restore(scene):
 def migrate(scene):
     scene.name_image()
     scene.migrate("kvd")
-    for step in (lose_node, lose_quorum, restore):
+    scene.migrate("etcd")
+
+
+def upgrade_first(scene):
+    unchecked = f"{UNCHECKED},CoreDNSUnsupportedPlugins,CoreDNSMigration"  # this cluster has no CoreDNS
+    scene.first.run(f"/opt/next/kubeadm upgrade apply v{VERSION} --yes {unchecked}", says='Component "etcd" upgraded successfully')
+
+
+def recover(scene):
+    upgrade_first(scene)
+    for node in scene.running()[1:]:
+        node.run(f"/opt/next/kubeadm upgrade node --skip-phases=addon {UNCHECKED}")
+    scene.cluster.use_release(scene.cluster.mounts["/opt/next"])
+    scene.check(f"kubeadm has upgraded all nodes to {VERSION}")
+    for step in (lose_data, lose_node, lose_quorum, restore):
         step(scene)
     scene.recovery.finish()
-    scene.migrate("etcd")
 
 
 def open_page(scene):
@@ -137,8 +175,7 @@ def upgrade(scene):
     node = scene.first
     renewed = [node.path(path) for path in (MANIFEST, "/etc/kubernetes/pki/etcd/peer.crt")]
     before = [file.read_text() for file in renewed]
-    unchecked = f"{UNCHECKED},CoreDNSUnsupportedPlugins,CoreDNSMigration"  # this cluster has no CoreDNS
-    node.run(f"/opt/next/kubeadm upgrade apply v{VERSION} --yes {unchecked}", says='Component "etcd" upgraded successfully')
+    upgrade_first(scene)
     assert all(file.read_text() != text for file, text in zip(renewed, before, strict=True))
     node.until(f"{KUBECTL} get --raw /version", says=f"v{VERSION}")
     node.until(f"{KUBECTL} -n kube-system get configmap kubeadm-config --output=yaml", says=scene.images["kvd"].split(":")[-1])
@@ -154,7 +191,7 @@ def upgrade(scene):
 
 def main():
     cases = {"takeover": (takeover, 1, VERSION, "3.6"), "migrate": (migrate, 3, VERSION, "3.6"),
-             "upgrade": (upgrade, 1, OLD, "3.5")}
+             "upgrade": (upgrade, 1, OLD, "3.5"), "recover": (recover, 3, OLD, None)}
     args = testing.arguments(__doc__, case=["new", *cases])
     programs = programs_of(args.work_dir)
     if args.case == "new":
@@ -163,7 +200,7 @@ def main():
             control_plane(layout, programs, os.path.abspath(args.bin_dir))
         return
     case, count, version, release = cases[args.case]
-    etcd = releases.program(release, "etcd")
+    etcd = release and releases.program(release, "etcd")
     with node_cluster(args, version) as cluster:
         if version == OLD:
             cluster.add_release(VERSION, programs)

@@ -64,6 +64,10 @@ class NodeCluster:
         if etcd:
             node_images.of_programs(self.shared / "control-plane/etcd.tar", [etcd], [tags["etcd"]])
 
+    def use_release(self, programs):
+        """New machines get this kubeadm and kubelet."""
+        self.mounts["/opt/kube"] = programs
+
     def boot(self, number, control_plane=True):
         """A new machine, with the images."""
         node = nodes.Node(self.directory, number, self.shared, self.mounts)

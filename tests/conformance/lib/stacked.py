@@ -11,6 +11,12 @@ from lib.node_images import SHELL
 MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
 PARKED = "/root/etcd.yaml"
 KUBECTL = "kubectl --request-timeout=10s"
+# A loop restarts the kubelet of a node. kubeadm would use a program with this name.
+SYSTEMCTL = """systemctl() {
+  [[ $* == "restart kubelet" ]]
+  for pid in $(pgrep -x kubelet); do while kill $pid 2> /dev/null; do sleep 0.2; done; done
+}
+"""
 DEPLOYMENT = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {
     "selector": {"matchLabels": {"app": "web"}}, "template": {"metadata": {"labels": {"app": "web"}}, "spec": {
         "containers": [{"name": "web", "image": SHELL}], "terminationGracePeriodSeconds": 0,
@@ -20,18 +26,22 @@ DEPLOYMENT = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name"
 
 class Stacked:
     def __init__(self, cluster, count, version, etcd):
+        """`etcd`: the program with which the members begin, or None for kvd."""
         self.cluster = cluster
         self.migrating, self.recovery = guide.Page("migrating.md"), guide.Page("recovery-kubeadm.md")
-        self.shell = self.recovery.take_block("PKI=") + "\n"
+        self.shell = SYSTEMCTL + self.recovery.take_block("PKI=") + "\n"
         self.sizes = itertools.count(2)
         self.marks = set()  # one ConfigMap for each step
         self.first = cluster.init(version, etcd)
         self.images = {"kvd": self.migrating.take("podman push").split()[-1],
                        "etcd": re.search(r"image: (\S+)", self.first.path(MANIFEST).read_text())[1]}
+        if not etcd:
+            self.images["kvd"] = self.images.pop("etcd")
         for number in range(2, count + 1):
             self.join(number)
         self.first.until(f"{KUBECTL} apply -f - <<< '{json.dumps(DEPLOYMENT)}'")
-        self.check(f"Kubernetes {version} runs on etcd", "etcd")
+        program = "etcd" if etcd else "kvd"
+        self.check(f"Kubernetes {version} runs on {program}", program)
 
     def running(self):
         return [node for node in self.cluster.nodes.values() if node.holder]
@@ -67,7 +77,7 @@ class Stacked:
         self.first.run(self.migrating.take("kubectl -n"), says="edited", EDITOR="sed -i -f /run/edit.sed")
 
     def stop_member(self, node):
-        node.run(self.recovery.take_block("mv /etc/kubernetes"))
+        node.run(self.shell + self.recovery.take_block("mv /etc/kubernetes"))
 
     def start_member(self, node, program="kvd", initial_cluster=None):
         text = re.sub(r"image: \S+", f"image: {self.images[program]}", node.path(PARKED).read_text())
@@ -75,7 +85,14 @@ class Stacked:
             text = re.sub(r"    - --initial-cluster(-state)?=.*\n", "", text).replace(
                 "    image:", f"    - --initial-cluster={initial_cluster}\n    - --initial-cluster-state=existing\n    image:", 1)
         node.write(PARKED, text)
-        node.run(f"mv {PARKED} {MANIFEST}")
+        node.run(self.shell + self.recovery.take_block(f"mv {PARKED}"))
+
+    def reboot(self, *nodes):
+        """All go down before one returns, as in a power failure."""
+        for node in nodes:
+            node.stop()
+        for node in nodes:
+            node.power_on()
 
     def take_over(self):
         self.name_image()
