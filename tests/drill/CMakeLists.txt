@@ -66,6 +66,10 @@ foreach(rounds 1 20)
   set_tests_properties(drill_dead_leader_${rounds} PROPERTIES LABELS drill TIMEOUT 1200 SKIP_RETURN_CODE 77)
 endforeach()
 kvd_long_tests(crashes drill_ dead_leader_20)
+add_test(NAME drill_dead_leader_beside_etcd COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/dead_leader_beside_etcd.py
+  --rounds 2 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_BINARY_DIR}/tests/conformance)
+set_tests_properties(drill_dead_leader_beside_etcd PROPERTIES LABELS drill TIMEOUT 1800 SKIP_RETURN_CODE 77)
+kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd)
 
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.

@@ -28,22 +28,27 @@ FAULTS = ("killed", "frozen", "cut off")
 class Writer(threading.Thread):
     """Puts 1, 2, 3, ... into a key of its own."""
 
-    def __init__(self, member: RemoteMember, key: str) -> None:
+    def __init__(self, member: RemoteMember, key: str, pause: float = 0.01) -> None:
         super().__init__(daemon=True)
-        self.member, self.key = member, key
+        self.member, self.key, self.pause = member, key, pause
         self.calls = 0
         self.errors: list[str] = []
         self.ends = threading.Event()
 
+    def connect(self) -> http.client.HTTPConnection:
+        return http.client.HTTPConnection(self.member.endpoint, timeout=PATIENCE)
+
+    def send(self, connection: http.client.HTTPConnection, number: int) -> None:
+        connection.request("POST", "/v3/kv/put", json.dumps({"key": b64(self.key), "value": b64(str(number))}))
+
     def run(self) -> None:
-        with contextlib.closing(http.client.HTTPConnection(self.member.endpoint, timeout=PATIENCE)) as connection:
-            while not self.ends.wait(0.01):
-                put = {"key": b64(self.key), "value": b64(str(self.calls + 1))}
+        with contextlib.closing(self.connect()) as connection:
+            while not self.ends.wait(self.pause):
                 try:
-                    connection.request("POST", "/v3/kv/put", json.dumps(put))
+                    self.send(connection, self.calls + 1)
                     response = connection.getresponse()
                     body = response.read()
-                    if response.status != 200:
+                    if response.status >= 300:
                         self.errors.append(body.decode())
                 except (OSError, http.client.HTTPException) as error:
                     self.errors.append(repr(error))
@@ -84,10 +89,8 @@ def end(leader: RemoteMember) -> None:
     leader.wait_healthy()
 
 
-def one_round(cluster: Cluster, fault: str, name: str, older: Implementation | None = None) -> list[Writer]:
-    leader = cluster.leader()
-    others = [member for member in cluster.members if member is not leader and member.implementation is cluster.implementation]
-    writers = [Writer(member, f"{name}/{member.name}/{number}") for member in others for number in range(CLIENTS_PER_MEMBER)]
+def write_through(cluster: Cluster, leader: RemoteMember, fault: str, writers: list[Writer],
+                  older: Implementation | None = None) -> None:
     for writer in writers:
         writer.start()
     try:
@@ -102,6 +105,13 @@ def one_round(cluster: Cluster, fault: str, name: str, older: Implementation | N
             writer.ends.set()
         for writer in writers:
             writer.join(PATIENCE)
+
+
+def one_round(cluster: Cluster, fault: str, name: str, older: Implementation | None = None) -> list[Writer]:
+    leader = cluster.leader()
+    others = [member for member in cluster.members if member is not leader and member.implementation is cluster.implementation]
+    writers = [Writer(member, f"{name}/{member.name}/{number}") for member in others for number in range(CLIENTS_PER_MEMBER)]
+    write_through(cluster, leader, fault, writers, older)
     errors = [error for writer in writers for error in writer.errors]
     assert not errors, f"{name}: {len(errors)} calls of {len(writers)} clients have failed: {errors[0]}"
     return writers

@@ -30,6 +30,8 @@ class Kubernetes:
                 "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
                 f"--advertise-address={self.host}", f"--cert-dir={directory}/apiserver", *api_flags])]
         wait_until("the API server is ready", self.is_ready, 240, 1)
+        if not controllers:
+            return
         self.parts.append(Process(directory, "controllers", [
             f"{programs}/kube-controller-manager", f"--kubeconfig={self.context}",
             f"--controllers={','.join(controllers)}", "--leader-elect=false",
