@@ -16,9 +16,10 @@ from lib import testing
 from lib.bootstrap import Scratch
 from pairs.installation import Installation
 from pairs.operators import SUPERSEDED, LibraryOperator, Operator
-from pairs.settings import ClusterFile, Kubeadm, Library, Source
+from pairs.settings import ClusterFile, KubeadmWithoutArchive, Library, Source
 
-SETTINGS = {"cluster_file": (ClusterFile, Operator), "kubeadm": (Kubeadm, Operator), "library": (Library, LibraryOperator)}
+SETTINGS = {"cluster_file": (ClusterFile, Operator), "kubeadm": (KubeadmWithoutArchive, Operator),
+            "library": (Library, LibraryOperator)}
 GIVEN_WAY = "this member has given way to the cluster at"
 
 

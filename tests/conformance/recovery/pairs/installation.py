@@ -1,6 +1,8 @@
 """The machines of one case, with its writes, its backups and its checks."""
+import contextlib
 import itertools
 import json
+import pathlib
 import tempfile
 import time
 
@@ -52,22 +54,31 @@ class Installation:
 
         return wait_until(what, poll, PATIENCE, pause)
 
-    def run(self, command):
-        """Returns whether the command has succeeded, and its output."""
-        with tempfile.TemporaryFile("w+") as output, spawn(command, output, self.setting.environment) as process:
+    @contextlib.contextmanager
+    def started(self, command):
+        """Yields the process, and a function that returns its output so far."""
+        with tempfile.NamedTemporaryFile("a") as output, spawn(command, output, self.setting.environment) as process:
+            read = pathlib.Path(output.name).read_text
             try:
-                self.wait(f"the end of {command}", lambda: process.poll() is not None, 0.05)
+                yield process, read
             finally:
                 process.kill()
-                output.seek(0)
-                said = output.read()
-                self.note(f"$ {' '.join(command)}\n{said.rstrip()}")
+                self.note(f"$ {' '.join(command)}\n{read().rstrip()}")
+
+    def run(self, command):
+        """Returns whether the command has succeeded, and its output."""
+        with self.started(command) as (process, read):
+            self.wait(f"the end of {command}", lambda: process.poll() is not None, 0.05)
+            said = read()
         assert process.returncode >= 0, f"{command} has died of signal {-process.returncode}"
         return process.returncode == 0, said
 
-    def kvctl(self, machine, *words):
+    def kvctl_command(self, *words):
         login = [f"--user=root:{self.client.password}"] if self.client.password else []
-        return self.run([self.setting.kvctl, *self.setting.kvctl_flags, f"--endpoints={machine.client_url}", *login, *words])
+        return [self.setting.kvctl, *self.setting.kvctl_flags, *login, *words]
+
+    def kvctl(self, machine, *words):
+        return self.run(self.kvctl_command(f"--endpoints={machine.client_url}", *words))
 
     def found(self, password):
         for machine in self.machines:
@@ -96,7 +107,8 @@ class Installation:
     def await_copies(self):
         """Waits until all machines vote."""
         self.write(*self.machines)
-        goal = "All copies of the data are back" if self.ledger.has_recovered else "It survives the failure of 1 more voter"
+        goal = ("All copies of the data are back" if self.ledger.has_recovered
+                else f"It survives the failure of {len(self.machines) // 2} more voter")
         self.wait(f"the status says: {goal}", lambda: goal in self.kvctl(self.machines[0], "status")[1], 1)
         listed = self.wait("the members", lambda: self.client.members(self.machines[0])).members
         assert sorted(url for member in listed for url in member.peerURLs) == sorted(m.peer_url for m in self.machines), listed

@@ -1,4 +1,5 @@
-"""A machine: a disk, two ports on loopback, and a service manager for its member."""
+"""A machine: its disks, two ports on loopback, and a service manager for its member."""
+import itertools
 import os
 import shutil
 import subprocess
@@ -22,9 +23,12 @@ def adjacent_ports():
 
 
 class Machine:
-    def __init__(self, directory, name, scheme, environment):
+    def __init__(self, directory, name, scheme, environment, mounts_log=False):
         self.name = name
         self.data_dir = directory / name
+        self.wal_dir = directory / f"{name}-wal" if mounts_log else None
+        self._disks = [self.data_dir, directory / f"{name}-log-disk"] if mounts_log else [self.data_dir]
+        self.joins = None  # the --initial-cluster that `kvctl member recover` has shown last
         self.log_path = directory / f"{name}.log"
         client_port, peer_port = adjacent_ports()
         self.endpoint = f"127.0.0.1:{client_port}"
@@ -37,6 +41,7 @@ class Machine:
         self._next_start = 0
         self._log_offset = 0
         self.log_path.touch()
+        self._mount_log()
 
     def __repr__(self):
         return self.name
@@ -86,21 +91,42 @@ class Machine:
         runs = self.log().split("\n$ ")
         return "\n...\n".join("\n".join(run.splitlines()[-12:]) for run in runs[:2] + runs[2:][-1:])
 
+    def _mount_log(self):
+        if self.wal_dir:
+            for directory in (self._disks[1], self.wal_dir):
+                directory.mkdir(mode=0o700, exist_ok=True)
+            subprocess.run(["mount", "--bind", self._disks[1], self.wal_dir], check=True)
+
+    def unmount_log(self):
+        self.power_off()
+        if self.wal_dir:
+            subprocess.run(["umount", "--lazy", self.wal_dir], check=True)
+
     def set_data_aside(self):
+        """As "A disk is lost" in docs/recovery.md says."""
         self.power_off()
         if self.has_data:
             subprocess.run(["mv", "-T", "--backup=numbered", "member", "member.broken"], cwd=self.data_dir, check=True)
+        if self.wal_dir and (files := [path for path in self.wal_dir.iterdir() if path.is_file()]):
+            aside = next(path for number in itertools.count(1) if not (path := self.wal_dir / f"log.broken.{number}").exists())
+            aside.mkdir()
+            for file in files:
+                file.rename(aside / file.name)
 
     def copy_disk(self):
         self.power_off()
-        subprocess.run(["cp", "-a", "--sparse=always", self.data_dir, f"{self.data_dir}.copy"], check=True)
+        for disk in self._disks:
+            subprocess.run(["cp", "-a", "--sparse=always", disk, f"{disk}.copy"], check=True)
 
     def swap_disk_and_copy(self):
-        self.power_off()
-        for old, new in (("", ".swap"), (".copy", ""), (".swap", ".copy")):
-            os.rename(f"{self.data_dir}{old}", f"{self.data_dir}{new}")
+        self.unmount_log()
+        for disk, (old, new) in itertools.product(self._disks, (("", ".swap"), (".copy", ""), (".swap", ".copy"))):
+            os.rename(f"{disk}{old}", f"{disk}{new}")
+        self._mount_log()
 
     def lose_disk(self):
-        self.power_off()
-        if os.path.exists(self.data_dir):
-            shutil.rmtree(self.data_dir)
+        self.unmount_log()
+        for disk in [*self._disks, *self.data_dir.parent.glob(f"{self.name}.broken*")]:
+            if disk.exists():
+                shutil.rmtree(disk)
+        self._mount_log()

@@ -10,7 +10,9 @@ late       the old machines boot after the successor
 asleep     the old machines stay off with their data during the next event
 """
 import re
+import shlex
 
+from lib.members import initial_cluster
 from pairs.settings import Source
 
 EVENTS = ("failover", "file", "archive", "disk", "disks")
@@ -36,6 +38,7 @@ class Operator:
         self.rng = rng
         self.successor = site.machines[0]
         self.members = list(site.machines)  # those whose data are of the present history
+        self.majority = len(site.machines) // 2 + 1
 
     @classmethod
     def slips(cls, event):
@@ -45,7 +48,7 @@ class Operator:
     def handle(self, event, slip):
         self.site.note(f"=== {event}, with the slip {slip}")
         # Machines that have slept through the first event boot after the second one.
-        has_sleepers = len(self.members) == 1
+        has_sleepers = len(self.members) < len(self.site.machines)
         if event == "failover":
             self.lose_quorum(slip)
         elif event == "disk":
@@ -56,7 +59,7 @@ class Operator:
             file, revision = self.rng.choice(self.site.backups)
             self.restore(Source(file) if event == "file" else Source(to_revision=self.rng.choice([None, revision])), slip)
         if slip != "asleep":
-            self.bring_back(2 if has_sleepers or slip == "late" else 1 if slip == "too_few" else 0)
+            self.bring_back(self.majority if has_sleepers or slip == "late" else 1 if slip == "too_few" else 0)
 
     def bring_back(self, old_boots):
         """The other machines join. Up to `old_boots` of them first start with their old data."""
@@ -68,10 +71,13 @@ class Operator:
                 self.await_refusal(machine, SUPERSEDED)
         self.site.write(*self.members)
         for machine in absent:
-            self.clear(machine)
-            self.site.boot(machine)
+            self.join(machine)
         self.site.await_copies()
         self.members = list(self.site.machines)
+
+    def join(self, machine):
+        self.clear(machine)
+        self.site.boot(machine)
 
     def copy_disks(self):
         self.site.power_off(*self.site.machines)
@@ -80,8 +86,9 @@ class Operator:
         self.site.boot(*self.site.machines)
 
     def boot_copies(self):
-        """A majority of the first history returns for a while. The one member that can stop it was not the last successor."""
-        majority = self.site.others(self.rng.choice(self.site.others(self.successor)))
+        """A majority of the first history returns for a while. No member that can stop it was the last successor."""
+        staying = self.rng.sample(self.site.others(self.successor), len(self.site.machines) - self.majority)
+        majority = self.site.others(*staying)
         self.site.note(f"=== {majority} boot from copies of their first disks")
         for machine in majority:
             machine.swap_disk_and_copy()
@@ -113,10 +120,13 @@ class Operator:
         self.site.write(machine)
 
     def lose_quorum(self, slip):
-        # If the only voter is lost, a machine that has missed the first recovery takes over.
+        # If the recovered voters are lost, a machine that has missed the first recovery takes over.
         survivor, rival = self.rng.sample(self.site.others(*self.members) or self.members, 2)
         if slip == "no_stop" and survivor in self.members:
             self.fail_over_beside_quorum(survivor)
+        if self.majority > 2 and survivor in self.members and slip in ("none", "too_few", "late"):
+            self.fail_over_together(survivor, rival)
+            return
         self.fail_over(survivor)
         if slip == "too_many":
             self.fail_over(rival)
@@ -131,6 +141,16 @@ class Operator:
         # After a kill, the plan may name writes that are still in the survivor's log. Those must stay.
         kept = max(named_revision(self.take_over(survivor)), self.site.has_written[survivor])
         self.succeed(survivor, kept, exact=False)
+
+    def fail_over_together(self, *survivors):
+        """They reboot during the outage. The one that does not take over joins by itself."""
+        self.site.power_off(*self.site.machines)
+        self.site.boot(*survivors)
+        self.site.wait("a plan for both", lambda: "joins again" in self.site.kvctl(survivors[0], "failover", "--dry-run")[1], 2)
+        said = self.take_over(survivors[0])
+        chosen = next(one for one in survivors if re.search(rf"{one} \|.*takes over", said))
+        self.succeed(chosen, max(named_revision(said), *(self.site.has_written[one] for one in survivors)), exact=False)
+        self.members = list(survivors)
 
     def take_over(self, survivor):
         if not survivor.is_on:
@@ -160,7 +180,7 @@ class Operator:
     def start_empty(self):
         def is_refused():
             assert not any(self.site.try_write(machine) for machine in self.members), "an empty cluster takes writes"
-            return any(machine.failures and "but the archive" in machine.log() for machine in self.members)
+            return any(machine.failures and self.setting.refusal_without_data in machine.log() for machine in self.members)
 
         for machine in self.members:
             machine.boot(self.setting.first_service(machine))
@@ -196,12 +216,12 @@ class Operator:
         return self.kept_revision(source, said)
 
     def restore(self, source, slip):
-        machine, *others = self.rng.sample(self.site.machines, 3)
+        machine, *others = self.rng.sample(self.site.machines, len(self.site.machines))
         peers = [one for one in others if one in self.members]
         if slip == "no_stop" and peers:
             self.restore_beside_quorum(machine, source)
-        # One forgotten member of three is no quorum, as soon as it has noticed that.
-        forgotten = peers[1:] if slip == "no_stop" else []
+        # A forgotten minority is no quorum, as soon as it has noticed that.
+        forgotten = peers[1:self.majority] if slip == "no_stop" else []
         self.site.power_off(*self.site.others(*forgotten))
         for one in forgotten:
             self.site.wait("the end of the quorum", lambda at=one: self.site.kvctl(at, "failover", "--dry-run")[0], 2)
@@ -242,6 +262,41 @@ class Operator:
         for machine in losers:
             self.await_refusal(machine, CANCELLED, SUPERSEDED)
             self.clear(machine)
+
+
+class StaticOperator(Operator):
+    """Lets a member join with the command that it prints."""
+
+    def command_to_join(self, machine):
+        """The member starts with its old data, with data that are set aside, or with an empty disk."""
+        if self.rng.random() < 0.5:
+            machine.set_data_aside()
+        machine.power_off()
+        self.site.boot(machine)
+        self.site.wait(f"{machine} exits", lambda: machine.failures)
+        printed = re.findall(r"`kvctl ([^`]* member recover [^`]*)`", machine.log())
+        assert printed, f"{machine} names no next step"
+        return shlex.split(printed[-1])
+
+    def join(self, machine):
+        command = self.site.kvctl_command(*self.command_to_join(machine))
+        machine.power_off()
+        if self.rng.random() < 0.3:
+            assert "did not catch up in time" in self.site.run([*command, "--wait=0s"])[1]
+        with self.site.started(command) as (process, read):
+            self.site.wait("the settings", lambda: "ETCD_INITIAL_CLUSTER_STATE" in read() or process.poll() is not None)
+            machine.joins = initial_cluster(read())
+            self.site.boot(machine)
+            self.site.wait(f"{machine} votes", lambda: process.poll() is not None)
+            assert process.returncode == 0, read()
+
+
+class KubeadmOperator(StaticOperator):
+    """Takes the command from docs/recovery-kubeadm.md."""
+
+    def command_to_join(self, machine):
+        return [f"--endpoints={self.members[0].client_url}", "member", "recover", machine.name,
+                f"--peer-urls={machine.peer_url}", *self.setting.directories(machine)]
 
 
 class LibraryOperator(Operator):

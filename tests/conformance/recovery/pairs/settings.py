@@ -1,4 +1,5 @@
-"""The command lines of three machines with one archive, for each way to run kvd."""
+"""The command lines of the machines of a cluster with one archive, for each way to run kvd."""
+import contextlib
 import dataclasses
 import json
 import os
@@ -6,7 +7,8 @@ import subprocess
 import sys
 
 from lib import registry
-from lib.cluster import clean_environment
+from lib.bootstrap import DOMAIN, new_token, start_dns
+from lib.cluster import Cluster, clean_environment
 from pairs.machine import Machine
 
 
@@ -24,13 +26,17 @@ class Source:
 
 class Setting:
     scheme = "http"
+    refusal_without_data = "but the archive"  # of a member that would create the cluster a second time
 
-    def __init__(self, args, directory):
+    def __init__(self, args, directory, size=3, mounts_log=False):
         self.kvd, self.kvctl, self.kvutl = (os.path.abspath(f"{args.bin_dir}/{name}") for name in ("kvd", "kvctl", "kvutl"))
         (directory / "archive").mkdir()
         self.archive = f"file://{directory}/archive"
         self.environment = clean_environment()
-        self.machines = [Machine(directory, f"m{i}", self.scheme, self.environment) for i in range(3)]
+        self.machines = [Machine(directory, f"m{i}", self.scheme, self.environment, mounts_log) for i in range(size)]
+        self.resources = contextlib.ExitStack()
+        for machine in self.machines:
+            self.resources.callback(machine.unmount_log)
         self.flags = ["--backup-sync-interval=1s", "--bcrypt-cost=4"]
         self.kvctl_flags = []
         self.pem_files = None  # of a client: CA, key, certificate
@@ -53,12 +59,24 @@ class Setting:
         """The flags that the member and kvutl share."""
         raise NotImplementedError
 
+    @staticmethod
+    def directories(machine):
+        return [f"--data-dir={machine.data_dir}", *([f"--wal-dir={machine.wal_dir}"] if machine.wal_dir else [])]
+
+    def _founders(self):
+        return ",".join(f"{one.name}={one.peer_url}" for one in self.machines)
+
+    @staticmethod
+    def _ports(machine):
+        return [f"--listen-peer-urls={machine.peer_url}", f"--listen-client-urls={machine.client_url}",
+                f"--advertise-client-urls={machine.client_url}"]
+
 
 class ClusterFile(Setting):
     scheme = "https"
 
-    def __init__(self, args, directory):
-        super().__init__(args, directory)
+    def __init__(self, args, directory, **shape):
+        super().__init__(args, directory, **shape)
         self._file = f"--cluster-file={directory}/cluster.yaml"
         for words in (["init", *(f"{one.name}={one.endpoint}" for one in self.machines), f"--backup-to={self.archive}"],
                       ["client", "app", self._file]):
@@ -67,26 +85,76 @@ class ClusterFile(Setting):
         self.pem_files = [directory / name for name in ("kvd-app-ca.pem", "kvd-app.key", "kvd-app.pem")]
 
     def _identity(self, machine):
-        return [self._file, f"--name={machine.name}", f"--data-dir={machine.data_dir}"]
+        return [self._file, f"--name={machine.name}", *self.directories(machine)]
 
     def service(self, machine):
         return [[self.kvd, *self._identity(machine), *self.flags]]
 
 
-class Kubeadm(Setting):
-    """The manifests after `kubeadm upgrade`, in which each member lists only itself."""
+class Static(Setting):
+    """Members with --initial-cluster. They do not join by themselves, and keep the settings with which they have joined last."""
+    token = "blue"
 
     def _identity(self, machine):
-        return [f"--name={machine.name}", f"--data-dir={machine.data_dir}", f"--initial-advertise-peer-urls={machine.peer_url}",
-                f"--initial-cluster={machine.name}={machine.peer_url}"]
+        return [f"--name={machine.name}", *self.directories(machine), f"--initial-advertise-peer-urls={machine.peer_url}",
+                f"--initial-cluster-token={self.token}"]
+
+    def _way(self, _machine):
+        """The flags with which a member finds the others."""
+        return [f"--initial-cluster={self._founders()}"]
+
+    def _member(self, machine, way):
+        return [[self.kvd, *self._identity(machine), *self._ports(machine), f"--backup-to={self.archive}", *self.flags, *way]]
 
     def service(self, machine):
-        return [[self.kvd, *self._identity(machine), f"--listen-peer-urls={machine.peer_url}",
-                 f"--listen-client-urls={machine.client_url}", f"--advertise-client-urls={machine.client_url}", *self.flags]]
+        joins = [f"--initial-cluster={machine.joins}", "--initial-cluster-state=existing"]
+        return self._member(machine, joins if machine.joins else self._way(machine))
 
     def first_service(self, machine):
-        founders = ",".join(f"{one.name}={one.peer_url}" for one in self.machines)
-        return [[*self.service(machine)[0], f"--initial-cluster={founders}"]]
+        return self._member(machine, self._way(machine))
+
+    def recover(self, machine, source):
+        return [*super().recover(machine, source), *([] if source.file else [f"--from={self.archive}"])]
+
+
+class Dns(Static):
+    def __init__(self, args, directory, **shape):
+        super().__init__(args, directory, **shape)
+        for machine in self.machines:
+            machine.peer_url = machine.peer_url.replace("127.0.0.1", "localhost")
+        records = [("etcd-server", "localhost", one.peer_url.rpartition(":")[2]) for one in self.machines]
+        self._server = self.resources.enter_context(start_dns(directory, records))
+
+    def _way(self, _machine):
+        return [f"--discovery-srv={DOMAIN}", f"--discovery-dns-servers={self._server.address}"]
+
+
+class Discovery(Static):
+    refusal_without_data = "found duplicate id"
+
+    def __init__(self, args, directory, **shape):
+        super().__init__(args, directory, **shape)
+        service = self.resources.enter_context(Cluster(args.implementation, 1, ["--enable-discovery-service"]))
+        self.token = new_token(service.members[0].client_url, len(self.machines))
+
+    def _way(self, _machine):
+        return [f"--discovery={self.token}"]
+
+
+class Kubeadm(Static):
+    """The manifests after `kubeadm upgrade`, in which each member lists only itself."""
+    token = "etcd-cluster"
+
+    def _way(self, machine):
+        return [f"--initial-cluster={machine.name}={machine.peer_url}"]
+
+    def first_service(self, machine):
+        return self._member(machine, super()._way(machine))
+
+
+class KubeadmWithoutArchive(Kubeadm):
+    def _member(self, machine, way):
+        return [[word for word in super()._member(machine, way)[0] if not word.startswith("--backup-to")]]
 
 
 class Chart(Setting):
@@ -98,13 +166,11 @@ class Chart(Setting):
         self.extra_args = []  # of those values
 
     def _identity(self, machine):
-        founders = ",".join(f"{one.name}={one.peer_url}" for one in self.machines)
         return [f"--name={machine.name}", f"--data-dir={machine.data_dir}", f"--initial-advertise-peer-urls={machine.peer_url}",
-                f"--initial-cluster={founders}", "--initial-cluster-token=etcd-cluster-k8s"]
+                f"--initial-cluster={self._founders()}", "--initial-cluster-token=etcd-cluster-k8s"]
 
     def service(self, machine):
-        member = [self.kvd, *self._identity(machine), "--initial-cluster-state=auto", f"--listen-peer-urls={machine.peer_url}",
-                  f"--listen-client-urls={machine.client_url}", f"--advertise-client-urls={machine.client_url}",
+        member = [self.kvd, *self._identity(machine), "--initial-cluster-state=auto", *self._ports(machine),
                   f"--backup-to={self.archive}", *self.flags]
         if not self.start_from:
             return [member]
