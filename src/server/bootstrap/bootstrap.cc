@@ -173,15 +173,17 @@ absl::Status CheckListedMembers(const Config& config, const BootstrapResult& fou
   return absl::OkStatus();
 }
 
-// For the refusal of a member without data whose cluster runs, as after a recovery.
+// For the refusal of a member without data, as after a recovery. `running` is empty if no listed member responds.
 std::string AdviceToJoin(const Config& config, const RemoteCluster& running) {
+  if (JoinsWithoutKvctl(config)) return "";
   const std::vector<std::string> urls = ToStrings(config.advertise_peer_urls);
   const auto own = std::ranges::find_if(running.members, [&urls](const Member& member) {
     return std::ranges::find_first_of(member.peer_urls, urls) != member.peer_urls.end();
   });
   const bool is_listed = own != running.members.end();
-  return base::StrCat(is_listed ? "; for the settings with which this member joins: `"
-                                : "; the cluster runs without this member. To join it: `",
+  return base::StrCat(is_listed                 ? "; for the settings with which this member joins: `"
+                      : running.members.empty() ? "; if the cluster has other members by now: `"
+                                                : "; the cluster runs without this member. To join it: `",
                       RecoverCommand(config, running.members, is_listed ? own->id : 0), "`");
 }
 
@@ -435,9 +437,9 @@ absl::StatusOr<Admission> FindAdmission(const Config& config, const std::vector<
   if (absl::IsCancelled(views.status())) return views.status();
   if (!views.ok()) {
     may_pass = base::kUnreachable.Of(views.status());
-    return absl::Status(
-        views.status().code(),
-        base::ToAbsl(base::StrCat("cannot fetch cluster info from peer urls: ", views.status().message())));
+    return absl::Status(views.status().code(),
+                        base::ToAbsl(base::StrCat("cannot fetch cluster info from peer urls: ",
+                                                  views.status().message(), AdviceToJoin(config, {}))));
   }
   // A member that is behind may lack this one, or have an ID for it that was removed since.
   absl::Status refusal;

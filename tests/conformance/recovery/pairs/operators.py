@@ -276,6 +276,9 @@ class StaticOperator(Operator):
         self.site.wait(f"{machine} exits", lambda: machine.failures)
         printed = re.findall(r"`kvctl ([^`]* member recover [^`]*)`", machine.log())
         assert printed, f"{machine} names no next step"
+        # Without data, it knows only the members in its settings, which may all be down.
+        if not machine.has_data and machine.joins and "cannot fetch cluster info" in machine.log():
+            return shlex.split(printed[-1].replace("CLIENT-URL-OF-ANOTHER-MEMBER", self.members[0].client_url))
         return shlex.split(printed[-1])
 
     def join(self, machine):

@@ -293,7 +293,10 @@ TEST_F(BootstrapTest, SkippedChecks_OverrideOnlyGuesses) {
 
 TEST_F(BootstrapTest, JoiningFailsWithEtcdsMessages) {
   Config config = First(ClusterState::kExisting);
-  EXPECT_EQ(Failure(config), "cannot fetch cluster info from peer urls: connection refused");
+  EXPECT_THAT(
+      Failure(config),
+      HasSubstr(
+          "cannot fetch cluster info from peer urls: connection refused; if the cluster has other members"));
   remote_ = Running();
   EXPECT_THAT(Failure(config), StartsWith(kIncompatible));
   versions_ = {{"http://10.0.0.2:2380", Version{3, 8, 0}}, {"http://10.0.0.3:2380", Version{3, 7, 0}}};
