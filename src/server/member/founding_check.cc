@@ -16,15 +16,17 @@ absl::Status CheckNoDataAside(const Config& config, base::FileSystem& fs) {
   for (const std::string& name : fs.List(config.data_dir).value_or(std::vector<std::string>())) {
     // A member that has left on purpose may begin a store of its own.
     if (ReasonOfName(name).value_or(AsideReason::kRemoved) == AsideReason::kRemoved) continue;
+    const std::string path = base::JoinPath(config.data_dir, name);
+    const bool is_link = IsLinkToDataAside(fs, path);
     return absl::FailedPreconditionError(base::StrCat(
-        base::JoinPath(config.data_dir, name), " has the data of a cluster, so no empty cluster is founded. ",
+        path, is_link ? " shows that this member is to join a cluster" : " has the data of a cluster",
+        ", so no empty cluster is founded. ",
         config.library.is_open ? "To join its other members, set `join` to their addresses"
         : config.initial_cluster_state == ClusterState::kAuto
             ? "Start the members that have data"
             : "To join its other members, use the settings that `kvctl member recover` shows",
-        ". If none has data, see \"Restore the cluster\" in docs/recovery.md. To begin anew, move that "
-        "directory out of ",
-        config.data_dir));
+        ". If none has data, see \"Restore the cluster\" in docs/recovery.md. To begin anew, ",
+        is_link ? "remove that link" : "move that directory out of " + config.data_dir));
   }
   return absl::OkStatus();
 }

@@ -21,6 +21,7 @@
 #include "server/member/founding_check.h"
 #include "server/member/initial_check.h"
 #include "server/member/path_checks.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
 #include "server/node/snapshot_checks.h"
@@ -391,6 +392,7 @@ absl::Status MemberStart::Finish() {
   OldData(config_.data_dir, config_.WalDir(), !config_.wal_dir.empty(), disk_.file_system())
       .Finish()
       .IgnoreError();
+  RemoveLinksToDataAside(disk_.file_system(), config_.data_dir);
   return disk_.MoveEtcdFilesAway();
 }
 

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/disk/log_start.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/recovery/quorum_search.h"
 #include "server/recovery/successor.h"
 #include "server/restore/former_directories.h"
@@ -20,8 +21,14 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
   disk.settings.max_learners = member.max_learners;
   const std::optional<MemberFacts> facts =
       ReadMemberFacts(disk, *base::NewStoreFileSystem(), {apply, background});
-  if (!facts)
-    return absl::FailedPreconditionError(member.data_dir + " has no data on which a member has served");
+  if (!facts) {
+    const std::vector<std::string> aside = MembersAside(base::PosixFileSystem(), member.data_dir);
+    return absl::FailedPreconditionError(
+        base::StrCat(member.data_dir, " has no data on which a member has served",
+                     aside.empty() ? ""
+                                   : base::StrCat(". To use data that are set aside, such as ", aside.back(),
+                                                  ", move them and their log back first")));
+  }
   if (!facts->failure.ok()) return facts->failure;
   const auto own = std::ranges::find(facts->members, facts->member_id, &Member::id);
   if (facts->history == 0 || own == facts->members.end() || own->client_urls.empty())

@@ -10,6 +10,7 @@
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/restore/former_directories.h"
 #include "wal/wal.h"
@@ -137,7 +138,9 @@ bool StagedDirectory::HoldsOnlyLeftovers(const std::string& dir) const {
   const std::string canonical = CanonicalIn(fs_, dir);
   return std::all_of(names->begin(), names->end(), [&](const std::string& name) {
     const std::string path = base::JoinPath(dir, name), place = base::JoinPath(canonical, name);
-    if (name == "lost+found" || path == building_member_ || place == building_wal_) return true;
+    if (name == "lost+found" || path == building_member_ || place == building_wal_ ||
+        IsLinkToDataAside(fs_, path))
+      return true;
     if (path == member_) return AwaitsLog();
     return IsAtOrBelow(building_wal_, place) && HoldsOnlyLeftovers(path);
   });

@@ -115,8 +115,13 @@ def unedited(args):
         first.start()
         exits_with(first, "no empty cluster is founded")
         start(*others)
+        cluster.kvctl("snapshot", "save", f"{cluster.directory}/backup.db", endpoint=others[0])
+        restored = kvutl(args, "snapshot", "restore", f"{cluster.directory}/backup.db", f"--data-dir={first.data_dir}")
+        assert restored.returncode == 0, f"the link is in the way of a restore: {restored}"
+        shutil.rmtree(f"{first.data_dir}/member")
         first.extra_args = []
         members.recover(cluster, first, [testing.need_helper(args, "kvctl"), f"--endpoints={others[0].endpoint}", *command])
+        assert os.listdir(first.data_dir) == ["member"] and os.path.exists(f"{first.data_dir}.broken/member/version")
 
 
 def static(args):

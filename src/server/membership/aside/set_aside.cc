@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "base/strings.h"
@@ -167,6 +168,24 @@ absl::StatusOr<MovedDirectory> MoveDirectoryAside(std::string data_dir) {
   const absl::StatusOr<std::string> member = MoveMemberAside(fs, data_dir, AsideReason::kBroken);
   if (!member.ok()) return member.status();
   return MovedDirectory{MemberPath(data_dir), *member};
+}
+
+bool IsLinkToDataAside(base::FileSystem& fs, const std::string& path) {
+  if (!fs.is_real() || ReasonOfName(std::filesystem::path(path).filename().string()) != AsideReason::kBroken)
+    return false;
+  // The operator may have made `member` a link, and have set that aside.
+  std::error_code no_link;
+  const std::filesystem::path target = std::filesystem::read_symlink(path, no_link);
+  return !no_link && target.filename() == file_name::kMember && target.parent_path().parent_path() == ".." &&
+         target.parent_path().filename().string().find(file_name::kBrokenSuffix) != std::string::npos;
+}
+
+void RemoveLinksToDataAside(base::FileSystem& fs, const std::string& data_dir) {
+  if (!fs.is_real()) return;
+  for (const std::string& name : fs.List(data_dir).value_or(std::vector<std::string>())) {
+    if (const std::string path = base::JoinPath(data_dir, name); IsLinkToDataAside(fs, path))
+      unlink(path.c_str());
+  }
 }
 
 // In one step, because a member that found no data would found an empty cluster.

@@ -57,6 +57,10 @@ struct MovedDirectory {
   std::string from, to;
 };
 absl::StatusOr<MovedDirectory> MoveDirectoryAside(std::string data_dir);
+// Whether this path in a data directory is such a link. It has no data, and only keeps the member from creating a cluster.
+bool IsLinkToDataAside(base::FileSystem& fs, const std::string& path);
+// For a member that has data again. A link that cannot be removed stays.
+void RemoveLinksToDataAside(base::FileSystem& fs, const std::string& data_dir);
 // For kSalvage on the real file system. Exchanges "member" for the one in kBeforeSalvage. The caller syncs both directories.
 absl::Status ExchangeForSalvaged(const std::string& data_dir);
 
