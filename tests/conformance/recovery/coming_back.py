@@ -6,6 +6,7 @@ unedited: after `member recover`, the member founds no cluster with its old sett
 static: the other members of a static cluster follow the commands that they print.
 repeat: `member recover` finishes when it is repeated, but adds no member that was removed on purpose.
 obstacles: a refused change names the member in its way. again: `kvutl recover` needs no more flags when it is repeated.
+directory: `member recover` moves neither the data of another member nor a volume.
 cancelled: `kvctl failover` says that the quorum has returned.
 replace: `member replace` finishes when it is repeated. library: members reuse addresses, and learn who is in their way.
 """
@@ -194,6 +195,26 @@ def obstacles(args):
         refuses("unhealthy cluster", third, "remove", second.name)
 
 
+def directory(args):
+    testing.enter_own_network()
+    with Cluster(args.implementation, 5) as cluster:
+        *_, meant, other = cluster.members
+        cluster.settle()
+        for member in (meant, other):
+            member.stop()
+        command = ["member", "recover", meant.name, "--wait=0s"]
+        refused = cluster.kvctl(*command, f"--data-dir={other.data_dir}", endpoint=cluster.members[0], check=False)
+        assert f"has the data of {other.name}" in refused.stderr and refused.stdout == "", refused
+        start(other)
+
+        volume = f"{meant.data_dir}/volume"
+        os.mkdir(volume)
+        subprocess.run(["mount", "--bind", volume, volume], check=True)
+        said = cluster.kvctl(*command, f"--data-dir={meant.data_dir}", endpoint=other, check=False, timeout=PATIENCE).stdout
+        subprocess.run(["umount", volume], check=True)
+        assert f"is moved to {meant.data_dir}/member.broken" in said, said
+
+
 def again(args):
     with Cluster(args.implementation, 1, ["--initial-cluster-token=blue"]) as cluster:
         member = cluster.members[0]
@@ -258,7 +279,7 @@ def library(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, repeat, obstacles, again, cancelled, replace,
+    scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, repeat, obstacles, directory, again, cancelled, replace,
                                                    library)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)

@@ -97,6 +97,12 @@ bool HasMemberData(const std::string& data_dir) {
   return !data_dir.empty() && base::PosixFileSystem().Exists(server::MemberPath(data_dir)).value_or(true);
 }
 
+uint64_t OwnerOfData(const std::string& data_dir) {
+  if (data_dir.empty()) return 0;
+  const auto version = server::ReadDataVersion(base::PosixFileSystem(), server::MemberPath(data_dir));
+  return version.value_or(std::nullopt).value_or(server::DataVersion()).member_id;
+}
+
 std::vector<server::Member> OwnersOfDataAside(const std::string& data_dir, uint64_t cluster_id) {
   if (data_dir.empty()) return {};
   base::FileSystem& fs = base::PosixFileSystem();

@@ -26,8 +26,10 @@ absl::StatusOr<std::string> MoveDataAside(const std::string& data_dir);
 // mount point. Returns a sentence for the user; it is empty if there were no files.
 absl::StatusOr<std::string> MoveLogAside(const std::string& wal_dir);
 
-// Both take an empty `data_dir` for one without files.
+// These take an empty `data_dir` for one without files.
 bool HasMemberData(const std::string& data_dir);
+// The ID of the member whose data are in the directory; 0 if that is not known.
+uint64_t OwnerOfData(const std::string& data_dir);
 // The members of this cluster whose data MoveDataAside has moved, as those data describe them.
 std::vector<server::Member> OwnersOfDataAside(const std::string& data_dir, uint64_t cluster_id);
 

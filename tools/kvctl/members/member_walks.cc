@@ -205,8 +205,13 @@ class ReplaceCommand final : public Command {
  private:
   Exit AwaitNew(Walk& walk, const MemberListResponse& list, uint64_t id, const std::string& name,
                 const std::vector<std::string>& urls) const {
-    walk.Say() << "member " << Hex(id) << " is added as " << walk.role()
-               << "; start it now, with an empty data directory, as:\n";
+    const Member* const added = MemberChanges::FindByUrls(list, urls);
+    if (added != nullptr && !added->islearner() && !added->name().empty()) {
+      walk.Say() << "member " << Hex(id) << " has joined already, as:\n";
+    } else {
+      walk.Say() << "member " << Hex(id) << " is added as " << walk.role()
+                 << "; start it now, with an empty data directory, as:\n";
+    }
     walk.ShowStart(list, id, name, urls);
     if (Exit exit = walk.Finish(id, urls, base::SteadyNow() + wait_); !exit.ok()) return exit;
     walk.Say() << "member " << Hex(id) << " has caught up and " << walk.duty() << "\n";
@@ -275,6 +280,14 @@ class RecoverCommand final : public Command {
       return Fail(kExitError,
                   base::StrCat("a member runs on ", data_dir_, ". If it is ", name,
                                ", stop it first; otherwise run this command on the machine of ", name));
+    }
+    // If that other member runs elsewhere, the directory is only a copy of its disk.
+    const auto owner = std::ranges::find(list.members(), OwnerOfData(data_dir_), &Member::id);
+    if (owner != list.members().end() && &*owner != member && !in_use && !RespondingUrl(session, *owner)) {
+      return Fail(kExitError,
+                  base::StrCat(data_dir_, " has the data of ", NameAndId(*owner),
+                               ", which is down; nothing has changed. Run this command on the machine of ",
+                               name, ". If those data are a copy, move them away first"));
     }
     if (member != nullptr) {
       if (!member->name().empty()) name = member->name();

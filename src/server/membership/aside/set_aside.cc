@@ -37,6 +37,18 @@ void AddPathsBeside(base::FileSystem& fs, std::string path, AsideReason reason,
   }
 }
 
+// A volume that is mounted within the directory, such as that of the log, would move with it.
+bool HasMountPoint(base::FileSystem& fs, const std::string& directory) {
+  return std::ranges::any_of(
+      fs.List(directory).value_or(std::vector<std::string>()), [&](const std::string& name) {
+        struct statx facts = {};
+        return name != file_name::kMember &&
+               statx(AT_FDCWD, base::JoinPath(directory, name).c_str(), AT_SYMLINK_NOFOLLOW, 0, &facts) ==
+                   0 &&
+               (facts.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+      });
+}
+
 // In one step, because a member that found an empty directory could found a cluster. The link keeps it from that, also
 // in a container that does not see `aside`. Only root can give a directory away; for others, the member's user runs this.
 bool ExchangeForEmpty(const std::string& directory, const struct stat& old, const std::string& aside) {
@@ -164,7 +176,8 @@ absl::StatusOr<MovedDirectory> MoveDirectoryAside(std::string data_dir) {
     return absl::ErrnoToStatus(errno, "cannot move " + data_dir + " aside");
   base::FileSystem& fs = base::PosixFileSystem();
   const std::string aside = FreeName(fs, base::StrCat(data_dir, file_name::kBrokenSuffix));
-  if (!S_ISLNK(old.st_mode) && ExchangeForEmpty(data_dir, old, aside)) return MovedDirectory{data_dir, aside};
+  if (!S_ISLNK(old.st_mode) && !HasMountPoint(fs, data_dir) && ExchangeForEmpty(data_dir, old, aside))
+    return MovedDirectory{data_dir, aside};
   const absl::StatusOr<std::string> member = MoveMemberAside(fs, data_dir, AsideReason::kBroken);
   if (!member.ok()) return member.status();
   return MovedDirectory{MemberPath(data_dir), *member};
