@@ -156,8 +156,10 @@ def repeat(args):
         second.kill()
         shutil.rmtree(second.data_dir)
         assert "did not catch up" in attempt(second.name).stderr
-        finish(second, second.name)
-        testing.step("the repetition finds the learner of a lost disk")
+        refused = attempt(second.name)
+        assert refused.returncode == 128 and refused.stdout == "", refused
+        finish(second, second.name, refused.stderr.split()[-1])
+        testing.step("without data, the repetition names the flag that chooses the learner")
 
         peers = pathlib.Path(second.data_dir, "member/peers")
         wait_until("its data name it", lambda: peers.exists() and f'"{second.name}"' in peers.read_text(), PATIENCE)

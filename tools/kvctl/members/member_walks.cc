@@ -267,7 +267,7 @@ class RecoverCommand final : public Command {
     const Member* member = nullptr;
     if (Exit exit = FindMember(list, args[0], &member); !exit.ok()) return exit;
     std::string name = args[0];
-    if (member == nullptr && urls.empty()) FindEarlierRun(walk, list, &name, &urls);
+    if (member == nullptr && urls.empty()) FindEarlierRun(list, &name, &urls);
     if (member == nullptr && !urls.empty()) member = MemberChanges::FindByUrls(list, urls);
     if (Exit exit = ChooseRole(walk, member); !exit.ok()) return exit;
     std::optional<uint64_t> id;
@@ -293,9 +293,7 @@ class RecoverCommand final : public Command {
       if (!member->name().empty()) name = member->name();
       if (urls.empty()) urls.assign(member->peerurls().begin(), member->peerurls().end());
     } else if (urls.empty()) {
-      return Fail(kExitBadArgs,
-                  base::StrCat("there is no member ", Quote(args[0]),
-                               "; give its --peer-urls to add it, and --read-replica if it was one"));
+      return NoSuchMember(list, name);
     }
     // A member that runs or is about to start is not replaced.
     if (!runs_at && !is_starting) {
@@ -332,36 +330,35 @@ class RecoverCommand final : public Command {
   }
 
  private:
-  // The cluster learns the name of a member only at its start. So a repetition finds the member by what the first run has
-  // left: the data that it has moved aside, or else the learner that it has added. A member that was removed on purpose
-  // has neither. Changes nothing if there is no such trace.
-  void FindEarlierRun(Walk& walk, const MemberListResponse& list, std::string* name,
-                      std::vector<std::string>* urls) {
+  // The cluster learns the name of a member only at its start. So a repetition finds the member in the data that the first
+  // run has moved aside. A member that was removed on purpose has none. Changes nothing if there is no such trace.
+  void FindEarlierRun(const MemberListResponse& list, std::string* name, std::vector<std::string>* urls) {
     if (HasMemberData(data_dir_) && !IsInUse(data_dir_, wal_dir_)) return;
     std::vector<server::Member> owners = OwnersOfDataAside(data_dir_, list.header().cluster_id());
     std::erase_if(owners,
                   [name](const server::Member& one) { return one.name != *name && Hex(one.id) != *name; });
-    std::vector<const Member*> unstarted;
+    const auto has_moved = [&owners](const server::Member& one) {
+      return one.peer_urls != owners[0].peer_urls;
+    };
+    if (owners.empty() || std::ranges::any_of(owners, has_moved)) return;
+    const Member* const taken = MemberChanges::FindByUrls(list, owners[0].peer_urls);
+    if (taken != nullptr && !(taken->islearner() && taken->name().empty())) return;
+    *name = owners[0].name;
+    *urls = owners[0].peer_urls;
+    read_replica_ = read_replica_ || owners[0].is_read_replica;
+  }
+
+  // A learner without a name may be that of another machine, so only the operator can choose it.
+  static Exit NoSuchMember(const MemberListResponse& list, const std::string& name) {
+    std::string text = base::StrCat("there is no member ", Quote(name),
+                                    "; give its --peer-urls to add it, and --read-replica if it was one");
     for (const Member& member : list.members()) {
-      if (member.islearner() && member.name().empty()) unstarted.push_back(&member);
+      if (!member.islearner() || !member.name().empty()) continue;
+      base::StrAppend(
+          &text, ". If an interrupted run has added it as ", Hex(member.id()),
+          ", repeat that with --peer-urls=", base::ShellWord(absl::StrJoin(member.peerurls(), ",")));
     }
-    const bool has_one_address = std::ranges::all_of(
-        owners, [&owners](const server::Member& one) { return one.peer_urls == owners[0].peer_urls; });
-    const Member* const taken =
-        owners.empty() ? nullptr : MemberChanges::FindByUrls(list, owners[0].peer_urls);
-    if (!owners.empty() && has_one_address &&
-        (taken == nullptr || std::ranges::count(unstarted, taken) > 0)) {
-      *name = owners[0].name;
-      *urls = owners[0].peer_urls;
-      read_replica_ = read_replica_ || owners[0].is_read_replica;
-    } else if (constexpr size_t kShortestId = 12;
-               unstarted.size() == 1 && !(name->size() >= kShortestId && ParseGoUint(*name, 16).ok())) {
-      urls->assign(unstarted[0]->peerurls().begin(), unstarted[0]->peerurls().end());
-    } else {
-      return;
-    }
-    walk.Say() << "there is no member " << Quote(*name) << "; going on with the one at "
-               << absl::StrJoin(*urls, ",") << ", as after an interrupted run\n";
+    return Fail(kExitBadArgs, text);
   }
 
   // `member` is null if an interrupted run has removed it.
