@@ -112,6 +112,23 @@ class ApplicationTest(unittest.TestCase):
                     raise AssertionError("the store has not freed its disk space")
             """)
 
+    @unittest.skipUnless(os.geteuid() == 0, "mounts need root")
+    def test_a_timeout_on_a_full_volume_names_the_disk(self):
+        self.run_on_a_small_volume("""if True:
+            import kvd, subprocess
+            with kvd.Store("/mnt/data", timeout=60) as store:
+                subprocess.run("cat /dev/zero > /mnt/other 2> /dev/null", shell=True)
+                try:
+                    for _ in range(500):
+                        store.delete(bytes(100_000), timeout=3)
+                except kvd.Error as error:
+                    assert "disk space" in str(error), error
+                else:
+                    raise AssertionError("the log has not filled up")
+                finally:
+                    subprocess.run(["rm", "/mnt/other"], check=True)
+            """)
+
     def run_on_a_small_volume(self, program):
         setup = 'mount -t tmpfs -o size=64m none /mnt && mount -o rbind,ro /tmp /tmp && exec "$@"'
         subprocess.run(["unshare", "-m", "sh", "-c", setup, "-", sys.executable, "-c", program], cwd=ROOT / "python", check=True)

@@ -164,9 +164,10 @@ class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
     if (status.ok() || (status.code() != Code::kDeadlineExceeded && ErrorOf(status) != Error::kTimeout))
       return status;
     Status led = CheckLeader(member_);
-    if (led.ok()) return status;
-    if (request_.method.kind == Method::Kind::kRepeatable) return led;
-    return {status.code(), status.message() + "; " + led.message(), status.outcome_unknown()};
+    if (!led.ok() && request_.method.kind == Method::Kind::kRepeatable) return led;
+    const std::string cause = led.ok() ? member_.CauseOfDelay() : led.message();
+    if (cause.empty()) return status;
+    return {status.code(), status.message() + "; " + cause, status.outcome_unknown()};
   }
   void EndParts(Status status) {
     parts_ended_ = true;

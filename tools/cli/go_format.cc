@@ -5,6 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
+#include "base/human_bytes.h"
 #include "base/json_text.h"
 #include "base/strings.h"
 
@@ -215,12 +216,7 @@ std::string GoDuration(absl::Duration duration) {
 }
 
 std::string HumanBytes(uint64_t bytes) {
-  if (bytes < 10) return base::StrCat(bytes, " B");
-  constexpr const char* kUnits[] = {"B", "kB", "MB", "GB", "TB", "PB", "EB"};
-  const double exponent = std::floor(std::log(static_cast<double>(bytes)) / std::log(1000.0));
-  const double value = std::floor(static_cast<double>(bytes) / std::pow(1000.0, exponent) * 10 + 0.5) / 10;
-  const char* unit = kUnits[static_cast<size_t>(exponent)];
-  return value < 10 ? absl::StrFormat("%.1f %s", value, unit) : absl::StrFormat("%.0f %s", value, unit);
+  return base::HumanBytes(bytes);
 }
 
 std::string HexBytes(std::string_view bytes) {

@@ -47,13 +47,15 @@ class HealthWatch final : public net::StreamHandler, public LastingStreams::Stre
 }  // namespace
 
 void HealthService::Register(Handlers& handlers) {
-  handlers.AddUnary(
-      "/grpc.health.v1.Health/Check", AsBytes, [this](const net::UnaryCall& call, std::string_view request) {
-        if (!HasStatus(request)) return call.Fail(net::StatusCode::kNotFound, "unknown service");
-        const bool serves =
-            gate_.phase() == Gate::Phase::kServing && gate_.maintenance().Health().stall.empty();
-        call.Reply(HealthResponse(serves ? kServing : kNotServing));
-      });
+  handlers.AddUnary("/grpc.health.v1.Health/Check", AsBytes,
+                    [this](const net::UnaryCall& call, std::string_view request) {
+                      if (!HasStatus(request))
+                        return call.Fail(net::StatusCode::kNotFound, "unknown service");
+                      const MemberHealth health = gate_.maintenance().Health();
+                      const bool serves = gate_.phase() == Gate::Phase::kServing &&
+                                          health.log_failure.empty() && health.leader_failure.empty();
+                      call.Reply(HealthResponse(serves ? kServing : kNotServing));
+                    });
   handlers.AddServerStream("/grpc.health.v1.Health/Watch", AsBytes,
                            [this](const Handlers::Stream& call, std::string_view request, const Caller&) {
                              call->Write(HealthResponse(HasStatus(request) ? kServing : kServiceUnknown));

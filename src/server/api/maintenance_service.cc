@@ -58,10 +58,10 @@ void MaintenanceService::Register(Handlers& handlers) {
                              return Snapshot(call, caller);
                            });
   handlers.AddUnary(
-      "/kvdpb.Care/Problems", AsBytes,
-      [this](const net::UnaryCall& call, std::string_view, const Caller& caller) {
-        const Error refused =
-            gate_.maintenance().Problems(caller, [this, call](const kvdpb::ProblemsResponse& all) {
+      "/kvdpb.Care/Problems", As<kvdpb::ProblemsRequest>,
+      [this](const net::UnaryCall& call, const kvdpb::ProblemsRequest& request, const Caller& caller) {
+        const Error refused = gate_.maintenance().Problems(
+            caller, request.with_verdict(), [this, call](const kvdpb::ProblemsResponse& all) {
               call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), all.SerializeAsString()));
             });
         if (refused != Error::kOk) Fail(call, refused);

@@ -79,12 +79,16 @@ MemberHealth MaintenanceGate::Health() const {
   health.is_learner = node_.own_membership().is_learner() && !node_.role().enabled();
   health.no_space = node_.has_no_space();
   health.corrupt = node_.alarms().IsRaised(AlarmType::kCorrupt) || node_.trust() == Trust::kDiffers;
-  health.stalled_for = node_.service().stalled_for();
-  const LogWriter& log = node_.replica().log_writer();
-  if (const base::Nanos wait = log.waiting_for(); wait > gate_.election_timeout() && !log.is_full())
-    health.stall =
-        base::StrCat("the log has not been synced for ", wait / std::chrono::milliseconds(1), "ms");
+  health::Condition condition = node_.service().condition();
+  health.log_failure = std::move(condition.log_failure);
+  health.disk_failure = condition.disk_failure;
+  health.leader_failure = condition.leader_failure;
+  health.waits_for_disk = condition.waits_for_disk;
   return health;
+}
+
+void MaintenanceGate::ConfirmLeader(std::function<void(Error)> done) {
+  node_.replica().driver().ReadIndex([done = std::move(done)](Error error, raft::Index) { done(error); });
 }
 
 MemberRole MaintenanceGate::Role() const {
@@ -125,10 +129,10 @@ ErrorOr<MemberStatus> MaintenanceGate::Status(const Caller& caller) const {
   return status;
 }
 
-Error MaintenanceGate::Problems(const Caller& caller,
+Error MaintenanceGate::Problems(const Caller& caller, bool with_verdict,
                                 std::function<void(const kvdpb::ProblemsResponse&)> done) {
   if (Error refused = gate_.CheckUser(caller); refused != Error::kOk) return refused;
-  node_.problems().Collect(std::move(done));
+  node_.problems().Collect(with_verdict, std::move(done));
   return Error::kOk;
 }
 

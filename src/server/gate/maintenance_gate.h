@@ -56,10 +56,11 @@ struct MemberHealth {
   bool cut_off = false;     // a read replica that reaches no leader with a quorum
   bool no_space = false;    // the NOSPACE alarm is raised, or this member's disk is nearly full
   bool corrupt = false;     // the CORRUPT alarm is raised
-  // Empty unless the log has waited for the disk for longer than an election. Every check of health or readiness
-  // fails with it, and none of liveness.
-  std::string stall = {};
-  base::Nanos stalled_for{0};  // as in ServiceState
+  // As in health::Condition. They fail checks of health or readiness, and none of liveness.
+  std::string log_failure = {};
+  std::string_view disk_failure = {};
+  std::string_view leader_failure = {};
+  bool waits_for_disk = false;
 };
 
 struct MemberRole {
@@ -76,6 +77,8 @@ class MaintenanceGate {
 
   // Needs no permission: health probes have no identity.
   MemberHealth Health() const;
+  // The part of a linearizable read that needs no disk: a leader confirms that it has a quorum. Needs no permission.
+  void ConfirmLeader(std::function<void(Error)> done);
   // Needs no permission, like the metrics.
   MemberRole Role() const;
   // "raft.status" of /debug/vars, with the field names of etcd. Needs no permission, like the metrics.
@@ -86,7 +89,8 @@ class MaintenanceGate {
   ErrorOr<MemberStatus> Status(const Caller& caller) const;
 
   // As Problems::Collect, for a user.
-  Error Problems(const Caller& caller, std::function<void(const kvdpb::ProblemsResponse&)> done);
+  Error Problems(const Caller& caller, bool with_verdict,
+                 std::function<void(const kvdpb::ProblemsResponse&)> done);
   // As Repair::Request, for an administrator. Returns the number of earlier repairs.
   ErrorOr<uint64_t> Repair(const Caller& caller, uint64_t source);
   // As Failover::Request, for an administrator.

@@ -17,6 +17,7 @@ constexpr int kOk = 200;
 constexpr int kUnavailable = 503;
 // Probes usually allow one second.
 constexpr base::Nanos kHealthPatience = std::chrono::milliseconds(800);
+constexpr base::Nanos kHealthPoll = std::chrono::milliseconds(100);
 
 void Reply(net::HttpCall& call, int status, std::string_view type, std::string body) {
   net::HttpResponse response;
@@ -74,9 +75,10 @@ void HttpEndpoints::RegisterHealth(net::FrontDoor& door) {
   RegisterChecks(door, "/readyz",
                  {{"data_corruption", &HttpEndpoints::CheckCorruption},
                   {"serializable_read", &HttpEndpoints::CheckSerializable},
-                  {"linearizable_read", &HttpEndpoints::CheckLinearizable},
+                  {"linearizable_read", &HttpEndpoints::CheckLinearizable, &HttpEndpoints::CheckWholeRead},
                   {"non_learner", &HttpEndpoints::CheckNonLearner},
-                  {"log_sync", &HttpEndpoints::CheckLogSync}});
+                  {"log_sync", &HttpEndpoints::CheckLogSync},
+                  {"lease_renewal", &HttpEndpoints::CheckRenewal}});
 }
 
 void HttpEndpoints::ReplyHealth(net::HttpCall& call, std::string_view reason) {
@@ -102,7 +104,8 @@ void HttpEndpoints::Health(std::shared_ptr<net::HttpCall> call) {
     });
   }
   if (!health.has_leader) return ReplyHealth(*call, "RAFT NO LEADER");
-  if (!health.stall.empty()) return ReplyHealth(*call, health.stall);
+  if (!health.log_failure.empty()) return ReplyHealth(*call, health.log_failure);
+  if (!health.leader_failure.empty()) return ReplyHealth(*call, health.leader_failure);
   CheckLinearizable([this, call](std::string failure) {
     ReplyHealth(*call, failure.empty() ? "" : absl::StrCat("RANGE ERROR:", failure));
   });
@@ -113,7 +116,7 @@ void HttpEndpoints::RegisterChecks(net::FrontDoor& door, const std::string& path
   for (const Check& check : checks) {
     std::string one = absl::StrCat(path, "/", check.name);
     door.RegisterHttp("GET", one, [this, type, check](std::shared_ptr<net::HttpCall> call) {
-      RunChecks(call, type, {check});
+      RunChecks(call, type, {{check.name, check.alone != nullptr ? check.alone : check.run}});
     });
   }
   door.RegisterHttp(
@@ -177,31 +180,62 @@ void HttpEndpoints::CheckSerializable(Verdict done) {
   done(std::string(ErrorText(gate_.keys().Range(gate_.OwnIdentity(), args, &result))));
 }
 
+// The end of a read that is under way. Its first result counts.
+struct HttpEndpoints::Read {
+  void End(std::string_view failure) {
+    if (!has_ended.exchange(true)) std::exchange(done, nullptr)(std::string(failure));
+  }
+
+  Verdict done;
+  bool may_be_late = false;
+  std::atomic<bool> has_ended{false};
+};
+
+// On slow shared storage a whole read would outlast the probe on all members, although all of them serve.
 void HttpEndpoints::CheckLinearizable(Verdict done) {
+  StartRead(/*may_be_late=*/true, std::move(done));
+}
+
+// A caller may rely on the member being up to date afterwards, as a backup of a learner does.
+void HttpEndpoints::CheckWholeRead(Verdict done) {
+  StartRead(/*may_be_late=*/false, std::move(done));
+}
+
+void HttpEndpoints::StartRead(bool may_be_late, Verdict done) {
   if (gate_.phase() != Gate::Phase::kServing) {
     const bool catches_up =
         gate_.maintenance().Health().has_leader && gate_.phase() != Gate::Phase::kOutOfService;
     return done(std::string(catches_up ? "the member is catching up" : ErrorText(gate_.Refusal())));
   }
   if (gate_.maintenance().Health().cut_off) return done(std::string(ErrorText(Error::kNoLeader)));
-  const auto once = [called = std::make_shared<std::atomic<bool>>(),
-                     verdict = std::make_shared<Verdict>(std::move(done))](std::string_view failure) {
-    if (!called->exchange(true)) std::exchange(*verdict, nullptr)(std::string(failure));
-  };
-  gate_.LinearizableRead([once](Error error) { once(ErrorText(error)); });
-  gate_.timers().PostAfter(kHealthPatience, [this, once] {
-    if (gate_.maintenance().Health().stalled_for > kHealthPatience / 2) once("the member waits for its disk");
-  });
+  const auto read = std::make_shared<Read>();
+  read->done = std::move(done);
+  read->may_be_late = may_be_late;
+  gate_.LinearizableRead([read](Error error) { read->End(ErrorText(error)); });
+  gate_.timers().PostAfter(kHealthPatience, [this, read] { CheckLateRead(read); });
+}
+
+void HttpEndpoints::CheckLateRead(const std::shared_ptr<Read>& read) {
+  if (read->has_ended) return;
+  if (gate_.phase() != Gate::Phase::kServing) return read->End(ErrorText(gate_.Refusal()));
+  const MemberHealth health = gate_.maintenance().Health();
+  if (!health.disk_failure.empty()) return read->End(health.disk_failure);
+  if (health.waits_for_disk && std::exchange(read->may_be_late, false))
+    gate_.maintenance().ConfirmLeader([read](Error error) { read->End(ErrorText(error)); });
+  gate_.timers().PostAfter(kHealthPoll, [this, read] { CheckLateRead(read); });
 }
 
 void HttpEndpoints::CheckNonLearner(Verdict done) {
   done(gate_.maintenance().Health().is_learner ? "not supported for learner" : "");
 }
 
-// etcd has no such check. A member whose disk does not respond is not ready: another one serves its clients
-// better.
+// etcd has neither of these checks.
 void HttpEndpoints::CheckLogSync(Verdict done) {
-  done(gate_.maintenance().Health().stall);
+  done(gate_.maintenance().Health().log_failure);
+}
+
+void HttpEndpoints::CheckRenewal(Verdict done) {
+  done(std::string(gate_.maintenance().Health().leader_failure));
 }
 
 }  // namespace kvd::server

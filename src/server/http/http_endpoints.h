@@ -37,7 +37,9 @@ class HttpEndpoints {
   struct Check {
     std::string name;
     void (HttpEndpoints::*run)(Verdict);
+    void (HttpEndpoints::*alone)(Verdict) = nullptr;  // at the path of this check, if that differs
   };
+  struct Read;
   struct Round;
 
   void Health(std::shared_ptr<net::HttpCall> call);
@@ -50,8 +52,13 @@ class HttpEndpoints {
   void CheckCorruption(Verdict done);
   void CheckSerializable(Verdict done);
   void CheckLinearizable(Verdict done);
+  void CheckWholeRead(Verdict done);
+  // `may_be_late`: while the read waits for the disk of a member in service, the confirmation of the leader is enough.
+  void StartRead(bool may_be_late, Verdict done);
+  void CheckLateRead(const std::shared_ptr<Read>& read);
   void CheckNonLearner(Verdict done);
   void CheckLogSync(Verdict done);
+  void CheckRenewal(Verdict done);
 
   Gate& gate_;
   HealthMetrics metrics_;

@@ -1,5 +1,6 @@
 kvd_part(server member
   SOURCES
+    awaited_voters.cc
     backup_writer.cc
     certificate_watch.cc
     cgroup.cc

@@ -71,7 +71,7 @@ absl::StatusOr<std::vector<std::string>> PlanEndOfAlarms(const Config& config, u
   }
   std::vector<std::string> entries;
   for (const Alarm& alarm : raised.alarms) {
-    if (!HasEffect(alarm.type) || alarm == Alarm{member_id, AlarmType::kNoSpace}) continue;
+    if (alarm.type != AlarmType::kCorrupt) continue;
     etcdserverpb::AlarmRequest disarm;
     disarm.set_action(etcdserverpb::AlarmRequest::DEACTIVATE);
     disarm.set_memberid(alarm.member);

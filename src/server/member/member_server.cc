@@ -13,12 +13,12 @@
 #include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "base/strings.h"
-#include "etcdserverpb/rpc.pb.h"
 #include "net/peer/peer_transport.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/own_urls.h"
 #include "server/bootstrap/recovery.h"
 #include "server/gate/gate.h"
+#include "server/member/awaited_voters.h"
 #include "server/member/backup_writer.h"
 #include "server/member/certificate_watch.h"
 #include "server/member/client_ports.h"
@@ -54,22 +54,6 @@ constexpr base::Nanos kHandOverLimit = std::chrono::milliseconds(1500);
 // For the archive's thread, after the last entries have had their time.
 constexpr base::Nanos kArchiveLimit = std::chrono::seconds(3);
 
-// The voters that a cluster should get back, if they join by themselves; otherwise 0. Settings may list machines that have
-// left, and `join` need not list all. `had`: before the last recovery; fewer than three may be the rest of an earlier one.
-size_t ExpectedVoters(const Config& config, const std::vector<Member>& members, size_t had) {
-  if (config.library.is_open) return had >= 3 ? had : config.library.join.size() + 1;
-  if (config.initial_cluster_state != ClusterState::kAuto) return 0;
-  const auto is_no_replica = [&members](const std::string& url) {
-    return std::ranges::none_of(members, [&url](const Member& member) {
-      return member.is_read_replica && std::ranges::count(member.peer_urls, url) > 0;
-    });
-  };
-  const size_t listed = config.HasClusterFile()
-                            ? static_cast<size_t>(std::ranges::count_if(config.listed_peers, is_no_replica))
-                            : ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size();
-  return had >= 3 ? std::min(had, listed) : listed;
-}
-
 }  // namespace
 
 struct MemberServer::Impl {
@@ -83,8 +67,8 @@ struct MemberServer::Impl {
   absl::Status ListenForPeers();
   void CollectRepairMetrics(base::MetricSink& sink) const;
   void CollectSizeMetrics(base::MetricSink& sink) const;
+  void DescribeSize(kvdpb::Details& details) const;
   void AwaitVoters();
-  bool ClearOutdatedAlarm(const std::function<void()>& done);
   void End(Node::End cause, const std::string& message);
   auto EndOfStep(const std::function<void()>& done) {
     return [this, done](Error error, const std::vector<Member>&) {
@@ -117,7 +101,7 @@ struct MemberServer::Impl {
   std::atomic<bool> removed{false};             // from the cluster
   std::atomic<Error> refused_step{Error::kOk};  // of Prepare
   std::atomic<base::Nanos> next_leader_warning{base::Nanos::min()};
-  std::atomic<size_t> awaited_voters{ExpectedVoters(config, {}, 0)};
+  AwaitedVoters awaited_voters{config, fs};
   bool stopped = false;
 };
 
@@ -135,26 +119,36 @@ absl::Status MemberServer::Impl::ListenForPeers() {
   return absl::OkStatus();
 }
 
-// A cluster that has had all its voters has fewer only on purpose. Call it once the member is ready: before that,
-// its view may have the voters that a recovery has removed.
+// Call it once the member is ready: before that, its view may have the voters that a recovery has removed.
 void MemberServer::Impl::AwaitVoters() {
-  const std::vector<Member> members = node->cluster().View()->Members();
-  const size_t expected =
-      ExpectedVoters(config, members, static_cast<size_t>(node->failover().succession().voters()));
-  const bool are_back =
-      static_cast<size_t>(std::ranges::count(members, false, &Member::is_learner)) >= expected;
-  awaited_voters = are_back ? 0 : expected;
+  const bool are_back = awaited_voters.Update(node->cluster().View()->Members(), node->history().id(),
+                                              static_cast<size_t>(node->failover().succession().voters()));
   if (!are_back) threads.background.PostAfter(std::chrono::seconds(1), [this] { AwaitVoters(); });
 }
 
 void MemberServer::Impl::CollectSizeMetrics(base::MetricSink& sink) const {
   sink.Gauge("kvd_cluster_max_learners", "The value of --max-learners.",
              static_cast<double>(config.max_learners));
-  if (config.initial_cluster_state != ClusterState::kAuto && !config.library.is_open) return;
-  sink.Gauge(
-      "kvd_cluster_awaited_voters",
-      "The voters that a member that joins by itself expects; 0 once it has seen that many since its start.",
-      static_cast<double>(awaited_voters));
+  if (const std::optional<size_t> awaited = awaited_voters.count()) {
+    sink.Gauge(
+        "kvd_cluster_awaited_voters",
+        "The voters that the cluster should have, by the settings or before its last recovery; 0 once this "
+        "member has seen that many.",
+        static_cast<double>(*awaited));
+  }
+  if (config.HasClusterFile()) {
+    sink.Gauge("kvd_cluster_file_members",
+               "The members in this member's cluster file, or its founders if they are more.",
+               static_cast<double>(MembersInFile(config)));
+  }
+}
+
+void MemberServer::Impl::DescribeSize(kvdpb::Details& details) const {
+  const std::optional<size_t> awaited = awaited_voters.count();
+  details.set_members_in_file(MembersInFile(config));
+  details.set_counts_voters(awaited.has_value());
+  details.set_awaited_voters(awaited.value_or(0));
+  details.set_former_voters(static_cast<uint64_t>(node->failover().succession().voters()));
 }
 
 void MemberServer::Impl::CollectRepairMetrics(base::MetricSink& sink) const {
@@ -254,7 +248,7 @@ absl::Status MemberServer::Impl::Start() {
   events.on_ready = [this] {
     clients->LogReady();
     threads.StartBeat();
-    AwaitVoters();
+    threads.background.Post([this] { AwaitVoters(); });
     if (options.on_ready) options.on_ready();
   };
   events.on_end = std::bind_front(&Impl::End, this);
@@ -273,14 +267,7 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { CollectDigestMetrics(*node, sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRepairMetrics(sink); });
   metrics.AddCollector([this](base::MetricSink& sink) { CollectSizeMetrics(sink); });
-  if (config.HasClusterFile()) {
-    const size_t founders = ParseInitialCluster(config.initial_cluster).value_or(UrlsMap()).size();
-    metrics.AddCollector([listed = std::max(founders, config.listed_peers.size())](base::MetricSink& sink) {
-      sink.Gauge("kvd_cluster_file_members",
-                 "The members in this member's cluster file, or its founders if they are more.",
-                 static_cast<double>(listed));
-    });
-  }
+  metrics.AddCollector([this](base::MetricSink& sink) { CollectProblemMetrics(*node, sink); });
   if (config.library.has_ports) threads.MeasureDelaysIn(metrics);
   const uint64_t capacity = std::min<uint64_t>(
       config.library.volume_bytes, config.quota_backend_bytes > 0 ? config.quota_backend_bytes : INT64_MAX);
@@ -315,6 +302,7 @@ absl::Status MemberServer::Impl::Start() {
   metrics.AddCollector([this](base::MetricSink& sink) { certificate_watch->Collect(sink); });
   node->problems().AddSource([this](const Problems::Add& add) { certificate_watch->List(add); });
   node->problems().AddSource([this](const Problems::Add& add) { ListClockDifferences(*node, *peers, add); });
+  node->problems().SetDetails([this](kvdpb::Details& details) { DescribeSize(details); });
   start.ports().ReleaseForPeers();
   if (absl::Status listening = ListenForPeers(); !listening.ok()) return listening;
   start.ports().ReleaseForClients();
@@ -401,21 +389,6 @@ bool MemberServer::RegisterPeerUrls(const std::function<void()>& done) {
   return true;
 }
 
-// A process with a quota may have raised the alarm NOSPACE. Without a quota only an operator would end it, and a program has none.
-bool MemberServer::Impl::ClearOutdatedAlarm(const std::function<void()>& done) {
-  const uint64_t id = node->member_id();
-  if (config.quota_backend_bytes > 0 || !config.no_space_auto_disarm ||
-      std::ranges::count(node->alarms().List(AlarmType::kNoSpace), id, &Alarm::member) == 0)
-    return false;
-  etcdserverpb::AlarmRequest request;
-  request.set_action(etcdserverpb::AlarmRequest::DEACTIVATE);
-  request.set_memberid(id);
-  request.set_alarm(etcdserverpb::NOSPACE);
-  gate->Propose(gate->OwnIdentity(), RequestField::kAlarm, request.SerializeAsString(),
-                [end = EndOfStep(done)](ApplyOutcome&& outcome) { end(outcome.error, {}); });
-  return true;
-}
-
 bool MemberServer::Prepare(const std::function<void()>& done) {
   if (RegisterPeerUrls(done)) return true;
   const Config& config = impl_->config;
@@ -427,7 +400,7 @@ bool MemberServer::Prepare(const std::function<void()>& done) {
              impl_->node->lessor().HasOverdue()) {
     done();
   } else {
-    return impl_->ClearOutdatedAlarm(done);
+    return false;
   }
   return true;
 }
@@ -447,6 +420,13 @@ std::string MemberServer::Obstacle() const {
   return text +
          ". Start the other members. If a majority is lost for good, stop this member, and let it take over "
          "with Member::FailOver (kvd_fail_over in C, kvd.failover in Python)";
+}
+
+std::string MemberServer::CauseOfDelay() const {
+  for (const health::Condition::Problem& problem : impl_->node->problems().Condition().problems) {
+    if (problem.holds_calls_up) return "this member " + problem.what;
+  }
+  return "";
 }
 
 std::string MemberServer::ReportNoLeader() const {

@@ -90,6 +90,8 @@ class MemberServer {
   std::string Obstacle() const;
   // The same for a call that needs a leader; empty while there is one. In an outage it also logs that, once a minute.
   std::string ReportNoLeader() const;
+  // The problem of this member that holds calls up, such as a full disk; empty if it has none.
+  std::string CauseOfDelay() const;
   // Why the cluster would refuse to remove this member now; empty if it would not.
   std::string_view RefusalOfRemoval() const;
   // Removes this member from its cluster without a login. `done` may run on any thread.

@@ -31,6 +31,7 @@ inline constexpr std::string_view kRemoved = "removed";           // member/fail
 inline constexpr std::string_view kLostLog = "lost-log";          // disk/lost_log_marker.h
 inline constexpr std::string_view kScrub = "scrub";               // node/integrity/scrub_progress.h
 inline constexpr std::string_view kScrubDamage = "scrub-damage";  // likewise
+inline constexpr std::string_view kAwaited = "awaited-voters";    // member/awaited_voters.h
 inline constexpr std::string_view kV2Keys = "v2-keys";            // node/v2_guard.h
 inline constexpr std::string_view kActive = "ACTIVE";    // in kDatabases: the number of the database in use
 inline constexpr std::string_view kEtcdDatabase = "db";  // in kSnapshots

@@ -186,7 +186,9 @@ void LeaseKeeper::RenewAsLeader(const std::vector<int64_t>& ids, Renewed done) {
 
 void LeaseKeeper::Renew(std::vector<int64_t> ids, Renewed done) {
   if (cluster_.is_leader()) return RenewHere(std::move(ids), std::move(done));
-  renewals_.Add({std::move(ids), Now() + options_.request_timeout, std::move(done)});
+  const base::Nanos now = Now();
+  forwarded_at_.store(now, std::memory_order_relaxed);
+  renewals_.Add({std::move(ids), now + options_.request_timeout, std::move(done)});
 }
 
 void LeaseKeeper::ForwardRenewals(std::vector<Renewal> renewals) {

@@ -70,6 +70,8 @@ class LeaseKeeper {
 
   // The number of leases that this member has revoked because they had expired.
   uint64_t expired() const { return expired_.value(); }
+  // When this member has last had a renewal for another leader; monotonic.
+  base::Nanos forwarded_at() const { return forwarded_at_.load(std::memory_order_relaxed); }
 
  private:
   // The calls that a follower forwards. Deadlines are monotonic.
@@ -124,6 +126,7 @@ class LeaseKeeper {
 
   std::atomic<bool> reads_fail_{false};  // ResumeExpiryOnceReadsWork is under way
   base::Counter expired_;
+  std::atomic<base::Nanos> forwarded_at_{base::Nanos::min()};
   std::atomic<raft::Term> charge_term_{0};  // the term in which this member last took charge of the leases
 };
 

@@ -156,7 +156,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       .taken_over = disk.has_etcd_files() ||
                     disk.file_system()
                         .Exists(base::JoinPath(disk.options().member_dir, file_name::kEtcdBefore))
-                        .value_or(false)};
+                        .value_or(false),
+      .alarm_ends = [this] { return space_->HasOutdatedAlarm(); }};
   const bool is_restored = history.state.blank && history.state.origin != 0 && log_start > 1;
   transport_ =
       std::make_unique<HeartbeatFilter>(network, cluster_, executors.consensus.clock(), options_.heartbeat);
@@ -197,13 +198,15 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
           .checkpoint_every = std::min<uint64_t>(options_.settings.snapshot_count, kCheckpointEvery),
           .checkpoint_every_bytes = disk.ReserveBytes() / 2},
       *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), log_start - 1);
-  space_ =
-      std::make_unique<SpaceGuard>(SpaceGuard::Options{.member_id = member_id_,
-                                                       .quota_bytes = options_.settings.quota_backend_bytes,
-                                                       .clears_alarm = options_.settings.no_space_auto_disarm,
-                                                       .raises_alarm = !role_->enabled()},
-                                   *store_, disk, alarms_, *access_, executors.background, executors.bulk,
-                                   [this] { log_trimmer_->CheckpointSoon(); });
+  space_ = std::make_unique<SpaceGuard>(
+      SpaceGuard::Options{.member_id = member_id_,
+                          .quota_bytes = options_.settings.quota_backend_bytes,
+                          .clears_alarm = options_.settings.no_space_auto_disarm,
+                          .raises_alarm = !role_->enabled(),
+                          .is_member = [this](uint64_t id) { return cluster_.View()->Find(id) != nullptr; },
+                          .is_removed = [this](uint64_t id) { return IsIdRemoved(id); }},
+      *store_, disk, alarms_, *access_, executors.background, executors.bulk,
+      [this] { log_trimmer_->CheckpointSoon(); });
   version_ = std::make_unique<ClusterVersion>(options_.apply_level, cluster_, lessor_, *access_,
                                               executors.background);
   integrity_ = std::make_unique<Integrity>(options_, executors_, machine(), disk, hashes_, *access_,
@@ -244,7 +247,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       *this, disk, state.may_open_later, DiskWatch::Events{EndWith(End::kIoError), events_.on_displacement});
   repair_ = std::make_unique<Repair>(*this, disk, network, state.unusable);
   service_ = std::make_unique<ServiceState>(*this, *voter_reports_, *v2_guard_, executors.consensus);
-  problems_ = std::make_unique<Problems>(*this, network);
+  problems_ = std::make_unique<Problems>(*this, network, *voter_reports_);
   peer_requests_ = std::make_unique<PeerRequests>(PeerRequests::Parts{.header = *this,
                                                                       .cluster = cluster_,
                                                                       .hashes = hashes_,
@@ -266,7 +269,7 @@ Node::~Node() = default;
 
 void Node::MakeLeadership() {
   LeaderHealth health;
-  health.flaw = [this] { return service_->flaw(); };
+  health.flaw = [this] { return service_->condition().flaw; };
   health.data_in_doubt = [this] {
     return trust() != Trust::kTrusted || IsFenced(lessor_, member_id_) ||
            alarms_.IsRaised(AlarmType::kCorrupt);
@@ -466,8 +469,11 @@ void Node::OnCaughtUp() {
   if (absl::Status v2 = v2_guard_->CheckCaughtUp(*cluster_.View()); !v2.ok())
     return events_.on_end(End::kUnfit, std::string(v2.message()));
   integrity_->Admit([this] {
-    service_->OnReady();
-    events_.on_ready();
+    space_->OnCaughtUp([this] {
+      if (replica_->stopped()) return;
+      service_->OnReady();
+      events_.on_ready();
+    });
   });
 }
 

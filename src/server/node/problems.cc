@@ -1,5 +1,7 @@
 #include "server/node/problems.h"
 
+#include <algorithm>
+#include <map>
 #include <memory>
 #include <set>
 #include <utility>
@@ -15,17 +17,33 @@
 #include "server/node/integrity/digest_check.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
+#include "server/node/own_view.h"
 #include "server/node/peers/peer_paths.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kReportTimeout = std::chrono::seconds(1);
-constexpr base::Nanos kNoticeableWait = std::chrono::seconds(1);
-constexpr uint64_t kQuotaWarningPercent = 80;
+// Less than the page waits.
+constexpr base::Nanos kVerdictTimeout = std::chrono::seconds(3);
+constexpr base::Nanos kLateAcknowledgement = std::chrono::seconds(1);
 
-std::string InMilliseconds(base::Nanos time) {
-  return base::StrCat(time / std::chrono::milliseconds(1), " ms");
+// A path need not be UTF-8.
+void Describe(const std::string& code, const std::string& what, const std::string& next,
+              kvdpb::Problem& problem) {
+  const auto valid = [](const std::string& text) {
+    return base::IsUtf8(text) ? text : absl::CHexEscape(text);
+  };
+  problem.set_what(valid(what));
+  problem.set_next(valid(next));
+  problem.set_code(code);
+}
+
+void Describe(const health::ClusterReport& report, kvdpb::Verdict& verdict) {
+  verdict.set_state(health::StateName(report.state));
+  verdict.set_summary(report.summary);
+  for (const health::ClusterReport::Problem& problem : report.problems)
+    Describe(problem.code, problem.what, problem.next, *verdict.add_problems());
 }
 
 }  // namespace
@@ -36,6 +54,25 @@ std::string Problems::NameOf(uint64_t member) const {
   return found == nullptr || found->name.empty() ? base::HexId(member) : found->name;
 }
 
+health::Condition Problems::Condition() const {
+  health::OwnFacts facts = node_.service().facts();
+  const DigestCheck::Stats digests = node_.integrity().stats();
+  const SpaceGuard& space = node_.space();
+  facts.word = MemberWord(NameOf(node_.member_id()), node_.member_id());
+  facts.damage = node_.repair().damage();
+  facts.awaits_reads = node_.disk_watch().awaits_reads();
+  facts.repair_obstacle = node_.repair().obstacle();
+  facts.is_in_doubt = digests.in_doubt;
+  facts.is_disputed = digests.disputed;
+  facts.slow_sync = node_.replica().log_writer().slow_writes();
+  facts.has_space_alarm = node_.alarms().IsRaised(AlarmType::kNoSpace);
+  facts.disk_free = space.disk_free();
+  facts.disk_reserve = space.disk_reserve();
+  facts.database_size = space.db_size();
+  facts.quota = static_cast<uint64_t>(std::max<int64_t>(node_.options().settings.quota_backend_bytes, 0));
+  return health::ConditionOf(facts);
+}
+
 kvdpb::Report Problems::Own() const {
   kvdpb::Report report = node_.service().Describe();
   const RepairRecord record = node_.repair().record();
@@ -43,89 +80,27 @@ kvdpb::Report Problems::Own() const {
   report.set_copied_at_index(record.copied_at);
   report.set_repairs(record.repairs);
   report.set_members_differ(node_.trust() != Trust::kTrusted);
-  // A path need not be UTF-8.
-  const auto valid = [](const std::string& text) {
-    return base::IsUtf8(text) ? text : absl::CHexEscape(text);
-  };
   const Add add = [&](const char* code, const std::string& what, const std::string& next) {
-    kvdpb::Problem& problem = *report.add_problems();
-    problem.set_what(valid(base::StrCat(NameOf(node_.member_id()), " ", what, ".")));
-    problem.set_next(valid(next));
-    problem.set_code(code);
+    Describe(code, base::StrCat(NameOf(node_.member_id()), " ", what, "."), next, *report.add_problems());
   };
-  const std::string displacement = node_.disk_watch().displacement();
-  if (!displacement.empty()) {
-    add("dataDirectoryLost", "has lost its data directory, and writes nothing: " + displacement,
-        "Move the directory back. If it is deleted and no other member has the data, run `kvctl snapshot "
-        "save FILE` before you stop the member. A restart uses what is at that path then, and may found an "
-        "empty cluster.");
-  } else {
-    OfData(add);
-    OfDisk(add);
-  }
-  if (node_.service().phase() == ServicePhase::kOutOfService && displacement.empty()) {
-    add("outOfService", "is out of service: it votes, and sends clients to other members",
-        "It returns by itself when the cause is gone and it has caught up.");
-  }
+  for (const health::Condition::Problem& problem : Condition().problems)
+    add(problem.code, problem.what, problem.next);
   OfPeers(add);
   for (const auto& source : sources_) source(add);
+  ListUnreached(*report.mutable_details());
+  if (fill_details_ != nullptr) fill_details_(*report.mutable_details());
   return report;
 }
 
-void Problems::OfData(const Add& add) const {
-  const Repair& repair = node_.repair();
-  const std::string command =
-      base::StrCat("`kvctl member repair ", MemberWord(NameOf(node_.member_id()), node_.member_id()), "`");
-  if (const std::string damage = repair.damage(); !damage.empty() && node_.disk_watch().awaits_reads()) {
-    add("databaseUnreadable", "cannot read its database: " + damage,
-        "Check the disk. The member verifies the files again, and continues if they are intact. If the error "
-        "stays "
-        "and no other member has the data: stop it, and run `kvutl salvage`.");
-  } else if (!damage.empty()) {
-    add("databaseDamaged", "has a damaged database: " + damage,
-        base::StrCat("Check the disk. If no repair runs: ", command,
-                     ". If no other member has the data: stop it, and run `kvutl salvage`."));
-  }
-  if (repair.running()) {
-    add("repairRunning", "is receiving a copy of another member's database", "Wait.");
-  } else if (const std::string obstacle = repair.obstacle(); repair.wanted() && !obstacle.empty()) {
-    add("repairWaiting", "waits for a repair: " + obstacle, "It tries again by itself.");
-  }
-  const DigestCheck::Stats digests = node_.integrity().stats();
-  if (node_.trust() == Trust::kDiffers) {
-    add("dataDiffer", "has other data than the majority",
-        base::StrCat("`kvctl member diff` shows the keys. If the majority is right: ", command, "."));
-  } else if (digests.in_doubt || digests.disputed) {
-    add(digests.disputed ? "dataDisputed" : "dataInDoubt",
-        digests.disputed ? "has other data than another member, and no majority agrees"
-                         : "differed from another member at the last comparison",
-        "`kvctl member diff` shows the keys. Then: `kvctl member repair WRONG --from=RIGHT`.");
-  }
-}
-
-void Problems::OfDisk(const Add& add) const {
-  const LogWriter& log = node_.replica().log_writer();
-  const SpaceGuard& space = node_.space();
-  if (log.is_full() || space.disk_nearly_full()) {
-    add("diskFull",
-        base::StrCat("has only ", space.disk_free().value_or(0) >> 20,
-                     " MiB of free disk space, and refuses writes"),
-        "Add disk space, or delete keys and run `kvctl compaction REVISION`.");
-  } else if (const uint64_t percent = 100 * space.db_size() / std::max<uint64_t>(space.max_db_size(), 1);
-             percent >= kQuotaWarningPercent && !node_.has_no_space()) {
-    add("quotaNearlyFull", base::StrCat("has a database that is ", percent, " % full"),
-        "Raise --quota-backend-bytes, or delete keys and compact the history, before writes are refused.");
-  }
-  const char* const check = "Check the disk, and which other programs use it.";
-  if (log.waiting_for() > kNoticeableWait) {
-    add("logStalled",
-        base::StrCat("has waited ", InMilliseconds(log.waiting_for()), " for a sync of its log"), check);
-  } else if (node_.service().stalled_for() > kNoticeableWait && !node_.repair().wanted()) {
-    add("databaseStalled",
-        base::StrCat("has waited ", InMilliseconds(node_.service().stalled_for()), " for its database"),
-        check);
-  } else if (const base::Nanos sync = log.slow_writes(); sync > base::Nanos(0)) {
-    add("slowDisk", "has a slow disk: a sync of its log takes " + InMilliseconds(sync), check);
+void Problems::ListUnreached(kvdpb::Details& details) const {
+  const std::map<uint64_t, VoterReports::Voter> voters = voters_.Copy();
+  for (const Member& member : node_.cluster().View()->Members()) {
+    if (member.id == node_.member_id() || member.is_learner) continue;
+    const std::optional<base::Nanos> since = network_.ActiveSince(member.id);
+    const auto voter = voters.find(member.id);
+    if (!since || !network_.HasOwnStream(member.id) ||
+        (voter != voters.end() && node_.service().KeepsFailing(voter->second, *since)))
+      details.add_unreached(member.id);
   }
 }
 
@@ -146,39 +121,71 @@ void Problems::OfPeers(const Add& add) const {
         "Wait.");
   }
   for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
-    if (lag.time <= kNoticeableWait || receivers.contains(lag.follower) ||
+    if (lag.time <= kLateAcknowledgement || receivers.contains(lag.follower) ||
         !network_.ActiveSince(lag.follower))
       continue;
     add("slowPeer",
         base::StrCat("has a slow peer: ", NameOf(lag.follower), " has acknowledged no entry for ",
-                     InMilliseconds(lag.time)),
+                     lag.time / std::chrono::milliseconds(1), " ms"),
         "Check the disk of that member, and the network between them.");
   }
 }
 
-void Problems::Collect(std::function<void(const kvdpb::ProblemsResponse&)> done) const {
+void Problems::Collect(bool with_verdict, std::function<void(const kvdpb::ProblemsResponse&)> done) const {
   struct Round {
     base::Mutex mutex;
     kvdpb::ProblemsResponse all;
+    Responses responses;
     size_t waiting = 0;
   };
   std::vector<Member> others = node_.cluster().View()->Members();
-  std::erase_if(others, [this](const Member& member) {
-    return member.id == node_.member_id() || !network_.ActiveSince(member.id);
+  std::erase_if(others, [&](const Member& member) {
+    // A member of another history is not active, and belongs into the verdict.
+    const bool may_respond =
+        network_.ActiveSince(member.id) || (with_verdict && node_.history().refused_members() > 0);
+    return member.id == node_.member_id() || !may_respond;
   });
   const auto round = std::make_shared<Round>();
-  *round->all.add_reports() = Own();
+  round->responses[node_.member_id()] = *round->all.add_reports() = Own();
   round->waiting = others.size();
-  if (others.empty()) return done(round->all);
+  const auto finish = [this, round, with_verdict, done = std::move(done)] {
+    if (with_verdict) {
+      Describe(health::Judge(ViewOfCluster(node_, network_, round->responses, /*has_asked_all=*/true)),
+               *round->all.mutable_verdict());
+    }
+    done(round->all);
+  };
+  if (others.empty()) return finish();
   for (const Member& member : others) {
-    network_.Ask(member.peer_urls, {"GET", std::string(peer_path::kProblems), {}, kReportTimeout},
-                 [this, round, done, id = member.id](const absl::StatusOr<PeerAnswer>& response) {
-                   const base::MutexLock lock(round->mutex);
-                   if (auto report = node_.service().Decode(id, response))
-                     *round->all.add_reports() = *std::move(report);
-                   if (--round->waiting == 0) done(round->all);
-                 });
+    network_.Ask(
+        member.peer_urls,
+        {"GET", std::string(peer_path::kProblems), {}, with_verdict ? kVerdictTimeout : kReportTimeout},
+        [this, round, finish, id = member.id](const absl::StatusOr<PeerAnswer>& response) {
+          const base::MutexLock lock(round->mutex);
+          if (auto report = node_.service().Decode(id, response)) {
+            round->responses[id] = *round->all.add_reports() = *std::move(report);
+          } else if (response.ok() && response->status == 404) {
+            round->responses[id] = std::nullopt;
+          }
+          if (--round->waiting == 0) finish();
+        });
   }
+}
+
+health::ClusterReport Problems::OwnVerdict() const {
+  Responses responses = {{node_.member_id(), Own()}};
+  for (const auto& [id, voter] : voters_.Copy()) {
+    if (node_.background().clock().Monotonic() >= voter.valid_until) continue;
+    responses[id] = voter.report == nullptr ? std::nullopt : std::optional(*voter.report);
+  }
+  const health::ClusterFacts facts = ViewOfCluster(node_, network_, responses, /*has_asked_all=*/false);
+  health::ClusterReport verdict = health::Judge(facts);
+  std::erase_if(verdict.problems, [&](const health::ClusterReport::Problem& problem) {
+    const auto report = facts.reports.find(problem.member);
+    return problem.member != node_.member_id() && report != facts.reports.end() &&
+           report->second.has_details();
+  });
+  return verdict;
 }
 
 }  // namespace kvd::server

@@ -1,19 +1,18 @@
-// The one list of what is wrong with this member, each with its next step. `kvctl status` and the page print it.
+// What is wrong with this member, each problem with its next step: those of its condition (health/condition.h), and
+// those of its dealings with others. `kvctl status`, the page and the metrics show them.
 //
-// Thread-safety: AddSource before the node starts; the rest on any thread. Nothing waits for the disk. Ownership:
-// borrows the node and the network.
+// Thread-safety: AddSource and SetDetails before the node starts; the rest on any thread. Nothing waits for the disk. Ownership:
+// borrows the node, the network and the reports.
 #pragma once
 
 #include <functional>
 #include <string>
 #include <vector>
 
+#include "server/health/condition.h"
+#include "server/health/verdict.h"
 #include "server/node/peers/peer_network.h"
-
-namespace kvdpb {
-class ProblemsResponse;
-class Report;
-}  // namespace kvdpb
+#include "server/node/voter_reports.h"
 
 namespace kvd::server {
 
@@ -24,22 +23,31 @@ class Problems {
   // `code` is listed in docs/scripts.md, and never changes. `what` continues the name of the member.
   using Add = std::function<void(const char* code, const std::string& what, const std::string& next)>;
 
-  Problems(Node& node, PeerNetwork& network) : node_(node), network_(network) {}
+  Problems(Node& node, PeerNetwork& network, const VoterReports& voters)
+      : node_(node), network_(network), voters_(voters) {}
 
   // For the parts of a member outside its node.
   void AddSource(std::function<void(const Add&)> source) { sources_.push_back(std::move(source)); }
+  void SetDetails(std::function<void(kvdpb::Details&)> fill) { fill_details_ = std::move(fill); }
+
+  // As ServiceState::condition, with all its problems.
+  health::Condition Condition() const;
   kvdpb::Report Own() const;
   // With the reports of the other members. `done` runs on any thread.
-  void Collect(std::function<void(const kvdpb::ProblemsResponse&)> done) const;
+  void Collect(bool with_verdict, std::function<void(const kvdpb::ProblemsResponse&)> done) const;
+  // The verdict on the cluster, from what this member knows without asking. It lacks the problems that other members of
+  // kvd find in their own verdict.
+  health::ClusterReport OwnVerdict() const;
 
  private:
-  void OfData(const Add& add) const;
-  void OfDisk(const Add& add) const;
   void OfPeers(const Add& add) const;
+  void ListUnreached(kvdpb::Details& details) const;
   std::string NameOf(uint64_t member) const;
 
   Node& node_;
   PeerNetwork& network_;
+  const VoterReports& voters_;
+  std::function<void(kvdpb::Details&)> fill_details_;
   std::vector<std::function<void(const Add&)>> sources_;
 };
 

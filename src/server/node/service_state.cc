@@ -6,6 +6,8 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "kvdpb/care.pb.h"
+#include "server/health/condition.h"
+#include "server/membership/version.h"
 #include "server/node/cluster/silent_peers.h"
 #include "server/node/disk_watch.h"
 #include "server/node/integrity/repair.h"
@@ -23,10 +25,8 @@ constexpr int kTimeoutsWithoutQuorum = 3;
 // A member may be this much and an election timeout behind the others. With the time that it takes to notice, a stall of
 // 4 s costs a client with one endpoint nothing, and clients with all endpoints have left within 5 s.
 constexpr base::Nanos kBeforeLeaving = std::chrono::milliseconds(2500);
-// With a very short election timeout, ordinary syncs would count as stalls.
-constexpr base::Nanos kShortestStall = std::chrono::milliseconds(250);
-constexpr const char* kDisplaced = "its data directory was moved, replaced or deleted";
-constexpr std::string_view kFlawOfData = "its data are damaged, or differ from those of another member";
+// An embedded member asks nobody once it has applied no entry for so long, so that an idle program sleeps.
+constexpr base::Nanos kUntilIdle = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -35,7 +35,8 @@ ServiceState::ServiceState(Node& node, VoterReports& reports, V2Guard& v2_guard,
       reports_(reports),
       v2_guard_(v2_guard),
       consensus_(consensus),
-      election_(node.options().ElectionTimeout()) {}
+      election_(node.options().ElectionTimeout()),
+      comparison_(Comparison()) {}
 
 void ServiceState::Observe(std::function<void(ServicePhase)> on_change) {
   const base::MutexLock lock(mutex_);
@@ -51,34 +52,68 @@ bool ServiceState::auth_in_doubt() const {
   return phase() == ServicePhase::kWithoutQuorum ? unapplied_auth_.load() : !node_.own_membership().ready();
 }
 
-base::Nanos ServiceState::stalled_for() const {
+base::Nanos ServiceState::database_wait() const {
   const base::Nanos since = apply_waits_since_;
-  return std::max(since == base::Nanos(0) ? since : Now() - since,
-                  node_.replica().log_writer().waiting_for());
+  return since == base::Nanos(0) ? since : Now() - since;
+}
+
+base::Nanos ServiceState::stalled_for() const {
+  return std::max(database_wait(), node_.replica().log_writer().waiting_for());
+}
+
+health::OwnFacts ServiceState::facts() const {
+  const Replica& replica = node_.replica();
+  const Comparison others = comparison_;
+  return {.election_timeout = election_,
+          .request_timeout = node_.options().RequestTimeout(),
+          .is_embedded = !node_.options().leaves_without_space,
+          .is_read_replica = node_.role().enabled(),
+          .has_caught_up = ready_,
+          .found_no_quorum = without_quorum_,
+          .is_stopping = withdrawn_,
+          .was_out_of_service = phase() == ServicePhase::kOutOfService,
+          .has_leader = replica.has_leader(),
+          .is_leader = replica.is_leader(),
+          .displacement = node_.disk_watch().displacement(),
+          .is_halted = replica.applier().halted(),
+          .wants_repair = node_.repair().wanted(),
+          .is_being_repaired = node_.repair().running(),
+          .differs = node_.trust() == Trust::kDiffers,
+          .log_wait = replica.log_writer().waiting_for(),
+          .database_wait = database_wait(),
+          .log_is_full = replica.log_writer().is_full(),
+          .database_is_full = node_.space().database_waits(),
+          .refuses_puts = node_.space().disk_nearly_full(),
+          .others_serve = others.others_serve,
+          .others_work = others.others_work,
+          .is_behind = others.is_behind,
+          .writes_wait = others.writes_wait,
+          .majority_has_space = others.majority_has_space,
+          .misses_leader = others.misses_leader,
+          .renewals_wait = others.renewals_wait,
+          .is_missed_as_leader = others.is_missed_as_leader};
+}
+
+health::Condition ServiceState::condition() const {
+  return health::ConditionOf(facts());
 }
 
 kvdpb::Report ServiceState::Describe() const {
+  const health::Condition now = condition();
   kvdpb::Report report;
   report.set_cluster_id(node_.cluster_id());
   report.set_member_id(node_.member_id());
   report.set_applied_index(node_.replica().applier().applied_index());
   report.set_serves(phase() == ServicePhase::kServing);
-  report.set_fitness(static_cast<kvdpb::Report::Fitness>(Judge().fitness));
+  report.set_fitness(now.fitness);
+  kvdpb::Details& details = *report.mutable_details();
+  details.set_release(std::string(KvdVersion()));
+  details.set_history(node_.history().id());
+  details.set_leader(node_.replica().driver().leader());
+  details.set_takes_writes(now.takes_writes);
+  details.set_log_works(now.log_works);
+  details.set_misses_leader(!now.leader_failure.empty());
   return report;
-}
-
-ServiceState::Verdict ServiceState::Judge() const {
-  using kvdpb::Report;
-  if (withdrawn_) return {Report::UNABLE, "it is stopping"};
-  if (!node_.disk_watch().displacement().empty()) return {Report::UNABLE, kDisplaced};
-  if (node_.replica().applier().halted() || node_.repair().running()) return {Report::UNABLE, kFlawOfData};
-  if (stalled_for() > std::max(election_ / 2, kShortestStall)) return {Report::UNABLE, "its disk is slow"};
-  if (node_.trust() == Trust::kDiffers) return {Report::DIFFERS, kFlawOfData};
-  if (node_.repair().wanted()) return {Report::FLAWED, kFlawOfData};
-  if (node_.space().disk_nearly_full()) return {Report::FLAWED, "its disk is nearly full"};
-  if (phase() == ServicePhase::kOutOfService) return {Report::FLAWED, "it is behind the others"};
-  if (phase() != ServicePhase::kServing) return {Report::FLAWED, "it is starting"};
-  return {};
 }
 
 std::optional<kvdpb::Report> ServiceState::Decode(uint64_t member,
@@ -92,37 +127,67 @@ std::optional<kvdpb::Report> ServiceState::Decode(uint64_t member,
 void ServiceState::Check() {
   const raft::Index applied = node_.replica().applier().applied_index();
   const bool moved = std::exchange(applied_, applied) != applied;
+  if (moved) moved_at_ = Now();
   if (applied >= node_.replica().driver().commit()) {
     apply_waits_since_ = base::Nanos(0);
   } else if (moved || apply_waits_since_.load() == base::Nanos(0)) {
     apply_waits_since_ = Now();
   }
-  const base::Nanos stalled = stalled_for();
-  const Replica& replica = node_.replica();
-  const bool is_out = phase() == ServicePhase::kOutOfService;
-  const bool lacks_space = node_.options().leaves_without_space && node_.space().disk_nearly_full();
-  // A leader without disk space keeps no log for a follower, whose snapshots would then repeat.
-  const bool should_follow = replica.is_leader() && (is_out || lacks_space || node_.repair().wanted());
-  // Over a slow link a member makes steady progress, and only its writes show how late it is.
-  const bool waits = stalled > election_ / 2 ||
-                     (replica.has_leader() && replica.proposals().LongestWait(Now()) > election_ / 2);
-  if (FollowGoals() || is_out || should_follow || lacks_space || waits) AskVoters();
-
-  // Voters that stall too are no better. Once this member has left, a pause of theirs does not bring it back.
-  const auto works = [is_out](const Voter& voter) {
-    return is_out || voter.fitness != kvdpb::Report::UNABLE;
-  };
-  behind_ = ready_ &&
-            MostServing([&](const Voter& voter) { return goals_[voter.id].missed && works(voter); }) &&
-            !KVD_MUTANT("stalled_member_serves");
-  if (KVD_MUTANT("all_stalled_members_leave") && ready_ && stalled > election_) behind_ = true;
-  lacks_space_ = ready_ && lacks_space && MajorityHasSpace();
-  others_serve_ = CountServing([](const Voter&) { return true; }) > 0 &&
-                  node_.time_without_leader() < kTimeoutsWithoutQuorum * election_;
-  if (should_follow || (replica.is_leader() && stalled > election_ && MostServing(works)))
-    node_.handover().YieldToFitter();
+  const bool has_open_goal = FollowGoals();
+  comparison_ = CompareWithVoters();
+  const health::OwnFacts own = facts();
+  const health::Condition now = health::ConditionOf(own);
+  AskVoters(has_open_goal || now.phase == ServicePhase::kOutOfService || now.should_yield ||
+            own.writes_wait || (own.refuses_puts && !own.is_embedded) || stalled_for() > election_ / 2);
+  if (now.should_yield) node_.handover().YieldToFitter();
   if (!ready_) CheckQuorum();
   Publish();
+}
+
+ServiceState::Comparison ServiceState::CompareWithVoters() {
+  const Replica& replica = node_.replica();
+  // Voters that stall too are no better. Once this member has left, a pause of theirs does not bring it back.
+  const auto works = [is_out = phase() == ServicePhase::kOutOfService](const Voter& voter) {
+    return is_out || voter.fitness != kvdpb::Report::UNABLE;
+  };
+  Comparison comparison;
+  comparison.others_serve = CountServing([](const Voter&) { return true; }) > 0 &&
+                            node_.time_without_leader() < kTimeoutsWithoutQuorum * election_;
+  comparison.others_work = MostServing(works);
+  comparison.is_behind =
+      ready_ && MostServing([&](const Voter& voter) { return goals_[voter.id].missed && works(voter); }) &&
+      !KVD_MUTANT("stalled_member_serves");
+  if (KVD_MUTANT("all_stalled_members_leave") && ready_ && stalled_for() > election_)
+    comparison.is_behind = true;
+  comparison.writes_wait = replica.has_leader() && replica.proposals().LongestWait(Now()) > election_ / 2;
+  comparison.majority_has_space = node_.space().disk_nearly_full() && MajorityHasSpace();
+  CheckWayToLeader(comparison);
+  return comparison;
+}
+
+bool ServiceState::KeepsFailing(const Voter& voter, base::Nanos start) const {
+  return voter.FailingFor(start, Now()) >= election_ + kBeforeLeaving;
+}
+
+// Raft's streams stay open when a firewall begins to drop new connections, or when a peer URL has become wrong.
+void ServiceState::CheckWayToLeader(Comparison& comparison) {
+  const uint64_t leader = node_.replica().driver().leader();
+  // Failures from before count for nothing: the member may have been down.
+  if (std::exchange(leader_, leader) != leader) leader_since_ = Now();
+  int followers = 0, missing = 0;
+  for (const auto& [id, voter] : reports_.voters()) {
+    if (id == leader && KeepsFailing(voter, leader_since_)) {
+      comparison.misses_leader = true;
+      comparison.renewals_wait =
+          node_.leases().forwarded_at() >= std::max(*voter.failing_since, leader_since_);
+    }
+    if (Now() >= voter.valid_until) continue;
+    ++followers;
+    if (voter.report != nullptr && voter.report->details().misses_leader() &&
+        voter.report->details().leader() == node_.member_id())
+      ++missing;
+  }
+  comparison.is_missed_as_leader = leader == node_.member_id() && 2 * missing > followers;
 }
 
 // The same rule takes a member out and brings it back: it has to apply in time what the others have applied. Returns
@@ -138,9 +203,11 @@ bool ServiceState::FollowGoals() {
   return is_open;
 }
 
-void ServiceState::AskVoters() {
-  if (Now() < next_question_) return;
-  next_question_ = Now() + election_ / 4;
+// A member behind a slow link makes steady progress. If its clients only read, nothing else shows how late it is.
+void ServiceState::AskVoters(bool is_urgent) {
+  const bool sleeps = !node_.options().leaves_without_space && Now() > moved_at_ + kUntilIdle;
+  if (is_urgent ? Now() < asked_at_ + election_ / 4 : sleeps || Now() < asked_at_ + election_) return;
+  asked_at_ = Now();
   reports_.Ask();
 }
 
@@ -160,8 +227,8 @@ bool ServiceState::MostServing(absl::FunctionRef<bool(const Voter&)> counts) con
 bool ServiceState::MajorityHasSpace() const {
   const auto voters = std::ranges::count(node_.cluster().View()->Members(), false, &Member::is_learner);
   // A voter that stalls does not report its disk space. It is no reason to leave, and none to return.
-  const auto has_space = [this](const Voter& voter) {
-    return voter.fitness == kvdpb::Report::FIT || (lacks_space_ && voter.fitness == kvdpb::Report::UNABLE);
+  const auto has_space = [had = comparison_.load().majority_has_space](const Voter& voter) {
+    return voter.fitness == kvdpb::Report::FIT || (had && voter.fitness == kvdpb::Report::UNABLE);
   };
   return CountServing(has_space) > voters / 2;
 }
@@ -196,35 +263,28 @@ void ServiceState::CheckQuorum() {
 }
 
 void ServiceState::Publish() {
-  const char* const bad_data = !node_.disk_watch().displacement().empty() ? kDisplaced
-                               : node_.repair().running()                 ? "its database is being replaced"
-                               : node_.replica().applier().halted() ? "its database cannot apply the log"
-                               : node_.trust() == Trust::kDiffers   ? "it is fenced"
-                                                                    : nullptr;
+  health::OwnFacts own = facts();
+  bool fails_waiting_calls = false;
   {
     const base::MutexLock lock(mutex_);
-    const char* const cause = bad_data != nullptr ? bad_data
-                              : lacks_space_      ? "its disk is nearly full, and a majority has disk space"
-                              : behind_ ? "its disk or its link is too slow, and the others are ahead"
-                                        : nullptr;
-    const ServicePhase next = cause != nullptr  ? ServicePhase::kOutOfService
-                              : ready_          ? ServicePhase::kServing
-                              : without_quorum_ ? ServicePhase::kWithoutQuorum
-                                                : ServicePhase::kStarting;
-    const ServicePhase before = phase_.exchange(next);
-    const bool shuns = cause != nullptr && others_serve_;
-    if (shuns_.exchange(shuns) == shuns && before == next) return;
-    for (const auto& on_change : observers_) on_change(next);
-    if (before == next) return;
-    node_.replica().driver().SetReluctant(cause != nullptr);
+    // OnReady runs on another thread, and must not be undone.
+    own.has_caught_up = ready_;
+    const health::Condition next = health::ConditionOf(own);
+    const ServicePhase before = phase_.exchange(next.phase);
+    const bool shuns = next.leaves_clients_to_others;
+    if (shuns_.exchange(shuns) == shuns && before == next.phase) return;
+    for (const auto& on_change : observers_) on_change(next.phase);
+    if (before == next.phase) return;
+    const bool is_out = next.phase == ServicePhase::kOutOfService;
+    node_.replica().driver().SetReluctant(is_out);
     if (before == ServicePhase::kOutOfService) KVD_LOG(kInfo, "this member is back in service");
-    if (cause == nullptr) return;
-    KVD_LOG(kWarn, "this member is out of service; it keeps voting if its log works", {"cause", cause},
+    if (!is_out) return;
+    KVD_LOG(kWarn, "this member is out of service; it keeps voting if its log works", {"cause", next.cause},
             {"advice", "kvctl status"});
+    fails_waiting_calls = next.fails_waiting_calls;
   }
   node_.watch_hub().EndStreams();
-  // A member that is only late still applies the writes under way, and their clients could not safely repeat them.
-  if (bad_data != nullptr) node_.replica().FailWaiting();
+  if (fails_waiting_calls) node_.replica().FailWaiting();
 }
 
 }  // namespace kvd::server

@@ -1,9 +1,9 @@
-// Decides whether this member serves clients, and whether it is fit to lead (decision 41). A member that cannot do its
-// work goes out of service: it hands the leadership over, campaigns last, and ends its clients' streams. It keeps voting
-// and appending.
+// Gathers the facts about this member, and acts on its condition (health/condition.h, decision 41). A member that cannot
+// do its work goes out of service: it hands the leadership over, campaigns last, and ends its clients' streams. It keeps
+// voting and appending.
 //
-// A member that waits for its disk or its link, or lacks disk space, asks the other voters about their state
-// (voter_reports.h). It leaves only if they do better. Nothing here uses the disk, or an executor that does.
+// It compares itself with the other voters (voter_reports.h) once in an election timeout, and more often while
+// something is wrong. Nothing here uses the disk, or an executor that does.
 //
 // Thread-safety: Check on the consensus executor; the rest on any thread. Ownership: borrows everything; the executors
 // must have stopped before it is destroyed.
@@ -31,6 +31,11 @@ class Report;
 
 namespace kvd::server {
 
+namespace health {
+struct Condition;
+struct OwnFacts;
+}  // namespace health
+
 class Node;
 class V2Guard;
 
@@ -50,8 +55,12 @@ class ServiceState {
   ServicePhase phase() const { return phase_.load(std::memory_order_acquire); }
   // Whether the member is out of service, and knows a voter that serves.
   bool leaves_clients_to_others() const { return shuns_; }
-  // Why the member should not lead; empty: it is fit. The text is static.
-  std::string_view flaw() const { return Judge().why; }
+  // Without those that only the texts of problems need.
+  health::OwnFacts facts() const;
+  // As of now. Its phase may be a heartbeat ahead of phase().
+  health::Condition condition() const;
+  // Whether the requests to this voter have failed for so long since `start` that it is no accident.
+  bool KeepsFailing(const VoterReports::Voter& voter, base::Nanos start) const;
   // Whether the member may have enforced other users and roles before its start than it knows now.
   bool auth_in_doubt() const;
   // How long the log or the database has had work without finishing any.
@@ -69,13 +78,22 @@ class ServiceState {
     base::Nanos until{0};
     bool missed = false;  // the goal before this one
   };
-  struct Verdict {
-    int fitness = 0;  // a kvdpb::Report::Fitness
-    std::string_view why = {};
+  // As in health::OwnFacts, at the last Check.
+  struct alignas(8) Comparison {
+    bool others_serve = false;
+    bool others_work = false;
+    bool is_behind = false;
+    bool writes_wait = false;
+    bool majority_has_space = false;
+    bool misses_leader = false;
+    bool renewals_wait = false;
+    bool is_missed_as_leader = false;
   };
 
-  Verdict Judge() const;
-  void AskVoters();
+  base::Nanos database_wait() const;
+  void AskVoters(bool is_urgent);
+  Comparison CompareWithVoters();
+  void CheckWayToLeader(Comparison& comparison);
   bool FollowGoals();
   int CountServing(absl::FunctionRef<bool(const Voter&)> counts) const;
   bool MostServing(absl::FunctionRef<bool(const Voter&)> counts) const;
@@ -93,14 +111,15 @@ class ServiceState {
   // Consensus executor.
   std::map<uint64_t, Goal> goals_;  // by voter
   raft::Index applied_ = 0;         // at the last Check
-  base::Nanos next_question_{0};
+  base::Nanos moved_at_{0};         // when `applied_` has last changed
+  base::Nanos asked_at_ = base::Nanos::min();
+  uint64_t leader_ = 0;
+  base::Nanos leader_since_{0};
 
   std::atomic<base::Nanos> apply_waits_since_{};  // 0: it does not wait
   std::atomic<bool> ready_{false};
   std::atomic<bool> withdrawn_{false};
-  std::atomic<bool> behind_{false};
-  std::atomic<bool> lacks_space_{false};  // and a majority does not
-  std::atomic<bool> others_serve_{false};
+  std::atomic<Comparison> comparison_;
   std::atomic<bool> shuns_{false};
   std::atomic<bool> without_quorum_{false};
   std::atomic<bool> unapplied_auth_{false};

@@ -1,6 +1,7 @@
 #include "server/node/space_guard.h"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -46,6 +47,14 @@ uint64_t WrittenBytes(const storage::Store& store) {
   return 3 * stats.put_bytes.value() + kOverheadBytes * (stats.puts.value() + store.applied().index);
 }
 
+std::string NoSpaceRequest(uint64_t member, bool raise) {
+  std::string request;
+  AppendUint64Field(request, 1, raise ? 1 : 2);  // ACTIVATE, DEACTIVATE
+  AppendUint64Field(request, 2, member);
+  AppendUint64Field(request, 3, static_cast<uint64_t>(AlarmType::kNoSpace));
+  return request;
+}
+
 }  // namespace
 
 SpaceGuard::SpaceGuard(const Options& options, storage::Store& store, MemberDisk& disk, const Alarms& alarms,
@@ -80,20 +89,71 @@ std::optional<uint64_t> SpaceGuard::disk_free() const {
   return free == kUnknownBytes ? std::nullopt : std::optional(free);
 }
 
-void SpaceGuard::RaiseAlarm() {
-  if (options_.raises_alarm && !disk_nearly_full()) ProposeAlarm(true);
+uint64_t SpaceGuard::disk_reserve() const {
+  return disk_.ReserveBytes();
 }
 
-void SpaceGuard::ProposeAlarm(bool raise) {
+void SpaceGuard::RaiseAlarm() {
+  if (options_.raises_alarm && !disk_nearly_full()) ProposeAlarm();
+}
+
+bool SpaceGuard::MayPropose() {
   const int64_t now = Now().count();
   int64_t last = alarm_proposed_.load(std::memory_order_acquire);
-  if (now - last < kAlarmInterval.count()) return;
-  if (!alarm_proposed_.compare_exchange_strong(last, now)) return;
-  std::string request;
-  AppendUint64Field(request, 1, raise ? 1 : 2);  // ACTIVATE, DEACTIVATE
-  AppendUint64Field(request, 2, options_.member_id);
-  AppendUint64Field(request, 3, static_cast<uint64_t>(AlarmType::kNoSpace));
-  cluster_.Propose(RequestField::kAlarm, request);
+  return now - last >= kAlarmInterval.count() && alarm_proposed_.compare_exchange_strong(last, now);
+}
+
+void SpaceGuard::ProposeAlarm() {
+  if (MayPropose()) cluster_.Propose(RequestField::kAlarm, NoSpaceRequest(options_.member_id, true));
+}
+
+std::vector<uint64_t> SpaceGuard::OutdatedAlarms() const {
+  const auto quota = static_cast<uint64_t>(std::max<int64_t>(options_.quota_bytes, 0));
+  const auto is_inherited = [this](uint64_t member) {
+    const base::MutexLock lock(mutex_);
+    return !inherited_ || inherited_->contains(member);
+  };
+  const auto is_outdated = [&](uint64_t member) {
+    if (member != options_.member_id)
+      return !options_.is_member(member) && (is_inherited(member) || options_.is_removed(member));
+    if (!options_.clears_alarm) return false;
+    return quota > 0 ? store_.size_bytes() <= quota - quota / kSparePart : is_inherited(member);
+  };
+  std::vector<uint64_t> members;
+  for (const Alarms::Alarm& alarm : alarms_.List(AlarmType::kNoSpace)) {
+    if (is_outdated(alarm.member)) members.push_back(alarm.member);
+  }
+  return members;
+}
+
+void SpaceGuard::EndOutdatedAlarms(std::function<void()> done) {
+  // A member that is behind would end an alarm that has been raised again, or whose member it does not know yet.
+  cluster_.LinearizableRead([this, done = std::move(done)](Error error) {
+    const std::vector<uint64_t> members = error == Error::kOk ? OutdatedAlarms() : std::vector<uint64_t>();
+    if (members.empty()) return done();
+    const auto open = std::make_shared<std::atomic<size_t>>(members.size());
+    for (const uint64_t member : members) {
+      KVD_LOG(kInfo,
+              member != options_.member_id ? "the alarm NOSPACE is that of no member; ending it"
+              : options_.quota_bytes > 0   ? "the database is below its quota again"
+                                           : "the database has no quota any more; ending the alarm NOSPACE",
+              {"member-id", base::HexId(member)}, {"size", db_size()}, {"quota", options_.quota_bytes});
+      cluster_.Propose(RequestField::kAlarm, NoSpaceRequest(member, false), std::nullopt,
+                       [open, done](ApplyOutcome&&) {
+                         if (--*open == 0) done();
+                       });
+    }
+  });
+}
+
+void SpaceGuard::OnCaughtUp(std::function<void()> done) {
+  std::set<uint64_t> members;
+  for (const Alarms::Alarm& alarm : alarms_.List(AlarmType::kNoSpace)) members.insert(alarm.member);
+  {
+    const base::MutexLock lock(mutex_);
+    inherited_ = std::move(members);
+  }
+  HasOutdatedAlarm() ? EndOutdatedAlarms(std::move(done)) : done();
 }
 
 void SpaceGuard::Check() {
@@ -102,6 +162,7 @@ void SpaceGuard::Check() {
   db_size_.store(size, std::memory_order_release);
   judged_size_.store(IsSizeSettled() ? size : 0, std::memory_order_release);
   const storage::EngineSizes sizes = store_.engine_sizes();
+  database_waits_.store(sizes.waits_for_space, std::memory_order_release);
   CheckDisk(sizes);
   CheckQuota();
   FlushEarly(sizes);
@@ -149,22 +210,21 @@ bool SpaceGuard::CanFlush() const {
 }
 
 void SpaceGuard::CheckQuota() {
-  if (options_.quota_bytes <= 0 || !cluster_.has_leader()) return;
-  const auto quota = static_cast<uint64_t>(options_.quota_bytes);
-  const std::vector<Alarms::Alarm> raised = alarms_.List(AlarmType::kNoSpace);
-  const bool own = std::any_of(raised.begin(), raised.end(), [this](const Alarms::Alarm& alarm) {
-    return alarm.member == options_.member_id;
-  });
-  if (own) revision_under_alarm_ = store_.current_revision();
-  if (!own && options_.raises_alarm) {
+  if (!cluster_.has_leader()) return;
+  const auto has_alarm = [raised = alarms_.List(AlarmType::kNoSpace)](uint64_t member) {
+    return std::ranges::count(raised, member, &Alarms::Alarm::member) > 0;
+  };
+  if (const base::MutexLock lock(mutex_); inherited_) std::erase_if(*inherited_, std::not_fn(has_alarm));
+  if (HasOutdatedAlarm() && MayPropose()) EndOutdatedAlarms([] {});
+  if (has_alarm(options_.member_id)) {
+    revision_under_alarm_ = store_.current_revision();
+  } else if (options_.raises_alarm && options_.quota_bytes > 0) {
+    const auto quota = static_cast<uint64_t>(options_.quota_bytes);
     // As in etcd, a disarmed alarm returns only with the next write.
     if (judged_size_ <= quota || store_.current_revision() == revision_under_alarm_) return;
     cluster_.LinearizableRead([this, quota](Error error) {
-      if (error == Error::kOk && IsSizeSettled() && store_.size_bytes() > quota) ProposeAlarm(true);
+      if (error == Error::kOk && IsSizeSettled() && store_.size_bytes() > quota) ProposeAlarm();
     });
-  } else if (own && options_.clears_alarm && db_size() <= quota - quota / kSparePart) {
-    KVD_LOG(kInfo, "the database is below its quota again", {"size", db_size()}, {"quota", quota});
-    ProposeAlarm(false);
   }
 }
 

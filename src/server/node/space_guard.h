@@ -1,8 +1,12 @@
 // Keeps the database within its quota, and the member's disk from running full.
 //
 // Quota: above it this member raises the NOSPACE alarm, and every member refuses requests that need space.
-// Once the database is noticeably smaller, this member clears its alarm. A follower does not judge its size while it
-// sweeps or catches up: it applies the compactions of an absence faster than it frees their space.
+// A follower does not judge its size while it sweeps or catches up: it applies the compactions of an absence faster
+// than it frees their space.
+//
+// An alarm ends once its cause is gone: its member is noticeably below its quota, has no quota any more, or is no member
+// any more. An alarm that a client raises for a member without a quota, or for an unknown ID, has no such cause. It lasts
+// until it is disarmed, or a start finds it.
 //
 // Disk: when it is nearly full, this member alone refuses such requests. The rest of the disk is for deletes,
 // compaction and the log. No alarm is raised, since other members may have room. storage::DiskBudget has the rule.
@@ -21,9 +25,12 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "base/executor.h"
+#include "base/mutex.h"
 #include "base/thread_role.h"
 #include "server/node/peers/cluster_access.h"
 #include "server/replica/alarms.h"
@@ -46,6 +53,9 @@ class SpaceGuard {
     bool clears_alarm = true;
     // The alarm stops the writes of the whole cluster. Without it, only this member refuses them.
     bool raises_alarm = true;
+    // Whether this ID is that of a member, and whether it was. Called on any thread.
+    std::function<bool(uint64_t)> is_member = [](uint64_t) { return true; };
+    std::function<bool(uint64_t)> is_removed = [](uint64_t) { return false; };
   };
 
   // `on_flushed` is called on the bulk executor after the store has been flushed: the log can be cut.
@@ -56,6 +66,10 @@ class SpaceGuard {
   // To be called several times a second.
   void Check();
   void RemoveUnusedFiles();
+  // The member has caught up after its start. Ends the alarms that have lost their cause, so that the first writes
+  // succeed. `done` runs at once, or on any thread; also after a failure.
+  void OnCaughtUp(std::function<void()> done);
+  bool HasOutdatedAlarm() const { return !OutdatedAlarms().empty(); }
 
   uint64_t db_size() const { return db_size_.load(std::memory_order_acquire); }
   // The quota, or without one the size for which the disk has room.
@@ -63,6 +77,10 @@ class SpaceGuard {
   // The free bytes of the database's volume or that of the log, whichever has fewer. Nothing if the file system does not tell.
   std::optional<uint64_t> disk_free() const;
   bool disk_nearly_full() const { return disk_nearly_full_.load(std::memory_order_acquire); }
+  // Below this free space, disk_nearly_full() is true.
+  uint64_t disk_reserve() const;
+  // Whether a write of the database has found no disk space.
+  bool database_waits() const { return database_waits_.load(std::memory_order_acquire); }
   // Whether a flush fits now. Asks the file system.
   bool CanFlush() const;
   // Whether a request that adds `cost` bytes must be refused.
@@ -77,7 +95,10 @@ class SpaceGuard {
   void FlushEarly(const storage::EngineSizes& sizes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void Flush();
   void Reclaim() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
-  void ProposeAlarm(bool raise);
+  std::vector<uint64_t> OutdatedAlarms() const;  // the IDs of their members
+  void EndOutdatedAlarms(std::function<void()> done);
+  bool MayPropose();
+  void ProposeAlarm();
   base::Nanos Now() const { return bulk_.clock().Monotonic(); }
 
   const Options options_;
@@ -102,8 +123,13 @@ class SpaceGuard {
   std::atomic<uint64_t> db_size_{0};
   std::atomic<uint64_t> judged_size_{0};  // db_size_, or 0 unless IsSizeSettled
   std::atomic<bool> disk_nearly_full_{false};
+  std::atomic<bool> database_waits_{false};
   std::atomic<uint64_t> disk_free_;
   std::atomic<int64_t> alarm_proposed_{0};  // monotonic nanoseconds
+
+  mutable base::Mutex mutex_;
+  // The members whose alarms the start has found, and that still have them. Nothing until it has caught up: all.
+  std::optional<std::set<uint64_t>> inherited_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::server

@@ -1,5 +1,6 @@
 #include "server/node/voter_reports.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -10,38 +11,69 @@
 
 namespace kvd::server {
 
+base::Nanos VoterReports::Voter::FailingFor(base::Nanos start, base::Nanos now) const {
+  if (!failing_since || now >= failure_valid_until) return base::Nanos(0);
+  return std::max(failed_at - std::max(*failing_since, start), base::Nanos(0));
+}
+
+base::Nanos VoterReports::Now() const {
+  return node_.consensus().clock().Monotonic();
+}
+
+std::map<uint64_t, VoterReports::Voter> VoterReports::Copy() const {
+  const base::MutexLock lock(mutex_);
+  return published_;
+}
+
 void VoterReports::Ask() {
   for (const Member& member : node_.cluster().View()->Members()) {
     if (member.id == node_.member_id() || member.is_learner) continue;
     Voter& voter = voters_.try_emplace(member.id, Voter{.id = member.id}).first->second;
     if (std::exchange(voter.asking, true)) continue;
-    network_.Ask(member.peer_urls,
-                 {"GET", std::string(peer_path::kState), {}, node_.options().ElectionTimeout()},
-                 [this, id = member.id](const absl::StatusOr<PeerAnswer>& response) {
-                   node_.consensus().Post([this, id, response] { OnResponse(id, response); });
+    // After a failure, the request gets as much time as a renewal: the voter may only be far away.
+    const base::Nanos timeout =
+        voter.failing_since ? node_.options().RequestTimeout() : node_.options().ElectionTimeout();
+    network_.Ask(member.peer_urls, {"GET", std::string(peer_path::kState), {}, timeout},
+                 [this, id = member.id, now = Now()](const absl::StatusOr<PeerAnswer>& response) {
+                   node_.consensus().Post([this, id, now, response] { OnResponse(id, now, response); });
                  });
   }
 }
 
-void VoterReports::OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response) {
+void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::StatusOr<PeerAnswer>& response) {
   const base::Nanos election = node_.options().ElectionTimeout();
   Voter& voter = voters_[id];
   voter.asking = false;
+  if (response.ok()) {
+    voter.failing_since.reset();
+  } else {
+    voter.failing_since = voter.failing_since.value_or(asked_at);
+    voter.failed_at = Now();
+    voter.failure_valid_until = Now() + node_.options().RequestTimeout() + 2 * election;
+  }
   const auto take = [&](uint64_t applied, int fitness, bool serves) {
-    voter.valid_until = node_.consensus().clock().Monotonic() + 2 * election;
+    voter.responded_at = Now();
+    voter.valid_until = Now() + 2 * election;
     voter.applied = applied;
     voter.fitness = fitness;
     voter.serves = serves;
   };
-  if (const std::optional<kvdpb::Report> report = node_.service().Decode(id, response)) {
-    take(report->applied_index(), report->fitness(), report->serves());
+  if (std::optional<kvdpb::Report> report = node_.service().Decode(id, response)) {
+    // The index of another history says nothing about this member, and its members cannot take over its clients.
+    const uint64_t history = report->details().history(), own = node_.history().id();
+    const bool is_related = history == 0 || own == 0 || history == own;
+    take(is_related ? report->applied_index() : 0, report->fitness(), is_related && report->serves());
+    voter.report = std::make_shared<const kvdpb::Report>(*std::move(report));
   } else if (response.ok() && response->status == 404) {
     // etcd and kvd before 0.4 say nothing. They are taken to apply the committed entries that they have.
     take(node_.replica().state().commit, kvdpb::Report::FIT, true);
+    voter.report = nullptr;
     for (const RaftDriver::Lag& lag : node_.replica().driver().Lags()) {
       if (lag.follower == id && lag.time > election / 2) voter.fitness = kvdpb::Report::UNABLE;
     }
   }
+  const base::MutexLock lock(mutex_);
+  published_[id] = voter;
 }
 
 }  // namespace kvd::server

@@ -1,14 +1,22 @@
 // What the other voters have last said about their state (peer_path::kState). Nothing is sent unless Ask is called.
+// The requests take the same way as forwarded renewals of leases, so their failures show that those fail.
 //
-// Thread-safety: for the consensus executor. Ownership: borrows the node and the network; the executors must have
-// stopped before it is destroyed.
+// Thread-safety: Copy on any thread; the rest on the consensus executor. Times are monotonic. Ownership: borrows the
+// node and the network; the executors must have stopped before it is destroyed.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <memory>
+#include <optional>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "server/node/peers/peer_network.h"
+
+namespace kvdpb {
+class Report;
+}
 
 namespace kvd::server {
 
@@ -17,9 +25,17 @@ class Node;
 class VoterReports {
  public:
   struct Voter {
+    // For how long its requests have failed without an exception, counted from `start` at the earliest.
+    base::Nanos FailingFor(base::Nanos start, base::Nanos now) const;
+
     uint64_t id = 0;
     bool asking = false;
-    base::Nanos valid_until{0};  // monotonic; after it, the fields below are out of date
+    std::optional<base::Nanos> failing_since = std::nullopt;
+    base::Nanos failed_at{0};
+    base::Nanos failure_valid_until{0};
+    base::Nanos responded_at = base::Nanos::min();
+    std::shared_ptr<const kvdpb::Report> report = nullptr;  // null for etcd and kvd before 0.4
+    base::Nanos valid_until{0};                             // after it, the fields below are out of date
     uint64_t applied = 0;
     int fitness = 0;  // a kvdpb::Report::Fitness
     bool serves = false;
@@ -31,13 +47,17 @@ class VoterReports {
   void Ask();
   // By ID: all that were ever asked.
   const std::map<uint64_t, Voter>& voters() const { return voters_; }
+  std::map<uint64_t, Voter> Copy() const;
 
  private:
-  void OnResponse(uint64_t id, const absl::StatusOr<PeerAnswer>& response);
+  void OnResponse(uint64_t id, base::Nanos asked_at, const absl::StatusOr<PeerAnswer>& response);
+  base::Nanos Now() const;
 
   Node& node_;
   PeerNetwork& network_;
   std::map<uint64_t, Voter> voters_;
+  mutable base::Mutex mutex_;
+  std::map<uint64_t, Voter> published_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::server

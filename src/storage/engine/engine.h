@@ -81,6 +81,8 @@ struct EngineSizes {
 
   // A compaction of the engine is due, but too large for the free disk space. A reclaim has to do it in steps.
   bool compaction_overdue = false;
+  // A write has found no disk space. With a quota of the file system, the volume may still show free space.
+  bool waits_for_space = false;
 };
 
 class Engine {

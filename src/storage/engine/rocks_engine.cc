@@ -460,6 +460,7 @@ class RocksEngine : public Engine {
     uint64_t due = 0;
     if (gate_->lacks_space()) db_->GetIntProperty(rocksdb::DB::Properties::kCompactionPending, &due);
     sizes.compaction_overdue = due != 0;
+    sizes.waits_for_space = disk_->was_full();
     return sizes;
   }
   absl::Status Checkpoint(const std::string& directory) override {

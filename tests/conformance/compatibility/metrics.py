@@ -30,7 +30,7 @@ NOT_COMPARED = {
 GO_METRICS = ("go_goroutines", "go_threads", "go_memstats_alloc_bytes", "go_memstats_heap_inuse_bytes", "go_memstats_sys_bytes")
 # In the alerts and the dashboard: labels, and metrics that are there only when something is wrong.
 LABELS = {"grpc_code", "grpc_method", "grpc_service", "grpc_type"}
-ONLY_IN_TROUBLE = {"etcd_network_peer_sent_failures_total", "etcd_debugging_server_alarms"}
+ONLY_IN_TROUBLE = {"etcd_network_peer_sent_failures_total", "etcd_debugging_server_alarms", "kvd_problems"}
 # Only with --backup-to. backup_drill.py evaluates their alerts.
 OF_THE_ARCHIVE = {"kvd_backup_restorable", "kvd_backup_breaks_total", "kvd_backup_newest_restorable_age_seconds"}
 WITH_TLS = {"kvd_tls_certificate_expiry_timestamp_seconds"}

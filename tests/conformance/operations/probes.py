@@ -12,8 +12,7 @@ from lib import testing
 from lib.cluster import Cluster, clean_environment, die_with_parent, wait_until
 from lib.slow import Slow
 
-DISK_SECONDS = 4
-APPLY_SECONDS = 12  # longer than a request may take
+DISK_SECONDS = APPLY_SECONDS = 12  # longer than a request may take
 
 def get(member, path):
     """(status, text, seconds)"""
@@ -42,7 +41,9 @@ def main():
         member = cluster.members[0]
         assert get(member, "/livez?verbose")[:2] == (200, "[+]serializable_read ok\nok\n")
         with Slow(member, "log", "fdatasync", DISK_SECONDS), put(cluster):
-            wait_until("/readyz fails", lambda: get(member, "/readyz")[0] == 503, 10)
+            time.sleep(2)
+            assert get(member, "/readyz")[0] == 200, "the write can still succeed, and no other member would do better"
+            wait_until("/readyz fails", lambda: get(member, "/readyz")[0] == 503, 20)
             status, text, _ = get(member, "/readyz")
             assert status == 503 and "[-]log_sync failed: the log has not been synced for" in text, text
             assert get(member, "/livez")[:2] == (200, "ok\n")
@@ -56,7 +57,7 @@ def main():
         with Slow(member, "apply", "futex,restart_syscall", APPLY_SECONDS), put(cluster):
             deadline = time.monotonic() + 60
             status, text, took = get(member, "/readyz")
-            while status == 200 and took < 1 and time.monotonic() < deadline:
+            while status == 200 and time.monotonic() < deadline:
                 status, text, took = get(member, "/readyz")
             assert status == 503 and "linearizable_read failed" in text, (status, text)
             assert took < APPLY_SECONDS - 2, took

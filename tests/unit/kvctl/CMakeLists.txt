@@ -3,7 +3,6 @@ if(NOT KVD_SANITIZE MATCHES "thread")
   kvd_test(kvctl_tests
     SOURCES
       access_test.cc
-      cluster_report_test.cc
       command_test.cc
       flag_set_test.cc
       kv_requests_test.cc

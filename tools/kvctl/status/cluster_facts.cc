@@ -1,5 +1,7 @@
 #include "status/cluster_facts.h"
 
+#include <google/protobuf/text_format.h>
+
 #include <algorithm>
 #include <string>
 #include <string_view>
@@ -9,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/time/clock.h"
 #include "base/log.h"
+#include "base/steady_time.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
 #include "etcdserverpb/rpc.pb.h"
@@ -22,7 +25,7 @@ namespace {
 
 constexpr int kExitNoMember = 2;
 constexpr absl::Duration kPause = absl::Milliseconds(500);
-constexpr int kMostPauses = 6;
+constexpr absl::Duration kSettling = absl::Seconds(3);
 
 // Any member can tell, also one without a leader: it then answers from what it has.
 Exit FindMembers(Client& client, ClusterFacts* facts) {
@@ -91,27 +94,72 @@ void AskOtherEndpoints(Client& client, ClusterFacts* facts) {
   }
 }
 
-// `all` has `member`. Returns whether it reaches the other voters.
-bool ReadMetrics(GlobalOptions options, const std::vector<MemberFacts>& all, MemberFacts* member) {
-  if (!member->status) return true;
+// For etcd, and kvd before 0.7. `all` has `member`.
+void ReadMetrics(GlobalOptions options, const std::vector<MemberFacts>& all, MemberFacts* member) {
   options.command_timeout = options.dial_timeout;
   const std::string metrics = ReadPage(options, member->endpoint, "/metrics").value_or("");
   const auto has = [&metrics](const std::string& line) {
     return absl::StrContains(metrics, "\n" + line + "\n");
   };
   member->program = ProgramIn(metrics);
+  member->lacks_metrics = member->program.empty();
   member->members_in_file = CountInMetrics(metrics, "kvd_cluster_file_members").value_or(0);
   member->awaited_voters = CountInMetrics(metrics, "kvd_cluster_awaited_voters");
   member->is_disputed = has("kvd_digest_disputed 1");
   member->is_damaged = has("kvd_database_damaged 1");
   member->unreached.clear();
   for (const MemberFacts& peer : all) {
-    if (member->is_learner || peer.is_learner || !peer.status) continue;
     if (has(base::StrCat("etcd_network_active_peers{Local=\"", base::HexId(member->id), "\",Remote=\"",
                          base::HexId(peer.id), "\"} 0")))
       member->unreached.push_back(peer.id);
   }
-  return member->unreached.empty();
+}
+
+void AskForReports(Session& session, ClusterFacts* facts) {
+  facts->reports.clear();
+  for (MemberFacts& member : facts->members) {
+    member.unread.clear();
+    if (!member.status || facts->reports.contains(member.id)) continue;
+    kvdpb::ProblemsResponse all;
+    const Status status = session.client().CallEndpoint(member.endpoint, kvdpb::ProblemsRequest(), &all);
+    if (!status.ok() && status.code() != Code::kUnimplemented) member.unread = ErrorText(status);
+    for (const kvdpb::Report& report : all.reports()) facts->reports.emplace(report.member_id(), report);
+  }
+  for (MemberFacts& member : facts->members) {
+    if (!member.status) continue;
+    const auto report = facts->reports.find(member.id);
+    if (report != facts->reports.end()) member.unread.clear();
+    if (report != facts->reports.end() && report->second.has_details()) {
+      member.Take(report->second.details());
+    } else {
+      ReadMetrics(session.options(), facts->members, &member);
+    }
+  }
+}
+
+// Whether each voter that responds reaches the others that do.
+bool AreConnected(const std::vector<MemberFacts>& members) {
+  const auto counts = [](const MemberFacts& member) { return member.status && !member.is_learner; };
+  return std::ranges::none_of(members, [&](const MemberFacts& member) {
+    return counts(member) && std::ranges::any_of(members, [&](const MemberFacts& peer) {
+             return counts(peer) && std::ranges::count(member.unreached, peer.id) > 0;
+           });
+  });
+}
+
+// A status lists the alarms too, as "memberID:1 alarm:NOSPACE ". A member of kvd that is fenced adds a CORRUPT of its own.
+void FindAlarmsInStatus(ClusterFacts* facts) {
+  for (const MemberFacts& member : facts->members) {
+    if (!member.status) continue;
+    for (const std::string& error : member.status->errors()) {
+      etcdserverpb::AlarmMember alarm;
+      if (!error.starts_with("memberID:") && !error.starts_with("alarm:")) continue;
+      if (!google::protobuf::TextFormat::ParseFromString(error, &alarm)) continue;
+      if (alarm.alarm() == etcdserverpb::NOSPACE || !facts->reports.contains(member.id))
+        facts->alarms.push_back(alarm);
+    }
+    if (!facts->alarms.empty()) return;
+  }
 }
 
 // A read that needs a majority, and the alarms. Without a majority both would only take time.
@@ -130,7 +178,7 @@ void ReadTogether(Client& client, ClusterFacts* facts) {
   const auto serving =
       std::find_if(facts->members.begin(), facts->members.end(), [facts](const MemberFacts& member) {
         return member.status && !member.is_learner && facts->reports.contains(member.id) &&
-               facts->reports.at(member.id).serves();
+               facts->reports.at(member.id).serves() && member.status->leader() != 0;
       });
   const auto call = [&](const auto& request, auto* response) {
     return serving == facts->members.end() ? client.Call(request, response, Retry::kRead)
@@ -144,9 +192,12 @@ void ReadTogether(Client& client, ClusterFacts* facts) {
   etcdserverpb::AlarmRequest request;
   request.set_action(etcdserverpb::AlarmRequest::GET);
   etcdserverpb::AlarmResponse alarms;
-  if (call(request, &alarms).ok()) {
-    facts->alarms = {alarms.alarms().begin(), alarms.alarms().end()};
-  }
+  const Status listed = call(request, &alarms);
+  facts->alarms = {alarms.alarms().begin(), alarms.alarms().end()};
+  if (listed.ok()) return;
+  FindAlarmsInStatus(facts);
+  // etcd lists them only for an administrator.
+  if (listed.code() != Code::kPermissionDenied) facts->alarms_error = ErrorText(listed);
 }
 
 }  // namespace
@@ -161,15 +212,12 @@ Exit AskCluster(Session& session, ClusterFacts* facts) {
   if (Exit exit = FindMembers(session.client(), facts); !exit.ok()) return exit;
   for (MemberFacts& member : facts->members) AskMember(session.client(), &member);
   AskOtherEndpoints(session.client(), facts);
+  AskForReports(session, facts);
   // A member that has just started serves before all others have connected to it.
-  int pauses = kMostPauses;
-  for (MemberFacts& member : facts->members) {
-    while (!ReadMetrics(session.options(), facts->members, &member) && pauses-- > 0) absl::SleepFor(kPause);
-  }
-  for (const MemberFacts& member : facts->members) {
-    if (!member.status || facts->reports.contains(member.id)) continue;
-    const kvdpb::ProblemsResponse all = AskProblems(session.client(), member.endpoint);
-    for (const kvdpb::Report& report : all.reports()) facts->reports.emplace(report.member_id(), report);
+  const absl::Time settled = base::SteadyNow() + kSettling;
+  while (!AreConnected(facts->members) && base::SteadyNow() < settled) {
+    absl::SleepFor(kPause);
+    AskForReports(session, facts);
   }
   // Another member has reached it.
   for (MemberFacts& member : facts->members)

@@ -1,9 +1,30 @@
-# Alerts for Prometheus. docs/alerts.md says what to do for each.
+# Alerts for Prometheus. docs/alerts.md says what to do for each. The links lead to the manual that the package installs.
 #
 # The members are targets of a job whose name contains "kvd" or "etcd", one job for each cluster.
 groups:
   - name: kvd
     rules:
+      # A member that is cut off takes the cluster for down, so the best view counts.
+      - alert: KvdClusterDown
+        expr: min by (job) (kvd_cluster_state{job=~".*(kvd|etcd).*"}) == 2
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} does not serve all requests."
+          description: kvctl status names the cause and the next step.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+
+      - alert: KvdProblem
+        expr: max by (job, code, member) (kvd_problems{job=~".*(kvd|etcd).*", state!="healthy"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has the problem {{ $labels.code }}{{ with $labels.member }} at {{ . }}{{ end }}."
+          description: kvctl status has the details and the next step.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+
       - alert: KvdMemberDown
         expr: up{job=~".*(kvd|etcd).*"} == 0
         for: 5m
@@ -12,6 +33,7 @@ groups:
         annotations:
           summary: A member of {{ $labels.job }} does not respond.
           description: Prometheus has not reached {{ $labels.instance }} for five minutes. The others go on as long as they are a majority.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
       - alert: KvdMajorityLost
         expr: |
@@ -24,6 +46,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no majority: it takes no writes."
           description: Only {{ $value | humanizePercentage }} of the voters respond.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
       - alert: KvdNoLeader
         expr: etcd_server_has_leader{job=~".*(kvd|etcd).*"} == 0
@@ -33,15 +56,21 @@ groups:
         annotations:
           summary: A member of {{ $labels.job }} knows no leader.
           description: "{{ $labels.instance }} serves neither writes nor linearizable reads."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
+      # A member that restarts hands the leadership over, and may take it back for its priority.
       - alert: KvdLeaderChanges
-        expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job=~".*(kvd|etcd).*"}[15m])) > 3
+        expr: |
+          max by (job) (increase(etcd_server_leader_changes_seen_total{job=~".*(kvd|etcd).*"}[15m])) > 3
+            unless max by (job) (increase(etcd_server_leader_changes_seen_total{job=~".*(kvd|etcd).*"}[15m]))
+              <= 3 + 2 * sum by (job) (time() - process_start_time_seconds{job=~".*(kvd|etcd).*"} < bool 20 * 60)
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} changes its leader again and again."
           description: "{{ $value | humanize }} changes in a quarter of an hour. Writes wait during each."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
       - alert: KvdRequestsFail
         expr: |
@@ -56,6 +85,7 @@ groups:
         annotations:
           summary: Requests to {{ $labels.job }} fail.
           description: "{{ $value | humanizePercentage }} of the calls of {{ $labels.grpc_method }} fail on {{ $labels.instance }}."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
 
       - alert: KvdRequestsSlow
         expr: |
@@ -68,6 +98,7 @@ groups:
         annotations:
           summary: Requests to {{ $labels.job }} are slow.
           description: One in a hundred requests of type {{ $labels.type }} takes longer than {{ $value | humanizeDuration }} on {{ $labels.instance }}.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
 
       - alert: KvdWritesTimeOut
         expr: rate(etcd_server_proposals_failed_total{job=~".*(kvd|etcd).*"}[5m]) > 0.1
@@ -77,6 +108,7 @@ groups:
         annotations:
           summary: Writes to {{ $labels.job }} time out.
           description: "{{ $labels.instance }} gives up {{ $value | humanize }} requests a second that no majority has confirmed."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
 
       - alert: KvdLogDiskSlow
         expr: |
@@ -87,6 +119,7 @@ groups:
         annotations:
           summary: The disk of the log of {{ $labels.instance }} is slow.
           description: One in a hundred syncs takes longer than {{ $value | humanizeDuration }}. Each write waits for a sync.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
 
       - alert: KvdDatabaseDiskSlow
         expr: |
@@ -97,6 +130,7 @@ groups:
         annotations:
           summary: The database of {{ $labels.instance }} takes writes slowly.
           description: One in a hundred writes to it takes longer than {{ $value | humanizeDuration }}.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#requests
 
       - alert: KvdNetworkSlow
         expr: |
@@ -107,6 +141,7 @@ groups:
         annotations:
           summary: The network between members of {{ $labels.job }} is slow.
           description: A response of member {{ $labels.To }} to {{ $labels.instance }} takes {{ $value | humanizeDuration }}.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
       - alert: KvdFollowerBehind
         expr: kvd_follower_stalled_seconds{job=~".*(kvd|etcd).*"} > 60
@@ -116,6 +151,7 @@ groups:
         annotations:
           summary: A member of {{ $labels.job }} gets no more data.
           description: Member {{ $labels.To }} has lacked entries for {{ $value | humanizeDuration }}, says the leader {{ $labels.instance }}.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
       - alert: KvdQuotaNearlyUsed
         expr: |
@@ -126,6 +162,7 @@ groups:
         annotations:
           summary: The database of {{ $labels.job }} is nearly full.
           description: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its quota. At 100 % the cluster takes no more writes."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
 
       - alert: KvdDatabaseGrows
         expr: |
@@ -137,6 +174,27 @@ groups:
         annotations:
           summary: The database of {{ $labels.job }} will be full within four hours.
           description: "{{ $labels.instance }} grows as fast as in the last four hours."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+
+      - alert: KvdDiskNearlyFull
+        expr: max by (job, instance) (kvd_problems{job=~".*(kvd|etcd).*", code=~"diskNearlyFull|diskFull"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The disk of {{ $labels.instance }} is nearly full.
+          description: The member refuses writes, or will do so soon.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
+
+      - alert: KvdDiskFills
+        expr: predict_linear(kvd_disk_free_bytes{job=~".*(kvd|etcd).*"}[4h], 4 * 3600) < 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} will be full within four hours.
+          description: Its free space falls as fast as in the last four hours.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
 
       - alert: KvdAlarmRaised
         expr: max by (job, alarm_type) (etcd_debugging_server_alarms{job=~".*(kvd|etcd).*"}) > 0
@@ -145,6 +203,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has raised the alarm {{ $labels.alarm_type }}."
           description: NOSPACE refuses writes, CORRUPT also other requests.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
 
       - alert: KvdMemberOfOtherHistory
         expr: kvd_server_members_of_other_history{job=~".*(kvd|etcd).*"} > 0
@@ -154,6 +213,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses a member that has another history."
           description: A restore, a founding or --force-new-cluster has not reached all members.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
       - alert: KvdMemberRepairedItself
         expr: time() - kvd_self_repair_last_timestamp_seconds{job=~".*(kvd|etcd).*"} < 6 * 3600
@@ -162,6 +222,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has replaced its database by a snapshot of the leader."
           description: The database was damaged or differed from that of the majority. Check the disk and the memory.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
 
       - alert: KvdMemberRepairsItselfOften
         expr: |
@@ -172,6 +233,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has replaced its database {{ $value }} times within a day."
           description: Its disk or its memory is probably failing. Replace the member.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
 
       # A member in the minority stops within seconds. A difference that lasts has no majority to decide it.
       - alert: KvdMembersDiffer
@@ -184,6 +246,7 @@ groups:
         annotations:
           summary: The members of {{ $labels.job }} have different data.
           description: No member has been singled out, so clients get different results from different members.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
 
       - alert: KvdMembersNotCompared
         expr: max by (job) (kvd_digest_missed_peers{job=~".*(kvd|etcd).*"}) > 0
@@ -193,6 +256,7 @@ groups:
         annotations:
           summary: The members of {{ $labels.job }} cannot compare their data.
           description: A member has been unreachable or far behind for 30 minutes.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
 
       - alert: KvdMemberOutOfService
         expr: kvd_server_out_of_service{job=~".*(kvd|etcd).*"} > 0
@@ -202,6 +266,7 @@ groups:
         annotations:
           summary: The member {{ $labels.instance }} is out of service.
           description: It votes, but serves no clients. kvctl status has the cause.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
       - alert: KvdDatabaseDamaged
         expr: kvd_database_damaged{job=~".*(kvd|etcd).*"} > 0
@@ -210,6 +275,7 @@ groups:
         annotations:
           summary: The database of {{ $labels.instance }} is damaged, and waits for a repair.
           description: The member serves the intact data. A request that reads the damaged part fails.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
 
       - alert: KvdLogDamaged
         expr: |
@@ -220,6 +286,7 @@ groups:
         annotations:
           summary: The scrub has found damage in the log of {{ $labels.instance }}.
           description: Check the disk. Do not restart the member until it has removed the damaged segment.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
 
       - alert: KvdScrubOverdue
         expr: |
@@ -231,6 +298,7 @@ groups:
         annotations:
           summary: The files of {{ $labels.instance }} have not been checked for more than two scrub intervals.
           description: The scrub cannot open a file, or its rate is too low for the size of the database.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#damaged-or-different-data
 
       - alert: KvdMemoryShort
         expr: rate(kvd_memory_refusals_total{job=~".*(kvd|etcd).*"}[5m]) > 0
@@ -240,6 +308,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses requests because its memory is short."
           description: "{{ $value | humanize }} refusals a second of kind {{ $labels.refused }}."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
 
       - alert: KvdFilesNearlyUsed
         expr: |
@@ -250,6 +319,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can soon accept no more connections."
           description: "{{ $value | humanizePercentage }} of its file descriptors are open."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
 
       - alert: KvdCertificateExpiresSoon
         expr: kvd_tls_certificate_expiry_timestamp_seconds{job=~".*(kvd|etcd).*"} - time() < 30 * 86400
@@ -259,6 +329,7 @@ groups:
         annotations:
           summary: A certificate of {{ $labels.instance }} expires within 30 days, or has expired.
           description: Replace "{{ $labels.subject }}" in {{ $labels.file }}.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#certificates
 
       - alert: KvdCertificateExpires
         expr: kvd_tls_certificate_expiry_timestamp_seconds{job=~".*(kvd|etcd).*", use="own"} - time() < 3 * 86400
@@ -268,6 +339,7 @@ groups:
         annotations:
           summary: A certificate that {{ $labels.instance }} presents expires within 3 days, or has expired.
           description: Replace "{{ $labels.subject }}" in {{ $labels.file }}.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#certificates
 
       # The leader decides: where each member has a directory of its own, those of the followers are out of date.
       - alert: KvdBackupNotRestorable
@@ -280,6 +352,7 @@ groups:
         annotations:
           summary: The newest state of {{ $labels.job }} cannot be restored from its archive.
           description: The target cannot be read, or lacks a file, and the leader has not been able to write a new base.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#the-archive
 
       - alert: KvdBackupOld
         expr: min by (job) (kvd_backup_newest_restorable_age_seconds{job=~".*(kvd|etcd).*"}) > 300
@@ -289,6 +362,7 @@ groups:
         annotations:
           summary: The archive of {{ $labels.job }} is not up to date.
           description: The newest state that can be restored is {{ $value | humanizeDuration }} old.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#the-archive
 
       - alert: KvdBackupLostFiles
         expr: max by (job) (increase(kvd_backup_breaks_total{job=~".*(kvd|etcd).*"}[1h])) > 0
@@ -297,3 +371,4 @@ groups:
         annotations:
           summary: The archive of {{ $labels.job }} had a break within the last hour.
           description: Files were missing or damaged. Points in time between the break and the next base may be lost.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#the-archive

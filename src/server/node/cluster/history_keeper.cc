@@ -270,8 +270,8 @@ bool HistoryKeeper::FounderHasItsHistory(const HistoryState& now) {
                       ", but other members have history ", base::HexId(id())));
     return false;
   }
-  // A backup can have an alarm. The history then gets its ID when the operator has disarmed it.
-  if (now.id == 0 && GrantsAreRefused()) return true;
+  // A backup can have an alarm. Unless that is about to end, the history gets its ID only once it has.
+  if (now.id == 0 && GrantsAreRefused()) return !options_.alarm_ends();
   if (asking_) return false;
   if (now.id == 0) {
     ProposeGrant(MakeHistoryId(now.first_generation, /*named_late=*/AnyMemberHasRun(), random_.Next()));

@@ -47,7 +47,8 @@ class HistoryKeeper {
     raft::Index committed{0};      // at the start
     std::set<uint64_t> published;  // PublishedInLog at the start
     uint64_t seed = 0;
-    bool taken_over = false;  // the data were those of an etcd
+    bool taken_over = false;                                  // the data were those of an etcd
+    std::function<bool()> alarm_ends = [] { return false; };  // as SpaceGuard::HasOutdatedAlarm
   };
   // All are called on the background executor.
   struct Events {

@@ -9,6 +9,7 @@
 #include "base/mutant.h"
 #include "base/strings.h"
 #include "kvdpb/care.pb.h"
+#include "server/health/condition.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
 
@@ -46,7 +47,7 @@ void Handover::AwaitReports(uint64_t leader, base::Nanos deadline, Done done) {
     });
     return;
   }
-  const uint64_t target = ChooseSuccessor(VotersBeside(leader));
+  const uint64_t target = ChooseSuccessor(VotersBeside(leader, deadline - kReportsLimit));
   if (target == 0) return done(false);
   if (leader == node_.member_id()) return Transfer(target, std::move(done));
   node_.replica().driver().TransferLeadership(target, [](raft::TransferResult) {});
@@ -56,8 +57,8 @@ void Handover::AwaitReports(uint64_t leader, base::Nanos deadline, Done done) {
 void Handover::YieldToFitter() {
   // Proposals wait during a transfer, so one that fails is not repeated at once.
   if (Now() < begun_at_ + 2 * node_.options().ElectionTimeout() || KVD_MUTANT("sick_member_leads")) return;
-  const kvdpb::Report::Fitness own = node_.service().Describe().fitness();
-  std::vector<Successor> voters = VotersBeside(node_.member_id());
+  const kvdpb::Report::Fitness own = node_.service().condition().fitness;
+  std::vector<Successor> voters = VotersBeside(node_.member_id(), base::Nanos::min());
   std::erase_if(voters, [own](const Successor& voter) { return !voter.responds || voter.fitness >= own; });
   const uint64_t target = ChooseSuccessor(voters);
   if (target == 0) return;
@@ -67,7 +68,7 @@ void Handover::YieldToFitter() {
   Transfer(target, [](bool) {});
 }
 
-std::vector<Successor> Handover::VotersBeside(uint64_t leader) const {
+std::vector<Successor> Handover::VotersBeside(uint64_t leader, base::Nanos asked_at) const {
   std::vector<Successor> voters;
   for (const Member& member : node_.cluster().View()->Members()) {
     if (member.id == leader || member.is_learner) continue;
@@ -75,13 +76,13 @@ std::vector<Successor> Handover::VotersBeside(uint64_t leader) const {
       const kvdpb::Report own = node_.service().Describe();
       voters.push_back({.id = member.id, .fitness = own.fitness(), .serves = own.serves()});
     } else if (const std::optional<base::Nanos> since = network_.ActiveSince(member.id)) {
-      voters.push_back(DescribeOther(member.id, *since));
+      voters.push_back(DescribeOther(member.id, *since, asked_at));
     }
   }
   return voters;
 }
 
-Successor Handover::DescribeOther(uint64_t id, base::Nanos connected_since) const {
+Successor Handover::DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const {
   Successor voter{
       .id = id, .priority = node_.leadership().StablePriority(id), .connected_since = connected_since};
   voter.failed =
@@ -91,7 +92,8 @@ Successor Handover::DescribeOther(uint64_t id, base::Nanos connected_since) cons
            (lag.time > 2 * node_.options().heartbeat || lag.entries > kMostEntriesBehind);
   });
   const auto found = reports_.voters().find(id);
-  voter.responds = found != reports_.voters().end() && Now() < found->second.valid_until;
+  voter.responds = found != reports_.voters().end() && Now() < found->second.valid_until &&
+                   found->second.responded_at >= asked_at;
   if (!voter.responds) {
     // A voter that takes entries may only be far away.
     voter.fitness = voter.keeps_up ? kvdpb::Report::FIT : kvdpb::Report::UNABLE;

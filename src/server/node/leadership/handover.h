@@ -34,8 +34,9 @@ class Handover {
 
  private:
   void AwaitReports(uint64_t leader, base::Nanos deadline, Done done);
-  std::vector<Successor> VotersBeside(uint64_t leader) const;
-  Successor DescribeOther(uint64_t id, base::Nanos connected_since) const;
+  // Reports from before `asked_at` do not count: their voters may hang now.
+  std::vector<Successor> VotersBeside(uint64_t leader, base::Nanos asked_at) const;
+  Successor DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const;
   void Transfer(uint64_t target, Done done);
   base::Nanos Now() const;
 

@@ -297,6 +297,10 @@ void PeerLink::RemovePeer(uint64_t id) {
 std::optional<base::Nanos> PeerLink::ActiveSince(uint64_t id) const {
   return impl_->transport().ActiveSince(id);
 }
+bool PeerLink::HasOwnStream(uint64_t id) const {
+  const std::optional<net::PeerCounters> counters = Counters(id);
+  return counters && counters->own_stream && ActiveSince(id);
+}
 std::optional<net::PeerCounters> PeerLink::Counters(uint64_t id) const {
   return impl_->transport().Counters(id);
 }

@@ -64,6 +64,7 @@ class PeerLink final : public PeerNetwork {
   void UpdatePeer(uint64_t id, std::vector<std::string> urls) override;
   void RemovePeer(uint64_t id) override;
   std::optional<base::Nanos> ActiveSince(uint64_t id) const override;
+  bool HasOwnStream(uint64_t id) const override;
   // For the metrics. Nothing for an unknown peer.
   std::optional<net::PeerCounters> Counters(uint64_t id) const;
   const net::AppendStats& appends() const;

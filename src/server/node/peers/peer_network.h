@@ -39,6 +39,8 @@ class PeerNetwork : public RaftTransport {
   virtual void AddPeer(uint64_t id, std::vector<std::string> urls) = 0;
   virtual void UpdatePeer(uint64_t id, std::vector<std::string> urls) = 0;
   virtual void RemovePeer(uint64_t id) = 0;
+  // Whether this member has a stream at the peer's URL. A connection from the peer makes it active too.
+  virtual bool HasOwnStream(uint64_t id) const { return ActiveSince(id).has_value(); }
   // Tries the URLs of one member in turn, first the one that is known to work. `done` runs on a thread of the network.
   virtual void Ask(std::vector<std::string> urls, PeerRequest request, Done done) = 0;
 };

@@ -1,5 +1,6 @@
 #include "server/observability/metrics/node_metrics.h"
 
+#include <map>
 #include <optional>
 #include <string>
 
@@ -13,6 +14,7 @@
 #include "server/membership/read_replicas.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
+#include "server/node/problems.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
 #include "wal/wal.h"
@@ -306,6 +308,29 @@ void CollectNodeMetrics(const Node& node, base::MetricSink& sink) {
   CollectSnapshotWork(node, NodeSink(sink));
   CollectLeases(node, NodeSink(sink));
   CollectWatches(node, NodeSink(sink));
+}
+
+void CollectProblemMetrics(const Node& node, base::MetricSink& sink) {
+  const health::ClusterReport verdict = node.problems().OwnVerdict();
+  sink.Gauge("kvd_cluster_state",
+             "The state of the cluster as far as this member sees it: 0 healthy, 1 needs attention, 2 down.",
+             static_cast<double>(verdict.state));
+  const std::shared_ptr<const ClusterView> view = node.cluster().View();
+  std::map<base::MetricSink::Labels, int> counts;
+  for (const health::ClusterReport::Problem& problem : verdict.problems) {
+    const Member* const member = view->Find(problem.member);
+    const std::string name = problem.member == 0                         ? ""
+                             : member == nullptr || member->name.empty() ? base::HexId(problem.member)
+                                                                         : member->name;
+    ++counts[{{"code", problem.code}, {"member", name}, {"state", health::StateName(problem.state)}}];
+  }
+  for (const auto& [labels, count] : counts) {
+    sink.Gauge(
+        "kvd_problems",
+        "The problems that this member has or sees, with the code, member and state of `kvctl status`. "
+        "Absent while there is none.",
+        count, labels);
+  }
 }
 
 void CollectRequestMetrics(const Node& node, Gate& gate, base::MetricSink& sink) {

@@ -16,6 +16,7 @@ class Node;
 struct Config;
 
 void CollectNodeMetrics(const Node& node, base::MetricSink& sink);
+void CollectProblemMetrics(const Node& node, base::MetricSink& sink);
 void CollectRequestMetrics(const Node& node, Gate& gate, base::MetricSink& sink);
 void CollectFeatureMetrics(const Config& config, base::MetricSink& sink);
 void CollectMemoryMetrics(const base::MemoryBudget& memory, base::MetricSink& sink);

@@ -75,7 +75,7 @@ void CollectPeerMetrics(const Node& node, const PeerLink& peers, base::MetricSin
     if (!counters) continue;
     // A stream from the peer makes it active until the next dial fails, also if its URL is wrong.
     sink.Gauge("etcd_network_active_peers", "Whether the member is reachable: 1 if it is.",
-               peers.ActiveSince(member.id) && counters->own_stream ? 1 : 0, pair);
+               peers.HasOwnStream(member.id) ? 1 : 0, pair);
     if (counters->disconnects > 0) {
       sink.Counter("etcd_network_disconnected_peers_total", "How often the member has become unreachable.",
                    static_cast<double>(counters->disconnects), pair);

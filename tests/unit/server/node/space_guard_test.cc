@@ -158,6 +158,35 @@ TEST_F(SpaceGuardTest, ReadReplicaAboveItsQuota_RefusesWithoutAnAlarm) {
   EXPECT_TRUE(cluster_.proposals.empty());
 }
 
+TEST_F(SpaceGuardTest, StartFindsAlarmsWithoutACause_EndsThemBeforeItServes) {
+  Start({.member_id = kMember, .is_member = [](uint64_t id) { return id <= kMember + 1; }});
+  for (const uint64_t id : {kMember, kMember + 1, kMember + 2}) alarms_.Raise({id, AlarmType::kNoSpace});
+  std::vector<ApplyCallback> waiting;
+  cluster_.apply = [&](ApplyCallback done) { waiting.push_back(std::move(done)); };
+  bool serves = false;
+  guard_->OnCaughtUp([&] { serves = true; });
+  ASSERT_EQ(waiting.size(), 2u) << "another member may be above its quota";
+  for (ApplyCallback& done : waiting) {
+    EXPECT_FALSE(serves);
+    done(ApplyOutcome());
+  }
+  EXPECT_TRUE(serves);
+}
+
+TEST_F(SpaceGuardTest, AlarmsOfAClient_StayUntilTheirMemberIsRemoved) {
+  bool is_removed = false;
+  Start({.member_id = kMember,
+         .is_member = [](uint64_t id) { return id == kMember; },
+         .is_removed = [&](uint64_t) { return is_removed; }});
+  guard_->OnCaughtUp([] {});
+  for (const uint64_t id : {kMember, kMember + 1}) alarms_.Raise({id, AlarmType::kNoSpace});
+  Check();
+  EXPECT_TRUE(cluster_.proposals.empty());
+  is_removed = true;
+  Check();
+  EXPECT_EQ(cluster_.proposals.size(), 1u);
+}
+
 TEST_F(SpaceGuardTest, DatabaseBelowItsQuota_ClearsOnlyTheAlarmOfThisMember) {
   alarms_.Raise({kMember + 1, AlarmType::kNoSpace});
   Check();

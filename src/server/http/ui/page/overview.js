@@ -1,16 +1,13 @@
 // The state of the cluster: members, alarms, backups, rates and latencies, and who causes the load.
-import { CallError, call, healthFailure } from "./api.js";
+import { CallError, call } from "./api.js";
 import { bytesText, countText, durationText, element, facts, idText, note, rateText, timeText } from "./dom.js";
 import { heaviestViews } from "./heaviest.js";
 import { askMembers } from "./member.js";
 import { quantile } from "./metrics.js";
 import { Plot } from "./plot.js";
-import { backupState, judge } from "./verdict.js";
+import { askVerdict, backupState } from "./verdict.js";
 
 const INTERVAL_MS = 2000;
-
-// The list of alarms needs a quorum and a permission. Without it, the health check still tells of an alarm.
-const alarmList = () => call("maintenance/alarm").then(({ alarms = [] }) => alarms, () => []);
 
 function memberFacts(member) {
   const { metrics } = member;
@@ -80,7 +77,6 @@ export class Overview {
   }
 
   async update(signal) {
-    let isListNew = true;
     try {
       this.list = await call("cluster/member/list");
     } catch (error) {
@@ -89,19 +85,13 @@ export class Overview {
         const what = error instanceof CallError ? "does not list the members" : "does not respond";
         return this.showVerdict({ state: "bad", summary: `This member ${what}: ${error.message}`, problems: [] });
       }
-      isListNew = false;
     }
-    // Without a quorum the last two wait until their time is up. The members are asked afterwards, so that their
-    // figures are not older than the verdict.
-    let [alarms, failure] = await Promise.all([alarmList(), healthFailure()]);
     const members = await askMembers(this.list);
-    const other = members.find((member) => member.metrics);
-    if (!isListNew && other) failure = await healthFailure(other.url);
-    const { reports = [] } = await call("kvd/problems", {}, isListNew || !other ? {} : { member: other.url }).catch(() => ({}));
+    const verdict = await askVerdict(members);
     if (signal.aborted) return;
     const here = members.find((member) => member.id === idText(this.list.header.member_id));
     document.title = `kvd: ${here?.name ?? "a member"} of cluster ${idText(this.list.header.cluster_id)}`;
-    this.showVerdict(judge(members, alarms, reports, failure));
+    this.showVerdict(verdict);
     this.cards.replaceChildren(...members.map(card));
     this.backup.textContent = backupText(members);
     this.plot(members);
@@ -111,8 +101,8 @@ export class Overview {
   showVerdict({ state, summary, problems }) {
     this.summary.className = `summary ${state}`;
     this.summary.textContent = summary;
-    this.problems.replaceChildren(...problems.map(({ what, command }) =>
-      element("p", { className: "problem" }, what, command ? element("code", {}, command) : null)));
+    this.problems.replaceChildren(...problems.map((text) =>
+      element("p", { className: "problem" }, ...text.split("`").map((part, i) => (i % 2 === 1 ? element("code", {}, part) : part)))));
   }
 
   plot(members) {

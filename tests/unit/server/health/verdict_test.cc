@@ -1,10 +1,10 @@
-#include "status/cluster_report.h"
+#include "server/health/verdict.h"
 
 #include <gmock/gmock.h>
 
 #include "absl/strings/str_cat.h"
 
-namespace kvd::ctl {
+namespace kvd::server::health {
 namespace {
 
 using State = ClusterReport::State;
@@ -108,6 +108,78 @@ TEST(ClusterReport, QuorumNeedsAnUnableVoter_HasNoSpareVoter) {
   Silence(facts.members[2]);
   EXPECT_EQ(Judge(facts).spare_voters, 0U);
   EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
+}
+
+// As members of this release report themselves.
+ClusterFacts ThreeWithDetails() {
+  ClusterFacts facts = Three();
+  for (const MemberFacts& member : facts.members) {
+    kvdpb::Report& report = facts.reports[member.id];
+    report.set_serves(true);
+    report.mutable_details()->set_takes_writes(true);
+    report.mutable_details()->set_log_works(true);
+  }
+  return facts;
+}
+
+TEST(ClusterReport, VoterThatCouldNotKeepTheClusterGoing_IsNoSpare) {
+  EXPECT_EQ(Judge(ThreeWithDetails()).spare_voters, 1U);
+  const std::vector<void (*)(ClusterFacts&)> faults = {
+      [](ClusterFacts& facts) { facts.members[2].status->set_leader(0); },
+      [](ClusterFacts& facts) { facts.members[2].unreached = {2}; },
+      [](ClusterFacts& facts) { facts.members[2].unread = "timeout"; },
+      [](ClusterFacts& facts) { facts.reports[3].set_serves(false); },
+      [](ClusterFacts& facts) { facts.reports[3].mutable_details()->set_takes_writes(false); },
+      [](ClusterFacts& facts) { facts.reports[3].mutable_details()->set_log_works(false); }};
+  for (size_t i = 0; i < faults.size(); ++i) {
+    ClusterFacts facts = ThreeWithDetails();
+    faults[i](facts);
+    EXPECT_EQ(Judge(facts).spare_voters, 0U) << i;
+  }
+}
+
+TEST(ClusterReport, OneOfFiveIsUnreached_OneSpareIsLeft) {
+  ClusterFacts facts{{Member(1), Member(2), Member(3), Member(4), Member(5)}, {}, ""};
+  for (size_t i = 0; i < 4; ++i) facts.members[i].unreached = {5};
+  EXPECT_EQ(Judge(facts).spare_voters, 1U);
+}
+
+TEST(ClusterReport, WritesCannotSucceed_TheClusterIsDown) {
+  ClusterFacts full = ThreeWithDetails(), hung = ThreeWithDetails();
+  for (const uint64_t id : {2U, 3U}) {
+    full.reports[id].mutable_details()->set_takes_writes(false);
+    hung.reports[id].mutable_details()->set_log_works(false);
+  }
+  EXPECT_NE(Judge(full).state, State::kDown) << "one member takes them";
+  full.reports[1].mutable_details()->set_takes_writes(false);
+  for (const ClusterFacts& facts : {full, hung}) {
+    EXPECT_EQ(Judge(facts).state, State::kDown);
+    EXPECT_EQ(Judge(facts).problems.at(0).code, "writesFail");
+    EXPECT_EQ(Judge(facts).spare_voters, std::nullopt);
+  }
+}
+
+TEST(ClusterReport, FactCannotBeRead_IsUnknown) {
+  ClusterFacts report = Three(), alarms = Three(), metrics = Three();
+  report.members[1].unread = alarms.alarms_error = "timeout";
+  metrics.members[0].lacks_metrics = true;
+  EXPECT_EQ(Judge(metrics).state, State::kWell) << "etcd may serve its metrics at another port";
+  EXPECT_EQ(Judge(metrics).problems.at(0).code, "stateUnknown");
+  metrics.members.resize(1);
+  metrics.members[0].history = uint64_t{2} << 32;
+  for (const ClusterFacts& facts : {report, alarms, metrics}) {
+    EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
+    EXPECT_EQ(Judge(facts).problems.at(0).code, "stateUnknown");
+  }
+}
+
+TEST(ClusterReport, RecoveryOfTheOnlyVoter_HasAllCopiesBack) {
+  ClusterFacts facts{{Member(1)}, {}, ""};
+  facts.members[0].history = uint64_t{2} << 32;
+  facts.members[0].awaited_voters = 0;
+  EXPECT_FALSE(Judge(facts).copies_are_back) << "it may have had more";
+  facts.members[0].former_voters = 1;
+  EXPECT_TRUE(Judge(facts).copies_are_back);
 }
 
 TEST(ClusterReport, NameWithBlank_IsQuotedInCommands) {
@@ -233,4 +305,4 @@ TEST(ClusterReport, NamesWhatToDo) {
 }
 
 }  // namespace
-}  // namespace kvd::ctl
+}  // namespace kvd::server::health

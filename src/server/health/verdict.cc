@@ -1,0 +1,458 @@
+#include "server/health/verdict.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "base/human_bytes.h"
+#include "base/log.h"
+#include "server/errors/error.h"
+#include "server/membership/history.h"
+#include "server/membership/member_word.h"
+
+namespace kvd::server::health {
+namespace {
+
+// A member that lacks more log entries is behind, and not only a message late.
+constexpr uint64_t kManyEntries = 5000;
+constexpr double kQuotaWarning = 0.8;
+
+class Judgement {
+ public:
+  explicit Judgement(const ClusterFacts& facts) : facts_(facts) {
+    for (const MemberFacts& member : facts.members) {
+      members_in_file_ = std::max(members_in_file_, member.members_in_file);
+      awaited_voters_ = std::max(awaited_voters_, member.awaited_voters);
+      former_voters_ = std::max(former_voters_, member.former_voters);
+      is_recovered_ |= GenerationOf(member.history) > 1;
+      if (member.is_learner) continue;
+      ++voters_;
+      if (member.status) ++answering_voters_;
+    }
+  }
+
+  ClusterReport Make() {
+    CheckHistories();
+    CheckService();
+    CheckWrites();
+    CheckAlarms();
+    for (const ClusterReport::Problem& problem : facts_.waiting)
+      Add(problem.code, kWholeCluster, State::kNeedsAttention, problem.what, problem.next);
+    CheckMembers();
+    CountSpareVoters();
+    CheckVoters();
+    CheckFile();
+    CheckSpace();
+    CheckVersions();
+    Summarize();
+    return std::move(report_);
+  }
+
+ private:
+  using State = ClusterReport::State;
+
+  static constexpr uint64_t kWholeCluster = 0;
+
+  static std::string CodeOf(const kvdpb::Problem& problem) {
+    const std::string& code = problem.code();
+    return code.empty() ? "reportedByMember" : code;
+  }
+
+  void Add(std::string code, uint64_t member, State state, std::string what, std::string next) {
+    report_.state = std::max(report_.state, state);
+    report_.problems.push_back({std::move(what), std::move(next), std::move(code), member, state});
+  }
+
+  bool HasFile() const { return members_in_file_ > 0 || !facts_.listed_peers.empty(); }
+
+  // How a stopped member gets new data.
+  std::string Recover(const std::string& member) const {
+    return HasFile() ? "follow \"A disk is lost\" in docs/recovery.md"
+                     : absl::StrCat("`kvctl member recover ", member, "`");
+  }
+
+  // Such members refuse one another. Clients that reach both get different data.
+  void CheckHistories() {
+    std::map<uint64_t, std::vector<std::string>> names;
+    for (const auto* members : {&facts_.members, &facts_.unlisted}) {
+      for (const MemberFacts& member : *members) {
+        if (member.history != 0) names[member.history].push_back(NameOf(member));
+      }
+    }
+    if (names.size() <= 1) {
+      if (facts_.refuser == 0) return;
+      return Add("historiesDiffer", facts_.refuser, State::kNeedsAttention,
+                 "A member is refused, because it has another history or has lost its log.",
+                 "See \"Members of another history\" in docs/troubleshooting.md.");
+    }
+    std::vector<std::string> groups;
+    groups.reserve(names.size());
+    for (const auto& [history, members] : names) {
+      groups.push_back(absl::StrCat(base::HexId(history), " (", absl::StrJoin(members, ", "), ")"));
+    }
+    Add("historiesDiffer", kWholeCluster, State::kDown,
+        absl::StrCat("The members are of different histories, and have different data: ",
+                     absl::StrJoin(groups, ", "), "."),
+        absl::StrCat(
+            "Only some of them were restored, have failed over, or were started with --force-new-cluster. "
+            "Save a backup of each side with `kvctl snapshot save`. Stop those with the wrong data, then ",
+            Recover("NAME"), " for each."));
+  }
+
+  void CheckService() {
+    if (2 * answering_voters_ <= voters_) {
+      Add("noQuorum", kWholeCluster, State::kDown,
+          absl::StrCat("Only ", answering_voters_, " of ", voters_,
+                       " voting members respond, and a majority is needed to write."),
+          "Start the others. If a majority is lost for ever, or has lost its data, run `kvctl failover`.");
+    } else if (!facts_.read_error.empty()) {
+      Add("readFailed", kWholeCluster, State::kDown,
+          absl::StrCat("The members respond, but not to a read that needs a majority: ", facts_.read_error),
+          ErrorFromText(facts_.read_error) == Error::kOutOfService
+              ? "The problems of the members name the cause."
+              : "Look at the members' logs: they name the peers that they cannot reach.");
+    }
+  }
+
+  // Null for etcd, and for kvd before 0.7.
+  const kvdpb::Details* DetailsOf(const MemberFacts& member) const {
+    const auto report = facts_.reports.find(member.id);
+    return report != facts_.reports.end() && report->second.has_details() ? &report->second.details()
+                                                                          : nullptr;
+  }
+
+  // A read needs no disk, so it does not show this.
+  void CheckWrites() {
+    if (report_.state == State::kDown) return;
+    size_t logs = 0, takers = 0;
+    for (const MemberFacts& member : facts_.members) {
+      const kvdpb::Details* const details = DetailsOf(member);
+      if (member.is_learner || (!member.status && details == nullptr)) continue;
+      if (details == nullptr || details->log_works()) ++logs;
+      if (details == nullptr || details->takes_writes()) ++takers;
+    }
+    if (2 * logs > voters_ && takers > 0) return;
+    Add("writesFail", kWholeCluster, State::kDown,
+        takers == 0 ? "No voter takes writes."
+                    : absl::StrCat("Only ", logs, " of ", voters_,
+                                   " voters can write their log, and a majority is needed to write."),
+        "The problems of the members name the cause.");
+  }
+
+  void CheckAlarms() {
+    if (!facts_.alarms_error.empty() && report_.state != State::kDown) {
+      Add("stateUnknown", kWholeCluster, State::kNeedsAttention,
+          absl::StrCat("The alarms cannot be read, which needs a write to the log: ", facts_.alarms_error),
+          "The problems of the members may name the cause. On a slow cluster, raise --command-timeout.");
+    }
+    for (const etcdserverpb::AlarmMember& alarm : facts_.alarms) {
+      const std::string from = base::HexId(alarm.memberid());
+      if (alarm.alarm() == etcdserverpb::CORRUPT) {
+        CheckCorrupt(alarm.memberid());
+      } else if (alarm.alarm() == etcdserverpb::NOSPACE) {
+        Add("alarmNoSpace", alarm.memberid(), State::kDown,
+            absl::StrCat("The database of member ", from, " is full: the cluster takes no writes."),
+            "Restart the members with a larger --quota-backend-bytes; or delete keys, then `kvctl compaction "
+            "REVISION`.");
+      }
+    }
+  }
+
+  // A member of kvd 0.3 ends when its data differ, and the others go on. A member of etcd runs on, and all
+  // members refuse writes.
+  void CheckCorrupt(uint64_t id) {
+    if (id == 0) {
+      return Add("alarmCorrupt", kWholeCluster, State::kDown,
+                 "The members have different data, and no majority agrees: the cluster takes no writes.",
+                 "See \"Members with different data\" in docs/troubleshooting.md.");
+    }
+    const auto member = std::find_if(facts_.members.begin(), facts_.members.end(),
+                                     [id](const MemberFacts& facts) { return facts.id == id; });
+    const std::string recover = Recover(base::HexId(id)) + ".";
+    const std::string what =
+        absl::StrCat("Member ", base::HexId(id), " has other data than the majority (alarm CORRUPT)");
+    if (member != facts_.members.end() && member->status) {
+      Add("alarmCorrupt", id, State::kDown, absl::StrCat(what, ": the cluster takes no writes."),
+          absl::StrCat("Stop this member, then ", recover));
+    } else {
+      Add("alarmCorrupt", id, State::kNeedsAttention, absl::StrCat(what, " and has stopped."),
+          absl::StrCat(HasFile() ? "Now " : "Run ", recover));
+    }
+  }
+
+  void CheckMembers() {
+    uint64_t newest = 0;
+    for (const MemberFacts& member : facts_.members) {
+      if (member.status) newest = std::max<uint64_t>(newest, member.status->raftindex());
+    }
+    for (const MemberFacts& member : facts_.members) {
+      const std::string name = NameOf(member);
+      if (const auto own = facts_.reports.find(member.id); own != facts_.reports.end()) {
+        for (const kvdpb::Problem& problem : own->second.problems())
+          Add(CodeOf(problem), member.id, State::kNeedsAttention, problem.what(), problem.next());
+      }
+      if (!member.status) {
+        CheckSilent(member);
+        continue;
+      }
+      if (const uint64_t other = member.status->header().member_id(); other != 0 && other != member.id) {
+        Add("sharedClientUrl", member.id, State::kNeedsAttention,
+            absl::StrCat("The state of ", name, " is unknown: member ", base::HexId(other), " responds at ",
+                         member.endpoint, "."),
+            "Give each member its own --advertise-client-urls.");
+        continue;
+      }
+      CheckUnread(member);
+      CheckMetrics(member);
+      if (member.status->leader() == 0) {
+        Add("noLeader", member.id, State::kNeedsAttention, absl::StrCat(name, " knows no leader."),
+            "Its log says which members it cannot reach.");
+      }
+      const uint64_t applied = member.status->raftappliedindex();
+      // A newer member compares itself with the others, by time.
+      if (DetailsOf(member) == nullptr && applied + kManyEntries < newest) {
+        Add("memberBehind", member.id, State::kNeedsAttention,
+            absl::StrCat(name, " is ", newest - applied, " log entries behind."),
+            "If the number does not fall, look for a slow disk or errors in its log.");
+      }
+      if (member.is_learner && !member.is_read_replica) {
+        Add("learner", member.id, State::kNeedsAttention,
+            absl::StrCat(name, " is a learner: it has no vote yet."),
+            HasFile() ? "It gets one when it has caught up, and the others reach its peer port."
+                      : absl::StrCat("When it has caught up: `kvctl member promote ", base::HexId(member.id),
+                                     "`."));
+      }
+    }
+  }
+
+  void CheckUnread(const MemberFacts& member) {
+    if (!member.unread.empty()) {
+      Add("stateUnknown", member.id, State::kNeedsAttention,
+          absl::StrCat("The problems of ", NameOf(member), " are unknown: ", member.unread),
+          "Try again. If that stays, look at its log.");
+    } else if (member.lacks_metrics) {
+      // etcd may serve its metrics at another port, so this alone must not fail a script.
+      const bool may_lack_voters = is_recovered_ && voters_ < 3 && !awaited_voters_;
+      Add("stateUnknown", member.id, may_lack_voters ? State::kNeedsAttention : State::kWell,
+          absl::StrCat("It is unknown whether ", NameOf(member),
+                       " reaches all voters, or waits for more of them: its /metrics cannot be read."),
+          "Members of etcd, and of kvd before 0.7, tell that only at /metrics of their client URL.");
+    }
+  }
+
+  static bool Misses(const MemberFacts& member, const MemberFacts& peer) {
+    return RespondsAsVoter(member) && RespondsAsVoter(peer) &&
+           std::ranges::count(member.unreached, peer.id) > 0;
+  }
+
+  void CheckMetrics(const MemberFacts& member) {
+    const std::string name = NameOf(member);
+    const bool reports = facts_.reports.contains(member.id);
+    if (member.is_disputed && !reports) {
+      Add("dataDisputed", member.id, State::kNeedsAttention,
+          absl::StrCat(name, " has other data than another member, and no majority agrees."),
+          "See \"Members with different data\" in docs/troubleshooting.md.");
+    }
+    if (member.is_damaged && !reports) {
+      Add("databaseDamaged", member.id, State::kNeedsAttention,
+          absl::StrCat("The database of ", name, " has a damaged file."), "Its log says what to do.");
+    }
+    for (const MemberFacts& peer : facts_.members) {
+      if (!Misses(member, peer)) continue;
+      Add("peerUnreachable", member.id, State::kNeedsAttention,
+          absl::StrCat(name, " cannot reach ", NameOf(peer), " at ", absl::StrJoin(peer.peer_urls, ","), "."),
+          "Check the network, or correct the URL with `kvctl member update`.");
+    }
+  }
+
+  void CheckSilent(const MemberFacts& member) {
+    const std::string name = NameOf(member);
+    if (member.name.empty()) {
+      return Add("memberNotStarted", member.id, State::kNeedsAttention,
+                 absl::StrCat("Member ", name, " was added and has never started."),
+                 absl::StrCat("Start it at ", absl::StrJoin(member.peer_urls, ","),
+                              ", or `kvctl member remove ", name, "`."));
+    }
+    // A member publishes its client URLs at its first start in a history.
+    const std::string silence =
+        member.endpoint.empty()
+            ? absl::StrCat(name, " has not started since the cluster was founded or restored.")
+        : member.error.empty()
+            ? absl::StrCat(name, " does not respond at its peer URL.")
+            : absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error);
+    if (member.is_read_replica) {
+      return Add("readReplicaUnreachable", member.id, State::kNeedsAttention, "The read replica " + silence,
+                 absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ",
+                              MemberWord(name, member.id), "`."));
+    }
+    const std::string replace =
+        HasFile() ? absl::StrCat("`kvctl member remove ", MemberWord(name, member.id),
+                                 "`, and go on with \"A machine is lost\" in docs/recovery.md.")
+                  : absl::StrCat("`kvctl member replace ", MemberWord(name, member.id),
+                                 " --peer-urls=URL-OF-THE-NEW-ONE`.");
+    Add("memberUnreachable", member.id, State::kNeedsAttention, silence,
+        facts_.reports.contains(member.id)
+            ? "It runs, and other members reach it. Check that its port for clients is open."
+            : "Start it. If it exits again, its log says why. If its machine is lost: " + replace);
+  }
+
+  static bool RespondsAsVoter(const MemberFacts& member) {
+    if (member.is_learner || !member.status) return false;
+    const uint64_t id = member.status->header().member_id();
+    return id == 0 || id == member.id;
+  }
+
+  // Whether writes would go on if the quorum needed this voter.
+  bool IsReliable(const MemberFacts& member) const {
+    if (!RespondsAsVoter(member) || member.status->leader() == 0 || !member.unread.empty()) return false;
+    const auto report = facts_.reports.find(member.id);
+    if (report == facts_.reports.end()) return true;
+    const kvdpb::Details* const details = DetailsOf(member);
+    return report->second.serves() &&
+           (details == nullptr || (details->takes_writes() && details->log_works()));
+  }
+
+  // Any voter may be the one that fails, so those that count must reach one another.
+  void CountSpareVoters() {
+    std::vector<const MemberFacts*> reliable;
+    for (const MemberFacts& member : facts_.members) {
+      if (IsReliable(member)) reliable.push_back(&member);
+    }
+    const auto broken_links = [&reliable](const MemberFacts* member) {
+      return std::ranges::count_if(reliable, [member](const MemberFacts* peer) {
+        return Misses(*member, *peer) || Misses(*peer, *member);
+      });
+    };
+    while (!reliable.empty()) {
+      const auto worst = std::ranges::max_element(reliable, {}, broken_links);
+      if (broken_links(*worst) == 0) break;
+      reliable.erase(worst);
+    }
+    able_voters_ = reliable.size();
+    const size_t quorum = voters_ / 2 + 1;
+    const auto responding = static_cast<size_t>(std::ranges::count_if(facts_.members, RespondsAsVoter));
+    if (responding >= quorum && report_.state != State::kDown)
+      report_.spare_voters = std::max(able_voters_, quorum) - quorum;
+  }
+
+  void CheckVoters() {
+    // A cluster may shrink on purpose, but below three voters it survives nothing.
+    const size_t in_file = std::max(members_in_file_, facts_.listed_peers.size());
+    const size_t awaited = is_recovered_ ? awaited_voters_.value_or(0) : 0;
+    const size_t had = std::max(voters_ < 3 ? in_file : 0, awaited);
+    // One voter is all of them only if that is on record.
+    const size_t least = former_voters_ == 1 ? 1 : 2;
+    report_.copies_are_back = is_recovered_ && awaited_voters_ && voters_ >= std::max(had, least) &&
+                              able_voters_ == voters_ && report_.state != State::kDown;
+    const char* const add = "Add a machine: see \"More or fewer machines\" in docs/production.md.";
+    if (voters_ < had) {
+      const std::string rejoin = absl::StrCat(
+          "Not all copies of the data are back since the last recovery. On the other machines, set the old "
+          "data aside, and start the members: see \"A disk is lost\" in docs/recovery.md. ",
+          !HasFile() ? "If the cluster is smaller on purpose, take the others out of --initial-cluster, and "
+                       "restart its members with --initial-cluster-state=auto."
+          : voters_ < 3 ? "For new machines, see \"More or fewer machines\" in docs/production.md."
+                        : "If the cluster is smaller on purpose, restart each member with the file that "
+                          "`kvutl cluster-file` prints.");
+      Add("votersMissing", kWholeCluster, voters_ < 3 ? State::kNeedsAttention : State::kWell,
+          absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."),
+          is_recovered_ ? rejoin : add);
+    } else if (HasFile() && voters_ % 2 == 0) {
+      Add("evenVoters", kWholeCluster, State::kWell,
+          absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."), add);
+    }
+  }
+
+  void CheckFile() {
+    const auto listed =
+        static_cast<size_t>(std::ranges::count_if(facts_.members, [this](const MemberFacts& member) {
+          return !member.is_learner &&
+                 std::ranges::find_first_of(member.peer_urls, facts_.listed_peers) != member.peer_urls.end();
+        }));
+    if (facts_.listed_peers.empty() || 2 * listed > voters_) return;
+    Add("clusterFileOutdated", kWholeCluster, State::kWell,
+        absl::StrCat("The cluster file of this machine lists only ", listed, " of the ", voters_,
+                     " voters. A machine without data may not find the cluster with a copy of it."),
+        "On a member, `kvutl cluster-file --output /etc/kvd/cluster.yaml` updates it without a restart.");
+  }
+
+  void CheckSpace() {
+    for (const MemberFacts& member : facts_.members) {
+      if (!member.status || member.status->dbsizequota() <= 0 || facts_.reports.contains(member.id)) continue;
+      const double used =
+          static_cast<double>(member.status->dbsize()) / static_cast<double>(member.status->dbsizequota());
+      if (used < kQuotaWarning || !facts_.alarms.empty()) continue;
+      Add("quotaNearlyFull", member.id, State::kNeedsAttention,
+          absl::StrFormat("The database of %s is %.0f %% full (%s of %s).", NameOf(member), 100 * used,
+                          base::HumanBytes(static_cast<uint64_t>(member.status->dbsize())),
+                          base::HumanBytes(static_cast<uint64_t>(member.status->dbsizequota()))),
+          "Raise --quota-backend-bytes, or delete keys and compact the history, before writes are refused.");
+    }
+  }
+
+  void CheckVersions() {
+    std::set<std::string> versions, releases;
+    for (const MemberFacts& member : facts_.members) {
+      if (member.status && !member.status->version().empty()) versions.insert(member.status->version());
+      if (member.program.starts_with("kvd")) releases.insert(member.program);
+    }
+    if (versions.size() <= 1 && releases.size() <= 1) return;
+    // A rolling upgrade of kvd waits for the exit code 0 before it stops the next member.
+    Add("versionsDiffer", kWholeCluster, versions.size() > 1 ? State::kNeedsAttention : State::kWell,
+        absl::StrCat("The members run different versions: ",
+                     absl::StrJoin(versions.size() > 1 ? versions : releases, ", "), "."),
+        "Finish the upgrade.");
+  }
+
+  void Summarize() {
+    switch (report_.state) {
+      case State::kWell:
+        report_.summary = "The cluster is healthy.";
+        break;
+      case State::kNeedsAttention:
+        report_.summary = "The cluster works, but needs attention.";
+        break;
+      case State::kDown:
+        report_.summary = "The cluster does not serve all requests.";
+        break;
+    }
+  }
+
+  const ClusterFacts& facts_;
+  size_t voters_ = 0;
+  size_t answering_voters_ = 0;
+  size_t able_voters_ = 0;
+  size_t members_in_file_ = 0;
+  std::optional<size_t> awaited_voters_;
+  size_t former_voters_ = 0;
+  bool is_recovered_ = false;
+  ClusterReport report_;
+};
+
+}  // namespace
+
+void MemberFacts::Take(const kvdpb::Details& details) {
+  program = "kvd " + details.release();
+  unreached = {details.unreached().begin(), details.unreached().end()};
+  members_in_file = details.members_in_file();
+  awaited_voters = details.counts_voters() ? std::optional<size_t>(details.awaited_voters()) : std::nullopt;
+  former_voters = details.former_voters();
+}
+
+std::string NameOf(const MemberFacts& member) {
+  return member.name.empty() ? base::HexId(member.id) : member.name;
+}
+
+ClusterReport Judge(const ClusterFacts& facts) {
+  return Judgement(facts).Make();
+}
+
+const char* StateName(ClusterReport::State state) {
+  using State = ClusterReport::State;
+  return state == State::kWell ? "healthy" : state == State::kNeedsAttention ? "needsAttention" : "down";
+}
+
+}  // namespace kvd::server::health

@@ -1,0 +1,78 @@
+#include "server/node/own_view.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+
+#include "base/strings.h"
+#include "server/membership/version.h"
+#include "server/node/node.h"
+
+namespace kvd::server {
+namespace {
+
+// etcd tells no version in its response. A cluster with such a member has the version of the oldest one.
+std::string ApiVersionOfEtcd(const ClusterView& view) {
+  if (!view.version || view.version->minor >= ServerVersion().minor) return "";
+  return base::StrCat(view.version->major, ".", view.version->minor);
+}
+
+health::MemberFacts ViewOfMember(const Node& node, const PeerNetwork& network, const ClusterView& view,
+                                 const Member& member, const Responses& responses, bool has_asked_all) {
+  health::MemberFacts facts;
+  facts.id = member.id;
+  facts.name = member.name;
+  facts.endpoint = member.client_urls.empty() ? "" : member.client_urls.front();
+  facts.peer_urls = member.peer_urls;
+  facts.is_learner = member.is_learner;
+  facts.is_read_replica = member.is_read_replica;
+  const auto response = responses.find(member.id);
+  const bool is_connected = network.ActiveSince(member.id).has_value();
+  // Read replicas need not reach one another. The voters report one that is down.
+  const bool is_out_of_sight = member.is_learner && view.IsLocalLearner();
+  if (response == responses.end() && !is_connected && (has_asked_all || !is_out_of_sight)) return facts;
+  etcdserverpb::StatusResponse& status = facts.status.emplace();
+  // Unless it names its leader, it is taken to follow the same one.
+  status.set_leader(node.replica().driver().leader());
+  if (response == responses.end()) {
+    if (has_asked_all) facts.unread = "it is connected, but does not respond at its peer URL.";
+    return facts;
+  }
+  const std::optional<kvdpb::Report>& report = response->second;
+  status.set_version(report ? std::string(kEtcdVersion) : ApiVersionOfEtcd(view));
+  if (report && report->has_details()) {
+    facts.Take(report->details());
+    facts.history = report->details().history();
+    status.set_leader(report->details().leader());
+  }
+  return facts;
+}
+
+}  // namespace
+
+health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network, const Responses& responses,
+                                   bool has_asked_all) {
+  const std::shared_ptr<const ClusterView> view = node.cluster().View();
+  health::ClusterFacts facts;
+  for (const auto& [id, member] : view->members) {
+    facts.members.push_back(ViewOfMember(node, network, *view, member, responses, has_asked_all));
+    if (const auto response = responses.find(id); response != responses.end() && response->second)
+      facts.reports[id] = *response->second;
+  }
+  std::ranges::sort(facts.members, {}, &health::MemberFacts::name);
+  for (const Alarm& alarm : node.alarms().List(AlarmType::kNone)) {
+    if (!HasEffect(alarm.type)) continue;
+    etcdserverpb::AlarmMember& listed = facts.alarms.emplace_back();
+    listed.set_memberid(alarm.member);
+    listed.set_alarm(static_cast<etcdserverpb::AlarmType>(alarm.type));
+  }
+  // This stands for a linearizable read, which would wait for seconds just when the verdict is needed.
+  const bool is_led = std::ranges::any_of(facts.members, [](const health::MemberFacts& member) {
+    return !member.is_learner && member.status && member.status->leader() != 0;
+  });
+  if (!is_led) facts.read_error = ErrorText(Error::kNoLeader);
+  if (node.history().refused_members() > 0) facts.refuser = node.member_id();
+  return facts;
+}
+
+}  // namespace kvd::server

@@ -1,0 +1,25 @@
+// The cluster as one of its members sees it, in the form that health/verdict.h judges.
+//
+// Thread-safety: any thread. It sends nothing, and does not wait.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "kvdpb/care.pb.h"
+#include "server/health/verdict.h"
+#include "server/node/peers/peer_network.h"
+
+namespace kvd::server {
+
+class Node;
+
+// By the ID of each member that has responded, this one included. Nothing stands for etcd and kvd before 0.4.
+using Responses = std::map<uint64_t, std::optional<kvdpb::Report>>;
+
+// A member without a response still counts as running while it is connected. If `has_asked_all`, its state is unknown.
+health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network, const Responses& responses,
+                                   bool has_asked_all);
+
+}  // namespace kvd::server
