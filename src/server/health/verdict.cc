@@ -156,7 +156,7 @@ class Judgement {
         Add("alarmNoSpace", alarm.memberid(), State::kDown,
             absl::StrCat("The database of member ", from, " is full: the cluster takes no writes."),
             "Restart the members with a larger --quota-backend-bytes; or delete keys, then `kvctl compaction "
-            "REVISION`.");
+            "REVISION`. If the alarm stays after that, as for a member that is down: `kvctl alarm disarm`.");
       }
     }
   }
@@ -311,7 +311,11 @@ class Judgement {
     const auto report = facts_.reports.find(member.id);
     if (report == facts_.reports.end()) return true;
     const kvdpb::Details* const details = DetailsOf(member);
-    return report->second.serves() &&
+    const bool votes_in_time =
+        std::ranges::none_of(report->second.problems(), [](const kvdpb::Problem& problem) {
+          return problem.code() == "slowVote" || problem.code() == "logStalled";
+        });
+    return report->second.serves() && votes_in_time &&
            (details == nullptr || (details->takes_writes() && details->log_works()));
   }
 

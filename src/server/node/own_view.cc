@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/strings.h"
 #include "server/membership/version.h"
@@ -48,6 +49,19 @@ health::MemberFacts ViewOfMember(const Node& node, const PeerNetwork& network, c
   return facts;
 }
 
+// A leader has a quorum. So if this member seems to reach none, it only cannot open connections to the others.
+void CountVotersOfLeader(uint64_t leader, std::vector<health::MemberFacts>& members) {
+  const auto runs = [](const health::MemberFacts& member) { return !member.is_learner && member.status; };
+  if (leader == raft::kNoNode || 2 * std::ranges::count_if(members, runs) >
+                                     std::ranges::count(members, false, &health::MemberFacts::is_learner))
+    return;
+  for (health::MemberFacts& member : members) {
+    if (member.is_learner || member.status) continue;
+    member.status.emplace().set_leader(leader);
+    member.unread = "it does not respond at its peer URL.";
+  }
+}
+
 }  // namespace
 
 health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network, const Responses& responses,
@@ -59,6 +73,7 @@ health::ClusterFacts ViewOfCluster(const Node& node, const PeerNetwork& network,
     if (const auto response = responses.find(id); response != responses.end() && response->second)
       facts.reports[id] = *response->second;
   }
+  CountVotersOfLeader(node.replica().driver().leader(), facts.members);
   std::ranges::sort(facts.members, {}, &health::MemberFacts::name);
   for (const Alarm& alarm : node.alarms().List(AlarmType::kNone)) {
     if (!HasEffect(alarm.type)) continue;

@@ -113,6 +113,14 @@ void Problems::OfPeers(const Add& add) const {
         "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members. With a "
         "cluster file, follow \"A disk is lost\" in docs/recovery.md for them instead.");
   }
+  // A candidate syncs its vote, and so does each voter. Both must fit into the candidate's timeout.
+  const base::Nanos sync = node_.replica().log_writer().slow_writes();
+  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  if (4 * sync > 3 * node_.options().ElectionTimeout() && !view->IsLocalLearner() &&
+      std::ranges::count(view->Members(), false, &Member::is_learner) > 1) {
+    add("slowVote", "syncs too slowly for an election, so the cluster may find no new leader with its vote",
+        "Use a faster disk, or raise --election-timeout on all members to four times the time of a sync.");
+  }
   std::set<uint64_t> receivers;
   for (const auto& [to, sent, bytes] : node_.snapshots().Sending()) {
     receivers.insert(to);

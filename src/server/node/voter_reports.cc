@@ -44,7 +44,8 @@ void VoterReports::OnResponse(uint64_t id, base::Nanos asked_at, const absl::Sta
   const base::Nanos election = node_.options().ElectionTimeout();
   Voter& voter = voters_[id];
   voter.asking = false;
-  if (response.ok()) {
+  // Any other status is that of a proxy, or of a member that refuses this one.
+  if (response.ok() && (response->status == 200 || response->status == 404)) {
     voter.failing_since.reset();
   } else {
     voter.failing_since = voter.failing_since.value_or(asked_at);

@@ -77,11 +77,12 @@ class Tool:
 
 
 def check_codes_are_documented():
-    files = [*ROOT.glob("tools/kvctl/status/*.cc"), *ROOT.glob("src/server/member/*.cc"), ROOT / "src/server/node/problems.cc"]
+    files = [*ROOT.glob("tools/kvctl/status/*.cc"), *ROOT.glob("src/server/member/*.cc"), *ROOT.glob("src/server/health/*.cc"),
+             ROOT / "src/server/node/problems.cc"]
     source = "".join(file.read_text() for file in files)
     listed = set(re.findall(r"`(\w+)`(?=.* \| )", MANUAL.split("### Problem codes")[1].split("##")[0]))
     assert not {code for code in listed if f'"{code}"' not in source}, "a released code is gone"
-    unlisted = set(re.findall(r'\s[aA]dd\(\s*"(\w+)",', source)) - listed
+    unlisted = set(re.findall(r'(?:\s[aA]dd\(|problems.push_back\(\s*\{)\s*"(\w+)",', source)) - listed
     assert not unlisted, unlisted
 
 

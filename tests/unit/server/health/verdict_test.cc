@@ -129,6 +129,7 @@ TEST(ClusterReport, VoterThatCouldNotKeepTheClusterGoing_IsNoSpare) {
       [](ClusterFacts& facts) { facts.members[2].unreached = {2}; },
       [](ClusterFacts& facts) { facts.members[2].unread = "timeout"; },
       [](ClusterFacts& facts) { facts.reports[3].set_serves(false); },
+      [](ClusterFacts& facts) { facts.reports[3].add_problems()->set_code("slowVote"); },
       [](ClusterFacts& facts) { facts.reports[3].mutable_details()->set_takes_writes(false); },
       [](ClusterFacts& facts) { facts.reports[3].mutable_details()->set_log_works(false); }};
   for (size_t i = 0; i < faults.size(); ++i) {

@@ -297,9 +297,9 @@ TEST_F(PreferredLeader, TransferFails_WritesSucceedAndTheNextOneComesLater) {
   const auto transfers = [this] { return node(0).leadership().state().transfers; };
   ASSERT_TRUE(cluster_->RunUntil([&] { return transfers() == 1; }));
   cluster_->CutLink(0, 1, true);
-  cluster_->RunFor(milliseconds(50));
-  cluster_->CutLink(0, 1, false);
+  // The write waits until the leader has given the transfer up.
   EXPECT_EQ(PutOn(*cluster_, 2), Error::kOk);
+  cluster_->CutLink(0, 1, false);
   EXPECT_FALSE(Leads(1, seconds(20)));
   EXPECT_EQ(transfers(), 1u);
   EXPECT_EQ(node(0).leadership().state().failures, 1u);
