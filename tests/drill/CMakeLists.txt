@@ -111,6 +111,15 @@ if(NOT KVD_SANITIZE)
   kvd_long_tests(kubernetes drill_ api_server)
 endif()
 
+# Verdicts on health against what clients get.
+add_test(NAME drill_health_short COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/health/verdict_drill.py
+  --faults closed-peer-port,thin-link --at reader,leader --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+add_test(NAME drill_health_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/health/verdict_drill.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_health_short PROPERTIES LABELS drill TIMEOUT 600 SKIP_RETURN_CODE 77)
+set_tests_properties(drill_health_long PROPERTIES LABELS drill TIMEOUT 3600 SKIP_RETURN_CODE 77)
+kvd_long_tests(monitoring drill_ health_long)
+
 # Failed file calls and moved directories, in a server and in the library.
 if(NOT KVD_SANITIZE)
   function(kvd_files_drill name script timeout)
