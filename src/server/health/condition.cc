@@ -61,13 +61,15 @@ std::pair<Report::Fitness, std::string_view> FitnessOf(const OwnFacts& facts) {
   if (facts.is_stopping) return {Report::UNABLE, "it is stopping"};
   if (!facts.displacement.empty()) return {Report::UNABLE, kDisplaced};
   if (facts.is_halted || facts.is_being_repaired) return {Report::UNABLE, kFlawOfData};
-  if (LongestWait(facts) > std::max(facts.election_timeout / 2, kShortestStall))
-    return {Report::UNABLE, "its disk is slow"};
+  const base::Nanos stall = std::max(facts.election_timeout / 2, kShortestStall);
+  if (LongestWait(facts) > stall) return {Report::UNABLE, "its disk is slow"};
   if (facts.differs) return {Report::DIFFERS, kFlawOfData};
   if (facts.wants_repair) return {Report::FLAWED, kFlawOfData};
   if (facts.refuses_puts) return {Report::FLAWED, "its disk is nearly full"};
   if (!facts.has_caught_up) return {Report::FLAWED, "it is starting"};
   if (facts.is_behind) return {Report::FLAWED, "it is behind the others"};
+  // Between two syncs it waits for nothing, and would look better than a leader with the same disk.
+  if (facts.slow_sync > stall) return {Report::FLAWED, "its disk is slow"};
   if (facts.is_missed_as_leader) return {Report::FLAWED, "its followers cannot reach its peer URL"};
   return {Report::FIT, {}};
 }

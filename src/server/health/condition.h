@@ -58,8 +58,8 @@ struct OwnFacts {
 
   // What the other voters say (node/voter_reports.h).
   bool others_serve = false;
-  bool others_work = false;  // most of those that serve do not stall
-  bool is_behind = false;    // it has missed its deadline for most of those that work
+  bool others_work = false;  // most of those that serve are fit
+  bool is_behind = false;    // it has missed its deadline for most of those that do not stall
   bool writes_wait = false;  // those of its own clients
   bool majority_has_space = false;
   bool misses_leader = false;        // it follows the leader, but its requests to that member fail

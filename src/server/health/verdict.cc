@@ -361,9 +361,13 @@ class Judgement {
           : voters_ < 3 ? "For new machines, see \"More or fewer machines\" in docs/production.md."
                         : "If the cluster is smaller on purpose, restart each member with the file that "
                           "`kvutl cluster-file` prints.");
+      const std::string add_or_stay =
+          absl::StrCat(add,
+                       " If the cluster is smaller on purpose, delete the others from `members` in each "
+                       "cluster file, and restart its members.");
       Add("votersMissing", kWholeCluster, voters_ < 3 ? State::kNeedsAttention : State::kWell,
           absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."),
-          is_recovered_ ? rejoin : add);
+          is_recovered_ && awaited_voters_ != 0U ? rejoin : add_or_stay);
     } else if (HasFile() && voters_ % 2 == 0) {
       Add("evenVoters", kWholeCluster, State::kWell,
           absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."), add);

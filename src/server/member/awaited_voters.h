@@ -29,9 +29,9 @@ class AwaitedVoters {
   bool Update(const std::vector<Member>& members, uint64_t history, size_t had);
   // 0 once it has seen that many. Nothing if the member does not know how many there should be.
   std::optional<size_t> count() const;
+  bool JoinsByItself() const;
 
  private:
-  bool JoinsByItself() const;
   size_t InSettings(const std::vector<Member>& members, size_t had) const;
   std::optional<size_t> ReadRecord(uint64_t history) const;
   void WriteRecord(uint64_t history, size_t awaited);

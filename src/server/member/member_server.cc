@@ -121,8 +121,11 @@ absl::Status MemberServer::Impl::ListenForPeers() {
 
 // Call it once the member is ready: before that, its view may have the voters that a recovery has removed.
 void MemberServer::Impl::AwaitVoters() {
+  const Succession succession = node->failover().succession();
+  // kvd 0.6 records no ancestors. It did not ask for voters without `auto`, and an upgrade must not begin to.
+  const bool counts = succession.ancestors_size() > 0 || awaited_voters.JoinsByItself();
   const bool are_back = awaited_voters.Update(node->cluster().View()->Members(), node->history().id(),
-                                              static_cast<size_t>(node->failover().succession().voters()));
+                                              counts ? static_cast<size_t>(succession.voters()) : 0);
   if (!are_back) threads.background.PostAfter(std::chrono::seconds(1), [this] { AwaitVoters(); });
 }
 

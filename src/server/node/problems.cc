@@ -64,7 +64,6 @@ health::Condition Problems::Condition() const {
   facts.repair_obstacle = node_.repair().obstacle();
   facts.is_in_doubt = digests.in_doubt;
   facts.is_disputed = digests.disputed;
-  facts.slow_sync = node_.replica().log_writer().slow_writes();
   facts.has_space_alarm = node_.alarms().IsRaised(AlarmType::kNoSpace);
   facts.disk_free = space.disk_free();
   facts.disk_reserve = space.disk_reserve();

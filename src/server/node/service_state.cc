@@ -81,6 +81,7 @@ health::OwnFacts ServiceState::facts() const {
           .differs = node_.trust() == Trust::kDiffers,
           .log_wait = replica.log_writer().waiting_for(),
           .database_wait = database_wait(),
+          .slow_sync = replica.log_writer().slow_writes(),
           .log_is_full = replica.log_writer().is_full(),
           .database_is_full = node_.space().database_waits(),
           .refuses_puts = node_.space().disk_nearly_full(),
@@ -153,7 +154,8 @@ ServiceState::Comparison ServiceState::CompareWithVoters() {
   Comparison comparison;
   comparison.others_serve = CountServing([](const Voter&) { return true; }) > 0 &&
                             node_.time_without_leader() < kTimeoutsWithoutQuorum * election_;
-  comparison.others_work = MostServing(works);
+  comparison.others_work =
+      MostServing([](const Voter& voter) { return voter.fitness == kvdpb::Report::FIT; });
   comparison.is_behind =
       ready_ && MostServing([&](const Voter& voter) { return goals_[voter.id].missed && works(voter); }) &&
       !KVD_MUTANT("stalled_member_serves");

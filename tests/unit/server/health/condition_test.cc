@@ -43,6 +43,7 @@ const Row kRows[] = {
     {"all databases hang", {.database_wait = seconds(8)}, kIn, kFails, Report::UNABLE, {"databaseStalled"}},
     {"only its log hangs", {.log_wait = seconds(4), .is_behind = true}, kOut, kFails, Report::UNABLE, {"logStalled", "memberBehind", "outOfService"}},
     {"slow syncs", {.slow_sync = milliseconds(400)}, kIn, kPasses, Report::FIT, {"slowDisk"}},
+    {"between two very slow syncs", {.slow_sync = milliseconds(1500)}, kIn, kPasses, Report::FLAWED, {"slowDisk"}},
 
     {"slow link", {.is_behind = true}, kOut, kFails, Report::FLAWED, {"memberBehind", "outOfService"}},
     {"slow link of a program that reads", {.is_embedded = true, .is_behind = true}, kIn, kPasses, Report::FLAWED, {"memberBehind"}},

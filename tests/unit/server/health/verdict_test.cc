@@ -174,6 +174,16 @@ TEST(ClusterReport, FactCannotBeRead_IsUnknown) {
   }
 }
 
+TEST(ClusterReport, ClusterFileShrinksAfterAllCopiesWereBack_BlamesNoRecovery) {
+  ClusterFacts facts{{Member(1), Member(2)}, {}, ""};
+  facts.members[0].history = uint64_t{2} << 32;
+  facts.members[0].members_in_file = 3;
+  facts.members[0].awaited_voters = 3;
+  EXPECT_THAT(Judge(facts).problems.at(0).next, HasSubstr("Not all copies"));
+  facts.members[0].awaited_voters = 0;
+  EXPECT_THAT(Judge(facts).problems.at(0).next, HasSubstr("delete the others from `members`"));
+}
+
 TEST(ClusterReport, RecoveryOfTheOnlyVoter_HasAllCopiesBack) {
   ClusterFacts facts{{Member(1)}, {}, ""};
   facts.members[0].history = uint64_t{2} << 32;
