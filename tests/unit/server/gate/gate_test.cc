@@ -131,7 +131,7 @@ TEST_F(GateTest, ClientVersionThatIsNotText_IsRefused) {
 
 TEST(Gate, CallThatAsksForALeader_IsRefusedWithoutOne) {
   SimCluster cluster({.members = 3, .seed = 6});
-  ASSERT_TRUE(cluster.WaitForLeader());
+  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.node(0).service().phase() == ServicePhase::kServing; }));
   Gate gate(cluster.node(0));
   const std::unique_ptr<base::Executor> io = cluster.scheduler().NewExecutor("io");
   auto call = support::FakeStreamCall::New("/s/m", *io, {{"hasleader", "true"}});

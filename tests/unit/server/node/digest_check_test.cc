@@ -159,8 +159,10 @@ TEST_F(DigestCheckTest, TableDiffersAtTheStart_MemberIsFenced) {
       },
       [](storage::ApplyBatch& batch) { batch.PutTable(storage::Table::kAuthUsers, "ann", ""); },
       [](storage::ApplyBatch& batch) { batch.PutTable(storage::Table::kAuthRoles, "readers", ""); },
-      [](storage::ApplyBatch& batch) {
-        batch.PutTable(storage::Table::kAlarm, Alarms::Encode({1, AlarmType::kNoSpace}), "");
+      [this](storage::ApplyBatch& batch) {
+        // The start would end the alarm of an unknown member.
+        batch.PutTable(storage::Table::kAlarm, Alarms::Encode({cluster_->id(leader_), AlarmType::kNoSpace}),
+                       "");
       }};
   for (const auto& change : changes) {
     Start(Defaults(3));
