@@ -49,7 +49,7 @@ void BM_WalAppend(benchmark::State& state) {
   for (auto _ : state) {
     for (Entry& entry : entries) entry = {.index = ++index, .term = 1, .data = data};
     const HardState hard{.term = 1, .vote = 1, .commit = index};
-    KVD_CHECK(home.wal->Append(&hard, entries).ok() && home.wal->Sync().ok(), "the log fails");
+    KVD_CHECK(home.wal->Append(&hard, entries).ok() && home.wal->Save().ok(), "the log fails");
   }
   const int64_t operations = state.iterations() * static_cast<int64_t>(n);
   instructions.Report(state, operations);

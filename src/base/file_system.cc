@@ -135,6 +135,7 @@ class PosixFile final : public File, public DirectIo {
   }
   const std::string& path() const override { return path_; }
   bool SetDirect(bool on) override;
+  absl::Status WriteBack(uint64_t end, bool paced) override;
 
  private:
   absl::Status Error(std::string_view operation) const { return ErrorOf(operation, path_, errno); }
@@ -156,6 +157,14 @@ bool PosixFile::SetDirect(bool on) {
     can_be_direct_ = false;
   }
   return is_direct_;
+}
+
+absl::Status PosixFile::WriteBack(uint64_t end, bool paced) {
+  if (end == 0 || !SuitsDirectWrites(fd_)) return absl::OkStatus();
+  const unsigned flags = SYNC_FILE_RANGE_WRITE | (paced ? SYNC_FILE_RANGE_WAIT_BEFORE : 0);
+  if (sync_file_range(fd_, 0, static_cast<off_t>(end), flags) == 0 || errno == ENOSYS)
+    return absl::OkStatus();
+  return Error("sync_file_range");
 }
 
 absl::Status PosixFile::ReadAt(uint64_t offset, size_t n, std::string* out) const {

@@ -16,11 +16,13 @@
 #include "base/sites.h"
 #include "base/strings.h"
 #include "wal/entry_index.h"
+#include "wal/log_barrier.h"
 #include "wal/record.h"
 #include "wal/scan.h"
 #include "wal/segment.h"
 #include "wal/segment_source.h"
 #include "wal/segment_writer.h"
+#include "wal/sync_pattern.h"
 #include "wal/synced_mark.h"
 
 namespace kvd::wal {
@@ -96,6 +98,9 @@ class Wal::Impl {
 
   absl::Status Append(const HardState* state, absl::Span<const Entry> entries);
   absl::Status Sync();
+  absl::Status Save();
+  bool WantsToPrepare() const;
+  absl::Status Prepare();
   absl::Status SaveSnapshot(const SnapshotMarker& marker);
   bool ReleaseTo(Index index, Index wanted);
   EntryIndex& entries() { return entries_; }
@@ -142,9 +147,20 @@ class Wal::Impl {
   absl::Status Cut(const SnapshotMarker* at = nullptr);
   // Writes the first records of a new segment, then gives the file its name.
   absl::Status Install(PreparedSegment& segment, const SegmentName& name, const RecordEncoder& head);
+  // Continues in `file`. `second`: from OpenForBarrier.
+  void UseSegment(std::unique_ptr<base::File> file, std::unique_ptr<base::File> second);
+  // Null without a barrier. Linux reports a failed writeback once to each descriptor, so the barrier needs its own.
+  absl::StatusOr<std::unique_ptr<base::File>> OpenForBarrier(const std::string& path);
+  // Writes the buffer, and syncs the segment if `syncs`.
+  absl::Status Write(bool syncs);
+  // Whether a short log has to allocate more before it writes up to `end`.
+  bool NeedsAllocation(uint64_t end) const {
+    return IsShort(options_) && end + AllocationStep(options_) / 2 > file_->allocated() &&
+           file_->allocated() < options_.segment_bytes;
+  }
+  size_t ZeroBytes() const { return options_.no_fsync ? 0 : pattern_.zero_bytes(); }
   void WriteMark() {
-    if (!options_.no_fsync && !KVD_BUGGIFY("wal/mark lags"))
-      mark_->Write({segments_.back().name.sequence, offset_});
+    if (!KVD_BUGGIFY("wal/mark lags")) mark_->Write({segments_.back().name.sequence, offset_});
   }
   // Must be called before the first record is added to an empty buffer. Without fsync, a later write does not
   // prove that earlier ones are on disk, so no start record is written.
@@ -152,7 +168,6 @@ class Wal::Impl {
     if (encoder_.buffer().empty() && !options_.no_fsync) encoder_.AppendWriteStart(offset_);
   }
   base::Nanos Now() const { return options_.clock == nullptr ? base::Nanos(0) : options_.clock->Monotonic(); }
-  absl::Status SyncFile(auto& file) { return options_.no_fsync ? absl::OkStatus() : file.Sync(); }
   absl::Status SyncDirectory() {
     const base::CopyWatch::Own own(options_.copies.get(), {});
     return fs_.SyncDir(dir_);
@@ -171,8 +186,11 @@ class Wal::Impl {
   std::unique_ptr<SyncedMarkWriter> mark_;
 
   std::unique_ptr<SegmentWriter> file_;  // the last segment
-  uint64_t offset_ = 0;                  // in file_; everything before it is synced
-  RecordEncoder encoder_{0};             // with the buffer of records that are not written yet
+  uint64_t offset_ = 0;                  // in file_; everything before it is written
+  bool is_synced_ = true;                // up to offset_; false only with Options::no_fsync
+  bool must_sync_ = false;               // the next Save, also with Options::no_fsync
+  SyncPattern pattern_;
+  RecordEncoder encoder_{0};  // with the buffer of records that are not written yet
   std::string metadata_;
   HardState state_;  // the last appended
   Index last_index_ = 0;
@@ -213,11 +231,21 @@ absl::Status Wal::Impl::RemoveTemporaries() {
 absl::Status Wal::Impl::Install(PreparedSegment& segment, const SegmentName& name,
                                 const RecordEncoder& head) {
   if (absl::Status s = segment.file->WriteAt(0, head.buffer()); !s.ok()) return s;
-  if (absl::Status s = SyncFile(*segment.file); !s.ok()) return s;
+  if (absl::Status s = segment.file->Sync(); !s.ok()) return s;
   absl::Status named = fs_.Rename(segment.path, PathOf(name));
   if (named.ok()) source_.Replace(segment);
   // The rename may have taken effect all the same, and then nothing may be added to the old segment.
   return base::FaultOf(named) == base::IoFault::kDevice ? Fail(named) : named;
+}
+
+absl::StatusOr<std::unique_ptr<base::File>> Wal::Impl::OpenForBarrier(const std::string& path) {
+  if (options_.barrier == nullptr) return nullptr;
+  return fs_.Open(path, Mode::kReadWrite);
+}
+
+void Wal::Impl::UseSegment(std::unique_ptr<base::File> file, std::unique_ptr<base::File> second) {
+  file_ = std::make_unique<SegmentWriter>(std::move(file));
+  if (second != nullptr) options_.barrier->SetLastSegment(std::move(second));
 }
 
 absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state,
@@ -246,6 +274,8 @@ absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state
   mark_ = *std::move(mark);
   auto segment = source_.Take();
   if (!segment.ok()) return segment.status();
+  auto second = OpenForBarrier(segment->path);
+  if (!second.ok()) return second.status();
   // Write the mark first. A log without one would be taken for a log that another program wrote.
   mark_->Write({0, 0});
   if (absl::Status s = mark_->Sync(); !s.ok()) return s;
@@ -253,7 +283,7 @@ absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state
   if (absl::Status s = Install(*segment, name, head); !s.ok()) return s;
   if (absl::Status s = fs_.SyncDir(dir_); !s.ok()) return s;
   segments_.push_back({name, std::move(segment->lock)});
-  file_ = std::make_unique<SegmentWriter>(std::move(segment->file));
+  UseSegment(std::move(segment->file), *std::move(second));
   offset_ = written_bytes_ = head.buffer().size();
   encoder_ = RecordEncoder(head.crc());
   WriteMark();
@@ -263,8 +293,11 @@ absl::Status Wal::Impl::Create(std::string_view metadata, const HardState& state
 
 absl::Status Wal::Impl::RepairTornEnd(const Scan& scan, Repair* repair) {
   KVD_PROBE("wal/torn end repaired");
-  repair->broken_copy = repair->path + ".broken";
-  if (absl::Status s = CopyFile(fs_, repair->path, repair->broken_copy); !s.ok()) {
+  // Without syncs, most power failures tear the end, and the copies would pile up.
+  if (!options_.no_fsync) repair->broken_copy = repair->path + ".broken";
+  if (absl::Status s =
+          options_.no_fsync ? absl::OkStatus() : CopyFile(fs_, repair->path, repair->broken_copy);
+      !s.ok()) {
     // A member must be able to start with a full disk. The copy is not essential: the write was never
     // acknowledged, or this log is itself a copy and the original has the write.
     if (!IsNoSpace(s)) return s;
@@ -277,7 +310,7 @@ absl::Status Wal::Impl::RepairTornEnd(const Scan& scan, Repair* repair) {
 }
 
 absl::Status Wal::Impl::RewriteTail(const Scan& scan) {
-  if (options_.no_fsync || scan.end_offset <= scan.synced_offset) return absl::OkStatus();
+  if (scan.end_offset <= scan.synced_offset) return absl::OkStatus();
   if (KVD_MUTANT("believes_unsynced_pages")) return absl::OkStatus();
   KVD_PROBE("wal/unsynced end rewritten");
   const std::string path = PathOf(scan.segments.back());
@@ -306,6 +339,8 @@ absl::Status Wal::Impl::RewriteTail(const Scan& scan) {
 absl::Status Wal::Impl::OpenTail(const Scan& scan) {
   auto file = fs_.Open(PathOf(segments_.back().name), Mode::kReadWrite);
   if (!file.ok()) return file.status();
+  auto second = OpenForBarrier((*file)->path());
+  if (!second.ok()) return second.status();
   offset_ = scan.end_offset;
   // Truncating and allocating again fills the space after the last record with zeros.
   if (absl::Status s = (*file)->Truncate(offset_); !s.ok()) return s;
@@ -314,9 +349,9 @@ absl::Status Wal::Impl::OpenTail(const Scan& scan) {
     KVD_LOG(kWarn, "no disk space to preallocate the WAL segment", {"path", PathOf(segments_.back().name)},
             {"error", s});
   }
-  file_ = std::make_unique<SegmentWriter>(*std::move(file));
+  UseSegment(*std::move(file), *std::move(second));
   // The process before may have written records without syncing them.
-  return SyncFile(*file_);
+  return file_->Sync();
 }
 
 // Append writes the entries of a new term before the hard state with that term. If a crash came in between,
@@ -378,7 +413,8 @@ absl::Status Wal::Impl::Cut(const SnapshotMarker* at) {
   // Cut the unused space off the old segment, so that a reader goes on with the new one.
   absl::Status status = file_->Truncate(offset_);
   if (!status.ok()) return FailUnlessItCanPass(status);
-  if (status = SyncFile(*file_); !status.ok()) return FailSync(status);
+  if (status = file_->Sync(); !status.ok()) return FailSync(status);
+  is_synced_ = true;
 
   // A reader begins with the last segment whose name has at most the index of its marker.
   const SegmentName name{segments_.back().name.sequence + 1, at != nullptr ? at->index : last_index_ + 1};
@@ -387,22 +423,21 @@ absl::Status Wal::Impl::Cut(const SnapshotMarker* at) {
   head.AppendMetadata(metadata_);
   if (!(state_ == HardState())) head.AppendHardState(state_);
   if (at != nullptr) head.AppendSnapshotMarker(*at);
-  status = Install(*segment, name, head);
+  auto second = OpenForBarrier(segment->path);
+  status = second.ok() ? Install(*segment, name, head) : second.status();
   if (!status.ok()) {
     source_.Discard(*std::move(segment));
     return FailUnlessItCanPass(status);
   }
   if (status = SyncDirectory(); !status.ok()) return FailSync(status);
   segments_.push_back({name, std::move(segment->lock)});
-  file_ = std::make_unique<SegmentWriter>(std::move(segment->file));
+  UseSegment(std::move(segment->file), *std::move(second));
   offset_ = head.buffer().size();
   written_bytes_ += offset_;
   encoder_ = RecordEncoder(head.crc());
   WriteMark();
   // Sync the mark once per segment, so that after a power loss it is at most one segment old.
-  if (!options_.no_fsync) {
-    if (status = mark_->Sync(); !status.ok()) return FailSync(status);
-  }
+  if (status = mark_->Sync(); !status.ok()) return FailSync(status);
   KVD_LOG(kInfo, "created a new WAL segment", {"path", PathOf(name)});
   return absl::OkStatus();
 }
@@ -437,6 +472,7 @@ absl::Status Wal::Impl::Append(const HardState* state, absl::Span<const Entry> e
   }
   if (state != nullptr) {
     encoder_.AppendHardState(*state);
+    must_sync_ = must_sync_ || state->term != state_.term || state->vote != state_.vote;
     state_ = *state;
   }
   return absl::OkStatus();
@@ -452,32 +488,62 @@ bool Wal::Impl::MayBeCopied(base::Nanos now) {
 }
 
 absl::Status Wal::Impl::Sync() {
+  return Write(/*syncs=*/true);
+}
+
+absl::Status Wal::Impl::Save() {
+  return Write(!options_.no_fsync || must_sync_);
+}
+
+absl::Status Wal::Impl::Write(bool syncs) {
   if (!failed_.ok()) return failed_;
   const std::string& buffer = encoder_.buffer();
-  if (buffer.empty()) return absl::OkStatus();
+  if (buffer.empty() && (is_synced_ || !syncs)) return absl::OkStatus();
   const uint64_t end = offset_ + buffer.size();
-  if (IsShort(options_) && end + AllocationStep(options_) / 2 > file_->allocated())
-    file_->TryAllocate(AllocationFor(end, options_));
+  if (NeedsAllocation(end)) file_->TryAllocate(AllocationFor(end, options_));
   // After an error a part may be written. The next attempt writes the same bytes to the same place.
   const base::Nanos begun = Now();
   const bool may_be_direct = !options_.no_fsync && !MayBeCopied(begun);
-  if (absl::Status s = file_->Write(offset_, buffer, may_be_direct); !s.ok()) {
+  const size_t zero_bytes = buffer.size() <= 2 * SyncPattern::kSmallBytes ? ZeroBytes() : 0;
+  if (absl::Status s = file_->Write(offset_, buffer, may_be_direct, zero_bytes); !s.ok()) {
     if (IsNoSpace(s)) KVD_PROBE("wal/disk full in the middle of a write");
     return FailUnlessItCanPass(s);
   }
   const base::Nanos written = Now();
-  const bool unsynced = KVD_MUTANT("ack_before_sync");
-  if (absl::Status s = unsynced ? absl::OkStatus() : SyncFile(*file_); !s.ok()) return FailSync(s);
+  is_synced_ = syncs && !KVD_MUTANT("ack_before_sync");
+  if (!is_synced_) {
+    file_->WriteBack(end);
+  } else if (absl::Status s = file_->Sync(); !s.ok()) {
+    return FailSync(s);
+  }
+  const base::Nanos ended = syncs ? Now() : written;
   stats_.writes.Observe(written - begun);
   // Alerts for a slow disk use the duration of syncs, so it includes every wait for the disk.
-  const base::Nanos waits_since = file_->was_direct() ? begun : written;
-  stats_.syncs.Observe(options_.no_fsync ? base::Nanos(0) : Now() - waits_since);
+  stats_.syncs.Observe(ended - (file_->was_direct() ? begun : written));
   stats_.bytes.Add(buffer.size());
+  pattern_.Note(buffer.size(), begun, ended);
   offset_ += buffer.size();
   written_bytes_ += buffer.size();
   encoder_.ClearBuffer();
-  if (!unsynced) WriteMark();
+  must_sync_ = false;
+  if (is_synced_) WriteMark();
   return absl::OkStatus();
+}
+
+bool Wal::Impl::WantsToPrepare() const {
+  constexpr size_t kAheadBytes = 2 * SyncPattern::kSmallBytes;
+  if (!failed_.ok() || !pattern_.has_pauses() || ZeroBytes() == 0) return false;
+  return file_->CanPrepare(offset_, kAheadBytes);
+}
+
+absl::Status Wal::Impl::Prepare() {
+  if (!WantsToPrepare()) return failed_;
+  // A short log would otherwise allocate during a later write, which changes metadata too.
+  const size_t zero_bytes = std::min(ZeroBytes(), SegmentWriter::kMostZeroBytes);
+  if (NeedsAllocation(offset_ + zero_bytes)) file_->TryAllocate(AllocationFor(offset_, options_));
+  if (!file_->Prepare(offset_, zero_bytes)) return absl::OkStatus();
+  const absl::Status synced = file_->Sync();
+  return synced.ok() ? synced : FailSync(synced);
 }
 
 absl::Status Wal::Impl::SaveSnapshot(const SnapshotMarker& marker) {
@@ -490,6 +556,7 @@ absl::Status Wal::Impl::SaveSnapshot(const SnapshotMarker& marker) {
   entries_.AddMarker(marker);
   if (last_index_ < marker.index) last_index_ = marker.index;
   if (absl::Status s = Sync(); !s.ok()) return s;
+  must_sync_ = marker.index > state_.commit;  // the marker counts only with the hard state that follows
   if (!IsShort(options_) || !covers_all || NamesSeveralMembers(marker) ||
       offset_ < options_.segment_bytes / kKeptPart)
     return absl::OkStatus();
@@ -586,6 +653,15 @@ absl::Status Wal::Append(const HardState* state, absl::Span<const Entry> entries
 }
 absl::Status Wal::Sync() {
   return impl_->Sync();
+}
+absl::Status Wal::Save() {
+  return impl_->Save();
+}
+bool Wal::WantsToPrepare() const {
+  return impl_->WantsToPrepare();
+}
+absl::Status Wal::Prepare() {
+  return impl_->Prepare();
 }
 absl::Status Wal::SaveSnapshot(const SnapshotMarker& marker) {
   return impl_->SaveSnapshot(marker);

@@ -61,6 +61,7 @@ using base::Index;
 using base::Term;
 
 class EntryIndex;
+class LogBarrier;
 
 // raftpb.Entry
 struct Entry {
@@ -112,10 +113,11 @@ struct Options {
   base::Executor* background = nullptr;
   // Released segments stay while the log is copied (base/late_remover.h). Only with `background`. May be null.
   std::shared_ptr<base::CopyWatch> copies = nullptr;
-  // --unsafe-no-fsync: Sync() writes without syncing.
+  // --unsafe-no-fsync: Save() seldom syncs. A power failure then cuts the log off at some point after its last sync.
   bool no_fsync = false;
-  base::Clock* clock = nullptr;  // for Wal::stats; null: nothing is measured
-  ReadLimit read_limit = {};     // for Open
+  std::shared_ptr<LogBarrier> barrier = nullptr;  // follows the last segment; may be null
+  base::Clock* clock = nullptr;                   // for Wal::stats; null: nothing is measured
+  ReadLimit read_limit = {};                      // for Open
 };
 
 // A torn write that was cut off when the log was opened.
@@ -123,7 +125,7 @@ struct Repair {
   std::string path;         // of the segment
   uint64_t offset = 0;      // where the log ends now
   std::string reason;       // what was damaged there
-  std::string broken_copy;  // path of a copy of the damaged segment; empty if the disk was full
+  std::string broken_copy;  // path of a copy of the damaged segment; empty on a full disk, or with no_fsync
 };
 
 // The content of a log.
@@ -194,6 +196,15 @@ class Wal {
   // error is final: all later calls return it again, and the caller must acknowledge nothing more. With the cause
   // base::kFailedSync, the kernel may have discarded written data.
   absl::Status Sync();
+  // As Sync. With Options::no_fsync it only writes the buffer, unless that has a new term or vote, or the
+  // commit index that makes the last marker valid.
+  absl::Status Save();
+
+  // Whether Prepare has work, and the log is likely to stay idle for it.
+  bool WantsToPrepare() const;
+  // Writes zeros to the blocks after the end of the log, so that their syncs change no metadata. Without this call, an
+  // occasional Sync writes them along with its records. Errors: only final ones, as of Sync.
+  absl::Status Prepare();
 
   // Appends a marker and syncs. REQUIRES: the state that the marker names is on disk. Errors: as Sync.
   absl::Status SaveSnapshot(const SnapshotMarker& marker);

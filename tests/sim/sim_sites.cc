@@ -118,6 +118,8 @@ constexpr std::string_view kNames[] = {
     "storage/one deletion",
     "storage/reclaim early",
     "storage/sweep one key",
+    "wal/blocks prepared in a pause",
+    "wal/blocks prepared with a write",
     "wal/cached write",
     "wal/corruption found",
     "wal/cut early",

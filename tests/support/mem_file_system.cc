@@ -305,8 +305,9 @@ class MemFileSystem::State::OpenFile final : public File, public DirectIo {
     if (data.empty()) return absl::OkStatus();
     MutexLock lock(state_->mutex);
     if (is_direct_) {
-      const uint64_t all = offset | data.size() | reinterpret_cast<uintptr_t>(pieces[0].data());
-      KVD_CHECK(pieces.size() == 1 && all % kDirectAlignment == 0, "a direct write that is not aligned");
+      uint64_t all = offset;
+      for (std::string_view piece : pieces) all |= piece.size() | reinterpret_cast<uintptr_t>(piece.data());
+      KVD_CHECK(all % kDirectAlignment == 0, "a direct write that is not aligned");
       // Older bytes that are written again are as safe as when the page cache does so: see CrashedFile::Tear.
       const std::string before = node_->live.Read(offset, data.size());
       const auto changed = std::mismatch(before.begin(), before.end(), data.begin()).second;

@@ -152,7 +152,7 @@ void LogWriter::WriteQueued() {
     last_entries_ += job.entries.size();
   }
   if (sync) {
-    if (Outcome o = Check(wal_.Sync()); o != Outcome::kWritten) return Pause(o);
+    if (Outcome o = Check(wal_.Save()); o != Outcome::kWritten) return Pause(o);
   }
   failing_since_.reset();
   if (waiting_for_space_) {
@@ -186,6 +186,15 @@ void LogWriter::WriteQueued() {
   encoded_ = 0;
   if (!messages.empty()) transport_.Send(std::move(messages));
   callbacks_.on_persisted(last);
+  // As a task of its own, because this one may run on the thread of a caller.
+  if (wal_.WantsToPrepare()) executor_.Post([this] { Prepare(); });
+}
+
+void LogWriter::Prepare() {
+  log_role_.AssertHeld();
+  // A job that waits must not wait for this too.
+  if (failed_ || suspended_ || unsynced_since_.load(std::memory_order_acquire) != 0) return;
+  Check(wal_.Prepare());
 }
 
 void LogWriter::Pause(Outcome outcome) {
@@ -244,7 +253,7 @@ void LogWriter::SaveCommit(raft::Index commit) {
     hard_.commit = commit;
     const wal::HardState hard = ToWal(hard_);
     absl::Status status = wal_.Append(&hard, {});
-    if (status.ok()) status = wal_.Sync();
+    if (status.ok()) status = wal_.Save();
     // If the error passes, the next job writes the index.
     if (!base::CanPass(status)) Check(status);
   });

@@ -93,6 +93,8 @@ class LogWriter {
   enum class Outcome { kWritten, kNoSpace, kLater, kFailed };
 
   void WriteQueued();
+  // Lets the log prepare its next blocks, if no job waits.
+  void Prepare();
   Outcome Write(const Job& job) ABSL_EXCLUSIVE_LOCKS_REQUIRED(log_role_);
   Outcome Check(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(log_role_);
   // After kFailed: does nothing any more. Otherwise tries again later.

@@ -1,5 +1,7 @@
 kvd_test(wal_test
   SOURCES
+    no_fsync_test.cc
+    prepared_blocks_test.cc
     record_test.cc
     segment_writer_test.cc
     short_log_test.cc

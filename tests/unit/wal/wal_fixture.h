@@ -47,7 +47,7 @@ class WalFixture : public testing::Test {
   }
   static void MustSave(Wal& wal, const HardState& state, const std::vector<Entry>& entries) {
     ASSERT_TRUE(wal.Append(&state, entries).ok());
-    ASSERT_TRUE(wal.Sync().ok());
+    ASSERT_TRUE(wal.Save().ok());
   }
   // Makes the next sync fail.
   void FailOneSync() {
