@@ -24,8 +24,9 @@ fi
 program_packages=("${library_packages[@]}" mold make git libjemalloc-dev)
 build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
 core_test_packages=(openssl etcd-server etcd-client etcd-discovery dnsmasq-base python3 python3-etcd3 curl)  # `make test`
-test_packages=("${core_test_packages[@]}" nghttp2-client jq procps nodejs npm strace libseccomp2 libc-l10n iproute2 util-linux e2fsprogs prometheus haproxy monit
-  chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-websocket python3-yaml groff-base ca-certificates)
+test_packages=("${core_test_packages[@]}" nghttp2-client jq procps nodejs npm strace libseccomp2 libc-l10n iproute2 util-linux e2fsprogs xfsprogs prometheus haproxy monit
+  chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-websocket python3-yaml groff-base ca-certificates
+  nbdkit libnbd-bin fuse3)
 dist_packages=(binutils ca-certificates jq python3 python3-venv dpkg-dev debhelper mmdebstrap)
 long_test_packages=(buildah lintian postgresql systemd-container default-jdk-headless maven nftables)
 lint_packages=("${clang_linters[@]}" jq shellcheck python3 python3-venv nodejs npm)

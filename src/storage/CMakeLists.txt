@@ -16,10 +16,12 @@ kvd_room(storage
     engine/rocks_peek.cc
     engine/rocks_reclaim.cc
     engine/rocks_rewrite.cc
+    engine/rocks_small_files.cc
     engine/rocks_table_plan.cc
     engine/rocks_verify.cc
     engine/rocks_writable_file.cc
     engine/rocks_writeback.cc
+    engine/shared_file.cc
     engine/trial_files.cc
     history_census.cc
     history_gaps.cc

@@ -184,6 +184,19 @@ bool Store::TryFlush() {
   return impl->engine().TryFlush();
 }
 
+bool Store::TryFlushAll() {
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  impl->latest().WriteAll();  // without room, the next start restores them
+  return impl->engine().TryFlush();
+}
+
+void Store::PrepareClose() {
+  const std::shared_ptr<StoreImpl> impl = Impl();
+  const DamageProbe probe;
+  impl->engine().PrepareClose();
+  impl->reclaimer().MergeSmallFiles();
+}
+
 const StoreStats& Store::stats() const {
   return Impl()->stats();
 }

@@ -374,6 +374,11 @@ class Store {
   // REQUIRES: no other thread writes; the store is only destroyed afterwards.
   void RaiseRevisionOnDisk(int64_t amount);
   bool TryFlush();  // like Flush, but false if the disk has no room for it
+  // As TryFlush, with the latest records that wait in memory. Destroying the store then needs no second flush.
+  bool TryFlushAll();
+  // Keeps a series of short processes from piling up files (Engine::PrepareClose and MergeSmallFiles). Returns at once
+  // unless such work is due. The store can still be used.
+  void PrepareClose();
   const StoreStats& stats()
       const;                  // valid as long as the store; ReplaceWith keeps it, if both stores share it
   size_t open_reads() const;  // that hold old revisions

@@ -20,7 +20,7 @@ from checked_client import CheckedClient, Refused, b64  # noqa: E402
 from drill import INSIDE, unshared  # noqa: E402
 from faulty_member import add_learner  # noqa: E402
 from full_disk import MB, SmallDisk  # noqa: E402
-from lib import metrics, testing  # noqa: E402
+from lib import devices, metrics, testing  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from lib.slow_link import LinkedMember  # noqa: E402
 from store_model import Model  # noqa: E402
@@ -204,13 +204,37 @@ def transfers(kvd):
         testing.step("the files of an interrupted transfer are removed when space is short")
 
 
+def shared_blocks(kvd):
+    if lacks := devices.missing("xfs"):
+        return testing.skip_part(f"a copy with shared blocks needs {lacks}")
+    with devices.device("xfs") as disk:
+        cluster = Cluster(kvd, 1, FLAGS)
+        cluster.members[0].data_dir = str(disk.path / "data")
+        with cluster:
+            store, copy = Store(cluster, disk), disk.path / "copy"
+            store.write(100_000, lambda: store.files() >= 140 * MB)
+            store.member.stop(PATIENCE)
+            devices.run("cp", "-a", "--reflink", store.member.data_dir, copy)
+            store.member.start()
+            store.member.wait_healthy(PATIENCE)
+            devices.run("fallocate", "--length", shutil.disk_usage(disk.path).free - 190 * MB, disk.path / "other")
+            store.delete_and_compact()
+            cluster.kvctl("defrag", "--command-timeout=60s", check=False)
+            wait_until("the log names the cause", lambda: "shares their blocks" in store.member.log(), PATIENCE)
+            assert shutil.disk_usage(disk.path).free > 180 * MB and store.takes_put()
+            before = store.files()
+            shutil.rmtree(copy)
+            wait_until("the space returns", lambda: store.files() < 0.75 * before, PATIENCE, pause=0.3)
+    return testing.step("a reclaim waits for a copy that shares the blocks")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
     parser.add_argument("--writer-bin-dir", help="another version of kvd, which writes the data for `short` and `matrix`")
     parser.add_argument("--value-bytes", type=int, nargs="+", default=(200, 10_000, 100_000), help="for `matrix`")
     parser.add_argument("--percent", type=int, nargs="+", default=(50, 75, 85), help="for `matrix`")
-    parser.add_argument("parts", nargs="+", choices=("short", "matrix", "steady", "recipe", "transfers"))
+    parser.add_argument("parts", nargs="+", choices=("short", "matrix", "steady", "recipe", "transfers", "shared"))
     args = parser.parse_args()
     if INSIDE not in os.environ:
         command = unshared("mount") or testing.skip("no mount namespaces here")
@@ -223,7 +247,7 @@ def main():
             for value_bytes, percent in cases[part]:
                 space_returns(kvd, writer, value_bytes, percent)
         else:
-            {"steady": steady_writes, "recipe": operator_recipe, "transfers": transfers}[part](kvd)
+            {"steady": steady_writes, "recipe": operator_recipe, "transfers": transfers, "shared": shared_blocks}[part](kvd)
 
 
 if __name__ == "__main__":

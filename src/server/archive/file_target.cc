@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/direct_io.h"
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "server/archive/target.h"
@@ -12,6 +13,8 @@ namespace kvd::server::archive {
 namespace {
 
 constexpr char kUnfinished = '.';  // temporary names begin with it
+// The directory may be on the disk of the log, whose syncs would otherwise wait for a whole base.
+constexpr uint64_t kWritebackBytes = uint64_t{1} << 20;
 
 class FileTarget final : public Target {
  public:
@@ -101,6 +104,7 @@ class FileTarget final : public Target {
     const absl::StatusOr<std::unique_ptr<base::File>> file =
         fs_.Open(path, base::FileSystem::Mode::kCreateNew);
     if (!file.ok()) return file.status();
+    auto* const cache = dynamic_cast<base::DirectIo*>(file->get());
     uint64_t offset = 0;
     while (true) {
       const absl::StatusOr<std::string> piece = next();
@@ -113,7 +117,11 @@ class FileTarget final : public Target {
                                                          " are left free for others"));
       }
       if (absl::Status written = (*file)->WriteAt(offset, *piece); !written.ok()) return written;
-      offset += piece->size();
+      const uint64_t steps = std::exchange(offset, offset + piece->size()) / kWritebackBytes;
+      if (cache == nullptr || offset / kWritebackBytes == steps) continue;
+      if (absl::Status paced = cache->WriteBack(offset - offset % kWritebackBytes, /*paced=*/true);
+          !paced.ok())
+        return paced;
     }
   }
 

@@ -16,6 +16,7 @@
 #include "storage/engine/rocks_engine.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
+#include "wal/log_barrier.h"
 
 namespace kvd::server {
 namespace {
@@ -81,7 +82,8 @@ Databases::Databases(const DiskOptions& options, base::FileSystem& fs, base::Exe
       stats_(std::make_shared<storage::StoreStats>()),
       budget_(BudgetOf(options, fs)),
       copies_(options.keep_removed > base::Nanos(0) ? std::make_shared<base::CopyWatch>(options.keep_removed)
-                                                    : nullptr) {}
+                                                    : nullptr),
+      log_barrier_(options.settings.unsafe_no_fsync ? std::make_shared<wal::LogBarrier>() : nullptr) {}
 
 Databases::~Databases() {
   budget_->Close();
@@ -124,6 +126,7 @@ absl::StatusOr<std::unique_ptr<storage::Engine>> Databases::OpenEngine(const std
   engine.copies = copies_;
   engine.is_copy = is_copy_;
   engine.on_trial = on_trial;
+  if (log_barrier_ != nullptr) engine.before_table = [barrier = log_barrier_] { return barrier->Pass(); };
   absl::StatusOr<std::unique_ptr<storage::Engine>> opened = storage::OpenRocksEngine(PathOf(number), engine);
   if (!opened.ok()) return opened;
   return storage::BufferSmallBatches(*std::move(opened));

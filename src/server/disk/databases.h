@@ -28,6 +28,9 @@ class DiskBudget;
 class Store;
 struct StoreStats;
 }  // namespace kvd::storage
+namespace kvd::wal {
+class LogBarrier;
+}
 
 namespace kvd::server {
 
@@ -45,6 +48,9 @@ class Databases {
 
   // Sees copies of the databases and of the log. Null if DiskOptions::keep_removed is 0.
   const std::shared_ptr<base::CopyWatch>& copies() const { return copies_; }
+
+  // Each new table of a database passes it first. Null if the log syncs each write.
+  const std::shared_ptr<wal::LogBarrier>& log_barrier() const { return log_barrier_; }
 
   // Reads ACTIVE. False if there is no active database.
   absl::StatusOr<bool> FindActive();
@@ -84,6 +90,7 @@ class Databases {
   const std::shared_ptr<storage::StoreStats> stats_;  // of all databases
   const std::shared_ptr<storage::DiskBudget> budget_;
   const std::shared_ptr<base::CopyWatch> copies_;
+  const std::shared_ptr<wal::LogBarrier> log_barrier_;
   bool is_copy_ = false;
 
   mutable base::Mutex mutex_;

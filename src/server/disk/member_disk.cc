@@ -20,6 +20,7 @@
 #include "server/membership/member_files.h"
 #include "server/requests/wire_codec.h"
 #include "storage/store.h"
+#include "wal/log_barrier.h"
 #include "wal/wal.h"
 
 namespace kvd::server {
@@ -121,6 +122,7 @@ wal::Options MemberDisk::LogOptions() const {
   out.segment_bytes = options_.wal_segment_bytes;
   out.spare_bytes = 4 * ReserveBytesOf(options_);
   out.no_fsync = options_.settings.unsafe_no_fsync;
+  out.barrier = databases_.log_barrier();
   out.background = &background_;
   out.clock = &background_.clock();
   out.copies = databases_.copies();
@@ -438,6 +440,10 @@ absl::Status MemberDisk::SaveVersion(const State& state, const std::optional<Dat
 }
 
 absl::Status MemberDisk::SaveHistory(const HistoryState& history) {
+  // An entry of the log has named the history.
+  if (const auto& barrier = databases_.log_barrier()) {
+    if (absl::Status synced = barrier->Pass(); !synced.ok()) return synced;
+  }
   version_.history = history;
   return WriteDataVersion(fs_, options_.member_dir, version_);
 }

@@ -330,9 +330,10 @@ bool MemberServer::Impl::Stop() {
   if (node != nullptr) node->HandOver(kHandOverLimit);
   for (const std::shared_ptr<AutoCompactor>& compactor : compactors) compactor->Stop();
   // The other processes of a shared store are still served meanwhile.
-  if (IsStoreAlone(config) && node != nullptr && !has_ended &&
-      node->service().phase() == ServicePhase::kServing)
-    ReclaimBeforeClose(node->store(), threads.bulk);
+  if (node != nullptr && !has_ended && node->service().phase() == ServicePhase::kServing) {
+    node->store().PrepareClose();
+    if (IsStoreAlone(config)) ReclaimBeforeClose(node->store(), threads.bulk);
+  }
   if (clients != nullptr) clients->PrepareStop();
   // A member that has ended by itself may have wrong data, or cannot commit.
   if (clients != nullptr && !has_ended) {

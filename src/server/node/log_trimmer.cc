@@ -1,5 +1,6 @@
 #include "server/node/log_trimmer.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/log.h"
@@ -12,6 +13,8 @@ namespace {
 
 // A new snapshot point is set after so many bytes of entries, however few they are.
 constexpr size_t kSnapshotPointBytes = 16 << 20;
+// About what the log adds to the data of an entry.
+constexpr uint64_t kRecordBytes = 96;
 
 }  // namespace
 
@@ -25,8 +28,10 @@ LogTrimmer::LogTrimmer(const Options& options, Replica& replica, const storage::
       apply_role_(apply),
       members_(std::move(members)),
       next_checkpoint_(store.applied().index + options.checkpoint_every),
+      applied_(store.applied().index),
       background_role_(background),
-      checkpointed_(checkpointed) {}
+      checkpointed_(checkpointed),
+      checkpointed_before_(checkpointed) {}
 
 void LogTrimmer::OnMembership() {
   apply_role_.AssertHeld();
@@ -42,13 +47,24 @@ void LogTrimmer::OnApplied(raft::Index index, size_t bytes) {
       KVD_BUGGIFY("node/snapshot point early")) {
     SetSnapshotPoint();
   }
-  bytes_since_checkpoint_ += bytes;
-  if (index >= next_checkpoint_ || bytes_since_checkpoint_ >= options_.checkpoint_every_bytes ||
-      KVD_BUGGIFY("node/checkpoint early")) {
+  bytes_since_checkpoint_ += bytes + kRecordBytes * (index - std::min(index, applied_));
+  applied_ = index;
+  const bool due_by_bytes = bytes_since_checkpoint_ >= options_.checkpoint_every_bytes;
+  if (index >= next_checkpoint_ || due_by_bytes || KVD_BUGGIFY("node/checkpoint early")) {
     next_checkpoint_ = index + options_.checkpoint_every;
-    bytes_since_checkpoint_ = 0;
     CheckpointSoon();
   }
+  if (due_by_bytes) {
+    bytes_since_checkpoint_ = 0;
+    background_.Post([this] { FlushIfStuck(); });
+  }
+}
+
+void LogTrimmer::FlushIfStuck() {
+  background_role_.AssertHeld();
+  const bool is_stuck = std::exchange(checkpointed_before_, checkpointed_) == checkpointed_;
+  // A store that holds more is about to flush by itself.
+  if (is_stuck && store_.unflushed_bytes() < options_.checkpoint_every_bytes / 2) options_.flush();
 }
 
 void LogTrimmer::SetSnapshotPoint() {

@@ -11,6 +11,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 
 #include "absl/base/thread_annotations.h"
 #include "base/executor.h"
@@ -31,6 +32,8 @@ class LogTrimmer {
     uint64_t checkpoint_every = 10'000;   // entries applied between two checkpoints
     // A checkpoint is also made after so many bytes of entries: 10,000 large ones can fill a disk.
     uint64_t checkpoint_every_bytes = uint64_t{64} << 20;
+    // Has the store flushed, and then calls CheckpointSoon. Entries that write nothing never fill a memtable.
+    std::function<void()> flush;
   };
 
   // `checkpointed`: the last entry that is not in the log any more.
@@ -51,6 +54,9 @@ class LogTrimmer {
   }
 
  private:
+  // To be called after each checkpoint_every_bytes, on the background executor.
+  void FlushIfStuck();
+
   const Options options_;
   Replica& replica_;
   const storage::Store& store_;
@@ -62,10 +68,13 @@ class LogTrimmer {
   size_t bytes_since_point_ ABSL_GUARDED_BY(apply_role_) = 0;
   // A checkpoint is due when this entry is applied.
   raft::Index next_checkpoint_ ABSL_GUARDED_BY(apply_role_);
-  uint64_t bytes_since_checkpoint_ ABSL_GUARDED_BY(apply_role_) = 0;
+  uint64_t bytes_since_checkpoint_ ABSL_GUARDED_BY(apply_role_) =
+      0;  // since the last one that was due by bytes
+  raft::Index applied_ ABSL_GUARDED_BY(apply_role_);
 
   base::ThreadRole background_role_;
   raft::Index checkpointed_ ABSL_GUARDED_BY(background_role_);
+  raft::Index checkpointed_before_ ABSL_GUARDED_BY(background_role_);  // at the last FlushIfStuck
 };
 
 }  // namespace kvd::server

@@ -196,7 +196,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       LogTrimmer::Options{
           .snapshot_point_every = options_.limits.snapshot_point_every,
           .checkpoint_every = std::min<uint64_t>(options_.settings.snapshot_count, kCheckpointEvery),
-          .checkpoint_every_bytes = disk.ReserveBytes() / 2},
+          .checkpoint_every_bytes = disk.ReserveBytes() / 2,
+          .flush = [this] { space_->FlushForLog(); }},
       *replica_, *store_, executors.apply, executors.background, std::move(state.conf_state), log_start - 1);
   space_ = std::make_unique<SpaceGuard>(
       SpaceGuard::Options{.member_id = member_id_,
@@ -391,7 +392,7 @@ void Node::Stop() {
   std::future<void> finished = done->get_future();
   executors_.background.Post([this, done] {
     // The next start does not have to apply again what the store has flushed.
-    if (store_->TryFlush()) log_trimmer_->Checkpoint();
+    if (store_->TryFlushAll()) log_trimmer_->Checkpoint();
     replica_->log_writer().Finish([done] { done->set_value(); });
   });
   finished.wait_for(kStopLimit);

@@ -83,6 +83,10 @@ class SpaceGuard {
   bool database_waits() const { return database_waits_.load(std::memory_order_acquire); }
   // Whether a flush fits now. Asks the file system.
   bool CanFlush() const;
+  // Flushes the store on the bulk executor if that fits, so that the log can be cut.
+  void FlushForLog() {
+    if (CanFlush()) Flush();
+  }
   // Whether a request that adds `cost` bytes must be refused.
   bool WouldExceed(uint64_t cost) const;
   // Proposes the NOSPACE alarm of this member if the quota is the reason; at most once a second.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <string>
 #include <utility>
 
 #include "base/backoff.h"
@@ -28,6 +29,8 @@ constexpr base::Nanos kStallPatience = std::chrono::seconds(2);
 constexpr base::Nanos kFlushPatience = std::chrono::seconds(5);
 constexpr base::Backoff kStallBackoff{std::chrono::milliseconds(150), std::chrono::minutes(1)};
 constexpr base::Backoff kFailureBackoff{std::chrono::seconds(30), std::chrono::minutes(30)};
+constexpr char kNeedsSpace[] =
+    "rewriting the database needs more free disk space; it goes on when there is more";
 
 }  // namespace
 
@@ -80,7 +83,15 @@ void Reclaimer::HintGarbage(base::Executor& executor) {
              static_cast<double>(sizes.garbage_bytes) >
                  kGarbageShare * static_cast<double>(sizes.separate_bytes)) {
     Request(executor, ReclaimScope::kLargeValues);
+  } else if (std::exchange(disk_bytes_, sizes.disk_bytes).value_or(sizes.disk_bytes) != sizes.disk_bytes) {
+    executor.Post([self = shared_from_this()] { self->MergeSmallFiles(); });
   }
+}
+
+void Reclaimer::MergeSmallFiles() {
+  if (scheduled_) return;  // its steps could keep the mutex from this thread until their end
+  const base::MutexLock lock(mutex_);
+  if (!stopped_ && job_ == nullptr) store_.engine().MergeSmallFiles(*budget_);
 }
 
 void Reclaimer::Request(base::Executor& executor, ReclaimScope scope, Done done) {
@@ -89,7 +100,7 @@ void Reclaimer::Request(base::Executor& executor, ReclaimScope scope, Done done)
     {
       const base::MutexLock lock(self->mutex_);
       self->Add(scope, std::move(done));
-      if (std::exchange(self->scheduled_, true)) return;
+      if (self->scheduled_.exchange(true)) return;
     }
     self->Run(executor);
   });
@@ -188,12 +199,19 @@ base::Nanos Reclaimer::Stall(Job& job, const ReclaimStep& step) {
       KVD_LOG(kInfo, "freeing disk space waits for a backup, a snapshot or a hash that reads the old data");
     Report(job, absl::UnavailableError("a backup, a snapshot or a hash still reads the deleted data"));
   } else {
-    if (is_new) {
-      KVD_LOG(kWarn, "rewriting the database needs more free disk space; it goes on when there is more",
-              {"missing-bytes", step.missing_bytes});
+    const std::string cause = step.kept_bytes == 0
+                                  ? ""
+                                  : base::StrCat("replacing files of ", step.kept_bytes,
+                                                 " bytes frees no space; a snapshot of the volume, a copy "
+                                                 "that shares their blocks, or a reader probably keeps them");
+    if (is_new && cause.empty()) {
+      KVD_LOG(kWarn, kNeedsSpace, {"missing-bytes", step.missing_bytes});
+    } else if (is_new) {
+      KVD_LOG(kWarn, kNeedsSpace, {"missing-bytes", step.missing_bytes}, {"cause", cause});
     }
     Report(job, absl::ResourceExhaustedError(base::StrCat("the defragmentation needs ", step.missing_bytes,
-                                                          " more bytes of free disk space")));
+                                                          " more bytes of free disk space",
+                                                          cause.empty() ? "" : ": ", cause)));
   }
   if (next_job_ != nullptr) job_ = std::move(next_job_);
   return kLongReclaimPoll;

@@ -34,6 +34,8 @@ class Reclaimer : public std::enable_shared_from_this<Reclaimer> {
   void Request(base::Executor& executor, ReclaimScope scope, Done done = nullptr);
   // See Store::HintGarbage.
   void HintGarbage(base::Executor& executor);
+  // As Engine::MergeSmallFiles, on the calling thread. Does nothing while a reclaim is under way.
+  void MergeSmallFiles();
   // See Store::reclaim_lacks_space.
   bool lacks_space() const { return lacks_space_; }
   // Waits for a running step.
@@ -74,10 +76,11 @@ class Reclaimer : public std::enable_shared_from_this<Reclaimer> {
   std::atomic<bool> lacks_space_{false};
   std::atomic<uint64_t> reclaimed_sweeps_{UINT64_MAX};  // Sweeper::passes at the last reclaim of kAll
   std::optional<Sample> sample_;                        // belongs to HintGarbage
+  std::optional<uint64_t> disk_bytes_;                  // belongs to HintGarbage
 
   base::Mutex mutex_;  // held during a step
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  bool scheduled_ ABSL_GUARDED_BY(mutex_) = false;
+  std::atomic<bool> scheduled_{false};  // written with the mutex held
   std::unique_ptr<Job> job_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Job> next_job_ ABSL_GUARDED_BY(mutex_);
   std::vector<base::Task> reports_ ABSL_GUARDED_BY(mutex_);  // run without the mutex

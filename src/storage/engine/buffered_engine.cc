@@ -168,6 +168,8 @@ class BufferedEngine final : public Engine {
   std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) override {
     return inner_->NewReclaim(scope, budget);
   }
+  void MergeSmallFiles(DiskBudget& budget) override { inner_->MergeSmallFiles(budget); }
+  void PrepareClose() override { inner_->PrepareClose(); }
   void StopCompacting() override { inner_->StopCompacting(); }
   void PauseCompactions(bool paused) override { inner_->PauseCompactions(paused); }
   EngineSizes Sizes() override {

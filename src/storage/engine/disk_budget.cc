@@ -14,6 +14,10 @@ constexpr uint64_t kUnlimitedBytes = uint64_t{1} << 60;
 constexpr int64_t kMarginPart = 16;
 // Puts are admitted again once this part of the reserve is free beyond the reserve.
 constexpr int64_t kRecoveryPart = 4;
+// A step that can be divided borrows at most this part of the reserve.
+constexpr int64_t kStepPart = 4;
+// A step that returns nothing leaves this part of the reserve for puts, beyond the reserve.
+constexpr int64_t kPutsPart = 2;
 
 int64_t SignedBytes(uint64_t bytes) {
   return static_cast<int64_t>(std::min(bytes, kUnlimitedBytes));
@@ -60,10 +64,31 @@ void DiskBudget::UpdateDebt(const Usage& before, const Usage& now) {
   credit_ = std::min(credit_ - borrowed, loans + SignedBytes(now.unflushed_bytes));
 }
 
+int64_t DiskBudget::Level(int64_t free) const {
+  return free + SignedBytes(usage_.value_or(Usage()).written_bytes);
+}
+
+bool DiskBudget::awaits_return() const {
+  const base::MutexLock lock(mutex_);
+  return unreturned_ > 0;
+}
+
+// Each rise of the level counts as a return. A fall is the work of others, and hides no later rise.
+void DiskBudget::UpdateUnreturned(int64_t free) {
+  const int64_t level = Level(free);
+  unreturned_ -= std::clamp<int64_t>(level - level_, 0, unreturned_);
+  level_ = level;
+  // If most has come back, other programs have probably taken the rest.
+  if (unreturned_ <= replaced_ / 2) unreturned_ = replaced_ = 0;
+}
+
 bool DiskBudget::AdmitsPuts(const Usage& usage) {
+  // The usage may have the free space of the log's volume.
+  const std::optional<int64_t> volume = awaits_return() ? std::optional(Free()) : std::nullopt;
   const base::MutexLock lock(mutex_);
   UpdateDebt(usage_.value_or(usage), usage);
   usage_ = usage;
+  if (volume) UpdateUnreturned(*volume);
   const int64_t free = FreeAfterFlush(usage);
   admits_puts_ = admits_puts_ ? free + debt_ >= reserve_ && free >= reserve_ / kMarginPart
                               : free >= reserve_ + reserve_ / kRecoveryPart;
@@ -90,17 +115,59 @@ absl::Status DiskBudget::CheckSnapshot(uint64_t bytes) const {
                                                    " are kept for the log and the database"));
 }
 
-int64_t DiskBudget::ForReclaim(uint64_t unflushed_bytes) const {
-  const int64_t free = Free() - SignedBytes(unflushed_bytes) - reserve_ / kMarginPart;
+int64_t DiskBudget::ForReclaim(uint64_t unflushed_bytes) {
+  const int64_t volume = Free();
+  {
+    const base::MutexLock lock(mutex_);
+    UpdateUnreturned(volume);
+  }
+  const int64_t free = volume - SignedBytes(unflushed_bytes) - reserve_ / kMarginPart;
+  if (unreturned_bytes() > 0) return free - reserve_ - reserve_ / kPutsPart;
   const base::MutexLock lock(mutex_);
   // An offline tool reports no usage, and has no writes.
   return usage_ && admits_puts_ ? free - log_segment_ - reserve_ / kMarginPart : free;
 }
 
+uint64_t DiskBudget::ForOneStep() const {
+  return static_cast<uint64_t>(std::max(Surplus(), reserve_ / kStepPart));
+}
+
+uint64_t DiskBudget::MissingToKeep(uint64_t bytes) const {
+  const int64_t missing = SignedBytes(bytes) + reserve_ / kPutsPart - Surplus();
+  const base::MutexLock lock(mutex_);
+  return admits_puts_ && missing > 0 ? static_cast<uint64_t>(missing) : 0;
+}
+
+uint64_t DiskBudget::unreturned_bytes() const {
+  const base::MutexLock lock(mutex_);
+  // The log may have allocated a segment during a step.
+  const bool is_clear = reserve_ > 0 && unreturned_ > log_segment_ + reserve_ / kMarginPart;
+  return is_clear ? static_cast<uint64_t>(unreturned_) : 0;
+}
+
+void DiskBudget::OnNewReclaim() {
+  const base::MutexLock lock(mutex_);
+  if (!admits_puts_) unreturned_ = replaced_ = 0;
+}
+
 DiskBudget::Loan::Loan(DiskBudget& budget, uint64_t bytes) : budget_(budget), bytes_(SignedBytes(bytes)) {
+  const int64_t free = budget_.Free();
   const base::MutexLock lock(budget_.mutex_);
   budget_.running_loans_ += bytes_;
   budget_.credit_ += bytes_;
+  budget_.UpdateUnreturned(free);
+  level_ = budget_.level_ + budget_.unreturned_;
+}
+
+void DiskBudget::Loan::Replaced(uint64_t old_bytes, uint64_t new_bytes) {
+  const int64_t free = budget_.Free();
+  if (free == SignedBytes(kUnlimitedBytes)) return;
+  const base::MutexLock lock(budget_.mutex_);
+  const int64_t expected = level_ + SignedBytes(old_bytes) - SignedBytes(new_bytes);
+  budget_.level_ = budget_.Level(free);
+  budget_.replaced_ += SignedBytes(old_bytes);
+  budget_.unreturned_ =
+      std::clamp<int64_t>(expected - budget_.level_, 0, budget_.unreturned_ + SignedBytes(old_bytes));
 }
 
 DiskBudget::Loan::~Loan() {

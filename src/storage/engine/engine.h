@@ -140,6 +140,11 @@ class Engine {
   virtual void CompactRange(std::string_view lower, std::string_view upper) = 0;
   // Null if the engine has no files to rewrite. REQUIRES: !on_trial().
   virtual std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) = 0;
+  // Merges small files if there are many, which takes a fraction of a second. Not beside a step of a reclaim.
+  virtual void MergeSmallFiles(DiskBudget& /*budget*/) {}
+  // For an engine that is about to be closed: its writes no longer spare the disk. Also waits for a compaction that
+  // was due when the engine was opened, so that a series of short processes makes progress.
+  virtual void PrepareClose() {}
   // Makes CompactRange and the steps of a reclaim return soon, now and in all later calls.
   virtual void StopCompacting() = 0;
   // While they are paused, the engine's own compactions leave processors and disk to the caller. A write,

@@ -26,6 +26,7 @@ struct ReclaimStep {
   };
   Outcome outcome = Outcome::kDone;
   uint64_t missing_bytes = 0;  // with kNoSpace: what the next step lacks
+  uint64_t kept_bytes = 0;  // with kNoSpace: of files whose space does not come back when they are replaced
 };
 
 class Reclaim {

@@ -15,6 +15,14 @@ constexpr std::string_view kGateName = "kvd.CompactionGate";
 // RocksDB asks a closed limiter again every 10 ms.
 constexpr std::chrono::milliseconds kGatePoll{5};
 constexpr int kPollsForTurn = 4;
+// A compaction that has not begun after so many polls is held back by an error.
+constexpr int kPollsForStart = 20;
+
+bool IsCompactionDue(rocksdb::DB& db) {
+  uint64_t due = 0;
+  db.GetIntProperty(rocksdb::DB::Properties::kCompactionPending, &due);
+  return due != 0;
+}
 
 // Compactions do not move large values, so only tables count.
 uint64_t LargestCompaction(const rocksdb::ColumnFamilyMetaData& meta) {
@@ -61,6 +69,7 @@ const char* RocksCompactionGate::Name() const {
 
 void RocksCompactionGate::Update(rocksdb::DB& db) {
   const base::MutexLock lock(mutex_);
+  if (!has_inherited_work_) has_inherited_work_ = IsCompactionDue(db);
   uint64_t tables = 0;
   uint64_t unflushed = 0;
   db.GetIntProperty(rocksdb::DB::Properties::kLiveSstFilesSize, &tables);
@@ -90,26 +99,40 @@ void RocksCompactionGate::OnCompactionBegin(rocksdb::DB* db, const rocksdb::Comp
   running_.emplace(*budget_, bytes);
 }
 
-void RocksCompactionGate::OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo&) {
+void RocksCompactionGate::OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo& job) {
   {
     const base::MutexLock lock(mutex_);
+    // The move of a single file is no progress that could be lost.
+    if (job.stats.total_output_bytes > 0 || !job.status.ok()) has_inherited_work_ = false;
     running_.reset();
   }
   Update(*db);
+}
+
+bool RocksCompactionGate::HasWork(rocksdb::DB& db) const {
+  return limiter_->GetOutstandingTask() > 0 || (!lacks_space_ && IsCompactionDue(db));
+}
+
+void RocksCompactionGate::AwaitInheritedWork(rocksdb::DB& db) {
+  base::CondVar never;
+  const base::MutexLock lock(mutex_);
+  for (int idle = 0; has_inherited_work_ == true && idle < kPollsForStart && HasWork(db);) {
+    never.WaitFor(mutex_, kGatePoll);
+    idle = limiter_->GetOutstandingTask() > 0 ? 0 : idle + 1;
+  }
 }
 
 void RocksCompactionGate::Acquire(rocksdb::DB& db, const std::atomic<bool>& stop) {
   Update(db);
   base::CondVar never;
   const base::MutexLock lock(mutex_);
-  uint64_t due = 0;
-  if (!acquired_ && !lacks_space_) db.GetIntProperty(rocksdb::DB::Properties::kCompactionPending, &due);
-  for (int i = 0; due != 0 && i < kPollsForTurn && limiter_->GetOutstandingTask() == 0; ++i)
+  const bool due = !acquired_ && !lacks_space_ && IsCompactionDue(db);
+  for (int i = 0; due && i < kPollsForTurn && limiter_->GetOutstandingTask() == 0; ++i)
     never.WaitFor(mutex_, kGatePoll);
   acquired_ = true;
   limiter_->SetMaxOutstandingTask(0);
   // RocksDB asks the limiter under its mutex. This call takes that mutex, so the count is complete afterwards.
-  db.GetIntProperty(rocksdb::DB::Properties::kCompactionPending, &due);
+  IsCompactionDue(db);
   while (limiter_->GetOutstandingTask() > 0 && !stop) never.WaitFor(mutex_, kGatePoll);
 }
 

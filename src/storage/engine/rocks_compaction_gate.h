@@ -32,6 +32,12 @@ class RocksCompactionGate final : public rocksdb::EventListener {
   void Update(rocksdb::DB& db);
   bool lacks_space() const { return lacks_space_; }
 
+  // Whether a compaction of RocksDB runs, or is due and fits on the disk.
+  bool HasWork(rocksdb::DB& db) const;
+  // If a compaction was due at the first Update, returns when one has ended, or when none makes progress. An earlier
+  // process has then given it up, and later ones might do the same.
+  void AwaitInheritedWork(rocksdb::DB& db);
+
   // Gives a compaction that is due its turn, and then closes the gate until Release. Returns when no compaction runs,
   // or when `stop` is set.
   void Acquire(rocksdb::DB& db, const std::atomic<bool>& stop);
@@ -48,6 +54,7 @@ class RocksCompactionGate final : public rocksdb::EventListener {
   const std::shared_ptr<rocksdb::ConcurrentTaskLimiter> limiter_;
   std::atomic<bool> lacks_space_{false};
   base::Mutex mutex_;
+  std::optional<bool> has_inherited_work_ ABSL_GUARDED_BY(mutex_);
   bool acquired_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<DiskBudget::Loan> running_ ABSL_GUARDED_BY(mutex_);
 };

@@ -36,6 +36,7 @@
 #include "storage/engine/rocks_open.h"
 #include "storage/engine/rocks_reclaim.h"
 #include "storage/engine/rocks_rewrite.h"
+#include "storage/engine/rocks_small_files.h"
 #include "storage/engine/rocks_verify.h"
 #include "storage/engine/rocks_writeback.h"
 #include "storage/engine/trial_files.h"
@@ -315,6 +316,8 @@ struct OpenedRocks {
   std::shared_ptr<DiskListener> disk;
   std::unique_ptr<rocksdb::DB> db;
   std::unique_ptr<RocksTrial> trial;  // null: the files are open for writing
+  std::shared_ptr<WritebackPace> pace;
+  std::shared_ptr<base::CopyWatch> copies;
 };
 
 absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOptions& options, bool for_loading);
@@ -325,7 +328,9 @@ class RocksEngine : public Engine {
       : env_(std::move(opened.env)),
         disk_(std::move(opened.disk)),
         db_(std::move(opened.db)),
-        trial_(std::move(opened.trial)) {
+        trial_(std::move(opened.trial)),
+        pace_(std::move(opened.pace)),
+        copies_(std::move(opened.copies)) {
     write_.disableWAL = true;
     write_at_once_ = write_;
     write_at_once_.no_slowdown = true;
@@ -336,6 +341,7 @@ class RocksEngine : public Engine {
   }
   ~RocksEngine() override {
     if (trial_ != nullptr) return;
+    pace_->Hurry();
     // So that the next start has no log entries to apply again.
     rocksdb::Status status = db_->Flush(flush_);
     if (status.ok()) AwaitFlushed();
@@ -415,8 +421,16 @@ class RocksEngine : public Engine {
         db_->CompactRange(options, lower.empty() ? nullptr : &from, upper.empty() ? nullptr : &to));
   }
   std::unique_ptr<Reclaim> NewReclaim(ReclaimScope scope, DiskBudget& budget) override {
-    return NewRocksReclaim(*db_, scope, budget, stop_compacting_, damage(),
+    return NewRocksReclaim(*db_, scope, budget, stop_compacting_, damage(), copies_.get(),
                            [this](const rocksdb::Status& status) { NoteCompaction(status); });
+  }
+  void MergeSmallFiles(DiskBudget& budget) override {
+    if (trial_ == nullptr && damage().error().empty())
+      NoteCompaction(MergeSmallRocksFiles(*db_, budget, stop_compacting_));
+  }
+  void PrepareClose() override {
+    pace_->Hurry();
+    if (trial_ == nullptr) gate_->AwaitInheritedWork(*db_);
   }
   bool on_trial() const override { return trial_ != nullptr; }
   absl::Status EndTrial() override {
@@ -430,6 +444,7 @@ class RocksEngine : public Engine {
     db_ = std::move(opened->db);
     disk_ = std::move(opened->disk);
     env_ = std::move(opened->env);
+    pace_ = std::move(opened->pace);
     StartCompactions();
     const std::unique_ptr<RocksTrial> trial = std::move(trial_);
     RocksBatch again;
@@ -560,6 +575,8 @@ class RocksEngine : public Engine {
   std::shared_ptr<DiskListener> disk_;
   std::unique_ptr<rocksdb::DB> db_;
   std::unique_ptr<RocksTrial> trial_;  // null: the files are open for writing
+  std::shared_ptr<WritebackPace> pace_;
+  const std::shared_ptr<base::CopyWatch> copies_;
   RocksCompactionGate* gate_ = nullptr;
   rocksdb::WriteOptions write_;
   rocksdb::WriteOptions write_at_once_;
@@ -715,6 +732,21 @@ size_t CountFiles(const std::string& directory) {
   return count;
 }
 
+// Each start creates a file for RocksDB's own log, which stays empty. RocksDB removes the earlier ones only after a flush,
+// which a process that is killed may never make.
+void RemoveEarlierLogs(rocksdb::FileSystem& files, const std::string& directory) {
+  std::vector<std::string> names;
+  files.GetChildren(directory, {}, &names, nullptr).PermitUncheckedError();
+  std::erase_if(names, [](const std::string& name) { return !name.ends_with(".log"); });
+  std::ranges::sort(names, {},
+                    [](const std::string& name) { return std::strtoull(name.c_str(), nullptr, 10); });
+  for (size_t i = 0; i + 1 < names.size(); ++i) {
+    const std::string path = base::JoinPath(directory, names[i]);
+    if (uint64_t size = 0; files.GetFileSize(path, {}, &size, nullptr).ok() && size == 0)
+      files.DeleteFile(path, {}, nullptr).PermitUncheckedError();
+  }
+}
+
 // Whether each file of large values is as long as the database expects. RocksDB checks only the tables when it opens
 // them.
 bool HasAllValues(rocksdb::DB& db) {
@@ -758,11 +790,13 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
   } else if (options.background != nullptr && options.copies != nullptr && !for_loading) {
     file_system = files = std::make_shared<RocksFiles>(calls, *options.background, options.copies);
   }
-  if (!for_loading) file_system = std::make_shared<RocksWriteback>(file_system, base::SystemClock());
+  const auto writeback =
+      std::make_shared<RocksWriteback>(file_system, base::SystemClock(), options.before_table);
+  if (!for_loading) file_system = writeback;
   std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(std::make_shared<RocksGuards>(file_system));
   auto disk = std::make_shared<DiskListener>(calls, files);
   rocksdb::Options rocks = MakeOptions(options, env.get(), disk);
-  if (!for_loading) RocksWriteback::SetSteps(rocks);
+  if (!for_loading) writeback->SetSteps(rocks);
   // If RocksDB opens a database without a limit of open files, reads of these files skip the lookup in its
   // table cache. So if there are far fewer files than the limit, the limit is set after opening.
   const bool limited = options.max_open_files >= 0;
@@ -788,9 +822,11 @@ absl::StatusOr<OpenedRocks> OpenRocks(const std::string& path, const RocksOption
       return OpenError(path, status, *calls);
     }
   }
+  if (trial == nullptr) RemoveEarlierLogs(*calls, path);
   if (files != nullptr) files->Watch(path);
   if (trial != nullptr) trial->found = raw->GetLatestSequenceNumber();
-  return OpenedRocks{std::move(env), std::move(disk), std::unique_ptr<rocksdb::DB>(raw), std::move(trial)};
+  return OpenedRocks{std::move(env),   std::move(disk),   std::unique_ptr<rocksdb::DB>(raw),
+                     std::move(trial), writeback->pace(), options.copies};
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -51,6 +52,9 @@ struct RocksOptions {
   int max_open_files = -1;
   // Resolves the paths (base/held_paths.h), and must outlive the engine. Null: they are used as they are.
   base::FileSystem* paths = nullptr;
+  // Is called on RocksDB's threads after the content of a new table is fixed, and before any of it is written. An error
+  // is a failure of the engine. May be null.
+  std::function<absl::Status()> before_table = nullptr;
 };
 
 // Such as "7.8". Patch releases do not change the files.

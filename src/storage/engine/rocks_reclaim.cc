@@ -1,14 +1,17 @@
 #include "storage/engine/rocks_reclaim.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "storage/engine/rocks_compaction_gate.h"
 #include "storage/engine/rocks_table_plan.h"
+#include "storage/engine/shared_file.h"
 #include "storage/records.h"
 
 namespace kvd::storage {
@@ -50,40 +53,40 @@ uint64_t DeletionsIn(TableFiles files) {
   return deletions;
 }
 
-// The tables that may refer to one of the sorted keys' values. Level 0 refers to almost no file with garbage.
-std::vector<TableRewrite> TablesWithKeys(const RocksStepState& state, const std::vector<std::string>& keys) {
-  const auto refers = [&](const rocksdb::SstFileMetaData& file) {
-    const auto key = std::lower_bound(keys.begin(), keys.end(), file.smallestkey);
-    return file.oldest_blob_file_number != 0 && key != keys.end() && *key <= file.largestkey;
-  };
-  std::vector<TableRewrite> rewrites;
-  for (size_t level = 1; level < state.meta.levels.size(); ++level) {
-    size_t count = 0;
-    for (TableFiles files = state.meta.levels[level].files; !files.empty(); files = files.subspan(count)) {
-      count = 1;
-      if (!refers(files.front())) continue;
-      while (count < files.size() && refers(files[count]) &&
-             SizeOfTables(files.first(count + 1)) <= state.file_bytes)
-        ++count;
-      rewrites.push_back({{files.first(count)}, level});
-    }
+// The sizes of the live files, by their numbers.
+std::map<uint64_t, uint64_t> LiveFileSizes(const rocksdb::ColumnFamilyMetaData& meta) {
+  std::map<uint64_t, uint64_t> sizes;
+  for (const rocksdb::LevelMetaData& level : meta.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) sizes[file.file_number] = file.size;
   }
-  return rewrites;
+  for (const rocksdb::BlobMetaData& file : meta.blob_files)
+    sizes[file.blob_file_number] = file.blob_file_size;
+  return sizes;
+}
+
+uint64_t BytesOnlyIn(const std::map<uint64_t, uint64_t>& files, const std::map<uint64_t, uint64_t>& others) {
+  uint64_t bytes = 0;
+  for (const auto& [number, size] : files) bytes += others.contains(number) ? 0 : size;
+  return bytes;
 }
 
 class RocksReclaim final : public Reclaim {
  public:
   RocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget, const std::atomic<bool>& stop,
-               const Damage& damage, std::function<void(const rocksdb::Status&)> on_error)
+               const Damage& damage, base::CopyWatch* copies,
+               std::function<void(const rocksdb::Status&)> on_error)
       : db_(db),
         options_(db.GetOptions()),
         scope_(scope),
         budget_(budget),
         stop_(stop),
         damage_(damage),
+        copies_(copies),
         on_error_(std::move(on_error)),
         gate_(RocksCompactionGate::Of(db)),
-        tables_(db, scope) {}
+        tables_(db, scope) {
+    budget_.OnNewReclaim();
+  }
   ~RocksReclaim() override { gate_.Release(db_); }
 
   ReclaimStep Step() override {
@@ -109,7 +112,8 @@ class RocksReclaim final : public Reclaim {
     available_ = budget_.ForReclaim(PropertyOf(db_, RocksProperty::kCurSizeAllMemTables)) -
                  static_cast<int64_t>(replaced);
     missing_.reset();
-    state.step_bytes = std::min(static_cast<uint64_t>(std::max<int64_t>(available_, 0)) / 2, kMostStepBytes);
+    state.step_bytes = std::min(
+        {static_cast<uint64_t>(std::max<int64_t>(available_, 0)) / 2, budget_.ForOneStep(), kMostStepBytes});
     state.file_bytes =
         std::min(std::max(state.step_bytes / 4, kLeastFileBytes), options_.target_file_size_base);
     return state;
@@ -122,9 +126,12 @@ class RocksReclaim final : public Reclaim {
     }
     if (const std::optional<ReclaimStep> step = MergeMostlyDead(state, needed)) return *step;
     if (const std::optional<ReclaimStep> step = MoveValues(state)) return *step;
-    if (missing_) return {Outcome::kNoSpace, *missing_};
+    if (missing_) return {Outcome::kNoSpace, *missing_, budget_.unreturned_bytes()};
     const std::optional<TableRewrite> rest = tables_.Optional(state);
-    if (rest && Fits(rest->input_bytes())) return Run(state, {*rest}, rest->input_bytes());
+    if (rest && Fits(rest->input_bytes())) {
+      const ReclaimStep step = Run(state, {*rest}, rest->input_bytes());
+      if (step.kept_bytes == 0) return step;
+    }
     return {tables_.IsPinned(state) ? Outcome::kPinned : Outcome::kDone};
   }
 
@@ -134,9 +141,38 @@ class RocksReclaim final : public Reclaim {
     return missing <= 0;
   }
 
+  uint64_t SharedBytes(const std::vector<TableRewrite>& rewrites,
+                       const std::vector<rocksdb::BlobMetaData>& blobs) const {
+    uint64_t bytes = 0;
+    const auto add = [&](const std::string& name, uint64_t size) {
+      const base::CopyWatch::Own own(copies_, name);
+      bytes += IsSharedFile(db_.GetName() + "/" + name) ? size : 0;
+    };
+    for (const TableRewrite& rewrite : rewrites) {
+      for (const TableFiles files : rewrite.inputs) {
+        for (const rocksdb::SstFileMetaData& file : files) add(file.relative_filename, file.size);
+      }
+    }
+    for (const rocksdb::BlobMetaData& file : blobs) add(file.blob_file_name, file.blob_file_size);
+    return bytes;
+  }
+
+  // `moved_keys` are those of `blobs`.
   ReclaimStep Run(const RocksStepState& state, const std::vector<TableRewrite>& rewrites, uint64_t bytes,
-                  const std::vector<std::string>& moved_keys = {}) {
-    const DiskBudget::Loan loan(budget_, WithSlack(bytes));
+                  const std::vector<std::string>& moved_keys = {},
+                  const std::vector<rocksdb::BlobMetaData>& blobs = {}) {
+    // The measurement below comes too late for this step, and a restart forgets it.
+    if (const uint64_t missing = budget_.MissingToKeep(bytes); missing > 0) {
+      if (const uint64_t shared = SharedBytes(rewrites, blobs); shared > std::max(bytes / 2, kLeastFileBytes))
+        return {Outcome::kNoSpace, missing, shared};
+    }
+    DiskBudget::Loan loan(budget_, WithSlack(bytes));
+    const absl::Cleanup report = [&] {
+      rocksdb::ColumnFamilyMetaData meta;
+      db_.GetColumnFamilyMetaData(&meta);
+      const auto before = LiveFileSizes(state.meta), after = LiveFileSizes(meta);
+      loan.Replaced(BytesOnlyIn(before, after), BytesOnlyIn(after, before));
+    };
     for (const TableRewrite& rewrite : rewrites) {
       if (stop_) return {Outcome::kFailed};
       const rocksdb::Status status = RewriteTables(db_, rewrite, state.file_bytes, moved_keys);
@@ -251,7 +287,7 @@ class RocksReclaim final : public Reclaim {
   // RocksDB deletes a blob file once all its values are garbage.
   std::optional<ReclaimStep> MoveValues(const RocksStepState& state) {
     std::vector<std::string> keys;
-    std::vector<uint64_t> chosen;
+    std::vector<rocksdb::BlobMetaData> chosen;
     uint64_t bytes = 0;
     for (const rocksdb::BlobMetaData& file : WastefulBlobFiles(state)) {
       const uint64_t live = file.total_blob_bytes - file.garbage_blob_bytes;
@@ -264,18 +300,21 @@ class RocksReclaim final : public Reclaim {
       // A key of the tables before kRevision can have a newer value in another file, which is moved too.
       const bool may_be_overwritten = !own.empty() && own.front() < TableKey(Table::kRevision, {});
       uint64_t tables = 0;  // each replaces its input before the next one begins
-      for (const TableRewrite& rewrite : TablesWithKeys(state, own))
+      for (const TableRewrite& rewrite : TablesWithValues(state.meta, own, state.file_bytes))
         tables = std::max(tables, rewrite.input_bytes());
       const uint64_t needed = (may_be_overwritten ? file.total_blob_bytes : live) + tables;
       if (!Fits(bytes + needed)) continue;
       bytes += needed;
       keys.insert(keys.end(), own.begin(), own.end());
-      chosen.push_back(file.blob_file_number);
+      chosen.push_back(file);
     }
     if (chosen.empty()) return std::nullopt;
+    // Level 0 refers to almost no file with garbage.
     std::sort(keys.begin(), keys.end());
-    const ReclaimStep step = Run(state, TablesWithKeys(state, keys), bytes, keys);
-    if (step.outcome == Outcome::kMoreToDo) emptied_.insert(chosen.begin(), chosen.end());
+    const ReclaimStep step =
+        Run(state, TablesWithValues(state.meta, keys, state.file_bytes), bytes, keys, chosen);
+    if (step.outcome != Outcome::kMoreToDo) return step;
+    for (const rocksdb::BlobMetaData& file : chosen) emptied_.insert(file.blob_file_number);
     return step;
   }
 
@@ -285,6 +324,7 @@ class RocksReclaim final : public Reclaim {
   DiskBudget& budget_;
   const std::atomic<bool>& stop_;
   const Damage& damage_;
+  base::CopyWatch* const copies_;
   const std::function<void(const rocksdb::Status&)> on_error_;
   RocksCompactionGate& gate_;
   RocksTablePlan tables_;
@@ -299,8 +339,9 @@ class RocksReclaim final : public Reclaim {
 
 std::unique_ptr<Reclaim> NewRocksReclaim(rocksdb::DB& db, ReclaimScope scope, DiskBudget& budget,
                                          const std::atomic<bool>& stop, const Damage& damage,
+                                         base::CopyWatch* copies,
                                          std::function<void(const rocksdb::Status&)> on_error) {
-  return std::make_unique<RocksReclaim>(db, scope, budget, stop, damage, std::move(on_error));
+  return std::make_unique<RocksReclaim>(db, scope, budget, stop, damage, copies, std::move(on_error));
 }
 
 }  // namespace kvd::storage

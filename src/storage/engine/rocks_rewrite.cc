@@ -132,6 +132,28 @@ rocksdb::Status RewriteTables(rocksdb::DB& db, const TableRewrite& rewrite, uint
   return status;
 }
 
+bool MayHaveValues(const rocksdb::SstFileMetaData& file, const std::vector<std::string>& keys) {
+  const auto key = std::lower_bound(keys.begin(), keys.end(), file.smallestkey);
+  return file.oldest_blob_file_number != 0 && key != keys.end() && *key <= file.largestkey;
+}
+
+std::vector<TableRewrite> TablesWithValues(const rocksdb::ColumnFamilyMetaData& meta,
+                                           const std::vector<std::string>& keys, uint64_t file_bytes) {
+  std::vector<TableRewrite> rewrites;
+  for (size_t level = 1; level < meta.levels.size(); ++level) {
+    size_t count = 0;
+    for (TableFiles files = meta.levels[level].files; !files.empty(); files = files.subspan(count)) {
+      count = 1;
+      if (!MayHaveValues(files.front(), keys)) continue;
+      while (count < files.size() && MayHaveValues(files[count], keys) &&
+             SizeOfTables(files.first(count + 1)) <= file_bytes)
+        ++count;
+      rewrites.push_back({{files.first(count)}, level});
+    }
+  }
+  return rewrites;
+}
+
 // It steps over damage, because a reclaim is how an operator gets rid of a damaged value after deleting it.
 rocksdb::Status ReadBlobKeys(rocksdb::DB& db, const rocksdb::BlobMetaData& blobs,
                              std::vector<std::string>* keys) {

@@ -30,6 +30,12 @@ struct TableRewrite {
 rocksdb::Status RewriteTables(rocksdb::DB& db, const TableRewrite& rewrite, uint64_t file_bytes,
                               const std::vector<std::string>& moved_keys);
 
+// Whether the table may refer to the large value of one of the sorted keys.
+bool MayHaveValues(const rocksdb::SstFileMetaData& file, const std::vector<std::string>& keys);
+// The rewrites in place of all such tables below level 0. Each has one file, or neighbours of up to `file_bytes`.
+std::vector<TableRewrite> TablesWithValues(const rocksdb::ColumnFamilyMetaData& meta,
+                                           const std::vector<std::string>& keys, uint64_t file_bytes);
+
 // Appends the keys of all values in a blob file, live or not. The key of a damaged value may be missing or wrong.
 rocksdb::Status ReadBlobKeys(rocksdb::DB& db, const rocksdb::BlobMetaData& blobs,
                              std::vector<std::string>* keys);

@@ -1,50 +1,117 @@
 #include "storage/engine/rocks_writeback.h"
 
-#include <chrono>
-#include <utility>
+#include <rocksdb/db.h>
+#include <rocksdb/listener.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+
+#include "base/mutex.h"
 
 namespace kvd::storage {
 namespace {
 
+// RocksDB's own calls of RangeSync would leave the last megabyte of each file to its Sync.
 class PacedFile final : public rocksdb::FSWritableFileOwnerWrapper {
  public:
-  PacedFile(std::unique_ptr<rocksdb::FSWritableFile> file, const base::Clock& clock)
-      : FSWritableFileOwnerWrapper(std::move(file)), clock_(clock) {}
+  PacedFile(std::unique_ptr<rocksdb::FSWritableFile> file, const base::Clock& clock,
+            std::shared_ptr<WritebackPace> pace)
+      : FSWritableFileOwnerWrapper(std::move(file)), clock_(clock), pace_(std::move(pace)) {}
 
-  // RangeSync promises no durability, so a step can be left to the next one, or to the file's Sync.
-  rocksdb::IOStatus RangeSync(uint64_t offset, uint64_t bytes, const rocksdb::IOOptions& options,
-                              rocksdb::IODebugContext* debug) override {
-    const uint64_t end = offset + bytes;
-    if (waited_.count() * RocksWriteback::kLeastBytesPerSecond > static_cast<double>(end))
-      return rocksdb::IOStatus::OK();
-    const uint64_t begin = std::exchange(submitted_, end);
-    const base::Nanos start = clock_.Monotonic();
-    rocksdb::IOStatus status = FSWritableFileOwnerWrapper::RangeSync(begin, end - begin, options, debug);
-    waited_ += clock_.Monotonic() - start;
-    return status;
+  rocksdb::IOStatus Append(const rocksdb::Slice& data, const rocksdb::IOOptions& options,
+                           rocksdb::IODebugContext* debug) override {
+    constexpr uint64_t kStep = WritebackPace::kStepBytes;
+    for (rocksdb::Slice rest = data; !rest.empty();) {
+      const rocksdb::Slice piece(rest.data(), std::min<uint64_t>(rest.size(), kStep - size_ % kStep));
+      rocksdb::IOStatus status = target()->Append(piece, options, debug);
+      size_ += piece.size();
+      rest.remove_prefix(piece.size());
+      if (status.ok() && size_ % kStep == 0 && size_ - submitted_ >= pace_->step_bytes())
+        status = Step(options, debug);
+      if (!status.ok()) return status;
+    }
+    return rocksdb::IOStatus::OK();
+  }
+  rocksdb::IOStatus Append(const rocksdb::Slice& data, const rocksdb::IOOptions& options,
+                           const rocksdb::DataVerificationInfo&, rocksdb::IODebugContext* debug) override {
+    return Append(data, options, debug);
   }
 
  private:
+  rocksdb::IOStatus Step(const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) {
+    if (const base::Nanos pause = pace_->TakeTurn(clock_.Monotonic()); pause > base::Nanos(0)) {
+      base::Mutex mutex;
+      base::CondVar never;
+      const base::MutexLock lock(mutex);
+      never.WaitFor(mutex, pause);
+    }
+    const uint64_t begin = std::exchange(submitted_, size_);
+    const base::Nanos start = clock_.Monotonic();
+    rocksdb::IOStatus status = target()->RangeSync(begin, size_ - begin, options, debug);
+    pace_->OnStep(clock_.Monotonic() - start);
+    return status;
+  }
+
   const base::Clock& clock_;
-  std::chrono::duration<double> waited_{0};
+  const std::shared_ptr<WritebackPace> pace_;
+  uint64_t size_ = 0;
   uint64_t submitted_ = 0;
+};
+
+// Tells the pace when RocksDB comes near a delay of writes.
+class BacklogListener final : public rocksdb::EventListener {
+ public:
+  BacklogListener(std::shared_ptr<WritebackPace> pace, const rocksdb::Options& options)
+      : pace_(std::move(pace)),
+        many_files_((options.level0_file_num_compaction_trigger + options.level0_slowdown_writes_trigger) /
+                    2) {}
+
+  void OnMemTableSealed(const rocksdb::MemTableInfo&) override {
+    const base::MutexLock lock(mutex_);
+    if (++unflushed_ > 1) pace_->SetBehind(true);
+  }
+  void OnFlushCompleted(rocksdb::DB* db, const rocksdb::FlushJobInfo&) override { Update(*db); }
+  void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo&) override { Update(*db); }
+
+ private:
+  void Update(rocksdb::DB& db) {
+    uint64_t unflushed = 0;
+    std::string files;
+    db.GetIntProperty(rocksdb::DB::Properties::kNumImmutableMemTable, &unflushed);
+    db.GetProperty(rocksdb::DB::Properties::kNumFilesAtLevelPrefix + "0", &files);
+    const base::MutexLock lock(mutex_);
+    unflushed_ = unflushed;
+    pace_->SetBehind(unflushed > 1 || std::strtol(files.c_str(), nullptr, 10) >= many_files_);
+  }
+
+  const std::shared_ptr<WritebackPace> pace_;
+  const int many_files_;
+  base::Mutex mutex_;
+  uint64_t unflushed_ ABSL_GUARDED_BY(mutex_) = 0;  // full memtables
 };
 
 }  // namespace
 
-void RocksWriteback::SetSteps(rocksdb::DBOptions& options) {
-  options.writable_file_max_buffer_size = kStepBytes;
-  // RocksDB checks this when it empties its buffer, which is seldom completely full.
-  options.bytes_per_sync = kStepBytes / 2;
+void RocksWriteback::SetSteps(rocksdb::Options& options) const {
+  options.writable_file_max_buffer_size = WritebackPace::kStepBytes;
+  // With a rate limiter, RocksDB takes 0 for 1 MiB.
+  options.bytes_per_sync = UINT64_MAX;
   options.strict_bytes_per_sync = true;
+  options.listeners.push_back(std::make_shared<BacklogListener>(pace_, options));
 }
 
 rocksdb::IOStatus RocksWriteback::NewWritableFile(const std::string& path,
                                                   const rocksdb::FileOptions& options,
                                                   std::unique_ptr<rocksdb::FSWritableFile>* file,
                                                   rocksdb::IODebugContext* debug) {
+  if (before_table_ != nullptr && path.ends_with(".sst")) {
+    // Never as a lack of space, after which RocksDB would try again.
+    if (const absl::Status allowed = before_table_(); !allowed.ok())
+      return rocksdb::IOStatus::IOError(std::string(allowed.message()));
+  }
   rocksdb::IOStatus opened = target()->NewWritableFile(path, options, file, debug);
-  if (opened.ok()) *file = std::make_unique<PacedFile>(std::move(*file), clock_);
+  if (opened.ok()) *file = std::make_unique<PacedFile>(std::move(*file), clock_, pace_);
   return opened;
 }
 

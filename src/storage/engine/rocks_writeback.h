@@ -8,26 +8,29 @@
 #pragma once
 
 #include <rocksdb/file_system.h>
+#include <rocksdb/options.h>
 
-#include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
+#include "absl/status/status.h"
 #include "base/clock.h"
+#include "storage/engine/writeback_pace.h"
 
 namespace kvd::storage {
 
 class RocksWriteback final : public rocksdb::FileSystemWrapper {
  public:
-  static constexpr uint64_t kStepBytes = uint64_t{512} << 10;
-  // If the waits would keep a file below this rate, the steps become larger.
-  static constexpr uint64_t kLeastBytesPerSecond = uint64_t{64} << 20;
+  // `before_table`: as in RocksOptions.
+  RocksWriteback(const std::shared_ptr<rocksdb::FileSystem>& files, const base::Clock& clock,
+                 std::function<absl::Status()> before_table = nullptr)
+      : FileSystemWrapper(files), clock_(clock), before_table_(std::move(before_table)) {}
 
-  RocksWriteback(const std::shared_ptr<rocksdb::FileSystem>& files, const base::Clock& clock)
-      : FileSystemWrapper(files), clock_(clock) {}
-
-  // Makes a database with `options` write in steps of about kStepBytes.
-  static void SetSteps(rocksdb::DBOptions& options);
+  // Makes a database with `options` leave the writeback to this object, and report when it is behind.
+  void SetSteps(rocksdb::Options& options) const;
+  const std::shared_ptr<WritebackPace>& pace() const { return pace_; }
 
   const char* Name() const override { return "kvd.Writeback"; }
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
@@ -36,6 +39,8 @@ class RocksWriteback final : public rocksdb::FileSystemWrapper {
 
  private:
   const base::Clock& clock_;
+  const std::function<absl::Status()> before_table_;
+  const std::shared_ptr<WritebackPace> pace_ = std::make_shared<WritebackPace>();
 };
 
 }  // namespace kvd::storage

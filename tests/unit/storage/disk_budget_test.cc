@@ -35,6 +35,41 @@ TEST_F(DiskBudgetTest, ReclaimBorrowsFromTheReserve_PutsKeepExactlyTheirSpace) {
   EXPECT_FALSE(Admits());
 }
 
+TEST_F(DiskBudgetTest, ReplacedFilesStayOnDisk_StepsBorrowNothingUntilTheyGo) {
+  usage_.free_bytes = 3400;
+  {
+    DiskBudget::Loan loan(budget_, 500);
+    usage_.free_bytes -= 500;
+    loan.Replaced(800, 500);
+  }
+  EXPECT_EQ(budget_.unreturned_bytes(), 800u);
+  budget_.OnNewReclaim();
+  EXPECT_EQ(budget_.ForReclaim(0), 2900 - 2400 - 100);
+  // Another program takes the space after it has come back.
+  usage_.free_bytes += 800;
+  EXPECT_TRUE(Admits());
+  usage_.free_bytes = 2000;
+  EXPECT_EQ(budget_.ForReclaim(0), 2000 - 400 - 200);
+}
+
+TEST_F(DiskBudgetTest, OthersWriteDuringManySteps_TheStepsStillBorrow) {
+  for (int i = 0; i < 20; ++i) {
+    DiskBudget::Loan loan(budget_, 500);
+    usage_.free_bytes += 800 - 500 - 300;
+    loan.Replaced(800, 500);
+    ASSERT_EQ(budget_.ForReclaim(0), 1800 - 400 - 200);
+  }
+}
+
+TEST_F(DiskBudgetTest, PutsAreRefusedAnyway_ANewReclaimTriesAgain) {
+  DiskBudget::Loan(budget_, 0).Replaced(800, 0);
+  usage_.free_bytes = 1000;
+  EXPECT_FALSE(Admits());
+  EXPECT_LT(budget_.ForReclaim(0), 0);
+  budget_.OnNewReclaim();
+  EXPECT_EQ(budget_.ForReclaim(0), 900);
+}
+
 TEST_F(DiskBudgetTest, StepBeginsBeforeTheLastOneIsFreed_BothAreExcused) {
   Rewrite(600);
   Rewrite(600);

@@ -221,6 +221,66 @@ TEST_F(ReclaimTest, IteratorKeepsTheFiles_TheReclaimWaitsForIt) {
   ExpectOnlyLiveData();
 }
 
+TEST_F(ReclaimTest, SnapshotOfTheVolumeKeepsTheFiles_TheReclaimLeavesTheReserveUntilTheyGo) {
+  constexpr uint64_t kReserve = 2 * kFileBytes;
+  Fill(10'000, kDataBytes, "V");
+  Delete(0.4);
+  auto linked = DataFiles();
+  const uint64_t volume = BytesSince() + 2 * kReserve;
+  const auto free = [&] {
+    uint64_t used = BytesSince(linked);
+    for (const auto& [name, size] : linked) used += size;
+    return volume - used;
+  };
+  DiskBudget budget({.reserve_bytes = kReserve, .log_segment_bytes = kReserve / 4, .free_bytes = free});
+  const auto reclaim = engine_->NewReclaim(ReclaimScope::kAll, budget);
+  free_ = volume;
+  EXPECT_EQ(Finish(*reclaim).outcome, Outcome::kNoSpace);
+  EXPECT_GT(free(), kReserve);
+  EXPECT_GT(budget.unreturned_bytes(), 0u);
+  linked.clear();
+  EXPECT_EQ(Finish(*reclaim).outcome, Outcome::kDone);
+  ExpectOnlyLiveData();
+}
+
+TEST_F(ReclaimTest, ManySmallFlushes_MergesKeepFewFilesAndEachRecord) {
+  free_ = 100 * kDataBytes;
+  std::unique_ptr<EngineSnapshot> snapshot;
+  std::map<std::string, std::string> old;
+  for (int flush = 0; flush < 150; ++flush) {
+    const auto batch = engine_->NewBatch();
+    const std::string small = "L" + std::to_string(flush % 7), large = "V" + std::to_string(1000 + flush);
+    batch->Put(small, model_[small] = Value(10));
+    batch->Put(large, model_[large] = Value(9000));
+    if (flush % 5 == 4) batch->Delete(model_.extract(std::next(model_.begin(), flush / 2)).key());
+    engine_->Write(*batch);
+    engine_->Flush();
+    if (flush == 30) engine_->CompactRange({}, {});
+    if (flush == 100) std::tie(snapshot, old) = std::pair(engine_->TakeSnapshot(), model_);
+    engine_->MergeSmallFiles(*budget_);
+    ASSERT_LT(DataFiles().size(), 28u) << flush;
+  }
+  EXPECT_TRUE(Contents(snapshot.get()) == old);
+  snapshot.reset();
+  engine_.reset();
+  engine_ = Open();
+  EXPECT_TRUE(Contents() == model_);
+  EXPECT_EQ(engine_->damage().error(), "");
+}
+
+TEST_F(ReclaimTest, CompactionWasDueAtTheStart_ACloseFinishesIt) {
+  free_ = 0;
+  Fill(1000);
+  const auto before = DataFiles();
+  engine_->PrepareClose();
+  engine_.reset();
+  free_ = 100 * kDataBytes;
+  engine_ = Open();
+  engine_->PrepareClose();
+  engine_.reset();
+  EXPECT_GT(BytesSince(before), kDataBytes / 2);
+}
+
 TEST_F(ReclaimTest, DeletedValueHasADamagedHeader_ItsFileGoes) {
   Fill(10'000, 1, "V");
   const std::string path = DataFiles().rbegin()->first;

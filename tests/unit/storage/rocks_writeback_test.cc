@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "storage/engine/rocks_engine.h"
 #include "storage_test_util.h"
 
 namespace kvd::storage {
@@ -67,15 +68,16 @@ class TimedFiles final : public rocksdb::FileSystemWrapper {
   Steps& steps_;
 };
 
-void WriteTable(Steps& steps) {
+void WriteTable(Steps& steps, bool is_behind) {
   const EngineHome home(EngineKind::kRocks);
   std::filesystem::create_directories(home.path());
-  const std::unique_ptr<rocksdb::Env> env =
-      rocksdb::NewCompositeEnv(std::make_shared<RocksWriteback>(std::make_shared<TimedFiles>(steps), steps));
+  const auto writeback = std::make_shared<RocksWriteback>(std::make_shared<TimedFiles>(steps), steps);
+  writeback->pace()->SetBehind(is_behind);
+  const std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(writeback);
   rocksdb::Options options;
   options.env = env.get();
   options.compression = rocksdb::kNoCompression;
-  RocksWriteback::SetSteps(options);
+  writeback->SetSteps(options);
   rocksdb::SstFileWriter writer(rocksdb::EnvOptions(options), options);
   ASSERT_TRUE(writer.Open(home.path() + "/1.sst").ok());
   const std::string value(kValueBytes, 'v');
@@ -84,22 +86,60 @@ void WriteTable(Steps& steps) {
   ASSERT_TRUE(writer.Finish().ok());
 }
 
-TEST(RocksWriteback, OnAFastDisk_WritesSmallSteps) {
-  Steps steps;
-  steps.latency = milliseconds(2);
-  WriteTable(steps);
-  // A step ends at a block of the table, rounded to a page. RocksDB 9 splits a block to fill its buffer.
-  EXPECT_LE(steps.largest, RocksWriteback::kStepBytes + 2 * kValueBytes);
-  EXPECT_GE(steps.end, kFileBytes * 9 / 10);
+TEST(RocksWriteback, OnAnyDisk_WritesBoundedSteps) {
+  for (const int latency : {2, 100}) {
+    for (const bool is_behind : {false, true}) {
+      Steps steps;
+      steps.latency = milliseconds(latency);
+      WriteTable(steps, is_behind);
+      EXPECT_EQ(steps.largest, is_behind ? WritebackPace::kHurriedStepBytes : WritebackPace::kStepBytes);
+      EXPECT_EQ(steps.end, kFileBytes);
+    }
+  }
 }
 
-TEST(RocksWriteback, OnADiskWithHighLatency_KeepsTheLeastRate) {
-  Steps steps;
-  steps.latency = milliseconds(100);
-  WriteTable(steps);
-  EXPECT_LE(steps.waited,
-            milliseconds(1000 * kFileBytes / RocksWriteback::kLeastBytesPerSecond) + steps.latency);
-  EXPECT_GE(steps.end, kFileBytes / 2);
+TEST(RocksWriteback, BeforeTable_Fails_NothingIsFlushed) {
+  const EngineHome home(EngineKind::kRocks);
+  const auto refuse = [] { return absl::ResourceExhaustedError("the log"); };
+  const auto engine = OpenRocksEngine(home.path(), {.before_table = refuse}).value();
+  const auto batch = engine->NewBatch();
+  batch->Put("k", "v");
+  engine->Write(*batch);
+  EXPECT_FALSE(engine->TryFlush());
+  std::string value;
+  EXPECT_FALSE(engine->GetPersisted("k", &value));
+  EXPECT_NE(engine->damage().failure().find("the log"), std::string::npos);
+}
+
+// The disk takes four steps in each period, and then holds back all writes until the next one.
+TEST(WritebackPace, UnderACap_SeldomReachesItAndUsesMostOfIt) {
+  constexpr base::Nanos kPeriod = milliseconds(100);
+  constexpr int kSteps = 2000;
+  WritebackPace pace;
+  base::Nanos now{0}, held{0};
+  int64_t period = 0, used = 0;
+  for (int i = 0; i < kSteps; ++i) {
+    now += pace.TakeTurn(now) + milliseconds(1);
+    used = std::exchange(period, now / kPeriod) == now / kPeriod ? used + 1 : 1;
+    const base::Nanos wait = used > 4 ? kPeriod - now % kPeriod : base::Nanos(0);
+    pace.OnStep(wait);
+    now += wait;
+    held += wait;
+  }
+  EXPECT_LT(held, now / 5);
+  EXPECT_LT(now, kSteps * kPeriod / 3);
+  pace.Hurry();
+  EXPECT_EQ(pace.TakeTurn(now) + pace.TakeTurn(now), base::Nanos(0));
+}
+
+TEST(WritebackPace, EachStepTakesEquallyLong_AddsNoPause) {
+  for (const int latency : {1, 30, 500}) {
+    WritebackPace pace;
+    for (base::Nanos now{0}; now < 200 * milliseconds(latency); now += milliseconds(latency)) {
+      ASSERT_EQ(pace.TakeTurn(now), base::Nanos(0));
+      pace.OnStep(milliseconds(latency));
+    }
+  }
 }
 
 }  // namespace
