@@ -43,6 +43,7 @@ BENCHMARKS = {
     "idle": ["--rounds=3"],
     "million": ["--rounds=3"],
     "distance": ["--rounds=1", "--scale=0.5"],
+    "cloud-disk": ["--rounds=1", "--seconds=40"],
     # These write many gigabytes, after which a virtual disk can be slow for a while.
     "lifecycle-growth": ["--rounds=1"],
     "hyperscale": ["--rounds=1"],

@@ -143,5 +143,12 @@ LINES = [
       for call, goal in {"follower_get_alone": 48, **DISTANT_MS,
                          **{f"{call}_beside_puts": goal for call, goal in DISTANT_MS.items()}}.items()),
     *(compared(DISTANT, f"{place} put", "distance", f"3_at_40ms_{place}_put", "p50_us", 1) for place in ("leader", "follower")),
+    *(at_most(f"{file_system}, {work}", what, "cloud-disk", f"{file_system}_{measure}", figure, goal, unit)
+      for file_system in ("ext4", "xfs") for work, what, measure, figure, goal, unit in (
+          ("2 ms, 4 kB", "mean", "latency_put_4k", "mean_in_writes", 1.3, " writes"),
+          ("2 ms, 256 B", "p99", "latency_put_256", "p99_in_writes", 1.5, " writes"),
+          ("2 ms, 4 kB", "device writes per sync", "latency_put_4k", "device_writes_per_sync", 1.1, ""),
+          ("25 MB/s, 500 puts a second", "p99", "cap_put_4k", "p99_us", 100_000, " µs"),
+          ("25 MB/s, 500 puts a second", "longest put", "cap_put_4k", "max_us", 300_000, " µs"))),
     compared(FAILOVER, "time", "failover", "failover_gap", "gap_ms", 0.3),
 ]

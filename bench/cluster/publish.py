@@ -4,7 +4,7 @@
   publish.py [--from DIRECTORY] [SCENARIO...]    default: all scenarios in build/bench
 
 Each of these scenarios replaces its section of bench/results/table.md. Sections of another version of kvd are removed.
-"kubernetes" and "control-plane" also replace their tables in README.md.
+"kubernetes", "control-plane" and "cloud-disk" also replace their tables in README.md.
 
 The results must be of today's sources. A commit after a release still reports the release's version, so its results are
 refused until the version is raised.
@@ -48,6 +48,11 @@ HEADLINES = {
     "control-plane": ("Under a real control plane of Kubernetes 1.34 with 300 simulated nodes", [
         ("CPU time", "control_plane", "cpu_seconds", 1, " s"),
         ("peak memory of a member", "control_plane", "member_peak_mib", 1, " MiB")]),
+    "cloud-disk": ("On simulated cloud disks with ext4 and values of 4 kB", [
+        ("2 ms for each write, one client: writes of the device per put", "ext4_latency_put_4k", "device_writes_per_put", 1, ""),
+        ("2 ms for each write, one client: median latency", "ext4_latency_put_4k", "p50_us", 1000, " ms"),
+        ("2 ms for each write, Kubernetes' updates: median latency", "ext4_latency_kubernetes", "p50_us", 1000, " ms"),
+        ("25 MB/s, 500 of Kubernetes' updates a second: p99 latency", "ext4_cap_kubernetes", "p99_us", 1000, " ms")]),
 }
 
 

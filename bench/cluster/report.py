@@ -34,12 +34,15 @@ HEADERS = {
     "written_mib": "MiB written", "directory_peak_mib": "largest data directory, MiB", "disk_mib": "MiB on disk",
     "ready_ms": "ready after, ms", "gap_ms": "gap, ms", "ratio": "against no authentication",
     "took_seconds": "time, s", "moved_mib": "MiB sent", "snapshots": "snapshots",
+    "mean_in_writes": "mean, in bare writes", "p99_in_writes": "p99, in bare writes",
+    "device_writes_per_sync": "device writes per sync", "device_writes_per_put": "device writes per put",
+    "device_kib_per_put": "device KiB per put",
     "memory_drift": "drift of memory", "directory_drift": "drift of the data directory", "p99_drift": "drift of p99",
 }
 NOT_COMPARED = ("operations", "ratio")
 NEED_EQUAL_RATES = ("peak_mib", "member_peak_mib", "written_bytes_per_op", "written_per_payload", "directory_peak_mib")
 REPLACED_BY = {"peak_mib": "member_peak_mib", "written_bytes_per_op": "written_per_payload"}
-ONLY_IN = {"max_us": ("kubernetes", "slow-disk", "growth", "flat", "reads", "hyperscale"),
+ONLY_IN = {"max_us": ("kubernetes", "slow-disk", "cloud-disk", "growth", "flat", "reads", "hyperscale"),
            "resident_mib": ("idle", "million", "large"),
            "cpu_seconds": ("control-plane", "reads", "busy-pages"),
            **dict.fromkeys(("operations", "written_mib"), ("control-plane",))}

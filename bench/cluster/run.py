@@ -36,7 +36,8 @@ SELECTION = [("kubernetes", 1), ("control-plane", 1), ("slow-disk", 1), ("lease"
              ("hot", 3), ("list", 2), ("reads", 1), ("watch", 2), ("during", 1), ("million", 1), ("failover", 2),
              ("distance", 1), ("idle", 1)]
 FULL = [(name, {"growth": 3, "flat": 1, "idle": 3, "large": 1, "lifecycle": 3, "replacement": 1,
-                "lifecycle-growth": 3, "hyperscale": 1, "reads": 3, "busy-pages": 3, "distance": 3}.get(name, 5))
+                "lifecycle-growth": 3, "hyperscale": 1, "reads": 3, "busy-pages": 3, "distance": 3,
+                "cloud-disk": 1}.get(name, 5))
         for name in SCENARIOS]
 
 

@@ -11,6 +11,7 @@ import subprocess
 import time
 import urllib.request
 
+import cloud_disk
 import control_plane_work
 import distance
 import kubernetes_work
@@ -302,6 +303,7 @@ SCENARIOS = {
     "replacement": Scenario(lifecycle.replacement, 3, systems=("kvd",), quota=LARGE_QUOTA),
     "hyperscale": Scenario(lifecycle.hyperscale, 1, systems=("kvd",), quota=LARGE_QUOTA),
     "slow-disk": Scenario(slow_disk, 3, tls=True, sync_delay_ms=120),
+    "cloud-disk": Scenario(cloud_disk.cloud_disk, None, parts=cloud_disk.PARTS, seconds=cloud_disk.SECONDS),
     "growth": Scenario(kubernetes_work.growth, 3, systems=("kvd",), tls=True, seconds=kubernetes_work.SECONDS,
                        parts=[(1,), (10,)]),
     "flat": Scenario(kubernetes_work.flat, 3, systems=("kvd",), tls=True, seconds=kubernetes_work.FLAT_SECONDS),

@@ -40,7 +40,7 @@ class SlowDiskMember(TlsMember):
 def show(system: str, name: str, report: dict[str, Any]) -> None:
     shown = ("ops_per_second", "p50_us", "p99_us", "cpu_us_per_op", "mib_per_second", "peak_mib", "member_peak_mib",
              "resident_mib", "written_per_payload", "directory_peak_mib", "ready_ms", "gap_ms", "cpu_percent", "more_mib",
-             "ratio", "cpu_seconds", "took_seconds", "moved_mib", "snapshots")
+             "ratio", "cpu_seconds", "took_seconds", "moved_mib", "snapshots", "device_writes_per_put", "device_kib_per_put")
     print(f"    {system:5} {name:24}", "  ".join(f"{k} {report[k]:.6g}" for k in shown if k in report), flush=True)
 
 

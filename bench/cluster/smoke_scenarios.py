@@ -297,6 +297,10 @@ def long(kvbench: str, implementation: Implementation) -> None:
         distant = SCENARIOS["distance"].measure_part(kvbench, implementation, 0.2, (3, 40, 0))
         rounds = [{"kvd": distant, "etcd": distant}]
         assert all(line.values(rounds) for line in budget.LINES if line.scenario == "distance"), distant
+        cloud = SCENARIOS["cloud-disk"].measure(kvbench, implementation, 0.04)
+        rounds = [{"kvd": cloud, "etcd": cloud}]
+        assert all(line.values(rounds) for line in budget.LINES if line.scenario == "cloud-disk"), cloud
+        assert "writes of the device" in publish.headline(result_of("cloud-disk", cloud, "kvd 9"))
         figures = control_plane_work.measure(kvbench, implementation, 3, node_count=10)
     except Unavailable as error:
         testing.skip(str(error))
