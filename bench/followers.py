@@ -43,6 +43,7 @@ def later(etcd, tested):
 def main():
     args = testing.arguments(__doc__)
     program = testing.need_helper(args, "bench_followers")
+    Cluster.client_threads = 0
     with Cluster(testing.real_etcd(), 3) as etcd, Cluster(args.implementation, 3) as tested:
         of_etcd, of_tested = [], []
         while len(of_etcd) < ROUNDS.start or (later(of_etcd, of_tested) and len(of_etcd) < ROUNDS.stop):

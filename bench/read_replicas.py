@@ -40,6 +40,7 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=7, help="of each of the six measurements")
     parser.add_argument("--pace", type=float, default=1, help="a factor for the rates of writes")
     args = parser.parse_args()
+    Cluster.client_threads = 0
     with Cluster(Implementation("kvd", args.bin_dir), 3) as cluster:
         alone = [cpu_per_write(args, cluster, [cluster.leader()], *load) for load in LOADS]
         replicas = add_read_replicas(cluster, REPLICAS)

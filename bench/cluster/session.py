@@ -67,6 +67,7 @@ class Session:
             self.cluster: Cluster = TlsCluster([implementation] * members, flags + both_sides(authority), authority)
         else:
             self.cluster = Cluster(implementation, members, flags)
+        self.cluster.client_threads = 0
         if sync_delay_ms:
             self.cluster.found([SlowDiskMember(self.cluster, f"m{i}", sync_delay_ms) for i in range(members)])
 

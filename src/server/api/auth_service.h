@@ -20,7 +20,7 @@ namespace kvd::server {
 class AuthService {
  public:
   // `passwords` hashes passwords, which takes long.
-  AuthService(Gate& gate, base::Executor& passwords, int bcrypt_cost, uint64_t (*random)())
+  AuthService(Gate& gate, const base::ExecutorPool& passwords, int bcrypt_cost, uint64_t (*random)())
       : gate_(gate),
         queue_(passwords),
         bcrypt_cost_(bcrypt_cost),

@@ -168,7 +168,7 @@ void KvService::Txn(net::UnaryCall call, RequestView request, const Caller& call
     if (Error error = Check(request); error != Error::kOk) return Fail(call, error);
     return RunTxn(std::move(call), std::move(request), caller);
   }
-  lists_.Post([this, call = std::move(call)] {
+  lists_.first().Post([this, call = std::move(call)] {
     const std::optional<int64_t> ops = CountTxnOps(call.request(), max_txn_ops_);
     if (!ops) return Fail(call, Error::kTooManyOps);
     // Lists have spare capacity, and protobuf may have to decode the operations too.

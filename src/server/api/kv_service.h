@@ -1,13 +1,14 @@
 // etcdserverpb.KV.
 //
-// Threads: see server/api/services.h. Ownership: borrows the gate and the executor.
+// Threads: see server/api/services.h. Ownership: borrows the gate and the executors.
 #pragma once
 
 #include <cstdint>
 #include <memory>
 #include <string_view>
+#include <utility>
 
-#include "base/executor.h"
+#include "base/executor_pool.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
 #include "server/api/handlers.h"
@@ -19,8 +20,8 @@ class KvService {
  public:
   // `lists` reads long responses and decodes long transactions. `max_txn_ops` bounds the operations of a
   // transaction, `max_chunk_bytes` the messages of a RangeStream.
-  KvService(Gate& gate, base::Executor& lists, int64_t max_txn_ops, uint64_t max_chunk_bytes)
-      : gate_(gate), lists_(lists), max_txn_ops_(max_txn_ops), max_chunk_bytes_(max_chunk_bytes) {}
+  KvService(Gate& gate, base::ExecutorPool lists, int64_t max_txn_ops, uint64_t max_chunk_bytes)
+      : gate_(gate), lists_(std::move(lists)), max_txn_ops_(max_txn_ops), max_chunk_bytes_(max_chunk_bytes) {}
 
   void Register(Handlers& handlers);
 
@@ -39,7 +40,7 @@ class KvService {
   void ProposeTxn(const net::UnaryCall& call, const RequestView& request, const Caller& caller);
 
   Gate& gate_;
-  base::Executor& lists_;
+  const base::ExecutorPool lists_;
   const int64_t max_txn_ops_;
   const uint64_t max_chunk_bytes_;
 };

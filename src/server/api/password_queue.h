@@ -1,7 +1,7 @@
-// The passwords that wait to be hashed or checked, on an executor of their own. Hosts take turns, so that a flood of
+// The passwords that wait to be hashed or checked, on executors of their own. Hosts take turns, so that a flood of
 // logins from one does not lock others out. The limits on their number only bound the memory.
 //
-// Thread-safety: thread-safe. Ownership: borrows the executor.
+// Thread-safety: thread-safe. Ownership: borrows the executors.
 #pragma once
 
 #include <deque>
@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/executor.h"
+#include "base/executor_pool.h"
 #include "base/mutex.h"
 #include "net/grpc_call.h"
 
@@ -18,7 +18,7 @@ namespace kvd::server {
 
 class PasswordQueue {
  public:
-  explicit PasswordQueue(base::Executor& executor) : executor_(executor) {}
+  explicit PasswordQueue(base::ExecutorPool executors) : executors_(std::move(executors)) {}
 
   // Runs `work` later. False if too many wait already. `peer`: the address of the client, with its port.
   bool TryPost(std::string_view peer, base::Task work) {
@@ -30,11 +30,12 @@ class PasswordQueue {
       if (waiting_of_[host].empty()) turns_.push_back(host);
       waiting_of_[host].push_back(std::move(work));
     }
-    executor_.Post([this] { TakeNext()(); });
+    const base::ExecutorPool::Job job = executors_.Take();
+    job->Post([this, job] { TakeNext()(); });
     return true;
   }
 
-  base::Clock& clock() const { return executor_.clock(); }
+  base::Clock& clock() const { return executors_.first().clock(); }
 
  private:
   static constexpr size_t kMostOfOneHost = 5000;
@@ -50,7 +51,7 @@ class PasswordQueue {
     return work;
   }
 
-  base::Executor& executor_;
+  const base::ExecutorPool executors_;
   base::Mutex mutex_;
   size_t waiting_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::flat_hash_map<std::string, std::deque<base::Task>> waiting_of_ ABSL_GUARDED_BY(mutex_);  // by host

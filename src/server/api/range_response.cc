@@ -51,7 +51,7 @@ std::string TailOf(const storage::AnswerCursor& cursor) {
 // connection's thread; everything else runs on the executor.
 class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
  public:
-  SlicedResponse(Gate& gate, base::Executor& executor) : gate_(gate), executor_(executor) {}
+  SlicedResponse(Gate& gate, const base::ExecutorPool& lists) : gate_(gate), executor_(lists.Take()) {}
   virtual ~SlicedResponse() = default;
 
   // Opening a cursor holds locks of the store that writes need, and the executor may have a low priority. So
@@ -85,7 +85,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
 
  private:
   void Post(void (SlicedResponse::*step)()) {
-    executor_.Post([self = shared_from_this(), step] { (self.get()->*step)(); });
+    executor_->Post([self = shared_from_this(), step] { (self.get()->*step)(); });
   }
 
   bool Open() {
@@ -109,7 +109,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
       return Release();
     }
     OnPrepared();
-    released_at_ = executor_.clock().Monotonic();
+    released_at_ = executor_->clock().Monotonic();
     WriteSlices();
   }
   void Continue() {
@@ -125,7 +125,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
       if (queued < kAheadBytes) AwaitTaken(kFirstLook);
       return WatchStall();
     }
-    if (const base::Nanos now = executor_.clock().Monotonic(); now - released_at_ >= kReleaseEvery) {
+    if (const base::Nanos now = executor_->clock().Monotonic(); now - released_at_ >= kReleaseEvery) {
       released_at_ = now;
       cursor_->ReleaseIterator();
     }
@@ -137,7 +137,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
   }
   // Continues as soon as the client has taken everything, or memory is not short any more.
   void AwaitTaken(base::Nanos interval) {
-    executor_.PostAfter(interval, [self = shared_from_this(), interval] {
+    executor_->PostAfter(interval, [self = shared_from_this(), interval] {
       if (!self->stalled_ || self->closed_.load(std::memory_order_acquire)) return;
       if (self->queued_bytes() < kLittleBytes || !self->IsMemoryShort()) return self->Continue();
       self->AwaitTaken(base::Backoff{interval, kLongestLook}.After(interval));
@@ -147,7 +147,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
   // Releases the iterator if the client still takes nothing after kReleaseWhenStalledFor.
   void WatchStall() {
     if (std::exchange(watching_stall_, true)) return;
-    executor_.PostAfter(kReleaseWhenStalledFor, [self = shared_from_this(), stall = stalls_] {
+    executor_->PostAfter(kReleaseWhenStalledFor, [self = shared_from_this(), stall = stalls_] {
       self->watching_stall_ = false;
       if (!self->stalled_ || self->cursor_ == nullptr) return;
       if (self->stalls_ == stall) return self->cursor_->ReleaseIterator();
@@ -155,7 +155,7 @@ class SlicedResponse : public std::enable_shared_from_this<SlicedResponse> {
     });
   }
 
-  base::Executor& executor_;
+  const base::ExecutorPool::Job executor_;
   std::atomic<bool> closed_{false};
   bool stalled_ = false;  // until Resume
   uint64_t stalls_ = 0;   // how many there were
@@ -177,9 +177,9 @@ class UnaryResponse final : public SlicedResponse, public net::WriteEvents {
  public:
   // `txn` is the request if that is a transaction; null for a RangeRequest. `held_bytes`: what the cursor
   // holds in memory.
-  UnaryResponse(Gate& gate, base::Executor& executor, net::UnaryCall call,
+  UnaryResponse(Gate& gate, const base::ExecutorPool& lists, net::UnaryCall call,
                 std::shared_ptr<const storage::TxnArgs> txn = nullptr, size_t held_bytes = 0)
-      : SlicedResponse(gate, executor), call_(std::move(call)), txn_(std::move(txn)) {
+      : SlicedResponse(gate, lists), call_(std::move(call)), txn_(std::move(txn)) {
     call_.Expect(kAheadBytes + held_bytes);
   }
 
@@ -240,9 +240,9 @@ class UnaryResponse final : public SlicedResponse, public net::WriteEvents {
 
 class StreamedResponse final : public SlicedResponse, public RangeStreamHandler {
  public:
-  StreamedResponse(Gate& gate, base::Executor& executor, std::shared_ptr<net::StreamCall> call,
+  StreamedResponse(Gate& gate, const base::ExecutorPool& lists, std::shared_ptr<net::StreamCall> call,
                    std::string request, uint64_t max_chunk_bytes)
-      : SlicedResponse(gate, executor),
+      : SlicedResponse(gate, lists),
         call_(std::move(call)),
         request_(std::move(request)),
         max_chunk_bytes_(std::min<uint64_t>(max_chunk_bytes, kSliceBytes)) {}
@@ -305,7 +305,7 @@ class StreamedResponse final : public SlicedResponse, public RangeStreamHandler 
 };
 
 // Reads up to one slice here. The executor reads the rest, if there is more.
-void ReplyShortList(Gate& gate, base::Executor& lists, const storage::RangeArgs& args,
+void ReplyShortList(Gate& gate, const base::ExecutorPool& lists, const storage::RangeArgs& args,
                     const net::UnaryCall& call) {
   ErrorOr<std::unique_ptr<storage::RangeCursor>> opened =
       gate.keys().OpenRange(gate.CallerOf(call.context()), args);
@@ -325,13 +325,13 @@ void ReplyShortList(Gate& gate, base::Executor& lists, const storage::RangeArgs&
 
 }  // namespace
 
-void ReplyRange(Gate& gate, base::Executor& lists, const net::UnaryCall& call) {
+void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call) {
   RangeCall range;
   ReadRange(call.request(), &range);  // again: cheaper than to carry the arguments along
   ReplyRange(gate, lists, call, range.args);
 }
 
-void ReplyRange(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
+void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call,
                 const storage::RangeArgs& args) {
   // A client may cancel thousands of reads at once.
   if (call.cancelled()) return;
@@ -354,7 +354,7 @@ void ReplyRange(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
   call.Reply(WithHeader(gate.Header(result.revision), std::move(result.body)));
 }
 
-void ReplyTxn(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
+void ReplyTxn(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call,
               const std::shared_ptr<const storage::TxnArgs>& txn) {
   if (call.cancelled()) return;
   const storage::RangeCost cost = gate.keys().EstimateTxn(*txn);
@@ -370,14 +370,14 @@ void ReplyTxn(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
   call.Reply(WithHeader(gate.Header(result.revision), std::move(result.body)));
 }
 
-void ReplyLateBody(Gate& gate, base::Executor& lists, const net::UnaryCall& call,
+void ReplyLateBody(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call,
                    std::unique_ptr<storage::AnswerCursor> body) {
   call.executor().Post([&gate, &lists, call, body = std::move(body)]() mutable {
     std::make_shared<UnaryResponse>(gate, lists, call)->StartWith(std::move(body));
   });
 }
 
-std::shared_ptr<RangeStreamHandler> RangeStreamHandler::New(Gate& gate, base::Executor& lists,
+std::shared_ptr<RangeStreamHandler> RangeStreamHandler::New(Gate& gate, const base::ExecutorPool& lists,
                                                             std::shared_ptr<net::StreamCall> call,
                                                             std::string request, uint64_t max_chunk_bytes) {
   return std::make_shared<StreamedResponse>(gate, lists, std::move(call), std::move(request),

@@ -53,7 +53,7 @@ Services::Services(Gate& gate, const ServiceExecutors& executors, const ServiceO
       KvService(gate, executors.lists, static_cast<int64_t>(options.settings.max_txn_ops),
                 options.settings.max_request_bytes),
       WatchService(gate, *guard, calls), LeaseService(gate, *guard, streams), ClusterService(gate),
-      MaintenanceService(gate, executors.lists),
+      MaintenanceService(gate, executors.lists.first()),
       AuthService(gate, executors.passwords, static_cast<int>(options.settings.bcrypt_cost), options.random),
       LockService(gate), ElectionService(gate), HealthService(gate, streams), UsageService(gate, calls)});
 }

@@ -8,12 +8,10 @@
 #include <cstdint>
 #include <memory>
 
+#include "base/executor_pool.h"
 #include "base/random.h"
 #include "server/config/settings.h"
 
-namespace kvd::base {
-class Executor;
-}
 namespace kvd::net {
 class MethodTable;
 }
@@ -26,8 +24,8 @@ class Gate;
 struct ServiceExecutors {
   base::Executor& background;  // short tasks
   // Both are busy for as long as clients ask for their work, and may have a low priority.
-  base::Executor& lists;      // reads backups, and responses that are too long for a connection's thread
-  base::Executor& passwords;  // hashes passwords
+  base::ExecutorPool lists;      // reads backups, and responses that are too long for a connection's thread
+  base::ExecutorPool passwords;  // hashes passwords
 };
 
 struct ServiceOptions {

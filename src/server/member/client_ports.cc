@@ -72,7 +72,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
   http_.RegisterVariables(door_, descriptors.limit);
   ControlAccess(door_, config.host_whitelist, config.cors);
   if (config.enable_grpc_gateway) {
-    gateway_ = std::make_unique<Gateway>(door_.methods(), threads.lists,
+    gateway_ = std::make_unique<Gateway>(door_.methods(), threads.lists.first(),
                                          GatewayOptions{config.MaxReceiveBytes(), config.cors});
     gateway_->Register(door_);
     recent_load_ = std::make_unique<RecentLoad>(methods_, gate.maintenance().LogSyncs(), threads.periodic());
@@ -89,7 +89,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
   metrics.AddCollector([&methods = door_.methods(), &gate, extensive = config.metrics == "extensive"](
                            base::MetricSink& sink) { CollectCallMetrics(methods, gate, extensive, sink); });
   slow_requests_.ReportCallsOf(door_.methods(), config.warning_unary_request_duration);
-  if (config.enable_pprof) RegisterProfilePages(door_, threads.lists);
+  if (config.enable_pprof) RegisterProfilePages(door_, threads.lists.first());
   RegisterMetrics(door_, metrics);
   RegisterMetrics(metrics_door_, metrics);
 }

@@ -15,12 +15,21 @@ constexpr base::Nanos kBeatPause = std::chrono::milliseconds(250);
 // Shorter timers are pauses within some work.
 constexpr base::Nanos kShortestPeriod = std::chrono::milliseconds(100);
 
-// By default half of the CPUs: the log, apply and peer threads need the others.
+// Eight threads read about 7 GB of lists a second, which is more than a network carries.
+constexpr int kMostPoolThreads = 8;
+// The CPUs belong to the program that contains the store.
+constexpr int kMostThreadsInLibrary = 2;
+
+// The log, apply and peer threads need the other half.
+int HalfOfCpus(bool is_embedded, int most) {
+  return std::clamp(AvailableCpus() / 2, 1, is_embedded ? kMostThreadsInLibrary : most);
+}
+
 int ClientThreadsOf(const Config& config) {
   if (config.client_threads != 0) return static_cast<int>(config.client_threads);
   if (std::ranges::all_of(config.ListenClientLists(), [](const Urls* urls) { return urls->empty(); }))
     return 1;
-  return std::clamp(AvailableCpus() / 2, 1, static_cast<int>(net::IoThreads::kMaxThreads));
+  return HalfOfCpus(config.library.is_embedded, static_cast<int>(net::IoThreads::kMaxThreads));
 }
 
 }  // namespace
@@ -39,9 +48,23 @@ base::Executor& MemberThreads::Add(const char* name, int nice) {
   return permanent_.emplace_back(name, nice);
 }
 
+base::ExecutorPool MemberThreads::AddPool(const char* name) {
+  base::ExecutorPool pool(Add(name, kBulkyNice));
+  for (int more = HalfOfCpus(is_embedded_, kMostPoolThreads) - 1; more > 0; --more)
+    pool.Add(Add(name, kBulkyNice));
+  return pool;
+}
+
 NodeExecutors MemberThreads::ForNode() {
-  return {
-      is_alone_ ? paced_consensus_ : consensus, log, apply, watch, periodic(), bulk, scans, lists, &scrub};
+  return {is_alone_ ? paced_consensus_ : consensus,
+          log,
+          apply,
+          watch,
+          periodic(),
+          bulk,
+          scans,
+          lists.first(),
+          &scrub};
 }
 
 void MemberThreads::StartBeat() {

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "base/executor.h"
+#include "base/executor_pool.h"
 #include "base/metrics.h"
 #include "base/on_demand_executor.h"
 #include "base/paced_executor.h"
@@ -43,8 +44,8 @@ class MemberThreads {
   base::Executor& bulk = Add("bulk");
   base::Executor& scans = Add("scans", kBulkyNice);
   base::Executor& files = Add("files", kBulkyNice);  // snapshot files from and to other members
-  base::Executor& lists = Add("lists", kBulkyNice);
-  base::Executor& passwords = Add("passwords", kBulkyNice);
+  const base::ExecutorPool lists = AddPool("lists");
+  const base::ExecutorPool passwords = AddPool("passwords");
   std::optional<base::ThreadExecutor> audit;    // writes the audit log, if there is one
   std::optional<base::ThreadExecutor> tracing;  // sends traces to their collector, if there is one
   std::optional<base::ThreadExecutor> archive;  // writes the archive, if there is one
@@ -69,6 +70,7 @@ class MemberThreads {
 
  private:
   base::Executor& Add(const char* name, int nice = 0);
+  base::ExecutorPool AddPool(const char* name);
   void Beat();
 
   base::PacedExecutor paced_consensus_;

@@ -142,9 +142,12 @@ class Member:
 
     def start(self):
         assert not self.alive(), f"{self.name} runs already"
+        command, environment = self.command(), clean_environment()
+        # As a variable, because etcd and kvd 0.1 would refuse the flag.
+        if self.cluster.client_threads and not any("client-threads" in word for word in map(str, command)):
+            environment["KVD_CLIENT_THREADS"] = str(self.cluster.client_threads)
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(tied(self.command()), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            env=clean_environment())
+            self.process = subprocess.Popen(tied(command), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
         self.paused = False
 
     def ended(self, timeout=30):
@@ -238,6 +241,8 @@ def clean_environment():
 
 
 class Cluster:
+    client_threads = 3  # as on a master with six cores; 0 leaves the default of kvd
+
     def __init__(self, implementation, size=1, args=()):
         self.implementation = implementation
         self.args = list(args)

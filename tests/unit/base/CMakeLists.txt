@@ -3,6 +3,7 @@ kvd_test(base_test
     bytes_test.cc
     crc32c_test.cc
     durations_test.cc
+    executor_pool_test.cc
     executor_test.cc
     file_system_test.cc
     held_paths_test.cc

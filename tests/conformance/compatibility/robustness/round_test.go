@@ -88,6 +88,9 @@ func newRound(s scenario) *round {
 		m.flags = append(m.flags, "--snapshot-count=100", "--snapshot-catchup-entries=50", "--max-wals=0",
 			"--watch-progress-notify-interval=100ms", fmt.Sprint("--compaction-batch-limit=", oneOf(10, 1000)),
 			fmt.Sprint("--election-timeout=", election), fmt.Sprint("--heartbeat-interval=", election/10))
+		if m.isKvd() {
+			m.flags = append(m.flags, fmt.Sprint("--client-threads=", oneOf(1, 3, 4)))
+		}
 		if m.isKvd() && strings.Contains(s.name, "snapshot") {
 			m.flags = append(m.flags, "--catch-up-time=0")
 		}

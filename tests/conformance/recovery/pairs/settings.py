@@ -37,7 +37,7 @@ class Setting:
         self.resources = contextlib.ExitStack()
         for machine in self.machines:
             self.resources.callback(machine.unmount_log)
-        self.flags = ["--backup-sync-interval=1s", "--bcrypt-cost=4"]
+        self.flags = ["--backup-sync-interval=1s", "--bcrypt-cost=4", "--client-threads=3"]
         self.kvctl_flags = []
         self.pem_files = None  # of a client: CA, key, certificate
 
