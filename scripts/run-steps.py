@@ -3,10 +3,11 @@
 
   run-steps.py [NAME...]             runs these parts or steps; without a name, the parts of `make test-all`
   run-steps.py --missing [NAME...]   runs only the steps that have not passed on this version; without a name, of all parts
-  run-steps.py --status [NAME...]    runs nothing, and prints the same summary
+  run-steps.py --status [NAME...]    runs nothing, and prints the same summary. It needs no build
 
 A step is one long test or one command. A failed step does not stop the others, and a skipped test counts as failed. The
-exit code is 0 if each chosen step has passed. Results and logs stay in BUILD_DIR/steps/VERSION.
+exit code is 0 if each chosen step has passed. The results of build/release go to the tracked page tests/release-steps.md, so
+that a release can go on in any clone. The logs stay in BUILD_DIR/steps/VERSION.
 
 Several of these commands can run at once. Each leaves out a step that another one is running, and a benchmark waits until it
 is alone. The programs must be built.
@@ -17,6 +18,7 @@ import fcntl
 import json
 import os
 import pathlib
+import re
 import shlex
 import subprocess
 import sys
@@ -25,9 +27,11 @@ import zlib
 from collections.abc import Iterator
 from typing import NamedTuple
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
+from step_table import ROOT, Result, Table, current_commit, product_of
+
+RELEASE_BUILD = ROOT / "build" / "release"
 # They take hours, or write files of the repository.
-ONLY_FOR_A_RELEASE = ("tidy", "search", "dist", "release", "proof", "bench")
+ONLY_FOR_A_RELEASE = ("search", "tidy", "full", "dist", "release", "proof", "bench")
 # The flags of kvd-sim for each mode. Each takes 5 to 15 minutes of CPU time.
 SIMULATIONS = {
     "cluster": ["--seeds=3000"],
@@ -57,20 +61,17 @@ class Step(NamedTuple):
     command: list[str]
 
 
-class Result(NamedTuple):
-    outcome: str  # "passed", "FAILED", "unfinished" or "not run"
-    seconds: int = 0
-    commit: str = ""
-    gave_up: int = 0  # checks without a verdict
-
-
 def output(*command: str) -> str:
     return subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
+def seed_of(version: str) -> int:
+    """It is not random, because a failed step must not pass by being repeated."""
+    return zlib.crc32(version.encode())
+
+
 def search_steps(build: pathlib.Path, version: str) -> list[Step]:
-    # Each version has seeds of its own. They are not random, because a failed step must not pass by being repeated.
-    first_seed = zlib.crc32(version.encode()) * 100_000
+    first_seed = seed_of(version) * 100_000
     simulate = [str(build / "bin" / "kvd-sim"), f"--seed={first_seed}", f"--jobs={os.cpu_count()}", "--keep-going"]
     return [
         *(Step("search", f"seeds_{mode}", [*simulate, *flags]) for mode, flags in SIMULATIONS.items()),
@@ -101,12 +102,14 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
     proof = ["/usr/bin/python3", "tests/conformance/compatibility/proof.py", "all", "--bin-dir", str(build / "bin"),
              "--work-dir", str(build / "tests" / "conformance")]
     return [
+        # It comes first, because what it finds changes the product.
+        *search_steps(build, version),
         tests("short", "short", "-LE", "long"),
         *sorted((step for step in long_tests if step.part != "release"), key=lambda step: step.part),
         *(Step("sanitizers", preset, ["scripts/run-sanitizers.sh", preset]) for preset in ("asan-ubsan", "tsan")),
         Step("tidy", "tidy", ["scripts/tidy-new.py", "--all"]),
-        *search_steps(build, version),
-        Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),
+        Step("full", "drill", ["/usr/bin/python3", "tests/drill/drill.py", "--bin-dir", str(build / "bin")]),
+        Step("full", "scale", ["/usr/bin/python3", "tests/conformance/load/scale.py", "--full", "--bin-dir", str(build / "bin")]),
         *(step for step in long_tests if step.part == "release"),
         Step("release", "released_tests", ["scripts/run-released-tests.py", f"--build-dir={build}"]),
         Step("proof", "proof", proof),
@@ -116,26 +119,20 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         for_the_manual("shared", "bench/embedded/shared_bench.py"),
         for_the_manual("read_replicas", "bench/read_replicas.py", f"--bin-dir={build / 'bin'}"),
         *(benchmark(scenario, flags) for scenario, flags in BENCHMARKS.items()),
+        Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),
     ]
 
 
 class Records:
-    """The folder with a result, a log and a lock for each step."""
+    """The table of the results, and the folder with a log and a lock for each step."""
 
-    def __init__(self, directory: pathlib.Path) -> None:
-        self.directory = directory
+    def __init__(self, directory: pathlib.Path, table: Table, steps: list[Step]) -> None:
+        self.directory, self.table = directory, table
+        self._steps = [(step.part, step.name) for step in steps]
         directory.mkdir(parents=True, exist_ok=True)
 
-    def read(self, step: Step) -> Result:
-        try:
-            return Result(**json.loads((self.directory / f"{step.name}.json").read_text()))
-        except FileNotFoundError:
-            return Result("not run")
-
     def write(self, step: Step, result: Result) -> None:
-        new = self.directory / f"{step.name}.new"
-        new.write_text(json.dumps(result._asdict()))
-        new.replace(new.with_suffix(".json"))
+        self.table.update(self._steps, {step.name: result})
 
     def log(self, step: Step) -> pathlib.Path:
         return self.directory / f"{step.name}.log"
@@ -154,13 +151,14 @@ class Records:
 
 
 def run(step: Step, records: Records) -> None:
-    commit = output("git", "describe", "--always", "--dirty", "--exclude=*")
+    commit = current_commit()
     print(f"=== {step.part}: {step.name}; the output is in {os.path.relpath(records.log(step))}", flush=True)
     # An interrupted step must not keep the result of an earlier run.
     records.write(step, Result("unfinished", 0, commit))
     start = time.monotonic()
     with open(records.log(step), "w") as log:
-        environment = {**os.environ, "CI": "true", "RESULTS": f"results-{step.name}"}
+        environment = {**os.environ, "CI": "true", "RESULTS": f"results-{step.name}",
+                       "TEST_SEED": str(seed_of(records.table.version))}
         code = subprocess.run(step.command, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log,
                               stderr=subprocess.STDOUT, check=False).returncode
     lines = records.log(step).read_text(errors="replace").splitlines()
@@ -172,9 +170,9 @@ def run(step: Step, records: Records) -> None:
     print(f"=== {step.name}: {result.outcome} in {result.seconds} s", flush=True)
 
 
-def summarize(steps: list[Step], records: Records) -> bool:
+def summarize(steps: list[Step], table: Table) -> bool:
     """Prints a line for each part, and one for each step that has not passed. True if all have passed."""
-    results = [(step, records.read(step)) for step in steps]
+    results = [(step, table.result(step.name)) for step in steps]
     for part in dict.fromkeys(step.part for step in steps):
         own = [result for step, result in results if step.part == part]
         passed = sum(result.outcome == "passed" for result in own)
@@ -183,6 +181,9 @@ def summarize(steps: list[Step], records: Records) -> bool:
     for step, result in results:
         if result.gave_up:
             print(f"checks that gave up in {step.name}: {result.gave_up}")
+    for product, text in (("older", "ran before the last change of the product"), ("unknown", "ran on an unknown product")):
+        if names := [step.name for step, result in results if product_of(result.commit) == product]:
+            print(f"{text}: {' '.join(names)}")
     missing = [f"{result.outcome}: {step.name}" for step, result in results if result.outcome != "passed"]
     print(*missing or ["each step has passed"], sep="\n")
     return not missing
@@ -191,18 +192,26 @@ def summarize(steps: list[Step], records: Records) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME")
-    parser.add_argument("--build-dir", type=pathlib.Path, default=ROOT / "build" / "release")
+    parser.add_argument("--build-dir", type=pathlib.Path, default=RELEASE_BUILD)
+    parser.add_argument("--table", type=pathlib.Path, help="another page for the results")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--missing", action="store_true")
     mode.add_argument("--status", action="store_true")
     args = parser.parse_args()
     build = args.build_dir.resolve()
     kvd = build / "bin" / "kvd"
-    if not kvd.exists():
+    if kvd.exists():
+        version = output(str(kvd), "--version").partition("kvd Version: ")[2].split()[0]
+    elif args.status:
+        version = re.findall(r"^project\(kvd VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text(), re.MULTILINE)[0]
+    else:
         parser.error(f"{kvd} does not exist; run `make build etcd` first")
-    version = output(str(kvd), "--version").partition("kvd Version: ")[2].split()[0]
-    records = Records(build / "steps" / version)
-    steps = all_steps(build, records.directory, version)
+    logs = build / "steps" / version
+    table = Table(args.table or (ROOT / "tests/release-steps.md" if build == RELEASE_BUILD.resolve() else logs / "steps.md"), version)
+    known = all_steps(build, logs, version) if kvd.exists() else [Step(row.part, row.name, []) for row in table.read().values()]
+    if not known:
+        parser.error(f"there is neither {kvd} nor a step in {table.path}")
+    steps = known
     for name in args.names:
         if not any(name in (step.part, step.name) for step in steps):
             parser.error(f'there is no part or step "{name}"; the parts are: {" ".join(dict.fromkeys(s.part for s in steps))}')
@@ -211,11 +220,13 @@ def main() -> int:
     elif not (args.missing or args.status):
         steps = [step for step in steps if step.part not in ONLY_FOR_A_RELEASE]
 
-    for step in [] if args.status else steps:
-        with records.claim(step) as claimed:
-            if claimed and not (args.missing and records.read(step).outcome == "passed"):
-                run(step, records)
-    return 0 if summarize(steps, records) else 1
+    if not args.status:
+        records = Records(logs, table, known)
+        for step in steps:
+            with records.claim(step) as claimed:
+                if claimed and not (args.missing and table.result(step.name).outcome == "passed"):
+                    run(step, records)
+    return 0 if summarize(steps, table) else 1
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ import full_disk  # noqa: E402
 import network  # noqa: E402
 import power_loss  # noqa: E402
 from lib.cluster import Implementation, die_with_parent  # noqa: E402
-from lib.testing import SKIPPED, need_helper, need_program  # noqa: E402
+from lib.testing import SKIPPED, need_helper, need_program, seed  # noqa: E402
 from scene import Tools, step  # noqa: E402
 
 # Name: what to run, and the namespaces that it needs.
@@ -68,7 +68,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--short", action="store_true", help="all of them in less than a minute")
     parser.add_argument("--bin-dir", default="build/release/bin")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=seed())
     parser.add_argument("drills", nargs="*", metavar="DRILL", help=", ".join(DRILLS))
     args = parser.parse_args()
     unknown = [name for name in args.drills if name not in DRILLS]

@@ -16,6 +16,7 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 from damage import DamageDrill  # noqa: E402
 from engine_crashes import CrashDrill  # noqa: E402
 from lib import cluster as clusters  # noqa: E402
+from lib import testing  # noqa: E402
 from scene import step  # noqa: E402
 
 DRILLS = {"damage": DamageDrill, "crashes": CrashDrill}
@@ -57,7 +58,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("drill", choices=DRILLS)
     parser.add_argument("--bin-dir", default="build/release/bin")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=testing.seed())
     parser.add_argument("--rounds", type=int, default=50)
     parser.add_argument("--first", type=int, default=0, help="the number of the first round")
     parser.add_argument("--jobs", type=int, default=2, help="clusters that run at the same time")

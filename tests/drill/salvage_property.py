@@ -12,6 +12,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 
 import backup_file
+from lib import testing
 from lib.calls import log_in
 from lib.cluster import Cluster, Implementation
 from lib.stored_keys import Keys, encoded
@@ -141,7 +142,7 @@ def one_store(implementation, seed, outcomes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=testing.seed())
     parser.add_argument("--rounds", type=int, default=500)
     args = parser.parse_args()
     outcomes = collections.Counter()

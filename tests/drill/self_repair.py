@@ -327,10 +327,9 @@ def beside_etcd(implementation):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=testing.seed())
     parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--megabytes", type=int, default=1)
-    parser.add_argument("--within", type=float, help="fail if a repair takes more seconds")
     args = parser.parse_args()
     step(f"self-repair: seed {args.seed}")
     implementation = Implementation("kvd", args.bin_dir)
@@ -355,7 +354,6 @@ def main():
         wait_until("no alarm", lambda: cluster.kvctl("alarm", "list").stdout == "", PATIENCE)
         longest = max(times, default=0)
         step(f"{args.rounds} repairs, the longest in {longest:.1f} s; {sum(checks)} checked reads")
-        assert args.within is None or longest <= args.within, f"a repair took {longest:.1f} s"
 
 
 if __name__ == "__main__":

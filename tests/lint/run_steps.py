@@ -19,7 +19,7 @@ class RunSteps(unittest.TestCase):
         (self.build / "bin").mkdir()
         (self.build / "bin/kvd").symlink_to(KVD)
         tests = {"first": ("one", "true"), "second": ("one", "test -e mended"), "skips": ("two", "echo skipped: no tool"),
-                 "unsure": ("three", "echo gave up: this; echo gave up: that")}
+                 "unsure": ("three", "echo gave up: this; echo gave up: that"), "seeded": ("four", "printenv TEST_SEED > seed")}
         (self.build / "CTestTestfile.cmake").write_text("".join(
             f'add_test({name} sh -c "echo {name} >> ran; {command}")\n'
             f'set_tests_properties({name} PROPERTIES LABELS "long;part-{part}")\n' for name, (part, command) in tests.items()))
@@ -55,16 +55,36 @@ class RunSteps(unittest.TestCase):
             kvd.unlink()
             kvd.write_text(f"#!/bin/sh\necho kvd Version: {version}\n")
             kvd.chmod(0o755)
-            self.steps("seeds_sickness")
+            self.steps("seeds_sickness", "seeded")
             seeds.append((self.build / "steps" / version / "seeds_sickness.log").read_text().split()[0])
+            self.assertEqual(seeds[-1], f"--seed={int((self.build / 'seed').read_text())}00000")
         self.assertTrue(seeds[0] == seeds[1] != seeds[2], seeds)
 
     def test_step_of_another_process_is_left_out(self):
-        self.steps("--status", "one")
+        self.steps("two")
         [records] = (self.build / "steps").iterdir()
         with open(records / "second.lock", "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             self.assertEqual(self.steps("one"), (1, ["first"], "not run: second"))
+
+    def test_table_carries_the_results_to_a_clone_without_a_build(self):
+        table = self.build / "table.md"
+        self.steps(f"--table={table}", "one")
+        (self.build / "bin/kvd").unlink()
+        self.assertEqual(self.steps(f"--table={table}", "--status", "one"), (1, [], "FAILED: second"))
+        self.assertEqual(self.steps(f"--table={table}", "--status", "first"), (0, [], "each step has passed"))
+        self.assertEqual(self.steps(f"--table={table}", "--status", "dist"), (1, [], "not run: dist"))
+
+        text = table.read_text()
+        commit = next(line for line in text.splitlines() if "| first |" in line).split("|")[6].strip()
+        for other, says in (("4afb066", "ran before the last change of the product"), ("0000000", "ran on an unknown product")):
+            table.write_text(text.replace(commit, other))
+            self.steps(f"--table={table}", "--status", "first")
+            self.assertIn(f"{says}: first", self.output)
+        table.write_text(text.replace("# Steps of the release ", "# Steps of the release 0"))
+        self.assertEqual(self.steps(f"--table={table}", "--status", "first"), (1, [], "not run: first"))
+        table.write_text(text + "=======\n")
+        self.assertIn("no result: =======", self.steps(f"--table={table}", "--status")[2])
 
     def test_unknown_name_runs_nothing(self):
         self.assertEqual(self.steps("one", "typo")[:2], (2, []))

@@ -51,7 +51,7 @@ def main():
     args = testing.arguments(__doc__)
     program = testing.need_helper(args, "conformance_killload")
     rounds = int(os.environ.get("KILL_ROUNDS", "6"))
-    seed = int(os.environ.get("KILL_SEED", "1"))
+    seed = testing.seed("KILL_SEED")
     testing.step(f"seed {seed}, {rounds} rounds")
     rng = random.Random(seed)
     with Cluster(args.implementation, 3) as cluster, Load(program, cluster) as load:

@@ -25,7 +25,7 @@ def main():
     if os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free >= NEEDED_BYTES:
         tempfile.tempdir = MEMORY
     operations = int(os.environ.get("DIFF_OPERATIONS", "50000"))
-    seed = int(os.environ.get("DIFF_SEED", "1"))
+    seed = testing.seed("DIFF_SEED")
     # A program mostly waits for its watches, so several pairs of clusters run at the same time.
     pairs = min(4, max(1, operations // 5_000))
 

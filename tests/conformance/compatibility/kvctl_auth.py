@@ -182,7 +182,7 @@ def terminals(kvctl, etcdctl, cluster):
 
 def access(kvctl, etcdctl, cluster, questions):
     """`auth can` against what the server does, for random permissions."""
-    seed = int(os.environ.get("AUTH_SEED", "1"))
+    seed = testing.seed("AUTH_SEED")
     print(f"AUTH_SEED={seed}")
     rng = random.Random(seed)
 

@@ -102,7 +102,7 @@ def users_and_roles(cluster, member):
 
 
 def random_permissions(args, etcd):
-    seed = int(os.environ.get("MIXED_SEED", "1"))
+    seed = testing.seed("MIXED_SEED")
     testing.step(f"MIXED_SEED={seed}")
     cluster = Cluster(args.implementation, 3, ["--bcrypt-cost", "4"])
     cluster.members[2].implementation = etcd

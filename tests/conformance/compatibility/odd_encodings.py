@@ -104,7 +104,7 @@ def send(encoder, member):
 
 def main():
     args = testing.arguments(__doc__)
-    encoder = OddEncoder(int(os.environ.get("ODD_SEED", "1")))
+    encoder = OddEncoder(testing.seed("ODD_SEED"))
     old, new = (Implementation("etcd", binary=program(release, "etcd", build=False)) for release in ("3.5", "3.7"))
     cluster = Cluster(args.implementation, 0)
     cluster.found([Member(cluster, "kvd"), Member(cluster, "old", old)])

@@ -33,6 +33,11 @@ def need_program(name):
         skip(f"there is no {name}")
 
 
+def seed(variable=""):
+    """The seed in this environment variable, or else in TEST_SEED, which a release sets."""
+    return int(os.environ.get(variable) or os.environ.get("TEST_SEED") or 1)
+
+
 def enter_own_network(*addresses):
     """Starts this script again in network and mount namespaces of its own, where loopback has these addresses too."""
     if not os.environ.get("KVD_OWN_NETWORK"):

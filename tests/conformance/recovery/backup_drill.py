@@ -312,7 +312,7 @@ def run(args, target, rng, seconds):
 def main():
     args = testing.arguments(__doc__, length=("short", "long"))
     testing.need_program("promtool")
-    seed = int(os.environ.get("SEED") or 1)
+    seed = testing.seed("SEED")
     testing.step(f"SEED={seed}")
     long = args.length == "long"
     with tempfile.TemporaryDirectory(prefix="kvd-archive-") as place:

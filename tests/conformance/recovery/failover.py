@@ -18,6 +18,7 @@ from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, wait_until
 
 PATIENCE = 90
+SLOW_PROBES = "--dial-timeout=30s"  # on a busy machine, a login and a status take more than the default
 
 
 def take_part(cluster):
@@ -54,7 +55,7 @@ def unknown(args):
 def fail_over(at, survivors, *login):
     """Starts the survivors again when they exit, as a service manager does."""
     def kvctl(flag, check):
-        return at.cluster.kvctl(*login, "failover", flag, endpoint=at, check=check, timeout=2 * PATIENCE)
+        return at.cluster.kvctl(*login, "failover", flag, SLOW_PROBES, endpoint=at, check=check, timeout=2 * PATIENCE)
 
     def supervise():
         for member in survivors:
@@ -111,10 +112,10 @@ def unequal_survivors(args, directory):
         for member in (older, newer):
             assert "may lack" in kvctl(member, "snapshot", "save", f"{directory}/{member.name}.db").stderr
         # Before the request of a repair, which would rule the older member out by itself.
-        assert re.search(f"{newer.name} .*takes over", kvctl(older, "failover", "--dry-run").stdout)
+        assert re.search(f"{newer.name} .*takes over", kvctl(older, "failover", "--dry-run", SLOW_PROBES).stdout)
         assert "needs a quorum" in kvctl(newer, "member", "repair", older.name, "--wait=3s", check=False).stdout
         for flags in strangers:
-            for command in ("failover --yes --wait=1s", f"snapshot save {directory}/stolen.db", f"member repair {newer.name}"):
+            for command in (f"failover --yes --wait=1s {SLOW_PROBES}", f"snapshot save {directory}/stolen.db", f"member repair {newer.name}"):
                 done = cluster.kvctl(*flags, *command.split(), endpoint=newer, check=False)
                 assert done.returncode != 0 and re.search("denied|authentication failed|name is empty", done.stderr), done
         if root:

@@ -43,7 +43,7 @@ SHORT = {
     "library": ["file:too_many,failover:late", "failover:asleep,disk:none"],
 }
 SIDE_BY_SIDE = int(os.environ.get("PAIRS_JOBS", "7"))
-SEED = os.environ.get("PAIRS_SEED", "1")
+SEED = testing.seed("PAIRS_SEED")
 
 
 def all_pairs(setting):

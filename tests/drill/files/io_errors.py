@@ -165,7 +165,7 @@ def drawn(args, rng):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", required=True)
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=testing.seed())
     parser.add_argument("--seconds", type=float, default=1, help="how long the calls fail")
     parser.add_argument("--rounds", type=int, help="default: each target with each kind and each error")
     parser.add_argument("--targets", nargs="+", choices=SIZES, default=list(SIZES))

@@ -106,7 +106,7 @@ def one_seed(args, wire, seed):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seed", type=int, default=1, help="the first seed")
+    parser.add_argument("--seed", type=int, default=testing.seed(), help="the first seed")
     parser.add_argument("--seeds", type=int, default=1, help="how many seeds run")
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), help="each is one round of a seed")
     parser.add_argument("--bin-dir", default="build/release/bin")
