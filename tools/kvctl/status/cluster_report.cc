@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "command_output.h"
 #include "go_format.h"
+#include "server/config/kubeadm.h"
 #include "status/leader_facts.h"
 
 namespace kvd::ctl {
@@ -79,6 +80,12 @@ void Print(const ClusterFacts& facts, const ClusterReport& report, std::ostream&
   for (const ClusterReport::Problem& problem : report.problems) {
     out << "\n" << Printable(problem.what) << "\n  " << Printable(problem.next) << "\n";
   }
+  const auto needs_recipe = [](const ClusterReport::Problem& problem) {
+    return problem.code == "noQuorum" || problem.code == "memberUnreachable" ||
+           problem.code == "votersMissing";
+  };
+  if (std::ranges::any_of(report.problems, needs_recipe) && server::IsUnderKubeadm())
+    out << "\n" << server::kKubeadmAdvice << ".\n";
 }
 
 std::vector<Node> StatusFields(const ClusterFacts& facts, const ClusterReport& report) {
