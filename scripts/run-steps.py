@@ -207,7 +207,8 @@ def main() -> int:
     else:
         parser.error(f"{kvd} does not exist; run `make build etcd` first")
     logs = build / "steps" / version
-    table = Table(args.table or (ROOT / "tests/release-steps.md" if build == RELEASE_BUILD.resolve() else logs / "steps.md"), version)
+    page = ROOT / "tests/release-steps.md" if build == RELEASE_BUILD.resolve() else logs / "steps.md"
+    table = Table(args.table or page, version)
     known = all_steps(build, logs, version) if kvd.exists() else [Step(row.part, row.name, []) for row in table.read().values()]
     if not known:
         parser.error(f"there is neither {kvd} nor a step in {table.path}")

@@ -17,10 +17,12 @@ HEAD = """# Steps of the release {version}
 `scripts/run-steps.py` writes this page, and [CONTRIBUTING.md](../CONTRIBUTING.md#a-release) has the procedure. Earlier results
 are in the git history. The last column compares the product that a step has tested with that of the last change of this page.
 `scripts/run-steps.py --status` compares it with your checkout. A commit with `-dirty` had uncommitted changes.
+While the changelog has a section "Unreleased", the results are those of the changes since this version.
 
 | part | step | result | seconds | checks without a verdict | commit | product |
 |---|---|---|--:|--:|---|---|
 """
+ROW = re.compile(r"\| (\S+) \| (\S+) \| (passed|FAILED|unfinished|not run) \| (\d*) \| (\d*) \| (\S*) \| \w* \|")
 
 
 class Result(NamedTuple):
@@ -64,7 +66,7 @@ class Table:
         is_own = text.startswith(HEAD.format(version=self.version).partition("\n")[0] + "\n")
         rows = {}
         for line in text.partition("|---")[2].splitlines()[1:]:
-            cells = re.fullmatch(r"\| (\S+) \| (\S+) \| (passed|FAILED|unfinished|not run) \| (\d*) \| (\d*) \| (\S*) \| \w* \|", line)
+            cells = ROW.fullmatch(line)
             if not cells:
                 raise SystemExit(f"{self.path} has a line that is no result: {line}")
             part, name, outcome, seconds, gave_up, commit = cells.groups()

@@ -281,8 +281,8 @@ def library(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, repeat, obstacles, directory, again, cancelled, replace,
-                                                   library)}
+    scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, repeat, obstacles, directory, again,
+                                                   cancelled, replace, library)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

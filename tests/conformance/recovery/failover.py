@@ -115,7 +115,8 @@ def unequal_survivors(args, directory):
         assert re.search(f"{newer.name} .*takes over", kvctl(older, "failover", "--dry-run", SLOW_PROBES).stdout)
         assert "needs a quorum" in kvctl(newer, "member", "repair", older.name, "--wait=3s", check=False).stdout
         for flags in strangers:
-            for command in (f"failover --yes --wait=1s {SLOW_PROBES}", f"snapshot save {directory}/stolen.db", f"member repair {newer.name}"):
+            for command in (f"failover --yes --wait=1s {SLOW_PROBES}", f"snapshot save {directory}/stolen.db",
+                            f"member repair {newer.name}"):
                 done = cluster.kvctl(*flags, *command.split(), endpoint=newer, check=False)
                 assert done.returncode != 0 and re.search("denied|authentication failed|name is empty", done.stderr), done
         if root:
