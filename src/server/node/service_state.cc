@@ -147,9 +147,13 @@ void ServiceState::Check() {
 
 ServiceState::Comparison ServiceState::CompareWithVoters() {
   const Replica& replica = node_.replica();
-  // Voters that stall too are no better. Once this member has left, a pause of theirs does not bring it back.
-  const auto works = [is_out = phase() == ServicePhase::kOutOfService](const Voter& voter) {
-    return is_out || voter.fitness != kvdpb::Report::UNABLE;
+  // Voters that stall too, or have no quorum, are no better. Once this member has left, a pause of theirs does not bring it
+  // back.
+  const auto works = [is_out = phase() == ServicePhase::kOutOfService,
+                      has_leader = replica.has_leader()](const Voter& voter) {
+    const bool follows_leader = has_leader || voter.report == nullptr || !voter.report->has_details() ||
+                                voter.report->details().leader() != 0;
+    return is_out || (voter.fitness != kvdpb::Report::UNABLE && follows_leader);
   };
   Comparison comparison;
   comparison.others_serve = CountServing([](const Voter&) { return true; }) > 0 &&
