@@ -5,7 +5,7 @@ aside: `kvutl recover` finds newer writes wherever kvd has set them aside.
 unedited: after `member recover`, the member founds no cluster with its old settings.
 static: the other members of a static cluster follow the commands that they print.
 repeat: `member recover` finishes when it is repeated, but adds no member that was removed on purpose.
-obstacles: a refused change names the member in its way. again: `kvutl recover` needs no more flags when it is repeated.
+obstacles: on a terminal, a refused change names the member in its way. again: `kvutl recover` needs no more flags when it is repeated.
 directory: `member recover` moves neither the data of another member nor a volume.
 cancelled: `kvctl failover` says that the quorum has returned.
 replace: `member replace` finishes when it is repeated. library: members reuse addresses, and learn who is in their way.
@@ -14,6 +14,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -183,9 +184,11 @@ def obstacles(args):
 
         def refuses(error, obstacle, *words):
             done = cluster.kvctl("member", *words, endpoint=first, check=False, timeout=PATIENCE)
-            *hint, last = done.stderr.splitlines()
-            assert done.returncode == 1 and last == f"Error: etcdserver: {error}" and obstacle.peer_url in "".join(hint), done
-            assert first.peer_url not in done.stderr, done
+            assert done.returncode == 1 and done.stderr == f"Error: etcdserver: {error}\n", done
+            command = shlex.join([testing.need_helper(args, "kvctl"), f"--endpoints={first.endpoint}", "member", *words])
+            shown = subprocess.run(["script", "-qec", command, "/dev/null"], stdin=subprocess.DEVNULL, capture_output=True,
+                                   text=True, timeout=PATIENCE, check=False, env={**os.environ, "TERM": "xterm"}).stdout
+            assert obstacle.peer_url in shown and first.peer_url not in shown and error in shown, shown
 
         members.until_settled(cluster, "member", "add", new.name, f"--peer-urls={new.peer_url}", "--learner")
         cluster.settle()

@@ -120,7 +120,7 @@ def unequal_survivors(args, directory):
                 done = cluster.kvctl(*flags, *command.split(), endpoint=newer, check=False)
                 assert done.returncode != 0 and re.search("denied|authentication failed|name is empty", done.stderr), done
         if root:
-            assert "no leader" in kvctl(older, "get", "order", "--consistency=s", check=False).stderr
+            assert "no leader" in (done := kvctl(older, "get", "order", "--consistency=s", check=False)).stderr, done
         testing.step("status, backups and the request of a repair need no restart, and let no stranger in")
 
         plan = fail_over(older, (older, newer), *root)

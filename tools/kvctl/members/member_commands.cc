@@ -69,7 +69,7 @@ class AddCommand final : public Command {
     etcdserverpb::MemberAddResponse response;
     const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (!status.ok())
-      return RefusedChange(session, status, {request.peerurls().begin(), request.peerurls().end()});
+      return RefusedEtcdChange(session, status, {request.peerurls().begin(), request.peerurls().end()});
     if (Exit exit = session.printer().MemberAdd(response); !exit.ok()) return exit;
     if (session.options().write_out == "simple") ShowSettings(session, args[0], response);
     return Success();
@@ -101,7 +101,7 @@ class RemoveCommand final : public Command {
     request.set_id(id);
     etcdserverpb::MemberRemoveResponse response;
     const Status status = session.client().Call(request, &response, Retry::kWrite);
-    return status.ok() ? session.printer().MemberRemove(id, response) : RefusedChange(session, status);
+    return status.ok() ? session.printer().MemberRemove(id, response) : RefusedEtcdChange(session, status);
   }
 };
 
@@ -121,7 +121,7 @@ class UpdateCommand final : public Command {
     etcdserverpb::MemberUpdateResponse response;
     const Status status = session.client().Call(request, &response, Retry::kWrite);
     if (status.ok()) return session.printer().MemberUpdate(id, response);
-    return RefusedChange(session, status, {request.peerurls().begin(), request.peerurls().end()});
+    return RefusedEtcdChange(session, status, {request.peerurls().begin(), request.peerurls().end()});
   }
 
  private:

@@ -75,4 +75,8 @@ Exit RefusedChange(Session& session, const Status& status, const std::vector<std
   return FailedCall(status);
 }
 
+Exit RefusedEtcdChange(Session& session, const Status& status, const std::vector<std::string>& urls) {
+  return session.terminal() != nullptr ? RefusedChange(session, status, urls) : FailedCall(status);
+}
+
 }  // namespace kvd::ctl

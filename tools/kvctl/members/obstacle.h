@@ -16,6 +16,9 @@ namespace kvd::ctl {
 // names the members. This asks each of them for at most --dial-timeout. `urls`: the peer URLs that the change wanted.
 Exit RefusedChange(Session& session, const Status& status, const std::vector<std::string>& urls = {});
 
+// The same for a command of etcdctl. Scripts compare its stderr, so only a terminal gets that line.
+Exit RefusedEtcdChange(Session& session, const Status& status, const std::vector<std::string>& urls = {});
+
 // The client URL at which the member responds. An error is a response too, because such a member may run and vote.
 std::optional<std::string> RespondingUrl(Session& session, const etcdserverpb::Member& member);
 
