@@ -105,7 +105,8 @@ Past PastOf(const Config& member, const Evidence& evidence) {
   // The cluster may have grown or shrunk since the recovery that the backup records.
   past.voters = evidence.old_data.voters;
   // Members that join by themselves have that number in their settings. Others have only the backup.
-  if (past.voters == 0 && is_own && !member.HasClusterFile() && !member.library.is_embedded) {
+  if (past.voters == 0 && is_own && !evidence.source.members.empty() && !member.HasClusterFile() &&
+      !member.library.is_embedded) {
     past.voters = std::max(std::ranges::count(evidence.source.members, false, &Member::is_learner),
                            std::ssize(InitialMembers(member).value_or(std::vector<Member>())));
     past.Add(Past{.voters = of_source.voters});
