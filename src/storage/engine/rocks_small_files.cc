@@ -99,8 +99,7 @@ rocksdb::Status MergeSmallRocksFiles(rocksdb::DB& db, DiskBudget& budget, const 
   const DiskBudget::Loan loan(budget, bytes);
   for (const TableRewrite& rewrite : rewrites) {
     if (stop) break;
-    const rocksdb::Status status =
-        RewriteTables(db, rewrite, db.GetOptions().target_file_size_base, moved.keys);
+    rocksdb::Status status = RewriteTables(db, rewrite, db.GetOptions().target_file_size_base, moved.keys);
     // If two files share a key, RocksDB has rewritten the second one with the first, and no longer knows it.
     if (!status.ok() && !status.IsInvalidArgument()) return status;
   }
