@@ -142,6 +142,12 @@ def static(args):
             assert "data" in cluster.kvctl("get", "precious", endpoint=member).stdout
 
 
+def await_own_name(member):
+    """A member writes that file a little after its start."""
+    peers = pathlib.Path(member.data_dir, "member/peers")
+    wait_until("its data name it", lambda: peers.exists() and f'"{member.name}"' in peers.read_text(), PATIENCE)
+
+
 def repeat(args):
     with Cluster(args.implementation, 3) as cluster:
         first, second, third = cluster.members
@@ -162,8 +168,7 @@ def repeat(args):
         finish(second, second.name, refused.stderr.split()[-1])
         testing.step("without data, the repetition names the flag that chooses the learner")
 
-        peers = pathlib.Path(second.data_dir, "member/peers")
-        wait_until("its data name it", lambda: peers.exists() and f'"{second.name}"' in peers.read_text(), PATIENCE)
+        await_own_name(second)
         words = [cluster.member_ids(first)[second.name], f"--data-dir={second.data_dir}"]
         second.kill()
         learner = json.loads(attempt(*words, "-w", "json").stdout)["id"]
@@ -224,6 +229,7 @@ def again(args):
     with Cluster(args.implementation, 1, ["--initial-cluster-token=blue"]) as cluster:
         member = cluster.members[0]
         backup = save(cluster)
+        await_own_name(member)
         member.stop()
         command = ["recover", backup, f"--data-dir={member.data_dir}"]
         for _ in range(2):
