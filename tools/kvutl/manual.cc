@@ -7,7 +7,7 @@ const ctl::Manual& KvutlManual() {
   static const ctl::Manual manual = {
       .examples =
           "kvutl snapshot status backup.db\n"
-          "kvutl snapshot restore backup.db --data-dir /var/lib/kvd\n"
+          "kvutl recover backup.db\n"
           "kvutl check /var/lib/kvd",
       .groups =
           {

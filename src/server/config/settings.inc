@@ -332,7 +332,7 @@ KVD_SETTING("skip-start-checks", kUnsafe, kActive, Strings, skip_start_checks, {
     "Start checks that warn instead of refusing the start: member, cluster, bootstrapped, versions, corruption, "
     "lost-log, leader, archive.")
 KVD_SETTING("unsafe-no-fsync", kUnsafe, kActive, bool, unsafe_no_fsync, false,
-    "Never wait for the disk; a crash of the machine loses data.")
+    "Do not sync each write; a crash of the machine loses the last ones.")
 KVD_SETTING("v2-deprecation", kUnsafe, kActive, std::string, v2_deprecation, "write-only",
     "write-only: do not take over or join where etcd has data of its v2 API. write-only-drop-data: go on "
     "without these data.")
