@@ -1,4 +1,4 @@
-"""The commands in docs/backup.md bring a cluster of three members back."""
+"""The commands in docs/recovery-static.md and docs/backup.md bring a cluster of three members back."""
 import contextlib
 import os
 import shlex
@@ -45,7 +45,8 @@ def main():
         replace += [("--name m1", f"--name {first.name}")]
         environment = {**clean_environment(), "PATH": os.path.dirname(kvutl) + os.pathsep + os.environ["PATH"]}
         try:
-            guide.check("backup.md", environment, cluster.directory, replace, at_least=3)
+            guide.check("recovery-static.md", environment, cluster.directory, replace, at_least=2)
+            guide.check("backup.md", environment, cluster.directory, [("http://10.0.0.1:2379", first.client_url)], at_least=1)
             assert cluster.etcdctl("get", "precious").stdout.split() == ["precious", "data"]
             cluster.wait_equal()
         finally:

@@ -1,7 +1,7 @@
 """The commands of the pages that name machines and system paths do what the pages say.
 
 short: installing.md, config-file.md, s3.md.
-long: the parts of troubleshooting.md, backup.md and recovery.md that need no cluster file.
+long: the parts of troubleshooting.md, backup.md, recovery.md and recovery-static.md that need no cluster file.
 The test prints the commands that it leaves to other tests.
 """
 import datetime
@@ -209,7 +209,7 @@ def restore_and_move(args, cluster):
         first.until("kvutl backup verify --from file:///mnt/backup/kvd")
 
     first.until("kvctl put precious data; kvctl history precious --from /mnt/backup/kvd")
-    restore(guide.Page("backup.md").take_block("kvutl recover --data-dir"))
+    restore(guide.Page("recovery-static.md").take_block("kvutl recover --data-dir"))
     first.run("kvctl snapshot save backup.db")
     first.run(guide.Page("production.md").take("kvutl init m1") + f" --backup-to file:///mnt/backup/kvd -o {first.directory}/new")
     for machine in cluster:
@@ -227,7 +227,7 @@ def replacement(args, cluster):
         machine.provide(*services.tools(args))
     services.start_cluster(founders, "kvd")
     services.add_service(spare, "kvd", services.unit("kvd", "kvd"))
-    page, first = guide.Page("recovery.md", {"URL-OF-A-RUNNING-MEMBER": "http://10.0.0.2:2379"}), cluster[0]
+    page, first = guide.Page("recovery-static.md", {"URL-OF-A-RUNNING-MEMBER": "http://10.0.0.2:2379"}), cluster[0]
     first.until("kvctl put precious data")
     first.run("systemctl stop kvd")
     for at, block, new in ((first, "kvctl --endpoints=URL", first), (cluster[1], "kvctl member replace", spare)):
@@ -238,7 +238,7 @@ def replacement(args, cluster):
         command.finish(says="has caught up and votes")
         new.until("kvctl get precious", says="data")
     assert sorted(line.split(", ")[2] for line in spare.until("kvctl member list").splitlines()) == ["m2", "m3", "m4"]
-    testing.step("member recover and member replace do what docs/recovery.md says")
+    testing.step("member recover and member replace do what docs/recovery-static.md says")
 
 
 def s3(args, cluster):
