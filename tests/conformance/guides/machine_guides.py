@@ -148,7 +148,7 @@ def start_checks(args, cluster):
     first.run(page.take("kvctl compaction --physical") + " 2", says="compacted")
     for repair in ("NAME", "m1  ", "m1 --from"):
         first.run(page.take(f"kvctl member repair {repair}", fill={"NAME": "m3"}), says="has a new database")
-    page.names_only("kvctl member update", "kvctl member repair", "kvctl snapshot save", "kvutl salvage")
+    page.names_only("kvctl member repair", "kvctl snapshot save", "kvutl salvage")
     first.run(page.take("kvctl snapshot save FILE"), says="Snapshot saved")
     page.leave("compatibility/kvctl_tools.py", "kvctl top")
     page.leave("guides/cluster_guides.py", "kvctl --endpoints http")
