@@ -234,6 +234,7 @@ void Impl::HandleHeartbeatAnswer(const Message& m) {
     p.append_due = true;
   }
   if (!m.context.empty()) ConfirmReads(m.from, m.context);
+  if (KVD_MUTANT("heartbeat_loop")) SendHeartbeats();
 }
 
 void Impl::MaybeCommit() {

@@ -3,14 +3,8 @@
 # it and after how many seeds. Fails if one is not found, or if the same build without any finds something.
 #
 #   mutants.sh [SEEDS]            ONLY=pattern: those whose name matches
-#   mutants.sh --quick [SEEDS]    the few whose names the list marks with a star
 set -uo pipefail
 cd "$(dirname "$0")/../.."
-quick=0
-if [[ ${1:-} == --quick ]]; then
-  quick=1
-  shift
-fi
 seeds=${1:-2000}
 [[ -f build/mutants/build.ninja ]] || cmake --preset mutants > /dev/null || exit 1
 cmake --build build/mutants -j "${JOBS:-2}" --target kvd-sim > build/mutants/build.log 2>&1 ||
@@ -20,9 +14,8 @@ missed=0
 most=0
 
 printf '%-30s %-10s %-24s %s\n' 'planted bug' 'room' 'found by' 'seeds'
-while read -r name room what; do
+while read -r name room _; do
   [[ -z $name || $name == \#* || ! $name =~ ${ONLY:-.} ]] && continue
-  ((quick)) && [[ $what != *\* ]] && continue
   kind=()
   [[ $room == operator ]] && kind=(--operator)
   [[ $room == replicas ]] && kind=(--read-replicas)

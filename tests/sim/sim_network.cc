@@ -1,10 +1,12 @@
 #include "sim_network.h"
 
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <utility>
 
 #include "base/check.h"
+#include "base/strings.h"
 #include "raft_checker.h"
 #include "snapshot_bytes.h"
 
@@ -13,6 +15,9 @@ namespace kvd::sim {
 using server::SnapshotTransfer;
 
 namespace {
+
+// The busiest members of runs without a loop send about 20,000.
+constexpr uint64_t kMostMessagesPerSecond = 200'000;
 
 // The asker learns that the connection is lost if the member that it has asked ends before it answers.
 struct Connection {
@@ -33,10 +38,23 @@ void SimCluster::Network::Later(base::Task task, base::Nanos more) {
   cluster_.wire_->PostAfter(delay + more, std::move(task));
 }
 
+void SimCluster::Network::CheckForLoop(const raft::Message& message) {
+  const base::Nanos now = cluster_.scheduler_.clock().Monotonic();
+  if (now >= counted_until_) {
+    counted_until_ = now + std::chrono::seconds(1);
+    sent_ = 0;
+  }
+  if (++sent_ <= kMostMessagesPerSecond) return;
+  const std::string loop = base::StrCat("a loop of messages: member ", self_, " has sent ", sent_,
+                                        " within a second, the last a ", raft::MessageTypeName(message.type));
+  base::CheckFailed(__FILE__, __LINE__, "sent_ <= kMostMessagesPerSecond", loop.c_str());
+}
+
 void SimCluster::Network::Send(std::vector<raft::Message> messages) {
   if (!cluster_.alive(self_)) return;
   base::Random& random = cluster_.network_random_;
   for (raft::Message& message : messages) {
+    CheckForLoop(message);
     if (cluster_.options_.checker != nullptr) cluster_.options_.checker->OnSend(message);
     std::optional<size_t> to = cluster_.SlotOf(message.to);
     if (!to) continue;

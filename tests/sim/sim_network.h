@@ -32,6 +32,8 @@ class SimCluster::Network final : public server::PeerNetwork {
   }
   // After the delay of the network and `more`.
   void Later(base::Task task, base::Nanos more = {});
+  // Ends the run if the member sends more than any load explains. A loop would keep the run from finishing.
+  void CheckForLoop(const raft::Message& message);
   void Deliver(size_t to, raft::Message message, base::Nanos more = {});
   void SendSnapshot(size_t to, raft::Message message);
   void TransferSnapshot(size_t to, server::SnapshotTransfer::Outgoing file);
@@ -41,6 +43,8 @@ class SimCluster::Network final : public server::PeerNetwork {
 
   SimCluster& cluster_;
   const size_t self_;
+  base::Nanos counted_until_{0};
+  uint64_t sent_ = 0;  // in the second before counted_until_
 };
 
 }  // namespace kvd::sim
