@@ -2,7 +2,7 @@
 
     tests/conformance/cluster/auto_state.py short|long|older
 
-`older` mixes the members with those of kvd 0.2.0, whose programs are in the directory $KVD_OLDER_BIN_DIR."""
+`older` mixes the members with those of kvd 0.2.0, whose programs it builds first."""
 import json
 import os
 import random
@@ -12,9 +12,9 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
+from lib import kvd_releases, testing
 from lib.bootstrap import BootCluster, BootMember, ends_with, wait_log
-from lib.cluster import Implementation, clean_environment, wait_until
+from lib.cluster import clean_environment, wait_until
 
 PATIENCE = 120
 
@@ -193,13 +193,11 @@ def crashes_while_founding(args):
 
 
 def beside_older_members(args):
-    directory = os.environ.get("KVD_OLDER_BIN_DIR")
-    if not directory:
-        testing.skip("KVD_OLDER_BIN_DIR is not set")
+    released = kvd_releases.server("0.2.0")
     for older in ((0,), (0, 1), (2, 3)):
         with AutoCluster(args, 3, 4) as cluster:
             for index in older:
-                cluster.members[index].implementation = Implementation("kvd", directory)
+                cluster.members[index].implementation = released
             ids = cluster.start_voters(cluster.members)
             cluster.write(cluster.members[0])
             for member in cluster.members[1:3]:

@@ -2,7 +2,7 @@
 
     tests/conformance/cluster/histories.py short|long|older
 
-`older` starts from data directories of kvd 0.2.0, whose programs are in the directory $KVD_OLDER_BIN_DIR."""
+`older` starts from data directories of kvd 0.2.0, whose programs it builds first."""
 import base64
 import json
 import os
@@ -11,9 +11,9 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
+from lib import kvd_releases, testing
 from lib.bootstrap import fetch, wait_log
-from lib.cluster import Cluster, Implementation, clean_environment, wait_until
+from lib.cluster import Cluster, clean_environment, wait_until
 
 PATIENCE = 120
 
@@ -189,10 +189,7 @@ def wiped_while_the_others_pause(args):
 
 
 def older_directory_returns(args):
-    directory = os.environ.get("KVD_OLDER_BIN_DIR")
-    if not directory:
-        testing.skip("KVD_OLDER_BIN_DIR is not set")
-    with Cluster(Implementation("kvd", directory), 3) as cluster:
+    with Cluster(kvd_releases.server("0.2.0"), 3) as cluster:
         a, b, c = cluster.members
         backup = fill(cluster)
         c.kill()

@@ -1,5 +1,6 @@
 """--leader-priority under writers of etcd's Go client. `short` has a delay of 1 s. `long` has the default times: the preferred
-member is killed 20 times in a minute, and whenever it leads; and members of etcd 3.5 and 3.7 run beside it."""
+member is killed 20 times in a minute, and whenever it leads; and members of etcd 3.5 and 3.7 run beside it. `older`
+builds kvd 0.2.0, and runs it beside the preferred member."""
 import os
 import signal
 import subprocess
@@ -7,9 +8,9 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import go_writers, metrics, releases, testing
+from lib import go_writers, kvd_releases, metrics, releases, testing
 from lib.calls import call
-from lib.cluster import Cluster, Implementation, clean_environment, wait_until
+from lib.cluster import Cluster, clean_environment, wait_until
 
 PREFERRED = "--leader-priority=10"
 MOVING = "moving the leadership to a stable member with a higher priority"
@@ -176,17 +177,18 @@ def beside(args, program, name, other):
 
 
 def main():
-    args = testing.arguments(__doc__, length=("short", "long"))
+    args = testing.arguments(__doc__, length=("short", "long", "older"))
     testing.need_helper(args, "kvctl")
     program = go_writers.build(args)
     if args.length == "short":
         bad_flags(args.implementation.binary)
         moves_and_holds(args, program)
         return
+    if args.length == "older":
+        beside(args, program, "an older kvd", kvd_releases.server("0.2.0"))
+        return
     for release in ("3.5", "3.7"):
         beside(args, program, f"etcd {release}", releases.released_etcd(release))
-    if older := os.environ.get("KVD_OLDER_BIN_DIR"):
-        beside(args, program, "an older kvd", Implementation("kvd", older))
     unstable(args)
 
 
