@@ -1,4 +1,4 @@
-// The promises of docs/guarantees.md about recoveries, checked against what really has happened in a story.
+// The promises of docs/recovery-rules.md, checked against what really has happened in a story.
 //
 // Thread-safety: a function of its arguments.
 #pragma once
