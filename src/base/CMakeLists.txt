@@ -21,6 +21,7 @@ kvd_room(base
     on_demand_executor.cc
     paced_executor.cc
     pem.cc
+    protobuf_wire.cc
     random.cc
     removed_file.cc
     rotating_file.cc
