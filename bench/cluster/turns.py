@@ -15,7 +15,8 @@ import statistics
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from compare import ROOT, interval
+from compare import interval
+from run import ROOT
 from session import Session
 
 from lib.cluster import Implementation
@@ -51,7 +52,8 @@ def compare(sessions: list[Session], name: str, rounds: int) -> None:
                 sys.exit(f"turns.py: {name}: {report.get('first_error')}")
             rates[session].append(report["ops_per_second"])
             costs[session].append((session.cpu_seconds() - before) / report["ops_per_second"])
-    all_cpu = [(session.cpu_seconds() - before) / sum(rates[session]) for session, before in zip(sessions, cpu_before, strict=True)]
+    all_cpu = [(session.cpu_seconds() - before) / sum(rates[session])
+               for session, before in zip(sessions, cpu_before, strict=True)]
     first = sessions[0]
     for index, session in enumerate(sessions[1:], 1):
         print(f"{name:18} build {index + 1}: calls a second {ratio(rates[session], rates[first])}, "

@@ -5,7 +5,8 @@ aside: `kvutl recover` finds newer writes wherever kvd has set them aside.
 unedited: after `member recover`, the member founds no cluster with its old settings.
 static: the other members of a static cluster follow the commands that they print.
 repeat: `member recover` finishes when it is repeated, but adds no member that was removed on purpose.
-obstacles: on a terminal, a refused change names the member in its way. again: `kvutl recover` needs no more flags when it is repeated.
+obstacles: on a terminal, a refused change names the member in its way.
+again: `kvutl recover` needs no more flags when it is repeated.
 directory: `member recover` moves neither the data of another member nor a volume.
 cancelled: `kvctl failover` says that the quorum has returned.
 replace: `member replace` finishes when it is repeated. library: members reuse addresses, and learn who is in their way.
