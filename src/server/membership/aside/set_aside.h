@@ -50,9 +50,9 @@ absl::StatusOr<std::string> MoveMemberAside(base::FileSystem& fs, const std::str
 absl::StatusOr<std::string> MoveLogAside(base::FileSystem& fs, const std::string& wal_dir,
                                          AsideReason reason);
 
-// For kBroken on the real file system. The directory becomes DIR.broken. A new one with the same owner and mode takes its
-// place, and has only a link "member.broken" to the old data. A symbolic link, or a directory that is or has a mount point, stays, and only its "member"
-// moves.
+// For kBroken on the real file system. The directory becomes DIR.broken. A new one with the same owner and
+// mode takes its place, and has only a link "member.broken" to the old data. A symbolic link, or a directory
+// that is or has a mount point, stays, and only its "member" moves.
 struct MovedDirectory {
   std::string from, to;
 };
