@@ -18,6 +18,7 @@
 #include "server/disk/data_version.h"
 #include "server/membership/aside/old_data.h"
 #include "server/membership/peers_file.h"
+#include "server/recovery/past.h"
 
 namespace kvd::utl {
 namespace {
@@ -34,6 +35,19 @@ std::optional<server::Member> OwnerOfOldData(const std::string& data_dir) {
     if (own != members.end()) return *own;
   }
   return std::nullopt;
+}
+
+// This replays the log. A member writes member/peers only a little after its start, and that file can be lost.
+std::optional<server::Member> OwnerByLog(const std::string& data_dir, const std::string& wal_dir) {
+  server::Config config = server::DefaultConfig();
+  config.data_dir = data_dir;
+  config.wal_dir = wal_dir;
+  const std::optional<server::MemberFacts> last = server::ReadLastData(
+      server::OldData(data_dir, config.WalDir(), !wal_dir.empty(), base::PosixFileSystem()), config);
+  if (!last) return std::nullopt;
+  const auto own = std::ranges::find(last->members, last->member_id, &server::Member::id);
+  if (own == last->members.end() || !own->IsStarted()) return std::nullopt;
+  return *own;
 }
 
 }  // namespace
@@ -97,10 +111,13 @@ void NewMemberFlags::DefineForEachMachine(FlagSet& flags) {
 
 // The defaults of etcdutl would give the successor an address at which nobody finds it.
 Exit NewMemberFlags::TakeDefaultsOfOldData() {
-  if (const std::optional<server::Member> own = OwnerOfOldData(data_dir_)) {
+  const bool is_named = flags_->Changed("name") && flags_->Changed("initial-advertise-peer-urls");
+  std::optional<server::Member> own = OwnerOfOldData(data_dir_);
+  if (!own && !is_named) own = OwnerByLog(data_dir_, wal_dir_);
+  if (own) {
     if (!flags_->Changed("name")) name_ = own->name;
     if (!flags_->Changed("initial-advertise-peer-urls")) peer_urls_ = absl::StrJoin(own->peer_urls, ",");
-  } else if (!flags_->Changed("name") || !flags_->Changed("initial-advertise-peer-urls")) {
+  } else if (!is_named) {
     return Fail(ctl::kExitBadArgs,
                 "name the member of " + data_dir_ + " with --name and --initial-advertise-peer-urls");
   }

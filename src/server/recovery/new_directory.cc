@@ -94,11 +94,7 @@ absl::Status NewDirectory::Check() {
   absl::Status free =
       StagedDirectory(member.data_dir, member.wal_dir, base::PosixFileSystem(), true).CheckFree();
   if (!free.ok()) return free;
-  // The lines of the replay, such as "added member", would read like changes. The log of the library belongs to its program.
-  const bool hides_replay = !member.library.is_embedded && base::LogEnabled(base::LogLevel::kInfo);
-  if (hides_replay) base::SetLogLevel(base::LogLevel::kError);
   old_ = ReadLastData(*target_.old_data(), member);
-  if (hides_replay) base::SetLogLevel(base::LogLevel::kInfo);
   // A service manager may have started the member briefly.
   if (old_ && absl::IsUnavailable(old_->failure) && !base::CanPass(old_->failure)) return old_->failure;
   return target_.CheckFree();

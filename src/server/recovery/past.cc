@@ -4,8 +4,10 @@
 #include <memory>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "base/bytes.h"
 #include "base/executor.h"
+#include "base/log.h"
 #include "server/archive/histories.h"
 #include "server/disk/data_version.h"
 #include "server/disk/history_state.h"
@@ -202,7 +204,14 @@ std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSy
   return facts;
 }
 
-std::optional<MemberFacts> ReadLastData(const OldData& old, const Settings& settings) {
+std::optional<MemberFacts> ReadLastData(const OldData& old, const Config& settings) {
+  // The lines of the replay, such as "added member", would read like changes. The log of the library belongs
+  // to its program.
+  const bool hides_replay = !settings.library.is_embedded && base::LogEnabled(base::LogLevel::kInfo);
+  if (hides_replay) base::SetLogLevel(base::LogLevel::kError);
+  const absl::Cleanup show = [hides_replay] {
+    if (hides_replay) base::SetLogLevel(base::LogLevel::kInfo);
+  };
   base::ThreadExecutor apply("apply"), background("background");
   const auto read = [&](DiskOptions disk) {
     disk.settings.max_learners = settings.max_learners;

@@ -12,6 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/archive/catalogue.h"
+#include "server/config/config.h"
 #include "server/disk/disk_options.h"
 #include "server/membership/aside/old_data.h"
 #include "server/recovery/failover_record.h"
@@ -73,7 +74,7 @@ void AddOwnRecord(const FailoverRecord& record, Past& past);
 std::optional<MemberFacts> ReadMemberFacts(const DiskOptions& disk, base::FileSystem& fs,
                                            const RecoveryExecutors& executors);
 // The data on which the member of this directory has last served. They may have been set aside for any
-// reason (membership/aside/set_aside.h).
-std::optional<MemberFacts> ReadLastData(const OldData& old, const Settings& settings);
+// reason (membership/aside/set_aside.h). Except in the library, the process logs only errors meanwhile.
+std::optional<MemberFacts> ReadLastData(const OldData& old, const Config& settings);
 
 }  // namespace kvd::server

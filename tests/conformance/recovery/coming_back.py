@@ -230,12 +230,14 @@ def again(args):
     with Cluster(args.implementation, 1, ["--initial-cluster-token=blue"]) as cluster:
         member = cluster.members[0]
         backup = save(cluster)
-        await_own_name(member)
-        member.stop()
+        member.kill()
+        # As after a kill in the member's first second.
+        pathlib.Path(member.data_dir, "member/peers").unlink(missing_ok=True)
         command = ["recover", backup, f"--data-dir={member.data_dir}"]
         for _ in range(2):
             done = kvutl(args, *command)
             assert done.returncode == 0 and f"{member.name} is now the only voter" in done.stdout, done
+            assert done.stderr.count("added member") == 1, done
         shutil.rmtree(member.data_dir)
         command += [f"--name={member.name}", f"--initial-advertise-peer-urls={member.peer_url}"]
         assert "gets a new ID" in kvutl(args, *command).stderr
