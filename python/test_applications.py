@@ -1,5 +1,6 @@
 """What applications need: several processes, containers, restarts, and a cluster that grows."""
 import asyncio
+import ctypes
 import inspect
 import os
 import pathlib
@@ -133,6 +134,7 @@ class ApplicationTest(unittest.TestCase):
         setup = 'mount -t tmpfs -o size=64m none /mnt && mount -o rbind,ro /tmp /tmp && exec "$@"'
         subprocess.run(["unshare", "-m", "sh", "-c", setup, "-", sys.executable, "-c", program], cwd=ROOT / "python", check=True)
 
+    @unittest.skipIf(hasattr(ctypes.CDLL(None), "__asan_init"), "UBSan needs free file descriptors")
     def test_a_first_connection_without_a_free_descriptor(self):
         program = """if True:
             import kvd, resource, sys

@@ -16,10 +16,10 @@ library_packages=(
 if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
   library_packages+=(clang-14)
   clang_linters=(clang-format-14 clang-tidy-14)
-  sanitizer_packages=(libclang-rt-14-dev llvm-14)
+  sanitizer_packages=(libclang-rt-14-dev llvm-14 libpython3-dev)
 else
   clang_linters=(clang-tidy)
-  sanitizer_packages=()
+  sanitizer_packages=(libpython3-dev)
 fi
 program_packages=("${library_packages[@]}" mold make git libjemalloc-dev)
 build_packages=("${program_packages[@]}" libgtest-dev libgmock-dev libbenchmark-dev libsqlite3-dev)
