@@ -8,7 +8,7 @@ options   root password, client TLS, cert-manager, the archive and its verificat
 replicas  read replicas
 takeover  from a release of a real etcd that has the names, selectors and volumes of Bitnami's chart; with Helm 3
 
-Together they run the commands of docs/recovery-helm.md, and the commands of docs/helm.md except those that push the image."""
+Together they run the commands of docs/helm.md, except those that push the image."""
 import base64
 import concurrent.futures
 import json

@@ -1,7 +1,6 @@
 """Releases of deploy/helm/kvd on the nodes of lib/workloads.py."""
 import json
 import os
-import pathlib
 import re
 
 from lib.releases import ROOT
@@ -11,9 +10,9 @@ CHART = os.path.join(ROOT, "deploy", "helm", "kvd")
 
 
 def recipe(heading, block=0):
-    """A block of commands below this heading of docs/helm.md or docs/recovery-helm.md."""
-    pages = "".join(pathlib.Path(ROOT, "docs", name).read_text(encoding="utf-8") for name in ("helm.md", "recovery-helm.md"))
-    section, = re.findall(rf"^#+ {re.escape(heading)}\n(.*?)(?=^#+ |\Z)", pages, re.MULTILINE | re.DOTALL)
+    """A block of commands below this heading of docs/helm.md."""
+    with open(os.path.join(ROOT, "docs", "helm.md"), encoding="utf-8") as page:
+        section = re.search(rf"^#+ {re.escape(heading)}\n(.*?)(?=^#+ |\Z)", page.read(), re.MULTILINE | re.DOTALL)[1]
     return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[block]
 
 
