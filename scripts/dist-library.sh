@@ -51,6 +51,7 @@ build_wheel() {
     --config-settings "cmake.define.CMAKE_INSTALL_LIBDIR=$libdir" .
   wheel unpack --dest "$work/unpacked" "$work"/plain/*.whl > /dev/null
   strip --strip-unneeded "$root/kvd/libkvd.so"
+  python tests/lint/hardening.py "$root/kvd/libkvd.so"
   install -D -m 755 -t "$root/kvd-$version.data/scripts" "$programs"/{kvd,kvctl,kvutl}
   copy_licenses "$root/kvd/libkvd.so" "$root/kvd-$version.dist-info/licenses/bundled"
   [[ ! -d $programs/licenses ]] || cp "$programs"/licenses/* "$root/kvd-$version.dist-info/licenses/bundled"

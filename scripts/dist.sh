@@ -42,6 +42,7 @@ for program in "${programs[@]}"; do
     echo "dist.sh: $program needs shared libraries" >&2
     exit 1
   fi
+  /usr/bin/python3 tests/lint/hardening.py "$built/bin/$program"
 done
 
 rm -rf "${out:?}/$name" "$out/$name-debug" "$out/$name".* "$out/$name-debug".*

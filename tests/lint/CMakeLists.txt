@@ -44,8 +44,7 @@ if(NOT KVD_SANITIZE)
   set_tests_properties(registered_tests PROPERTIES LABELS lint TIMEOUT 120)
 endif()
 
-# A static program imports no symbol that would show the checks.
-if(KVD_HARDENING AND CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT KVD_SANITIZE AND NOT KVD_STATIC)
+if(KVD_HARDENING AND CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT KVD_SANITIZE)
   add_test(NAME hardening COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/hardening.py
     $<TARGET_FILE:kvd> $<TARGET_FILE:kvctl> $<TARGET_FILE:kvutl> $<TARGET_FILE:kvd_embed>)
   set_tests_properties(hardening PROPERTIES LABELS lint TIMEOUT 120)

@@ -1,4 +1,5 @@
-"""hardening.py FILE...: the built programs and the library have what SECURITY.md says. It reads their headers and symbols."""
+"""hardening.py FILE...: the built programs and the library have what SECURITY.md says. It reads their headers and symbols,
+so a static program must not be stripped."""
 import re
 import subprocess
 import sys
@@ -15,7 +16,7 @@ SIGNS = {
 
 
 def missing_in(path):
-    text = subprocess.run(["readelf", "--wide", "--headers", "--dynamic", "--dyn-syms", path], capture_output=True, text=True,
+    text = subprocess.run(["readelf", "--wide", "--headers", "--dynamic", "--syms", path], capture_output=True, text=True,
                           env={"LC_ALL": "C", "PATH": "/usr/bin:/bin"}, check=True).stdout
     return [name for name, pattern in SIGNS.items() if not re.search(pattern, text)]
 
