@@ -38,16 +38,21 @@ std::optional<server::Member> OwnerOfOldData(const std::string& data_dir) {
 }
 
 // This replays the log. A member writes member/peers only a little after its start, and that file can be lost.
-std::optional<server::Member> OwnerByLog(const std::string& data_dir, const std::string& wal_dir) {
+// It leaves out a directory of etcd, because a recovery does not notice a quorum of etcd's members.
+// Errors: kNotFound if the data name no member; why they cannot be read.
+absl::StatusOr<server::Member> OwnerByLog(const std::string& data_dir, const std::string& wal_dir) {
+  base::FileSystem& fs = base::PosixFileSystem();
   server::Config config = server::DefaultConfig();
   config.data_dir = data_dir;
   config.wal_dir = wal_dir;
-  const std::optional<server::MemberFacts> last = server::ReadLastData(
-      server::OldData(data_dir, config.WalDir(), !wal_dir.empty(), base::PosixFileSystem()), config);
-  if (!last) return std::nullopt;
+  const std::optional<server::MemberFacts> last =
+      server::ReadLastData(server::OldData(data_dir, config.WalDir(), !wal_dir.empty(), fs), config);
+  if (!last) return absl::NotFoundError("it has no data of a member");
+  if (!server::ReadDataVersion(fs, last->member_dir).value_or(std::nullopt))
+    return absl::NotFoundError("kvd has not run on it");
   const auto own = std::ranges::find(last->members, last->member_id, &server::Member::id);
-  if (own == last->members.end() || !own->IsStarted()) return std::nullopt;
-  return *own;
+  if (own != last->members.end() && own->IsStarted()) return *own;
+  return last->failure.ok() ? absl::NotFoundError("its member has never served") : last->failure;
 }
 
 }  // namespace
@@ -111,16 +116,17 @@ void NewMemberFlags::DefineForEachMachine(FlagSet& flags) {
 
 // The defaults of etcdutl would give the successor an address at which nobody finds it.
 Exit NewMemberFlags::TakeDefaultsOfOldData() {
-  const bool is_named = flags_->Changed("name") && flags_->Changed("initial-advertise-peer-urls");
   std::optional<server::Member> own = OwnerOfOldData(data_dir_);
-  if (!own && !is_named) own = OwnerByLog(data_dir_, wal_dir_);
-  if (own) {
-    if (!flags_->Changed("name")) name_ = own->name;
-    if (!flags_->Changed("initial-advertise-peer-urls")) peer_urls_ = absl::StrJoin(own->peer_urls, ",");
-  } else if (!is_named) {
-    return Fail(ctl::kExitBadArgs,
-                "name the member of " + data_dir_ + " with --name and --initial-advertise-peer-urls");
+  if (!own && !(flags_->Changed("name") && flags_->Changed("initial-advertise-peer-urls"))) {
+    const absl::StatusOr<server::Member> found = OwnerByLog(data_dir_, wal_dir_);
+    if (!found.ok())
+      return Fail(ctl::kExitBadArgs,
+                  base::StrCat("name the member of ", data_dir_,
+                               " with --name and --initial-advertise-peer-urls: ", found.status().message()));
+    own = *found;
   }
+  if (own && !flags_->Changed("name")) name_ = own->name;
+  if (own && !flags_->Changed("initial-advertise-peer-urls")) peer_urls_ = absl::StrJoin(own->peer_urls, ",");
   if (peer_urls_.find("https://") != std::string::npos && peer_tls_.Empty() && !peer_tls_.auto_tls)
     return Fail(ctl::kExitBadArgs,
                 "the members use TLS, so the search for a quorum needs this member's --peer-cert-file, "

@@ -239,6 +239,7 @@ def again(args):
             assert done.returncode == 0 and f"{member.name} is now the only voter" in done.stdout, done
             assert done.stderr.count("added member") == 1, done
         shutil.rmtree(member.data_dir)
+        assert "it has no data of a member" in kvutl(args, *command).stderr
         command += [f"--name={member.name}", f"--initial-advertise-peer-urls={member.peer_url}"]
         assert "gets a new ID" in kvutl(args, *command).stderr
         done = kvutl(args, *command, "--initial-cluster-token=blue")
