@@ -8,6 +8,7 @@
 #include "server/disk/log_records.h"
 #include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
+#include "server/membership/peers_file.h"
 #include "server/recovery/quorum_search.h"
 #include "server/recovery/successor.h"
 #include "server/replica/offline_machine.h"
@@ -107,10 +108,10 @@ absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs) {
 
 std::string CommandToJoin(const Config& config, base::FileSystem& fs) {
   const FailoverRecord record = ReadFailover(fs, config.MemberDir()).value_or(FailoverRecord());
-  std::vector<Member> others(HasGivenWay(record) ? 1 : 0);
-  for (Member& other : others)
-    other.client_urls.assign(record.standing().client_urls().begin(), record.standing().client_urls().end());
-  return RecoverCommand(config, others, 0);
+  if (!HasGivenWay(record)) return RecoverCommand(config, ReadPeers(fs, config.MemberDir()), 0);
+  Member other;
+  other.client_urls.assign(record.standing().client_urls().begin(), record.standing().client_urls().end());
+  return RecoverCommand(config, {other}, 0);
 }
 
 std::string CommandToJoin(const Config& config, base::FileSystem& fs, uint64_t cluster_id,

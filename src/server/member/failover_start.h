@@ -18,7 +18,7 @@ absl::StatusOr<Config> AfterFailover(Config config, base::FileSystem& fs);
 // The settings with which a member without data finds its cluster. A survivor asks only the successor.
 absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs);
 
-// As RecoverCommand. It names the other side if the member has given way.
+// As RecoverCommand. It names the other side if the member has given way, and else its last known peers.
 std::string CommandToJoin(const Config& config, base::FileSystem& fs);
 // The same for a start. Another recovery may have followed, so it asks who has the quorum now. `members`: the last known ones.
 // With an empty `environment`, it asks nobody.

@@ -6,6 +6,7 @@
 import base64
 import json
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
@@ -113,12 +114,15 @@ def restore_on_one_then_two(args):
         expect_rejected(a, [b, c], {"saved", "later"})
         testing.step("a member that was restored alone exits")
 
+        peers = pathlib.Path(c.data_dir, "member/peers")
+        wait_until("c has saved its peers", lambda: peers.exists() and b.client_url in peers.read_text(), PATIENCE)
         c.kill()
         restore(args, [a, b], backup)
         start([a, b])
         put(a, "restored")
         expect_rejected(c, [a, b], {"saved", "restored"})
-        testing.step("a member that missed the restore exits")
+        assert b.client_url in c.log_tail(1) and c.client_url not in c.log_tail(1), c.log_tail(1)
+        testing.step("a member that missed the restore exits, and its command names the others")
 
 
 def same_file_twice(args):

@@ -288,6 +288,7 @@ class StaticOperator(Operator):
             assert "did not catch up in time" in self.site.run([*command, "--wait=0s"])[1]
         with self.site.started(command) as (process, read):
             self.site.wait("the settings", lambda: "ETCD_INITIAL_CLUSTER_STATE" in read() or process.poll() is not None)
+            assert "ETCD_INITIAL_CLUSTER_STATE" in read(), read()
             machine.joins = initial_cluster(read())
             self.site.boot(machine)
             self.site.wait(f"{machine} votes", lambda: process.poll() is not None)
