@@ -199,11 +199,16 @@ void ServiceState::CheckWayToLeader(Comparison& comparison) {
 // The same rule takes a member out and brings it back: it has to apply in time what the others have applied. Returns
 // whether a goal is open.
 bool ServiceState::FollowGoals() {
+  // The report that sets a goal can come at the very beginning of a stall, which must not shorten it.
+  const base::Nanos waited = std::max(stalled_for(), node_.replica().proposals().LongestWait(Now()));
+  const base::Nanos to_notice =
+      phase() == ServicePhase::kServing ? std::max(election_ / 2 - waited, base::Nanos(0)) : base::Nanos(0);
+  const base::Nanos until = Now() + to_notice + election_ + kBeforeLeaving;
   bool is_open = false;
   for (const auto& [id, voter] : reports_.voters()) {
     Goal& goal = goals_[id];
     const bool reached = applied_ >= goal.index;
-    if (reached || Now() >= goal.until) goal = {voter.applied, Now() + election_ + kBeforeLeaving, !reached};
+    if (reached || Now() >= goal.until) goal = {voter.applied, until, !reached};
     is_open = is_open || (applied_ < goal.index && Now() < voter.valid_until);
   }
   return is_open;

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "etcdserverpb/rpc.pb.h"
+#include "server/node/service_state.h"
 #include "sim_cluster.h"
 
 namespace kvd::server {
@@ -526,6 +527,30 @@ TEST(NodeCluster, LeaderWithAStalledDisk_HandsOver) {
   cluster.RunFor(seconds(20));
   EXPECT_FALSE(cluster.node(old).replica().is_leader())
       << "it must not take over again while its disk stalls";
+}
+
+// A client with one endpoint outlasts a short stall. The delays cover one interval of the voters' reports.
+TEST(NodeCluster, FollowerWithAStalledDisk_LeavesServiceAfterFourToFiveSeconds) {
+  using std::chrono::milliseconds;
+  for (int delay = 0; delay < 1000; delay += 100) {
+    SCOPED_TRACE(delay);
+    SimCluster cluster({.members = 3, .seed = 43});
+    ASSERT_TRUE(WaitUntilAllServe(cluster));
+    cluster.RunFor(milliseconds(5000 + delay));
+    const size_t leader = *cluster.Leader();
+    const size_t follower = (leader + 1) % 3;
+    cluster.SetLogLatency(follower, {.max = seconds(60'000), .stall_chance = 0, .max_stall = {}});
+    const auto write_for = [&](int tenths) {
+      for (int i = 0; i < tenths; ++i) {
+        cluster.Put(leader, "key", "value");
+        cluster.RunFor(milliseconds(100));
+      }
+    };
+    write_for(39);
+    EXPECT_EQ(cluster.node(follower).service().phase(), ServicePhase::kServing);
+    write_for(11);
+    EXPECT_EQ(cluster.node(follower).service().phase(), ServicePhase::kOutOfService);
+  }
 }
 
 // If the disks of all members hang, a new leader would not help, and the old one can still serve reads.
