@@ -4,6 +4,7 @@
   run-steps.py [NAME...]             runs these parts or steps; without a name, the parts of `make test-all`
   run-steps.py --missing [NAME...]   runs only the steps that have not passed on this version; without a name, of all parts
   run-steps.py --status [NAME...]    runs nothing, and prints the same summary. It needs no build
+  run-steps.py --why TEXT NAME...    runs nothing, and notes why those of these steps have not passed. A run removes the note
 
 A step is one long test or one command. A failed step does not stop the others, and a skipped test counts as failed. The
 exit code is 0 if each chosen step has passed. The results of build/release go to the tracked page tests/release-steps.md, so
@@ -184,7 +185,8 @@ def summarize(steps: list[Step], table: Table) -> bool:
     for product, text in (("older", "ran before the last change of the product"), ("unknown", "ran on an unknown product")):
         if names := [step.name for step, result in results if product_of(result.commit) == product]:
             print(f"{text}: {' '.join(names)}")
-    missing = [f"{result.outcome}: {step.name}" for step, result in results if result.outcome != "passed"]
+    missing = [f"{result.outcome}: {step.name}" + (f" ({result.why})" if result.why else "")
+               for step, result in results if result.outcome != "passed"]
     print(*missing or ["each step has passed"], sep="\n")
     return not missing
 
@@ -197,12 +199,16 @@ def main() -> int:
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--missing", action="store_true")
     mode.add_argument("--status", action="store_true")
+    mode.add_argument("--why", metavar="TEXT")
     args = parser.parse_args()
+    if args.why is not None and (not args.names or "|" in args.why):
+        parser.error('--why needs a text without "|", and the names of parts or steps')
+    runs_nothing = args.status or args.why is not None
     build = args.build_dir.resolve()
     kvd = build / "bin" / "kvd"
     if kvd.exists():
         version = output(str(kvd), "--version").partition("kvd Version: ")[2].split()[0]
-    elif args.status:
+    elif runs_nothing:
         version = re.findall(r"^project\(kvd VERSION (\S+)", (ROOT / "CMakeLists.txt").read_text(), re.MULTILINE)[0]
     else:
         parser.error(f"{kvd} does not exist; run `make build etcd` first")
@@ -221,7 +227,11 @@ def main() -> int:
     elif not (args.missing or args.status):
         steps = [step for step in steps if step.part not in ONLY_FOR_A_RELEASE]
 
-    if not args.status:
+    if args.why is not None:
+        notes = {step.name: result._replace(why=" ".join(args.why.split())) for step in steps
+                 if (result := table.result(step.name)).outcome != "passed"}
+        table.update([(step.part, step.name) for step in known], notes)
+    if not runs_nothing:
         records = Records(logs, table, known)
         for step in steps:
             with records.claim(step) as claimed:

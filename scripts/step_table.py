@@ -15,14 +15,15 @@ PRODUCT = ("CMakeLists.txt", "cmake", "deploy", "include", "proto", "python/kvd"
 HEAD = """# Steps of the release {version}
 
 `scripts/run-steps.py` writes this page, and [CONTRIBUTING.md](../CONTRIBUTING.md#a-release) has the procedure. Earlier results
-are in the git history. The last column compares the product that a step has tested with that of the last change of this page.
-`scripts/run-steps.py --status` compares it with your checkout. A commit with `-dirty` had uncommitted changes.
+are in the git history. The column "product" compares the product that a step has tested with that of the last change of this
+page. `scripts/run-steps.py --status` compares it with your checkout. A commit with `-dirty` had uncommitted changes.
 While the changelog has a section "Unreleased", the results are those of the changes since this version.
 
-| part | step | result | seconds | checks without a verdict | commit | product |
-|---|---|---|--:|--:|---|---|
+| part | step | result | seconds | checks without a verdict | commit | product | why it has not passed |
+|---|---|---|--:|--:|---|---|---|
 """
-ROW = re.compile(r"\| (\S+) \| (\S+) \| (passed|FAILED|unfinished|not run) \| (\d*) \| (\d*) \| (\S*) \| \w* \|")
+ROW = re.compile(r"\| (\S+) \| (\S+) \| (passed|FAILED|unfinished|not run) \| (\d*) \| (\d*) \| (\S*) \| \w* \|"
+                 r"(?: ([^|]*) \|)?")
 
 
 class Result(NamedTuple):
@@ -30,6 +31,7 @@ class Result(NamedTuple):
     seconds: int = 0
     commit: str = ""
     gave_up: int = 0  # checks without a verdict
+    why: str = ""  # the reason that it has not passed; one line without "|"
 
 
 class Row(NamedTuple):
@@ -69,8 +71,8 @@ class Table:
             cells = ROW.fullmatch(line)
             if not cells:
                 raise SystemExit(f"{self.path} has a line that is no result: {line}")
-            part, name, outcome, seconds, gave_up, commit = cells.groups()
-            result = Result(outcome, int(seconds or 0), commit, int(gave_up or 0)) if is_own else Result("not run")
+            part, name, outcome, seconds, gave_up, commit, why = cells.groups("")
+            result = Result(outcome, int(seconds or 0), commit, int(gave_up or 0), why) if is_own else Result("not run")
             rows[name] = Row(part, name, result)
         return rows
 
@@ -87,7 +89,7 @@ class Table:
                 one = results.get(name, Result("not run"))
                 seconds = one.seconds if one.outcome in ("passed", "FAILED") else ""
                 lines.append(f"| {part} | {name} | {one.outcome} | {seconds} | {one.gave_up or ''} | {one.commit} "
-                             f"| {product_of(one.commit)} |\n")
+                             f"| {product_of(one.commit)} | {one.why} |\n")
             new = self.path.with_suffix(".new")
             new.write_text("".join(lines), encoding="utf-8")
             new.replace(self.path)

@@ -86,6 +86,17 @@ class RunSteps(unittest.TestCase):
         table.write_text(text + "=======\n")
         self.assertIn("no result: =======", self.steps(f"--table={table}", "--status")[2])
 
+    def test_reason_stays_with_a_step_until_it_runs(self):
+        self.steps("one")
+        self.assertEqual(self.steps("--why", "it needs\na tool", "one"), (1, [], "FAILED: second (it needs a tool)"))
+        self.steps("three")
+        self.assertEqual(self.steps("--status", "one"), (1, [], "FAILED: second (it needs a tool)"))
+        [table] = self.build.glob("steps/*/steps.md")
+        self.assertEqual(table.read_text().count("it needs a tool"), 1)
+        for wrong in (["a | b", "one"], ["no names"]):
+            self.assertEqual(self.steps("--why", *wrong)[:2], (2, []))
+        self.assertEqual(self.steps("second"), (1, ["second"], "FAILED: second"))
+
     def test_unknown_name_runs_nothing(self):
         self.assertEqual(self.steps("one", "typo")[:2], (2, []))
 
