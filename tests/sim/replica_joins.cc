@@ -41,10 +41,18 @@ void ReplicaJoins::Advance(Joiner& joiner, size_t on) {
     const absl::Status started = cluster_.BootJoined(joiner.slot, view->Members());
     if (!started.ok()) verdict_.Fail("restart", absl::StrCat("a read replica: ", started.ToString()));
     joiner.first_life = cluster_.life(joiner.slot);
-  } else if (!known->is_read_replica && cluster_.life(joiner.slot) != joiner.first_life) {
-    // After a restart without data the member knows nobody to ask. A real one has asked before its first start.
+  } else if (!known->is_read_replica && CannotAsk(joiner, node)) {
+    // A real member has asked before its first start.
     node.members().MakeReadReplica(joiner.member.id, ignore);
   }
+}
+
+// The member asks only a leader that it knows. After a restart without data it knows none, and a leader may have joined
+// after it.
+bool ReplicaJoins::CannotAsk(const Joiner& joiner, server::Node& other) {
+  if (cluster_.life(joiner.slot) != joiner.first_life) return true;
+  return other.replica().is_leader() && cluster_.alive(joiner.slot) &&
+         cluster_.node(joiner.slot).cluster().View()->Find(other.member_id()) == nullptr;
 }
 
 void ReplicaJoins::CheckRoles() {

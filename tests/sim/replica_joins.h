@@ -34,6 +34,7 @@ class ReplicaJoins {
 
   void Round();
   void Advance(Joiner& joiner, size_t on);
+  bool CannotAsk(const Joiner& joiner, server::Node& other);
 
   SimCluster& cluster_;
   Verdict& verdict_;

@@ -79,6 +79,8 @@ class SickRun {
     Prepare();
     if (!verdict_.failed()) FallSick();
     Load(Seconds(sickness_ == kDiskFull || sickness_ == kLittleSpace ? 25 : 15));
+    // A member that has hung may need a snapshot, and is not ready until that has arrived.
+    if (sickness_ == kSlowDiskHangsOnce) Load(snapshot_time_);
     Observe();
     if (!verdict_.failed()) ReplaceLeader();
     if (!verdict_.failed()) Cure();
@@ -181,7 +183,8 @@ class SickRun {
     const bool two = companion_ == kWell && (is_damage() || sickness_ >= kIoError || order_.size() == 5) &&
                      random_.Chance(0.5);
     sick_.assign(order_.begin(), order_.begin() + (two ? 2 : 1));
-    cluster_.SetSnapshotTime(std::chrono::milliseconds(random_.Below(random_.Chance(0.3) ? 20'000 : 1000)));
+    snapshot_time_ = std::chrono::milliseconds(random_.Below(random_.Chance(0.3) ? 20'000 : 1000));
+    cluster_.SetSnapshotTime(snapshot_time_);
     if (options_.log_events)
       std::cout << kNames[sickness_] << ": " << sick_.size() << " of " << order_.size() << " from member "
                 << first << ", companion " << companion_ << "\n";
@@ -387,6 +390,7 @@ class SickRun {
   base::Random random_;
   const Sickness sickness_;
   const Companion companion_;
+  base::Nanos snapshot_time_{0};
   bool repairs_itself_ = false;
   bool disk_fails_ = false;   // during FailForAWhile
   bool fills_disks_ = false;  // again and again, or a member could live on the segments that it removes

@@ -17,8 +17,8 @@ RunResult RunWithOperator(uint64_t seed, bool with_read_replicas, const RunOptio
   Clients clients(fleet);
   Faults faults(fleet);
   Caretaker caretaker(fleet, clients, faults);
-  Steps steps(fleet, caretaker);
   ReadReplicas replicas(fleet, clients, with_read_replicas ? 2 : 0);
+  Steps steps(fleet, caretaker, replicas);
   world.SetPass([&] {
     fleet.RecordHistories();
     faults.Pass();

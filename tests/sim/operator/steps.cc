@@ -25,10 +25,11 @@ void Hold(Machine& machine) {
 
 }  // namespace
 
-Steps::Steps(Fleet& fleet, Caretaker& caretaker)
+Steps::Steps(Fleet& fleet, Caretaker& caretaker, ReadReplicas& replicas)
     : fleet_(fleet),
       world_(fleet.world()),
       caretaker_(caretaker),
+      replicas_(replicas),
       backups_(fleet),
       random_(world_.RandomFor("steps")) {}
 
@@ -366,6 +367,7 @@ void Steps::FailStart() {
 
 void Steps::Differ() {
   caretaker_.Settle();
+  replicas_.Settle();  // one that joined now could get its snapshot from the wrong database
   if (world_.verdict().failed()) return;
   const Machines two = Pick(2);
   Machine& machine = *two[fleet_.has_archive() && two[0]->node()->replica().is_leader() ? 1 : 0];

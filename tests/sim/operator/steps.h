@@ -11,12 +11,13 @@
 #include "operator/backups.h"
 #include "operator/caretaker.h"
 #include "operator/fleet.h"
+#include "operator/read_replicas.h"
 
 namespace kvd::sim {
 
 class Steps {
  public:
-  Steps(Fleet& fleet, Caretaker& caretaker);
+  Steps(Fleet& fleet, Caretaker& caretaker, ReadReplicas& replicas);
 
   // Sometimes wipes a founder just after its first start. REQUIRES: no machine has started.
   void DisturbFounding();
@@ -64,6 +65,7 @@ class Steps {
   Fleet& fleet_;
   World& world_;
   Caretaker& caretaker_;
+  ReadReplicas& replicas_;
   Backups backups_;
   base::Random random_;
   std::vector<DiskCopy> copies_;
