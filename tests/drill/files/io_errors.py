@@ -108,6 +108,8 @@ class Round:
         self.supervise("the work is done", lambda: self.worker.poll() is not None)
         assert self.worker.returncode == 0, "the work has failed"
         if self.target == "cluster":  # sends and installs a snapshot
+            if life % 2 == 0:  # a database that is mostly garbage is sent as records, which need no links
+                self.supervise("a defragmentation", lambda: self.succeeds("defrag"))
             self.supervise("a repair", lambda: self.succeeds("member", "repair", "m1", "--wait=20s"))
         self.supervise("service returns", lambda: self.all_healthy() and self.succeeds("status"))
         for member in self.members:
