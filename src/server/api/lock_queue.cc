@@ -215,7 +215,17 @@ class LeavingCall final : public Recipe {
  private:
   std::shared_ptr<LeavingCall> Self() { return std::static_pointer_cast<LeavingCall>(shared_from_this()); }
 
-  void OnRead(Error error, const RangeResponse& found) {
+  // The end of the call may be unread in its socket, as after a pause of the member. A timer that a later
+  // task has set fires only after the I/O thread has polled its sockets.
+  void OnRead(Error error, RangeResponse found) {
+    call_.executor().Post([self = Self(), error, found = std::move(found)]() mutable {
+      self->call_.executor().PostAfter(base::Nanos(0), [self, error, found = std::move(found)] {
+        self->DeleteIfStillWanted(error, found);
+      });
+    });
+  }
+
+  void DeleteIfStillWanted(Error error, const RangeResponse& found) {
     if (call_.cancelled()) return FailRecipe(call_, Error::kCanceled);
     const mvccpb::KeyValue& kv = FirstKeyIn(found);
     TxnRequest txn = DeleteIfWrittenAt(key_, kv.mod_revision());
