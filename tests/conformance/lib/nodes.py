@@ -101,7 +101,9 @@ class Node(Machine):
         self.holder, self.prefix, self.cgroups = None, [], []
 
     def journal(self):
-        """The ends of the logs of the kubelet and the containers."""
-        logs = [*self.root.glob("var/log/kubelet.log"), *sorted(self.root.glob("var/log/pods/*/*/*.log"))]
-        return subprocess.run(["tail", "-n", "8", "/dev/null", *logs], capture_output=True, text=True, errors="replace",
-                              check=False).stdout
+        """The ends of the logs of the kubelet and the containers, and the output of failed hooks, which only the kubelet has."""
+        kubelet = list(self.root.glob("var/log/kubelet.log"))
+        commands = (["tail", "-n", "8", "/dev/null", *kubelet, *sorted(self.root.glob("var/log/pods/*/*/*.log"))],
+                    ["grep", "-i", "-A2", " hook ", "/dev/null", *kubelet])
+        return "".join(subprocess.run(command, capture_output=True, text=True, errors="replace", check=False).stdout
+                       for command in commands)
