@@ -335,8 +335,12 @@ class SickRun {
     const auto leads = [&](size_t i) {
       return i != leader && cluster_.alive(i) && cluster_.node(i).replica().is_leader();
     };
-    cluster_.node(leader).handover().Replace(cluster_.id(leader), [](bool) {});
-    Expect(Await(Seconds(5), [&] { return std::ranges::any_of(order_, leads); }), "successor", leader,
+    const auto hands_over = [&] {
+      cluster_.node(leader).handover().Replace(cluster_.id(leader), [](bool) {});
+      return Await(Seconds(5), [&] { return std::ranges::any_of(order_, leads); });
+    };
+    // A disk can be too slow for one transfer, and yet count as fit. The next transfer avoids that member.
+    Expect(hands_over() || (sickness_ == kSlowDiskHangsOnce && hands_over()), "successor", leader,
            "still leads");
     for (const size_t i : sick_)
       Expect(!leads(i) || Serves(i), "successor", i, "is out of service, and leads");
