@@ -193,6 +193,7 @@ def wiped_while_the_others_pause(args):
 
 
 def older_directory_returns(args):
+    kvd_releases.programs("0.2.0", "kvd", "kvctl")  # the cluster takes the client from beside its server
     with Cluster(kvd_releases.server("0.2.0"), 3) as cluster:
         a, b, c = cluster.members
         backup = fill(cluster)
