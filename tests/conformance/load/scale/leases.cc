@@ -45,8 +45,9 @@ double Grant(const std::string& endpoint, int64_t count, int64_t ttl) {
   return SecondsSince(start);
 }
 
-// Renews every lease once; `kept` is when each was answered.
-double Keep(const std::string& endpoint, int64_t count, int64_t ttl, std::vector<Clock::time_point>* kept) {
+// Renews every lease once. The member does that between `asked` and `kept`, which can be seconds apart.
+double Keep(const std::string& endpoint, int64_t count, int64_t ttl, std::vector<Clock::time_point>* asked,
+            std::vector<Clock::time_point>* kept) {
   std::unique_ptr<pb::Lease::Stub> stub = pb::Lease::NewStub(Connect(endpoint));
   grpc::ClientContext context;
   auto stream = stub->LeaseKeepAlive(&context);
@@ -55,6 +56,7 @@ double Keep(const std::string& endpoint, int64_t count, int64_t ttl, std::vector
     for (int64_t i = 0; i < count; ++i) {
       pb::LeaseKeepAliveRequest request;
       request.set_id(kFirstLease + i);
+      (*asked)[static_cast<size_t>(i)] = Clock::now();
       Check(stream->Write(request, grpc::WriteOptions().set_buffer_hint()), "the keepalive stream ended");
     }
     stream->WritesDone();
@@ -111,8 +113,8 @@ void RunLeases(const Arguments& arguments) {
   pb::WatchResponse response;
   Check(watch->Write(request) && watch->Read(&response) && response.created(), "no watch");
 
-  std::vector<Clock::time_point> kept(static_cast<size_t>(count));
-  const double keeping = Keep(endpoint, count, ttl, &kept);
+  std::vector<Clock::time_point> asked(static_cast<size_t>(count)), kept(asked.size());
+  const double keeping = Keep(endpoint, count, ttl, &asked, &kept);
   Check(Living(endpoint) == static_cast<size_t>(count), "leases expired before their time");
   Say("%lld leases renewed at %.0f/s on one stream", static_cast<long long>(count),
       static_cast<double>(count) / keeping);
@@ -125,8 +127,9 @@ void RunLeases(const Arguments& arguments) {
     if (late.empty()) first = now;
     for (const mvccpb::Event& event : response.events()) {
       const int64_t key = std::stoll(event.kv().key().substr(2));
-      const double lived =
-          std::chrono::duration<double>(now - kept[static_cast<size_t>(key * kLeasesPerKey)]).count();
+      const auto lease = static_cast<size_t>(key * kLeasesPerKey);
+      Check(now >= asked[lease] + std::chrono::seconds(ttl), "a lease expired too early");
+      const double lived = std::chrono::duration<double>(now - kept[lease]).count();
       late.push_back(lived - static_cast<double>(ttl));
     }
   }
@@ -141,8 +144,6 @@ void RunLeases(const Arguments& arguments) {
       "earliest %.2f s",
       static_cast<long long>(count), expiring, static_cast<double>(count) / std::max(expiring, 0.001), p50,
       p99, late.back(), late.front());
-  // The renewal was made before its answer came, so a lease may seem to end that much too early.
-  Check(late.front() > -1, "a lease expired " + std::to_string(-late.front()) + " s too early");
   context.TryCancel();
   watch->Finish();
 }
