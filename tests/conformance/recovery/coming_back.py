@@ -272,6 +272,8 @@ def replace(args):
         command = ["member", "replace", dead.name, f"--peer-urls={new.peer_url}", "-w", "json"]
         for _ in range(2):
             new.joins = json.loads(cluster.kvctl(*command, "--wait=0s", check=False).stdout)["initialCluster"]
+        mistyped = cluster.kvctl("member", "replace", "typo", f"--peer-urls={new.peer_url}", "--wait=0s", check=False)
+        assert 'no old member "typo", so this run removes none' in mistyped.stderr, mistyped
         cluster.members[cluster.members.index(dead)] = new
         new.start()
         wait_until("its start", lambda: new.name in cluster.member_ids(cluster.leader()), PATIENCE)

@@ -227,6 +227,10 @@ class ReplaceCommand final : public Command {
     const bool is_new = added != nullptr && which != Hex(added->id()) &&
                         (added->name().empty() || (added->islearner() && RespondingUrl(session, *added)));
     if (is_new) {
+      // A mistyped name looks the same.
+      session.err() << "Warning: there is no old member " << Quote(which)
+                    << ", so this run removes none. Unless an earlier run has removed it, repeat the command "
+                       "with the right name\n";
       walk.SetReadReplica(IsReadReplica(*added));
       return AwaitNew(walk, list, added->id(), added->name().empty() ? name : added->name(), urls);
     }
