@@ -121,8 +121,9 @@ Exit NewMemberFlags::TakeDefaultsOfOldData() {
     const absl::StatusOr<server::Member> found = OwnerByLog(data_dir_, wal_dir_);
     if (!found.ok())
       return Fail(ctl::kExitBadArgs,
-                  base::StrCat("name the member of ", data_dir_,
-                               " with --name and --initial-advertise-peer-urls: ", found.status().message()));
+                  base::StrCat("the member of ", data_dir_, " is unknown: ", found.status().message(),
+                               ". Check --data-dir. For a restore, you can name the member with --name and "
+                               "--initial-advertise-peer-urls"));
     own = *found;
   }
   if (own && !flags_->Changed("name")) name_ = own->name;
@@ -211,8 +212,8 @@ Exit NewMemberFlags::Resolve() {
     return Fail(ctl::kExitBadArgs, "--backup-to, --backup-to-key-file and --again need --seed-cluster");
   if (seeds_ && in_place_) return Fail(ctl::kExitBadArgs, "--seed-cluster and --in-place exclude each other");
   if (in_place_ && data_dir_.empty())
-    return Fail(ctl::kExitBadArgs,
-                base::StrCat(recovers_ ? "recover" : "--in-place", " needs --data-dir, or a cluster file"));
+    return Fail(ctl::kExitBadArgs, base::StrCat(recovers_ ? "this command" : "--in-place",
+                                                " needs --data-dir, or a cluster file"));
   if (recovers_) return cluster_ ? Success() : TakeDefaultsOfOldData();
   // The defaults would turn a member of any cluster into a cluster of its own.
   if (in_place_ && cluster_file_.empty() && !flags_->Changed("initial-cluster")) {

@@ -112,7 +112,8 @@ void Apply(const failover_event::Rejoined&, FailoverRecord& record) {
 std::string DescribeOwnRevisions(const FailoverRecord& record) {
   if (!record.has_own_revisions()) return "This member cannot tell how many revisions only it has";
   const int64_t count = record.own_revisions();
-  if (count == 0) return "This member has no revision that the other side lacks";
+  if (count == 0)
+    return "This member has no revision that the other side lacks (changes of users and leases make none)";
   return base::StrCat("This member has up to ", count, count == 1 ? " revision" : " revisions",
                       " that the other side lacks");
 }

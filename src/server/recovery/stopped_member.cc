@@ -49,7 +49,7 @@ absl::StatusOr<int64_t> FailOverStopped(const Config& member, const StoppedFailo
   if (failover.takes_back && !HasGivenWay(*record) && !AwaitsFirstService(*record)) {
     return absl::FailedPreconditionError(
         "this member has not given way to another side, so there is nothing to take back. Stop the other "
-        "side, and start this member as usual");
+        "side, and start all members of this side with their data");
   }
   std::vector<Member> members = facts->members;
   members.emplace_back().peer_urls.assign(record->successor_urls().begin(), record->successor_urls().end());

@@ -137,7 +137,7 @@ def static(args):
         start(first)
         for member in others:
             member.start()
-            exits_with(member, "has no revision that the other side lacks")
+            exits_with(member, "has no revision that the other side lacks (changes of users and leases make none)")
             command = re.findall(r"`kvctl ([^`]*)`", member.log_tail(1))[-1]
             members.recover(cluster, member, [testing.need_helper(args, "kvctl"), *command.split()])
             assert "data" in cluster.kvctl("get", "precious", endpoint=member).stdout

@@ -86,6 +86,8 @@ def bystander(args):
         store.kill()
         refused = kvutl(args, "take-back", f"--data-dir={store.data_dir}")
         assert refused.returncode != 0 and "has not given way" in refused.stderr, refused
+        assert "no data of a member. Check --data-dir" in kvutl(args, "take-back", f"--data-dir={store.data_dir}-typo").stderr
+        assert "this command needs --data-dir" in kvutl(args, "take-back").stderr
     testing.step("a member that has not given way takes nothing back")
 
 
