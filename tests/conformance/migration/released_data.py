@@ -77,6 +77,12 @@ def write(site, prefix):
     site.kvctl("del", f"{prefix}/3")
 
 
+def wait_for_archive(site):
+    if site.has_archive:
+        last = f"*/log-*-*-{site.keys()['header']['revision']:016x}-*"
+        wait_until("the archive", lambda: list((site.directory / "archive").glob(last)), PATIENCE)
+
+
 def record(site):
     (site.directory / "archive").mkdir()
     if site.has_file:
@@ -99,11 +105,11 @@ def record(site):
         member.wait(PATIENCE)
         member = site.start()
         assert failover.wait(PATIENCE) == 0
+    # Otherwise the base could contain the later writes, and a restore would replay no log.
+    wait_for_archive(site)
     write(site, "later")
     state = site.state()
-    if site.has_archive:
-        last = f"*/log-*-*-{state['keys']['header']['revision']:016x}-*"
-        wait_until("the archive", lambda: list((site.directory / "archive").glob(last)), PATIENCE)
+    wait_for_archive(site)
     stop(member)
     (site.directory / "state.json").write_text(json.dumps(state))
     with tarfile.open(site.fixture, "w:xz") as fixture:
