@@ -1,5 +1,7 @@
 #include "storage/engine/rocks_reclaim.h"
 
+#include <rocksdb/version.h>
+
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -93,11 +95,25 @@ class RocksReclaim final : public Reclaim {
     gate_.Acquire(db_, stop_);
     const ReclaimStep step = stop_ ? ReclaimStep{Outcome::kFailed} : StepFrom(Examine());
     if (step.outcome != Outcome::kMoreToDo || !tables_.uses_extra_level()) gate_.Release(db_);
+    if (step.outcome != Outcome::kMoreToDo && step.outcome != Outcome::kFailed) DeleteUnusedFiles();
     return step;
   }
 
  private:
   using Outcome = ReclaimStep::Outcome;
+
+  // If a short read is the last user of a replaced file, RocksDB deletes the file only after the next flush or
+  // compaction. Neither comes while puts are refused and the next step waits for that space. Enabling deletions makes
+  // RocksDB look for such files. It counts these calls, so a running checkpoint keeps its files.
+  void DeleteUnusedFiles() {
+    const base::CopyWatch::Own listing(copies_, {});
+    if (!db_.DisableFileDeletions().ok()) return;
+#if ROCKSDB_MAJOR >= 9
+    db_.EnableFileDeletions().PermitUncheckedError();
+#else
+    db_.EnableFileDeletions(/*force=*/false).PermitUncheckedError();
+#endif
+  }
 
   RocksStepState Examine() {
     RocksStepState state;

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/random.h"
@@ -240,6 +241,29 @@ TEST_F(ReclaimTest, SnapshotOfTheVolumeKeepsTheFiles_TheReclaimLeavesTheReserveU
   EXPECT_GT(budget.unreturned_bytes(), 0u);
   linked.clear();
   EXPECT_EQ(Finish(*reclaim).outcome, Outcome::kDone);
+  ExpectOnlyLiveData();
+}
+
+// RocksDB deletes no file when a short read is the last user of the files that a step has replaced.
+TEST_F(ReclaimTest, ShortReadsOutlastTheSteps_TheReplacedFilesGoAllTheSame) {
+  constexpr uint64_t kReserve = 2 * kFileBytes;
+  Fill(10'000, 3 * kDataBytes, "V");
+  Delete(0.4);
+  const uint64_t volume = free_ = BytesSince() + kReserve;
+  DiskBudget budget({.reserve_bytes = kReserve, .free_bytes = [&] { return volume - BytesSince(); }});
+  const auto reclaim = engine_->NewReclaim(ReclaimScope::kAll, budget);
+  ReclaimStep step{Outcome::kMoreToDo};
+  for (int i = 0; i < 200 && step.outcome != Outcome::kDone; ++i) {
+    std::vector<std::jthread> readers;
+    for (int reader = 0; reader < 8; ++reader) {
+      readers.emplace_back([this](const std::stop_token& stop) {
+        std::string value;
+        while (!stop.stop_requested()) EXPECT_TRUE(engine_->Get(model_.begin()->first, &value));
+      });
+    }
+    step = Step(*reclaim);
+  }
+  EXPECT_EQ(step.outcome, Outcome::kDone);
   ExpectOnlyLiveData();
 }
 
