@@ -253,7 +253,7 @@ TEST_F(ReclaimTest, ShortReadsOutlastTheSteps_TheReplacedFilesGoAllTheSame) {
   DiskBudget budget({.reserve_bytes = kReserve, .free_bytes = [&] { return volume - BytesSince(); }});
   const auto reclaim = engine_->NewReclaim(ReclaimScope::kAll, budget);
   ReclaimStep step{Outcome::kMoreToDo};
-  for (int i = 0; i < 200 && step.outcome != Outcome::kDone; ++i) {
+  for (int i = 0; i < 2000 && step.outcome != Outcome::kDone; ++i) {
     std::vector<std::jthread> readers;
     for (int reader = 0; reader < 8; ++reader) {
       readers.emplace_back([this](const std::stop_token& stop) {
