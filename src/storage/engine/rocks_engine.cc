@@ -499,7 +499,16 @@ class RocksEngine : public Engine {
       if (std::find(files.begin(), files.end(), path) == files.end()) return absl::OkStatus();
       if (failures == 2) break;
       const auto at = disk_->paths().Resolve(path, base::FileSystem::Access::kRead);
-      verified = at.ok() ? VerifyRocksFile(at->name, manifest, pace) : at.status();
+      // An open file keeps its disk space after its removal, and a reclaim may wait for that space.
+      bool removed = false;
+      const auto pace_until_removed = [&](size_t bytes) {
+        if (!pace(bytes)) return false;
+        std::error_code unknown;
+        removed = !std::filesystem::exists(at->name, unknown) && !unknown;
+        return !removed;
+      };
+      verified = at.ok() ? VerifyRocksFile(at->name, manifest, pace_until_removed) : at.status();
+      if (removed) verified = absl::NotFoundError(path + " was removed while it was read");
       if (!absl::IsDataLoss(verified) && !absl::IsNotFound(verified)) return verified;
     }
     ReportFile(path, verified);

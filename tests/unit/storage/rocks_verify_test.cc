@@ -73,6 +73,25 @@ TEST_F(RocksVerifyDeathTest, IntactFiles_AreReadWhole_AtThePace) {
   EXPECT_EQ(engine_->VerifyFile(home_.path() + "/999999.sst", Always), absl::OkStatus());
 }
 
+// An open file keeps its disk space, and a reclaim may wait for that.
+TEST_F(RocksVerifyDeathTest, FileIsReplacedMeanwhile_ItIsNotReadFurther) {
+  const std::string path = FileWith(".sst");
+  int reads = 0;
+  const auto replace = [&](size_t) {
+    if (++reads == 1) {
+      const auto batch = engine_->NewBatch();
+      batch->Put(std::string(engine_->NewIterator({})->key()), "new");
+      engine_->Write(*batch);
+      engine_->Flush();
+      engine_->CompactRange({}, {});
+    }
+    return true;
+  };
+  EXPECT_EQ(engine_->VerifyFile(path, replace), absl::OkStatus());
+  ASSERT_FALSE(std::filesystem::exists(path));
+  EXPECT_EQ(reads, 1);
+}
+
 TEST_F(RocksVerifyDeathTest, FlippedBitOrShortFile_IsFoundInEachKindOfFile) {
   engine_.reset();
   for (const std::string kind : {".sst", ".blob", "MANIFEST", "CURRENT"}) {
