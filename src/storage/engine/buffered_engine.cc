@@ -105,6 +105,7 @@ class BufferedEngine final : public Engine {
     const base::MutexLock writing(write_mutex_);
     const SortedPuts* const puts = changes.small();
     if (puts == nullptr) return WriteBuffer() && inner_->TryWrite(changes.AsLarge());
+    inner_->NoteDeferredWrite();
     return Collect(*puts) || (WriteBuffer() && Collect(*puts));
   }
   bool WaitForRoom() override { return inner_->WaitForRoom(); }

@@ -98,6 +98,8 @@ class Engine {
     Write(batch);
     return true;
   }
+  // The caller has a write that it keeps for a later batch. The engine then spares the disk as for a Write.
+  virtual void NoteDeferredWrite() {}
   // Returns when there may be room, at the latest after about 100 ms. False if the engine takes no writes any more.
   virtual bool WaitForRoom() { return true; }
 

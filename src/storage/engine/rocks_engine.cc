@@ -355,6 +355,7 @@ class RocksEngine : public Engine {
     WaitUntil([&] { return TryWrite(batch); });
   }
   bool TryWrite(WriteBatch& batch) override {
+    pace_->OnWrite();
     rocksdb::WriteBatch* const changes = &static_cast<RocksBatch&>(batch).batch;
     rocksdb::Status status = db_->Write(write_at_once_, changes);
     if (status.IsIncomplete()) {
@@ -369,6 +370,7 @@ class RocksEngine : public Engine {
     if (trial_ != nullptr) trial_->writes.push_back(*changes);
     return true;
   }
+  void NoteDeferredWrite() override { pace_->OnWrite(); }
   bool WaitForRoom() override {
     disk_->WaitForRoom();
     return !disk_->failed();

@@ -61,6 +61,11 @@ class TrialFiles final : public rocksdb::FileSystemWrapper {
                       Debug* debug) override;
   IOStatus DeleteFile(const std::string& path, const IOOptions& options, Debug* debug) override;
 
+  // The result syncs nothing. On btrfs, RocksDB's own directory would open a renamed file on the disk.
+  IOStatus NewDirectory(const std::string& dir, const IOOptions& options,
+                        std::unique_ptr<rocksdb::FSDirectory>* directory, Debug* debug) override {
+    return memory_.NewDirectory(dir, options, directory, debug);
+  }
   IOStatus CreateDirIfMissing(const std::string& /*dir*/, const IOOptions& /*options*/,
                               Debug* /*debug*/) override {
     return IOStatus::OK();

@@ -25,10 +25,15 @@ class WritebackPace {
   void Hurry() { hurried_ = true; }
   uint64_t step_bytes() const { return is_urgent() ? kHurriedStepBytes : kStepBytes; }
 
+  // The pauses spare the log. So there are none while the database gets no writes.
+  void OnWrite() { has_write_.store(true, std::memory_order_relaxed); }
+
   // How long the caller has to pause before its next step. `now` is a monotonic time.
   base::Nanos TakeTurn(base::Nanos now) {
     if (is_urgent()) return {};
     const base::MutexLock lock(mutex_);
+    if (has_write_.exchange(false, std::memory_order_relaxed)) idle_from_ = now + kIdleAfter;
+    if (now >= idle_from_) return {};
     const base::Nanos turn = std::max(now, next_turn_);
     next_turn_ = turn + interval_;
     return turn - now;
@@ -49,6 +54,7 @@ class WritebackPace {
  private:
   static constexpr base::Nanos kLongWait = std::chrono::milliseconds(20);
   static constexpr base::Nanos kLongestInterval = std::chrono::milliseconds(100);
+  static constexpr base::Nanos kIdleAfter = std::chrono::seconds(1);
   static constexpr int kGrowthPart = 8;
   static constexpr int kDecayPart = 128;
 
@@ -56,7 +62,9 @@ class WritebackPace {
 
   std::atomic<bool> behind_{false};
   std::atomic<bool> hurried_{false};
+  std::atomic<bool> has_write_{false};  // since the last turn
   base::Mutex mutex_;
+  base::Nanos idle_from_ ABSL_GUARDED_BY(mutex_){0};
   base::Nanos interval_ ABSL_GUARDED_BY(mutex_){0};  // between the beginnings of two steps
   base::Nanos next_turn_ ABSL_GUARDED_BY(mutex_){0};
 };

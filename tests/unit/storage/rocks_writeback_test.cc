@@ -119,6 +119,7 @@ TEST(WritebackPace, UnderACap_SeldomReachesItAndUsesMostOfIt) {
   base::Nanos now{0}, held{0};
   int64_t period = 0, used = 0;
   for (int i = 0; i < kSteps; ++i) {
+    pace.OnWrite();
     now += pace.TakeTurn(now) + milliseconds(1);
     used = std::exchange(period, now / kPeriod) == now / kPeriod ? used + 1 : 1;
     const base::Nanos wait = used > 4 ? kPeriod - now % kPeriod : base::Nanos(0);
@@ -132,10 +133,23 @@ TEST(WritebackPace, UnderACap_SeldomReachesItAndUsesMostOfIt) {
   EXPECT_EQ(pace.TakeTurn(now) + pace.TakeTurn(now), base::Nanos(0));
 }
 
+TEST(WritebackPace, NoWriteForASecond_NoPausesUntilTheNextOne) {
+  WritebackPace pace;
+  const auto pause_at = [&pace](base::Nanos now) { return pace.TakeTurn(now) + pace.TakeTurn(now); };
+  pace.OnStep(milliseconds(60));
+  pace.OnWrite();
+  EXPECT_GT(pause_at(milliseconds(100)), base::Nanos(0));
+  EXPECT_GT(pause_at(milliseconds(1000)), base::Nanos(0));
+  EXPECT_EQ(pause_at(milliseconds(1200)), base::Nanos(0));
+  pace.OnWrite();
+  EXPECT_GT(pause_at(milliseconds(1300)), base::Nanos(0));
+}
+
 TEST(WritebackPace, EachStepTakesEquallyLong_AddsNoPause) {
   for (const int latency : {1, 30, 500}) {
     WritebackPace pace;
     for (base::Nanos now{0}; now < 200 * milliseconds(latency); now += milliseconds(latency)) {
+      pace.OnWrite();
       ASSERT_EQ(pace.TakeTurn(now), base::Nanos(0));
       pace.OnStep(milliseconds(latency));
     }
