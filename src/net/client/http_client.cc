@@ -70,14 +70,15 @@ struct HttpClient::Impl : std::enable_shared_from_this<HttpClient::Impl> {
   bool prune_armed = false;
 };
 
-// One call: a request and its response.
+// One call: its requests and their responses.
 class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClient::Impl::Exchange> {
  public:
-  Exchange(std::shared_ptr<HttpClient::Impl> client, absl::StatusOr<HttpUrl> url, const PeerRequest& request,
-           HttpCallOptions options, HttpClient::Done done)
+  Exchange(std::shared_ptr<HttpClient::Impl> client, absl::StatusOr<HttpUrl> url,
+           absl::Span<const PeerRequest> requests, HttpCallOptions options, HttpClient::AllDone done)
       : client_(std::move(client)),
         url_(std::move(url)),
-        method_(request.method),
+        method_(requests.front().method),
+        requests_(requests.size()),
         options_(options),
         done_(std::move(done)),
         timer_(client_->io) {
@@ -86,13 +87,8 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     if (options.proxy != nullptr) route_.proxy = *options.proxy;
     host_ = base::StrCat(url_->scheme, "://", url_->host, " ", url_->port, url_->socket_path);
     if (route_.proxy) base::StrAppend(&host_, " via ", route_.proxy->url.Authority());
-    if (route_.Forwards(*url_)) {
-      PeerRequest forwarded = request;
-      route_.Address(*url_, forwarded.path, forwarded.headers);
-      out_ = EncodeHttpRequest(forwarded, url_->Authority(), /*keep_alive=*/true);
-    } else {
-      out_ = EncodeHttpRequest(request, url_->Authority(), /*keep_alive=*/true);
-    }
+    out_ = Encode(requests.front());
+    for (const PeerRequest& further : requests.subspan(1)) out_ += Encode(further);
   }
 
   void Start() {
@@ -109,15 +105,16 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     }
   }
 
-  void Finish(absl::StatusOr<PeerResponse> result) {
+  // `error` is reported unless there is a response.
+  void Finish(const absl::Status& error) {
     if (!done_) return;
-    HttpClient::Done done = std::exchange(done_, nullptr);
+    HttpClient::AllDone done = std::exchange(done_, nullptr);
     auto self = shared_from_this();
     client_->exchanges.erase(self);
     timer_.cancel();
     if (dial_) dial_->Cancel();
-    bool reusable = result.ok() && socket_ && head_.keep_alive && body_.done() && leftover_.empty() &&
-                    options_.silence_timeout == base::Nanos(0);
+    bool reusable = responses_.size() == requests_ && socket_ && head_.keep_alive && body_.done() &&
+                    leftover_.empty() && options_.silence_timeout == base::Nanos(0);
     if (reusable && !client_->stopped) {
       client_->GiveIdle(host_, *std::move(socket_), options_.idle_timeout);
       socket_.reset();
@@ -125,6 +122,8 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
       error_code ignored;
       socket_->close(ignored);
     }
+    absl::StatusOr<std::vector<PeerResponse>> result = std::move(responses_);
+    if (result->empty()) result = error;
     if (client_->thread != nullptr) {
       IoThread::Batch batch(*client_->thread);
       done(std::move(result));
@@ -134,8 +133,19 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
   }
 
  private:
+  std::string Encode(const PeerRequest& request) const {
+    if (!route_.Forwards(*url_)) return EncodeHttpRequest(request, url_->Authority(), /*keep_alive=*/true);
+    PeerRequest forwarded = request;
+    route_.Address(*url_, forwarded.path, forwarded.headers);
+    return EncodeHttpRequest(forwarded, url_->Authority(), /*keep_alive=*/true);
+  }
+
   void RestartTimeout() {
-    timer_.expires_after(options_.timeout);
+    if (responses_.empty()) EndAfter(options_.timeout);
+  }
+
+  void EndAfter(base::Nanos time) {
+    timer_.expires_after(time);
     timer_.async_wait([self = shared_from_this()](error_code ec) {
       if (ec) return;
       const std::string step = self->dial_ ? "dial " + self->url_->HostAndPort() : "HTTP call";
@@ -200,19 +210,33 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
 
   void OnRead(const error_code& ec, std::string_view bytes) {
     if (ec) {
-      if (reused_ && options_.may_arrive_twice && !have_head_ && leftover_.empty()) return Retry();
-      if (ec == asio::error::eof && have_head_ && body_.EndOfStream()) return Finish(std::move(response_));
+      const bool has_nothing = responses_.empty() && !have_head_ && leftover_.empty();
+      if (reused_ && options_.may_arrive_twice && has_nothing) return Retry();
+      if (ec == asio::error::eof && have_head_ && body_.EndOfStream()) {
+        head_.keep_alive = false;
+        responses_.push_back(std::move(response_));
+      }
       return Finish(SocketError("HTTP response", ec));
     }
-    if (!have_head_) {
-      leftover_.append(bytes);
-      absl::StatusOr<bool> head = TakeHead();
-      if (!head.ok()) return Finish(head.status());
-      if (!*head) return Read();
-      std::string rest = std::exchange(leftover_, {});
-      return OnBody(rest);
+    std::string after_head;
+    while (true) {
+      if (!have_head_) {
+        leftover_.append(bytes);
+        absl::StatusOr<bool> head = TakeHead();
+        if (!head.ok()) return Finish(head.status());
+        if (!*head) return Read();
+        after_head = std::exchange(leftover_, {});
+        bytes = after_head;
+      }
+      if (absl::Status taken = TakeBody(&bytes); !taken.ok()) return Finish(taken);
+      if (!body_.done()) return Read();
+      responses_.push_back(std::exchange(response_, {}));
+      if (responses_.size() == requests_) break;
+      if (responses_.size() == 1) EndAfter(options_.further_timeout);
+      have_head_ = false;
     }
-    OnBody(bytes);
+    leftover_.assign(bytes);
+    Finish(absl::OkStatus());
   }
 
   // Skips interim responses (1xx). Returns false if more input is needed.
@@ -238,27 +262,26 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
     }
   }
 
-  void OnBody(std::string_view bytes) {
+  absl::Status TakeBody(std::string_view* bytes) {
     while (!body_.done()) {
-      absl::StatusOr<std::string_view> piece = body_.Next(&bytes);
-      if (!piece.ok()) return Finish(piece.status());
+      absl::StatusOr<std::string_view> piece = body_.Next(bytes);
+      if (!piece.ok()) return piece.status();
       if (piece->empty()) break;
       if (response_.body.size() + piece->size() > options_.max_body_bytes) {
-        return Finish(absl::ResourceExhaustedError("HTTP response is too large"));
+        return absl::ResourceExhaustedError("HTTP response is too large");
       }
       if (response_.body.size() % kProgressBytes + piece->size() >= kProgressBytes) RestartTimeout();
       response_.body.append(*piece);
     }
-    if (!body_.done()) return Read();
-    leftover_.assign(bytes);
-    Finish(std::move(response_));
+    return absl::OkStatus();
   }
 
   const std::shared_ptr<HttpClient::Impl> client_;
   const absl::StatusOr<HttpUrl> url_;
   const std::string method_;
+  const size_t requests_;
   const HttpCallOptions options_;
-  HttpClient::Done done_;
+  HttpClient::AllDone done_;
   asio::steady_timer timer_;
   std::string host_;  // the key of Impl::idle
   Route route_;
@@ -271,7 +294,8 @@ class HttpClient::Impl::Exchange : public std::enable_shared_from_this<HttpClien
   bool have_head_ = false;
   HttpHead head_;
   HttpBodyReader body_;
-  PeerResponse response_;
+  PeerResponse response_;  // the one that is arriving
+  std::vector<PeerResponse> responses_;
 };
 
 std::optional<Socket> HttpClient::Impl::TakeIdle(const std::string& host) {
@@ -333,8 +357,17 @@ HttpClient::~HttpClient() {
 
 void HttpClient::Call(std::string_view base_url, const PeerRequest& request, HttpCallOptions options,
                       Done done) {
+  CallAll(base_url, {&request, 1}, options,
+          [reply = std::move(done)](absl::StatusOr<std::vector<PeerResponse>> responses) mutable {
+            if (!responses.ok()) return reply(responses.status());
+            reply(std::move(responses->front()));
+          });
+}
+
+void HttpClient::CallAll(std::string_view base_url, absl::Span<const PeerRequest> requests,
+                         HttpCallOptions options, AllDone done) {
   auto exchange =
-      std::make_shared<Impl::Exchange>(impl_, ParseHttpUrl(base_url), request, options, std::move(done));
+      std::make_shared<Impl::Exchange>(impl_, ParseHttpUrl(base_url), requests, options, std::move(done));
   if (impl_->thread != nullptr) impl_->thread->Start();
   asio::post(impl_->io, [exchange = std::move(exchange)] { exchange->Start(); });
 }

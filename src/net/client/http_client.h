@@ -17,6 +17,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "base/clock.h"
 #include "net/dns/host_lookup.h"
 #include "net/http/http_types.h"
@@ -71,6 +72,8 @@ struct HttpCallOptions {
   // Whether the request is sent again if a kept connection ends without a response. The server has usually closed it
   // before, but may have acted on the request.
   bool may_arrive_twice = true;
+  // For CallAll: how long the first response may wait for the others.
+  base::Nanos further_timeout = std::chrono::milliseconds(500);
 };
 
 class HttpClient {
@@ -87,6 +90,12 @@ class HttpClient {
 
   // Sends `request` to the server of `base_url`. Calls `done` exactly once, after Call has returned.
   void Call(std::string_view base_url, const PeerRequest& request, HttpCallOptions options, Done done);
+  // Sends all requests on one connection, without waiting for a response in between (pipelining). `done` gets the
+  // responses to the first ones: at least one, and those that arrive within HttpCallOptions::further_timeout.
+  // REQUIRES: there is a request. All have one method, may be sent twice, and together fit into the sockets' buffers.
+  using AllDone = absl::AnyInvocable<void(absl::StatusOr<std::vector<PeerResponse>>)>;
+  void CallAll(std::string_view base_url, absl::Span<const PeerRequest> requests, HttpCallOptions options,
+               AllDone done);
   // Ends the running calls, and all later ones, with kCancelled. Does not wait for their callbacks.
   void Stop();
 

@@ -12,8 +12,8 @@ else()
 endif()
 
 kvd_test(net_http_test
-  SOURCES http1_test.cc http2_test.cc http2_threads_test.cc memory_test.cc
-  DEPS kvd_net_test_server
+  SOURCES client/pipelining_test.cc http1_test.cc http2_test.cc http2_threads_test.cc memory_test.cc
+  DEPS kvd_net_client kvd_net_test_server
   LABELS unit threads)
 
 kvd_test(net_parts_test
