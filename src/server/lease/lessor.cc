@@ -14,6 +14,7 @@
 #include "base/mutex.h"
 #include "base/sites.h"
 #include "server/lease/deadline_heap.h"
+#include "server/lease/lease_clock.h"
 #include "storage/event.h"
 
 namespace kvd::server {
@@ -104,12 +105,14 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
 
   class Binder;
 
-  Impl(Options o, base::Executor& e) : options(std::move(o)), executor(e) {}
+  Impl(Options o, base::Executor& e)
+      : options(std::move(o)), executor(e), clock(e.clock(), options.scan_interval) {}
 
-  Nanos Now() const { return executor.clock().Monotonic(); }
+  Nanos Now() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) { return clock.Now(); }
   // The leases with a deadline up to this time have expired. It never decreases.
-  Nanos ExpiredUpTo(Nanos now) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
-    return pauses.empty() ? now : *pauses.begin();
+  Nanos ExpiredUpTo() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    return expired_up_to = std::max(expired_up_to,
+                                    std::min(clock.Settled(), pauses.empty() ? kForever : *pauses.begin()));
   }
 
   // Sets the deadlines of a new lease if this member is primary.
@@ -205,6 +208,8 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   Stats stats;
 
   base::Mutex mu;
+  LeaseClock clock ABSL_GUARDED_BY(mu);
+  Nanos expired_up_to ABSL_GUARDED_BY(mu) = Nanos::min();
   bool primary ABSL_GUARDED_BY(mu) = false;
   bool stopped ABSL_GUARDED_BY(mu) = false;
   // Incremented at each change of leadership, which ends the periodic scan of the earlier one.
@@ -272,10 +277,11 @@ std::vector<int64_t> Lessor::Impl::TakeExpired(Nanos now) {
   if (handed_out && now < handed_out_at + options.revoke_retry_interval) return expired;
   if (KVD_BUGGIFY("lease/scan late")) return expired;
   const int most = KVD_BUGGIFY("lease/expire one") ? 1 : options.max_expired_at_once;
-  while (static_cast<int>(expired.size()) < most && expiries.PopDue(ExpiredUpTo(now), &entry)) {
+  const Nanos up_to = ExpiredUpTo();
+  while (static_cast<int>(expired.size()) < most && expiries.PopDue(up_to, &entry)) {
     const auto it = leases.find(entry.id);
     if (it == leases.end() || it->second.expiry_entry != entry.at) continue;
-    if (it->second.expiry > ExpiredUpTo(now)) {  // renewed since
+    if (it->second.expiry > up_to) {  // renewed since
       PushExpiry(entry.id, it->second, it->second.expiry);
       continue;
     }
@@ -328,13 +334,14 @@ void Lessor::Impl::Scan(uint64_t for_epoch) {
   {
     base::MutexLock lock(mu);
     if (stopped || !primary || epoch != for_epoch) return;
+    clock.Tick();
     const Nanos now = Now();
     expired = TakeExpired(now);
     due = TakeCheckpoints(now);
   }
+  Arm(for_epoch);
   if (!expired.empty() && options.on_expired) options.on_expired(std::move(expired));
   if (!due.empty() && options.on_checkpoint) options.on_checkpoint(std::move(due));
-  Arm(for_epoch);
 }
 
 // REQUIRES: the caller has counted the list in long_lists.
@@ -493,6 +500,7 @@ void Lessor::Promote(Nanos extend) {
   uint64_t epoch;
   {
     base::MutexLock lock(impl_->mu);
+    impl_->clock.Start();
     const Nanos now = impl_->Now();
     impl_->primary = true;
     impl_->handed_out = false;
@@ -564,10 +572,11 @@ void Lessor::ExpiredDone() {
 
 Nanos Lessor::PauseExpiry(const std::vector<int64_t>& renewing) {
   base::MutexLock lock(impl_->mu);
+  const Nanos up_to = impl_->ExpiredUpTo();
   const Nanos now = impl_->Now();
   for (const int64_t id : renewing) {
     const auto it = impl_->leases.find(id);
-    if (it != impl_->leases.end() && it->second.expiry > impl_->ExpiredUpTo(now)) {
+    if (it != impl_->leases.end() && it->second.expiry > up_to) {
       it->second.expiry = std::max(it->second.expiry, now + Nanos(1));
     }
   }
@@ -593,7 +602,7 @@ void Lessor::Renew(int64_t id, RenewCallback done) {
       const Nanos now = impl_->Now();
       if (it == impl_->leases.end()) {
         result = Error::kLeaseNotFound;
-      } else if (it->second.expiry <= impl_->ExpiredUpTo(now) && !KVD_MUTANT("expired_lease_revived")) {
+      } else if (it->second.expiry <= impl_->ExpiredUpTo() && !KVD_MUTANT("expired_lease_revived")) {
         KVD_PROBE("lease/renewal waits for the revocation");
         impl_->waiting[id].push_back({std::move(done), /*for_checkpoint=*/false});
         return;
@@ -620,6 +629,7 @@ std::vector<int64_t> Lessor::RenewAtOnce(const std::vector<int64_t>& ids) {
   ttls.reserve(ids.size());
   base::MutexLock lock(impl_->mu);
   if (!impl_->primary) return ttls;
+  const Nanos up_to = impl_->ExpiredUpTo();
   const Nanos now = impl_->Now();
   for (const int64_t id : ids) {
     const auto it = impl_->leases.find(id);
@@ -628,7 +638,7 @@ std::vector<int64_t> Lessor::RenewAtOnce(const std::vector<int64_t>& ids) {
       continue;
     }
     Impl::Lease& lease = it->second;
-    if (lease.expiry <= impl_->ExpiredUpTo(now) || impl_->HasCheckpoint(lease)) break;
+    if (lease.expiry <= up_to || impl_->HasCheckpoint(lease)) break;
     impl_->Extend(id, lease, now);
     ttls.push_back(lease.ttl_s);
   }

@@ -9,8 +9,8 @@
 // not stored here. When a member starts, it calls Recover for every record, then Attach for every key that
 // names a lease.
 //
-// Time: expiry is measured on the member's monotonic clock. A new leader gives every lease its full TTL, or
-// the time that its last checkpoint recorded, plus `extend`. So a change of leaders can delay an expiry, but
+// Time: expiry is measured on a LeaseClock, which leaves out the pauses of the process. A new leader gives every
+// lease its full TTL, or the time that its last checkpoint recorded, plus `extend`. So a change of leaders can delay an expiry, but
 // never hasten it.
 //
 // Thread-safety: any thread may call every method. The applier calls Grant, Revoke, Checkpoint, Attach and
