@@ -52,6 +52,9 @@ std::string Op::Describe() const {
     case Kind::kKeepAlive:
       what = absl::StrCat("keep alive ", lease);
       break;
+    case Kind::kTimeToLive:
+      what = absl::StrCat("time to live of ", lease);
+      break;
   }
   auto ms = [](base::Nanos t) { return static_cast<double>(t.count()) / 1e6; };
   return absl::StrCat("op ", id, " of client ", client, " on member ", member, " at ", ms(invoked),

@@ -13,7 +13,18 @@
 namespace kvd::sim {
 
 struct Op {
-  enum class Kind { kPut, kDelete, kTxn, kRange, kSerializable, kCompact, kGrant, kRevoke, kKeepAlive };
+  enum class Kind {
+    kPut,
+    kDelete,
+    kTxn,
+    kRange,
+    kSerializable,
+    kCompact,
+    kGrant,
+    kRevoke,
+    kKeepAlive,
+    kTimeToLive
+  };
   uint64_t id = 0;
   size_t client = 0;
   size_t member = 0;

@@ -249,9 +249,20 @@ void CheckHistory(const Ops& ops, const Truth& truth, Verdict& verdict) {
 void CheckLeases(const Ops& ops, const Truth& truth, double max_drift, Verdict& verdict) {
   std::set<int64_t> revoked;
   std::map<int64_t, int64_t> ttl;
+  std::map<int64_t, Nanos> granted_at;
   for (const Op& op : ops) {
     if (op.kind == Kind::kRevoke) revoked.insert(op.lease);
-    if (op.kind == Kind::kGrant && op.ok()) ttl[op.lease] = op.ttl_s;
+    if (op.kind != Kind::kGrant || !op.ok()) continue;
+    ttl[op.lease] = op.ttl_s;
+    granted_at[op.lease] = *op.returned;
+  }
+  for (const Op& op : ops) {
+    if (op.kind != Kind::kTimeToLive || !op.returned || !granted_at.contains(op.lease)) continue;
+    const auto end = truth.ended_leases().find(op.lease);
+    const Nanos ended_at = end == truth.ended_leases().end() ? Nanos::max() : end->second;
+    const bool lived_throughout = granted_at[op.lease] < op.invoked && *op.returned < ended_at;
+    if (op.ok() ? ended_at < op.invoked : op.error == server::Error::kLeaseNotFound && lived_throughout)
+      return verdict.Fail("time to live", "an old state: " + op.Describe());
   }
   for (const Op& op : ops) {
     if ((op.kind != Kind::kGrant && op.kind != Kind::kKeepAlive) || !op.ok()) continue;

@@ -218,7 +218,7 @@ void Workload::FillTxn(Op& op) {
 }
 
 void Workload::FillLease(Op& op) {
-  uint64_t draw = random_.Below(10);
+  uint64_t draw = random_.Below(13);
   if (leases_.empty() || draw < 3) {
     op.kind = Kind::kGrant;
     op.lease = next_lease_++;
@@ -227,7 +227,7 @@ void Workload::FillLease(Op& op) {
     return;
   }
   op.lease = SomeLease();
-  op.kind = draw < 9 ? Kind::kKeepAlive : Kind::kRevoke;
+  op.kind = draw < 9 ? Kind::kKeepAlive : draw < 10 ? Kind::kRevoke : Kind::kTimeToLive;
 }
 
 // Returns a callback that records the outcome, unless the member's process has ended since.
@@ -322,6 +322,14 @@ void Workload::Submit(Op& op, std::function<void()> done) {
           [finish = Apply(op, std::move(done))](Error error, const std::vector<int64_t>& ttls) mutable {
             server::ApplyOutcome outcome;
             outcome.error = error == Error::kOk && ttls.back() == 0 ? Error::kLeaseNotFound : error;
+            finish(std::move(outcome));
+          });
+    case Kind::kTimeToLive:
+      return node.leases().TimeToLive(
+          op.lease, /*keys=*/op.id % 2 == 0,
+          [finish = Apply(op, std::move(done))](Error error, const server::Lessor::Info&) {
+            server::ApplyOutcome outcome;
+            outcome.error = error;
             finish(std::move(outcome));
           });
     case Kind::kRange:

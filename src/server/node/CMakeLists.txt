@@ -30,7 +30,9 @@ kvd_part(server node
     leadership/leadership.cc
     leadership/successor.cc
     disk_watch.cc
+    lease_forwarder.cc
     lease_keeper.cc
+    lease_wire.cc
     log_trimmer.cc
     node.cc
     peer_requests.cc

@@ -1,6 +1,6 @@
 // The leader's duties for leases. Only the leader knows when a lease expires, so it renews leases, tells
-// their remaining time and revokes expired ones. Other members pass these requests on to its peer port, as
-// etcd's members do (ETCD: server/lease/leasehttp), over a few connections (peers/call_queue.h).
+// their remaining time and revokes expired ones. Other members pass these requests on to its peer port
+// (lease_forwarder.h), and so does a leader that loses the leadership meanwhile.
 //
 // Thread-safety: every method may be called from any thread unless it says otherwise. Ownership: borrows the
 // lessor, the cluster access and the executors, which must have stopped before it is destroyed.
@@ -10,18 +10,18 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <string>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/any_invocable.h"
 #include "base/executor.h"
-#include "base/memory_budget.h"
 #include "base/mutex.h"
 #include "base/thread_role.h"
 #include "server/errors/error.h"
 #include "server/lease/lessor.h"
-#include "server/node/peers/call_queue.h"
+#include "server/node/lease_forwarder.h"
 #include "server/node/peers/cluster_access.h"
 #include "server/node/peers/peer_network.h"
 
@@ -29,9 +29,6 @@ namespace kvd::server {
 
 class LeaseKeeper {
  public:
-  // Lists of keys that take no more memory are made at once, on any thread.
-  static constexpr size_t kShortListBytes = base::MemoryBudget::kSmallBytes;
-
   struct Options {
     base::Nanos request_timeout{0};
     base::Nanos election_timeout{0};
@@ -41,20 +38,18 @@ class LeaseKeeper {
   LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& cluster, base::Executor& consensus,
               base::Executor& apply, base::Executor& background, base::Executor& lists);
 
-  // Gets the TTLs in seconds of the first leases, with 0 for a lease that does not exist. Without an error there
-  // is at least one. The other leases are not renewed, and the caller asks for them again.
-  using Renewed = absl::AnyInvocable<void(Error, std::vector<int64_t> ttls)>;
+  using Renewed = LeaseForwarder::Renewed;
   // Renews leases with one round to the quorum. A renewal that has to wait (Lessor::Renew) is made alone, so
-  // that the TTLs of the others are not old when they are reported. A leader of etcd or of an older version
-  // renews only the first lease. REQUIRES: there is an ID. Errors: kTimeout, kNotLeader, kStopped.
+  // that the TTLs of the others are not old when they are reported.
+  // REQUIRES: there is an ID. Errors: kTimeout, kStopped.
   void Renew(std::vector<int64_t> ids, Renewed done);
-  // Asked before a list of `bytes` is made, if that is long (kShortListBytes), on any thread. If it returns
-  // false, the request ends without a call of `done`.
-  using MayList = absl::AnyInvocable<bool(size_t bytes)>;
-  // `done` gets a long list of keys on the executor `lists`, where it may take its time. `may_list` may be
-  // null.
-  void TimeToLive(int64_t id, bool keys, absl::AnyInvocable<void(Error, const Lessor::Info&)> done,
-                  MayList may_list = nullptr);
+  // Asked before a list of `bytes` is made, if that is long (LeaseForwarder::kShortListBytes), on any thread. If it
+  // returns false, the request ends without a call of `done`.
+  using MayList = std::function<bool(size_t bytes)>;
+  using Told = absl::AnyInvocable<void(Error, const Lessor::Info&)>;
+  // Asks a leader that a quorum has confirmed. `done` gets a long list of keys on the executor `lists`, where it may
+  // take its time. `may_list` may be null. Errors: kLeaseNotFound, kTimeout, kStopped.
+  void TimeToLive(int64_t id, bool keys, Told done, MayList may_list = nullptr);
 
   // The same requests from another member, which takes this one for the leader.
   void ServeRenew(const PeerRequest& request, PeerReceiver::Respond respond);
@@ -74,31 +69,27 @@ class LeaseKeeper {
   base::Nanos forwarded_at() const { return forwarded_at_.load(std::memory_order_relaxed); }
 
  private:
-  // The calls that a follower forwards. Deadlines are monotonic.
-  struct Renewal {
-    std::vector<int64_t> ids;
-    base::Nanos deadline{0};
-    Renewed done;
-    size_t size() const { return ids.size(); }
+  struct Pause {
+    base::Nanos token;  // of Lessor::PauseExpiry
+    base::Nanos begun;  // monotonic
   };
-  struct Question {
-    PeerRequest request;
-    base::Nanos deadline{0};
-    PeerNetwork::Done done;
-    static size_t size() { return 1; }
-  };
+  using Infos = absl::AnyInvocable<void(Error, const std::vector<Lessor::Info>&)>;
 
-  void ForwardRenewals(std::vector<Renewal> renewals);
-  void OnRenewalsAnswered(std::vector<Renewal> renewals, const absl::StatusOr<PeerAnswer>& answer);
-  void ForwardQuestion(Question question);
+  // These fail with kNotLeader, unless this member is confirmed as the leader.
   void RenewHere(std::vector<int64_t> ids, Renewed done);
   void RenewAsLeader(const std::vector<int64_t>& ids, Renewed done);
-  void ResumeExpiry(base::Nanos paused_at);
-  void ResumeExpiryOnceReadsWork(base::Nanos paused_at);
+  // Answers the first questions: as many as have short lists together, or one.
+  void TellHere(std::vector<lease_wire::Question> questions, MayList may_list, Infos done);
+
+  void ForwardQuestion(lease_wire::Question question, base::Nanos deadline, MayList may_list, Told done);
+  void ResumeExpiry(Pause pause);
+  void ResumeExpiryOnceReadsWork(Pause pause);
+  size_t ListBytes(lease_wire::Question question) const {
+    return question.keys ? lessor_.KeyListBytes(question.id) : 0;
+  }
   // Runs `make` at once for a short list, and on `lists` for a long one.
   void MakeList(size_t bytes, MayList may_list, base::Task make);
   void MakeNextList();
-  void AskLeader(PeerRequest request, base::Nanos deadline, PeerNetwork::Done done);
   void TakeCharge() ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_role_);
   base::Nanos Now() const { return background_.clock().Monotonic(); }
 
@@ -108,8 +99,7 @@ class LeaseKeeper {
   base::Executor& apply_;
   base::Executor& background_;
   base::Executor& lists_;
-  CallQueue<Renewal> renewals_;
-  CallQueue<Question> questions_;  // for the time to live; a long list must not hold up renewals
+  LeaseForwarder forwarder_;
 
   base::ThreadRole consensus_role_;
   // The term in which this member leads; 0: it does not.

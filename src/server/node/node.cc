@@ -84,9 +84,6 @@ class Node::Access final : public ClusterAccess {
   void LinearizableRead(AppliedWaiters::Callback done) override {
     replica_.LinearizableRead(std::move(done));
   }
-  void AwaitKnownCommits(AppliedWaiters::Callback done) override {
-    replica_.AwaitKnownCommits(std::move(done));
-  }
   void Ask(std::vector<std::string> urls, PeerRequest request, PeerNetwork::Done done) override {
     network_.Ask(std::move(urls), std::move(request), std::move(done));
   }

@@ -263,9 +263,9 @@ void RaftDriver::SetSnapshotPoint(raft::SnapshotMeta meta) {
 }
 
 RaftDriver::State RaftDriver::state() const {
-  return {leader_.load(std::memory_order_acquire), role_.load(std::memory_order_acquire),
-          term_.load(std::memory_order_acquire), commit_.load(std::memory_order_acquire),
-          last_index_.load(std::memory_order_acquire)};
+  return {leader_.load(std::memory_order_acquire),     role_.load(std::memory_order_acquire),
+          term_.load(std::memory_order_acquire),       commit_.load(std::memory_order_acquire),
+          last_index_.load(std::memory_order_acquire), leader_is_kvd_.load(std::memory_order_acquire)};
 }
 
 std::optional<base::Nanos> RaftDriver::no_leader_since() const {
@@ -481,6 +481,8 @@ void RaftDriver::HandleReadys() {
 }
 
 void RaftDriver::HandleReady(raft::Ready& ready) {
+  if (const bool binds = core_->BindsProposals(); binds != leader_is_kvd_.load(std::memory_order_relaxed))
+    leader_is_kvd_ = binds;
   if (ready.soft) {
     PublishState();
     ProposePending();

@@ -91,6 +91,7 @@ class RaftDriver {
     raft::Term term = 0;
     raft::Index commit = 0;
     raft::Index last_index = 0;
+    bool leader_is_kvd = false;  // false for etcd, and until the leader has sent a heartbeat or an entry
   };
   // The leader, the role or the term has changed. Runs on the consensus executor.
   using StateCallback = std::function<void(const State&)>;
@@ -297,6 +298,7 @@ class RaftDriver {
   std::atomic<raft::Role> role_{raft::Role::kFollower};
   std::atomic<raft::Term> term_{0};
   std::atomic<raft::Term> transferred_term_{0};
+  std::atomic<bool> leader_is_kvd_{false};
   std::atomic<raft::Index> commit_{0};
   std::atomic<raft::Index> last_index_{0};
   std::atomic<raft::Index> applied_{0};

@@ -26,14 +26,13 @@ class ClusterAccess {
   // The member is shutting down: every request fails with kStopped.
   virtual bool stopped() const = 0;
 
-  // As Replica::ProposeOwn, LinearizableRead and AwaitKnownCommits.
+  // As Replica::ProposeOwn and LinearizableRead.
   virtual void Propose(RequestField field, std::string_view request, std::optional<raft::Term> only_in,
                        ApplyCallback done) = 0;
   void Propose(RequestField field, std::string_view request) {
     Propose(field, request, std::nullopt, [](ApplyOutcome&&) {});
   }
   virtual void LinearizableRead(AppliedWaiters::Callback done) = 0;
-  virtual void AwaitKnownCommits(AppliedWaiters::Callback done) = 0;
 
   // As PeerNetwork::Ask.
   virtual void Ask(std::vector<std::string> urls, PeerRequest request, PeerNetwork::Done done) = 0;

@@ -86,6 +86,13 @@ net::PeerTransportOptions TransportOptionsOf(const PeerLink::Options& options) {
   return out;
 }
 
+PeerAnswer AnswerOf(std::vector<net::PeerResponse> responses) {
+  PeerAnswer answer{responses.front().status, std::move(responses.front().body)};
+  for (size_t i = 1; i < responses.size(); ++i)
+    answer.further.push_back({responses[i].status, std::move(responses[i].body)});
+  return answer;
+}
+
 void AskInTurn(net::HttpClient& client, std::vector<std::string> urls, PeerRequest request,
                PeerNetwork::Done done) {
   if (urls.empty()) return done(absl::UnavailableError("the member has no URL that responds"));
@@ -99,13 +106,15 @@ void AskInTurn(net::HttpClient& client, std::vector<std::string> urls, PeerReque
   options.max_body_bytes = request.max_response_bytes;
   const std::string url = urls.front();
   urls.erase(urls.begin());
-  client.Call(url, call, options,
-              [&client, rest = std::move(urls), asked = std::move(request),
-               reply = std::move(done)](absl::StatusOr<net::PeerResponse> response) mutable {
-                if (response.ok()) return reply(PeerAnswer{response->status, std::move(response->body)});
-                if (rest.empty()) return reply(response.status());
-                AskInTurn(client, std::move(rest), std::move(asked), std::move(reply));
-              });
+  std::vector<net::PeerRequest> calls(1 + request.further_bodies.size(), call);
+  for (size_t i = 1; i < calls.size(); ++i) calls[i].body = request.further_bodies[i - 1];
+  client.CallAll(url, calls, options,
+                 [&client, rest = std::move(urls), asked = std::move(request),
+                  reply = std::move(done)](absl::StatusOr<std::vector<net::PeerResponse>> responses) mutable {
+                   if (responses.ok()) return reply(AnswerOf(*std::move(responses)));
+                   if (rest.empty()) return reply(responses.status());
+                   AskInTurn(client, std::move(rest), std::move(asked), std::move(reply));
+                 });
 }
 
 net::AppendStats::Append FiguresOfAppend(const raft::Message& message) {

@@ -24,11 +24,14 @@ struct PeerRequest {
   std::string body;
   base::Nanos timeout = std::chrono::seconds(5);
   std::string token = {};  // of the client that the request is made for; a leader of etcd checks it
-  size_t max_response_bytes = size_t{4} << 20;
+  size_t max_response_bytes = size_t{4} << 20;  // of each response
+  // Of further requests like this one, which follow it on its connection at once (net::HttpClient::CallAll).
+  std::vector<std::string> further_bodies = {};
 };
 struct PeerAnswer {
   int status = 200;  // of HTTP
   std::string body;
+  std::vector<PeerAnswer> further = {};  // to the first ones of PeerRequest::further_bodies
 };
 
 // Thread-safety: every method may be called from any thread; none blocks.

@@ -28,7 +28,6 @@ class FakeClusterAccess final : public ClusterAccess {
     apply(std::move(done));
   }
   void LinearizableRead(AppliedWaiters::Callback done) override { read(std::move(done)); }
-  void AwaitKnownCommits(AppliedWaiters::Callback done) override { done(Error::kOk); }
   void Ask(std::vector<std::string>, PeerRequest request, PeerNetwork::Done done) override {
     AskLeader(std::move(request), std::move(done));
   }

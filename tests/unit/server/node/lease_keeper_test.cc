@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,13 +22,29 @@ constexpr int64_t kLease = 77;
 
 class LeaseKeeperTest : public ::testing::Test {
  protected:
-  LeaseKeeperTest() { EXPECT_TRUE(lessor_.Grant(kLease, 10).ok()); }
+  LeaseKeeperTest() {
+    EXPECT_TRUE(lessor_.Grant(kLease, 10).ok());
+    cluster_.state.leader_is_kvd = true;
+  }
 
   void Lead(int term) {
     cluster_.state.role = raft::Role::kLeader;
     cluster_.state.term = term;
     consensus_->Post([this] { keeper_.OnStateChange(cluster_.state); });
     world_.RunFor(std::chrono::milliseconds(1));
+  }
+  void Follow() {
+    cluster_.state.role = raft::Role::kFollower;
+    cluster_.state.leader = 2;
+    consensus_->Post([this] { keeper_.OnStateChange(cluster_.state); });
+    world_.RunFor(std::chrono::milliseconds(1));
+  }
+  // Each response lands in told_: the time to live, or -1 if there is no such lease.
+  void Ask(int64_t id, bool keys = false) {
+    keeper_.TimeToLive(id, keys, [this, id](Error error, const Lessor::Info& info) {
+      if (error != Error::kOk && error != Error::kLeaseNotFound) return errors_.push_back(error);
+      told_[id] = error == Error::kOk ? info.remaining_ttl_s : -1;
+    });
   }
   void ApplyFirstEntryOf(int term) {
     apply_->Post([this, term] { keeper_.OnAppliedTerm(term); });
@@ -49,6 +66,8 @@ class LeaseKeeperTest : public ::testing::Test {
   }
 
   Numbers renewed_;
+  std::map<int64_t, int64_t> told_;
+  std::vector<Error> errors_;
   base::SimScheduler world_{1};
   std::unique_ptr<base::Executor> consensus_ = world_.NewExecutor("consensus");
   std::unique_ptr<base::Executor> apply_ = world_.NewExecutor("apply");
@@ -113,7 +132,7 @@ TEST_F(LeaseKeeperTest, RenewalFails_NoLeaseExpiresUntilRenewalsWorkAgain) {
   ApplyFirstEntryOf(5);
   ReadsTake(seconds(7), Error::kTimeout);
   for (int i = 0; i < 3; ++i) {
-    keeper_.Renew({kLease}, [](Error error, const Numbers&) { EXPECT_EQ(error, Error::kNotLeader); });
+    keeper_.Renew({kLease}, [](Error error, const Numbers&) { EXPECT_EQ(error, Error::kTimeout); });
     world_.RunFor(seconds(30));
   }
   ReadsTake(seconds(0), Error::kOk);
@@ -207,6 +226,84 @@ TEST_F(LeaseKeeperTest, ManyRenewalsOfAFollower_AreOneRequest_OfWhichAnOlderLead
   EXPECT_EQ(Renew({404, kLease}), (Numbers{0, 10})) << "more TTLs than IDs";
 }
 
+TEST_F(LeaseKeeperTest, LeadershipMovesDuringTheRound_CallsGoToTheNextLeader) {
+  Lead(5);
+  ApplyFirstEntryOf(5);
+  ReadsTake(seconds(1), Error::kOk);
+  cluster_.holds_answers = true;
+  Renew({kLease});
+  Ask(kLease);
+  Follow();
+  world_.RunFor(seconds(2));
+  ASSERT_EQ(cluster_.unanswered.size(), 2U);
+  for (size_t i = 0; i < 2; ++i) {
+    const Lessor::Info info{.id = kLease, .granted_ttl_s = 10, .remaining_ttl_s = 4};
+    const bool renews = cluster_.questions[i].path == "/leases";
+    cluster_.unanswered[i](
+        PeerAnswer{200, renews ? lease_wire::EncodeTtls(kLease, {10}) : lease_wire::EncodeInfos({info})});
+  }
+  EXPECT_EQ(renewed_, Numbers{10});
+  EXPECT_EQ(told_[kLease], 4);
+}
+
+TEST_F(LeaseKeeperTest, TimeToLive_LeaderWithoutQuorum_IsNotTold) {
+  Lead(5);
+  ApplyFirstEntryOf(5);
+  Ask(kLease);
+  EXPECT_EQ(std::exchange(told_, {})[kLease], 10);
+  ReadsTake(seconds(7), Error::kTimeout);
+  Ask(kLease);
+  world_.RunFor(seconds(8));
+  // A leader of etcd would respond.
+  Follow();
+  cluster_.state.leader_is_kvd = false;
+  cluster_.answer = PeerAnswer{404, ""};
+  Ask(kLease);
+  world_.RunFor(seconds(8));
+  EXPECT_TRUE(told_.empty());
+  EXPECT_EQ(errors_, std::vector<Error>(2, Error::kTimeout));
+}
+
+TEST_F(LeaseKeeperTest, ManyQuestionsOfAFollower_TakeTwoRoundTrips) {
+  constexpr int64_t kFirst = 1000, kCount = 600;
+  for (int64_t id = kFirst; id < kFirst + kCount; id += 2) {
+    ASSERT_TRUE(lessor_.Grant(id, id).ok());
+    lessor_.Attach(id, std::to_string(id));
+  }
+  Lead(5);
+  ApplyFirstEntryOf(5);
+  // The keeper plays both members.
+  cluster_.holds_answers = true;
+  cluster_.state.role = raft::Role::kFollower;
+  for (int64_t id = kFirst; id < kFirst + kCount; ++id) Ask(id, /*keys=*/id % 3 == 0);
+  for (int round_trip = 0; round_trip < 2; ++round_trip) {
+    const std::vector<PeerRequest> requests = std::exchange(cluster_.questions, {});
+    std::vector<PeerNetwork::Done> waiting = std::exchange(cluster_.unanswered, {});
+    EXPECT_LE(requests.size(), 8U);
+    for (size_t i = 0; i < requests.size(); ++i) {
+      cluster_.state.role = raft::Role::kLeader;
+      keeper_.ServeTimeToLive(requests[i], [&](PeerAnswer answer) { cluster_.answer = std::move(answer); });
+      cluster_.state.role = raft::Role::kFollower;
+      waiting[i](cluster_.answer);
+    }
+  }
+  ASSERT_EQ(std::ssize(told_), kCount);
+  for (const auto& [id, ttl] : told_) EXPECT_EQ(ttl, id % 2 == 0 ? id : -1);
+}
+
+TEST_F(LeaseKeeperTest, LeaderOfEtcd_GetsARequestForEachLeaseOnOneConnection) {
+  cluster_.state.leader_is_kvd = false;
+  cluster_.answer =
+      PeerAnswer{200,
+                 lease_wire::EncodeTtls(1, {101}),
+                 {{404, "no such lease"}, {200, lease_wire::EncodeTtls(3, {103})}, {408, ""}, {404, ""}}};
+  EXPECT_EQ(Renew({1, 2, 3, 4, 5}), (Numbers{101, 0, 103}));
+  ASSERT_EQ(cluster_.questions.size(), 1U);
+  EXPECT_EQ(lease_wire::DecodeRenewals(cluster_.questions[0].body), Numbers{1});
+  ASSERT_EQ(cluster_.questions[0].further_bodies.size(), 4U);
+  EXPECT_EQ(lease_wire::DecodeRenewals(cluster_.questions[0].further_bodies[3]), Numbers{5});
+}
+
 // Lease N has the TTL 100 + N. Each of 300 streams at a follower renews two of them, and asks until it has both.
 class ManyStreams : public LeaseKeeperTest {
  protected:
@@ -244,8 +341,6 @@ class ManyStreams : public LeaseKeeperTest {
     }
     return round_trips;
   }
-
-  std::vector<Error> errors_;
 };
 
 TEST_F(ManyStreams, WaitingRenewals_ShareARequest) {
@@ -312,6 +407,7 @@ TEST_F(LeaseKeeperTest, ManyKeys_AreListedOnTheExecutorForLists) {
   };
 
   Lead(5);
+  ApplyFirstEntryOf(5);
   lessor_.Attach(kLease, "a");
   EXPECT_TRUE(list(1)) << "a short list would wait for long ones";
   EXPECT_TRUE(serve());
