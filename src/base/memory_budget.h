@@ -6,7 +6,7 @@
 //
 // A quarter of the limit is a reserve for small work. As the sum of the charges grows, less is allowed:
 //
-//   HasRoomForMore() is false    a holder of much (kMuchBytes) receives no more data
+//   HasRoomForMore() is false    a holder of much (kMuchBytes) in requests receives no more of them
 //   HasRoomForLarge() is false   only the reserve is left: large work (kSmallBytes) is refused
 //   HasRoom() is false           the reserve is used up: a holder that is charged gets no new calls
 //

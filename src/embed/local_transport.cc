@@ -122,8 +122,8 @@ class LocalUnaryCall final : public LocalCall<net::UnaryCall::State>,
   }
   void BreakOff() override { EndParts({Code::kInternal, "the response is incomplete"}); }
   size_t queued_bytes() const override { return 0; }
-  bool HasRoom() const override { return true; }
-  void WhenRoom(base::Task task) override { executor_.Post(std::move(task)); }
+  bool AskForRoom() override { return true; }
+  void WhenRoom(size_t, base::Task task) override { executor_.Post(std::move(task)); }
   void Expect(size_t) override {}
   void AddHandle() override { handles_.fetch_add(1, std::memory_order_relaxed); }
   void DropHandle() override {

@@ -6,6 +6,7 @@ kvd_room(net
     front_door.cc
     grpc_wire.cc
     http1_session.cc
+    http2_limits.cc
     http2_response.cc
     http2_session.cc
     http2_stream.cc

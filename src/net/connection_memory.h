@@ -1,7 +1,7 @@
 // Charges the memory of one client connection to the budget of all requests (base/memory_budget.h), and
 // decides what the connection may do while memory is short:
 //
-//   - a connection that holds much receives no more data of requests until there is room;
+//   - a connection whose requests take much receives no more data of requests until there is room;
 //   - when the reserve is used up, a connection that holds something gets no new calls;
 //   - a connection whose client does not read its answers is closed, because nothing else frees them;
 //   - a connection with much memory in calls that have been open for long is closed, for example one with

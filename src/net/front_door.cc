@@ -106,8 +106,9 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
 
   void AcceptNext() override {
     this->accepts = true;
+    ++attempts;
     this->waits = impl.Full();
-    if (this->waits) return;
+    if (this->waits) return RefuseIfStillFull();
     size_t index = impl.next_thread++ % static_cast<size_t>(impl.threads.count());
     IoThread& thread = impl.threads.thread(static_cast<int>(index));
     acceptor.async_accept(
@@ -134,6 +135,19 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
         });
   }
 
+  // A burst of short connections is served in turn. If none ends, the waiting clients had better try another member.
+  void RefuseIfStillFull() {
+    impl.threads.thread(0).PostAfter(impl.config->options.full_timeout,
+                                     [self = this->shared_from_this(), attempt = attempts] {
+                                       if (!self->acceptor.is_open() || self->attempts != attempt) return;
+                                       boost::system::error_code error;
+                                       self->acceptor.non_blocking(true, error);
+                                       for (int i = 0; i < kListenBacklog && !error; ++i)
+                                         self->acceptor.accept(error);
+                                       self->RefuseIfStillFull();
+                                     });
+  }
+
   // Closing the socket would reset the connections in its backlog, whose clients may have sent a request.
   void AcceptBacklog() {
     boost::system::error_code error;
@@ -157,6 +171,7 @@ struct FrontDoor::Impl::ListenerOf final : Listener, std::enable_shared_from_thi
   const ListenOptions options;
   typename Protocol::acceptor acceptor;
   SocketFile file;
+  uint64_t attempts = 0;  // calls of AcceptNext
 };
 
 void FrontDoor::Impl::Accepted(StreamSocket socket, IoThread& thread, size_t index, ListenOptions listen) {
@@ -217,8 +232,8 @@ bool FrontDoor::Impl::Full() {
     rlimit files{};
     getrlimit(RLIMIT_NOFILE, &files);
     KVD_LOG(kWarn,
-            "the limit of client connections is reached; new ones wait until others end. It follows from the "
-            "limit of open files: raise that with LimitNOFILE= (systemd) or ulimit -n",
+            "the limit of client connections is reached; new ones are closed until others end. It follows "
+            "from the limit of open files: raise that with LimitNOFILE= (systemd) or ulimit -n",
             {"connections", most}, {"limit-of-open-files", files.rlim_cur});
   }
   return true;

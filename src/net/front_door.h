@@ -42,8 +42,10 @@ struct FrontDoorOptions {
   uint32_t max_concurrent_streams = UINT32_MAX;  // per connection; UINT32_MAX: not announced
   uint32_t max_header_list_bytes = 64 * 1024;
   uint64_t max_http_body_bytes = uint64_t{4} * 1024 * 1024;
-  // Open connections on all addresses together. Further ones wait in the operating system's backlog.
+  // Open connections on all addresses together. Further ones wait in the operating system's backlog, and
+  // are closed if no connection ends for `full_timeout`.
   size_t max_connections = SIZE_MAX;
+  base::Nanos full_timeout = std::chrono::seconds(1);
 
   // Limits the requests and responses of all connections together. Borrowed; outlives all connections. Null: no
   // limit.
@@ -55,8 +57,8 @@ struct FrontDoorOptions {
   // HTTP/2 flow-control windows: how much a client may send before the handlers have processed it.
   uint32_t stream_window_bytes = 1024 * 1024;
   uint32_t connection_window_bytes = 16 * 1024 * 1024;
-  // While a connection has this much unsent response data, its new requests wait. Bidirectional streams are
-  // excepted: they have the limits below.
+  // While a connection has this much of unsent responses of one size class (net/unsent_responses.h), its calls with
+  // such a response wait. Streams are excepted: they have the limits below.
   size_t max_unsent_bytes = size_t{32} * 1024 * 1024;
   // The writer of a stream pauses when queued_bytes() reaches the high mark, and continues below the low
   // mark.
@@ -76,8 +78,8 @@ struct FrontDoorOptions {
 
   // A connection is closed if nothing arrives, or the TLS handshake is not complete, within this time.
   base::Nanos first_bytes_timeout = std::chrono::seconds(10);
-  // A request must be complete within TimeFor(bytes of its body that have arrived) after its first byte. This
-  // limits how long slow clients can occupy memory.
+  // A request must be complete within TimeFor(bytes of bodies that its connection has brought meanwhile) after its
+  // first byte. This limits how long slow clients can occupy memory.
   base::Nanos request_timeout = std::chrono::seconds(10);
   uint64_t min_request_bytes_per_second = 4096;
   base::Nanos TimeFor(uint64_t bytes) const {

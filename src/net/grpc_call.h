@@ -105,8 +105,8 @@ class UnaryCall {
     virtual void WritePart(Message part) = 0;
     virtual void BreakOff() = 0;
     virtual size_t queued_bytes() const = 0;
-    virtual bool HasRoom() const = 0;
-    virtual void WhenRoom(base::Task task) = 0;
+    virtual bool AskForRoom() = 0;
+    virtual void WhenRoom(size_t bytes, base::Task task) = 0;
     virtual void Expect(size_t bytes) = 0;
     // The state counts its handles. A new state counts one, for the UnaryCall that is made from its pointer.
     // When DropHandle removes the last one, the state answers UNAVAILABLE if there was no answer, and may
@@ -165,14 +165,14 @@ class UnaryCall {
   // writer pauses when they reach FrontDoorOptions::stream_high_bytes, and continues at OnWritable.
   size_t queued_bytes() const { return state_->queued_bytes(); }
 
-  // Back-pressure for handlers that answer after they have returned. These functions are for the I/O thread
-  // only.
+  // Back-pressure for handlers whose response can be large. These functions are for the I/O thread only.
 
-  // False while the connection's unsent responses have FrontDoorOptions::max_unsent_bytes, and while other
-  // connections of the thread have their turn.
-  bool HasRoom() const { return state_->HasRoom(); }
-  // Runs `task` on the I/O thread as soon as HasRoom() is true. Drops the task if the call ends before.
-  void WhenRoom(base::Task task) const { state_->WhenRoom(std::move(task)); }
+  // True if a response of any size may be made now. Otherwise the handler estimates the size, and calls WhenRoom. A
+  // response whose handler has not asked counts as a small one, and can hold up all calls of its connection.
+  bool AskForRoom() const { return state_->AskForRoom(); }
+  // Runs `task`, at once or later, when it is the connection's turn, and its unsent responses of about `bytes` are below
+  // FrontDoorOptions::max_unsent_bytes. Drops the task if the call ends before.
+  void WhenRoom(size_t bytes, base::Task task) const { state_->WhenRoom(bytes, std::move(task)); }
   // Announces, before ReplyInParts, that up to `bytes` of the response will wait in memory. They count as
   // unsent until the call ends.
   void Expect(size_t bytes) const { state_->Expect(bytes); }

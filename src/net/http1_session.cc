@@ -215,8 +215,8 @@ class Http1Session::Sink final : public HttpSink {
     return memory_.RefuseAnswer(bytes);
   }
   // A connection has one request at a time.
-  bool HasRoom() const override { return true; }
-  void WhenRoom(base::Task task) override { thread_.Post(std::move(task)); }
+  bool AskForRoom() override { return true; }
+  void WhenRoom(size_t, base::Task task) override { thread_.Post(std::move(task)); }
   void Expect(size_t bytes) override {
     if (*session_ != nullptr) (*session_)->Expect(bytes);
   }

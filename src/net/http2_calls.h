@@ -61,8 +61,8 @@ class Http2Sink final : public HttpSink {
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
     return stream_->RefuseLongAnswer(bytes);
   }
-  bool HasRoom() const override { return stream_->HasRoom(); }
-  void WhenRoom(base::Task task) override { stream_->WhenRoom(std::move(task)); }
+  bool AskForRoom() override { return stream_->AskForRoom(); }
+  void WhenRoom(size_t bytes, base::Task task) override { stream_->WhenRoom(bytes, std::move(task)); }
   void Expect(size_t bytes) override { stream_->Expect(bytes); }
 
  private:

@@ -60,7 +60,29 @@ void Http2Response::Expect(size_t bytes) {
 }
 
 void Http2Response::AddQueued(ptrdiff_t bytes) {
-  session_->AddQueued(bytes, state_.limited);
+  if (state_.counts_by_size && bytes > 0) {
+    CountBySize(SizeClassOf(state_.queued_bytes + static_cast<size_t>(bytes)));
+  }
+  state_.queued_bytes += static_cast<size_t>(bytes);
+  session_->AddQueued(bytes, state_.size_class);
+}
+
+void Http2Response::CountBySize(SizeClass at_least) {
+  state_.counts_by_size = true;
+  if (at_least > state_.size_class) SetSizeClass(at_least);
+}
+
+void Http2Response::SetSizeClass(SizeClass size) {
+  const auto bytes = static_cast<ptrdiff_t>(state_.queued_bytes);
+  session_->unsent().Add(std::exchange(state_.size_class, size), -bytes);
+  session_->unsent().Add(size, bytes);
+}
+
+// nghttp2 sends one response after the other, unless they are incremental. Those take turns frame by frame.
+void Http2Response::ShareConnection() {
+  if (state_.finishing && out_.size() <= kHttp2FrameBytes) return;
+  const nghttp2_extpri incremental{.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
+  nghttp2_session_change_extpri_stream_priority(session_->frames(), id_, &incremental, 1);
 }
 
 void Http2Response::Reply(Message message) {
@@ -184,6 +206,7 @@ void Http2Response::SubmitGrpcHead() {
   static const nghttp2_nv kHead[] = {Nv(":status", "200", kNoCopy),
                                      Nv("content-type", "application/grpc", kNoCopy)};
   state_.head_sent = true;
+  ShareConnection();
   nghttp2_submit_response(session_->frames(), id_, kHead, std::size(kHead), &provider_);
   session_->OutputReady();
 }
@@ -280,7 +303,9 @@ void Http2Response::HttpHead(HttpResponse response, bool whole, bool without_bod
     state_.finishing = true;
     nghttp2_submit_response(session_->frames(), id_, head.data(), head.size(), nullptr);
   } else {
+    if (!whole && !state_.counts_by_size) CountAsStream();
     Enqueue(std::move(response.body), false);
+    ShareConnection();
     nghttp2_submit_response(session_->frames(), id_, head.data(), head.size(), &provider_);
   }
   session_->OutputReady();

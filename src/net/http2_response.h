@@ -17,6 +17,7 @@
 #include "net/method_stats.h"
 #include "net/out_buffer.h"
 #include "net/response_inbox.h"
+#include "net/unsent_responses.h"
 
 namespace kvd::net {
 
@@ -32,8 +33,10 @@ class Http2Response {
   // Prepares it for the next Open. Returns the bytes of the buffer that it keeps.
   size_t Reset();
 
-  // For a bidirectional stream: its data do not count towards FrontDoorOptions::max_unsent_bytes.
-  void SetUnlimited() { state_.limited = false; }
+  // A response counts among the small ones, whose limit every call waits for. These two let it count in another class, and
+  // CountBySize also in the larger ones when it grows.
+  void CountAsStream() { SetSizeClass(SizeClass::kStream); }
+  void CountBySize(SizeClass at_least);
   // From now on `stats` counts the messages.
   void CountIn(MethodStats::Cell* stats) { state_.stats = stats; }
   // As UnaryCall::Expect.
@@ -76,6 +79,8 @@ class Http2Response {
 
  private:
   void AddQueued(ptrdiff_t bytes);
+  void SetSizeClass(SizeClass size);
+  void ShareConnection();
   void Enqueue(Message message, bool framed);
   void EnqueuePrefix(uint64_t message_bytes);
   void EnqueueMessage(ResponsePart& part);
@@ -102,7 +107,9 @@ class Http2Response {
     size_t made = 0;
     size_t to_make_bytes = 0;
     size_t shared_bytes = 0;  // the part of to_make_bytes that sources produce
-    bool limited = true;
+    size_t queued_bytes = 0;  // that the session counts
+    SizeClass size_class = SizeClass::kSmall;
+    bool counts_by_size = false;
     bool is_http = false;
     bool head_sent = false;
     bool deferred = false;  // nghttp2 asks for data again only after nghttp2_session_resume_data

@@ -6,19 +6,14 @@
 
 #include "base/check.h"
 #include "net/client_mark.h"
+#include "net/http2_limits.h"
 
 namespace kvd::net {
 namespace {
 
-// Queued replies to a client's PING and SETTINGS frames. A client that causes more is treated as an attacker.
-constexpr size_t kMaxQueuedAcks = 1000;
-// How many streams a client may reset at once, and then per second.
-constexpr uint64_t kResetBurst = 10'000;
-constexpr uint64_t kResetRate = 1'000;
-// No more requests are read while this much output waits for a full socket, or this many frames. Responses
-// without data are only in the second number.
-constexpr size_t kCongestedBytes = size_t{16} * 1024 * 1024;
-constexpr size_t kCongestedFrames = 10 * kMaxQueuedAcks;
+// Nothing more is read while the socket is full, and this many frames without data wait for it. They go before all
+// data, so large responses do not cause that. A client that does not read would otherwise let them pile up.
+constexpr size_t kCongestedFrames = 10'000;
 // How long a client may take to answer the ping after the first GOAWAY.
 constexpr base::Nanos kDrainNoticeTime = std::chrono::seconds(1);
 constexpr uint8_t kDrainPing[8] = {'k', 'v', 'd', ' ', 'e', 'n', 'd', 's'};
@@ -37,8 +32,7 @@ nghttp2_option* Options() {
     // was their configured address, and nghttp2 would reset such streams. FrameReceived checks what is
     // needed.
     nghttp2_option_set_no_http_messaging(made, 1);
-    nghttp2_option_set_max_outbound_ack(made, kMaxQueuedAcks);
-    nghttp2_option_set_stream_reset_rate_limit(made, kResetBurst, kResetRate);
+    SetHttp2Limits(made);
     return made;
   }();
   return options;
@@ -134,6 +128,7 @@ struct Http2Callbacks {
   static int DataChunk(nghttp2_session* frames, uint8_t, int32_t id, const uint8_t* data, size_t size,
                        void* user) {
     auto* session = static_cast<Http2Session*>(user);
+    session->received_bytes_ += size;
     if (session->MayReceive()) {
       nghttp2_session_consume_connection(frames, size);
     } else {
@@ -202,18 +197,21 @@ std::unique_ptr<Session> NewHttp2Session(Connection& connection) {
 
 Http2Session::Http2Session(Connection& connection)
     : connection_(connection),
+      unsent_(options().max_unsent_bytes),
       ping_policy_(options().keepalive_min_time, options().keepalive_permit_without_stream),
       last_received_(connection.thread().Now()) {
   int result = nghttp2_session_server_new2(&frames_, Http2Callbacks::Table(), this, Options());
   KVD_CHECK(result == 0, "out of memory");
   const FrontDoorOptions& o = options();
-  nghttp2_settings_entry settings[3] = {
+  nghttp2_settings_entry settings[4] = {
+      // Only then does every version of nghttp2 send responses in the same order (Http2Response::ShareConnection).
+      {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, o.stream_window_bytes},
       {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, o.max_header_list_bytes},
       {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, o.max_concurrent_streams},
   };
   nghttp2_submit_settings(frames_, NGHTTP2_FLAG_NONE, settings,
-                          o.max_concurrent_streams == UINT32_MAX ? 2 : 3);
+                          o.max_concurrent_streams == UINT32_MAX ? 3 : 4);
   nghttp2_session_set_local_window_size(frames_, NGHTTP2_FLAG_NONE, 0,
                                         static_cast<int32_t>(o.connection_window_bytes));
   ArmKeepalive();
@@ -260,17 +258,17 @@ void Http2Session::RunDeferred() {
     for (Http2Stream::Ref& stream : due) stream->RunCallbacks();
     due.clear();
   }
-  if ((withheld_bytes_ > 0 || !waiting_.empty()) && HasRoom()) UseRoom();
+  UseRoom();
 }
 
 void Http2Session::UseRoom() {
-  if (withheld_bytes_ > 0 && memory().MayReceive()) {
+  if (withheld_bytes_ > 0 && MayReceive()) {
     nghttp2_session_consume_connection(frames_, std::exchange(withheld_bytes_, 0));
     OutputReady();
   }
-  while (!waiting_.empty() && MayBegin()) {
-    const Http2Stream::Ref stream(waiting_.begin()->second);
-    waiting_.erase(waiting_.begin());
+  while (HasTurn()) {
+    const Http2Stream::Ref stream(unsent_.TakeNext());
+    if (stream.get() == nullptr) return;
     stream->OnRoom();
   }
 }
@@ -311,8 +309,7 @@ bool Http2Session::finished() const {
 }
 
 bool Http2Session::congested(bool blocked) const {
-  return blocked && (queued_bytes_ > kCongestedBytes ||
-                     nghttp2_session_get_outbound_queue_size(frames_) > kCongestedFrames);
+  return blocked && nghttp2_session_get_outbound_queue_size(frames_) > kCongestedFrames;
 }
 
 void Http2Session::OnPing(const nghttp2_frame& frame) {

@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -17,6 +16,7 @@
 #include "net/http2_stream.h"
 #include "net/idle_frame_filter.h"
 #include "net/ping_policy.h"
+#include "net/unsent_responses.h"
 
 namespace kvd::net {
 
@@ -33,7 +33,7 @@ class Http2Session final : public Session, public WheelTimer {
   bool finished() const override;
   bool congested(bool blocked) const override;
   ConnectionLoad load() const override {
-    return {queued_bytes_ - shared_bytes_ + input_bytes_ + stream_count_ * kStreamBytes,
+    return {queued_bytes_ - shared_bytes_ + input_bytes_ + CallBytes(),
             queued_bytes_ - expected_bytes_ + kFrameBytes * nghttp2_session_get_outbound_queue_size(frames_)};
   }
   size_t HeldByCallsBefore(base::Nanos time) const override;
@@ -54,13 +54,11 @@ class Http2Session final : public Session, public WheelTimer {
   Connection& connection() { return connection_; }
   const FrontDoorOptions& options() const { return connection_.config().options; }
   void OutputReady() { connection_.OutputReady(); }
-  // Changes the number of queued output bytes. `limited`: they count towards max_unsent_bytes.
-  void AddQueued(ptrdiff_t bytes, bool limited) {
+  // Changes the number of queued output bytes.
+  void AddQueued(ptrdiff_t bytes, SizeClass size) {
     queued_bytes_ += static_cast<size_t>(bytes);
-    if (limited) {
-      unsent_bytes_ += static_cast<size_t>(bytes);
-      if (bytes > 0) CountInTurn(static_cast<size_t>(bytes));
-    }
+    unsent_.Add(size, bytes);
+    if (bytes > 0 && size != SizeClass::kStream) CountInTurn(static_cast<size_t>(bytes));
     // The next large answer of this thread may come before the connection is flushed.
     if (bytes > static_cast<ptrdiff_t>(base::MemoryBudget::kSmallBytes)) connection_.ChargeMemory();
   }
@@ -86,14 +84,17 @@ class Http2Session final : public Session, public WheelTimer {
   bool MayHoldMore() const {
     return lasting_bytes_ < base::MemoryBudget::kMuchBytes || memory().budget().HasRoomForMore();
   }
-  // True if the unsent responses are below max_unsent_bytes.
-  bool HasRoom() const { return unsent_bytes_ < options().max_unsent_bytes; }
-  // True if another request may begin, because there is room and it is this connection's turn.
-  bool MayBegin() const { return HasRoom() && turn_bytes_ < kTurnBytes; }
-  // Calls the stream's OnRoom as soon as MayBegin() is true. A stream that is closed before must call
-  // StopWaiting.
-  void AwaitRoom(Http2Stream* stream) { waiting_.emplace(stream->id(), stream); }
-  void StopWaiting(Http2Stream* stream) { waiting_.erase(stream->id()); }
+  // True if any other call may begin. Those of one connection leave half of the memory to the others.
+  bool MayCall() const {
+    return memory().MayCall() && CallBytes() <= lasting_bytes_ + memory().budget().limit() / 2;
+  }
+  // A cancelled call keeps a copy until its handler has released it. So its memory still counts for the connection.
+  const std::shared_ptr<const void>& cancelled_calls() const { return cancelled_calls_; }
+  // A stream that waits there gets OnRoom as soon as it is this connection's turn too.
+  UnsentResponses& unsent() { return unsent_; }
+  bool HasTurn() const { return turn_bytes_ < kTurnBytes; }
+  // Of the bodies of all requests.
+  uint64_t received_bytes() const { return received_bytes_; }
   // Changes the number of streams with an incomplete request.
   void AddUnfinished(ptrdiff_t streams) { unfinished_streams_ += static_cast<size_t>(streams); }
   // To be called for each call that begins. Most take a few microseconds, so the clock is read only for some.
@@ -141,7 +142,13 @@ class Http2Session final : public Session, public WheelTimer {
   void OnTimer() override;
   void ArmKeepalive();
   void RunDeferred();
-  bool MayReceive() const { return HasRoom() && memory().MayReceive(); }
+  // While memory is short, large requests arrive only as fast as earlier ones end. Responses do not count here.
+  bool MayReceive() const {
+    return input_bytes_ < base::MemoryBudget::kMuchBytes || memory().budget().HasRoomForMore();
+  }
+  size_t CallBytes() const {
+    return (stream_count_ + static_cast<size_t>(cancelled_calls_.use_count() - 1)) * kStreamBytes;
+  }
   void UseRoom();
   void EndLateRequests();
   void OnPing(const nghttp2_frame& frame);
@@ -158,12 +165,12 @@ class Http2Session final : public Session, public WheelTimer {
   Http2Stream* received_stream_ = nullptr;
   size_t stream_count_ = 0;
   size_t queued_bytes_ = 0;  // output of all streams
-  size_t unsent_bytes_ = 0;  // the part of queued_bytes_ that max_unsent_bytes limits
-  size_t turn_bytes_ = 0;    // of answers since the last turn began
+  UnsentResponses unsent_;
+  size_t turn_bytes_ = 0;  // of answers since the last turn began
   base::Nanos turn_begun_{0};
   uint32_t calls_ = 0;
-  // Streams that wait for OnRoom, by ID. Lower IDs are older and go first.
-  std::map<int32_t, Http2Stream*> waiting_;
+  const std::shared_ptr<const void> cancelled_calls_ = std::make_shared<char>();
+  uint64_t received_bytes_ = 0;
   size_t shared_bytes_ = 0;    // see AddShared
   size_t expected_bytes_ = 0;  // see AddExpected
   size_t input_bytes_ = 0;     // of requests, without kStreamBytes of each

@@ -161,7 +161,7 @@ void Http2Stream::DropRequest() {
 
 // Returns false if there is no memory for the call. `bidi`: it is a bidirectional stream.
 bool Http2Stream::HasMemory(bool bidi) {
-  if (!session_->memory().MayCall()) return false;
+  if (!session_->MayCall()) return false;
   if (!bidi && headers_.list_bytes() <= Http2Session::kStreamBytes) return true;
   if (!session_->MayHoldMore()) return false;
   call_.lasting_bytes = Http2Session::kStreamBytes + call_.input_bytes;
@@ -223,13 +223,14 @@ void Http2Stream::StartGrpc() {
       break;
     case GrpcMethod::Kind::kServerStream:
       call_.mode = Mode::kServerStream;
+      response_.CountAsStream();
       SetUnfinished(true);
       break;
     case GrpcMethod::Kind::kBidi:
       if (!PassesFilter()) return;
       call_.mode = Mode::kBidi;
       call_.bidi = true;
-      response_.SetUnlimited();
+      response_.CountAsStream();
       BeginStats();
       call_.handler = call_.grpc->bidi(std::make_shared<GrpcStreamCall>(this));
       break;
@@ -253,20 +254,19 @@ void Http2Stream::SetUnfinished(bool unfinished) {
   session_->AddUnfinished(unfinished ? 1 : -1);
   if (!unfinished) return;
   call_.unfinished_since = session_->last_received();
+  call_.unfinished_offset = session_->received_bytes();
   call_.unfinished_bytes = 0;
 }
 
 void Http2Stream::EndIfLate(base::Nanos now) {
   if (!call_.unfinished || response_.finishing() || call_.mode == Mode::kRefused) return;
-  if (!session_->HasRoom()) {  // The client may be unable to send: its window for the connection may be full.
-    call_.unfinished_since = now;
-    return;
-  }
   const FrontDoorOptions& options = session_->options();
   if (now < call_.unfinished_since + options.request_timeout) return;
   // What large requests hold is given back soon while memory is short.
   if (IsLarge() && !memory_->HasRoomForLarge()) return RefuseForMemory();
-  if (now < call_.unfinished_since + options.TimeFor(call_.unfinished_bytes)) return;
+  // The requests of a client share its link, so the bytes of all of them count.
+  if (now < call_.unfinished_since + options.TimeFor(session_->received_bytes() - call_.unfinished_offset))
+    return;
   if (call_.mode != Mode::kHttp) {
     GiveUp(StatusCode::kDeadlineExceeded, "the request did not arrive in time");
     return;
@@ -354,10 +354,8 @@ void Http2Stream::OnMessage() {
   if (call_.bidi) {
     if (call_.stats != nullptr) call_.stats->Receive(assembler_.message().size());
     if (call_.handler != nullptr) call_.handler->OnMessage(assembler_.message());
-  } else if (session_->MayBegin()) {
-    BeginCall();
   } else {
-    WhenRoom(nullptr);
+    Await(SizeClass::kSmall, nullptr);
   }
 }
 
@@ -390,27 +388,30 @@ void Http2Stream::BeginCall() {
   }
 }
 
-void Http2Stream::WhenRoom(base::Task task) {
+bool Http2Stream::AskForRoom() {
+  if (session_ == nullptr) return true;
+  response_.CountBySize(SizeClass::kSmall);
+  return session_->HasTurn() && session_->unsent().HasRoomForAnySize();
+}
+
+void Http2Stream::WhenRoom(size_t bytes, base::Task task) {
   if (session_ == nullptr) return;
+  response_.CountBySize(SizeClassOf(bytes));
+  Await(SizeClassOf(bytes), std::move(task));
+}
+
+// `task` null: BeginCall.
+void Http2Stream::Await(SizeClass size, base::Task task) {
+  if (session_->HasTurn() && session_->unsent().HasRoom(size)) return task ? task() : BeginCall();
   call_.when_room = std::move(task);
-  call_.waits_for_room = true;
-  session_->AwaitRoom(this);
+  call_.waits_for = size;
+  session_->unsent().Await(size, id_, this);
 }
 
 void Http2Stream::OnRoom() {
-  call_.waits_for_room = false;
-  base::Task task = std::move(call_.when_room);
-  call_.when_room = nullptr;
-  if (response_.finishing()) return;
-  if (task) {
-    task();
-  } else {
-    BeginCall();
-  }
-}
-
-bool Http2Stream::HasRoom() const {
-  return session_ == nullptr || session_->MayBegin();
+  call_.waits_for.reset();
+  base::Task task = std::exchange(call_.when_room, nullptr);
+  if (!response_.finishing()) task ? task() : BeginCall();
 }
 
 void Http2Stream::OnRequestEnd() {
@@ -419,11 +420,7 @@ void Http2Stream::OnRequestEnd() {
     call_.body_stream->End(absl::OkStatus());
   } else if (call_.mode == Mode::kHttp) {
     SetUnfinished(false);
-    if (session_->MayBegin()) {
-      DispatchHttpRequest();
-    } else {
-      WhenRoom(nullptr);
-    }
+    Await(SizeClass::kSmall, nullptr);
   } else if (held_.empty()) {
     DeliverEnd();
   }
@@ -481,14 +478,17 @@ void Http2Stream::GiveUp(StatusCode code, std::string_view text) {
 void Http2Stream::OnClosed() {
   Disarm();
   bool complete = response_.finishing() && !response_.has_unsent_data();
-  if (!complete) call_.cancelled.store(true, std::memory_order_relaxed);
+  if (!complete) {
+    call_.cancelled.store(true, std::memory_order_relaxed);
+    call_.counted_as_cancelled = session_->cancelled_calls();
+  }
   if (call_.grpc != nullptr) Report();
   response_.Detach();
   if (const std::shared_ptr<BodyStream> body = std::move(call_.body_stream)) body->Detach();
   session_->AddInput(-static_cast<ptrdiff_t>(call_.input_bytes));
   session_->AddLasting(-static_cast<ptrdiff_t>(call_.lasting_bytes));
   SetUnfinished(false);
-  if (std::exchange(call_.waits_for_room, false)) session_->StopWaiting(this);
+  if (call_.waits_for) session_->unsent().StopWaiting(*call_.waits_for, id_);
   const bool callbacks = cancelled() || call_.on_cancelled || call_.when_room || events() != nullptr;
   if (callbacks) {
     call_.closed_callback_due = true;
@@ -717,7 +717,7 @@ void Http2Stream::StartHttp() {
 }
 
 void Http2Stream::StreamHttpBody() {
-  response_.SetUnlimited();
+  response_.CountAsStream();
   call_.body_stream = std::make_shared<BodyStream>(*thread_, session_->options(), *memory_, [this] {
     CountInput();
     Consume(std::exchange(call_.streamed_bytes, 0));

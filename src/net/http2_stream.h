@@ -79,7 +79,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
 
   int32_t id() const { return id_; }
 
-  // Continues what AwaitRoom has postponed.
+  // Continues what Await has postponed.
   void OnRoom();
   // Ends an incomplete request whose time limit has passed.
   void EndIfLate(base::Nanos now);
@@ -112,8 +112,8 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void WritePart(Message part) override;
   void BreakOff() override;
   size_t queued_bytes() const override { return call_.inbox.queued_bytes(); }
-  bool HasRoom() const override;
-  void WhenRoom(base::Task task) override;
+  bool AskForRoom() override;
+  void WhenRoom(size_t bytes, base::Task task) override;
   void Expect(size_t bytes) override { response_.Expect(bytes); }
   void AddHandle() override { call_.handles.fetch_add(1, std::memory_order_relaxed); }
   void DropHandle() override;
@@ -166,6 +166,7 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
   void FeedGrpc(std::string_view data);
   void DeliverHeld();
   void OnMessage();
+  void Await(SizeClass size, base::Task task);
   void BeginCall();
   void DeliverEnd();
   void StreamHttpBody();
@@ -219,9 +220,11 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     bool end_delivered = false;
     bool got_message = false;
     bool bidi = false;
-    // A request or message has begun and is not complete: since when, and how many of its bytes have arrived.
+    // A request or message has begun and is not complete: since when, Http2Session::received_bytes at that time, and how
+    // many of its own bytes have arrived.
     bool unfinished = false;
     base::Nanos unfinished_since{0};
+    uint64_t unfinished_offset = 0;
     size_t unfinished_bytes = 0;
     size_t lasting_bytes = 0;  // that the session counts for this stream (AddLasting)
     size_t input_bytes = 0;    // that the session counts for this stream (AddInput)
@@ -234,9 +237,10 @@ class Http2Stream final : public UnaryCall::State, private WorkNode, private Whe
     size_t streamed_bytes = 0;                // for which the client's window is not renewed yet
     std::atomic<bool> cancelled{false};
     std::atomic<bool> paused{false};
-    bool waits_for_room = false;  // the session will call OnRoom
-    base::Task when_room;         // what OnRoom runs; null: BeginCall
-    bool feeding = false;         // FeedGrpc is running, further up the stack
+    std::shared_ptr<const void> counted_as_cancelled;  // Http2Session::cancelled_calls
+    std::optional<SizeClass> waits_for;                // the session will call OnRoom
+    base::Task when_room;                              // what OnRoom runs; null: BeginCall
+    bool feeding = false;                              // FeedGrpc is running, further up the stack
     bool closed_callback_due = false;
     bool writable_callback_due = false;
 

@@ -89,8 +89,8 @@ class HttpCall {
   // Runs `task` as soon as queued_bytes() is below `bytes`. Replaces the task of an earlier call.
   virtual void WhenQueuedBelow(size_t bytes, base::Task task) = 0;
   // As in UnaryCall (net/grpc_call.h).
-  virtual bool HasRoom() const = 0;
-  virtual void WhenRoom(base::Task task) = 0;
+  virtual bool AskForRoom() = 0;
+  virtual void WhenRoom(size_t bytes, base::Task task) = 0;
   virtual void Expect(size_t bytes) = 0;
   // Makes the connection a WebSocket, and returns the client's messages, each followed by a line feed. Each line of the
   // response's body becomes a message; its status and headers are dropped. `protocol`: the subprotocol to name; may be

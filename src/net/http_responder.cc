@@ -85,8 +85,8 @@ class HttpCallImpl final : public HttpCall {
   std::optional<std::string> RefuseLongAnswer(size_t bytes) const override {
     return sink_->RefuseLongAnswer(bytes);
   }
-  bool HasRoom() const override { return sink_->HasRoom(); }
-  void WhenRoom(base::Task task) override { sink_->WhenRoom(std::move(task)); }
+  bool AskForRoom() override { return sink_->AskForRoom(); }
+  void WhenRoom(size_t bytes, base::Task task) override { sink_->WhenRoom(bytes, std::move(task)); }
   void Expect(size_t bytes) override { sink_->Expect(bytes); }
   absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(std::string_view protocol) override {
     return sink_->AcceptWebSocket(request_, protocol);

@@ -46,8 +46,8 @@ class HttpSink {
   // As in HttpCall.
   virtual bool IsMemoryShort() const = 0;
   virtual std::optional<std::string> RefuseLongAnswer(size_t bytes) const = 0;
-  virtual bool HasRoom() const = 0;
-  virtual void WhenRoom(base::Task task) = 0;
+  virtual bool AskForRoom() = 0;
+  virtual void WhenRoom(size_t bytes, base::Task task) = 0;
   virtual void Expect(size_t bytes) = 0;
   virtual absl::StatusOr<std::shared_ptr<BodyStream>> AcceptWebSocket(const HttpRequest& /*request*/,
                                                                       std::string_view /*protocol*/) {

@@ -88,6 +88,9 @@ void TuneAccepted(StreamSocket& socket) {
   boost::system::error_code ignored;
   socket.non_blocking(true, ignored);
   TuneSocket(socket);
+  // On a slow link the kernel would queue megabytes, and a small response cannot overtake those.
+  const int unsent_bytes = 256 << 10;
+  setsockopt(socket.native_handle(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_bytes, sizeof unsent_bytes);
 }
 
 std::string PeerName(const StreamSocket& socket) {

@@ -71,8 +71,8 @@ class FakeUnaryCall final : public net::UnaryCall::State, public std::enable_sha
   void WritePart(net::Message part) override;
   void BreakOff() override;
   size_t queued_bytes() const override { return queued_; }
-  bool HasRoom() const override { return true; }
-  void WhenRoom(base::Task task) override { io_.Post(std::move(task)); }
+  bool AskForRoom() override { return true; }
+  void WhenRoom(size_t, base::Task task) override { io_.Post(std::move(task)); }
   void Expect(size_t) override {}
   void AddHandle() override { ++handles_; }
   void DropHandle() override;

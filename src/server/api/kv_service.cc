@@ -47,6 +47,18 @@ bool RefuseToApply(Gate& gate, const net::UnaryCall& call, const Caller& caller,
   return true;
 }
 
+template <typename Args>
+storage::TxnArgs TxnOf(const Args& args) {
+  storage::TxnArgs txn;
+  txn.success.push_back({.request = args});
+  return txn;
+}
+
+// About. The records of a list of keys are not in `cost`.
+size_t ResponseBytes(const storage::RangeCost& cost) {
+  return static_cast<size_t>(cost.bytes + kKeyReadCost * cost.keys_given);
+}
+
 std::optional<RangeCall> AsRange(std::string_view bytes) {
   std::optional<RangeCall> range(std::in_place);
   if (!ReadRange(bytes, &*range)) range.reset();
@@ -106,17 +118,24 @@ void KvService::Register(Handlers& handlers) {
 
 void KvService::Range(net::UnaryCall call, const RangeCall& range) {
   if (Error error = CheckRange(range.args); error != Error::kOk) return Fail(call, error);
-  if (range.serializable) return ReplyRange(gate_, lists_, call, range.args);
+  if (range.serializable) return Read(call, range.args);
   auto read = [this, call](Error error) {
     if (error != Error::kOk) return Fail(call, error);
     // The store is read on the connection's thread, not on the one that calls this.
     call.executor().Post([this, call] {
-      if (call.HasRoom()) return ReplyRange(gate_, lists_, call);
-      call.WhenRoom([this, call] { ReplyRange(gate_, lists_, call); });
+      RangeCall again;
+      ReadRange(call.request(), &again);  // cheaper than to carry the arguments along
+      Read(call, again.args);
     });
   };
   static_assert(kFitsInline<decltype(read)>, "each read would allocate");
   gate_.LinearizableRead(std::move(read));
+}
+
+void KvService::Read(const net::UnaryCall& call, const storage::RangeArgs& args) {
+  if (call.AskForRoom()) return ReplyRange(gate_, lists_, call, args);
+  call.WhenRoom(ResponseBytes(gate_.keys().EstimateTxn(TxnOf(args))),
+                [this, call, args] { ReplyRange(gate_, lists_, call, args); });
 }
 
 std::shared_ptr<net::StreamHandler> KvService::RangeStream(const Handlers::Stream& call,
@@ -143,20 +162,31 @@ std::shared_ptr<net::StreamHandler> KvService::RangeStream(const Handlers::Strea
   return stream;
 }
 
-void KvService::Put(net::UnaryCall call, const RequestView& request, const Caller& caller) {
-  if (Error error = CheckPut(*request.put()); error != Error::kOk) return Fail(call, error);
-  ProposeAndReply(gate_, std::move(call), caller, request);
+void KvService::Put(net::UnaryCall call, RequestView&& request, const Caller& caller) {
+  const storage::PutArgs& args = *request.put();
+  if (Error error = CheckPut(args); error != Error::kOk) return Fail(call, error);
+  if (!args.prev_kv || call.AskForRoom()) return ProposeAndReply(gate_, std::move(call), caller, request);
+  const size_t bytes = gate_.keys().RecordBytes(args.key);
+  call.WhenRoom(bytes, [this, call, put = std::move(request)] {
+    ProposeAndReply(gate_, call, gate_.CallerOf(call.context()), put);
+  });
 }
 
-void KvService::DeleteRange(net::UnaryCall call, const RequestView& request, const Caller& caller) {
+void KvService::DeleteRange(const net::UnaryCall& call, RequestView&& request, const Caller& caller) {
   const storage::DeleteRangeArgs& args = *request.delete_range();
   if (Error error = CheckDeleteRange(args); error != Error::kOk) return Fail(call, error);
-  if (!args.range_end.empty()) {
-    storage::TxnArgs txn;
-    txn.success.push_back({.request = args});
-    if (RefuseToApply(gate_, call, caller, txn)) return;
-  }
-  ProposeAndReply(gate_, std::move(call), caller, request);
+  if (call.AskForRoom()) return ProposeDeletion(call, request, caller);
+  const size_t bytes = ResponseBytes(gate_.keys().EstimateApply(TxnOf(args)));
+  call.WhenRoom(bytes, [this, call, deletion = std::move(request)] {
+    ProposeDeletion(call, deletion, gate_.CallerOf(call.context()));
+  });
+}
+
+void KvService::ProposeDeletion(const net::UnaryCall& call, const RequestView& request,
+                                const Caller& caller) {
+  const storage::DeleteRangeArgs& args = *request.delete_range();
+  if (!args.range_end.empty() && RefuseToApply(gate_, call, caller, TxnOf(args))) return;
+  ProposeAndReply(gate_, call, caller, request);
 }
 
 Error KvService::Check(const RequestView& txn) const {
@@ -184,6 +214,7 @@ void KvService::Txn(net::UnaryCall call, RequestView request, const Caller& call
 }
 
 void KvService::ProposeTxn(const net::UnaryCall& call, const RequestView& request, const Caller& caller) {
+  if (RefuseToApply(gate_, call, caller, *request.txn())) return;
   gate_.Propose(
       caller, request,
       [this, call](ApplyOutcome&& outcome) {
@@ -197,16 +228,24 @@ void KvService::ProposeTxn(const net::UnaryCall& call, const RequestView& reques
 
 void KvService::RunTxn(net::UnaryCall call, RequestView request, const Caller& caller) {
   if (!IsReadOnly(*request.txn())) {
-    if (RefuseToApply(gate_, call, caller, *request.txn())) return;
-    return ProposeTxn(call, request, caller);
+    if (call.AskForRoom()) return ProposeTxn(call, request, caller);
+    const size_t bytes = std::max(ResponseBytes(gate_.keys().EstimateTxn(*request.txn())),
+                                  ResponseBytes(gate_.keys().EstimateApply(*request.txn())));
+    return call.WhenRoom(bytes, [this, call, txn = std::move(request)] {
+      ProposeTxn(call, txn, gate_.CallerOf(call.context()));
+    });
   }
   const auto reading = std::make_shared<const ReadingTxn>(ReadingTxn{call, std::move(request)});
   const std::shared_ptr<const storage::TxnArgs> txn(reading, reading->request.txn());
   const auto count = [this, &clock = call.executor().clock(), begun = call.executor().clock().Monotonic()](
                          bool ok) { gate_.keys().CountReadTxn(ok, clock.Monotonic() - begun); };
-  auto read = [this, call, txn, count] {
+  const auto reply = [this, call, txn, count] {
     ReplyTxn(gate_, lists_, call, txn);
     count(true);
+  };
+  auto read = [this, call, txn, reply] {
+    if (call.AskForRoom()) return reply();
+    call.WhenRoom(ResponseBytes(gate_.keys().EstimateTxn(*txn)), reply);
   };
   if (IsSerializable(*txn)) return read();
   gate_.LinearizableRead([call, read, count](Error error) {
@@ -214,10 +253,7 @@ void KvService::RunTxn(net::UnaryCall call, RequestView request, const Caller& c
       count(false);
       return Fail(call, error);
     }
-    call.executor().Post([call, read] {
-      if (call.HasRoom()) return read();
-      call.WhenRoom(read);
-    });
+    call.executor().Post(read);
   });
 }
 

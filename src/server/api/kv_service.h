@@ -31,8 +31,10 @@ class KvService {
   // They take the call by value because of kFitsInline (call_helpers.h).
   void Range(net::UnaryCall call, const RangeCall& range);
   std::shared_ptr<net::StreamHandler> RangeStream(const Handlers::Stream& call, const StreamedRange& request);
-  void Put(net::UnaryCall call, const RequestView& request, const Caller& caller);
-  void DeleteRange(net::UnaryCall call, const RequestView& request, const Caller& caller);
+  void Read(const net::UnaryCall& call, const storage::RangeArgs& args);
+  void Put(net::UnaryCall call, RequestView&& request, const Caller& caller);
+  void DeleteRange(const net::UnaryCall& call, RequestView&& request, const Caller& caller);
+  void ProposeDeletion(const net::UnaryCall& call, const RequestView& request, const Caller& caller);
   void Txn(net::UnaryCall call, RequestView request, const Caller& caller);
   Error Check(const RequestView& txn) const;
   // REQUIRES: Check has passed.

@@ -145,8 +145,14 @@ void LeaseService::Revoke(const net::UnaryCall& call, const etcdserverpb::LeaseR
 void LeaseService::TimeToLive(const net::UnaryCall& call, const etcdserverpb::LeaseTimeToLiveRequest& request,
                               const Caller& caller) {
   const int64_t id = request.id();
+  if (!request.keys() || call.AskForRoom()) return AskTimeToLive(call, id, request.keys(), caller);
+  call.WhenRoom(gate_.leases().KeyListBytes(id),
+                [this, call, id] { AskTimeToLive(call, id, /*keys=*/true, gate_.CallerOf(call.context())); });
+}
+
+void LeaseService::AskTimeToLive(const net::UnaryCall& call, int64_t id, bool keys, const Caller& caller) {
   gate_.leases().TimeToLive(
-      caller, id, request.keys(),
+      caller, id, keys,
       [this, call, id](Error error, const Lessor::Info& info) {
         if (error != Error::kOk && error != Error::kLeaseNotFound) return Fail(call, error);
         std::string body;
@@ -163,9 +169,14 @@ void LeaseService::TimeToLive(const net::UnaryCall& call, const etcdserverpb::Le
       [call](size_t bytes) { return !call.cancelled() && !RefuseForMemory(call, bytes); });
 }
 
-void LeaseService::List(const net::UnaryCall& call, std::string_view, const Caller& caller) {
+void LeaseService::List(const net::UnaryCall& call, std::string_view) {
+  constexpr size_t kListedLeaseBytes = 12;
+  call.WhenRoom(gate_.leases().count() * kListedLeaseBytes, [this, call] { ReplyList(call); });
+}
+
+void LeaseService::ReplyList(const net::UnaryCall& call) {
   // There may be millions of leases, and the keys of each may have to be checked.
-  gate_.lists().Post([this, call, caller] {
+  gate_.lists().Post([this, call, caller = gate_.CallerOf(call.context())] {
     if (call.cancelled()) return;
     const ErrorOr<std::vector<int64_t>> ids = gate_.leases().List(caller);
     if (!ids.ok()) return Fail(call, ids.error());

@@ -29,7 +29,9 @@ class LeaseService {
               const Caller& caller);
   void TimeToLive(const net::UnaryCall& call, const etcdserverpb::LeaseTimeToLiveRequest& request,
                   const Caller& caller);
-  void List(const net::UnaryCall& call, std::string_view, const Caller& caller);
+  void AskTimeToLive(const net::UnaryCall& call, int64_t id, bool keys, const Caller& caller);
+  void List(const net::UnaryCall& call, std::string_view);
+  void ReplyList(const net::UnaryCall& call);
   std::shared_ptr<net::StreamHandler> KeepAlive(const std::shared_ptr<net::StreamCall>& call);
 
   Gate& gate_;

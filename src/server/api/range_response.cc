@@ -325,12 +325,6 @@ void ReplyShortList(Gate& gate, const base::ExecutorPool& lists, const storage::
 
 }  // namespace
 
-void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call) {
-  RangeCall range;
-  ReadRange(call.request(), &range);  // again: cheaper than to carry the arguments along
-  ReplyRange(gate, lists, call, range.args);
-}
-
 void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call,
                 const storage::RangeArgs& args) {
   // A client may cancel thousands of reads at once.

@@ -19,7 +19,6 @@
 namespace kvd::server {
 
 // Answers a Range. `args` are those of call.request().
-void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call);
 void ReplyRange(Gate& gate, const base::ExecutorPool& lists, const net::UnaryCall& call,
                 const storage::RangeArgs& args);
 

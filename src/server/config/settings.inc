@@ -66,8 +66,7 @@ KVD_SETTING("max-txn-ops", kMember, kActive, uint64_t, max_txn_ops, 128,
     "Operations allowed in one transaction.")
 KVD_SETTING("max-request-bytes", kMember, kActive, uint64_t, max_request_bytes, 1'572'864,
     "Size in bytes of the largest request that is accepted.")
-// etcd: no limit.
-KVD_SETTING("max-concurrent-streams", kMember, kActive, uint32_t, max_concurrent_streams, 16'384,
+KVD_SETTING("max-concurrent-streams", kMember, kActive, uint32_t, max_concurrent_streams, UINT32_MAX,
     "Streams that one client connection may have open; further ones wait at the client.")
 KVD_SETTING("grpc-keepalive-min-time", kMember, kActive, Duration, grpc_keepalive_min_time,
     std::chrono::seconds(5),

@@ -64,7 +64,7 @@ void LeaseGate::Renew(const Caller& caller, std::vector<int64_t> ids,
 
 void LeaseGate::TimeToLive(const Caller& caller, int64_t id, bool keys,
                            absl::AnyInvocable<void(Error, const Lessor::Info&)> done,
-                           absl::AnyInvocable<bool(size_t bytes)> may_list) {
+                           std::function<bool(size_t bytes)> may_list) {
   if (Error refused = gate_.CheckUser(caller); refused != Error::kOk) return done(refused, {});
   if (IsReservedLease(id)) return done(Error::kLeaseNotFound, {});
   if (!node_.auth().enabled()) {
@@ -95,6 +95,14 @@ ErrorOr<std::vector<int64_t>> LeaseGate::List(const Caller& caller) const {
     ids.push_back(id);
   }
   return ids;
+}
+
+size_t LeaseGate::KeyListBytes(int64_t id) const {
+  return node_.lessor().KeyListBytes(id);
+}
+
+size_t LeaseGate::count() const {
+  return node_.lessor().size();
 }
 
 Error LeaseGate::CheckKeysOf(const Caller& caller, int64_t id, AuthStore::Access access) const {

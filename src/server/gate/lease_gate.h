@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -38,9 +39,13 @@ class LeaseGate {
   // lease. `may_list` is asked before a long list of keys (LeaseKeeper::TimeToLive).
   void TimeToLive(const Caller& caller, int64_t id, bool keys,
                   absl::AnyInvocable<void(Error, const Lessor::Info&)> done,
-                  absl::AnyInvocable<bool(size_t bytes)> may_list = nullptr);
+                  std::function<bool(size_t bytes)> may_list = nullptr);
   // The leases of clients, ordered by expiry. Errors: those of permissions.
   ErrorOr<std::vector<int64_t>> List(const Caller& caller) const;
+
+  // For estimates of the size of responses, as in Lessor.
+  size_t KeyListBytes(int64_t id) const;
+  size_t count() const;
 
  private:
   // Whether the caller may read, or write, every key that is attached to the lease.

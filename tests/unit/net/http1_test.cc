@@ -305,6 +305,7 @@ TEST(Http1, Shutdown_IdleAndBusyConnections_AllClosed) {
 TEST(Http1, ConnectionsBeyondLimit_WaitUntilOthersEnd) {
   FrontDoorOptions options;
   options.max_connections = 2;
+  options.full_timeout = std::chrono::hours(1);
   TestServer server(options);
   const std::string request = "GET /hello HTTP/1.1\r\nHost: x\r\n\r\n";
   auto first = std::make_unique<RawSocket>(server.port());
@@ -328,6 +329,23 @@ TEST(Http1, ConnectionsBeyondLimit_WaitUntilOthersEnd) {
     std::string reply;
     ASSERT_TRUE(socket->ReadUntil("hello ", &reply));
     socket.reset();
+  }
+}
+
+TEST(Http1, ConnectionsBeyondLimit_NoneEnds_AreClosed) {
+  FrontDoorOptions options;
+  options.max_connections = 1;
+  options.full_timeout = std::chrono::milliseconds(50);
+  TestServer server(options);
+  const std::string request = "GET /hello HTTP/1.1\r\nHost: x\r\n\r\n";
+  RawSocket first(server.port());
+  for (int i = 0; i < 2; ++i) {
+    std::string reply;
+    ASSERT_TRUE(first.Send(request));
+    ASSERT_TRUE(first.ReadUntil("hello ", &reply));
+    RawSocket surplus(server.port());
+    EXPECT_EQ(surplus.ReadAll(), "");
+    EXPECT_TRUE(surplus.closed());
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include <set>
 #include <string>
+#include <thread>
 
 #include "h2_frames.h"
 #include "net/client_mark.h"
@@ -279,16 +280,24 @@ TEST(Http2, PingFlood_AcksNotRead_ConnectionClosed) {
   EXPECT_FALSE(open);
 }
 
-TEST(Http2, RapidReset_ConnectionClosed) {
+// A GOAWAY would let the client repeat calls that have had their effect.
+TEST(Http2, ManyCancelledCalls_NoGoAway) {
+  constexpr uint32_t kCancelled = 50'000;
   TestServer server;
   Client client(server);
-  bool open = true;
-  for (uint32_t i = 0; i < 2'000'000 && open; ++i) {
-    open = client.socket.Send(Frame(kHeaders, kEndHeaders, 2 * i + 1,
-                                    RequestHeaders("POST", "/test.Echo/Unary", "application/grpc")) +
-                              Frame(kReset, 0, 2 * i + 1, std::string("\0\0\0\x08", 4)));
+  std::string frames;
+  for (uint32_t id = 1; id < 2 * kCancelled; id += 2) {
+    frames +=
+        Frame(kHeaders, kEndHeaders, id, RequestHeaders("POST", "/test.Echo/Unary", "application/grpc")) +
+        Frame(kData, 0, id, "") + Frame(kReset, 0, id, std::string("\0\0\0\x08", 4));
   }
-  EXPECT_FALSE(open);
+  ASSERT_TRUE(client.socket.Send(frames));
+  client.Call(2 * kCancelled + 1, "/test.Echo/Unary", "next");
+  do {
+    ASSERT_TRUE(client.frames.Next(&client.frame));
+    ASSERT_NE(client.frame.type, kGoaway);
+  } while (client.frame.type != kData);
+  EXPECT_EQ(client.frame.payload, GrpcMessage("next"));
 }
 
 TEST(Http2, Keepalive_SilentClient_PingedThenClosed) {
@@ -367,6 +376,62 @@ TEST(Http2, ResponsesNotRead_NextRequestsWait_StreamsAndPingsDoNot) {
     if ((client.frame.flags & kEndStream) != 0) ++ended;
   }
   EXPECT_EQ(server.events().Count("large"), kRequests - 1);
+}
+
+TEST(Http2, LargeResponsesNotRead_OnlyCallsOfTheirSizeWait) {
+  FrontDoorOptions options;
+  options.max_unsent_bytes = 2'500'000;
+  TestServer server(options);
+  Client client(server);
+  client.socket.Send(InitialWindow(0) + WindowUpdate(0, 100'000'000));
+  constexpr uint32_t kLarge = 10;
+  for (uint32_t i = 0; i < kLarge; ++i) client.Call(1 + 2 * i, "/test.Echo/Sized", "1000000");
+  ASSERT_TRUE(server.events().AwaitCount("sized 1000000", 3));
+  uint32_t id = 101;
+  for (const auto& [path, request] : {std::pair("/test.Echo/Unary", "x"), std::pair("/test.Echo/Sized", "10"),
+                                      std::pair("/test.Echo/Sized", "100000")}) {
+    client.Call(id += 2, path, request);
+    client.socket.Send(WindowUpdate(id, 10));
+    ASSERT_TRUE(client.frames.Await(kData, &client.frame));
+    EXPECT_EQ(client.frame.stream, id);
+  }
+  EXPECT_EQ(server.events().Count("sized 1000000"), 3u);
+  client.socket.Send(InitialWindow(10'000'000));
+  for (uint32_t ended = 0; ended < kLarge;) {
+    ASSERT_TRUE(client.frames.Await(kHeaders, &client.frame));
+    if ((client.frame.flags & kEndStream) != 0 && client.frame.stream < 101) ++ended;
+  }
+}
+
+// The windows are open, and the socket is full.
+TEST(Http2, LargeResponsesFillTheSocket_SmallCallBeginsAndOvertakesThem) {
+  TestServer server;
+  Client client(server);
+  client.socket.Send(InitialWindow(1 << 30) + WindowUpdate(0, 1 << 30));
+  for (uint32_t id = 1; id < 8; id += 2) client.Call(id, "/test.Echo/Sized", "16000000");
+  ASSERT_TRUE(server.events().AwaitCount("sized 16000000", 2));
+  client.Call(101, "/test.Echo/Sized", "1");
+  ASSERT_TRUE(server.events().Await("sized 1"));
+  size_t before = 0;
+  while (client.frames.Await(kData, &client.frame) && client.frame.stream != 101)
+    before += client.frame.payload.size();
+  EXPECT_EQ(client.frame.stream, 101u);
+  EXPECT_LT(before, 2'000'000u);
+}
+
+TEST(Http2, RequestsShareASlowLink_NoneIsLate) {
+  FrontDoorOptions options;
+  options.request_timeout = std::chrono::milliseconds(400);
+  TestServer server(options);
+  Client client(server);
+  const std::string head = RequestHeaders("POST", "/test.Echo/Unary", "application/grpc");
+  const std::string body = GrpcMessage(std::string(16'000, 'x'));
+  client.socket.Send(Frame(kHeaders, kEndHeaders, 1, head) + Frame(kHeaders, kEndHeaders, 3, head) +
+                     Frame(kData, 0, 3, body.substr(0, 15'000)));
+  std::this_thread::sleep_for(2 * options.request_timeout);
+  client.socket.Send(Frame(kData, kEndStream, 1, body));
+  ASSERT_TRUE(client.frames.Await(kHeaders, &client.frame));
+  EXPECT_EQ(client.frame.flags, kEndHeaders) << "the call has ended without a message";
 }
 
 TEST(Http2, IncompleteRequests_EndedAfterTimeout_IdleStreamsStayOpen) {

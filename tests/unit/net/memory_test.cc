@@ -23,6 +23,8 @@ class Memory : public testing::Test {
     budget_.SetLimit(64 * kMiB);
     options_.memory = &budget_;
     options_.stall_limit = std::chrono::milliseconds(500);
+    options_.keepalive_min_time = base::Nanos(0);  // the tests wait for the server with pings
+    options_.keepalive_permit_without_stream = true;
     options_.stream_window_bytes = 2 * kMiB;  // so that the client need not wait within a request
   }
   ~Memory() override {
@@ -279,7 +281,27 @@ TEST_F(Memory, HolderOfManyOpenCalls_GetsNoMoreLastingOnes) {
   EXPECT_TRUE(client.Answered(1));
 }
 
-TEST_F(Memory, HolderOfMuch_ReceivesNoMoreUntilThereIsRoom) {
+// Their handlers hold them, as while the cluster has no quorum.
+TEST_F(Memory, CancelledCallsThatStillRun_TakeHalfAtMost_AndOthersAreServed) {
+  Start();
+  Http2Client client(*server_), other(*server_);
+  for (uint32_t id = 1; id < 20'000; id += 2) {
+    client.Call(id, "/test.Echo/Keep", "x");
+    if (id % 32 == 1) client.AwaitPing();
+    client.socket.Send(Frame(kReset, 0, id, std::string("\0\0\0\x08", 4)));
+  }
+  client.AwaitPing();
+  EXPECT_GT(budget_.refusals(Refusal::kCall), 0u);
+  EXPECT_LE(budget_.used(), 33 * kMiB);
+  other.Call(1, "/test.Echo/Unary", std::string(kMiB, 'x'));
+  EXPECT_TRUE(other.Answered(1));
+  server_->ReleaseHanging();
+  EXPECT_TRUE(Becomes([&] { return budget_.used() < 2 * kMiB; })) << budget_.used();
+  client.Call(20'001, "/test.Echo/Unary", "x");
+  EXPECT_TRUE(client.Answered(20'001));
+}
+
+TEST_F(Memory, HolderOfLargeRequests_ReceivesNoMoreUntilThereIsRoom_HolderOfResponsesDoes) {
   options_.stall_limit = std::chrono::hours(1);
   options_.connection_window_bytes = 256 * 1024;
   Start();
@@ -300,9 +322,18 @@ TEST_F(Memory, HolderOfMuch_ReceivesNoMoreUntilThereIsRoom) {
     return seen;
   };
   renewed();
+  bool renewed_any = false;
   other_.Set(40 * kMiB);
   client.Begin(101, "/post", "");
-  client.SendData(101, std::string(200'000, 'x'), false);
+  const std::string half_window(128 * 1024, 'x');
+  for (size_t sent = half_window.size(); sent < kMiB; sent += half_window.size()) {
+    client.SendData(101, half_window, false);
+    renewed_any = renewed() || renewed_any;
+  }
+  EXPECT_TRUE(renewed_any);
+  client.SendData(101, half_window, false);
+  renewed();
+  client.SendData(101, half_window, false);
   EXPECT_FALSE(renewed());
   other_.Release();
   EXPECT_TRUE(client.frames.Await(kWindow, &client.frame));

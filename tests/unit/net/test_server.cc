@@ -169,6 +169,18 @@ void TestServer::RegisterGrpc() {
     BeBusy();
     call.Reply(std::string());
   });
+  door_->methods().AddUnary("/test.Echo/Sized", [this](const UnaryCall& call) {
+    const size_t size = std::stoul(std::string(call.request()));
+    const auto reply = [this, call, size] {
+      events_.Add("sized " + std::to_string(size));
+      call.Reply(std::string(size, 'x'));
+    };
+    call.AskForRoom() ? reply() : call.WhenRoom(size, reply);
+  });
+  door_->methods().AddUnary("/test.Echo/Keep", [this](UnaryCall call) {
+    std::lock_guard<std::mutex> lock(mutex_);
+    hanging_.push_back(std::move(call));
+  });
   door_->methods().AddUnary("/test.Echo/Drop", [](const UnaryCall&) {});
   door_->methods().AddUnary("/test.Echo/Hang", [this](UnaryCall call) {
     call.OnCancelled([this] {

@@ -165,8 +165,8 @@ class JsonUnaryCall final : public JsonCall<net::UnaryCall::State>,
   void BreakOff() override { body_->Finish(net::StatusCode::kInternal, "the response is incomplete"); }
   size_t queued_bytes() const override { return body_->queued_bytes(); }
 
-  bool HasRoom() const override { return http_->HasRoom(); }
-  void WhenRoom(base::Task task) override { http_->WhenRoom(std::move(task)); }
+  bool AskForRoom() override { return http_->AskForRoom(); }
+  void WhenRoom(size_t bytes, base::Task task) override { http_->WhenRoom(bytes, std::move(task)); }
   void Expect(size_t bytes) override { http_->Expect(bytes); }
 
   void AddHandle() override { handles_.fetch_add(1, std::memory_order_relaxed); }

@@ -76,8 +76,8 @@ class V3Call final : public net::UnaryCall::State, public std::enable_shared_fro
   void WritePart(net::Message) override { NoParts(); }
   void BreakOff() override { NoParts(); }
   size_t queued_bytes() const override { return 0; }
-  bool HasRoom() const override { return http_->HasRoom(); }
-  void WhenRoom(base::Task task) override { http_->WhenRoom(std::move(task)); }
+  bool AskForRoom() override { return http_->AskForRoom(); }
+  void WhenRoom(size_t bytes, base::Task task) override { http_->WhenRoom(bytes, std::move(task)); }
   void Expect(size_t bytes) override { http_->Expect(bytes); }
 
   void AddHandle() override { ++handles_; }

@@ -155,7 +155,7 @@ TEST(Parse, EmptyCommandLineGivesEtcdsDefaults) {
   EXPECT_EQ(c.quota_backend_bytes, 0);
   EXPECT_EQ(c.ElectionTicks(), 10);
   EXPECT_EQ(c.max_request_bytes, 1572864u);
-  EXPECT_EQ(c.max_concurrent_streams, 16384u);
+  EXPECT_EQ(c.max_concurrent_streams, UINT32_MAX);
   EXPECT_EQ(c.watch_progress_notify_interval, minutes(10));
   EXPECT_TRUE(c.features.fast_lease_keep_alive);
   EXPECT_FALSE(c.features.initial_corrupt_check);

@@ -82,8 +82,8 @@ class FakeHttpCall final : public net::HttpCall {
     below_ = bytes;
     when_below_ = std::move(task);
   }
-  bool HasRoom() const override { return true; }
-  void WhenRoom(base::Task task) override { io_.Post(std::move(task)); }
+  bool AskForRoom() override { return true; }
+  void WhenRoom(size_t, base::Task task) override { io_.Post(std::move(task)); }
   void Expect(size_t bytes) override { expected_bytes_ += bytes; }
   std::optional<std::string> RefuseLongAnswer(size_t) const override {
     return memory_is_short ? std::optional<std::string>("no memory") : std::nullopt;
