@@ -18,22 +18,19 @@ import time
 import urllib.request
 
 from lib.cluster import die_with_parent
-from lib.http2 import (CONTINUATION, END_HEADERS, HEADERS, PING, RST_STREAM, SETTINGS, Connection, frame, literal,
-                       message)
+from lib.http2 import (CANCEL, CONTINUATION, END_HEADERS, HEADERS, PING, RST_STREAM, SETTINGS, Connection, frame, framed,
+                       literal, message)
 
 KV = "/etcdserverpb.KV/"
 # A range over every key.
 EVERYTHING = message((1, b"\0"), (2, b"\0"))
 HOLD = 25  # seconds that a client stays and does not read
 LARGE_KEYS = 64
+SMALL_KEY = b"small/00000"
 
 
 def large_key(i):
     return b"large/%02d" % (i % LARGE_KEYS)
-
-
-def framed(request):
-    return b"\0" + struct.pack(">I", len(request)) + request
 
 
 def range_of(key):
@@ -186,10 +183,43 @@ def resets(port):
     with Connection(port) as connection:
         for i in range(20_000):
             stream = connection.send(KV + "Range", range_of(large_key(i)))
-            connection.socket.sendall(frame(RST_STREAM, 0, stream, struct.pack(">I", 8)))
+            connection.socket.sendall(frame(RST_STREAM, 0, stream, CANCEL))
     with Connection(port) as connection:
         while True:
             connection.socket.sendall(frame(PING, 0, 0, b"12345678") * 100 + frame(SETTINGS, 0, 0) * 100)
+
+
+def lasting_resets(port):
+    """Watches and small reads that are cancelled at once, on one connection for as long as the server keeps it."""
+    create = framed(message((1, range_of(b"quiet"))))
+    end = time.monotonic() + HOLD
+    with Connection(port) as connection:
+        while time.monotonic() < end:
+            for _ in range(500):
+                watch = connection.begin("/etcdserverpb.Watch/Watch")
+                connection.send_data(watch, create, flags=0)
+                read = connection.send(KV + "Range", range_of(SMALL_KEY))
+                connection.socket.sendall(frame(RST_STREAM, 0, watch, CANCEL) + frame(RST_STREAM, 0, read, CANCEL))
+            connection.finish(connection.send(KV + "Range", range_of(SMALL_KEY)))  # reads all that has come meanwhile
+            connection.answers.clear()
+            connection.ended.clear()
+            connection.room = {0: connection.room[0]}
+
+
+def unread_small_calls(port):
+    """Small reads without end. The responses stay behind a closed window, or behind a full socket."""
+    connections = [Connection(port, window=0, timeout=2), Connection(port, timeout=2)]
+    for connection in connections:
+        connection.room[0] = 2**31  # so that `send` reads nothing
+    sending, end = list(connections), time.monotonic() + HOLD
+    while sending and time.monotonic() < end:
+        for connection in list(sending):
+            try:
+                for _ in range(1000):
+                    connection.send(KV + "Range", range_of(SMALL_KEY))
+            except OSError:
+                sending.remove(connection)  # the server takes no more
+    hold(connections)
 
 
 def idle_connections(port):
@@ -243,7 +273,7 @@ def peer_bodies(port):
 
 
 FLOODS = (closed_windows, lists, transactions, json_lists, snapshots, watchers, half_requests, pipelined, long_heads,
-          bombs, resets, idle_connections, large_puts, hashes, passwords)
+          bombs, resets, lasting_resets, unread_small_calls, idle_connections, large_puts, hashes, passwords)
 
 
 def run(flood, port):

@@ -3,6 +3,7 @@
 Two ways to be limited: the soft limit is low and the hard one is not, as under systemd, or both are low. `long` opens
 5,000 connections beside 200 MB of writes to three members.
 """
+import contextlib
 import os
 import resource
 import socket
@@ -12,6 +13,7 @@ import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, free_port, wait_until
 
 try:
@@ -62,8 +64,9 @@ def run(args, limit, raised, size, idle, megabytes):
             member.command = lambda member=member: ["/bin/sh", "-c", f"ulimit -n {limit}; exec \"$@\"", "sh",
                                                     *command(member)]
     connections = []
-    with cluster:
+    with cluster, contextlib.ExitStack() as stack:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))  # of this script
+        stack.enter_context(Canary(cluster.members, fresh=[b"k"]))
         with grpc.insecure_channel(cluster.leader().endpoint, options=[("grpc.enable_http_proxy", 0)]) as channel:
             put = channel.unary_unary("/etcdserverpb.KV/Put", request_serializer=bytes, response_deserializer=bytes)
             put(field(1, b"first") + field(2, b"value"), timeout=20)
@@ -92,6 +95,7 @@ def run(args, limit, raised, size, idle, megabytes):
         # The member now accepts the connections in the backlog, finds them closed, and accepts others.
         for member in cluster.members:
             wait_until(f"{member.name} serves new clients", member.healthy, 30)
+        stack.close()
         cluster.wait_equal()
 
 

@@ -4,6 +4,7 @@ The members run with --memory-limit. Their resident memory stays below it, the n
 requests stay fast. `short`: one member, 20 seconds. `long`: three members, 5 minutes, or FLOOD_SECONDS.
 With --impl etcd, which has no such limit, the same load runs for comparison; a member is killed at 4 GiB.
 """
+import contextlib
 import multiprocessing
 import os
 import re
@@ -14,6 +15,7 @@ import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, die_with_parent, wait_until
 from lib.floods import KV, LARGE_KEYS, Floods, large_key
 from lib.http2 import Connection, message
@@ -162,7 +164,9 @@ def run(args, size, limit, seconds, slower):
         fill(cluster)
         memory = Memory(cluster.members, None if is_kvd else MOST_FOR_ETCD)
         memory.start()
-        with NormalClients(cluster.members) as clients:
+        with NormalClients(cluster.members) as clients, contextlib.ExitStack() as canaries:
+            for member in cluster.members:  # one each, so that a follower has to pass renewals on
+                canaries.enter_context(Canary([member], fresh=[b"small/"]))
             time.sleep(min(10, seconds / 4))
             rest = clients.take()
             report("at rest", rest)

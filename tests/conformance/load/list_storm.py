@@ -14,6 +14,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from load.floods import LEASE, MIB, Memory, NormalClients, p99, report
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, die_with_parent
 from lib.floods import KV
 from lib.http2 import Connection, message
@@ -78,7 +79,7 @@ def main():
         results = multiprocessing.Queue()
         servers = [multiprocessing.Process(target=api_server, args=(member.client_port, keys, results), daemon=True)
                    for _ in range(SERVERS)]
-        with NormalClients(cluster.members) as clients:
+        with NormalClients(cluster.members) as clients, Canary(cluster.members, fresh=[b"/registry/kind0/"]):
             start = time.monotonic()
             for server in servers:
                 server.start()

@@ -9,6 +9,7 @@ import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, wait_until
 from lib.http2 import RESOURCE_EXHAUSTED, Connection, message
 
@@ -138,7 +139,7 @@ def long_body(member):
 
 def main():
     args = testing.arguments(__doc__)
-    with Cluster(args.implementation) as cluster:
+    with Cluster(args.implementation) as cluster, Canary(cluster.members):
         member = cluster.members[0]
         for i in range(VALUES):
             cluster.etcdctl("put", f"k{i:02}", stdin=os.urandom(500_000).hex())

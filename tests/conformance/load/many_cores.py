@@ -11,6 +11,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import registry, testing
 from lib.bootstrap import Scratch
+from lib.canary import Canary
 from lib.cluster import Cluster
 
 try:
@@ -63,7 +64,8 @@ def server(args):
             def list_all(_):
                 assert read(everything, 120) == expected
 
-            spreads(member, "lists", list_all, 2 * CLIENTS)
+            with Canary([member], puts=False):  # each list must have the same revision
+                spreads(member, "lists", list_all, 2 * CLIENTS)
             cluster.kvctl("--user=root:secret", "auth", "enable", "--create-root")
 
             def log_in(number):
@@ -75,7 +77,8 @@ def server(args):
                     token = ""
                 assert bool(token) == (password == "secret")
 
-            spreads(member, "passwords", log_in, 2 * CLIENTS)
+            with Canary([member], login=("root", "secret"), fresh=[b"0/"]):
+                spreads(member, "passwords", log_in, 2 * CLIENTS)
 
 
 def has_cpu_quota():

@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, clean_environment, die_with_parent
 
 SHORT = {
@@ -36,7 +37,9 @@ def run(args, mode, sizes, server_args):
         member = cluster.members[0]
         command = [program, mode, f"endpoint={member.endpoint}", f"pid={member.process.pid}",
                    *(f"{name}={value}" for name, value in sizes.items())]
-        done = subprocess.run(command, env=clean_environment(), preexec_fn=die_with_parent, timeout=900)
+        # The slow reader expects an event for each revision.
+        with Canary([member], puts=mode != "slow-reader"):
+            done = subprocess.run(command, env=clean_environment(), preexec_fn=die_with_parent, timeout=900)
         assert done.returncode == 0, f"{mode} ended with {done.returncode}"
         assert member.alive(), member.log_tail()
         testing.step(mode)

@@ -1,4 +1,5 @@
 // Very many leases: granted, every tenth with a key, renewed once, and then expired.
+#include <algorithm>
 #include <thread>
 
 #include "etcdserverpb/rpc.grpc.pb.h"
@@ -74,12 +75,16 @@ double Keep(const std::string& endpoint, int64_t count, int64_t ttl, std::vector
   return SecondsSince(start);
 }
 
-size_t Living(const std::string& endpoint) {
+// Of the `count` leases that Grant has made. The canary has another one.
+size_t Living(const std::string& endpoint, int64_t count) {
   grpc::ClientContext context;
   pb::LeaseLeasesResponse response;
   grpc::Status status = pb::Lease::NewStub(Connect(endpoint))->LeaseLeases(&context, {}, &response);
   Check(status.ok(), "no list of leases: " + status.error_message());
-  return static_cast<size_t>(response.leases_size());
+  return static_cast<size_t>(
+      std::count_if(response.leases().begin(), response.leases().end(), [&](const pb::LeaseStatus& lease) {
+        return lease.id() >= kFirstLease && lease.id() < kFirstLease + count;
+      }));
 }
 
 }  // namespace
@@ -92,7 +97,7 @@ void RunLeases(const Arguments& arguments) {
   const auto before = static_cast<int64_t>(MemoryOf(pid));
   const double granting = Grant(endpoint, count, ttl);
   const auto after = static_cast<int64_t>(MemoryOf(pid));
-  Check(Living(endpoint) == static_cast<size_t>(count), "leases are missing after they were granted");
+  Check(Living(endpoint, count) == static_cast<size_t>(count), "leases are missing after they were granted");
   Say("%lld leases granted at %.0f/s: %.1f MiB, %.0f bytes each", static_cast<long long>(count),
       static_cast<double>(count) / granting, Mib(after - before),
       static_cast<double>(after - before) / static_cast<double>(count));
@@ -115,7 +120,7 @@ void RunLeases(const Arguments& arguments) {
 
   std::vector<Clock::time_point> asked(static_cast<size_t>(count)), kept(asked.size());
   const double keeping = Keep(endpoint, count, ttl, &asked, &kept);
-  Check(Living(endpoint) == static_cast<size_t>(count), "leases expired before their time");
+  Check(Living(endpoint, count) == static_cast<size_t>(count), "leases expired before their time");
   Say("%lld leases renewed at %.0f/s on one stream", static_cast<long long>(count),
       static_cast<double>(count) / keeping);
 
@@ -135,7 +140,7 @@ void RunLeases(const Arguments& arguments) {
   }
   const double expiring = SecondsSince(first);
   const Clock::time_point last = Clock::now();
-  while (Living(endpoint) > 0) {
+  while (Living(endpoint, count) > 0) {
     Check(SecondsSince(last) < 60, "leases live on");
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
   }
