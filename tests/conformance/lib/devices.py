@@ -16,7 +16,8 @@ from lib.cluster import tied, wait_until
 BYTES = 3 << 30
 # ext4 would otherwise write its tables during the measurement.
 EXT4 = ["mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0"]
-MAKERS = {"ext4": EXT4, "no_journal": [*EXT4, "-O", "^has_journal"], "xfs": ["mkfs.xfs", "-q"]}
+MAKERS = {"ext4": EXT4, "no_journal": [*EXT4, "-O", "^has_journal"], "xfs": ["mkfs.xfs", "-q"],
+          "btrfs": ["mkfs.btrfs", "-q"]}
 THROTTLES = pathlib.Path("/sys/fs/cgroup/blkio")
 UNIFIED = pathlib.Path("/sys/fs/cgroup")
 SHUT_DOWN, WITHOUT_FLUSH = 0x8004587D, 2  # an ioctl of ext4 and XFS
