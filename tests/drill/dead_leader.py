@@ -16,6 +16,7 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 
 from lib import testing  # noqa: E402
 from lib.calls import b64, call  # noqa: E402
+from lib.canary import Canary  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from network import FIRST_HOST, RemoteMember, around  # noqa: E402
 from wire import CUT, Wire  # noqa: E402
@@ -134,7 +135,8 @@ def downgrades(kvd: Implementation, older: Implementation, wire: Wire, rounds: i
     cluster = new_cluster(kvd, 3, wire)
     victim, _, bystander = cluster.members
     bystander.implementation = older
-    with cluster:
+    with cluster, contextlib.ExitStack() as canary:
+        canary.enter_context(Canary(cluster.members))
         writers = []
         for number in range(rounds):
             victim.stop()
@@ -144,6 +146,7 @@ def downgrades(kvd: Implementation, older: Implementation, wire: Wire, rounds: i
             if (leader := cluster.leader()) is not victim:
                 cluster.kvctl("move-leader", cluster.member_ids(victim)[victim.name], endpoint=leader)
             writers += one_round(cluster, "downgraded", f"downgraded {number}", older)
+        canary.close()
         verify(cluster, writers, f"the leader is downgraded {rounds} times")
 
 
@@ -164,8 +167,9 @@ def main() -> None:
             return
         for size in 3, 5:
             with new_cluster(kvd, size, wire) as cluster:
-                writers = [writer for fault in FAULTS for number in range(args.rounds)
-                           for writer in one_round(cluster, fault, f"{fault} {number}")]
+                with Canary(cluster.members):
+                    writers = [writer for fault in FAULTS for number in range(args.rounds)
+                               for writer in one_round(cluster, fault, f"{fault} {number}")]
                 verify(cluster, writers, f"{size} members, each fault {args.rounds} times")
 
 

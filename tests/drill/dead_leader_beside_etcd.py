@@ -16,6 +16,7 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 from dead_leader import CLIENTS_PER_MEMBER, FAULTS, PATIENCE, Writer, new_cluster, write_through  # noqa: E402
 from lib import conda, releases, testing  # noqa: E402
 from lib.bootstrap import Scratch  # noqa: E402
+from lib.canary import Canary  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from lib.control_plane import TOKEN, Kubernetes  # noqa: E402
 from network import FIRST_HOST, RemoteMember  # noqa: E402
@@ -108,7 +109,7 @@ def main() -> None:
         for size in args.members:
             results = []
             for store in stores:
-                with new_cluster(store, size, wire) as cluster:
+                with new_cluster(store, size, wire) as cluster, Canary(cluster.members):
                     results.append(measure(cluster, programs, args.rounds))
             for fault in FAULTS:
                 cells = [cell(clients[fault], kind) for kind in (Writer, ApiWriter) for clients in results]

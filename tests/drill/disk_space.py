@@ -21,6 +21,7 @@ from drill import INSIDE, unshared  # noqa: E402
 from faulty_member import add_learner  # noqa: E402
 from full_disk import MB, SmallDisk  # noqa: E402
 from lib import devices, metrics, testing  # noqa: E402
+from lib.canary import Canary  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from lib.slow_link import LinkedMember  # noqa: E402
 from store_model import Model  # noqa: E402
@@ -102,7 +103,7 @@ class Store:
                 free.append(self.disk.free())
                 assert self.takes_put(), f"a put was refused with {free[-1] // MB} MB free"
 
-        with concurrent.futures.ThreadPoolExecutor() as pool:
+        with Canary([self.member]), concurrent.futures.ThreadPoolExecutor() as pool:
             puts = pool.submit(put)
             try:
                 yield free

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import time
 
+from lib.canary import Canary
 from lib.cluster import Cluster, wait_until
 from lib.load import Load
 from scene import MEMBER_ARGS, Scene, step
@@ -167,7 +168,7 @@ def from_inside(tools, implementation, left):
 
     Somebody else takes all but `left` bytes of it, which is not much more than what the member has in memory."""
     cluster = Cluster(implementation, 1, (*MEMBER_ARGS, "--max-wals=1", "--quota-backend-bytes=10000000000"))
-    with SmallDisks(cluster, 600) as (disk,), cluster, \
+    with SmallDisks(cluster, 600) as (disk,), cluster, Canary(cluster.members), \
             Load(tools.killload, cluster, clients=4, value_bytes=200_000) as load:
         member = cluster.members[0]
         load.run()

@@ -7,6 +7,7 @@ import sys
 sys.path.insert(1, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "conformance"))
 from full_disk import MB, SmallDisks, has_left
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, wait_until
 
 
@@ -14,7 +15,7 @@ def main():
     args = testing.arguments(__doc__)
     testing.enter_own_network()
     cluster = Cluster(args.implementation, 3)
-    with contextlib.closing(cluster), SmallDisks(cluster, 300) as disks, cluster:
+    with contextlib.closing(cluster), SmallDisks(cluster, 300) as disks, cluster, Canary(cluster.members):
         disk_of = dict(zip(cluster.members, disks, strict=True))
         leader = cluster.leader()
         full, healthy = (member for member in cluster.members if member is not leader)

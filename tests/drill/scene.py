@@ -6,6 +6,7 @@ import sys
 import tempfile
 import time
 
+from lib.canary import Canary
 from lib.cluster import clean_environment, die_with_parent
 
 ELECTION_TIMEOUT = 1.0
@@ -42,6 +43,8 @@ class Scene:
         self.tools = tools
         self.cluster = cluster
         self.name = name
+        # The history must explain each revision. Its checker finds a put that is applied twice.
+        self.canary = Canary(cluster.members, puts=False)
         handle, self.history = tempfile.mkstemp(prefix=f"kvd-drill-{name}-", suffix=".jsonl")
         os.close(handle)
         self.process = subprocess.Popen(
@@ -51,9 +54,11 @@ class Scene:
             env={**clean_environment(), "GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS": "50"})
 
     def __enter__(self):
+        self.canary.__enter__()
         return self
 
     def __exit__(self, exception_type, exception, trace):
+        self.canary.stop()
         if self.process.poll() is None:
             self.process.kill()
             self.process.communicate()
@@ -88,6 +93,7 @@ class Scene:
         self.ask("stop")
         for member in self.cluster.members:
             member.wait_healthy()
+        self.canary.finish()
         self.ask("settle")
         self.process.communicate("quit\n", timeout=30)
         self.check()

@@ -20,6 +20,7 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 import file_parts  # noqa: E402
 from checked_client import CheckedClient, Refused, b64  # noqa: E402
 from lib import metrics, releases, testing  # noqa: E402
+from lib.canary import Canary  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from scene import step  # noqa: E402
 from store_model import Model  # noqa: E402
@@ -343,8 +344,9 @@ def main():
         identities = cluster.member_ids()
         clients = [pool.submit(drill.load, name) for name in "ab"]
         try:
-            times = [drill.round(number) for number in range(args.rounds)]
-            drill.without_majority()
+            with Canary(cluster.members, fresh=[b"load/"]):
+                times = [drill.round(number) for number in range(args.rounds)]
+                drill.without_majority()
         finally:
             drill.done.set()
         checks = [client.result() for client in clients]

@@ -13,6 +13,7 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "conformance")]
 from checked_client import CheckedClient, b64  # noqa: E402
 from faulty_member import add_learner  # noqa: E402
 from lib import metrics  # noqa: E402
+from lib.canary import Canary  # noqa: E402
 from lib.cluster import Cluster, Implementation, wait_until  # noqa: E402
 from lib.slow_link import LinkedMember  # noqa: E402
 from scene import step  # noqa: E402
@@ -59,7 +60,8 @@ def main():
     kvd = Implementation("kvd", args.bin_dir)
     # A sanitizer's own memory counts too. With both limits, the log in memory holds less than the data.
     flags = ["--max-wals=1", "--memory-limit=1536MiB" if kvd.has_sanitizer else "--memory-limit=256MiB"]
-    with Cluster(kvd, 1, flags) as cluster, LinkedMember(cluster, "new", 10 * MB) as new:
+    with Cluster(kvd, 1, flags) as cluster, LinkedMember(cluster, "new", 10 * MB) as new, \
+            Canary(cluster.members, puts=False):  # the drill counts the revisions
         (sender,) = cluster.members
         client = CheckedClient(sender, Model())
         write(client, megabytes)

@@ -22,6 +22,7 @@ sys.path += [str(HERE.parents[1] / "conformance"), str(HERE.parent / "real_clien
 import io_work
 from file_calls import KINDS, Fault, FileCalls
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, Implementation, die_with_parent, wait_until
 
 import kvd
@@ -51,9 +52,11 @@ class Round:
         self.calls = FileCalls(disk, fault)
         self.calls.fault = None
         self.exits = 0
-        self.worker = None
+        self.worker = self.canary = None
 
     def close(self):
+        if self.canary:
+            self.canary.stop()
         if self.worker:
             self.worker.kill()
             self.worker.wait()
@@ -103,6 +106,9 @@ class Round:
         for member in self.members:
             self.calls.launch(member.start)
         self.supervise("all members start", self.all_healthy)
+        self.canary = Canary(self.members)
+        self.canary.start()
+        self.supervise("the canary has its lease", self.canary.grant)
         self.reach(life, True)
         self.start_worker("remote", self.cluster.endpoints)
         self.supervise("the work is done", lambda: self.worker.poll() is not None)
@@ -112,6 +118,7 @@ class Round:
                 self.supervise("a defragmentation", lambda: self.succeeds("defrag"))
             self.supervise("a repair", lambda: self.succeeds("member", "repair", "m1", "--wait=20s"))
         self.supervise("service returns", lambda: self.all_healthy() and self.succeeds("status"))
+        self.canary.finish(self.supervise)
         for member in self.members:
             member.process.terminate()
         for member in self.members:

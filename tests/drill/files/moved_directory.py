@@ -13,6 +13,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path += [str(HERE.parents[1] / "conformance"), str(HERE.parents[2] / "python")]
 
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster, wait_until
 
 import kvd
@@ -154,7 +155,7 @@ def leader_loses_its_log(args):
     cluster = Cluster(args.implementation, 3)
     for member in cluster.members:
         member.extra_args = ["--wal-dir", member.data_dir + ".wal/"]
-    with cluster:
+    with cluster, Canary(cluster.members):
         leader = cluster.leader()
         one, another = (member for member in cluster.members if member is not leader)
 

@@ -1,6 +1,7 @@
 """Compares each verdict on health with what clients get, for each fault on a follower, on the leader and on all members."""
 import argparse
 import concurrent.futures
+import contextlib
 import os
 import sys
 import time
@@ -13,6 +14,7 @@ sys.path[1:1] = [os.path.join(DRILLS, "real_clients"), DRILLS, os.path.join(os.p
 from far_member import enter_own_machine
 from lasting_faults import BEARABLE, FAULTS, HARMLESS, NOT_ON_ALL, NOT_ON_LEADER
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Implementation, wait_until
 from lib.prometheus import Prometheus
 from routed_stage import Aimed, RoutedStage
@@ -68,10 +70,13 @@ def stop_spare_voter(stage, witness, seen):
 
 def play(server, fault, place):
     kind = FAULTS[fault]
-    with RoutedStage(server, kind.flags) as stage, Prometheus(stage.cluster, shipped_rules()) as prometheus:
+    with RoutedStage(server, kind.flags) as stage, Prometheus(stage.cluster, shipped_rules()) as prometheus, \
+            contextlib.ExitStack() as canary:
         members = stage.cluster.members
         stage.make_leader(members[0 if place == "leader" else 1])
         witness = Witness(stage, prometheus, readers=members[:1] if place == "reader" else [])
+        if place != "all":  # otherwise no member may be left to ask at the end
+            canary.enter_context(Canary([member for member in members if member not in witness.readers]))
         strikes = [kind(Aimed(stage, victim)) for victim in (members if place == "all" else members[:1])]
         for strike in strikes:
             strike.prepare()
@@ -84,6 +89,7 @@ def play(server, fault, place):
         witness.write(members[1])
         time.sleep(SETTLING_SECONDS)
         seen = await_steady_state(witness, fault, place)
+        canary.close()
         if seen.status["spareVoters"]:
             stop_spare_voter(stage, witness, seen)
         return seen

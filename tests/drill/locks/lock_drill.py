@@ -16,6 +16,7 @@ sys.path[1:1] = [str(HERE.parent), str(HERE.parents[1] / "conformance"), str(HER
 
 import contenders
 from lib import go_writers, testing
+from lib.canary import Canary
 from lib.cluster import Cluster, Implementation, die_with_parent
 from network import FIRST_HOST, RemoteMember, around
 from referee import PASSWORD, USER, Referee, eventually, log_in
@@ -101,7 +102,8 @@ def one_seed(args, wire, seed):
     with cluster:
         for command in (f"user add {USER}:{PASSWORD}", f"user grant-role {USER} root", "auth enable"):
             cluster.kvctl(*command.split())
-        asyncio.run(rounds(cluster, wire, seed, args.faults))
+        with Canary(cluster.members, login=(USER, PASSWORD)):
+            asyncio.run(rounds(cluster, wire, seed, args.faults))
 
 
 def main():

@@ -15,6 +15,7 @@ import faults
 from far_member import enter_own_machine
 from lib import conda, metrics, testing
 from lib.bootstrap import Scratch, fetch
+from lib.canary import Canary
 from lib.cluster import wait_until
 from lib.control_plane import TOKEN, Kubernetes
 from stage import PATIENCE, Stage
@@ -79,7 +80,7 @@ def main():
     programs = conda.kubernetes(args.work_dir)
     enter_own_machine(HOST)
     outcomes = []
-    with Stage(args.implementation) as stage:
+    with Stage(args.implementation) as stage, Canary(stage.cluster.members):
         for members, scene in ((stage.cluster.members, out_of_service), ([stage.victim], stalled)):
             with api_server(programs, members):
                 for place, leader in (("follower", stage.others[0]), ("leader", stage.victim)):

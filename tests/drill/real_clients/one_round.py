@@ -7,8 +7,9 @@ import time
 
 from faults import Killed
 from lib.balancer import Balancer
+from lib.canary import Canary
 from lib.cluster import wait_until
-from stage import PATIENCE, Stage, everything
+from stage import PATIENCE, ROOT_PASSWORD, Stage, everything
 from worker import ALL, BALANCED, ONE, Worker
 
 # The other clients have the large values. More of them would change what the slow disks and links have to bear.
@@ -172,6 +173,7 @@ class Round(contextlib.ExitStack):
         stage.enable_passwords()
         fault.prepare()
         started = self.start_clients(leader)
+        self.enter_context(Canary(stage.cluster.members, login=("root", ROOT_PASSWORD), ttl=self.timing.lease))
         fault.strike()
         time.sleep(max(0, fault.began + self.timing.watched - time.monotonic()))
         self.await_other_members()

@@ -15,6 +15,7 @@ from lib import registry, testing
 from lib.balancer import Balancer
 from lib.bootstrap import Process, Scratch, accepts
 from lib.certificates import Authority, TlsCluster
+from lib.canary import Canary
 from lib.cluster import Cluster, free_port, wait_until
 
 PATIENCE = 60
@@ -164,7 +165,7 @@ def with_tls(args, directory):
 
 def without_tls(args):
     cluster = Cluster(args.implementation, 3)
-    with contextlib.closing(cluster), SmallDisks(cluster, 400) as disks, cluster:
+    with contextlib.closing(cluster), SmallDisks(cluster, 400) as disks, cluster, Canary(cluster.members):
         sick, well, _ = cluster.members
         fill_disk(sick, disks)
         served = served_by_gateway(args, sick, well)
