@@ -64,10 +64,10 @@ class FarMember(Member):
     def start(self):
         self.syncs.launch(super().start)
 
-    def limit_link(self, megabits):
-        """Of the link for peers, in each direction."""
+    def limit_link(self, megabits, link="peers"):
+        """In each direction."""
         for side in self.sides():
-            subprocess.run(["tc", *side, "qdisc", "add", "dev", f"peers{self.number}", "root", "tbf", "rate", f"{megabits}mbit",
+            subprocess.run(["tc", *side, "qdisc", "add", "dev", f"{link}{self.number}", "root", "tbf", "rate", f"{megabits}mbit",
                             "burst", "128k", "latency", "50ms"], check=True)
 
     def close(self):

@@ -2,12 +2,18 @@
 
 A program reads lines `REQUEST SESSION OPERATION WORD...`, and runs the requests side by side:
 
-    open KIND URLS USER PASSWORD TIMEOUT   no response; it does not wait for a connection
+    open KIND URLS USER PASSWORD TIMEOUT   no response; it does not wait for a connection. The user `-` does not log in
     update KEY REVISION SIZE TAG           puts a value that begins with the tag, if the key has this mod_revision;
                                            responds with the key's revision and tag after the call
     watch PREFIX REVISION                  prints `REQUEST event REVISION` for each event, until the library gives up
     keep LEASE                             renews the lease, until the library gives up
+    list PREFIX                            responds with the number of keys. The call may take ten timeouts
+    burst PREFIX PUTS CANCELS              opens PUTS * CANCELS streams of watches. Then it begins the puts of PREFIX0, PREFIX1
+                                           and so on, and cancels CANCELS streams after each
+    ping                                   responds at once, without a call
     close                                  no response
+
+Only etcd's Go client, gRPC core and jetcd have `list` and `burst`.
 
 A response is `REQUEST ok WORD...` or `REQUEST error TEXT`."""
 import contextlib

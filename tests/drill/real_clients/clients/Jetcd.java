@@ -2,6 +2,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.etcd.jetcd.ByteSequence;
 import io.etcd.jetcd.Client;
+import io.etcd.jetcd.ClientBuilder;
 import io.etcd.jetcd.KeyValue;
 import io.etcd.jetcd.Watch;
 import io.etcd.jetcd.kv.TxnResponse;
@@ -13,9 +14,12 @@ import io.etcd.jetcd.options.GetOption;
 import io.etcd.jetcd.options.PutOption;
 import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.support.Observers;
+import io.grpc.Context;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
@@ -31,7 +35,8 @@ public final class Jetcd {
   private final long timeoutSeconds;
 
   private Jetcd(String endpoints, String user, String password, long timeoutSeconds) {
-    this.client = Client.builder().endpoints(endpoints.split(",")).user(bytes(user)).password(bytes(password)).build();
+    ClientBuilder builder = Client.builder().endpoints(endpoints.split(","));
+    this.client = (user.equals("-") ? builder : builder.user(bytes(user)).password(bytes(password))).build();
     this.timeoutSeconds = timeoutSeconds;
   }
 
@@ -77,6 +82,34 @@ public final class Jetcd {
     }
   }
 
+  private String list(ByteSequence prefix) throws Exception {
+    GetOption option = GetOption.builder().isPrefix(true).build();
+    return "" + client.getKVClient().get(prefix, option).get(10 * timeoutSeconds, TimeUnit.SECONDS).getKvs().size();
+  }
+
+  private String burst(String prefix, int puts, int cancels) throws Exception {
+    // To close a watcher does not cancel its stream. To cancel its context does.
+    List<Runnable> ends = new ArrayList<>();
+    for (int i = 0; i < puts * cancels; i++) {
+      Context.CancellableContext context = Context.current().withCancellation();
+      Watch.Watcher watcher = context.call(() -> client.getWatchClient().watch(bytes(prefix), response -> { }));
+      ends.add(() -> {
+        watcher.close();
+        context.cancel(null);
+      });
+    }
+    if (cancels > 0) {
+      client.getKVClient().get(bytes(prefix)).get(timeoutSeconds, TimeUnit.SECONDS); // the streams are open by then
+    }
+    CompletableFuture<?>[] calls = new CompletableFuture<?>[puts];
+    for (int i = 0; i < puts; i++) {
+      calls[i] = client.getKVClient().put(bytes(prefix + i), bytes("value"));
+      ends.subList(i * cancels, (i + 1) * cancels).forEach(Runnable::run);
+    }
+    CompletableFuture.allOf(calls).get(timeoutSeconds, TimeUnit.SECONDS);
+    return "";
+  }
+
   private void call(String[] words) {
     String id = words[0];
     try {
@@ -84,6 +117,9 @@ public final class Jetcd {
         case "update" -> update(bytes(words[3]), Long.parseLong(words[4]), Integer.parseInt(words[5]), words[6]);
         case "watch" -> watch(id, bytes(words[3]), Long.parseLong(words[4]));
         case "keep" -> keep(Long.parseLong(words[3]));
+        case "list" -> list(bytes(words[3]));
+        case "burst" -> burst(words[3], Integer.parseInt(words[4]), Integer.parseInt(words[5]));
+        case "ping" -> "";
         default -> throw new AssertionError("no such operation: " + words[2]);
       });
     } catch (Exception error) {

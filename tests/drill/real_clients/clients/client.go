@@ -3,16 +3,19 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 )
@@ -41,6 +44,9 @@ func number(text string) int64 {
 func open(endpoints, user, password string, timeout time.Duration) *session {
 	s := &session{timeout: timeout, loggedIn: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	if user == "-" {
+		user, password = "", ""
+	}
 	go func() {
 		for s.ctx.Err() == nil {
 			client, err := clientv3.New(clientv3.Config{Context: s.ctx, Endpoints: strings.Split(endpoints, ","),
@@ -99,6 +105,60 @@ func (s *session) keep(lease int64) error {
 	return errors.New("the renewals have ended")
 }
 
+func (s *session) list(prefix string) (string, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, 10*s.timeout)
+	defer cancel()
+	response, err := s.client.Get(ctx, prefix, clientv3.WithPrefix())
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprint(len(response.Kvs)), nil
+}
+
+// Client.Watch would put all watches on one stream.
+func (s *session) openWatch(ctx context.Context, key string) error {
+	stream, err := pb.NewWatchClient(s.client.ActiveConnection()).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	// Recv reports a failure of Send.
+	stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}})
+	_, err = stream.Recv()
+	return err
+}
+
+func (s *session) burst(ctx context.Context, prefix string, puts, cancels int64) error {
+	results := make(chan error, puts*(cancels+1))
+	await := func(count int64) (first error) {
+		for range count {
+			first = cmp.Or(first, <-results)
+		}
+		return first
+	}
+	groups := make([]context.CancelFunc, puts)
+	for i := range groups {
+		group, cancel := context.WithCancel(ctx)
+		defer cancel()
+		groups[i] = cancel
+		for range cancels {
+			go func() { results <- s.openWatch(group, prefix) }()
+		}
+	}
+	if err := await(puts * cancels); err != nil {
+		return err
+	}
+	for i, cancel := range groups {
+		go func() {
+			_, err := s.client.Put(ctx, fmt.Sprint(prefix, i), "value")
+			results <- err
+		}()
+		cancel()
+		runtime.Gosched() // so that puts and resets alternate on the connection
+	}
+	return await(puts)
+}
+
 func (s *session) call(id, operation string, words []string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 	defer cancel()
@@ -112,6 +172,12 @@ func (s *session) call(id, operation string, words []string) (string, error) {
 		return s.update(ctx, words[0], number(words[1]), number(words[2]), words[3])
 	case "watch":
 		return "", s.watch(id, words[0], number(words[1]))
+	case "list":
+		return s.list(words[0])
+	case "burst":
+		return "", s.burst(ctx, words[0], number(words[1]), number(words[2]))
+	case "ping":
+		return "", nil
 	case "keep":
 		return "", s.keep(number(words[0]))
 	}

@@ -20,6 +20,10 @@ def end_of(prefix):
     return prefix[:-1] + bytes([prefix[-1] + 1])
 
 
+def metadata(token):
+    return [("token", token)] if token else []
+
+
 class Session:
     """A subclass has log_in, and send_update, send_watch and send_keep, which take the token first."""
 
@@ -29,6 +33,8 @@ class Session:
         self.is_closed = False
 
     async def with_token(self, send, *arguments):
+        if self.user == "-":
+            return await send(None, *arguments)
         if self.token:
             try:
                 return await send(self.token, *arguments)
@@ -66,14 +72,14 @@ class Core(Session):
         response = await pb.KVStub(self.channel).Txn(pb.TxnRequest(
             compare=[pb.Compare(key=key, target=pb.Compare.MOD, result=pb.Compare.EQUAL, mod_revision=revision)],
             success=[pb.RequestOp(request_put=pb.PutRequest(key=key, value=value))],
-            failure=[pb.RequestOp(request_range=pb.RangeRequest(key=key))]), timeout=self.timeout, metadata=[("token", token)])
+            failure=[pb.RequestOp(request_range=pb.RangeRequest(key=key))]), timeout=self.timeout, metadata=metadata(token))
         if response.succeeded:
             return response.header.revision, value
         return next(((kv.mod_revision, kv.value) for kv in response.responses[0].response_range.kvs), (0, b""))
 
     async def send_watch(self, token, prefix, revision, report):
         create = pb.WatchCreateRequest(key=prefix, range_end=end_of(prefix), start_revision=revision)
-        stream = pb.WatchStub(self.channel).Watch(iter([pb.WatchRequest(create_request=create)]), metadata=[("token", token)])
+        stream = pb.WatchStub(self.channel).Watch(iter([pb.WatchRequest(create_request=create)]), metadata=metadata(token))
         async for response in stream:
             if response.canceled:
                 stream.cancel()
@@ -87,8 +93,33 @@ class Core(Session):
                 yield pb.LeaseKeepAliveRequest(ID=lease)
                 await asyncio.sleep(RENEWAL_SECONDS)
 
-        async for _ in pb.LeaseStub(self.channel).LeaseKeepAlive(renewals(), metadata=[("token", token)]):
+        async for _ in pb.LeaseStub(self.channel).LeaseKeepAlive(renewals(), metadata=metadata(token)):
             pass
+
+    async def list(self, prefix):
+        return await self.with_token(self.send_list, prefix)
+
+    async def send_list(self, token, prefix):
+        request = pb.RangeRequest(key=prefix, range_end=end_of(prefix))
+        return len((await pb.KVStub(self.channel).Range(request, timeout=10 * self.timeout, metadata=metadata(token))).kvs)
+
+    async def burst(self, prefix, puts, cancels):
+        await self.with_token(self.send_burst, prefix, puts, cancels)
+
+    async def send_burst(self, token, prefix, puts, cancels):
+        options = {"timeout": self.timeout, "metadata": metadata(token)}
+        watch, put = self.channel.unary_stream("/etcdserverpb.Watch/Watch"), pb.KVStub(self.channel).Put
+        create = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=prefix)).SerializeToString()
+        streams = [watch(create, **options) for _ in range(puts * cancels)]
+        for stream in streams:
+            await stream.read()
+        calls = []
+        for number in range(puts):
+            calls.append(put(pb.PutRequest(key=b"%s%d" % (prefix, number), value=b"value"), **options))
+            await asyncio.sleep(0)  # the call begins
+            for stream in streams[number::puts]:
+                stream.cancel()
+        await asyncio.gather(*calls)
 
     async def close(self):
         await super().close()

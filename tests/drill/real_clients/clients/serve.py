@@ -21,9 +21,14 @@ async def call(session, request, operation, words):
             revision, stored = await session.update(key.encode(), int(revision), value)
             say(request, "ok", revision, stored[:TAG_BYTES].decode() or "none")
             return
+        if operation == "list":
+            say(request, "ok", await session.list(words[0].encode()))
+            return
         if operation == "watch":
             await session.watch(words[0].encode(), int(words[1]), functools.partial(say, request, "event"))
-        else:
+        elif operation == "burst":
+            await session.burst(words[0].encode(), int(words[1]), int(words[2]))
+        elif operation != "ping":
             await session.keep(int(words[0]))
         say(request, "ok")
     except Exception as error:
@@ -36,6 +41,7 @@ async def serve(open_session):
     update(key, revision, value)    returns the key's revision and value after the call
     watch(prefix, revision, report) calls report(revision) for each event, until the watch ends
     keep(lease)                     renews the lease, until that fails
+    list(prefix), burst(prefix, puts, cancels)    optional
     close()
     """
     sessions = {}
