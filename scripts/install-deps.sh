@@ -28,7 +28,7 @@ test_packages=("${core_test_packages[@]}" nghttp2-client jq procps nodejs npm st
   chromium chromium-driver python3-selenium python3-cryptography python3-grpcio python3-pip python3-websocket python3-yaml groff-base ca-certificates
   nbdkit libnbd-bin fuse3)
 dist_packages=(binutils ca-certificates jq python3 python3-venv dpkg-dev debhelper mmdebstrap)
-long_test_packages=(buildah lintian postgresql systemd-container default-jdk-headless maven nftables)
+long_test_packages=(buildah lintian postgresql systemd-container default-jdk-headless maven nftables btrfs-progs)
 lint_packages=("${clang_linters[@]}" jq shellcheck python3 python3-venv nodejs npm)
 profile_packages=(linux-perf)
 fuzz_packages=(clang-14 libclang-rt-14-dev llvm-14)

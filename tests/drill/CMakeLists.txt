@@ -71,6 +71,12 @@ add_test(NAME drill_dead_leader_beside_etcd COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE
 set_tests_properties(drill_dead_leader_beside_etcd PROPERTIES LABELS drill TIMEOUT 1800 SKIP_RETURN_CODE 77)
 kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd)
 
+foreach(case distant replaced transfers pauses)
+  add_test(NAME drill_renewals_${case} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/renewals.py
+    ${case} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(drill_renewals_${case} PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77)
+endforeach()
+
 # The drills for the storage engine. A sanitizer's runtime has to be the first library of a process, so they cannot
 # preload theirs in such a build.
 if(NOT KVD_SANITIZE)
@@ -107,7 +113,9 @@ if(NOT KVD_SANITIZE)
   kvd_real_clients_drill(real_clients_judge judge_test 60)
   kvd_real_clients_drill(real_clients_long run 1800)
   kvd_real_clients_drill(api_server api_server 1200)
-  kvd_long_tests(real-clients drill_ real_clients_long)
+  kvd_real_clients_drill(mixed_calls_short mixed_calls 300 short)
+  kvd_real_clients_drill(mixed_calls_long mixed_calls 1800 long)
+  kvd_long_tests(real-clients drill_ real_clients_long mixed_calls_long)
   kvd_long_tests(kubernetes drill_ api_server)
 endif()
 
@@ -137,7 +145,8 @@ if(NOT KVD_SANITIZE)
   kvd_files_drill(io_errors_short io_errors 900 --rounds 8)
   kvd_files_drill(io_errors_long io_errors 3600)
   kvd_files_drill(io_errors_lasting io_errors 3600 --seed 2 --seconds 12 --rounds 30)
-  kvd_long_tests(io-errors drill_ io_errors_long io_errors_lasting)
+  kvd_files_drill(btrfs btrfs 300)
+  kvd_long_tests(io-errors drill_ io_errors_long io_errors_lasting btrfs)
 endif()
 
 # Locks and elections. One kind of client is libkvd in Python.

@@ -1,0 +1,242 @@
+"""A renewal and `TimeToLive` reach whoever leads, and time in which no leader could take a renewal does not end a lease.
+
+distant     thousands of calls at a follower, 0.2 s from a leader of etcd and from one of kvd
+replaced    a leader that is cut off and replaced gives no outdated response
+transfers   no stream of renewals ends when the leadership moves
+pauses      the only member stands still, once for longer than a TTL, and then again and again"""
+import concurrent.futures
+import contextlib
+import os
+import sys
+import threading
+import time
+
+sys.path.insert(1, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "conformance"))
+from dead_leader import new_cluster
+from lib import releases, testing
+from lib.calls import log_in
+from lib.canary import KV, LEASE, Canary
+from lib.cluster import Cluster, Implementation, wait_until
+from lib.http2 import Connection, decoded, framed, message
+from network import FIRST_HOST, all_links, around
+from wire import CUT, Rule, Wire
+
+PATIENCE = 60
+ROOT = ("root", "secret")
+LEASES, QUESTIONS = 2000, 800
+MOST_CONNECTIONS = 100  # to the leader's peer port, with those of Raft
+RENEW, ASK = LEASE + "LeaseKeepAlive", LEASE + "LeaseTimeToLive"
+
+
+def enable_password(cluster):
+    cluster.kvctl("--user=" + ":".join(ROOT), "auth", "enable", "--create-root")
+    wait_until("each member takes a login", lambda: all(log_in(member, *ROOT) for member in cluster.members), PATIENCE)
+
+
+def make_leader(cluster, successor, login=None):
+    def status(connection):
+        response = decoded(connection.call("/etcdserverpb.Maintenance/Status"))
+        return decoded(response[1][0])[2][0], response[4][0]
+
+    def leads():
+        with contextlib.suppress(AssertionError):  # a call that meets an election
+            with Connection.to(successor, login) as connection:
+                target, leader = status(connection)
+            if target == leader:
+                return True
+            for member in cluster.members:
+                with Connection.to(member, login) as connection:
+                    if status(connection)[0] == leader:
+                        connection.call("/etcdserverpb.Maintenance/MoveLeader", message((1, target)))
+        return False
+
+    wait_until(f"{successor.name} leads", leads, PATIENCE)
+
+
+def all_at_once(connection, method, requests):
+    streams = [connection.send(method, request) for request in requests]
+    return [decoded(connection.receive(stream)) for stream in streams]
+
+
+def ttl_of(lease):
+    """Each lease has its own, so that a response for another one shows. Every tenth lease does not exist."""
+    return 1000 + lease if lease % 10 else 0
+
+
+@contextlib.contextmanager
+def few_connections(leader, what):
+    def count():
+        most = 0
+        while not done.wait(0.05):
+            with open(f"/proc/{leader.process.pid}/net/tcp") as table:
+                rows = [line.split() for line in table]
+            most = max(most, sum(row[1].endswith(f":{leader.peer_port:04X}") and row[3] == "01" for row in rows))
+        return most
+
+    done, began = threading.Event(), time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        counted = pool.submit(count)
+        try:
+            yield
+        finally:
+            done.set()
+    testing.step(f"{leader.implementation.name} leads: {what} in {time.monotonic() - began:.1f} s, "
+                 f"with {counted.result()} connections")
+    assert 0 < counted.result() <= MOST_CONNECTIONS
+
+
+def calls_at_follower(leader, connection):
+    leases = range(1, LEASES + 1)
+    requests, expected = [message((1, lease)) for lease in leases], [(lease, ttl_of(lease)) for lease in leases]
+    with few_connections(leader, f"{LEASES} streams renew a lease each"):
+        assert [(response[2][0], response[3][0]) for response in all_at_once(connection, RENEW, requests)] == expected
+    with few_connections(leader, f"one stream renews {LEASES} leases"):
+        stream, deadline = connection.begin(RENEW), time.monotonic() + PATIENCE
+        connection.send_data(stream, b"".join(map(framed, requests)))
+        for pair in expected:
+            response = decoded(connection.receive(stream))
+            assert (response[2][0], response[3][0]) == pair, (response, pair)
+            assert time.monotonic() < deadline, f"the renewals have only reached lease {pair[0]}"
+    with few_connections(leader, f"{QUESTIONS} calls of TimeToLive"):
+        asked = [(lease, lease % 3 == 0) for lease in leases[:QUESTIONS]]
+        responses = all_at_once(connection, ASK, [message((1, lease), (2, keys)) for lease, keys in asked])
+        for (lease, keys), response in zip(asked, responses, strict=True):
+            ttl, left = ttl_of(lease), response[3][0]
+            assert (response[2][0], response[4][0]) == (lease, ttl), (lease, response)
+            assert ttl - 3 * PATIENCE < left <= ttl if ttl else left == -1, (lease, response)
+            assert response.get(5, []) == [b"key/%d" % lease] * bool(keys and ttl), (lease, response)
+
+
+@contextlib.contextmanager
+def own_wire():
+    testing.enter_own_network()
+    if not os.path.exists("/dev/net/tun"):
+        testing.skip("there is no /dev/net/tun")
+    with Wire(range(FIRST_HOST, FIRST_HOST + 3), seed=1) as wire:
+        yield wire
+
+
+def distant(kvd):
+    with own_wire() as wire:
+        cluster = new_cluster(kvd, 3, wire)
+        cluster.args = ["--election-timeout=2000", "--bcrypt-cost=4"]
+        follower, *leaders = cluster.members
+        leaders[1].implementation = Implementation("etcd", binary=releases.program("3.7", "etcd", build=False))
+        with cluster:
+            enable_password(cluster)
+            with Connection.to(follower, ROOT) as connection:
+                granted = list(filter(ttl_of, range(1, LEASES + 1)))
+                for first in range(0, len(granted), 200):
+                    some = granted[first:first + 200]
+                    all_at_once(connection, LEASE + "LeaseGrant", [message((1, ttl_of(lease)), (2, lease)) for lease in some])
+                    all_at_once(connection, KV + "Put", [message((1, b"key/%d" % lease), (3, lease))
+                                                         for lease in some if lease <= QUESTIONS])
+            for leader in leaders:
+                make_leader(cluster, leader, ROOT)
+                with Connection.to(follower, ROOT) as connection, Canary([follower], login=ROOT, ttl=20):
+                    wire.set(all_links(wire.hosts, Rule(delay=(0.1, 0.1))))
+                    calls_at_follower(leader, connection)
+                    wire.set({})
+
+
+def replaced(kvd):
+    revoked, granted = message((1, 1)), message((1, 2))
+    with own_wire() as wire:
+        cluster = new_cluster(kvd, 3, wire)
+        old, other, _ = cluster.members
+        old.extra_args = ["--election-timeout=20000"]  # so long does it believe that it leads
+        with cluster, Connection.to(old) as at_old, Connection.to(other) as at_other, Canary(cluster.members):
+            make_leader(cluster, old)
+            at_old.call(LEASE + "LeaseGrant", message((1, 600), (2, 1)))
+            assert decoded(at_old.call(ASK, revoked))[3][0] > 0
+            wire.set(around(old.host, wire.hosts, CUT))
+            put = KV + "Put", message((1, b"key"))
+            wait_until("the others take writes", lambda: at_other.finish(at_other.send(*put))[0], PATIENCE)
+            at_other.call(LEASE + "LeaseRevoke", revoked)
+            at_other.call(LEASE + "LeaseGrant", message((1, 600), (2, 2)))
+            calls = [(at_old.send(method, request), lives) for method, request, lives in (
+                (ASK, revoked, False), (ASK, revoked + message((2, 1)), False), (ASK, granted, True),
+                (RENEW, revoked, False), (RENEW, granted, True))]
+            time.sleep(1)  # in which it must not respond from its own state
+            wire.set({})
+            answered = 0
+            for stream, lives in calls:
+                if answer := at_old.finish(stream)[0]:
+                    answered += 1
+                    assert (decoded(answer[5:])[3][0] > 0) == lives, f"an outdated response: {dict(decoded(answer[5:]))}"
+            cluster.settle()
+            assert [decoded(at_old.call(ASK, request))[3][0] > 0 for request in (revoked, granted)] == [False, True]
+            testing.step(f"the replaced leader has answered {answered} of {len(calls)} calls, and none from its own state")
+
+
+def transfers(kvd):
+    def renew(member):
+        with Connection.to(member, ROOT) as connection:
+            grants = all_at_once(connection, LEASE + "LeaseGrant", 8 * [message((1, 600))])
+            streams, count = {connection.begin(RENEW): grant[2][0] for grant in grants}, 0
+            ready.wait(PATIENCE)
+            while not done.wait(0.001):
+                for stream, lease in streams.items():
+                    connection.send_data(stream, framed(message((1, lease))), flags=0)
+                for stream in streams:
+                    assert decoded(connection.receive(stream))[3][0] == 600
+                    count += 1
+            return count
+
+    ready, done = threading.Barrier(4), threading.Event()
+    with Cluster(kvd, 3, ["--bcrypt-cost=4"]) as cluster, concurrent.futures.ThreadPoolExecutor(3) as pool:
+        enable_password(cluster)
+        with Canary(cluster.members, login=ROOT):
+            clients = [pool.submit(renew, member) for member in cluster.members]
+            try:
+                ready.wait(PATIENCE)
+                for member in 10 * cluster.members:
+                    make_leader(cluster, member, ROOT)
+            finally:
+                done.set()
+            counts = [client.result() for client in clients]
+        assert all(counts)
+        testing.step(f"24 streams have made {sum(counts)} renewals through 30 transfers")
+
+
+def pauses(kvd):
+    def abandon():
+        lease = decoded(connection.call(LEASE + "LeaseGrant", message((1, ttl))))[2][0]
+        connection.finish(connection.send(KV + "Put", message((1, b"abandoned"), (3, lease))))
+
+    def has_ended():
+        return 2 not in decoded(connection.call(KV + "Range", message((1, b"abandoned"))))
+
+    def pause(seconds):
+        member.pause()
+        time.sleep(seconds)
+        member.resume()
+
+    ttl = 4
+    with Cluster(kvd) as cluster, contextlib.ExitStack() as stack:
+        (member,) = cluster.members
+        connection = stack.enter_context(Connection.to(member))
+        for _ in range(3):
+            stack.enter_context(Canary([member], ttl=ttl))
+        abandon()
+        pause(ttl + 1)
+        wait_until("the abandoned lease ends", has_ended, PATIENCE)
+        testing.step(f"an abandoned lease of {ttl} s has ended after a pause of {ttl + 1} s")
+        abandon()
+        for count in range(1, 31):
+            pause(1.5)
+            time.sleep(1)
+            if has_ended():
+                testing.step(f"another one has ended after {count} pauses of 1.5 s, which were 1 s apart")
+                return
+        raise AssertionError("repeated pauses keep an abandoned lease")
+
+
+def main():
+    cases = {case.__name__: case for case in (distant, replaced, transfers, pauses)}
+    args = testing.arguments(__doc__, case=list(cases))
+    cases[args.case](args.implementation)
+
+
+if __name__ == "__main__":
+    main()
