@@ -4,9 +4,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cerrno>
 #include <utility>
 
+#include "base/directory_lock.h"
 #include "base/io_error.h"
 #include "base/strings.h"
 
@@ -28,6 +30,7 @@ struct HeldPaths::Inode {
   }
 
   absl::Status CheckIsAt(const std::string& path) const {
+    if (fd >= 0 && !is_locked) is_locked = LockDirectory(fd);
     struct stat named {};
     const bool found = TEMP_FAILURE_RETRY(stat(path.c_str(), &named)) == 0;
     if (const int error = errno; !found && error != ENOENT && error != ENOTDIR)
@@ -40,6 +43,7 @@ struct HeldPaths::Inode {
   struct stat identity {};
   int fd = -1;        // of a directory
   std::string alias;  // the name of `fd` in /proc; empty if there is none
+  mutable std::atomic<bool> is_locked{false};
 };
 
 absl::Status HeldPaths::Hold(const std::string& path) {
