@@ -2,6 +2,8 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "base/spelling.h"
 #include "base/strings.h"
 #include "server/config/config.h"
@@ -48,6 +50,7 @@ class Parser {
   bool ReadSettings();
   bool ReadFile(const std::string& path, const std::string& source);
   void ReportHiddenByFile();
+  void RefuseMisspelledKey();
   void DropDefaults(bool from_file);
   void CheckFormerDataDir();
   std::string Refusal(size_t warnings, size_t problems) const;
@@ -157,8 +160,14 @@ void Parser::ReportHiddenByFile() {
   std::string names;
   for (const Flag& flag : FlagTable()) {
     if (flag.group == FlagGroup::kMisc) continue;
+    const size_t before = names.size();
     if (by_argument_.contains(std::string(flag.name))) base::StrAppend(&names, " --", flag.name);
     if (const std::string name = variables_.NameFor(flag); !name.empty()) base::StrAppend(&names, " ", name);
+    // The default would keep no archive, a plain one, or a shorter one. etcd has none of these flags.
+    if (names.size() > before && flag.group == FlagGroup::kBackup && !draft_.sources.contains(flag.name)) {
+      draft_.Refuse(base::StrCat(names.substr(before + 1), " would have no effect beside --config-file; put ",
+                                 flag.name, " into the file"));
+    }
   }
   if (names.empty()) return;
   draft_.warnings.push_back(
@@ -221,6 +230,20 @@ std::string Parser::Refusal(size_t warnings, size_t problems) const {
   return text;
 }
 
+// An unknown name is only a warning, as in etcd. But this one would leave all values in the archive in plain text.
+void Parser::RefuseMisspelledKey() {
+  if (draft_.config.backup_to.empty() || !draft_.config.backup_encryption_key_file.empty()) return;
+  for (const Notice& warning : draft_.warnings) {
+    for (const auto& [field, name] : warning.fields) {
+      if ((field != "key" && field != "environment-variable") ||
+          !absl::StrContains(absl::AsciiStrToLower(name), "encrypt"))
+        continue;
+      draft_.Refuse(base::StrCat(name, " is unknown, so the archive would not be encrypted; set ",
+                                 "backup-encryption-key-file, or remove ", name));
+    }
+  }
+}
+
 ParseResult Parser::Run() {
   ReadArguments();
   if (draft_.problems.empty() && IsOn("help")) return Print(HelpText());
@@ -232,6 +255,7 @@ ParseResult Parser::Run() {
   if (has_settings) {
     Finish(draft_, host_access_);
     CheckFormerDataDir();
+    RefuseMisspelledKey();
     for (Problem& problem : FindProblems(draft_.config)) draft_.problems.push_back(std::move(problem));
     ReportWithoutEffect(draft_);
     if (only_check) result_.settings = EffectiveSettings(draft_);

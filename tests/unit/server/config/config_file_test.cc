@@ -71,9 +71,20 @@ TEST(ConfigFile, SettingWithoutEffect_IsReported) {
               HasSubstr("--audit-log-requests has no effect"));
   EXPECT_THAT(WarningsOf(Load("initial-cluster-state: auto\nauto-promote-learners: false")),
               HasSubstr("--auto-promote-learners=false has no effect"));
-  EXPECT_THAT(WarningsOf(Load("name: a", {"--backup-to=file:///a"}, {"KVD_AUDIT_LOG=/b"})),
-              testing::AllOf(HasSubstr("--backup-to"), HasSubstr("KVD_AUDIT_LOG")));
+  EXPECT_THAT(WarningsOf(Load("name: a", {"--max-wals=3"}, {"KVD_AUDIT_LOG=/b"})),
+              testing::AllOf(HasSubstr("--max-wals"), HasSubstr("KVD_AUDIT_LOG")));
   EXPECT_EQ(WarningsOf(Load("{name: a, data-dir: d, backup-to: 'file:///a', backup-retention: 1h}")), "");
+}
+
+TEST(ConfigFile, IgnoredSettingOfTheArchive_IsRefused) {
+  const std::string archive = "backup-to: file:///a\n";
+  EXPECT_THAT(Load("name: a", {"--backup-to=file:///a"}).err, HasSubstr("put backup-to into the file"));
+  EXPECT_EQ(Load(archive, {}, {"KVD_BACKUP_ENCRYPTION_KEY_FILE=/k"}).exit_code, 1);
+  EXPECT_EQ(Load(archive, {"--backup-to=file:///a"}).action, Action::kRun);
+  EXPECT_THAT(Load(archive + "backup-encryption-key: /k").err, HasSubstr("would not be encrypted"));
+  EXPECT_THAT(ParseCommandLine({"--backup-to=file:///a"}, {"ETCD_BACKUP_ENCRYPTION_KEY=/k"}).err,
+              HasSubstr("would not be encrypted"));
+  EXPECT_EQ(ParseCommandLine({}, {"ETCD_BACKUP_ENCRYPTION_KEY=/k"}).action, Action::kRun);
 }
 
 TEST(ConfigFile, V2Deprecation_AllowsTheLossOnlyIfItSaysSo) {
