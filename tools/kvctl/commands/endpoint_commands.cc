@@ -14,8 +14,7 @@
 namespace kvd::ctl {
 namespace {
 
-// Checks that each endpoint answers a linearizable read and has no alarm. All endpoints are asked at the same
-// time.
+// Checks that each endpoint is healthy (endpoint_health.h). All endpoints are asked at the same time.
 class HealthCommand final : public EndpointCommand {
  public:
   bool shows_login_error() const override { return true; }

@@ -3,6 +3,8 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
+#include "kvdpb/care.pb.h"
+#include "status/cluster_facts.h"
 
 namespace kvd::ctl {
 namespace {
@@ -22,6 +24,15 @@ std::string AlarmError(Client& client, const std::string& endpoint) {
   return names.empty() ? "" : "Active Alarm(s):" + names;
 }
 
+// A full disk raises no alarm, because the other members may have space. Empty if the member takes writes, or is etcd.
+std::string WriteError(Client& client, const std::string& endpoint) {
+  const kvdpb::ProblemsResponse response = AskProblems(client, endpoint);
+  if (response.reports().empty()) return "";
+  const kvdpb::Report& own = response.reports(0);
+  if (!own.has_details() || own.details().takes_writes()) return "";
+  return own.problems().empty() ? "the member takes no writes" : own.problems(0).what();
+}
+
 }  // namespace
 
 EndpointHealth CheckEndpointHealth(Client& client, const std::string& endpoint, absl::Duration timeout) {
@@ -33,7 +44,8 @@ EndpointHealth CheckEndpointHealth(Client& client, const std::string& endpoint, 
   const absl::Duration took = base::SteadyNow() - start;
   // Permission denied also proves that a quorum has responded.
   const bool served = status.ok() || status.code() == Code::kPermissionDenied;
-  const std::string error = served ? AlarmError(client, endpoint) : ErrorText(status);
+  std::string error = served ? AlarmError(client, endpoint) : ErrorText(status);
+  if (served && error.empty()) error = WriteError(client, endpoint);
   return {endpoint, served && error.empty(), took, error};
 }
 

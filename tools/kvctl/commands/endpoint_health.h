@@ -9,8 +9,8 @@
 
 namespace kvd::ctl {
 
-// A healthy endpoint serves a linearizable read within `timeout`, and lists no alarm. `took` is the time of the
-// read. Blocks; several threads may call it with one client.
+// A healthy endpoint serves a linearizable read within `timeout`, lists no alarm, and takes writes. `took` is the time
+// of the read. Blocks; several threads may call it with one client.
 EndpointHealth CheckEndpointHealth(Client& client, const std::string& endpoint, absl::Duration timeout);
 
 }  // namespace kvd::ctl
