@@ -5,6 +5,7 @@ kvd_part(server archive
     archiver.cc
     catalogue.cc
     chain_watch.cc
+    encryption.cc
     file_target.cc
     files.cc
     format.cc

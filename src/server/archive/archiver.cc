@@ -9,6 +9,7 @@
 #include "base/backoff.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/archive/encryption.h"
 #include "server/archive/files.h"
 #include "server/archive/retention.h"
 #include "server/archive/scrubber.h"
@@ -36,6 +37,12 @@ constexpr base::Nanos kWaitForHistory = std::chrono::seconds(3);
 constexpr base::Nanos kLookSoon = std::chrono::milliseconds(100);
 // A follower keeps entries for the archive unless it seems to be given up, or is not the leader's.
 constexpr WallTime kGivenUpMs = 300'000;
+// For a check, beyond its interval.
+constexpr base::Nanos kCheckTime = std::chrono::seconds(2);
+// A slow link must have time for a part of a base, which the next leader would begin anew.
+constexpr base::Nanos kLongestCall = std::chrono::minutes(5);
+// A follower cannot find out whether its writes would succeed again. Where those of all members fail, each tries in turn.
+constexpr base::Backoff kDistrust{std::chrono::minutes(5), std::chrono::hours(6)};
 
 WallTime Milliseconds(base::Nanos time) {
   return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
@@ -141,6 +148,20 @@ bool Archiver::restorable() const {
   return Now().count() < restorable_until_ns_.load(std::memory_order_relaxed);
 }
 
+Archiver::Ability Archiver::ability() const {
+  if (has_wrong_key_) return Ability::kWrongKey;
+  const base::Nanos now = Now();
+  base::Nanos fails_since = checks_fail_since_;
+  if (now < writes_fail_until_.load()) fails_since = std::min(fails_since, writes_fail_since_.load());
+  if (now - UsualAge() >= fails_since || now - kLongestCall >= checked_until_.load())
+    return Ability::kFailing;
+  return now < std::min(fails_since, checked_until_.load()) ? Ability::kAble : Ability::kUnsure;
+}
+
+base::Nanos Archiver::UsualAge() const {
+  return 3 * std::max(options_.sync_interval, options_.mark_interval) + kRetry;
+}
+
 base::Nanos Archiver::Patience() const {
   return std::max(kWarnEvery, 3 * options_.sync_interval);
 }
@@ -151,6 +172,7 @@ void Archiver::Run() {
   const WallTime time = WallNow();
   CautiousWallNow();
   if (const std::optional<raft::Term> term = source_.leads_in(); term != term_) {
+    if (term && failing_) distrust_ = kDistrust.After(distrust_);
     // Another member may have written meanwhile.
     term_ = term;
     leads_since_ = Now();
@@ -172,7 +194,8 @@ void Archiver::Run() {
   }
   Check();
   if (writing_ != nullptr) Maintain();
-  const bool may_begin_soon = !source_.has_leader() || AwaitsHistory();
+  const bool may_begin_soon = !source_.has_leader() || AwaitsHistory() ||
+                              (term_ && writing_ == nullptr && source_.other_writers().incomplete);
   executor_.PostAfter(may_begin_soon ? std::min(kLookSoon, options_.mark_interval) : options_.mark_interval,
                       [this] { Run(); });
 }
@@ -225,10 +248,20 @@ void Archiver::CheckNow() {
   if (!found.ok()) {
     found_.reset();
     restorable_until_ns_.store(0, std::memory_order_relaxed);
+    checks_fail_since_ = std::min(checks_fail_since_.load(), Now());
     ReportUpkeep(found.status());
     return;
   }
   found_ = *std::move(found);
+  // If the whole target was away, failed writes say nothing about the next ones.
+  if (checks_fail_since_.exchange(base::Nanos::max()) != base::Nanos::max())
+    writes_fail_since_ = base::Nanos::max();
+  const bool key_fits = writing_ != nullptr || (found_->newest != nullptr && found_->newest->timeline.newest);
+  if (key_fits) has_wrong_key_ = false;
+  const absl::Status key = key_fits ? absl::OkStatus() : CheckKey();
+  if (key.ok())
+    checked_until_ = Now() + 2 * std::max(options_.sync_interval, options_.mark_interval) + kCheckTime;
+  if (!term_) ReportUpkeep(key);
   const absl::Status problem =
       found_->newest == nullptr ? absl::NotFoundError("the archive is empty") : found_->newest->problem;
   if (newest_.exchange(found_->restorable_until) != found_->restorable_until && newest_ != 0)
@@ -242,6 +275,27 @@ void Archiver::CheckNow() {
   was_whole_ = problem.ok();
   if (writing_ != nullptr) writing_->scrub_is_due = true;
   if (!term_) Follow();
+}
+
+absl::Status Archiver::CheckKey() {
+  const absl::StatusOr<Encryption> found =
+      FindEncryption(target_, options_.cluster_id, source_.State().history);
+  if (!found.ok()) return found.status();
+  const bool has_key = !target_.key_id().empty();
+  const LogSource::OtherWriters others = source_.other_writers();
+  std::string_view refusal;
+  if (*found == Encryption::kOtherKey) {
+    refusal =
+        "the archive is encrypted with a key that this member does not have: name that key in "
+        "--backup-encryption-key-file. For another key, or none, give all members a new --backup-to";
+  } else if (*found == Encryption::kNone || (*found == Encryption::kUndecided && !has_key)) {
+    // This member would decide whether the archive is encrypted from now on.
+    if (others.incomplete) return absl::CancelledError("the settings of a voter are not known yet");
+    if (has_key ? others.some_without_key : others.some_with_key)
+      refusal = "only some voters have --backup-encryption-key-file: give it to all of them";
+  }
+  has_wrong_key_ = !refusal.empty();
+  return refusal.empty() ? absl::OkStatus() : absl::FailedPreconditionError(std::string(refusal));
 }
 
 void Archiver::CheckAllNames() {
@@ -277,6 +331,7 @@ void Archiver::Write() {
   if (writing_ == nullptr) {
     if (Now() < next_timeline_) return;
     if (AwaitsHistory() && !stopping_) return;
+    if (const absl::Status key = CheckKey(); !key.ok()) return ReportWrite(key);
     absl::StatusOr<std::unique_ptr<SegmentWriter>> opened =
         SegmentWriter::Open({target_, source_, marks_, executor_.clock(), options_.cluster_id,
                              options_.sync_interval, options_.segment_bytes, *term_, before_term_},
@@ -296,7 +351,7 @@ void Archiver::Write() {
   const uint64_t bytes = writing.segments->TakeWrittenBytes();
   written_bytes_.fetch_add(bytes, std::memory_order_relaxed);
   writing.bytes_since_base += bytes;
-  if (writing.segments->files_written() != files) next_check_ = base::Nanos(0);
+  if (writing.segments->files_written() != files) next_check_ = distrust_ = base::Nanos(0);
   writing.has_gap = absl::IsOutOfRange(pumped);
   if (!writing.has_gap) ReportWrite(pumped.ok() && hash ? WriteHash(*hash) : pumped);
 }
@@ -420,11 +475,15 @@ WallTime Archiver::CautiousWallNow() {
 
 void Archiver::RemoveOld() {
   role_.AssertHeld();
-  if (options_.retention <= base::Nanos(0) || Now() < writing_->next_clean) return;
-  if (!found_ || !found_->own->problem.ok()) return;
+  if (Now() < writing_->next_clean || !found_ || !found_->own->problem.ok()) return;
+  LogSource::OtherWriters others = source_.other_writers();
+  if (others.incomplete) return;
+  others.retentions.push_back(options_.retention);
+  const auto [shortest, longest] = std::ranges::minmax(others.retentions);
   writing_->next_clean = Now() + kCleanEvery;
+  if (shortest <= base::Nanos(0)) return;
   const WallTime now = CautiousWallNow();
-  ReportUpkeep(writing_->retention.RemoveBefore(now - Milliseconds(options_.retention), now,
+  ReportUpkeep(writing_->retention.RemoveBefore(now - Milliseconds(longest), now,
                                                 [this] { return WriteWhileWhole(); }));
   CheckAllNames();
 }
@@ -527,11 +586,16 @@ void Archiver::ReportWrite(const absl::Status& status) {
   if (status.ok()) {
     if (failing_) KVD_LOG(kInfo, "the archive is written again", {"archive", target_.url()});
     failing_ = false;
+    writes_fail_since_ = base::Nanos::max();
     return;
   }
   if (stopping_ || absl::IsCancelled(status)) return;
   failures_.fetch_add(1, std::memory_order_relaxed);
   next_attempt_ = Now() + kRetry;
+  if (!has_wrong_key_) {
+    if (Now() >= writes_fail_until_.load() || writes_fail_since_.load() > Now()) writes_fail_since_ = Now();
+    writes_fail_until_ = Now() + UsualAge() + std::max(distrust_, kDistrust.first);
+  }
   if (failing_ && Now() < next_warning_) return;
   failing_ = true;
   next_warning_ = Now() + kWarnEvery;

@@ -11,6 +11,9 @@
 // target once in each sync_interval (chain_watch.h), and takes its numbers only from these checks. The leader
 // also reads the files (scrubber.h), and writes a new base if the chain is broken.
 //
+// A member writes nothing to an archive that has another key (encryption.h). A plain archive becomes encrypted once all
+// voters have a key. Files are kept for the longest retention among the voters.
+//
 // Another history with the same cluster ID may write to the target (histories.h). Its timelines count for
 // nothing here. The leader records that both are written, and warns.
 //
@@ -70,6 +73,11 @@ class Archiver {
   base::Nanos age() const;
   // Whether a recent check has found that the newest state in the archive can be restored.
   bool restorable() const;
+  // Whether this member could write the archive as the leader. The values are those of kvdpb::Duties::Writer.
+  enum class Ability { kWrongKey, kFailing, kUnsure, kAble };
+  Ability ability() const;
+  // An archive that is written is not older than this. Nor does a member need longer to see that its target fails.
+  base::Nanos UsualAge() const;
   uint64_t failures() const { return failures_.load(std::memory_order_relaxed); }
   // How often this member has found that the archive has lost something.
   uint64_t breaks() const { return breaks_.load(std::memory_order_relaxed); }
@@ -95,6 +103,8 @@ class Archiver {
   // Checks the chain if that is due, and derives the numbers from it.
   void Check();
   void CheckNow();
+  // Errors: kFailedPrecondition if this member may not write with its key; kCancelled if that is not known yet.
+  absl::Status CheckKey();
   void CheckAllNames();
   void CountBreak();
   void Follow();
@@ -148,6 +158,7 @@ class Archiver {
   base::Nanos next_warning_ ABSL_GUARDED_BY(role_){0};
   base::Nanos next_upkeep_warning_ ABSL_GUARDED_BY(role_){0};
   bool failing_ ABSL_GUARDED_BY(role_) = false;
+  base::Nanos distrust_ ABSL_GUARDED_BY(role_){0};  // how long its failed writes count after it has led
 
   base::Mutex mutex_;
   bool hashing_ ABSL_GUARDED_BY(mutex_) = false;              // the source computes a hash of the store
@@ -159,6 +170,11 @@ class Archiver {
   std::atomic<base::Nanos> newest_seen_{Now()};  // when newest_ last changed
   std::atomic<WallTime> newest_{0};              // the newest time that can be restored; 0: none is known
   std::atomic<int64_t> restorable_until_ns_{0};  // monotonic: until when the last check vouches for the chain
+  std::atomic<bool> has_wrong_key_{false};
+  std::atomic<base::Nanos> checked_until_{Now()};  // until when the last check vouches for the target
+  std::atomic<base::Nanos> checks_fail_since_{base::Nanos::max()};
+  std::atomic<base::Nanos> writes_fail_since_{base::Nanos::max()};
+  std::atomic<base::Nanos> writes_fail_until_{base::Nanos::min()};
   std::atomic<uint64_t> failures_{0};
   std::atomic<uint64_t> breaks_{0};
   std::atomic<uint64_t> written_bytes_{0};

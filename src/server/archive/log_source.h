@@ -32,7 +32,16 @@ class LogSource {
     Position position;
   };
 
+  // What the other voters with an archive have said of their settings.
+  struct OtherWriters {
+    bool incomplete = false;  // one is about to tell
+    bool some_with_key = false;
+    bool some_without_key = false;
+    std::vector<base::Nanos> retentions = {};
+  };
+
   virtual ~LogSource() = default;
+  virtual OtherWriters other_writers() const { return {}; }
   // The term in which this member leads; nothing if it does not.
   virtual std::optional<raft::Term> leads_in() const = 0;
   // Whether this member leads or knows a leader, and so learns what is committed. Any thread.

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/file_system.h"
@@ -100,6 +101,9 @@ class SealedTarget final : public Target {
   ~SealedTarget() override { OPENSSL_cleanse(key_.data(), key_.size()); }
 
   const std::string& url() const override { return target_->url(); }
+  std::string key_id() const override {
+    return key_.empty() ? "" : absl::BytesToHexString(Hmac(key_, "kvd archive key ID").substr(0, 4));
+  }
   absl::StatusOr<std::vector<std::string>> Directories() override { return target_->Directories(); }
   absl::StatusOr<std::vector<std::string>> Files(const std::string& directory,
                                                  const std::string& after) override {

@@ -34,6 +34,8 @@ class Target {
   virtual ~Target() = default;
   // As the operator has named it.
   virtual const std::string& url() const = 0;
+  // Tells keys apart, and does not reveal them. Empty if the files are not encrypted.
+  virtual std::string key_id() const { return ""; }
   // Sorted.
   virtual absl::StatusOr<std::vector<std::string>> Directories() = 0;
   // The names in a directory that come after `after`, sorted. Empty for one that does not exist.

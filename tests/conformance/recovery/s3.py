@@ -194,7 +194,8 @@ def no_store(programs):
     with LoopbackServer(lambda *_: page) as server, programs.cluster(f"s3://bucket?endpoint={server.endpoint}") as cluster:
         member = cluster.members[0]
         wait_until("a warning", lambda: "check the endpoint" in member.log(), WAIT)
-        assert metric(member, "kvd_backup_failures_total") > 0 and metric(member, "kvd_backup_written_bytes_total") == 0
+        wait_until("a failure", lambda: metric(member, "kvd_backup_failures_total") > 0, WAIT)
+        assert metric(member, "kvd_backup_written_bytes_total") == 0
     testing.step("a web server is not taken for a store")
 
 

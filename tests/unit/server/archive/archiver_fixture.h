@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server/archive/archiver.h"
+#include "server/archive/sealed_target.h"
 #include "storage/image/sha256.h"
 #include "support/mem_file_system.h"
 #include "support/sim_executor.h"
@@ -32,6 +33,7 @@ class FakeLog final : public LogSource {
   }
   bool has_leader() const override { return true; }
   uint64_t differences() const override { return differences_seen; }
+  OtherWriters other_writers() const override { return others; }
   WriterState State() const override { return state; }
   absl::StatusOr<Position> Applied() override {
     return Position{raft::Index(entries.size()), state.restored_to + static_cast<int64_t>(entries.size())};
@@ -74,6 +76,7 @@ class FakeLog final : public LogSource {
   }
 
   WriterState state{.history = 1};
+  OtherWriters others;
   bool leads = true;
   bool lags = false;  // it knows a leader, but its reads do not finish
   raft::Term term = 1;
@@ -92,9 +95,10 @@ class ArchiverTest : public ::testing::Test {
   ArchiverTest() { EXPECT_TRUE(fs_.CreateDirs("/backup").ok()); }
 
   struct Member {
-    Member(ArchiverTest& test, uint64_t seed, base::Nanos mark_interval = std::chrono::seconds(1))
+    Member(ArchiverTest& test, uint64_t seed, base::Nanos mark_interval = std::chrono::seconds(1),
+           const std::string& key = "")
         : executor(test.scheduler_.NewExecutor("archive")),
-          target(MakeFileTarget(test.fs_, "/backup", 0, seed)),
+          target(SealTarget(MakeFileTarget(test.fs_, "/backup", 0, seed), key)),
           archiver({.cluster_id = 7, .seed = seed, .mark_interval = mark_interval, .segment_bytes = 1000},
                    *target, log, *executor, *executor) {}
     std::unique_ptr<base::Executor> executor;
