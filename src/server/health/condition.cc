@@ -134,6 +134,15 @@ void ListProblemsOfData(const OwnFacts& facts, std::vector<Condition::Problem>& 
 void ListProblemsOfSpace(const OwnFacts& facts, std::vector<Condition::Problem>& problems) {
   const char* const add_space = "Add disk space, or delete keys and run `kvctl compaction REVISION`.";
   const uint64_t free = facts.disk_free.value_or(0);
+  // A file system that makes inodes as needed, such as XFS, runs out of them together with its bytes.
+  if (facts.free_inodes < 2 * facts.inode_reserve && !(facts.disk_free && free < facts.disk_reserve)) {
+    const bool is_full = IsDiskFull(facts);
+    problems.push_back({is_full ? "diskFull" : "diskNearlyFull",
+                        base::StrCat("has only ", facts.free_inodes, " free inodes on its disk",
+                                     is_full ? ", and refuses writes" : ""),
+                        "Delete files of other programs on that volume. `du --inodes` finds them.", is_full});
+    if (is_full) return;
+  }
   if (IsDiskFull(facts)) {
     const bool shows_space = !facts.refuses_puts && free > 2 * facts.disk_reserve;
     problems.push_back(

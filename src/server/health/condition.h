@@ -53,6 +53,8 @@ struct OwnFacts {
   bool has_space_alarm = false;
   std::optional<uint64_t> disk_free = std::nullopt;
   uint64_t disk_reserve = 0;  // puts are refused below this free space
+  uint64_t free_inodes = UINT64_MAX;
+  uint64_t inode_reserve = 0;  // likewise
   uint64_t database_size = 0;
   uint64_t quota = 0;  // 0: none
 

@@ -47,6 +47,7 @@ class Judgement {
     CheckFile();
     CheckSpace();
     CheckVersions();
+    CheckSettings();
     Summarize();
     return std::move(report_);
   }
@@ -413,6 +414,32 @@ class Judgement {
         absl::StrCat("The members run different versions: ",
                      absl::StrJoin(versions.size() > 1 ? versions : releases, ", "), "."),
         "Finish the upgrade.");
+  }
+
+  // A rollout that changes a setting waits for the exit code 0 too. The leader reports a difference that stops the archive.
+  void CheckSettings() {
+    std::map<std::string, std::map<std::string, std::vector<std::string>>> names;  // by flag and value
+    for (const MemberFacts& member : facts_.members) {
+      const kvdpb::Details* const details = DetailsOf(member);
+      if (details == nullptr || member.is_read_replica) continue;
+      const kvdpb::Duties& duties = details->duties();
+      for (const auto& setting : duties.settings())
+        names[setting.flag()][setting.value()].push_back(NameOf(member));
+      if (!duties.has_target() || duties.writer() > kvdpb::Duties::FAILING || details->leader() == member.id)
+        continue;
+      Add("archiveUnwritable", member.id, State::kWell,
+          absl::StrCat(NameOf(member), " could not write the backup archive if it led."),
+          "Check its --backup-to and --backup-encryption-key-file. Its log has the error.");
+    }
+    for (const auto& [flag, values] : names) {
+      if (values.size() == 1) continue;
+      std::vector<std::string> groups;
+      for (const auto& [value, members] : values)
+        groups.push_back(absl::StrCat(value, " (", absl::StrJoin(members, ", "), ")"));
+      Add("settingsDiffer", kWholeCluster, State::kWell,
+          absl::StrCat("The members differ in --", flag, ": ", absl::StrJoin(groups, ", "), "."),
+          "Give all members the same value, and restart those that change.");
+    }
   }
 
   void Summarize() {

@@ -15,6 +15,7 @@
 #include "server/disk/backup_reader.h"
 #include "server/disk/log_records.h"
 #include "server/node/cluster/failover.h"
+#include "server/node/duties.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/node.h"
 #include "server/node/problems.h"
@@ -71,6 +72,16 @@ class NodeLog final : public LogSource {
   }
 
   bool has_leader() const override { return node_.replica().driver().state().leader != raft::kNoNode; }
+
+  OtherWriters other_writers() const override {
+    OtherWriters others{.incomplete = node_.duties().AwaitsVoter()};
+    for (const kvdpb::Duties& voter : node_.duties().OfOthers()) {
+      if (!voter.has_target()) continue;
+      (voter.has_key() ? others.some_with_key : others.some_without_key) = true;
+      others.retentions.emplace_back(voter.archive_retention());
+    }
+    return others;
+  }
 
   uint64_t differences() const override { return node_.integrity().stats().changes; }
   archive::WriterState State() const override {
@@ -228,6 +239,11 @@ struct BackupWriter::Impl {
 BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target> target, Node& node,
                            base::Executor& executor, BeforeWait before_wait)
     : impl_(std::make_unique<Impl>(config, node, std::move(target), executor, std::move(before_wait))) {
+  node.duties().SetArchive(
+      {.key_id = impl_->target->key_id(),
+       .writer = [this] { return static_cast<kvdpb::Duties::Writer>(impl_->archiver.ability()); },
+       .age = [this] { return impl_->archiver.age(); },
+       .usual_age = impl_->archiver.UsualAge()});
   // Only the leader writes the archive, so its check decides. A new archive is not restorable before its first base.
   const base::Nanos too_old = std::max<base::Nanos>(std::chrono::minutes(5), 3 * config.backup_sync_interval);
   node.problems().AddSource([&node, &archiver = impl_->archiver, too_old](const Problems::Add& add) {

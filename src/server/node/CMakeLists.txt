@@ -31,6 +31,7 @@ kvd_part(server node
     leadership/successor.cc
     disk_watch.cc
     lease_forwarder.cc
+    duties.cc
     lease_keeper.cc
     lease_wire.cc
     log_trimmer.cc

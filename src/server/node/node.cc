@@ -12,6 +12,7 @@
 #include "server/disk/lost_log_marker.h"
 #include "server/membership/member_files.h"
 #include "server/node/disk_watch.h"
+#include "server/node/duties.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/leadership/handover.h"
 #include "server/node/leadership/leadership.h"
@@ -161,6 +162,7 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   replica_ = MakeReplica(disk, state);
   access_ = std::make_unique<Access>(*replica_, network, cluster_);
   voter_reports_ = std::make_unique<VoterReports>(*this, network);
+  duties_ = std::make_unique<Duties>(*this, network, *voter_reports_);
   handover_ = std::make_unique<Handover>(*this, network, *voter_reports_);
 
   members_ = std::make_unique<MembershipChanges>(
@@ -267,7 +269,9 @@ Node::~Node() = default;
 
 void Node::MakeLeadership() {
   LeaderHealth health;
-  health.flaw = [this] { return service_->condition().flaw; };
+  health.flaw = [this]() -> std::string_view {
+    return duties_->KnowsBetterWriter() ? "it cannot write the archive" : service_->condition().flaw;
+  };
   health.data_in_doubt = [this] {
     return trust() != Trust::kTrusted || IsFenced(lessor_, member_id_) ||
            alarms_.IsRaised(AlarmType::kCorrupt);

@@ -8,6 +8,7 @@
 //   leases()          expiry and renewal of leases
 //   leadership()      the preferred leader, and an operator's transfers
 //   handover()        replaces a leader that stops, is removed or is not fit
+//   duties()          the archive and the retentions, whoever leads
 //   space()           quota and disk
 //   limits()          limits for the keys with a prefix, and for the writes of a user
 //   version()         version and apply level of the cluster
@@ -69,6 +70,7 @@
 namespace kvd::server {
 
 class DiskWatch;
+class Duties;
 class Handover;
 class Leadership;
 class V2Guard;
@@ -123,6 +125,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   Leadership& leadership() { return *leadership_; }
   const Leadership& leadership() const { return *leadership_; }
   Handover& handover() { return *handover_; }
+  Duties& duties() const { return *duties_; }
   SpaceGuard& space() { return *space_; }
   const SpaceGuard& space() const { return *space_; }
   const ClusterVersion& version() const { return *version_; }
@@ -219,6 +222,7 @@ class Node final : public PeerReceiver, public HeaderSource {
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<Access> access_;
   std::unique_ptr<VoterReports> voter_reports_;
+  std::unique_ptr<Duties> duties_;
   std::unique_ptr<Handover> handover_;
   std::unique_ptr<MembershipChanges> members_;
   std::unique_ptr<ReadReplicaRole> role_;

@@ -59,8 +59,10 @@ struct NodeOptions {
   std::string name;
   std::vector<std::string> client_urls;  // published to the cluster
   base::Nanos heartbeat = std::chrono::milliseconds(100);
-  int election_ticks = 10;  // heartbeats in an election timeout
-  uint64_t scrub_rate = 0;  // bytes per second; 0: no limit
+  int election_ticks = 10;     // heartbeats in an election timeout
+  uint64_t scrub_rate = 0;     // bytes per second; 0: no limit
+  base::Nanos keep_time{0};    // of the key history; 0: not set
+  int64_t keep_revisions = 0;  // likewise
   bool lease_checkpoints = false;
   bool early_checkpoints = false;                        // Lessor::Options::checkpoints_early
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore

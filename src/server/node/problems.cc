@@ -14,6 +14,7 @@
 #include "server/membership/member_word.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"
+#include "server/node/duties.h"
 #include "server/node/integrity/digest_check.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
@@ -67,6 +68,8 @@ health::Condition Problems::Condition() const {
   facts.has_space_alarm = node_.alarms().IsRaised(AlarmType::kNoSpace);
   facts.disk_free = space.disk_free();
   facts.disk_reserve = space.disk_reserve();
+  facts.free_inodes = space.free_inodes();
+  facts.inode_reserve = SpaceGuard::kInodeReserve;
   facts.database_size = space.db_size();
   facts.quota = static_cast<uint64_t>(std::max<int64_t>(node_.options().settings.quota_backend_bytes, 0));
   return health::ConditionOf(facts);
@@ -111,6 +114,14 @@ void Problems::OfPeers(const Add& add) const {
                      "taken over in a failover"),
         "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members. With a "
         "cluster file, follow \"A disk is lost\" in docs/recovery.md for them instead.");
+  }
+  if (node_.duties().StopsArchive()) {
+    add("archiveStopped", "leads, and cannot write the backup archive",
+        "Give all members the same --backup-to and --backup-encryption-key-file, and check the target; the "
+        "log of a member with --backup-to has the error. Another key, or none, needs a new target.");
+  } else if (node_.duties().LeaderNeglectsArchive()) {
+    add("archiveStopped", "finds that the leader, etcd or an older kvd, does not write the backup archive",
+        "Move the leadership to a voter with --backup-to, if that does not happen by itself.");
   }
   // A candidate syncs its vote, and so does each voter. Both must fit into the candidate's timeout.
   const base::Nanos sync = node_.replica().log_writer().slow_writes();

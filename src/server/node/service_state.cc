@@ -10,6 +10,7 @@
 #include "server/membership/version.h"
 #include "server/node/cluster/silent_peers.h"
 #include "server/node/disk_watch.h"
+#include "server/node/duties.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/leadership/handover.h"
 #include "server/node/node.h"
@@ -111,9 +112,11 @@ kvdpb::Report ServiceState::Describe() const {
   details.set_release(std::string(KvdVersion()));
   details.set_history(node_.history().id());
   details.set_leader(node_.replica().driver().leader());
-  details.set_takes_writes(now.takes_writes);
+  // Above its quota, a read replica raises no alarm that would show it.
+  details.set_takes_writes(now.takes_writes && !(node_.role().enabled() && node_.space().WouldExceed(0)));
   details.set_log_works(now.log_works);
   details.set_misses_leader(!now.leader_failure.empty());
+  *details.mutable_duties() = node_.duties().Own();
   return report;
 }
 
@@ -141,6 +144,7 @@ void ServiceState::Check() {
   AskVoters(has_open_goal || now.phase == ServicePhase::kOutOfService || now.should_yield ||
             own.writes_wait || (own.refuses_puts && !own.is_embedded) || stalled_for() > election_ / 2);
   if (now.should_yield) node_.handover().YieldToFitter();
+  if (now.fitness == kvdpb::Report::FIT || own.is_leader) node_.handover().FollowArchive();
   if (!ready_) CheckQuorum();
   Publish();
 }

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "base/free_inodes.h"
 #include "base/log.h"
 #include "server/disk/member_disk.h"
 #include "storage/engine/disk_budget.h"
@@ -91,6 +92,22 @@ std::optional<uint64_t> SpaceGuard::disk_free() const {
 
 uint64_t SpaceGuard::disk_reserve() const {
   return disk_.ReserveBytes();
+}
+
+bool SpaceGuard::HistoryFillsSpace(uint64_t quota) const {
+  const uint64_t size = store_.size_bytes();
+  const uint64_t live = std::min(size, static_cast<uint64_t>(store_.LiveBytes(base::KeyInterval::All())));
+  const uint64_t below_quota = quota - quota / kSparePart;
+  if (quota > 0 && alarms_.IsRaised(AlarmType::kNoSpace) && size > below_quota && live <= below_quota)
+    return true;
+  if (!disk_nearly_full()) return false;
+  // Puts return at a little more than the reserve. Not positive if the volume of the database does not lack bytes.
+  const int64_t missing = static_cast<int64_t>(disk_reserve() / 5) - disk_.databases().budget().Surplus();
+  // The files are compressed, so the history counts with its share of them.
+  const storage::EngineSizes sizes = store_.engine_sizes();
+  const double share = static_cast<double>(size - live) / static_cast<double>(size);
+  return missing > 0 &&
+         share * static_cast<double>(sizes.disk_bytes + sizes.memory_bytes) >= static_cast<double>(missing);
 }
 
 void SpaceGuard::RaiseAlarm() {
@@ -186,14 +203,21 @@ void SpaceGuard::CheckDisk(const storage::EngineSizes& sizes) {
   const absl::StatusOr<uint64_t> free = disk_.FreeBytes();
   if (!free.ok()) return;
   disk_free_.store(std::min(*free, kUnknownBytes), std::memory_order_release);
-  const bool full = !disk_.databases().budget().AdmitsPuts({.free_bytes = *free,
-                                                            .file_bytes = sizes.disk_bytes,
-                                                            .unflushed_bytes = sizes.memory_bytes,
-                                                            .written_bytes = WrittenBytes(store_)});
+  CountInodes();
+  const bool has_bytes = disk_.databases().budget().AdmitsPuts({.free_bytes = *free,
+                                                                .file_bytes = sizes.disk_bytes,
+                                                                .unflushed_bytes = sizes.memory_bytes,
+                                                                .written_bytes = WrittenBytes(store_)});
+  const bool full = !has_bytes || free_inodes() < kInodeReserve;
   const bool was_full = disk_nearly_full_.exchange(full, std::memory_order_acq_rel);
   if (full && !was_full) {
-    KVD_LOG(kError, "the disk is nearly full: writes are refused; delete and compact, or add disk space",
-            {"free-bytes", *free}, {"needed-bytes", disk_.ReserveBytes() + sizes.memory_bytes});
+    if (has_bytes) {
+      KVD_LOG(kError, "the disk has too few inodes: writes are refused; delete files of other programs",
+              {"free-inodes", free_inodes()}, {"needed-inodes", kInodeReserve});
+    } else {
+      KVD_LOG(kError, "the disk is nearly full: writes are refused; delete and compact, or add disk space",
+              {"free-bytes", *free}, {"needed-bytes", disk_.ReserveBytes() + sizes.memory_bytes});
+    }
     // Flushes while there is room: deletes need memory later, and another program may use up the rest.
     if (CanFlush()) Flush();
   } else if (full) {
@@ -201,6 +225,14 @@ void SpaceGuard::CheckDisk(const storage::EngineSizes& sizes) {
   } else if (was_full) {
     KVD_LOG(kInfo, "the disk has space again: writes are taken", {"free-bytes", *free});
   }
+}
+
+void SpaceGuard::CountInodes() {
+  if (!disk_.file_system().is_real()) return;
+  const uint64_t free = std::min(base::FreeInodes(disk_.options().member_dir).value_or(UINT64_MAX),
+                                 base::FreeInodes(disk_.options().wal_dir).value_or(UINT64_MAX));
+  // The start has created files. So a volume that has never shown a free inode does not count them.
+  if (free > 0 || free_inodes() != UINT64_MAX) free_inodes_.store(free, std::memory_order_release);
 }
 
 // A flush that runs out of space blocks the state machine until there is room again. Only the volume of the

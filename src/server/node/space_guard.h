@@ -10,6 +10,7 @@
 //
 // Disk: when it is nearly full, this member alone refuses such requests. The rest of the disk is for deletes,
 // compaction and the log. No alarm is raised, since other members may have room. storage::DiskBudget has the rule.
+// A volume with few free inodes is nearly full too.
 //
 // It also removes what no longer needs its space: large values that were deleted, and databases of old
 // snapshots.
@@ -79,6 +80,12 @@ class SpaceGuard {
   bool disk_nearly_full() const { return disk_nearly_full_.load(std::memory_order_acquire); }
   // Below this free space, disk_nearly_full() is true.
   uint64_t disk_reserve() const;
+  // As disk_free and disk_reserve, for inodes. The reserve is for the files of some flushes and a compaction.
+  uint64_t free_inodes() const { return free_inodes_.load(std::memory_order_acquire); }
+  static constexpr uint64_t kInodeReserve = 64;
+  // Whether writes are refused for lack of space, and the key history takes enough of it to end that. `quota` is the
+  // lowest one of the cluster; 0: none. Asks the file system.
+  bool HistoryFillsSpace(uint64_t quota) const;
   // Whether a write of the database has found no disk space.
   bool database_waits() const { return database_waits_.load(std::memory_order_acquire); }
   // Whether a flush fits now. Asks the file system.
@@ -94,6 +101,7 @@ class SpaceGuard {
 
  private:
   void CheckDisk(const storage::EngineSizes& sizes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void CountInodes();
   bool IsSizeSettled() const;
   void CheckQuota() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
   void FlushEarly(const storage::EngineSizes& sizes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
@@ -129,7 +137,8 @@ class SpaceGuard {
   std::atomic<bool> disk_nearly_full_{false};
   std::atomic<bool> database_waits_{false};
   std::atomic<uint64_t> disk_free_;
-  std::atomic<int64_t> alarm_proposed_{0};  // monotonic nanoseconds
+  std::atomic<uint64_t> free_inodes_{UINT64_MAX};  // UINT64_MAX: unknown
+  std::atomic<int64_t> alarm_proposed_{0};         // monotonic nanoseconds
 
   mutable base::Mutex mutex_;
   // The members whose alarms the start has found, and that still have them. Nothing until it has caught up: all.

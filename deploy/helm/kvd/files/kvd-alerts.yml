@@ -25,6 +25,16 @@ groups:
           description: kvctl status has the details and the next step.
           runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
+      - alert: KvdSettingsDiffer
+        expr: max by (job, code) (kvd_problems{job=~".*(kvd|etcd).*", code=~"settingsDiffer|archiveUnwritable"}) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The members of {{ $labels.job }} differ in their settings, or in their access to the archive.
+          description: kvctl status names the members.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+
       - alert: KvdMemberDown
         expr: up{job=~".*(kvd|etcd).*"} == 0
         for: 5m

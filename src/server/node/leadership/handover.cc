@@ -5,11 +5,13 @@
 #include <optional>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/strings.h"
 #include "kvdpb/care.pb.h"
 #include "server/health/condition.h"
+#include "server/node/duties.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
 
@@ -22,6 +24,11 @@ constexpr base::Nanos kReportsPoll = std::chrono::milliseconds(2);
 // A leader that has more entries than this to apply refuses writes.
 constexpr uint64_t kMostEntriesBehind = 5000;
 constexpr int kTimeoutsToForgetFailure = 10;
+constexpr base::Nanos kLongestArchivePause = std::chrono::minutes(5);
+
+bool Archives(const kvdpb::Report& report) {
+  return report.details().duties().writer() >= kvdpb::Duties::UNSURE;
+}
 
 }  // namespace
 
@@ -68,13 +75,43 @@ void Handover::YieldToFitter() {
   Transfer(target, [](bool) {});
 }
 
+void Handover::FollowArchive() {
+  const Duties& duties = node_.duties();
+  // The member that has handed over must see its transfer succeed first.
+  const base::Nanos settled = 2 * node_.options().ElectionTimeout();
+  if (Now() < std::max({node_.replica().leader_elected() + settled, begun_at_ + settled,
+                        moved_for_archive_at_ + archive_pause_}))
+    return;
+  const bool leads = node_.replica().is_leader();
+  uint64_t target = 0;
+  if (leads && duties.KnowsBetterWriter()) {
+    std::vector<Successor> voters = VotersBeside(node_.member_id(), base::Nanos::min());
+    std::erase_if(voters, [&](const Successor& voter) {
+      return !voter.responds || !voter.keeps_up || !duties.IsBetterWriter(reports_.voters().at(voter.id));
+    });
+    target = ChooseSuccessor(voters);
+  } else if (!leads && duties.LeaderNeglectsArchive() && !node_.cluster().View()->IsLocalLearner()) {
+    target = node_.member_id();
+  }
+  if (target == 0) return;
+  // The leadership may keep coming back, for example from a writer whose followers cannot reach it.
+  if (Now() > moved_for_archive_at_ + 2 * kLongestArchivePause) archive_pause_ = base::Nanos(0);
+  archive_pause_ = base::Backoff{settled, kLongestArchivePause}.After(archive_pause_);
+  moved_for_archive_at_ = Now();
+  KVD_LOG(kWarn, "the leader cannot write the archive; moving the leadership to a member that can",
+          {"successor", base::HexId(target)}, {"advice", "kvctl status"});
+  if (leads) return Transfer(target, [](bool) {});
+  node_.replica().driver().TransferLeadership(target, [](raft::TransferResult) {});
+}
+
 std::vector<Successor> Handover::VotersBeside(uint64_t leader, base::Nanos asked_at) const {
   std::vector<Successor> voters;
   for (const Member& member : node_.cluster().View()->Members()) {
     if (member.id == leader || member.is_learner) continue;
     if (member.id == node_.member_id()) {
       const kvdpb::Report own = node_.service().Describe();
-      voters.push_back({.id = member.id, .fitness = own.fitness(), .serves = own.serves()});
+      voters.push_back(
+          {.id = member.id, .fitness = own.fitness(), .serves = own.serves(), .archives = Archives(own)});
     } else if (const std::optional<base::Nanos> since = network_.ActiveSince(member.id)) {
       voters.push_back(DescribeOther(member.id, *since, asked_at));
     }
@@ -102,6 +139,7 @@ Successor Handover::DescribeOther(uint64_t id, base::Nanos connected_since, base
   const VoterReports::Voter& report = found->second;
   voter.fitness = report.fitness;
   voter.serves = report.serves;
+  voter.archives = report.report != nullptr && Archives(*report.report);
   if (report.applied + kMostEntriesBehind < node_.replica().driver().commit()) voter.keeps_up = false;
   return voter;
 }

@@ -1,7 +1,8 @@
-// Moves the leadership away from a leader that stops, is to be removed, or is not fit. It collects what this member
-// knows of each voter, and ChooseSuccessor (successor.h) decides. Nothing here uses the disk, or an executor that does.
+// Moves the leadership away from a leader that stops, is to be removed, is not fit, or cannot write the archive. It
+// collects what this member knows of each voter, and ChooseSuccessor (successor.h) decides. Nothing here uses the disk, or
+// an executor that does.
 //
-// Thread-safety: Replace on any thread; YieldToFitter and all callbacks on the consensus executor. Ownership: borrows
+// Thread-safety: Replace on any thread; the rest and all callbacks on the consensus executor. Ownership: borrows
 // everything; the executors must have stopped before it is destroyed.
 #pragma once
 
@@ -31,6 +32,9 @@ class Handover {
   void Replace(uint64_t leader, Done done);
   // This member leads, and hands over if a voter has reported that it is fitter. May be called at each heartbeat.
   void YieldToFitter();
+  // Moves the leadership to a voter that can write the archive, if the leader cannot (duties.h). May be called at each
+  // heartbeat.
+  void FollowArchive();
 
  private:
   void AwaitReports(uint64_t leader, base::Nanos deadline, Done done);
@@ -45,6 +49,8 @@ class Handover {
   VoterReports& reports_;
   uint64_t unconfirmed_ = 0;                   // the target of the last transfer, unless that has succeeded
   base::Nanos begun_at_ = base::Nanos::min();  // of the last transfer
+  base::Nanos moved_for_archive_at_{0};
+  base::Nanos archive_pause_{0};  // after that transfer
 };
 
 }  // namespace kvd::server

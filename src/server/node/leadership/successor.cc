@@ -10,7 +10,7 @@ namespace kvd::server {
 uint64_t ChooseSuccessor(std::span<const Successor> voters) {
   const auto best = std::ranges::max_element(voters, {}, [](const Successor& voter) {
     return std::tuple(voter.fitness < kvdpb::Report::UNABLE, !voter.failed, -int64_t{voter.fitness},
-                      voter.serves, voter.keeps_up, voter.responds, voter.priority,
+                      voter.serves, voter.keeps_up, voter.responds, voter.archives, voter.priority,
                       -voter.connected_since.count());
   });
   return best == voters.end() ? 0 : best->id;

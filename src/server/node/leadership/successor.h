@@ -19,6 +19,7 @@ struct Successor {
   bool serves = true;
   bool keeps_up = true;  // with the leader's log
   bool responds = true;
+  bool archives = false;           // it can write the cluster's archive
   uint64_t priority = 0;           // 0 unless the voter is stable
   base::Nanos connected_since{0};  // monotonic; earlier is better
 };
