@@ -21,8 +21,9 @@ constexpr int kSamplesPerHistory = 100;
 
 }  // namespace
 
-absl::Status SharedHistory::Announce(const server::Config& config) const {
+absl::Status SharedHistory::Announce(const server::Config& config) {
   const int64_t seconds = std::chrono::ceil<std::chrono::seconds>(config.auto_compaction_period).count();
+  own_seconds_ = seconds;
   const int64_t revisions = config.auto_compaction_revisions;
   const int64_t byte =
       seconds > 0 ? kSecondsArea + seconds
@@ -33,23 +34,23 @@ absl::Status SharedHistory::Announce(const server::Config& config) const {
 }
 
 int64_t SharedHistory::OldestWanted(const server::PlannedCompaction& plan) {
-  // Each process would make this compaction too, whatever its history, unless it has switched that off.
-  if (plan.is_for_space) return WouldConflict(file_, F_WRLCK, {kAlsoWithoutSpaceByte}) ? 0 : plan.revision;
+  if (plan.is_for_space && WouldConflict(file_, F_WRLCK, {kAlsoWithoutSpaceByte})) return 0;
   const std::lock_guard lock(mutex_);
-  const int64_t revisions = Longest(kRevisionsArea);
+  // A process without the option would make a compaction for space too.
+  const int64_t revisions = Longest(kRevisionsArea, plan.is_for_space ? kAllHistory - 1 : kAllHistory);
   if (!std::exchange(keeps_all_, revisions == kAllHistory) && keeps_all_)
     KVD_LOG(kWarn,
             "the history is not compacted while a process without the option `history` has the shared store "
             "open");
   const int64_t oldest = std::min(plan.revision, plan.current_revision - revisions);
-  const std::chrono::seconds age(Longest(kSecondsArea));
-  return age.count() == 0 ? oldest : std::min(oldest, RevisionBefore(age, plan.current_revision));
+  const std::chrono::seconds age(Longest(kSecondsArea, kAllHistory));
+  return age.count() <= own_seconds_ ? oldest : std::min(oldest, RevisionBefore(age, plan.current_revision));
 }
 
-int64_t SharedHistory::Longest(int64_t first) const {
+int64_t SharedHistory::Longest(int64_t first, int64_t most) const {
   int64_t longest = 0;
-  while (longest < kAllHistory) {
-    const auto higher = ConflictingLock(file_, F_WRLCK, {first + longest + 1, kAllHistory - longest});
+  while (longest < most) {
+    const auto higher = ConflictingLock(file_, F_WRLCK, {first + longest + 1, most - longest});
     if (!higher) break;
     longest = std::max(longest + 1, higher->first - first);
     if (higher->length != 1) return kAllHistory;  // no lock of this class

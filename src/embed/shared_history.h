@@ -34,7 +34,7 @@ class SharedHistory {
   explicit SharedHistory(const Descriptor& tuning_file) : file_(tuning_file) {}
 
   // Publishes the history option of this process until the file is closed. Errors: the lock cannot be set.
-  absl::Status Announce(const server::Config& config) const;
+  absl::Status Announce(const server::Config& config);
   // As server::CompactionLimit, for the wishes of the other processes.
   int64_t OldestWanted(const server::PlannedCompaction& plan);
 
@@ -44,13 +44,14 @@ class SharedHistory {
     int64_t revision = 0;
   };
 
-  // The highest number that another process has locked in the area that begins at `first`; 0: none.
-  int64_t Longest(int64_t first) const;
+  // The highest number up to `most` that another process has locked in the area that begins at `first`; 0: none.
+  int64_t Longest(int64_t first, int64_t most) const;
   // A revision that was current at least `age` ago; 0: none is known yet. REQUIRES: mutex_.
   int64_t RevisionBefore(std::chrono::seconds age, int64_t current_revision);
 
   const Descriptor& file_;
   std::mutex mutex_;
+  int64_t own_seconds_ = 0;     // that the member keeps by itself, also across restarts
   std::deque<Sample> samples_;  // the oldest one first
   bool keeps_all_ = false;      // at the last compaction
 };

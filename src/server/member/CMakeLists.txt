@@ -7,6 +7,8 @@ kvd_part(server member
     client_ports.cc
     compaction/auto_compactor.cc
     compaction/automatic_compaction.cc
+    compaction/revision_times.cc
+    compaction_facts.cc
     config_check.cc
     credentials.cc
     descriptors.cc

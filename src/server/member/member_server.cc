@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "base/directory_lock.h"
 #include "base/file_system.h"
 #include "base/log.h"
 #include "base/memory_budget.h"
@@ -23,6 +24,7 @@
 #include "server/member/certificate_watch.h"
 #include "server/member/client_ports.h"
 #include "server/member/compaction/automatic_compaction.h"
+#include "server/member/compaction_facts.h"
 #include "server/member/credentials.h"
 #include "server/member/failover_start.h"
 #include "server/member/last_reclaim.h"
@@ -85,6 +87,7 @@ struct MemberServer::Impl {
   base::MemoryBudget memory{options.memory.limit};
   MemberThreads threads{config};
   Credentials credentials;
+  std::optional<base::DirectoryLock> data_dir_lock;  // for the files beside `member`
   std::unique_ptr<MemberDisk> disk;
   std::unique_ptr<MemberStart> starting;  // destroyed after the node, which has the files open
   std::unique_ptr<PeerLink> peers;
@@ -93,7 +96,7 @@ struct MemberServer::Impl {
   std::unique_ptr<ClientPorts> clients;
   std::unique_ptr<MemoryWatch> memory_watch;
   std::unique_ptr<CertificateWatch> certificate_watch;
-  std::vector<std::shared_ptr<AutoCompactor>> compactors;
+  std::shared_ptr<AutoCompactor> compactor;
   std::unique_ptr<BackupWriter> backup;  // null without --backup-to
   std::once_flag ended;
   std::atomic<bool> has_ended{false};
@@ -232,6 +235,7 @@ absl::Status MemberServer::Impl::Start() {
   // Whatever can refuse a start belongs into MemberStart::Check. From here on the start writes.
   absl::StatusOr<MemberStart::Opened> opened_member = start.Open();
   if (!opened_member.ok()) return opened_member.status();
+  data_dir_lock.emplace(config.data_dir);
   const BootstrapResult* const how = &opened_member->how;
   MemberDisk::State* const state = &opened_member->state;
   credentials = std::move(opened_member->credentials);
@@ -317,10 +321,8 @@ absl::Status MemberServer::Impl::Start() {
   peers->Accept();
   clients->ServeMetrics();
   if (backup != nullptr) backup->Start();
-  compactors = StartAutomaticCompaction(*gate, threads.periodic(),
-                                        {.keep_time = config.auto_compaction_period,
-                                         .keep_revisions = config.auto_compaction_revisions,
-                                         .when_no_space = config.no_space_compaction});
+  compactor = StartAutomaticCompaction(*gate, [this] { return CompactionFacts(*node); }, threads.periodic(),
+                                       {fs, config.MemberDir(), threads.bulk});
   return absl::OkStatus();
 }
 
@@ -328,7 +330,7 @@ absl::Status MemberServer::Impl::Start() {
 bool MemberServer::Impl::Stop() {
   if (std::exchange(stopped, true)) return threads.StopArchive(kArchiveLimit);
   if (node != nullptr) node->HandOver(kHandOverLimit);
-  for (const std::shared_ptr<AutoCompactor>& compactor : compactors) compactor->Stop();
+  if (compactor != nullptr) compactor->Stop();
   // The other processes of a shared store are still served meanwhile.
   if (node != nullptr && !has_ended && node->service().phase() == ServicePhase::kServing) {
     node->store().PrepareClose();

@@ -55,6 +55,8 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.heartbeat = std::chrono::milliseconds(config.heartbeat_interval_ms);
   node.election_ticks = config.ElectionTicks();
   node.scrub_rate = config.scrub_rate;
+  node.keep_time = config.auto_compaction_period;
+  node.keep_revisions = config.auto_compaction_revisions;
   if (config.features.compact_hash_check) node.compact_hash_check_interval = config.compact_hash_check_time;
   const bool members_join = config.initial_cluster_state == ClusterState::kAuto;
   if (members_join) node.founders.members = InitialMembers(config).value_or(std::vector<Member>());

@@ -3,82 +3,85 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 
 namespace kvd::server {
 namespace {
 
 constexpr base::Nanos kLongestSpacing = std::chrono::hours(1);
-constexpr base::Nanos kRevisionInterval = std::chrono::minutes(5);
-constexpr int kSamplesPerSpacing = 10;
+constexpr base::Nanos kRevisionSpacing = std::chrono::minutes(5);
+// A watcher that moves to another member reads the latest revisions there.
+constexpr base::Nanos kNoSpaceKeepTime = std::chrono::minutes(10);
+// The first ticks come sooner, for a process that does not live long.
+constexpr base::Nanos kFirstTick = std::chrono::milliseconds(250);
+constexpr base::Nanos kLongestTick = std::chrono::minutes(1);
+constexpr int kTicksPerRetention = 10;
+
+bool HasRetention(const AutoCompactor::Facts& facts) {
+  return facts.keep_time > base::Nanos(0) || facts.keep_revisions > 0;
+}
+
+base::Nanos SampledTime(const AutoCompactor::Facts& facts) {
+  return facts.keep_time > base::Nanos(0) ? facts.keep_time : kNoSpaceKeepTime;
+}
 
 }  // namespace
 
-AutoCompactor::AutoCompactor(Options options, base::Executor& executor, Hooks hooks)
-    : options_(std::move(options)), executor_(executor), hooks_(std::move(hooks)) {}
-
-base::Nanos AutoCompactor::Spacing() const {
-  return std::min(options_.keep_time, kLongestSpacing);
-}
-
-base::Nanos AutoCompactor::Interval() const {
-  return options_.keep_time > base::Nanos(0) ? Spacing() / kSamplesPerSpacing : kRevisionInterval;
-}
+AutoCompactor::AutoCompactor(base::Executor& executor, Hooks hooks, std::string_view saved)
+    : executor_(executor), hooks_(std::move(hooks)), times_(executor.clock(), saved) {}
 
 void AutoCompactor::Start() {
-  executor_.Post([self = shared_from_this()] {
-    self->last_success_ = self->executor_.clock().Monotonic();
-    self->spacing_ =
-        self->options_.keep_time;  // the first compaction waits for all of it, later ones for Spacing()
-    self->Schedule();
-  });
+  executor_.Post([self = shared_from_this()] { self->Tick(); });
 }
 
 void AutoCompactor::Stop() {
   executor_.Post([self = shared_from_this()] { self->stopped_ = true; });
 }
 
-// The sample is taken when the wait for the next tick begins.
-void AutoCompactor::Schedule() {
-  if (options_.keep_time > base::Nanos(0)) {
-    samples_.push_back(hooks_.revision());
-    if (samples_.size() > static_cast<size_t>(options_.keep_time / Interval())) samples_.pop_front();
-  }
-  executor_.PostAfter(Interval(), [self = shared_from_this()] { self->Tick(); });
-}
-
 void AutoCompactor::Tick() {
   if (stopped_) return;
-  if (!compacting_ && hooks_.may_compact()) {
-    if (std::optional<int64_t> target = Target()) Compact(*target);
-  }
-  Schedule();
+  const Facts facts = hooks_.facts();
+  if (facts.clock_is_ahead) times_.ForgetInherited();
+  if (times_.Record(facts.revision, SampledTime(facts))) hooks_.save(times_.Encode());
+  int64_t target = compacting_ ? 0 : Target(facts);
+  const bool is_for_space = !HasRetention(facts);
+  if (target > 0 && hooks_.limit != nullptr) target = hooks_.limit(target, is_for_space);
+  if (target > std::max<int64_t>(facts.compact_revision, 0)) Compact(target, is_for_space);
+  const base::Nanos usual = std::min(SampledTime(facts) / kTicksPerRetention, kLongestTick);
+  pause_ = base::Backoff{kFirstTick, usual}.After(pause_);
+  executor_.PostAfter(pause_, [self = shared_from_this()] { self->Tick(); });
 }
 
-std::optional<int64_t> AutoCompactor::Target() {
-  int64_t target = 0;
-  if (options_.keep_time > base::Nanos(0)) {
-    if (executor_.clock().Monotonic() - last_success_ < spacing_) return std::nullopt;
-    target = samples_.front();
-  } else {
-    target = hooks_.revision() - options_.keep_revisions;
+// Below 1: none.
+int64_t AutoCompactor::Target(const Facts& facts) const {
+  const bool is_periodic = facts.keep_time > base::Nanos(0);
+  const base::Nanos spacing = is_periodic ? std::min(facts.keep_time, kLongestSpacing) : kRevisionSpacing;
+  bool is_due = false;
+  if (facts.role == Facts::Role::kLeader) {
+    const base::Nanos last = is_periodic ? compacted_at_ : std::max(compacted_at_, started_);
+    is_due = facts.history_fills_space || (HasRetention(facts) && Now() >= last + spacing);
+  } else if (facts.role == Facts::Role::kFollower && is_periodic) {
+    const int64_t overdue = times_.Before(facts.keep_time + facts.keep_time / 50 + spacing + spacing / 2);
+    is_due = std::min(overdue, facts.revision - facts.keep_revisions) > facts.compact_revision &&
+             Now() >= compacted_at_ + spacing;
   }
-  if (hooks_.limit != nullptr) target = hooks_.limit(target);
-  if (target <= 0 || target == compacted_) return std::nullopt;
-  return target;
+  if (!is_due) return 0;
+  const int64_t by_revisions = facts.revision - facts.keep_revisions;
+  return is_periodic || !HasRetention(facts) ? std::min(by_revisions, times_.Before(SampledTime(facts)))
+                                             : by_revisions;
 }
 
-void AutoCompactor::Compact(int64_t revision) {
-  KVD_LOG(kInfo, "starting auto compaction", {"revision", revision}, {"reason", options_.reason});
-  spacing_ = options_.spacing.value_or(Spacing());
+void AutoCompactor::Compact(int64_t revision, bool is_for_space) {
+  KVD_LOG(kInfo, "starting auto compaction", {"revision", revision},
+          {"reason", is_for_space ? "no space" : "auto compaction"});
   compacting_ = true;
-  hooks_.compact(revision, [self = shared_from_this(), revision](Error error) {
-    self->executor_.Post([self, revision, error] {
+  hooks_.compact(revision, [self = shared_from_this(), revision, begun = Now()](Error error) {
+    self->executor_.Post([self, revision, begun, error] {
       self->compacting_ = false;
       // kCompacted: a client has compacted further.
       if (error == Error::kOk || error == Error::kCompacted) {
-        self->last_success_ = self->executor_.clock().Monotonic();
-        self->compacted_ = revision;
+        self->compacted_at_ = begun;
         KVD_LOG(kInfo, "completed auto compaction", {"revision", revision});
       } else {
         KVD_LOG(kWarn, "failed auto compaction", {"revision", revision}, {"error", ErrorText(error)});

@@ -1,56 +1,43 @@
 #include "server/member/compaction/automatic_compaction.h"
 
-#include <functional>
-#include <string>
 #include <utility>
 
+#include "base/log.h"
 #include "server/gate/gate.h"
 
 namespace kvd::server {
 namespace {
 
-// A watcher that moves to another member reads the latest revisions there.
-constexpr base::Nanos kNoSpaceKeepTime = std::chrono::minutes(10);
+void SaveRevisionTimes(base::FileSystem& fs, const std::string& path, const std::string& bytes) {
+  const absl::StatusOr<std::unique_ptr<base::File>> file = fs.Open(path, base::FileSystem::Mode::kCreate);
+  if (const absl::Status saved = file.ok() ? (*file)->WriteAt(0, bytes) : file.status(); !saved.ok())
+    KVD_LOG(kInfo, "cannot save the times of revisions; a restart may delay the compaction",
+            {"error", saved});
+}
 
-std::shared_ptr<AutoCompactor> StartCompactor(Gate& gate, base::Executor& executor,
-                                              AutoCompactor::Options options, bool is_for_space,
-                                              std::function<bool()> may_compact) {
+}  // namespace
+
+std::shared_ptr<AutoCompactor> StartAutomaticCompaction(Gate& gate,
+                                                        std::function<AutoCompactor::Facts()> facts,
+                                                        base::Executor& executor,
+                                                        const CompactorFiles& files) {
+  const std::string path = base::JoinPath(files.member_dir, RevisionTimes::kFileName);
   AutoCompactor::Hooks hooks;
-  hooks.may_compact = std::move(may_compact);
-  hooks.revision = [&gate] { return gate.keys().current_revision(); };
-  hooks.limit = [&gate, is_for_space](int64_t planned) {
-    return gate.LimitCompaction(planned, is_for_space);
+  hooks.facts = std::move(facts);
+  hooks.save = [&writer = files.writer, &fs = files.fs, path](std::string file) {
+    writer.Post([&fs, path, bytes = std::move(file)] { SaveRevisionTimes(fs, path, bytes); });
   };
+  hooks.limit = std::bind_front(&Gate::LimitCompaction, &gate);
   hooks.compact = [&gate](int64_t revision, absl::AnyInvocable<void(Error)> done) {
     std::string request;
     AppendInt64Field(request, 1, revision);
     gate.Propose(gate.OwnIdentity(), RequestField::kCompaction, request,
                  [done = std::move(done)](ApplyOutcome&& outcome) mutable { done(outcome.error); });
   };
-  auto compactor = std::make_shared<AutoCompactor>(std::move(options), executor, std::move(hooks));
+  auto compactor = std::make_shared<AutoCompactor>(executor, std::move(hooks),
+                                                   base::ReadFile(files.fs, path).value_or(""));
   compactor->Start();
   return compactor;
-}
-
-}  // namespace
-
-std::vector<std::shared_ptr<AutoCompactor>> StartAutomaticCompaction(
-    Gate& gate, base::Executor& executor, const AutomaticCompactionOptions& options) {
-  std::vector<std::shared_ptr<AutoCompactor>> started;
-  if (options.keep_time > base::Nanos(0) || options.keep_revisions > 0) {
-    started.push_back(StartCompactor(
-        gate, executor, {.keep_time = options.keep_time, .keep_revisions = options.keep_revisions},
-        /*is_for_space=*/false, [&gate] { return gate.maintenance().Health().is_leader; }));
-  }
-  if (options.when_no_space) {
-    started.push_back(StartCompactor(
-        gate, executor, {.keep_time = kNoSpaceKeepTime, .spacing = base::Nanos(0), .reason = "no space"},
-        /*is_for_space=*/true, [&gate] {
-          const MemberHealth health = gate.maintenance().Health();
-          return health.is_leader && health.no_space;
-        }));
-  }
-  return started;
 }
 
 }  // namespace kvd::server

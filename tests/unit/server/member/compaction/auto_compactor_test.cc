@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <string>
 #include <vector>
 
 #include "support/sim_executor.h"
@@ -11,20 +12,32 @@ namespace {
 
 using std::chrono::hours;
 using std::chrono::minutes;
+using std::chrono::seconds;
+using Role = AutoCompactor::Facts::Role;
 
 class AutoCompactorTest : public ::testing::Test {
  protected:
-  void Start(AutoCompactor::Options options) {
+  // Also restarts it.
+  void Start() {
+    if (compactor_ != nullptr) compactor_->Stop();
     AutoCompactor::Hooks hooks;
-    hooks.may_compact = [this] { return leads_; };
-    hooks.revision = [this] { return revision(); };
+    hooks.facts = [this] {
+      facts_.revision = revision();
+      return facts_;
+    };
+    hooks.save = [this](std::string file) { saved_ = std::move(file); };
     hooks.compact = [this](int64_t target, absl::AnyInvocable<void(Error)> done) {
       asked_.push_back(target);
+      if (answer_ == Error::kOk) facts_.compact_revision = target;
       done(answer_);
     };
-    compactor_ = std::make_shared<AutoCompactor>(options, *executor_, std::move(hooks));
+    compactor_ = std::make_shared<AutoCompactor>(*executor_, std::move(hooks), saved_);
     compactor_->Start();
     world_.RunFor(base::Nanos(1));
+  }
+  void Start(base::Nanos keep_time) {
+    facts_.keep_time = keep_time;
+    Start();
   }
   // One revision a minute.
   int64_t revision() { return 1 + world_.clock().Monotonic() / minutes(1) - began_; }
@@ -32,14 +45,15 @@ class AutoCompactorTest : public ::testing::Test {
   base::SimScheduler world_{1};
   std::unique_ptr<base::Executor> executor_ = world_.NewExecutor("compactor");
   const int64_t began_ = world_.clock().Monotonic() / minutes(1);
-  bool leads_ = true;
+  AutoCompactor::Facts facts_{.role = Role::kLeader, .compact_revision = -1};
+  std::string saved_;
   Error answer_ = Error::kOk;
   std::vector<int64_t> asked_;
   std::shared_ptr<AutoCompactor> compactor_;
 };
 
 TEST_F(AutoCompactorTest, Periodic_FirstAfterTheWholeTime_ThenHourly) {
-  Start({.keep_time = hours(8)});
+  Start(hours(8));
   world_.RunFor(hours(8) - minutes(1));
   EXPECT_TRUE(asked_.empty());
   world_.RunFor(minutes(2));
@@ -54,27 +68,51 @@ TEST_F(AutoCompactorTest, Periodic_FirstAfterTheWholeTime_ThenHourly) {
 }
 
 TEST_F(AutoCompactorTest, Periodic_ShortTimesCompactEachOfThem) {
-  Start({.keep_time = minutes(30)});
+  Start(minutes(30));
   world_.RunFor(hours(2) + minutes(1));
   EXPECT_EQ(asked_.size(), 4u);
 }
 
 TEST_F(AutoCompactorTest, Periodic_AFailureIsTriedAgainSoon) {
-  Start({.keep_time = hours(1)});
+  Start(hours(1));
   answer_ = Error::kTimeout;
   world_.RunFor(hours(1) + minutes(1));
   ASSERT_EQ(asked_.size(), 1u);
-  world_.RunFor(minutes(6));
+  world_.RunFor(minutes(1));
   EXPECT_EQ(asked_.size(), 2u);
   answer_ = Error::kOk;
-  world_.RunFor(minutes(6));
+  world_.RunFor(minutes(1));
   EXPECT_EQ(asked_.size(), 3u);
   world_.RunFor(minutes(50));
   EXPECT_EQ(asked_.size(), 3u);
 }
 
+TEST_F(AutoCompactorTest, Periodic_CountsThroughNightlyRestarts) {
+  for (int day = 0; day < 10; ++day) {
+    Start(hours(72));
+    world_.RunFor(hours(24));
+    EXPECT_GE(revision() - facts_.compact_revision, std::min<int64_t>(72 * 60, revision()));
+    EXPECT_LE(revision() - facts_.compact_revision, 74 * 60);
+  }
+}
+
+TEST_F(AutoCompactorTest, Periodic_DamagedFileOrClockAhead_CountsAnew) {
+  for (const bool damaged : {true, false}) {
+    Start(hours(1));
+    world_.RunFor(minutes(50));
+    damaged ? saved_[20] ^= 1 : facts_.clock_is_ahead = true;
+    asked_.clear();
+    Start();
+    world_.RunFor(minutes(59));
+    EXPECT_TRUE(asked_.empty());
+    world_.RunFor(minutes(2));
+    EXPECT_EQ(asked_.size(), 1u);
+  }
+}
+
 TEST_F(AutoCompactorTest, Revision_KeepsThatMany) {
-  Start({.keep_revisions = 20});
+  facts_.keep_revisions = 20;
+  Start();
   world_.RunFor(minutes(19));
   ASSERT_EQ(asked_.size(), 0u);
   world_.RunFor(minutes(12));
@@ -82,43 +120,101 @@ TEST_F(AutoCompactorTest, Revision_KeepsThatMany) {
   EXPECT_EQ(asked_.back(), 31 - 20);
 }
 
+TEST_F(AutoCompactorTest, BothKindsOfRetention_TheLongerOneCounts) {
+  facts_.keep_revisions = 90;
+  Start(minutes(30));
+  world_.RunFor(hours(5));
+  EXPECT_GE(revision() - asked_.back(), 90);
+  facts_.keep_revisions = 1;
+  world_.RunFor(hours(1));
+  EXPECT_GE(revision() - asked_.back(), 30);
+  EXPECT_LE(revision() - asked_.back(), 61);
+}
+
 TEST_F(AutoCompactorTest, OnlyTheLeaderCompacts_AndNoOneAfterStop) {
-  leads_ = false;
-  Start({.keep_revisions = 1});
+  facts_.role = Role::kFollower;
+  facts_.keep_revisions = 1;
+  Start();
   world_.RunFor(hours(1));
   EXPECT_TRUE(asked_.empty());
-  leads_ = true;
-  world_.RunFor(minutes(6));
+  facts_.role = Role::kLeader;
+  world_.RunFor(minutes(2));
   EXPECT_EQ(asked_.size(), 1u);
   compactor_->Stop();
   world_.RunFor(hours(1));
   EXPECT_EQ(asked_.size(), 1u);
 }
 
-// As without space: a member that comes to lead knows the revision of back then, and goes on every minute.
-TEST_F(AutoCompactorTest, Periodic_WithoutSpacing_CompactsAtEveryLook) {
-  leads_ = false;
-  Start({.keep_time = minutes(10), .spacing = base::Nanos(0)});
-  world_.RunFor(minutes(25) + std::chrono::seconds(30));
+TEST_F(AutoCompactorTest, Follower_CompactsOnlyWhatIsOverdue) {
+  facts_.role = Role::kFollower;
+  Start(hours(24));
+  for (int hour = 0; hour < 48; ++hour) {
+    facts_.compact_revision = std::max<int64_t>(revision() - 24 * 60, -1);
+    world_.RunFor(hours(1));
+  }
   EXPECT_TRUE(asked_.empty());
-  leads_ = true;
-  world_.RunFor(minutes(3));
-  EXPECT_EQ(asked_, (std::vector<int64_t>{revision() - 12, revision() - 11, revision() - 10}));
+  world_.RunFor(hours(2));
+  ASSERT_EQ(asked_.size(), 1u);
+  EXPECT_GE(revision() - asked_.back(), 24 * 60);
 }
 
-TEST_F(AutoCompactorTest, Periodic_WithoutSpacing_KeepsTheWholeTimeAfterAStart) {
-  Start({.keep_time = minutes(10), .spacing = base::Nanos(0)});
-  world_.RunFor(minutes(10) - std::chrono::seconds(1));
+TEST_F(AutoCompactorTest, WithoutSpace_KeepsTenMinutes_AlsoThroughRestarts) {
+  Start();
+  world_.RunFor(minutes(5));
+  facts_.history_fills_space = true;
+  for (int i = 0; i < 9; ++i) {
+    Start();
+    world_.RunFor(seconds(100));
+  }
+  EXPECT_NEAR(static_cast<double>(revision() - facts_.compact_revision), 11, 1);
+}
+
+TEST_F(AutoCompactorTest, WithoutSpace_KeepsTheRetention) {
+  facts_.history_fills_space = true;
+  Start(hours(2));
+  world_.RunFor(minutes(119));
   EXPECT_TRUE(asked_.empty());
-  world_.RunFor(std::chrono::seconds(2));
-  EXPECT_EQ(asked_, std::vector<int64_t>{1});
+  world_.RunFor(minutes(31));
+  EXPECT_NEAR(static_cast<double>(revision() - facts_.compact_revision), 121, 1);
+}
+
+TEST_F(AutoCompactorTest, WithoutRetention_KeepsAll) {
+  Start();
+  world_.RunFor(hours(5));
+  EXPECT_TRUE(asked_.empty());
 }
 
 TEST_F(AutoCompactorTest, CompactedBySomebodyElse_CountsAsDone) {
-  Start({.keep_time = hours(1)});
+  Start(hours(1));
   answer_ = Error::kCompacted;
   world_.RunFor(hours(1) + minutes(50));
   EXPECT_EQ(asked_.size(), 1u);
+}
+
+TEST(RevisionTimes, WrongWallClock_AgesNoSample) {
+  struct : base::Clock {
+    base::Nanos Monotonic() const override { return monotonic; }
+    base::Nanos Wall() const override { return wall; }
+    base::Nanos monotonic = hours(1), wall = hours(1);
+  } clock;
+  RevisionTimes times(clock, "");
+  EXPECT_TRUE(times.Record(7, hours(1)));
+  EXPECT_FALSE(times.Record(7, hours(1))) << "an idle member writes nothing";
+  clock.wall += hours(1000);
+  EXPECT_TRUE(times.Record(7, hours(1)));
+  EXPECT_EQ(times.Before(hours(1)), 0);
+  const std::string file = times.Encode();
+  clock.wall += minutes(30);
+  EXPECT_EQ(RevisionTimes(clock, file).Before(minutes(30)), 7);
+  EXPECT_EQ(RevisionTimes(clock, file).Before(minutes(31)), 0);
+
+  clock.wall += hours(1000);
+  RevisionTimes ahead(clock, file);
+  clock.wall -= hours(1000);
+  ahead.Record(7, hours(1));
+  EXPECT_EQ(ahead.Before(hours(1)), 0);
+  clock.wall -= hours(5);
+  EXPECT_EQ(RevisionTimes(clock, file).Before(-hours(10)), 0) << "from the future";
 }
 
 }  // namespace

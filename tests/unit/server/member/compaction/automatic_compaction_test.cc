@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/gate/gate.h"
+#include "server/member/compaction_facts.h"
 #include "sim_cluster.h"
 
 namespace kvd::server {
@@ -15,6 +16,12 @@ namespace {
 
 using sim::SimCluster;
 using std::chrono::seconds;
+
+std::shared_ptr<AutoCompactor> StartCompactor(SimCluster& cluster, size_t i, Gate& gate) {
+  Node& node = cluster.node(i);
+  return StartAutomaticCompaction(gate, [&node] { return CompactionFacts(node); }, node.background(),
+                                  {cluster.fs(i), cluster.DiskOf(i).member_dir, node.bulk()});
+}
 
 // Some clients write a key before they compact, and that write is refused while there is no space. So members
 // compact by themselves.
@@ -27,9 +34,7 @@ TEST(AutomaticCompaction, NoSpace_TheLeaderCompacts) {
   std::vector<std::unique_ptr<Gate>> gates;
   for (size_t i = 0; i < 3; ++i) {
     gates.push_back(std::make_unique<Gate>(cluster.node(i)));
-    for (auto& started : StartAutomaticCompaction(*gates[i], cluster.node(i).background(), {})) {
-      compactors.push_back(std::move(started));
-    }
+    compactors.push_back(StartCompactor(cluster, i, *gates[i]));
   }
   const auto alarm = [&] { return cluster.node(0).alarms().IsRaised(AlarmType::kNoSpace); };
   for (int i = 0; i < 300 && !alarm(); ++i) {
@@ -51,6 +56,30 @@ TEST(AutomaticCompaction, NoSpace_TheLeaderCompacts) {
   cluster.Kill(leader);
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.node(other).store().compact_revision() == revision; },
                                std::chrono::minutes(3)));
+}
+
+// The compact revision of a member that has been full for a quarter of an hour.
+int64_t CompactedWhileFull(base::Nanos keep_time, int keys) {
+  SimCluster::Options options{.members = 1, .seed = 21};
+  options.node.settings.quota_backend_bytes = 2 << 20;
+  options.node.keep_time = keep_time;
+  SimCluster cluster(options);
+  EXPECT_TRUE(cluster.WaitForLeader());
+  Gate gate(cluster.node(0));
+  const auto compactor = StartCompactor(cluster, 0, gate);
+  for (int i = 0; i < 150; ++i) {
+    auto put = cluster.Put(0, std::to_string(i % keys), std::string(20'000, 'v'));
+    EXPECT_TRUE(cluster.RunUntil([&] { return put->finished; }));
+  }
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.node(0).has_no_space(); }));
+  cluster.RunFor(std::chrono::minutes(15));
+  return cluster.node(0).store().compact_revision();
+}
+
+TEST(AutomaticCompaction, NoSpace_HistoryStaysIfItIsPromisedOrNotTheCause) {
+  EXPECT_GT(CompactedWhileFull(base::Nanos(0), /*keys=*/1), 1);
+  EXPECT_EQ(CompactedWhileFull(std::chrono::hours(1), /*keys=*/1), -1);
+  EXPECT_EQ(CompactedWhileFull(base::Nanos(0), /*keys=*/150), -1);
 }
 
 }  // namespace

@@ -1,0 +1,13 @@
+// Thread-safety: any thread. Asks the file system only while the disk is nearly full.
+#pragma once
+
+#include "server/member/compaction/auto_compactor.h"
+
+namespace kvd::server {
+
+class Node;
+
+// The state of the member, with the longest retention that a voter has set (node/duties.h).
+AutoCompactor::Facts CompactionFacts(Node& node);
+
+}  // namespace kvd::server
