@@ -26,6 +26,11 @@ namespace {
 constexpr const char* kTls13Suites =
     "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 constexpr const char* kGroups = "X25519:P-256:P-384:P-521";
+// Go's groups, in the syntax of OpenSSL 3.5. Those before "/" win even at the cost of a round trip. A client sends key shares for
+// those with "*". "?" skips a group that this build of OpenSSL lacks.
+constexpr const char* kHybridGroups =
+    "?*X25519MLKEM768:?SecP256r1MLKEM768:?SecP384r1MLKEM1024/*X25519:P-256:P-384:P-521";
+constexpr unsigned long kFirstVersionWithMlKem = 0x30500000;
 constexpr const char* kSignatureAlgorithms =
     "ECDSA+SHA256:ECDSA+SHA384:ECDSA+SHA512:ed25519:rsa_pss_rsae_sha256:rsa_pss_rsae_sha384:rsa_pss_rsae_"
     "sha512:"
@@ -51,9 +56,11 @@ absl::Status SetAlgorithms(const TlsOptions& options, SSL_CTX* context) {
   SSL_CTX_set_min_proto_version(
       context, ciphers->empty() ? TLS1_3_VERSION : ToVersion(options.min_version, TLS1_2_VERSION));
   SSL_CTX_set_max_proto_version(context, ToVersion(options.max_version, 0));
+  // The shared library may be newer than the headers.
+  const char* groups = OpenSSL_version_num() >= kFirstVersionWithMlKem ? kHybridGroups : kGroups;
   if ((!ciphers->empty() && SSL_CTX_set_cipher_list(context, ciphers->c_str()) != 1) ||
       SSL_CTX_set_ciphersuites(context, kTls13Suites) != 1 ||
-      SSL_CTX_set1_groups_list(context, kGroups) != 1 ||
+      SSL_CTX_set1_groups_list(context, groups) != 1 ||
       SSL_CTX_set1_sigalgs_list(context, kSignatureAlgorithms) != 1) {
     return Invalid(base::StrCat("the TLS cipher suites cannot be used: ", TakeSslError()));
   }
