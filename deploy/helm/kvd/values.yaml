@@ -65,6 +65,8 @@ auth:
     existingSecret: ""
     # "": etcd-root-password.
     existingSecretPasswordKey: ""
+    # Lets the Service publish members that demand neither a password nor a certificate.
+    # allowNoneAuthentication: true
   token:
     enabled: true
     # simple or jwt. The other values are for jwt.
@@ -113,7 +115,8 @@ auth:
 
 # The archive for point-in-time restores (--backup-to).
 backup:
-  enabled: false
+  # If it is not set, it is true with a url or a claim.
+  # enabled: true
   # Either s3://BUCKET/PREFIX?endpoint=URL&region=REGION, or a claim that all members can mount (ReadWriteMany).
   url: ""
   existingClaim: ""
@@ -137,13 +140,15 @@ backup:
 
 # A new cluster begins with the data of a backup file, or of an archive. These values do nothing while a member has data.
 startFromSnapshot:
-  enabled: false
+  # It must be set if a claim is named.
+  # enabled: true
   existingClaim: ""
   snapshotFilename: ""
   # Further flags of `kvutl snapshot restore`.
   extraArgs: []
 startFromArchive:
-  enabled: false
+  # It must be set if a url or a claim is named.
+  # enabled: true
   # As in `backup`.
   url: ""
   existingClaim: ""
@@ -281,6 +286,7 @@ extraVolumeClaimTemplates: []
 service:
   enabled: true
   nameOverride: ""
+  # NodePort, LoadBalancer and externalIPs need a login: see `auth`.
   type: ClusterIP
   ports:
     client: 2379

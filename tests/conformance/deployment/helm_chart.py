@@ -113,16 +113,36 @@ def check_refusals(scratch):
     testing.step("each value that cannot be honoured is named")
 
 
-def check_notes():
-    def notes(values):
-        done = run("helm", "install", "shop", CHART, "--dry-run=client", f"--set={values}")
-        assert done.returncode == 0, done.stderr
-        return done.stdout.rpartition("NOTES:")[2]
+def check_targets(scratch):
+    def archive(**backup):
+        objects = render(scratch, {"backup": backup})
+        url = variables(objects["StatefulSet", "shop-kvd"]).get("ETCD_BACKUP_TO")
+        assert (("CronJob", "shop-kvd-verify") in objects) == (url is not None)
+        return url
 
-    for name, source in (("backup", "url"), ("startFromArchive", "existingClaim"), ("startFromSnapshot", "existingClaim")):
-        assert f"{name}.enabled is false" in notes(f"{name}.{source}=s3://saved")
-    assert "enabled is false" not in notes("backup.enabled=true,backup.existingClaim=saved")
-    testing.step("the notes name a backup or a restore that is set but not enabled")
+    assert [archive(url="s3://b/p"), archive(existingClaim="saved")] == ["s3://b/p", "file:///mnt/backup"]
+    assert archive() is None and archive(url="s3://b/p", enabled=False) is None
+    assert "backup: set either" in template(scratch, {"backup": {"url": "s3://b/p", "existingClaim": "saved"}}).stderr
+    for name in ("startFromArchive", "startFromSnapshot"):
+        assert f"Set {name}.enabled" in template(scratch, {name: {"existingClaim": "saved"}}).stderr
+        render(scratch, {name: {"existingClaim": "saved", "enabled": False}})
+    both = {"backup": {"existingClaim": "saved"}, "startFromArchive": {"enabled": True, "existingClaim": "saved"}}
+    volumes = render(scratch, both)["StatefulSet", "shop-kvd"]["spec"]["template"]["spec"]["volumes"]
+    assert sum("persistentVolumeClaim" in volume for volume in volumes) == 1, volumes
+    testing.step("a target turns the archive on, and no source of a restore is ignored")
+
+
+def check_publishing(scratch):
+    for service in ({"type": "LoadBalancer"}, {"type": "NodePort"}, {"externalIPs": ["192.0.2.1"]}):
+        for auth in ({}, {"client": {"secureTransport": True}}, {"rbac": {"create": False, "rootPassword": "unused"}}):
+            done = template(scratch, {"service": service, "auth": auth})
+            assert "allowNoneAuthentication to true" in done.stderr, (service, auth)
+    for auth in ({"rbac": {"rootPassword": "given"}}, {"rbac": {"allowNoneAuthentication": True}},
+                 {"client": {"secureTransport": True, "enableAuthentication": True}},
+                 {"client": {"secureTransport": True, "existingSecret": "own", "caFilename": "ca.pem"}}):
+        render(scratch, {"service": {"type": "LoadBalancer"}, "auth": auth})
+    render(scratch, {"service": {"type": "LoadBalancer", "enabled": False}})
+    testing.step("the Service publishes no members without a login")
 
 
 def overlay(below, above):
@@ -221,8 +241,9 @@ def check_variables(scratch):
         "auth": {"rbac": {"existingSecret": "2026", "existingSecretPasswordKey": "1"}}})
     replicas = objects["StatefulSet", "shop-kvd-replica"]
     assert variables(replicas)["ETCDCTL_ENDPOINTS"] == "http://127.0.0.1:2379" and "ETCD_LOG_LEVEL" not in variables(replicas)
-    password = {"name": "ETCDCTL_PASSWORD", "valueFrom": {"secretKeyRef": {"name": "2026", "key": "1"}}}
-    assert password in replicas["spec"]["template"]["spec"]["containers"][0]["env"]
+    for name in ("ETCDCTL_PASSWORD", "ETCD_JOIN_PASSWORD"):
+        password = {"name": name, "valueFrom": {"secretKeyRef": {"name": "2026", "key": "1"}}}
+        assert password in replicas["spec"]["template"]["spec"]["containers"][0]["env"]
     testing.step("the hook's endpoint is the pod's own, a KVD_ variable replaces the chart's, and names stay strings")
 
 
@@ -280,7 +301,8 @@ def main():
     with Scratch() as scratch:
         check_files(args.implementation.binary)
         check_refusals(scratch)
-        check_notes()
+        check_targets(scratch)
+        check_publishing(scratch)
         check_parents(scratch)
         check_options(scratch)
         check_without_cluster(scratch)

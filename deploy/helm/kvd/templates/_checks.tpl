@@ -19,7 +19,7 @@ configuration, existingConfigmap: a file would replace the settings of each memb
 diagnosticMode.enabled: the image has no shell. Use `kubectl debug`.
 {{- end }}
 {{- if (.disasterRecovery).enabled }}
-disasterRecovery.enabled: the chart never replaces the data of a member by a backup. Use backup.enabled, and startFromArchive for a restore.
+disasterRecovery.enabled: the chart never replaces the data of a member by a backup. Use backup, and startFromArchive for a restore.
 {{- end }}
 {{- if (.defrag).enabled }}
 defrag.enabled: kvd frees disk space by itself. Remove the value.
@@ -118,9 +118,20 @@ auth.token.signMethod: the chart generates only RSA keys. For {{ .signMethod }},
 {{- end }}
 {{- end }}
 {{- range $name, $archive := pick . "backup" "startFromArchive" }}
-{{- if and $archive.enabled (eq (empty $archive.url) (empty $archive.existingClaim)) }}
+{{- $isOn := ternary (include "kvd.hasBackup" $) $archive.enabled (eq $name "backup") }}
+{{- if and $isOn (eq (empty $archive.url) (empty $archive.existingClaim)) }}
 {{ $name }}: set either url or existingClaim.
 {{- end }}
+{{- end }}
+{{- range $name, $source := pick . "startFromArchive" "startFromSnapshot" }}
+{{- if and (kindIs "invalid" $source.enabled) (or $source.url $source.existingClaim) }}
+{{ $name }} names a backup, but a new cluster would start empty. Set {{ $name }}.enabled to true, or to false.
+{{- end }}
+{{- end }}
+{{- $hasLogin := or (include "kvd.hasRoot" $) (include "kvd.tls" (dict "root" $ "side" "client") | fromJson).ca }}
+{{- $isPublic := or (has .service.type (list "LoadBalancer" "NodePort")) .service.externalIPs }}
+{{- if and .service.enabled $isPublic (not $hasLogin) (not .auth.rbac.allowNoneAuthentication) }}
+service: type or externalIPs would let everybody outside Kubernetes read and write all keys. Set auth.rbac.create or auth.client.enableAuthentication. If a firewall protects the address, set auth.rbac.allowNoneAuthentication to true.
 {{- end }}
 {{- with .startFromSnapshot }}
 {{- if and .enabled (not (and .existingClaim .snapshotFilename)) }}

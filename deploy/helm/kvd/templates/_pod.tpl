@@ -89,7 +89,7 @@ nodeAffinity:
 {{- /* The members' own archive shows whether this source was restored before. */}}
 {{- $own := dict "mounts" list "envFrom" list -}}
 {{- $from := $values.startFromArchive -}}
-{{- if $values.backup.enabled -}}
+{{- if include "kvd.hasBackup" $root -}}
 {{- $archive := include "kvd.archive" (dict "root" $root "name" "backup" "values" $values.backup) | fromJson -}}
 {{- $same := or (eq $archive.url .source.url) (and $from.existingClaim (eq $from.existingClaim $values.backup.existingClaim)) -}}
 {{- if not (and $from.enabled $same) }}{{ $own = $archive }}{{ end -}}
@@ -211,7 +211,7 @@ nodeAffinity:
 {{- end -}}
 {{- end -}}
 {{- $envFrom := include "kvd.extraEnvFrom" $root | fromJsonArray -}}
-{{- if and $values.backup.enabled (not .replica) -}}
+{{- if and (include "kvd.hasBackup" $root) (not .replica) -}}
 {{- $archive := include "kvd.archive" (dict "root" $root "name" "backup" "values" $values.backup) | fromJson -}}
 {{- $volumes = concat $volumes $archive.volumes | uniq -}}
 {{- $mounts = concat $mounts $archive.mounts -}}

@@ -64,7 +64,7 @@ ETCD_AUTO_COMPACTION_RETENTION: {{ include "kvd.text" $values.autoCompactionRete
 ETCD_AUTH_TOKEN: jwt,priv-key=/etc/kvd/token/{{ .privateKey.filename }},sign-method={{ .signMethod }},ttl={{ .ttl }}
 {{- end }}
 {{- end }}
-{{- if and $values.backup.enabled (not .replica) }}
+{{- if and (include "kvd.hasBackup" $root) (not .replica) }}
 {{- $archive := include "kvd.archive" (dict "root" $root "name" "backup" "values" $values.backup) | fromJson }}
 ETCD_BACKUP_TO: {{ $archive.url | quote }}
 ETCD_BACKUP_ENCRYPTION_KEY_FILE: {{ $archive.keyFile | quote }}
@@ -132,11 +132,13 @@ ETCD_BACKUP_RETENTION: {{ include "kvd.text" $values.backup.retention | quote }}
       fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
 {{- end }}
 {{- if include "kvd.hasRoot" .root }}
-- name: ETCDCTL_PASSWORD
+{{- range list "ETCDCTL_PASSWORD" "ETCD_JOIN_PASSWORD" }}
+- name: {{ . }}
   valueFrom:
     secretKeyRef:
-      name: {{ include "kvd.render" (list .root (default (include "kvd.fullname" .root) .root.Values.auth.rbac.existingSecret)) | quote }}
-      key: {{ include "kvd.passwordKey" .root | quote }}
+      name: {{ include "kvd.render" (list $.root (default (include "kvd.fullname" $.root) $.root.Values.auth.rbac.existingSecret)) | quote }}
+      key: {{ include "kvd.passwordKey" $.root | quote }}
+{{- end }}
 {{- end }}
 {{- with $extra }}
 {{ toYaml . }}

@@ -65,6 +65,13 @@ true
 {{- end -}}
 {{- end -}}
 
+{{/* Not empty if the members write an archive. */}}
+{{- define "kvd.hasBackup" -}}
+{{- with .Values.backup -}}
+{{- if or .enabled (and (kindIs "invalid" .enabled) (or .url .existingClaim)) }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "kvd.passwordKey" -}}
 {{- default "etcd-root-password" .Values.auth.rbac.existingSecretPasswordKey -}}
 {{- end -}}
@@ -100,7 +107,7 @@ source: auto, given, certManager or chart. secret: its Secret. cert, key, ca: pa
 {{- $archive := dict "url" .values.url "envFrom" list "volumes" list "mounts" list -}}
 {{- with .values.existingClaim -}}
 {{- /* A pod must not have two volumes for one claim. */ -}}
-{{- $shared := and $.root.Values.backup.enabled (eq . ($.root.Values.backup.existingClaim | toString)) -}}
+{{- $shared := and (include "kvd.hasBackup" $.root | empty | not) (eq . ($.root.Values.backup.existingClaim | toString)) -}}
 {{- $volume := ternary "backup" $.name $shared -}}
 {{- $_ := set $archive "url" (printf "file:///mnt/%s" $.name) -}}
 {{- $_ = set $archive "volumes" (list (dict "name" $volume "persistentVolumeClaim" (dict "claimName" .))) -}}

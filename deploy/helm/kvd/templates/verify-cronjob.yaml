@@ -1,4 +1,4 @@
-{{- if and .Values.backup.enabled .Values.backup.verify.enabled }}
+{{- if and (include "kvd.hasBackup" .) .Values.backup.verify.enabled }}
 {{- $verify := .Values.backup.verify }}
 {{- $archive := include "kvd.archive" (dict "root" . "name" "backup" "values" .Values.backup) | fromJson }}
 {{- $labels := dict "app.kubernetes.io/name" (printf "%s-verify" (include "kvd.name" . | trunc 56))
