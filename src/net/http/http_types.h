@@ -32,6 +32,7 @@ struct PeerRequest {
   std::string query;       // still percent-encoded, without '?'
   HttpFields headers;
   std::string body;
+  bool over_tls = false;                 // of a received request
   bool from_client_certificate = false;  // of a received request: TlsSession::Hosts::only_client
 };
 

@@ -49,6 +49,13 @@ PeerResponse TextResponse(int status, std::string_view text) {
   return response;
 }
 
+// A page that has pointed its own name at this member (DNS rebinding) sends no origin with a GET, and could read a stream.
+bool IsFromWebPage(const HttpFields& fields, std::string_view path) {
+  return !fields.Get("Origin").empty() ||
+         (path.starts_with("/raft/stream/") &&
+          (fields.Get("User-Agent").starts_with("Mozilla/") || !fields.Get("Accept-Language").empty()));
+}
+
 }  // namespace
 
 PeerSession::PeerSession(std::shared_ptr<PeerCore> core, Socket socket)
@@ -228,6 +235,7 @@ void PeerSession::Dispatch() {
   if (!PercentDecode(std::string_view(head_.target).substr(0, question), &path)) {
     return ReplyText(400, "400 Bad Request");
   }
+  if (IsFromWebPage(head_.fields, path)) return ReplyText(403, "the peer port serves no web page");
   if (path == "/raft") return RaftMessage();
   if (path == "/raft/snapshot") return RaftSnapshot();
   if (path == "/raft/probing") return Probing();
@@ -411,6 +419,7 @@ void PeerSession::Custom(PeerTransport::PathHandler& handler, std::string path, 
     request.path = std::move(path);
     request.query = std::move(query);
     request.headers = head_.fields;
+    request.over_tls = socket_.tls() != nullptr;
     request.from_client_certificate = client_certificate_;
     request.body = std::move(collected_);
     state_ = State::kHandling;

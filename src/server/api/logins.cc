@@ -24,13 +24,6 @@ constexpr base::Nanos kSharedFor = std::chrono::milliseconds(100);
 constexpr size_t kLoggedNameBytes = 128;
 constexpr size_t kKeptPasswordBytes = base::kByteOrderMark.size() + kMaxPasswordBytes;
 
-// kvctl leaves out the BOM of a file from which it sets a password. Another client sends that file as it is.
-bool MatchesAsSaved(std::string_view password, std::string_view hash) {
-  return PasswordMatches(password, hash) ||
-         (password.starts_with(base::kByteOrderMark) &&
-          PasswordMatches(password.substr(base::kByteOrderMark.size()), hash));
-}
-
 std::string NewDigestKey(uint64_t (*random)()) {
   std::string key;
   for (int i = 0; i < 4; ++i) base::AppendBigEndian64(key, random());

@@ -103,7 +103,7 @@ struct BootstrapEnvironment {
       fetch_announcement;
   // Asks the members at these peer URLs, one after the other, to add this one as a learner (join_requests.h).
   // `former_id`: the ID that the cluster has had for this member, or 0. Returns the cluster after that. Errors:
-  // kFailedPrecondition for the HTTP status 412; otherwise kUnavailable. With --read-replica it asks for that role.
+  // kFailedPrecondition for HTTP 401 and 412; otherwise kUnavailable. With --read-replica it asks for that role.
   std::function<absl::StatusOr<RemoteCluster>(const std::vector<std::string>& peer_urls, uint64_t former_id,
                                               Duration timeout)>
       ask_to_join;

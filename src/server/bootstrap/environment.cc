@@ -98,25 +98,38 @@ absl::StatusOr<Announced> FetchAnnouncement(const PeerClient& client,
   return last;
 }
 
-absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, std::string_view path,
-                                        const std::vector<std::string>& own_urls,
-                                        const std::vector<std::string>& peer_urls, uint64_t former_id,
-                                        Duration timeout, const std::string& token = "") {
-  Member own;
-  own.id = former_id;
-  own.peer_urls = own_urls;
+struct JoinCredentials {
+  std::string token = {}, user = {}, password = {};
+};
+
+// The password goes only to a member that asks for it.
+absl::StatusOr<net::PeerResponse> CallToJoin(const PeerClient& client, const std::string& url,
+                                             std::string_view path, const Member& own,
+                                             const JoinCredentials& credentials, Duration timeout) {
+  base::Json body = base::Json::parse(MemberToJson(own));
+  if (!credentials.token.empty()) body[kJoinTokenField] = absl::BytesToHexString(credentials.token);
   net::PeerRequest request;
   request.method = "POST";
   request.path = std::string(path);
-  request.body = MemberToJson(own);
-  if (!token.empty()) {
-    base::Json body = base::Json::parse(request.body);
-    body[kJoinTokenField] = absl::BytesToHexString(token);  // it need not be UTF-8
-    request.body = body.dump();
-  }
+  request.body = body.dump();
+  absl::StatusOr<net::PeerResponse> response = client.Call(url, request, timeout);
+  if (!response.ok() || response->status != 401 || credentials.password.empty()) return response;
+  body[kJoinUserField] = absl::BytesToHexString(credentials.user);
+  body[kJoinPasswordField] = absl::BytesToHexString(credentials.password);
+  request.body = body.dump();
+  return client.Call(url, request, timeout);
+}
+
+absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, std::string_view path,
+                                        const std::vector<std::string>& own_urls,
+                                        const std::vector<std::string>& peer_urls, uint64_t former_id,
+                                        Duration timeout, const JoinCredentials& credentials = {}) {
+  Member own;
+  own.id = former_id;
+  own.peer_urls = own_urls;
   absl::Status last = absl::UnavailableError("there is no other member to ask");
   for (const std::string& url : peer_urls) {
-    auto response = client.Call(url, request, timeout);
+    auto response = CallToJoin(client, url, path, own, credentials, timeout);
     if (absl::IsCancelled(response.status())) return response.status();
     if (response.ok() && response->status == 200) return ReadCluster(*response);
     if (response.ok() && response->status == 404 && path != kJoinPath) {
@@ -126,8 +139,9 @@ absl::StatusOr<RemoteCluster> AskToJoin(const PeerClient& client, std::string_vi
     }
     const std::string why = response.ok() ? base::StrCat(url, " refuses to add this member: ", response->body)
                                           : base::StrCat(url, ": ", response.status().message());
-    last = response.ok() && response->status == 412 ? absl::FailedPreconditionError(why)
-                                                    : absl::UnavailableError(why);
+    last = response.ok() && (response->status == 401 || response->status == 412)
+               ? absl::FailedPreconditionError(why)
+               : absl::UnavailableError(why);
   }
   return last;
 }
@@ -215,10 +229,11 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
     return FetchAnnouncement(peers, urls, timeout);
   };
   const std::vector<std::string> own = ToStrings(config.advertise_peer_urls);
-  environment.ask_to_join = [peers, own, token = config.library.token,
+  const JoinCredentials credentials{config.library.token, config.join_user, config.join_password};
+  environment.ask_to_join = [peers, own, credentials,
                              path = config.read_replica ? kJoinAsReplicaPath : kJoinPath](
                                 const std::vector<std::string>& urls, uint64_t former_id, Duration timeout) {
-    return AskToJoin(peers, path, own, urls, former_id, timeout, token);
+    return AskToJoin(peers, path, own, urls, former_id, timeout, credentials);
   };
   environment.ask_to_become_replica = [peers, own](const std::vector<std::string>& urls, uint64_t id,
                                                    Duration timeout) {

@@ -108,6 +108,10 @@ KVD_SETTING("advertise-client-urls", kClustering, kActive, Urls, advertise_clien
 KVD_SETTING("cluster-file", kClustering, kActive, std::string, cluster_file, {},
     "The file of `kvutl init`. It gives this member its name, URLs and certificates. With a leading -, "
     "a missing file is ignored.")
+KVD_SETTING("join-user", kClustering, kActive, std::string, join_user, "root",
+    "The user of --join-password. It needs the role root.")
+KVD_SETTING("join-password", kClustering, kActive, std::string, join_password, {},
+    "Password with which this member joins by itself, if the cluster has users and no peer certificates.")
 KVD_SETTING("strict-reconfig-check", kClustering, kActive, bool, strict_reconfig_check, true,
     "Refuse changes of members that would lose the quorum.")
 KVD_SETTING("pre-vote", kClustering, kKept, bool, pre_vote, true,
@@ -214,8 +218,8 @@ KVD_SETTING("tls-min-version", kSecurity, kActive, std::string, tls_min_version,
     "TLS1.2 or TLS1.3.")
 KVD_SETTING("tls-max-version", kSecurity, kActive, std::string, tls_max_version, {},
     "TLS1.2 or TLS1.3; empty: the newest.")
-KVD_SETTING("cors", kSecurity, kActive, Strings, cors, {"*"},
-    "Origins allowed for cross-origin requests.")
+KVD_SETTING("cors", kSecurity, kActive, Strings, cors, {},
+    "Origins of the web pages that may use this member, besides its own page; *: all.")
 KVD_SETTING("host-whitelist", kSecurity, kActive, Strings, host_whitelist, {"*"},
     "Host names that HTTP requests may use when not secure.")
 KVD_SETTING("audit-log", kSecurity, kActive, std::string, audit_log, {},

@@ -64,7 +64,8 @@ NodeExecutors MemberThreads::ForNode() {
           bulk,
           scans,
           lists.first(),
-          &scrub};
+          &scrub,
+          &passwords.first()};
 }
 
 void MemberThreads::StartBeat() {

@@ -23,6 +23,9 @@ inline constexpr std::string_view kObstaclePath = "/members/obstacle";
 
 // The field of a request to join that has Founders::token.
 inline constexpr char kJoinTokenField[] = "clusterToken";
+// The login in such a request. These three are hexadecimal, because they need not be UTF-8.
+inline constexpr char kJoinUserField[] = "user";
+inline constexpr char kJoinPasswordField[] = "password";
 
 struct Founders {
   std::vector<Member> members =

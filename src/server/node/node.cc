@@ -182,8 +182,9 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
             PhaseOf(record) == FailoverPhase::kChosen || PhaseOf(record) == FailoverPhase::kRejoining;
         events_.on_end(restarts ? End::kFailover : End::kOtherHistory, FailoverMessage(record));
       });
-  joins_ = std::make_unique<JoinRequests>(options_.founders, cluster_, network, *access_, *members_,
-                                          *failover_, executors.background.clock());
+  joins_ = std::make_unique<JoinRequests>(
+      options_.founders, cluster_, network, *access_, *members_, *failover_, auth_,
+      executors.passwords != nullptr ? *executors.passwords : executors.lists);
   founder_notices_ =
       std::make_unique<FounderNotices>(options_.founders, cluster_, network, executors.background);
   leases_ = std::make_unique<LeaseKeeper>(

@@ -32,6 +32,8 @@ struct NodeExecutors {
   base::Executor& scans;            // hashes and snapshots, for which the whole store is read
   base::Executor& lists;            // long lists, and old entries for followers
   base::Executor* scrub = nullptr;  // reads all files, and blocks meanwhile; null: no scrub
+
+  base::Executor* passwords = nullptr;  // hashes of passwords; null: `lists`
 };
 
 // Sizes that suit every process. The simulation draws other ones, so that rare cases become frequent.

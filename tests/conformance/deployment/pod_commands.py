@@ -28,6 +28,7 @@ class Scene:
         url = f"http://{HOSTS[name]}"
         return Process(self.scratch, directory, [
             self.kvd, *self.identity(name, directory, cluster), f"--initial-cluster-state={state}", "--bcrypt-cost=4",
+            "--join-password=word",
             f"--listen-peer-urls={url}:2380", f"--listen-client-urls={url}:2379", f"--advertise-client-urls={url}:2379"])
 
     def seed(self, name, directory):

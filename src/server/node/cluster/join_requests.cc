@@ -4,14 +4,17 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_join.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "server/auth/password.h"
 #include "server/config/url.h"
 #include "server/membership/memory_mark.h"
 #include "server/membership/read_replicas.h"
+#include "server/node/cluster/silent_peers.h"
 
 namespace kvd::server {
 namespace {
@@ -26,6 +29,24 @@ bool HasOtherToken(const std::string& body, const std::string& token) {
   const base::Json request = base::ParseJson(body).value_or(base::Json());
   const auto theirs = request.find(kJoinTokenField);
   return !token.empty() && theirs != request.end() && *theirs != absl::BytesToHexString(token);
+}
+
+// Empty if the field is missing, or not hexadecimal.
+std::string HexField(const std::string& body, const char* name) {
+  const base::Json request = base::ParseJson(body).value_or(base::Json());
+  const auto field = request.find(name);
+  if (field == request.end() || !field->is_string()) return "";
+  const std::string hex = field->get<std::string>();
+  return std::ranges::all_of(hex, absl::ascii_isxdigit) ? absl::HexStringToBytes(hex) : "";
+}
+
+PeerAnswer DemandForLogin(const Member& sender, const Member* known) {
+  return {401,
+          base::StrCat(
+              "authentication is on, so a member needs a peer certificate of the cluster's CA, or root's "
+              "password: set --join-password, or in libkvd `user` and `password`. Or first run ",
+              known == nullptr ? "" : base::StrCat("`kvctl member remove ", base::HexId(known->id), "` and "),
+              "`kvctl member add NAME --learner --peer-urls=", absl::StrJoin(sender.peer_urls, ","), "`")};
 }
 
 PeerAnswer AnswerOf(Error error, const std::vector<Member>& members) {
@@ -81,10 +102,42 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   sender->is_read_replica = request.path == kJoinAsReplicaPath;
   // This member's view of the cluster may be out of date.
   access_.LinearizableRead(
-      [this, joiner = *std::move(sender), respond = std::move(respond)](Error error) mutable {
-        if (error == Error::kOk) return Admit(joiner, std::move(respond));
-        respond(NoMajorityAnswer(error));
+      [this, joiner = *std::move(sender), has_certificate = request.has_certificate,
+       login = Login{HexField(request.body, kJoinUserField), HexField(request.body, kJoinPasswordField)},
+       respond = std::move(respond)](Error error) mutable {
+        if (error != Error::kOk) return respond(NoMajorityAnswer(error));
+        if (!auth_.enabled() || has_certificate || WasAdded(joiner)) return Admit(joiner, std::move(respond));
+        if (!login.password.empty()) return AdmitWithLogin(joiner, std::move(login), std::move(respond));
+        respond(DemandForLogin(joiner, FindByPeerUrls(*cluster_.View(), joiner.peer_urls)));
       });
+}
+
+// The survivors of a failover count as added, because an administrator has named them.
+bool JoinRequests::WasAdded(const Member& sender) const {
+  const std::shared_ptr<const ClusterView> view = cluster_.View();
+  if (const Member* known = FindByPeerUrls(*view, sender.peer_urls))
+    return !HasRun(known) && std::ranges::is_permutation(known->peer_urls, sender.peer_urls);
+  if (std::ranges::all_of(sender.peer_urls,
+                          [this](const std::string& url) { return failover_.Awaits({url}); }))
+    return true;
+  const base::MutexLock lock(mutex_);
+  const auto vacated = vacated_.find(sender.id);
+  return vacated != vacated_.end() && vacated->second == sender.peer_urls;
+}
+
+void JoinRequests::AdmitWithLogin(const Member& sender, Login login, PeerReceiver::Respond respond) {
+  if (is_hashing_.exchange(true)) return respond({503, "it is checking the login of another member"});
+  passwords_.Post([this, sender, login = std::move(login), respond = std::move(respond)]() mutable {
+    const ErrorOr<AuthStore::Password> stored = auth_.PasswordOf(login.user);
+    const bool is_admin = stored.ok() && auth_.HasRole(login.user, "root");
+    const bool matches = is_admin && MatchesAsSaved(login.password, stored->hash);
+    is_hashing_ = false;
+    if (matches) return Admit(sender, std::move(respond));
+    if (is_admin) KVD_LOG(kWarn, "refusing a join with a wrong password", {"user", login.user});
+    respond({412,
+             "authentication is on, and the password is wrong, or its user lacks the role root. Correct "
+             "--join-user and --join-password, or in libkvd `user` and `password`"});
+  });
 }
 
 void JoinRequests::ServeBecomeReplica(const PeerRequest& request, PeerReceiver::Respond respond) {
@@ -133,6 +186,10 @@ void JoinRequests::Admit(const Member& sender, PeerReceiver::Respond respond) {
   }
   KVD_LOG(kWarn, "a member has lost its data; it is removed, and added again as a learner",
           {"member-id", base::HexId(known->id)}, {"name", known->name});
+  if (!HasRun(known)) {
+    const base::MutexLock lock(mutex_);
+    vacated_[known->id] = sender.peer_urls;
+  }
   members_.Remove(known->id, [this, sender, respond = std::move(respond)](
                                  Error error, const std::vector<Member>&) mutable {
     if (error != Error::kOk) return respond(AnswerOf(error, {}));
@@ -146,14 +203,16 @@ void JoinRequests::Add(const Member& sender, PeerReceiver::Respond respond) {
   member.peer_urls = sender.peer_urls;
   member.is_learner = true;
   member.is_read_replica = sender.is_read_replica;
-  members_.Add(member,
-               [this, respond = std::move(respond)](Error error, const std::vector<Member>& members) mutable {
-                 if (error == Error::kTooManyLearners && !founders_.token.empty())
-                   return MakeWay(std::move(respond));
-                 if (error == Error::kUnhealthy)
-                   return respond({503, WhyUnhealthy(*cluster_.View(), network_)});
-                 respond(AnswerOf(error, members));
-               });
+  members_.Add(member, [this, urls = sender.peer_urls, respond = std::move(respond)](
+                           Error error, const std::vector<Member>& members) mutable {
+    if (error == Error::kOk) {
+      const base::MutexLock lock(mutex_);
+      std::erase_if(vacated_, [&urls](const auto& entry) { return entry.second == urls; });
+    }
+    if (error == Error::kTooManyLearners && !founders_.token.empty()) return MakeWay(std::move(respond));
+    if (error == Error::kUnhealthy) return respond({503, WhyUnhealthy(*cluster_.View(), network_)});
+    respond(AnswerOf(error, members));
+  });
 }
 
 // The sender repeats its request. A learner has no vote, so its removal loses nothing.
@@ -168,7 +227,7 @@ void JoinRequests::MakeWay(PeerReceiver::Respond respond) {
       continue;
     }
     why += " does not respond, and is about to be removed";
-    const base::Nanos now = clock_.Monotonic();
+    const base::Nanos now = passwords_.clock().Monotonic();
     {
       const base::MutexLock lock(mutex_);
       const bool is_known = absent_.learner == id && now - absent_.last_seen < kLearnerPatience;

@@ -93,6 +93,15 @@ PeerAnswer AnswerOf(std::vector<net::PeerResponse> responses) {
   return answer;
 }
 
+PeerReceiver::Respond WithAnswer(net::PeerTransport::Respond respond) {
+  return [respond = std::move(respond)](PeerAnswer answer) mutable {
+    net::PeerResponse response;
+    response.status = answer.status;
+    response.body = std::move(answer.body);
+    respond(std::move(response));
+  };
+}
+
 void AskInTurn(net::HttpClient& client, std::vector<std::string> urls, PeerRequest request,
                PeerNetwork::Done done) {
   if (urls.empty()) return done(absl::UnavailableError("the member has no URL that responds"));
@@ -238,12 +247,8 @@ class PeerLink::Impl final : public net::PeerHandler {
     asked.method = std::move(request.method);
     asked.path = std::move(request.path);
     asked.body = std::move(request.body);
-    receiver_().OnRequest(asked, [respond = std::move(respond)](PeerAnswer answer) mutable {
-      net::PeerResponse response;
-      response.status = answer.status;
-      response.body = std::move(answer.body);
-      respond(std::move(response));
-    });
+    asked.has_certificate = request.over_tls && tls_->options().DemandsCertificate();
+    receiver_().OnRequest(asked, WithAnswer(std::move(respond)));
   }
 
   void SendSnapshot(raft::Message message) {
@@ -283,6 +288,14 @@ absl::Status PeerLink::ListenUnix(const std::string& path, bool secure) {
 }
 absl::StatusOr<uint16_t> PeerLink::Listen(std::string_view host, uint16_t port, bool secure) {
   return impl_->Listen(host, port, secure);
+}
+void PeerLink::Handle(std::string_view path,
+                      std::function<void(const std::string& body, PeerReceiver::Respond)> serve) {
+  impl_->transport().Handle(
+      std::string(path),
+      [serve = std::move(serve)](const net::PeerRequest& request, net::PeerTransport::Respond respond) {
+        serve(request.body, WithAnswer(std::move(respond)));
+      });
 }
 void PeerLink::Accept() {
   impl_->transport().Accept();

@@ -53,6 +53,9 @@ class PeerLink final : public PeerNetwork {
            std::function<PeerReceiver&()> receiver);
   ~PeerLink() override;
 
+  // For a path that the node does not serve. Before Listen. `serve` runs on the thread of the sockets.
+  void Handle(std::string_view path,
+              std::function<void(const std::string& body, PeerReceiver::Respond)> serve);
   absl::StatusOr<uint16_t> Listen(std::string_view host, uint16_t port, bool secure = false);
   absl::Status ListenUnix(const std::string& path, bool secure = false);
   // Serves the addresses that Listen and ListenUnix have bound.

@@ -27,6 +27,7 @@ struct PeerRequest {
   size_t max_response_bytes = size_t{4} << 20;  // of each response
   // Of further requests like this one, which follow it on its connection at once (net::HttpClient::CallAll).
   std::vector<std::string> further_bodies = {};
+  bool has_certificate = false;  // of a received request: the handshake has verified the sender
 };
 struct PeerAnswer {
   int status = 200;  // of HTTP

@@ -16,6 +16,7 @@ inline constexpr std::string_view kState = "/members/state";          // service
 inline constexpr std::string_view kProblems = "/members/problems";    // problems.h
 inline constexpr std::string_view kFiles = "/members/files";          // snapshot_transfer.h
 inline constexpr std::string_view kSuccessor = "/members/successor";  // failover.h
+inline constexpr std::string_view kFigures = "/members/figures";      // member/figure_relay.h
 inline constexpr std::string_view kHashKv = "/members/hashkv";
 inline constexpr std::string_view kDigest = "/members/digest";           // state_digest.h
 inline constexpr std::string_view kLeadership = "/members/leadership";   // leader_message.h

@@ -209,6 +209,70 @@ TEST_F(JoinRequestsTest, MemberWithoutAMajority_AdmitsNobody) {
   EXPECT_THAT(answer.body, HasSubstr("no majority"));
 }
 
+class JoinWithUsersTest : public JoinRequestsTest {
+ protected:
+  void SetUp() override {
+    JoinRequestsTest::SetUp();
+    etcdserverpb::AuthUserAddRequest user;
+    user.set_name("root");
+    user.mutable_options()->set_no_password(true);
+    etcdserverpb::AuthUserGrantRoleRequest grant;
+    grant.set_user("root");
+    grant.set_role("root");
+    cluster_.Propose(0, RequestField::kAuthUserAdd, user.SerializeAsString());
+    cluster_.Propose(0, RequestField::kAuthUserGrantRole, grant.SerializeAsString());
+    cluster_.Propose(0, RequestField::kAuthEnable, "");
+    cluster_.RunFor(seconds(6));
+    ASSERT_TRUE(leader().auth().enabled());
+  }
+  Node& leader() { return cluster_.node(*cluster_.Leader()); }
+  int JoinAs(uint64_t id, std::vector<std::string> urls) {
+    return Ask(*cluster_.Leader(), "POST", "/members/join",
+               MemberToJson({id, std::move(urls), false, "", {}}))
+        .status;
+  }
+};
+
+TEST_F(JoinWithUsersTest, WithoutALogin_NobodyIsAddedOrRemoved) {
+  const size_t lost = (*cluster_.Leader() + 1) % 3;
+  cluster_.Crash(lost);
+  cluster_.RunFor(seconds(6));
+  const std::vector<Member> before = leader().cluster().View()->Members();
+  EXPECT_EQ(JoinAs(cluster_.id(lost), {"http://127.0.0.1:" + std::to_string(10000 + lost)}), 401);
+  EXPECT_EQ(JoinAs(0, {"http://127.0.0.1:10009"}), 401);
+  for (const std::string password : {"7", "\"zz\"", "\"abc\""}) {
+    const std::string body =
+        R"({"id":0,"peerURLs":["http://a:1"],"user":"726f6f74","password":)" + password + "}";
+    EXPECT_THAT(Ask(*cluster_.Leader(), "POST", "/members/join", body).status, ::testing::AnyOf(401, 412))
+        << body;
+  }
+  EXPECT_EQ(leader().cluster().View()->Members(), before);
+}
+
+TEST_F(JoinWithUsersTest, AddedMember_KeepsItsRightUntilItHasJoined) {
+  const std::string url = "http://127.0.0.1:10009";
+  leader().members().Add({99, {url}, true, "", {}}, [](Error, const std::vector<Member>&) {});
+  ASSERT_TRUE(cluster_.RunUntil([&] { return leader().cluster().View()->Find(99) != nullptr; }));
+  EXPECT_EQ(JoinAs(99, {url, "http://127.0.0.1:10010"}), 401);
+
+  // While a voter is down, the old ID is removed, and no new one is added.
+  const size_t down = (*cluster_.Leader() + 1) % 3;
+  cluster_.Crash(down);
+  cluster_.RunFor(seconds(6));
+  EXPECT_EQ(JoinAs(99, {url}), 503);
+  ASSERT_EQ(leader().cluster().View()->Find(99), nullptr);
+  ASSERT_TRUE(cluster_.TryRestart(down).ok());
+  cluster_.RunFor(seconds(10));
+  EXPECT_EQ(JoinAs(99, {"http://127.0.0.1:10010"}), 401);
+  ASSERT_EQ(JoinAs(99, {url}), 200);
+
+  const uint64_t id = FindByPeerUrls(*leader().cluster().View(), {url})->id;
+  leader().members().Remove(id, [](Error, const std::vector<Member>&) {});
+  ASSERT_TRUE(cluster_.RunUntil([&] { return leader().cluster().View()->Find(id) == nullptr; }));
+  EXPECT_EQ(JoinAs(99, {url}), 401);
+  EXPECT_EQ(JoinAs(id, {url}), 401);
+}
+
 // A cluster of three that has grown from one founder, as kvd 0.2 allowed.
 class SoleFounderTest : public JoinRequestsTest {
  protected:
