@@ -1,5 +1,6 @@
 """Ordinary mistakes with joining and with shared stores."""
 import asyncio
+import contextlib
 import os
 import pathlib
 import queue
@@ -40,6 +41,35 @@ class MistakeTest(unittest.TestCase):
             self.assertRaisesRegex(kvd.FailedPreconditionError, "another cluster_token", self.store, "stray", peer_url=free_url(),
                                    join=[store.peer_url], cluster_token=token)
         self.assertEqual(len(store.members()), 1)
+
+    def test_a_store_with_users_admits_only_root(self):
+        root = {"user": "root", "password": "secret"}
+        store = self.store(peer_url=free_url(), flags=["--bcrypt-cost=4"], **root)
+        store["k"] = "v"
+        for user in ("root", "app"):
+            store.add_user(user, "secret")
+        store.grant_role("root", "root")
+        store.enable_auth()
+        second = {"peer_url": free_url(), "join": [store.peer_url]}
+        for login in ({}, {**root, "user": "app"}, {**root, "password": "wrong"}):
+            for folder in ("second", None):
+                self.assertRaisesRegex(kvd.FailedPreconditionError, "`user` and `password`", self.store, folder, **second, **login)
+        self.assertEqual(len(store.members()), 1)
+        self.assertEqual(self.store("second", **second, **root)["k"], b"v")
+
+    def test_an_empty_path_is_refused(self):
+        self.enterContext(contextlib.chdir(self.directory))
+        for call in (lambda: kvd.Store(""), lambda: kvd.Store(data_dir=b""), lambda: kvd.Store("", shared=True),
+                     lambda: kvd.Store("data", ["--data-dir", ""]), lambda: kvd.failover("")):
+            self.assertRaisesRegex(kvd.InvalidArgumentError, "data directory is empty", call)
+        self.assertRaisesRegex(ValueError, "client_tls is empty", kvd.Store, client_tls=kvd.Tls("m.pem", "m.key", ""))
+        self.assertEqual(os.listdir(), [])
+
+    def test_a_configuration_file_does_not_hide_its_data_in_memory(self):
+        self.enterContext(contextlib.chdir(self.directory))
+        pathlib.Path("c.yml").write_text("max-txn-ops: 200\n")
+        self.store("default.etcd").close()
+        self.assertRaisesRegex(kvd.FailedPreconditionError, "default.etcd has the data", kvd.Store, flags=["--config-file=c.yml"])
 
     def test_a_member_in_memory_has_no_vote_and_leaves(self):
         store = self.store(peer_url=free_url())

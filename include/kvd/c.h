@@ -242,7 +242,7 @@ typedef struct kvd_peer {
 } kvd_peer;
 
 typedef struct kvd_member_options {
-  const char* data_dir; /* null: in memory */
+  const char* data_dir; /* null: in memory. "" is an error */
   const char* const* flags;
   size_t flag_count;
   const char* user;
@@ -579,7 +579,7 @@ typedef struct kvd_result kvd_result;
 /* The text of the last error of this thread. Valid until its next call. */
 KVD_C_API const char* kvd_error(void);
 
-/* `data_dir` null: in memory. `flags` as for the program kvd; none: the member is alone and has no port. */
+/* `data_dir` null: in memory; "" is an error. `flags` as for the program kvd; none: the member is alone and has no port. */
 KVD_C_API int kvd_start(const char* data_dir, const char* const* flags, size_t flag_count,
                         kvd_member** member);
 /* Stops the member: calls and watches that run in other threads end with an error. */

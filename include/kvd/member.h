@@ -6,12 +6,14 @@
 
 #include <chrono>
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <type_traits>
 #include <vector>
 
 #include "kvd/client.h"
@@ -33,6 +35,21 @@ struct TlsFiles {
   std::string certificate = {};
   std::string key = {};
   std::string ca = {};  // if set, the other side needs a certificate of this CA
+};
+
+// The path of a data directory, or none. It tells an empty path, as from an unset variable, from none: such a path is held as
+// a zero byte, which no function takes. It has the layout of a string.
+class DataPath : public std::string {
+ public:
+  DataPath() = default;
+  template <typename Path, typename = std::enable_if_t<std::is_constructible_v<std::string, const Path&>>>
+  DataPath(const Path& path) : std::string(path) {
+    if (std::string::empty()) push_back('\0');
+  }
+
+  // For none, and for an empty path.
+  bool empty() const { return *c_str() == '\0'; }
+  operator std::filesystem::path() const { return c_str(); }
 };
 
 struct RestoreOptions {
@@ -71,11 +88,12 @@ class KVD_API Member {
   // those of the file: `name` to `election_timeout` must be unset then, and the file must not name another
   // directory than `data_dir`.
   struct Options {
-    // Empty: in memory, and gone when the member stops. $TMPDIR or /tmp is used where /dev/shm has less than 512 MB.
-    std::string data_dir = {};
+    // Not set: in memory, and gone when the member stops. $TMPDIR or /tmp is used where /dev/shm has less than 512 MB.
+    // An empty path is an error.
+    DataPath data_dir = {};
     // Settings as for the program kvd: "--max-txn-ops=256".
     std::vector<std::string> flags = {};
-    // For client(), where the cluster has users.
+    // For client(), where the cluster has users. Without a peer certificate, a join needs them too, with the role root.
     std::string user = {};
     std::string password = {};
     // The member has ended by itself, and is to be stopped: it was removed from the cluster (OK), or cannot

@@ -47,8 +47,8 @@ def c_text(text: str | None, what: str) -> bytes:
     return _without_zero(text.encode(), what)
 
 
-def c_path(path: Path | None, what: str) -> bytes:
-    return b"" if path is None else _without_zero(os.fsencode(path), what)
+def c_path(path: Path | None, what: str) -> bytes | None:
+    return None if path is None else _without_zero(os.fsencode(path), what)
 
 
 def _without_zero(text: bytes, what: str) -> bytes:

@@ -105,7 +105,10 @@ def c_tls(tls: Tls | None, what: str) -> c.TlsFiles:
         return c.TlsFiles()
     if not isinstance(tls, Tls):
         raise wrong_type(what, "kvd.Tls", tls)
-    return c.TlsFiles(c_path(tls.certificate, what), c_path(tls.key, what), c_path(tls.ca, what))
+    paths = [c_path(path, what) for path in (tls.certificate, tls.key, tls.ca)]
+    if b"" in paths:  # without its CA, a port would admit everybody
+        raise ValueError(f"a path of {what} is empty; pass None for a file that is not used")
+    return c.TlsFiles(*paths)
 
 
 def member_options(directory: Path | None, flags: Iterable[str], *, name: str | None = None, peer_url: str | None = None,

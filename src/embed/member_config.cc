@@ -35,6 +35,8 @@ namespace {
 using base::StrCat;
 using Flags = std::vector<std::string>;
 
+static_assert(sizeof(DataPath) == sizeof(std::string), "Member::Options is a part of the binary interface");
+
 constexpr char kDefaultName[] = "embedded";
 
 Status BadOption(std::string text) {
@@ -155,6 +157,11 @@ std::string MemoryParent() {
 Status ChooseDirectory(const std::string& wanted, const server::ParseResult& parsed, MemberConfig* member) {
   server::Config& config = member->config;
   const bool has_file = parsed.Given("config-file");
+  if (wanted.starts_with('\0') || (!has_file && std::ranges::count(parsed.arguments, "--data-dir=") > 0)) {
+    return BadOption(
+        "the path of the data directory is empty. For a store in memory, leave data_dir out, or pass null or "
+        "None; a Python package before 0.8 needs an upgrade for that");
+  }
   if (parsed.Given("data-dir")) {
     if (wanted.empty() || IsSamePath(wanted, config.data_dir)) return {};
     const std::string both =
@@ -167,11 +174,11 @@ Status ChooseDirectory(const std::string& wanted, const server::ParseResult& par
   // With a configuration file, version 0.2 kept the data in the default directory.
   if (has_file && HasMember(config.data_dir) && (wanted.empty() || !HasMember(wanted))) {
     const std::string found = StrCat(config.data_dir, " has the data of a member, perhaps of this one");
-    if (!wanted.empty()) {
-      return {Code::kFailedPrecondition,
-              StrCat(wanted, " has no data, but ", found, "; move that directory to ", wanted, ", or away")};
-    }
-    KVD_LOG(kWarn, StrCat("this member is in memory. ", found, "; set data_dir to use them"));
+    return {
+        Code::kFailedPrecondition,
+        wanted.empty()
+            ? StrCat("this member would be in memory, but ", found, "; set data_dir to it, or move it away")
+            : StrCat(wanted, " has no data, but ", found, "; move that directory to ", wanted, ", or away")};
   }
   config.data_dir = wanted;
   if (!wanted.empty()) return {};
@@ -290,6 +297,10 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
 Status AddJoin(const Member::Options& options, const server::ParseResult& parsed, MemberConfig* member) {
   server::Config& config = member->config;
   if (config.library.is_open) config.library.token = config.initial_cluster_token;
+  if (!parsed.Given("join-password")) {
+    config.join_user = options.user;
+    config.join_password = options.password;
+  }
   if (options.join_urls.empty()) return {};
   if (options.peer_url.empty() || !config.library.is_open || options.join != Member::Join::kNew)
     return BadOption("addresses to join need a peer_url, and no cluster");

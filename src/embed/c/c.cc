@@ -40,7 +40,7 @@ int Store(const kvd::Result<T>& result, T* to) {
 
 int kvd_start(const char* data_dir, const char* const* flags, size_t flag_count, kvd_member** member) {
   auto started = kvd::Member::Start(
-      {.data_dir = data_dir == nullptr ? "" : data_dir, .flags = FromC(flags, flag_count)});
+      {.data_dir = kvd::embed::DataPathFromC(data_dir), .flags = FromC(flags, flag_count)});
   if (!started.ok()) return ReportToC(started.status());
   *member = new kvd_member(*std::move(started));
   return KVD_OK;

@@ -104,7 +104,7 @@ Txn CArguments::Transaction(const kvd_txn* txn, int depth) {
 Member::Options CArguments::MemberOptions(const kvd_member_options* options) {
   if (options == nullptr) return {};
   Member::Options converted{
-      .data_dir = FromC(options->data_dir),
+      .data_dir = DataPathFromC(options->data_dir),
       .flags = FromC(options->flags, options->flag_count),
       .user = FromC(options->user),
       .password = FromC(options->password),

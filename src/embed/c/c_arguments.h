@@ -21,6 +21,9 @@ inline std::string FromC(const char* text) {
   return text == nullptr ? "" : text;
 }
 std::vector<std::string> FromC(const char* const* texts, size_t count);
+inline DataPath DataPathFromC(const char* path) {
+  return path == nullptr ? DataPath() : DataPath(path);
+}
 WriteOptions FromC(const kvd_write_options* options);
 
 // After an invalid argument the conversions return defaults, and status() has the error.

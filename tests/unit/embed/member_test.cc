@@ -117,6 +117,18 @@ TEST(Options, ThatContradictEachOther_AreRefused) {
     EXPECT_EQ(Member::Start(options).status().code(), Code::kInvalidArgument) << &options - wrong;
 }
 
+TEST(Options, EmptyPath_IsRefused) {
+  Member::Options options{.data_dir = std::filesystem::path()};
+  EXPECT_TRUE(Says(Member::Start(options).status(), "data directory is empty"));
+  EXPECT_TRUE(Says(Member::Start({.data_dir = ""}).status(), "data directory is empty"));
+  options.data_dir = std::string();
+  EXPECT_TRUE(options.data_dir.empty());
+  EXPECT_TRUE(Says(Member::FailOver(options).status(), "data directory is empty"));
+  options.data_dir = {};
+  const Member::Options copy{.data_dir = options.data_dir};
+  Must(Member::Start(copy));
+}
+
 TEST(Options, History_IsCompacted) {
   const auto member = Must(Member::Start({.history = {.time = seconds(1)}}));
   const int64_t first = Must(member->client().Put("k", "1"));
