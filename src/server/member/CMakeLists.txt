@@ -14,6 +14,7 @@ kvd_part(server member
     descriptors.cc
     failover_start.cc
     forced_alarms.cc
+    figure_relay.cc
     founding_check.cc
     initial_check.cc
     last_reclaim.cc

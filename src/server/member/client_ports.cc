@@ -1,6 +1,7 @@
 #include "server/member/client_ports.h"
 
 #include <algorithm>
+#include <boost/asio/ip/host_name.hpp>
 #include <string>
 #include <utility>
 
@@ -10,7 +11,9 @@
 #include "server/http/access_control.h"
 #include "server/http/signposts.h"
 #include "server/http/ui/ui_pages.h"
+#include "server/member/figure_relay.h"
 #include "server/member/part_options.h"
+#include "server/node/peers/peer_link.h"
 #include "server/observability/metrics/call_metrics.h"
 #include "server/observability/metrics/metrics.h"
 #include "server/observability/profiling/profile_pages.h"
@@ -29,6 +32,17 @@ std::string PublicHttpUrl(const Config& config) {
     if (!url.IsUnix()) return url.ToString();
   }
   return ToStrings(config.advertise_client_urls).front();
+}
+
+AccessRules AccessRulesOf(const Config& config) {
+  boost::system::error_code ignored;
+  AccessRules rules{config.host_whitelist, config.cors, {boost::asio::ip::host_name(ignored)}};
+  for (const Urls* urls : {&config.advertise_client_urls, &config.advertise_peer_urls}) {
+    for (const Url& url : *urls) {
+      if (!url.IsUnix()) rules.own_names.push_back(url.Hostname());
+    }
+  }
+  return rules;
 }
 
 // An address that is listed both with and without TLS gets one socket that serves both.
@@ -53,7 +67,7 @@ absl::Status ListenOn(net::FrontDoor& door, const Urls& urls, const net::ListenO
 }  // namespace
 
 ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descriptors,
-                         base::MemoryBudget& memory, Gate& gate, const net::AppendStats& appends,
+                         base::MemoryBudget& memory, Gate& gate, PeerLink& peers,
                          base::MetricRegistry& metrics, MemberThreads& threads)
     : config_(config),
       gate_(gate),
@@ -62,7 +76,7 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
       door_(threads.client_io, DoorOptionsOf(config, descriptors.client_connections, memory)),
       metrics_door_(threads.client_io, DoorOptionsOf(config, descriptors.metrics_connections, memory)),
       v2_members_(gate, methods_, /*may_change=*/config.enable_grpc_gateway),
-      v2_stats_(gate, methods_, appends, threads.background.clock(), config.name) {
+      v2_stats_(gate, methods_, peers.appends(), threads.background.clock(), config.name) {
   gate.ObservePhase([this](Gate::Phase phase) { OnPhase(phase); });
   door_.SetGrpcFilter([this](const net::CallContext& call, std::string_view request) {
     return LetsIn(gate_, call, request);
@@ -70,13 +84,15 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
   services_.Register(door_.methods());
   http_.Register(door_);
   http_.RegisterVariables(door_, descriptors.limit);
-  ControlAccess(door_, config.host_whitelist, config.cors);
+  ControlAccess(door_, AccessRulesOf(config), gate.cluster());
+  RefuseForeignPages(metrics_door_, AccessRulesOf(config));
   if (config.enable_grpc_gateway) {
     gateway_ = std::make_unique<Gateway>(door_.methods(), threads.lists.first(),
                                          GatewayOptions{config.MaxReceiveBytes(), config.cors});
     gateway_->Register(door_);
     recent_load_ = std::make_unique<RecentLoad>(methods_, gate.maintenance().LogSyncs(), threads.periodic());
     RegisterUiPages(door_, [&load = *recent_load_] { return load.Json(); });
+    RelayFigures(door_, peers, gate.cluster(), metrics, *recent_load_, threads.lists.first());
   }
   v2_members_.Register(door_);
   v2_stats_.Register(door_);

@@ -35,11 +35,12 @@ class MetricRegistry;
 
 namespace kvd::server {
 
+class PeerLink;
+
 class ClientPorts {
  public:
   ClientPorts(const Config& config, const DescriptorShares& descriptors, base::MemoryBudget& memory,
-              Gate& gate, const net::AppendStats& appends, base::MetricRegistry& metrics,
-              MemberThreads& threads);
+              Gate& gate, PeerLink& peers, base::MetricRegistry& metrics, MemberThreads& threads);
 
   // Binds all URLs. To be called before the node starts. `tls`: for secure URLs. Errors: those of
   // net::FrontDoor::Listen, with the URL.

@@ -285,8 +285,8 @@ absl::Status MemberServer::Impl::Start() {
                          .compact_after_bytes = capacity / 16,
                          .compaction_limit = options.compaction_limit});
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRequestMetrics(*node, *gate, sink); });
-  clients = std::make_unique<ClientPorts>(config, options.descriptors, memory, *gate, peers->appends(),
-                                          metrics, threads);
+  clients =
+      std::make_unique<ClientPorts>(config, options.descriptors, memory, *gate, *peers, metrics, threads);
   if (!config.audit_log.empty()) {
     if (absl::Status opened = clients->OpenAuditLog(threads.audit.emplace("audit")); !opened.ok())
       return opened;

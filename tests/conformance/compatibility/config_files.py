@@ -184,7 +184,8 @@ def pairs_of_settings(log, kvd):
     yield from ((name, as_flag(etcd[name]), kvd[name]) for name in SAME_NAME)
     yield from ((name, nanoseconds(etcd[field]), nanoseconds(kvd[name])) for field, name in DURATIONS.items())
     yield from ((name, nanoseconds(etcd[name]), int(kvd[name]) * 10**6) for name in ("heartbeat-interval", "election-timeout"))
-    yield from ((name, etcd[name], sorted(kvd[name].split(","))) for name in ("cors", "host-whitelist"))
+    # Without --cors, etcd serves every web page.
+    yield from ((name, etcd[name], sorted((kvd[name] or "*").split(","))) for name in ("cors", "host-whitelist"))
     # etcd replaces a 0 after it has logged it.
     yield "snapshot-count", etcd["snapshot-count"] or 10000, int(kvd["snapshot-count"])
     yield "snapshot-catchup-entries", etcd["snapshot-catchup-entries"] or 5000, int(kvd["snapshot-catchup-entries"])

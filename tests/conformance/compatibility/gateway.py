@@ -64,6 +64,7 @@ class Pair:
     """Sends the same to kvd and to etcd."""
 
     def __init__(self, args, *flags):
+        flags = ("--cors=*", *flags)  # the default of etcd
         self.sides = [Side(args.implementation, *flags), Side(released_etcd("3.7"), *flags)]
         self.paths = set()
         self.differences = []
@@ -274,7 +275,8 @@ def settings(args):
         pair.same("/v3/kv/put", {"key": b64("a")})
     with Pair(args, "--host-whitelist=127.0.0.1", "--cors=http://page.example:8080") as pair:
         pair.same("/v3/kv/put", {"key": b64("a")}, headers={"Origin": "http://page.example:8080"})
-        pair.same("/v3/kv/put", {"key": b64("a")}, headers={"Origin": "http://other.example"})
+        assert [side.ask("/v3/kv/range", '{"key":"AA=="}', headers={"Origin": "http://other.example"})[0]
+                for side in pair.sides] == [403, 200]
         assert {side.ask("/v3/kv/put", "{}", headers={"Host": "evil.example"})[0] for side in pair.sides} == {421}
 
 

@@ -150,7 +150,7 @@ def exchange(port, request):
 
 
 def raw_requests(args):
-    flags = ["--host-whitelist=a,test,127.0.0.1"]
+    flags = ["--host-whitelist=a,test,127.0.0.1", "--cors=*"]
     etcd = Implementation("etcd", binary=releases.program("3.7", "etcd", build=False))
     with Cluster(etcd, 1, flags) as theirs, Cluster(args.implementation, 1, flags) as ours:
         ports = [cluster.members[0].client_port for cluster in (theirs, ours)]

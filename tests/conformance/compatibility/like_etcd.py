@@ -95,7 +95,8 @@ def access_control(args):
 
     with Cluster(args.implementation, 1) as cluster:
         member = cluster.members[0]
-        assert ask(Host="evil.example") == (200, "*")
+        is_kvd = args.implementation.name == "kvd"
+        assert ask(Host="evil.example") == (200, None if is_kvd else "*")
         member.stop()
         member.extra_args = ["--host-whitelist=localhost,127.0.0.1", "--cors=http://page.example"]
         member.start()
@@ -104,9 +105,9 @@ def access_control(args):
         assert ask(Host="localhost:2379") == (200, None)
         assert ask(Origin="http://page.example") == (200, "http://page.example")
         assert ask("OPTIONS", Origin="http://page.example") == (200, "http://page.example")
-        assert ask(Origin="http://other.example") == (200, None)
+        assert ask(Origin="http://other.example") == (403 if is_kvd else 200, None)
         cluster.etcdctl("put", "k", "v")  # gRPC has no such rule
-        if args.implementation.name == "kvd":
+        if is_kvd:
             clients_do_not_fill_the_log(member, ask)
 
 

@@ -126,7 +126,7 @@ def permissions(args, directory):
     cluster = TlsCluster([args.implementation], [*FAST, *both_sides(authority), "--audit-log", audit, "--bcrypt-cost=4"],
                          authority)
     member = cluster.members[0]
-    member.extra_args = [f"--listen-client-urls={member.client_url},{plain}"]
+    member.extra_args = [f"--listen-client-urls={member.client_url},{plain}", "--cors=https://page.example"]
 
     def status(path, method="GET", login=None, token=None):
         headers = {"Authorization": token or "Basic " + base64.b64encode(login.encode()).decode()} if login or token else {}

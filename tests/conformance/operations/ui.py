@@ -1,21 +1,43 @@
 """The page at /ui, in a real browser: the state of the cluster and its alarms, a lost quorum, live changes, keys with their
 history, Kubernetes objects, the search, leases, the login, and a phone. It changes nothing, and text from the cluster stays
-text. Screenshots go to the work directory."""
+text. It works through a tunnel, and a foreign page gets nothing. Screenshots go to the work directory."""
 import base64
+import contextlib
+import functools
+import http.server
 import json
 import os
 import shutil
+import subprocess
 import sys
+import threading
 import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.bootstrap import is_ok
 from lib.certificates import Authority
-from lib.cluster import Cluster, free_port, wait_until
+from lib.cluster import Cluster, free_port, tied, wait_until
 from lib.stored_keys import encoded, field, json_object, protobuf_object
 
 HOSTILE = "<img src=x onerror=document.title='run'>"
 READY = 30
+# Tries to write and to read the key "foreign" at a member, in each way that a page has. Gives all that it could read.
+INTRUDER = """
+const [member, done] = arguments;
+const key = btoa("foreign"), put = JSON.stringify({ key, value: btoa("written") }), range = JSON.stringify({ key });
+const read = (path, options) => fetch(member + path, options).then((response) => response.text(), () => "");
+const socket = (path, request) => new Promise((resolve) => {
+  const opened = new WebSocket(member.replace("http", "ws") + path);
+  opened.onopen = () => opened.send(request);
+  opened.onmessage = opened.onclose = (event) => resolve(event.data ?? "");
+});
+Promise.all([
+  read("/v3/kv/range", { method: "POST", body: range }), socket("/v3/kv/range", range), read("/metrics"), read("/v2/members"),
+  read("/v3/kv/put", { method: "POST", body: put, mode: "no-cors" }), socket("/v3/kv/put", put),
+  read("/v3/kv/put", { method: "POST", body: put, headers: { "Content-Type": "application/json" } }),
+]).then((texts) => done(texts.join("")));
+"""
 
 
 class Browser:
@@ -24,7 +46,8 @@ class Browser:
         options = webdriver.ChromeOptions()
         options.binary_location = shutil.which("chromium")
         for flag in ("headless=new", "disable-gpu", "disable-quic", "no-first-run", "disable-background-networking",
-                     "disable-component-update", "disable-sync", f"window-size={width},{height}"):
+                     "disable-component-update", "disable-sync", "host-resolver-rules=MAP rebound.test 127.0.0.1", "no-proxy-server",
+                     f"window-size={width},{height}"):
             options.add_argument(f"--{flag}")
         if os.geteuid() == 0:
             options.add_argument("--no-sandbox")  # it does not start for root otherwise
@@ -119,6 +142,58 @@ def members(cluster, browser, page):
     call(cluster, "maintenance/alarm", {"action": "DEACTIVATE", **alarm})
     browser.await_text("The cluster is healthy.")
     testing.step("it says which members are down, that the quorum is lost, and how to end an alarm")
+
+
+def other_addresses(cluster, browser):
+    first = cluster.members[0]
+    port = free_port()
+    gateway = [cluster.implementation.binary, "gateway", "start", f"--endpoints={first.endpoint}", f"--listen-addr=127.0.0.1:{port}"]
+    with subprocess.Popen(tied(gateway)) as tunnel:
+        try:
+            wait_until("the tunnel is open", lambda: is_ok(f"http://127.0.0.1:{port}/health"), READY)
+            for address in (f"localhost:{first.client_port}", f"localhost:{port}", f"127.0.0.1:{port}"):
+                browser.open(f"http://{address}/ui")
+                browser.await_text("The cluster is healthy.", "leader", "follower")
+                wait_until("the page has the figures of all members", lambda: browser.text().count("uptime") == 3, READY)
+                assert "The plots lack" not in browser.text(), browser.text()
+            browser.open("about:blank")
+        finally:
+            tunnel.kill()
+    testing.step("it shows all members at another address of its own, and through a tunnel")
+
+
+@contextlib.contextmanager
+def other_site(directory):
+    """The origin of a web server at another port."""
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=directory)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def foreign_pages(implementation, browser):
+    def intrude(target, page, url):
+        """Whether the page has read anything, and whether it has written."""
+        put(target, "foreign", "private")
+        browser.open(page)
+        seen = browser.driver.execute_async_script(INTRUDER, url)
+        stored = call(target, "kv/range", {"key": encoded("foreign")})["kvs"][0]["value"]
+        return any(word in seen for word in ("header", "etcd_server_id", "peerURLs")), stored != encoded("private")
+
+    with Cluster(implementation) as cluster, other_site(cluster.directory) as site:
+        rebound = f"http://rebound.test:{cluster.members[0].client_port}"
+        assert intrude(cluster, site, cluster.members[0].client_url) == (False, False)
+        # After DNS rebinding, a page has the origin that it would have if the member had served it.
+        assert intrude(cluster, f"{rebound}/version", rebound) == (False, False)
+        with Cluster(implementation, 1, [f"--cors={site}"]) as listing:
+            url = listing.members[0].client_url
+            assert intrude(listing, site, url) == (True, True)
+            assert intrude(listing, site.replace("127.0.0.1", "localhost"), url) == (False, False)
+    browser.driver.get_log("browser")  # drops the errors of these pages
+    testing.step("a page from another port or name neither reads nor writes a key, unless --cors lists it")
 
 
 def backups_and_certificates(cluster, browser):
@@ -290,7 +365,9 @@ def main():
         page = f"{cluster.members[0].client_url}/ui/"
         browser = Browser(webdriver, Service, args.work_dir)
         try:
+            foreign_pages(args.implementation, browser)
             members(cluster, browser, page)
+            other_addresses(cluster, browser)
             backups_and_certificates(cluster, browser)
             keys(cluster, browser, page)
             kubernetes(cluster, browser, page)

@@ -36,6 +36,6 @@ export function heaviestViews(members) {
   return [
     table(["Heaviest keys, per second", ...heads], rows(tellingPrefixes(prefixes), (name) => element("a", { href: `#/keys/${toPath(name)}` }, printable(name)))),
     table(["Heaviest clients, per second", ...heads], rows(clients, (name) => name)),
-    missing.length > 0 ? note(`Without ${missing.join(", ")}: only the member that serves this page knows the login.`) : "",
+    missing.length > 0 ? note(`Without ${missing.join(", ")}: see the page of each, or kvctl top.`) : "",
   ];
 }

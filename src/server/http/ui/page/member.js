@@ -20,16 +20,21 @@ export class Member {
     this.isConnected = false; // with a member that responds
   }
 
-  async ask() {
-    if (!this.url) return;
-    const metrics = await page("metrics", this.url).then((text) => new Metrics(text), () => null);
-    // An address may lead to another member, for example through a tunnel.
-    if (metrics?.label("etcd_server_id", "server_id") !== this.id) return;
-    this.metrics = metrics;
-    [this.recent, this.load] = await Promise.all([
-      page("ui/recent.json", this.url).then(JSON.parse).catch(() => null),
-      call("kvd/top", {}, { member: this.url }).catch(() => null),
-    ]);
+  // `isKnown`: the other members know the address of this page. Otherwise they refuse it, and its member relays their figures.
+  async ask(isKnown) {
+    const relay = new URL(`ui/members/${this.id}/`, HERE).href;
+    const sources = this.url === HERE ? [HERE] : isKnown ? [this.url, relay] : [relay, this.url];
+    for (const source of sources.filter(Boolean)) {
+      const metrics = await page("metrics", source).then((text) => new Metrics(text), () => null);
+      // An address may lead to another member, for example through a tunnel.
+      if (metrics?.label("etcd_server_id", "server_id") !== this.id) continue;
+      this.metrics = metrics;
+      [this.recent, this.load] = await Promise.all([
+        page("ui/recent.json", source).then(JSON.parse).catch(() => null),
+        source === relay ? null : call("kvd/top", {}, { member: source }).catch(() => null),
+      ]);
+      return;
+    }
   }
 
   // 0 if the member has no such metric.
@@ -57,7 +62,8 @@ export class Member {
 // Asks all members of a member list. Returns them in the order of their names.
 export async function askMembers(list) {
   const members = list.members.map((info) => new Member(info, info.ID === list.header.member_id));
-  await Promise.all(members.map((member) => member.ask()));
+  const isKnown = members.some((member) => member.clientURLs.includes(location.origin));
+  await Promise.all(members.map((member) => member.ask(isKnown)));
   const newest = Math.max(...members.map((member) => member.figure("etcd_server_proposals_committed_total")));
   for (const member of members) {
     const remote = new RegExp(`Remote="${member.id}"`);
