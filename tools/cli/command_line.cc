@@ -81,4 +81,13 @@ FoundCommand FindCommand(const std::vector<CommandInfo>& commands, const std::ve
   return found;
 }
 
+Exit RefuseSurplusArguments(std::string_view command, std::string_view arguments, size_t given) {
+  const std::vector<std::string> taken = absl::StrSplit(base::ToAbsl(arguments), ' ', absl::SkipEmpty());
+  if (given <= taken.size()) return Success();
+  const std::string rule =
+      taken.empty() ? "only flags. Leave the other words out"
+                    : base::StrCat(arguments, ". Quote an argument that has blanks, or leave the rest out");
+  return Fail(kExitBadArgs, base::StrCat("too many arguments: ", command, " takes ", rule));
+}
+
 }  // namespace kvd::ctl

@@ -6,8 +6,10 @@
 
 #include <cstddef>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "exit.h"
 #include "flag_set.h"
 #include "manual.h"
 
@@ -38,5 +40,9 @@ struct FoundCommand {
 // `global`: the flags that may stand before the command.
 FoundCommand FindCommand(const std::vector<CommandInfo>& commands, const std::vector<std::string>& args,
                          FlagSet& global);
+
+// Fails if `given` is more than the words of `arguments`, such as "KEY [VALUE]". The message does not show the
+// arguments, because they may be secret.
+Exit RefuseSurplusArguments(std::string_view command, std::string_view arguments, size_t given);
 
 }  // namespace kvd::ctl

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/strings.h"
 #include "go_format.h"
 
 namespace kvd::ctl {
@@ -26,18 +27,16 @@ CommandOutput::CommandOutput(OutputKind kind, std::string_view format, const Fla
       flags_(flags),
       out_(out),
       err_(err),
-      shown_(out, STDOUT_FILENO) {
-  if (format == "simple") return;
-  if (has_result() && !is_tree_) NoEffect({"write-out"}, "on this command, unless it is json or yaml");
-}
+      shown_(out, STDOUT_FILENO) {}
 
 std::ostream& CommandOutput::text() {
+  if (has_data_) return err_;
   if (wants_result()) return kind_ == OutputKind::kSteps ? err_ : dropped_;
   return is_of_etcd() || is_tree_ ? out_ : shown_.stream();
 }
 
 std::ostream& CommandOutput::prompt() {
-  return is_tree_ && !is_of_etcd() ? err_ : out_;
+  return has_data_ || (is_tree_ && !is_of_etcd()) ? err_ : out_;
 }
 
 void CommandOutput::Set(std::vector<Node> fields) {
@@ -55,10 +54,18 @@ void CommandOutput::Finish(const Exit& exit) {
   out_ << (is_json_ ? ToJson(result_) + "\n" : ToYaml(result_));
 }
 
-void CommandOutput::NoEffect(std::initializer_list<std::string_view> flags, std::string_view when) {
+Exit CommandOutput::RefuseFlags(std::initializer_list<std::string_view> flags, std::string_view when) const {
   for (const std::string_view flag : flags) {
-    if (flags_.IsOnCommandLine(flag)) err_ << "Warning: --" << flag << " has no effect " << when << ".\n";
+    if (flags_.DiffersOnCommandLine(flag))
+      return Fail(kExitBadArgs, base::StrCat("--", flag, " has no effect ", when, ". Leave it out"));
   }
+  return Success();
+}
+
+Exit CommandOutput::CheckFormatFlags() const {
+  if (is_of_etcd()) return Success();
+  if (Exit hex = RefuseFlags({"hex"}, "on this command"); !hex.ok() || !has_result() || is_tree_) return hex;
+  return RefuseFlags({"write-out"}, "on this command, unless it is json or yaml");
 }
 
 Node BoolNode(std::string_view name, bool value) {

@@ -1,4 +1,4 @@
-// The output of one run of a command: text for people, a result for scripts, and warnings of flags without effect.
+// The output of one run of a command: text for people, a result for scripts, and the refusal of flags without effect.
 // The command gives both the text and the result, and --write-out decides which of them gets stdout (decision 54).
 //
 // Thread-compatible. Ownership: borrows the flags and the streams.
@@ -38,13 +38,15 @@ OutputKind OutputKindOf(std::string_view command, std::initializer_list<OutputRu
 
 class CommandOutput {
  public:
-  // `format`: the value of --write-out. Warns if it has no effect.
+  // `format`: the value of --write-out.
   CommandOutput(OutputKind kind, std::string_view format, const FlagSet& flags, std::ostream& out,
                 std::ostream& err);
 
   std::ostream& text();
   // For the question for a password.
   std::ostream& prompt();
+  // From now on, text and questions go to stderr, because stdout carries data.
+  void LeaveStdoutToData() { has_data_ = true; }
 
   // Whether Finish prints the result. A large one need not be collected otherwise.
   bool wants_result() const { return is_tree_ && has_result(); }
@@ -54,8 +56,10 @@ class CommandOutput {
   // Prints the result, with the message of `exit` as its field "error". Prints nothing if no field is set.
   void Finish(const Exit& exit);
 
-  // Warns of each of these flags that is on the command line. `when` continues "--FLAG has no effect".
-  void NoEffect(std::initializer_list<std::string_view> flags, std::string_view when);
+  // Fails if the command line has changed one of these flags. `when` continues "--FLAG has no effect".
+  Exit RefuseFlags(std::initializer_list<std::string_view> flags, std::string_view when) const;
+  // The same for --write-out and --hex. The commands of etcd's tools accept both, as they do there.
+  Exit CheckFormatFlags() const;
 
  private:
   bool has_result() const { return kind_ == OutputKind::kSteps || kind_ == OutputKind::kReport; }
@@ -70,6 +74,7 @@ class CommandOutput {
   TerminalText shown_;
   std::ostream dropped_{nullptr};
   Node result_;
+  bool has_data_ = false;
 };
 
 Node BoolNode(std::string_view name, bool value);

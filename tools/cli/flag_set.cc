@@ -269,9 +269,10 @@ bool FlagSet::Changed(std::string_view name) const {
   return false;
 }
 
-bool FlagSet::IsOnCommandLine(std::string_view name) const {
-  return std::ranges::any_of(
-      flags_, [name](const Flag& flag) { return flag.name == name && flag.is_on_command_line; });
+bool FlagSet::DiffersOnCommandLine(std::string_view name) const {
+  return std::ranges::any_of(flags_, [name](const Flag& flag) {
+    return flag.name == name && flag.is_on_command_line && Text(flag) != flag.default_text;
+  });
 }
 
 bool FlagSet::TakesNextWord(std::string_view word) {

@@ -36,8 +36,8 @@ class FlagSet {
   // The flag that Parse has refused as unknown, with its dashes and without a value after "="; else empty.
   const std::string& unknown_flag() const { return unknown_flag_; }
   bool Changed(std::string_view name) const;
-  // Whether Parse has set it, and not only Set.
-  bool IsOnCommandLine(std::string_view name) const;
+  // Whether Parse, and not only Set, has given it another value than its default.
+  bool DiffersOnCommandLine(std::string_view name) const;
   // How many of the arguments that Parse returned came before "--"; empty without "--".
   std::optional<size_t> args_before_dash() const { return args_before_dash_; }
   // Whether the word after this flag is its value.

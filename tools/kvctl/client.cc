@@ -184,8 +184,14 @@ std::string Client::WhyUnreachable(const std::string& endpoint) {
 }
 
 Status Client::LogIn() {
-  if (connection()->login().Known()) return {};
-  const Status status = Explained(GetToken(*connection_, options_));
+  Status status;
+  if (options_.LacksPassword()) {
+    status = {Code::kInvalidArgument,
+              base::StrCat("the password is empty. Give one, or leave ", options_.flag_prefix, "user out")};
+  } else {
+    if (connection()->login().Known()) return {};
+    status = Explained(GetToken(*connection_, options_));
+  }
   const base::MutexLock lock(mutex_);
   return login_error_ = status;
 }

@@ -63,11 +63,22 @@ OutputKind KindOfOutput(std::string_view command) {
                   "member remove"}}});
 }
 
+// The other commands count their arguments themselves, most of them with the texts of etcdctl.
+Exit CountArguments(const CommandInfo& command, size_t given) {
+  for (const char* name : {"put", "get", "del", "lease list", "status", "endpoint ", "check ", "member list",
+                           "member leave", "downgrade cancel", "defrag", "role grant-permission",
+                           "role revoke-permission", "cluster-health", "version"}) {
+    if (command.name.starts_with(name)) return RefuseSurplusArguments(command.name, command.arguments, given);
+  }
+  return Success();
+}
+
 Exit RunInSession(Command& command, Session& session, const std::vector<std::string>& args) {
   if (!command.needs_client()) return command.Run(session, args);
   if (session.options().write_out == "yaml" && !command.prints_yaml() && !session.output().wants_result()) {
     return Fail(kExitBadFeature, "unsupported output format");
   }
+  if (Exit exit = CheckConnectionFlags(session.options(), session.output()); !exit.ok()) return exit;
   if (Exit exit = session.Open(); !exit.ok()) return exit;
   Exit exit = command.Run(session, args);
   if (exit.ok()) return exit;
@@ -97,21 +108,20 @@ Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, 
           command->needs_client() ? options.UseClusterFile(flags, streams.err) : absl::OkStatus();
       !read.ok())
     return Fail(kExitBadArgs, std::string(read.message()));
-  WarnOfIgnoredVariables(env, flags, streams.err);
+  if (Exit old = command->needs_client() ? CheckOldVariables(env, flags, streams.err) : Success(); !old.ok())
+    return old;
   if (options.debug) {
     for (const std::string& endpoint : options.endpoints) streams.err << "endpoint: " << endpoint << "\n";
     // gRPC would log the password of the proxy.
     if (channel::ProxyFromEnvironment().https_proxy.find('@') == std::string::npos)
       setenv("GRPC_VERBOSITY", "DEBUG", 1);
   }
-  const OutputKind kind = KindOfOutput(entry.name);
-  CommandOutput output(kind, options.write_out, flags, streams.out, streams.err);
-  WarnOfIgnoredFlags(options, kind, output);
+  CommandOutput output(KindOfOutput(entry.name), options.write_out, flags, streams.out, streams.err);
+  if (Exit wrong = CountArguments(entry, args->size()); !wrong.ok()) return wrong;
+  if (Exit wrong = output.CheckFormatFlags(); !wrong.ok()) return wrong;
   Session session(options, env, streams, output);
   Exit exit = RunInSession(*command, session, *args);
   output.Finish(exit);
-  if (exit.code != kExitBadArgs)
-    WarnOfSurplusArguments(entry.name, entry.arguments, args->size(), streams.err);
   return exit;
 }
 
@@ -123,14 +133,12 @@ Exit Session::Open() {
   absl::StatusOr<std::unique_ptr<Client>> client = Client::Create(options_);
   if (!client.ok()) return Fail(kExitBadArgs, std::string(client.status().message()));
   client_ = *std::move(client);
-  WarnOfPlainText(options_, client_->endpoints(), streams_.err);
   return Success();
 }
 
 Client& Session::client() {
   if (options_.LacksPassword() && !std::exchange(asked_password_, true)) {
     options_.password = AskPassword(text_, output_.prompt(), "Password: ");
-    if (options_.password.empty()) err() << "Warning: the password is empty, so --user has no effect.\n";
   }
   return *client_;
 }

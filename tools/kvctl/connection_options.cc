@@ -39,7 +39,8 @@ absl::Status ReadCredentials(const GlobalOptions& options, channel::Credentials*
 }  // namespace
 
 bool DemandsTls(const GlobalOptions& options) {
-  return options.issuer || !options.cacert.empty() || !options.cert.empty() || !options.insecure_transport;
+  return options.issuer || !options.cacert.empty() || !options.cert.empty() || !options.insecure_transport ||
+         options.insecure_skip_tls_verify;
 }
 
 absl::StatusOr<channel::Options> ConnectionOptions(const GlobalOptions& options) {
@@ -50,12 +51,11 @@ absl::StatusOr<channel::Options> ConnectionOptions(const GlobalOptions& options)
                                  .max_receive_bytes = options.max_recv_bytes};
   channel::Credentials& credentials = connection.credentials;
   if (absl::Status status = ReadCredentials(options, &credentials); !status.ok()) return status;
-  const bool demands_tls = DemandsTls(options);
-  credentials.tls = demands_tls || options.insecure_skip_tls_verify;
+  credentials.tls = DemandsTls(options);
   credentials.skip_verify = options.insecure_skip_tls_verify;
   if (!options.insecure_discovery) credentials.other_name = options.discovery_srv;
-  // etcdctl 3.7 uses TLS in both cases, and kvctl 0.2 did not.
-  connection.plain_too = demands_tls ? channel::PlainToo::kAtSockets : channel::PlainToo::kAnywhere;
+  // etcdctl 3.7 uses TLS at a socket too, and kvctl 0.2 did not.
+  connection.plain_too = channel::PlainToo::kAtSockets;
   return connection;
 }
 

@@ -5,7 +5,7 @@ namespace kvd::ctl {
 namespace {
 
 constexpr char kTxnDetails[] =
-    R"(stdin has three blocks, and an empty line ends each of them, also the last one:
+    R"(stdin has three blocks, and an empty line ends each of them. The end of the input also ends the third:
 
   1. comparisons, one in each line
   2. the requests that run if all comparisons hold
@@ -29,7 +29,6 @@ version("lock") = "0"
 put color "dark blue"
 
 get color
-
 END)";
 
 constexpr char kMemberDetails[] =
@@ -198,7 +197,7 @@ Manual::Group UserPages() {
               {"auth can", "kvctl auth can alice put app/config\nkvctl auth can alice get app/ --prefix",
                "The exit code is 0 for yes and 7 for no."},
               {"user add", "kvctl user add alice\nkvctl user add alice --interactive=false < password.txt",
-               "With `--interactive=false` the password is the first word of stdin."},
+               "With `--interactive=false` the password is the first line of stdin, and must be one word."},
               {"user passwd", "kvctl user passwd alice"},
               {"user grant-role", "kvctl user grant-role alice app"},
               {"user revoke-role", "kvctl user revoke-role alice app"},

@@ -42,7 +42,7 @@ Exit RunFound(const CommandEntry& entry, const std::vector<std::string>& words, 
   const absl::Status wrong = args.ok() ? flags.Require(command->required_flags()) : args.status();
   if (!wrong.ok()) return ctl::WrongFlags(kKvutl, entry.name, flags, wrong);
   ctl::CommandOutput output(KindOfOutput(entry.name), options.write_out, flags, streams.out, streams.err);
-  if (!command->waits_for_lock()) output.NoEffect({"timeout"}, "on this command, which waits for no lock");
+  if (Exit refused = output.CheckFormatFlags(); !refused.ok()) return refused;
   Exit exit = command->Run(options, {output.text(), streams.err, streams.terminal, &output}, *args);
   output.Finish(exit);
   return exit;

@@ -47,8 +47,6 @@ class Command {
   virtual void DefineFlags(FlagSet&) {}
   // The names of the flags that must be set.
   virtual std::vector<std::string_view> required_flags() const { return {}; }
-  // Whether --timeout applies.
-  virtual bool waits_for_lock() const { return false; }
   // `args` are the words after the command that are no flags.
   virtual Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) = 0;
 };

@@ -41,8 +41,6 @@ class ExportCommand final : public Command {
   }
   std::vector<std::string_view> required_flags() const override { return {"to-etcd"}; }
 
-  bool waits_for_lock() const override { return true; }
-
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) return WrongNumberOfArguments(args.size());
     absl::StatusOr<server::Version> limit =
@@ -110,8 +108,6 @@ class CheckCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in DIR");
   }
-
-  bool waits_for_lock() const override { return true; }
 
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) return WrongNumberOfArguments(args.size());
@@ -233,12 +229,9 @@ class DefragCommand final : public Command {
   }
   std::vector<std::string_view> required_flags() const override { return {"data-dir"}; }
 
-  bool waits_for_lock() const override { return true; }
-
-  Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>&) override {
+  Exit Run(const GlobalOptions& options, Streams, const std::vector<std::string>&) override {
     absl::Status done;
     if (OwnerOf(data_dir_).value_or(Owner::kNobody) == Owner::kEtcd) {
-      streams.output->NoEffect({"wal-dir", "timeout"}, "on the data of etcd");
       done = DefragmentEtcdDatabase(EtcdDatabaseIn(data_dir_));
       if (done.ok()) KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_});
     } else {
@@ -297,8 +290,7 @@ class MigrateCommand final : public Command {
   }
   std::vector<std::string_view> required_flags() const override { return {"data-dir", "target-version"}; }
 
-  Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>&) override {
-    streams.output->NoEffect({"force"}, "in kvutl");
+  Exit Run(const GlobalOptions&, Streams, const std::vector<std::string>&) override {
     const std::vector<std::string> parts = absl::StrSplit(target_, '.');
     if (parts.size() != 2) {
       return Fail(ctl::kExitBadArgs,

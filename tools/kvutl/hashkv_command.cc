@@ -52,7 +52,6 @@ class HashKvCommand final : public Command {
     flags.Int64("rev", &revision_, "maximum revision to hash; 0: the latest one");
     flags.String("wal-dir", &wal_dir_, "directory of the log, if it is not in DIR");
   }
-  bool waits_for_lock() const override { return true; }
 
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) {
@@ -61,7 +60,12 @@ class HashKvCommand final : public Command {
     if (Exit format = CheckFormat(options.write_out); !format.ok()) return format;
     std::error_code ignored;
     const bool is_directory = std::filesystem::is_directory(args[0], ignored);
-    if (!is_directory) streams.output->NoEffect({"wal-dir", "timeout"}, "on a file");
+    if (!is_directory) {
+      if (Exit wrong = streams.output->RefuseFlags({"wal-dir"}, "on a file"); !wrong.ok()) return wrong;
+    }
+    ctl::BackupInput input;
+    if (absl::Status opened = input.Open(args[0], "", GoOnUnlessInterrupted); !opened.ok())
+      return FailedWith(opened);
     const absl::StatusOr<HashKv> hash = is_directory
                                             ? HashOfDirectory(args[0], wal_dir_, revision_, options.timeout)
                                             : HashOfFile(args[0], revision_);

@@ -44,8 +44,10 @@ class RestoreCommand final : public Command {
 
   Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
     if (Exit wrong = CheckArguments(args); !wrong.ok()) return wrong;
-    streams.output->NoEffect({"initial-memory-map-size"}, "in kvutl");
-    if (!args.empty()) streams.output->NoEffect({"backup-encryption-key-file"}, "on a backup file");
+    if (!args.empty()) {
+      Exit wrong = streams.output->RefuseFlags({"backup-encryption-key-file"}, "on a backup file");
+      if (!wrong.ok()) return wrong;
+    }
     if (Exit wrong = member_.Resolve(); !wrong.ok()) return wrong;
     const auto given = [&](const char* flag, const auto& value) {
       return args.empty() && flags_->Changed(flag) ? std::optional(value) : std::nullopt;
@@ -71,9 +73,6 @@ class RestoreCommand final : public Command {
     };
     const Restored restored = args.empty() ? FromArchive(*wanted, *request) : FromFile(args[0], *request);
     if (!restored.ok()) return FailedWith(restored.status());
-    if (request->voters)
-      streams.output->NoEffect({"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-auto-tls"},
-                               "on a restore on each machine, which asks no member");
     streams.output->Set({ctl::BoolNode("restored", true), Node::Text("dataDir", request->member.data_dir),
                          Node::Number("sourceRevision", restored->in_backup),
                          Node::Number("revision", restored->restored)});

@@ -9,7 +9,8 @@ namespace {
 
 class VersionCommand final : public Command {
  public:
-  Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>&) override {
+  Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
+    if (Exit wrong = ctl::RefuseSurplusArguments("version", "", args.size()); !wrong.ok()) return wrong;
     const server::Version api = server::ServerVersion();
     streams.out << "etcdutl version: " << server::kEtcdVersion << "\nAPI version: " << api.major << "."
                 << api.minor << "\nkvutl version: " << server::KvdVersion() << "\n";

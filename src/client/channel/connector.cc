@@ -97,7 +97,7 @@ void ChooseProxy(net::ProxySettings settings, Route* route) {
 
 bool AllowsPlain(PlainToo where, const Endpoint& server) {
   if (server.tls != Endpoint::Tls::kAsConfigured) return false;
-  return where == PlainToo::kAnywhere || (where == PlainToo::kAtSockets && !server.socket_path.empty());
+  return where == PlainToo::kAtSockets && !server.socket_path.empty();
 }
 
 class RacingConnector final : public Connector {

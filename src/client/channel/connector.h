@@ -29,7 +29,7 @@ class Channel;
 namespace kvd::channel {
 
 // Where a connection without TLS is tried first, if the endpoint does not decide and `credentials.tls` is set.
-enum class PlainToo { kNowhere, kAtSockets, kAnywhere };
+enum class PlainToo { kNowhere, kAtSockets };
 
 struct Options {
   Credentials credentials = {};

@@ -60,12 +60,14 @@ def unreadable_limit(ctl):
 
 
 def flags_without_effect(ctl, kvutl):
-    for words, flag in (([*ctl, "ls"], "--write-out=table"), ([*ctl, "ls"], "--hex"),
-                        ([*ctl, "get", "k"], "--show-secrets"), ([*ctl, "get", "k"], "--password=word"),
-                        ([*ctl, "get", "k"], "--discovery-srv-name=x"), ([kvutl, "version"], "--timeout=1s")):
-        plain, warned = run(*words), run(*words, flag)
-        assert plain.stdout == warned.stdout and not plain.stderr, plain
-        assert f"{flag.split('=')[0]} has no effect" in warned.stderr, warned
+    for words, flag in (([*ctl, "ls"], "--write-out=table"), ([*ctl, "ls"], "--hex"), ([*ctl, "get", "k"], "--show-secrets"),
+                        ([*ctl, "del", "k"], "--password=word"), ([*ctl, "del", "k"], "--discovery-srv-name=x")):
+        run(*ctl, "put", "k", "kept")
+        assert f"{flag.split('=')[0]} has no effect" in run(*words, flag, code=128).stderr
+        assert "kept" in run(*ctl, "get", "k").stdout and not run(*words).stderr
+    for words in ([*ctl, "get", "k", "--password=", "--discovery-srv-name=", "--insecure-discovery=false"],
+                  [*ctl, "defrag", "--hex"], [kvutl, "version", "--timeout=1s"]):
+        assert not run(*words).stderr, "a script for etcd's tools can have these"
     assert not run(*ctl, "ls", ETCDCTL_WRITE_OUT="table").stderr
     assert not run(*ctl, "version", "--write-out=json").stderr, "etcdctl ignores the format silently"
 

@@ -52,7 +52,7 @@ WORKS_ONLY_IN_KVCTL = [
     "--endpoints=two.test:2379",  # the first address accepts connections and is silent
     "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=ca.pem --endpoints=https://127.0.0.1:3379 --cert client.pem --key client.key",
     "--endpoints=127.0.0.1:1,\t127.0.0.1:2379,", f"--endpoints=unix://plain.sock:0 {CLIENT}",
-    "--endpoints=127.0.0.1:2379 --insecure-skip-tls-verify", "--endpoints=[fe80::1%lo]:2390",
+    "--endpoints=[fe80::1%lo]:2390",
 ]
 FAILS = [
     ("--endpoints=127.0.0.1:3379 --cacert other/ca.pem --cert client.pem --key client.key", "unknown authority"),
@@ -61,6 +61,7 @@ FAILS = [
     ("--endpoints=127.0.0.1:5379 --cacert ca.pem", "expired"),
     ("--endpoints=127.0.0.1:3379", "this port wants TLS"), ("--endpoints=https://127.0.0.1:2379", "this port has no TLS"),
     ("--endpoints=127.0.0.1:2379 --cacert ca.pem", "this port has no TLS"),
+    ("--endpoints=127.0.0.1:2379 --insecure-skip-tls-verify", "this port has no TLS: use http://"),
     ("--endpoints=127.0.0.1:2380", "peer port"), (f"--endpoints=127.0.0.1:3380 {CLIENT}", "peer port"),
     (f"--endpoints={PROXY}", "does not serve gRPC"),
     ("--endpoints=127.0.0.1:3379 --cacert ca.pem", "demands a client certificate: give --cert and --key"),

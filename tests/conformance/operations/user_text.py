@@ -29,7 +29,12 @@ def run(*command, stdin=b"", fails=False, says="", **variables):
 def transactions():
     for number, saved in enumerate(forms(f"\nput k {WORD}\nget k\n\n\n")):
         assert not run("kvctl", "txn", stdin=saved, says=f"\nk\n{WORD}\n").stderr, number
-    run("kvctl", "txn", stdin="\nget k\n\n\nmore".encode("utf-16"), says="after the third block")
+    run("kvctl", "txn", stdin="\nget k\n\n\nmore".encode("utf-16"), fails=True, says="after the third block")
+    for saved in forms(f'version("k") = "0"\n\n\nput k {WORD}!\nget k\n'):
+        run("kvctl", "txn", stdin=saved, says=f"\nk\n{WORD}!\n")
+    pathlib.Path("saved.txn").write_text('version("k") = "0"\n\n\nput k whole\nget k')
+    run("sh", "-c", "cat saved.txn | kvctl txn", fails=True, says="may be cut off")
+    run("sh", "-c", "kvctl txn < saved.txn", says="whole")
     run("kvctl", "txn", stdin=b"\rget k\r\r\r", fails=True, says="CR alone")
     run("kvctl", "txn", stdin="\nget k\n\n\n".encode("utf-16")[:-1], fails=True, says="UTF-16")
     with subprocess.Popen(["kvctl", "txn"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, bufsize=0) as kept_open:

@@ -5,8 +5,10 @@
 
 #include <map>
 #include <sstream>
+#include <tuple>
 #include <utility>
 
+#include "absl/strings/str_split.h"
 #include "members/member_names.h"
 
 namespace kvd::ctl {
@@ -122,13 +124,20 @@ TEST(CommandLine, LoginFails_EveryCommandHasTheSameCode) {
   }
 }
 
-TEST(CommandLine, VariablesOfEtcd2_AreIgnoredWithAWarning) {
-  const Outcome outcome = RunKvctl({"version"}, "", {{"ETCDCTL_API", "2"}, {"ETCDCTL_PEERS", "a:1"}});
-  EXPECT_EQ(outcome.code, 0);
-  EXPECT_THAT(outcome.err, HasSubstr("Unset ETCDCTL_API"));
-  EXPECT_THAT(outcome.err, HasSubstr("ETCDCTL_PEERS is ignored. Use --endpoints."));
-  EXPECT_EQ(
-      RunKvctl({"version", "--endpoints=a:1"}, "", {{"ETCDCTL_API", "3"}, {"ETCDCTL_PEERS", "a:1"}}).err, "");
+// No member listens, so a command that tries to send something ends with a timeout.
+Outcome RunUnconnected(std::vector<std::string> args, const std::string& input = "",
+                       const std::map<std::string, std::string>& variables = {}) {
+  args.insert(args.end(), {"--endpoints=127.0.0.1:1", "--command-timeout=1ms"});
+  return RunKvctl(args, input, variables);
+}
+
+TEST(CommandLine, VariablesOfEtcd2_AreRefusedWithoutTheirSuccessor) {
+  const Outcome outcome = RunUnconnected({"get", "k"}, "", {{"ETCDCTL_USERNAME", "a"}});
+  EXPECT_EQ(outcome.code, kExitBadArgs);
+  EXPECT_THAT(outcome.err, HasSubstr("ETCDCTL_USERNAME has no effect. Use --user"));
+  EXPECT_THAT(RunUnconnected({"get", "k"}, "", {{"ETCDCTL_API", "2"}, {"ETCDCTL_PEERS", "a:1"}}).err,
+              HasSubstr("Unset ETCDCTL_API.\nError: context deadline exceeded"));
+  EXPECT_EQ(RunKvctl({"version"}, "", {{"ETCDCTL_PEERS", "a:1"}}).code, 0);
 }
 
 TEST(CommandLine, UnknownWord_NamesWhatToUse) {
@@ -170,25 +179,53 @@ TEST(CommandLine, FlagOfTheCommand_MayStandBeforeIt) {
   EXPECT_EQ(RunKvctl({"--version"}).out, RunKvctl({"version"}).out);
 }
 
-TEST(CommandLine, IgnoredInput_GetsAWarning) {
-  const auto warning = [](std::vector<std::string> args, const std::string& input = "") {
-    args.insert(args.end(), {"--endpoints=127.0.0.1:1", "--command-timeout=1ms"});
-    const std::string err = RunKvctl(args, input).err;
-    return err.starts_with("Warning: ") ? err.substr(0, err.find('\n')) : "";
-  };
-  EXPECT_THAT(warning({"put", "k", "hello", "world"}), HasSubstr("1 argument is ignored"));
-  EXPECT_THAT(warning({"member", "list", "a", "b"}), HasSubstr("2 arguments are ignored"));
-  EXPECT_THAT(warning({"txn"}, "val(\"k\") = \"1\" && val(\"k\") = \"2\"\n\n\n\n"),
-              HasSubstr("comparison 1"));
-  EXPECT_THAT(warning({"txn"}, "\nput k {\"a\": \"b\"}\n\n\n"), HasSubstr("put takes KEY VALUE"));
-  EXPECT_THAT(warning({"txn"}, "\n\n\nput k v\n"), HasSubstr("after the third block"));
-  EXPECT_THAT(warning({"user", "add", "a", "--interactive=false"}, "b c\n"), HasSubstr("first blank"));
-  EXPECT_THAT(warning({"get", "k", "--insecure-skip-tls-verify"}), HasSubstr("without TLS"));
-  EXPECT_EQ(warning({"get", "k", "--insecure-skip-tls-verify", "--insecure-transport=false"}), "");
-  EXPECT_EQ(warning({"put", "k", "hello world"}), "");
-  EXPECT_EQ(warning({"txn"}, "val(\"k\") = \"1\"\r\n\r\nput k \"a b\" --prev-kv\n\n\n\n"), "");
-  EXPECT_EQ(warning({"user", "add", "a", "--interactive=false"}, "b\r\n"), "");
-  EXPECT_THAT(RunKvctl({"txn"}, "\nput k v\n").err, HasSubstr("ends in the success requests"));
+TEST(CommandLine, SurplusArguments_EachCommandRefusesThem) {
+  for (const Manual::Group& group : KvctlManual().groups) {
+    for (const auto& page : group.pages) {
+      std::vector<std::string> args = absl::StrSplit(std::string(page.command), ' ');
+      if (args[0] == "lock" || args[0] == "completion") continue;
+      args.insert(args.end(), {"1", "read", "3", "4", "5"});
+      EXPECT_EQ(RunUnconnected(args).code, kExitBadArgs) << page.command;
+    }
+  }
+}
+
+TEST(CommandLine, InputWithoutEffect_IsRefusedBeforeAnythingIsSent) {
+  const std::tuple<std::vector<std::string>, std::string, std::string> cases[] = {
+      {{"put", "k", "hello", "world"}, "", "put takes KEY [VALUE]. Quote"},
+      {{"txn"}, "val(\"k\") = \"1\" && val(\"k\") = \"2\"\n\n\n\n", "a line of its own"},
+      {{"txn"}, "\nput k {\"a\": \"b\"}\n\n\n", "put takes KEY VALUE"},
+      {{"txn"}, "\n\n\nput k v\n", "after the third block"},
+      {{"txn"}, "val(\"k\") = \"1\"\n", "ends in the compares"},
+      {{"txn"}, "\nput k v\n", "ends in the success requests"},
+      {{"txn"}, "\n\nput k 12", "may be cut off"},
+      {{"txn"}, "\n\nput k\nput l v\n", "put command needs"},
+      {{"user", "add", "a", "--interactive=false"}, "b c\n", "one word"},
+      {{"user", "add", "a", "--no-password", "--new-user-password=b"}, "", "has no effect"},
+      {{"role", "grant-permission", "r", "read", "", "z"}, "", "END has no effect"},
+      {{"watch", "-i", "k"}, "", "takes no arguments"},
+      {{"watch", "-i", "--prefix"}, "", "--prefix has no effect"},
+      {{"elect", "-l", "e", "--ttl=5"}, "", "--ttl has no effect"},
+      {{"make-mirror", "127.0.0.1:1", "--dest-password=b"}, "", "without --dest-user"},
+      {{"del", "k", "--user=a:b", "--auth-jwt-token=t"}, "", "--user has no effect"},
+      {{"del", "k", "--user=a"}, "\n", "the password is empty"}};
+  for (const auto& [args, input, cause] : cases) {
+    const Outcome outcome = RunUnconnected(args, input);
+    EXPECT_NE(outcome.code, 0) << cause;
+    EXPECT_THAT(outcome.err, HasSubstr(cause));
+    EXPECT_THAT(outcome.err, ::testing::Not(HasSubstr("deadline")));
+  }
+}
+
+TEST(CommandLine, WholeInput_IsSent) {
+  const std::pair<std::vector<std::string>, std::string> cases[] = {
+      {{"put", "k", "hello world"}, ""},
+      {{"txn"}, "val(\"k\") = \"1\" \r\n\r\nput k \"a b\" --prev-kv\n\n\n\n"},
+      {{"txn"}, "\nput k v\n\n"},
+      {{"txn", "-i"}, "\n\nput k v\n  "},
+      {{"user", "add", "a", "--interactive=false"}, "b\r\n"}};
+  for (const auto& [args, input] : cases)
+    EXPECT_THAT(RunUnconnected(args, input).err, StartsWith("Error: context deadline exceeded")) << input;
 }
 
 TEST(MemberNames, SeveralMatches_AreAnError) {

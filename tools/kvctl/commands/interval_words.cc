@@ -16,6 +16,8 @@ Exit IntervalWords::Read(absl::Span<const std::string> words, std::string* key,
   *key = words[0];
   if (prefix_ && from_key_) return Fail(kExitBadArgs, "--from-key and --prefix flags are mutually exclusive");
   if (key->empty()) {
+    if (words.size() > 1 && !words[1].empty())
+      return Fail(kExitBadArgs, "END has no effect after an empty key. Leave it out, or name the first key");
     // "\0" is the first key that a client can write.
     *key = open_end;
     if (prefix_ || from_key_) *range_end = open_end;

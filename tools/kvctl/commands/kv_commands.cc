@@ -36,6 +36,11 @@ class GetCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     etcdserverpb::RangeRequest request;
     if (Exit exit = words_.Build(args, &request); !exit.ok()) return exit;
+    if (session.options().write_out != "yaml") {
+      Exit wrong =
+          session.output().RefuseFlags({"show-secrets"}, "without -w yaml: other formats hide nothing");
+      if (!wrong.ok()) return wrong;
+    }
     etcdserverpb::RangeResponse response;
     const Status status =
         words_.stream() ? Stream(session.client(), session.options().command_timeout, request, &response)
@@ -47,8 +52,6 @@ class GetCommand final : public Command {
     if (words_.print_value_only() && session.options().write_out != "simple") {
       return Fail(kExitBadArgs, "print-value-only is only for `--write-out=simple`");
     }
-    if (session.options().write_out != "yaml")
-      session.output().NoEffect({"show-secrets"}, "without -w yaml: other formats hide nothing");
     const PrintOptions options{.hex = session.options().hex,
                                .values_only = words_.print_value_only(),
                                .show_secrets = show_secrets_};

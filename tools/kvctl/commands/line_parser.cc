@@ -77,7 +77,7 @@ std::vector<std::string> SplitWords(std::string_view line) {
   }
 }
 
-absl::StatusOr<Compare> ParseCompare(std::string_view line, std::string_view* surplus) {
+absl::StatusOr<Compare> ParseCompare(std::string_view line) {
   const size_t open = line.find('(');
   if (open == std::string_view::npos) return Malformed(line);
   const std::string_view target = line.substr(0, open);
@@ -92,7 +92,11 @@ absl::StatusOr<Compare> ParseCompare(std::string_view line, std::string_view* su
   Compare compare;
   if (!value.ok() || !SetOperator(op, &compare).ok()) return Malformed(line);
   compare.set_key(*key);
-  if (surplus != nullptr) *surplus = TrimLeft(rest);
+  if (!TrimLeft(rest).empty()) {
+    return absl::InvalidArgumentError(
+        base::StrCat("text follows the comparison: ", line,
+                     "\nGive each comparison a line of its own, without a comment. All of them must hold."));
+  }
 
   if (target == "val" || target == "value") {
     compare.set_target(Compare::VALUE);

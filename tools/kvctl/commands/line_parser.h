@@ -19,8 +19,6 @@ std::vector<std::string> SplitWords(std::string_view line);
 
 // One comparison of a transaction: TARGET("key") OP "value", with TARGET one of version (ver), create (c),
 // mod (m), value (val), lease, and OP one of = != < >. Errors: kInvalidArgument with the text to show.
-// *surplus becomes what follows the comparison, which etcdctl ignores.
-absl::StatusOr<etcdserverpb::Compare> ParseCompare(std::string_view line,
-                                                   std::string_view* surplus = nullptr);
+absl::StatusOr<etcdserverpb::Compare> ParseCompare(std::string_view line);
 
 }  // namespace kvd::ctl

@@ -111,8 +111,9 @@ class ElectCommand final : public Command {
       return Fail(kExitBadArgs, "elect takes one election name argument and an optional proposal argument");
     }
     if (args.size() == 1) {
-      if (listen_) session.output().NoEffect({"ttl"}, "with --listen");
-      return listen_ ? Observe(session, args[0]) : Fail(kExitBadArgs, "no proposal argument but -l not set");
+      if (!listen_) return Fail(kExitBadArgs, "no proposal argument but -l not set");
+      if (Exit wrong = session.output().RefuseFlags({"ttl"}, "with --listen"); !wrong.ok()) return wrong;
+      return Observe(session, args[0]);
     }
     return listen_ ? Fail(kExitBadArgs, "proposal given but -l is set") : Campaign(session, args[0], args[1]);
   }

@@ -163,8 +163,10 @@ class MirrorCommand final : public Command {
                   "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     }
     if (max_txn_ops_ == 0) return Fail(kExitBadArgs, "--max-txn-ops must be at least 1");
-    if (prefix_.empty()) session.output().NoEffect({"no-dest-prefix"}, "without --prefix");
-    if (dest_.user.empty()) session.output().NoEffect({"dest-password"}, "without --dest-user");
+    if (dest_.user.empty()) {
+      if (Exit wrong = session.output().RefuseFlags({"dest-password"}, "without --dest-user"); !wrong.ok())
+        return wrong;
+    }
     if (dest_prefix_.empty() && !no_dest_prefix_) dest_prefix_ = prefix_;
     CompleteDestination(session, args[0]);
     const absl::StatusOr<std::unique_ptr<Client>> client = Client::Create(dest_);

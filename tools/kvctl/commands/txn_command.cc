@@ -1,3 +1,7 @@
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <sstream>
 #include <string>
 
 #include "absl/strings/ascii.h"
@@ -6,7 +10,6 @@
 #include "commands/kv_requests.h"
 #include "commands/line_parser.h"
 #include "etcdserverpb/rpc.pb.h"
-#include "hints.h"
 
 namespace kvd::ctl {
 namespace {
@@ -15,7 +18,7 @@ using etcdserverpb::RequestOp;
 using etcdserverpb::TxnRequest;
 
 // One line of a branch: put, get or del with their flags.
-Exit ParseOperation(Session& session, const std::string& line, RequestOp* op) {
+Exit ParseOperation(const std::string& line, RequestOp* op) {
   const std::vector<std::string> words = SplitWords(line);
   if (words.size() < 2) return Fail(kExitInvalidInput, base::StrCat("invalid txn compare request: ", line));
   const std::string& name = words[0];
@@ -30,29 +33,25 @@ Exit ParseOperation(Session& session, const std::string& line, RequestOp* op) {
   if (flags.Names().empty() || !args.ok()) {
     return Fail(kExitInvalidInput, base::StrCat("invalid txn request: ", line));
   }
-  WarnOfSurplusArguments(name, name == "put" ? "KEY VALUE" : "KEY [RANGE_END]", args->size(), session.err());
-  if (name == "put") return put.Build(*args, session.in(), op->mutable_request_put());
+  Exit surplus = RefuseSurplusArguments(name, name == "put" ? "KEY VALUE" : "KEY [RANGE_END]", args->size());
+  if (!surplus.ok()) return surplus;
+  std::istringstream no_value;  // the rest of stdin belongs to the transaction
+  if (name == "put") return put.Build(*args, no_value, op->mutable_request_put());
   if (name == "get") return get.Build(*args, op->mutable_request_range());
   return del.Build(*args, op->mutable_request_delete_range());
 }
 
-Exit AddCompare(Session& session, const std::string& line, TxnRequest* request) {
-  std::string_view surplus;
-  absl::StatusOr<etcdserverpb::Compare> compare = ParseCompare(line, &surplus);
+Exit AddCompare(const std::string& line, TxnRequest* request) {
+  absl::StatusOr<etcdserverpb::Compare> compare = ParseCompare(line);
   if (!compare.ok()) return Fail(kExitInvalidInput, std::string(compare.status().message()));
   *request->add_compare() = *std::move(compare);
-  if (!surplus.empty()) {
-    session.err() << "Warning: the text after comparison " << request->compare_size()
-                  << " is ignored. Give each comparison a line of its own; all of them must hold.\n";
-  }
   return Success();
 }
 
-// Does not wait for more input: the writer may keep stdin open until it has the result.
-void WarnOfUnreadInput(Session& session) {
-  if (session.text_in().HasUnreadText()) {
-    session.err() << "Warning: the input after the third block is ignored. Each empty line ends a block.\n";
-  }
+// Editors save a file without its last line end. In a pipe, that is the sign of a writer that has died.
+bool StdinIsFile() {
+  struct stat facts {};
+  return fstat(STDIN_FILENO, &facts) == 0 && S_ISREG(facts.st_mode);
 }
 
 class TxnCommand final : public Command {
@@ -74,36 +73,46 @@ class TxnCommand final : public Command {
  private:
   // The input has three blocks of lines. An empty line ends each block.
   Exit Read(Session& session, TxnRequest* request) const {
-    Exit exit = ReadBlock(session, "compares",
-                          [&](const std::string& line) { return AddCompare(session, line, request); });
+    Exit exit = ReadBlock(session, "compares", /*may_end_input=*/false,
+                          [&](const std::string& line) { return AddCompare(line, request); });
     if (!exit.ok()) return exit;
-    exit = ReadBlock(session, "success requests (get, put, del)", [&](const std::string& line) {
-      return ParseOperation(session, line, request->add_success());
-    });
+    exit = ReadBlock(session, "success requests (get, put, del)", /*may_end_input=*/false,
+                     [&](const std::string& line) { return ParseOperation(line, request->add_success()); });
     if (!exit.ok()) return exit;
-    exit = ReadBlock(session, "failure requests (get, put, del)", [&](const std::string& line) {
-      return ParseOperation(session, line, request->add_failure());
-    });
-    if (exit.ok()) WarnOfUnreadInput(session);
-    return exit;
+    // Ctrl-D at a prompt cancels.
+    const bool is_asked = interactive_ && isatty(STDIN_FILENO) == 1;
+    exit = ReadBlock(session, "failure requests (get, put, del)", /*may_end_input=*/!is_asked,
+                     [&](const std::string& line) { return ParseOperation(line, request->add_failure()); });
+    // Does not wait for more input: the writer may keep stdin open until it has the result.
+    if (!exit.ok() || !session.text_in().HasUnreadText()) return exit;
+    return Fail(kExitInvalidInput,
+                "there is input after the third block, so nothing was sent\nEach empty line ends a block: "
+                "remove the surplus lines. See `kvctl txn --help`.");
   }
 
   template <typename F>
-  Exit ReadBlock(Session& session, std::string_view name, F on_line) const {
+  Exit ReadBlock(Session& session, std::string_view name, bool may_end_input, F on_line) const {
     if (interactive_) session.out() << name << ":\n" << std::flush;
     std::string line;
     while (std::getline(session.in(), line) && !session.in().eof()) {
       const std::string text(absl::StripAsciiWhitespace(line));
       if (text.empty()) return Success();
       if (Exit exit = on_line(text); !exit.ok()) return exit;
+      line.clear();
+    }
+    const bool is_intact = session.text_in().status().ok() && !session.raw_in().bad();
+    const std::string last(absl::StripAsciiWhitespace(line));
+    if (may_end_input && is_intact) {
+      if (last.empty()) return Success();
+      if (StdinIsFile() && last.find('\r') == std::string::npos) return on_line(last);
     }
     if (line.find('\r') != std::string::npos)
       return Fail(kExitInvalidInput, "EOF: a line ends with CR alone, so nothing was sent; use LF or CRLF");
-    return Fail(
-        kExitInvalidInput,
-        base::StrCat("EOF: the input ends in the ", name,
-                     ", so nothing was sent\nAn empty line must end each of the three blocks, also an "
-                     "empty one. See `kvctl txn --help`."));
+    return Fail(kExitInvalidInput,
+                base::StrCat("EOF: the input ends in the ", name, ", so nothing was sent\n",
+                             may_end_input ? "The last request may be cut off: end it with a line end."
+                                           : "An empty line must end this block, also if it is empty.",
+                             " See `kvctl txn --help`."));
   }
 
   static bool ReadOnly(const TxnRequest& request) {

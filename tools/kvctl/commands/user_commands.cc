@@ -14,9 +14,10 @@ Exit ReadFirstWord(Session& session, std::string* password) {
   std::istringstream words(line);
   if (!(words >> *password)) return Fail(kExitBadArgs, "empty password");
   if (std::string more; words >> more) {
-    session.err()
-        << "Warning: the password ends at its first blank; the rest of the line is ignored. Without "
-           "--interactive=false a password can have blanks.\n";
+    return Fail(
+        kExitBadArgs,
+        "--interactive=false takes a password of one word. To keep a password that etcdctl has cut, give "
+        "only its first word. For one with blanks, leave the flag out, and give the line twice");
   }
   return Success();
 }
@@ -26,9 +27,6 @@ Exit ReadNewPassword(Session& session, bool interactive, std::string_view user, 
   Exit read = interactive ? AskNewPassword(session.in(), session.out(), user, password)
                           : ReadFirstWord(session, password);
   if (!read.ok()) return read;
-  if (session.text_in().had_mark())
-    session.err()
-        << "Warning: the input begins with a byte order mark, which is not a part of the password.\n";
   return CheckNewPassword(session.err(), *password);
 }
 
@@ -46,8 +44,8 @@ class UserAddCommand final : public Command {
     request.set_name(args[0]);
     if (no_password_) {
       request.mutable_options()->set_no_password(true);
-      if (!password_.empty())
-        session.err() << "Warning: --new-user-password is ignored because of --no-password.\n";
+      Exit wrong = session.output().RefuseFlags({"new-user-password"}, "with --no-password");
+      if (!wrong.ok()) return wrong;
     } else if (Exit exit = SetPassword(session, &request); !exit.ok()) {
       return exit;
     }

@@ -115,10 +115,14 @@ class WatchCommand final : public Command {
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     WatchOrder order;
-    if (!interactive_) {
-      if (Exit exit = words_.Build(args, flags_->args_before_dash(), session.env(), &order); !exit.ok())
-        return exit;
-    }
+    if (interactive_ && !args.empty())
+      return Fail(kExitBadArgs,
+                  "watch --interactive takes no arguments. Put them into a `watch` line on stdin");
+    Exit usable = interactive_
+                      ? session.output().RefuseFlags({"prefix", "rev", "prev-kv", "progress-notify"},
+                                                     "with --interactive, where each line has its own flags")
+                      : words_.Build(args, flags_->args_before_dash(), session.env(), &order);
+    if (!usable.ok()) return usable;
     if (Exit exit = session.LogIn(); !exit.ok()) return exit;
     const absl::Cleanup end_reports = [this] { lasting_.reset(); };
     if (interactive_) return Interactive(session);

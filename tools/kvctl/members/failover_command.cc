@@ -47,7 +47,8 @@ class FailoverCommand final : public Command {
     session.output().Set(PlanFields());
     for (const std::string& word : given_up_) {
       if (std::ranges::none_of(lost_, [&word](const MemberFacts& member) { return IsCalled(member, word); }))
-        session.output().NoEffect({"give-up"}, "on " + Quote(word) + ", which responds or is no member");
+        session.err() << "Warning: --give-up has no effect on " << Quote(word)
+                      << ", which responds or is no member.\n";
     }
     if (!survivors_[0].state.refusal().empty()) return Fail(kExitError, "no member can take over");
     // Before the request, because the end of a container also ends this process.

@@ -647,7 +647,10 @@ class MigrateCommand final : public Command {
     if (!options_.drop_v2_data && v2_deprecation_ != "write-only") {
       return Fail(kExitBadArgs, "--v2-deprecation must be write-only or write-only-drop-data");
     }
-    if (options_.to == ServerProgram::kEtcd) session.output().NoEffect({"v2-deprecation"}, "with --to etcd");
+    if (options_.to == ServerProgram::kEtcd) {
+      if (Exit wrong = session.output().RefuseFlags({"v2-deprecation"}, "with --to etcd"); !wrong.ok())
+        return wrong;
+    }
     if (options_.wait < absl::ZeroDuration()) return Fail(kExitBadArgs, "--wait must not be negative");
     if (flags_->Changed("settings")) {
       // An unset variable of the shell must not skip the check.

@@ -33,8 +33,11 @@ class TopCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "top takes no arguments");
     const bool once = once_ || session.output().wants_result() || isatty(STDOUT_FILENO) != 1;
-    if (once)
-      session.output().NoEffect({"interval"}, "with --once, with JSON or YAML, or without a terminal");
+    if (once) {
+      Exit wrong =
+          session.output().RefuseFlags({"interval"}, "with --once, with JSON or YAML, or without a terminal");
+      if (!wrong.ok()) return wrong;
+    }
     ClusterFacts cluster;
     if (Exit exit = AskCluster(session, &cluster); !exit.ok()) return exit;
     for (;;) {

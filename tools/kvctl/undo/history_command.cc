@@ -196,6 +196,11 @@ class HistoryCommand final : public Command {
     }
     if (const absl::Status parsed = options_.filter.Parse(); !parsed.ok())
       return Fail(kExitBadArgs, std::string(parsed.message()));
+    if (!options_.filter.is_set() && !source_.has_namespace()) {
+      if (Exit wrong = session.output().RefuseFlags({"etcd-prefix"}, "without --namespace or --kind");
+          !wrong.ok())
+        return wrong;
+    }
     std::optional<Selection> keys;
     if (!args.empty()) keys = prefix_ ? Selection::Prefix(args[0]) : Selection::Key(args[0]);
     if (Exit opened = source_.Open(session, keys, SourceFlags::Need::kSourceOnly, from_ - 1); !opened.ok())
@@ -204,8 +209,6 @@ class HistoryCommand final : public Command {
     if (options_.filter.needs_times() && !options_.has_times)
       return Fail(kExitBadArgs, "only an archive has times: add --from ARCHIVE, or use --rev");
     if (options_.filter.is_set()) options_.root = Root(session);
-    if (!options_.filter.is_set() && !source_.has_namespace())
-      session.output().NoEffect({"etcd-prefix"}, "without --namespace or --kind");
     ChangePrinter printer(options_, session.out());
     const absl::Status printed = PrintAll(printer, session);
     if (printed.ok() || printer.printed() > 0) printer.Finish();

@@ -94,9 +94,8 @@ Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, N
   absl::StatusOr<std::unique_ptr<Source>> opened = has_from() ? OpenFrom() : OpenLiveSource(*context_, first);
   if (!opened.ok()) return ExitOf(opened.status());
   source_ = *std::move(opened);
-  if (source_->is_backup_file())
-    session.output().NoEffect({"backup-encryption-key-file"}, "on a backup file");
-  return Success();
+  if (!source_->is_backup_file()) return Success();
+  return session.output().RefuseFlags({"backup-encryption-key-file"}, "on a backup file");
 }
 
 absl::Status SourceFlags::ReadOther(Selection keys, int64_t revision, Journal& journal) {
