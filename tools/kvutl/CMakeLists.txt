@@ -11,6 +11,7 @@ add_library(kvutl_lib STATIC
   export_version.cc
   hashkv_command.cc
   manual.cc
+  member_defrag.cc
   new_member.cc
   offline_member.cc
   print_facts.cc

@@ -1,12 +1,12 @@
 // export, check, defrag, migrate: the commands about data directories.
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "absl/strings/str_split.h"
 #include "backup_hash.h"
 #include "base/file_system.h"
 #include "base/log.h"
-#include "base/notification.h"
 #include "base/shell_word.h"
 #include "base/strings.h"
 #include "command.h"
@@ -14,6 +14,7 @@
 #include "etcd_export.h"
 #include "export_version.h"
 #include "go_format.h"
+#include "member_defrag.h"
 #include "offline_member.h"
 #include "progress.h"
 #include "server/bootstrap/recovery.h"
@@ -229,23 +230,45 @@ class DefragCommand final : public Command {
   }
   std::vector<std::string_view> required_flags() const override { return {"data-dir"}; }
 
-  Exit Run(const GlobalOptions& options, Streams, const std::vector<std::string>&) override {
-    absl::Status done;
-    if (OwnerOf(data_dir_).value_or(Owner::kNobody) == Owner::kEtcd) {
-      done = DefragmentEtcdDatabase(EtcdDatabaseIn(data_dir_));
-      if (done.ok()) KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_});
-    } else {
-      done = Defragment(options.timeout);
+  Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
+    if (Exit wrong = ctl::RefuseSurplusArguments("defrag", "", args.size()); !wrong.ok()) return wrong;
+    const bool is_of_etcd = OwnerOf(data_dir_).value_or(Owner::kNobody) == Owner::kEtcd;
+    const uint64_t before = DatabaseBytes(is_of_etcd);
+    const absl::Status done =
+        is_of_etcd ? DefragmentEtcdDatabase(EtcdDatabaseIn(data_dir_)) : Defragment(options.timeout);
+    if (!done.ok()) {
+      return Fail(ctl::kExitError,
+                  base::StrCat("Failed to defragment etcd data[", data_dir_, "] (", done.message(), ")"));
     }
-    if (done.ok()) return Success();
-    return Fail(ctl::kExitError,
-                base::StrCat("Failed to defragment etcd data[", data_dir_, "] (", done.message(), ")"));
+    const uint64_t after = DatabaseBytes(is_of_etcd);
+    KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_},
+            {"size-before", ctl::HumanBytes(before)}, {"current-db-size-bytes", after},
+            {"current-db-size", ctl::HumanBytes(after)});
+    if (after >= before)
+      streams.err
+          << "Nothing was freed. Deleted keys and old values keep their space until `kvctl compaction`.\n";
+    return Success();
   }
 
  private:
+  // Without RocksDB's own logs and lists, which change with each opening.
+  uint64_t DatabaseBytes(bool is_of_etcd) const {
+    std::error_code error;
+    if (is_of_etcd) return std::filesystem::file_size(EtcdDatabaseIn(data_dir_), error);
+    uint64_t bytes = 0;
+    for (std::filesystem::recursive_directory_iterator at(DiskOptionsFor(data_dir_, "").backend_dir, error),
+         end;
+         !error && at != end; at.increment(error)) {
+      if (at->path().extension() != ".sst" && at->path().extension() != ".blob") continue;
+      std::error_code gone;
+      if (const uint64_t size = at->file_size(gone); !gone) bytes += size;
+    }
+    return bytes;
+  }
+
   absl::Status Defragment(absl::Duration timeout) const {
     absl::StatusOr<std::unique_ptr<OfflineMember>> member =
-        OfflineMember::Open(data_dir_, wal_dir_, timeout, {.startable = true});
+        OfflineMember::Open(data_dir_, wal_dir_, timeout, {.startable = true, .sweeps = true});
     if (!member.ok()) return member.status();
     const server::MemberDisk::Source source = (*member)->contents().source;
     if (source == server::MemberDisk::Source::kEtcd || source == server::MemberDisk::Source::kLog) {
@@ -253,29 +276,10 @@ class DefragCommand final : public Command {
       return absl::OkStatus();
     }
     const std::string databases = (*member)->options().backend_dir;
-    absl::Status done = (*member)->store().EndTrial();
-    if (done.ok()) done = Compact((*member)->store());
+    absl::Status done = DefragmentMember(**member);
     (*member)->contents().store.reset();  // closing writes too
     if (const auto owner = server::OtherOwnerOf(databases)) done.Update(server::GiveTo(*owner, databases));
     return done;
-  }
-
-  absl::Status Compact(storage::Store& store) const {
-    const uint64_t before = store.engine_sizes().disk_bytes;
-    absl::Status result;
-    base::Notification done;
-    base::ThreadExecutor compacting("compacting");
-    store.HintCompaction(compacting, [&](absl::Status status) {
-      result = std::move(status);
-      done.Notify();
-    });
-    done.WaitForNotification();
-    if (!result.ok()) return result;
-    const uint64_t after = store.engine_sizes().disk_bytes;
-    KVD_LOG(kInfo, "finished defragmenting directory", {"path", data_dir_},
-            {"size-before", ctl::HumanBytes(before)}, {"current-db-size-bytes", after},
-            {"current-db-size", ctl::HumanBytes(after)});
-    return result;
   }
 
   std::string data_dir_, wal_dir_;

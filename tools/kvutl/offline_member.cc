@@ -49,17 +49,19 @@ absl::StatusOr<Owner> OwnerOf(const std::string& data_dir) {
   return *etcds ? Owner::kEtcd : Owner::kNobody;
 }
 
-OfflineMember::OfflineMember(server::DiskOptions options)
+OfflineMember::OfflineMember(server::DiskOptions options, std::unique_ptr<base::Executor> background)
     : options_(std::move(options)),
-      idle_(std::make_unique<IdleExecutor>()),
-      disk_(options_, *files_, *idle_) {}
+      background_(std::move(background)),
+      disk_(options_, *files_, *background_) {}
 
 absl::StatusOr<std::unique_ptr<OfflineMember>> OfflineMember::Open(const std::string& data_dir,
                                                                    const std::string& wal_dir,
                                                                    absl::Duration timeout, Needs needs) {
   server::DiskOptions options = DiskOptionsFor(data_dir, wal_dir);
   options.may_drop_v2_data = !needs.log;
-  std::unique_ptr<OfflineMember> member(new OfflineMember(std::move(options)));
+  std::unique_ptr<base::Executor> background = std::make_unique<IdleExecutor>();
+  if (needs.sweeps) background = std::make_unique<base::ThreadExecutor>("background");
+  std::unique_ptr<OfflineMember> member(new OfflineMember(std::move(options), std::move(background)));
   const QuietLog quiet;
   const absl::Time end =
       timeout == absl::ZeroDuration() ? absl::InfiniteFuture() : base::SteadyNow() + timeout;

@@ -34,6 +34,7 @@ class OfflineMember {
   struct Needs {
     bool log = false;        // otherwise the log may be missing, and keys of etcd's v2 API are ignored
     bool startable = false;  // otherwise the log may lack entries or a received snapshot
+    bool sweeps = false;     // otherwise the store removes no compacted revisions
   };
   // Waits up to `timeout` (0: for ever) until no member runs on the directory. `wal_dir`: empty if the log is
   // in `data_dir`. Errors: kUnavailable if a member runs; kNotFound if there is no member; those of
@@ -47,10 +48,10 @@ class OfflineMember {
   storage::Store& store() { return *contents_.store; }
 
  private:
-  explicit OfflineMember(server::DiskOptions options);
+  OfflineMember(server::DiskOptions options, std::unique_ptr<base::Executor> background);
 
   const server::DiskOptions options_;
-  const std::unique_ptr<base::Executor> idle_;
+  const std::unique_ptr<base::Executor> background_;
   const std::unique_ptr<base::FileSystem> files_ = base::NewStoreFileSystem();
   server::MemberDisk disk_;
   server::MemberDisk::Contents contents_;
