@@ -45,6 +45,7 @@ class ClaimImpl final : public Claim {
       : keeper_(std::move(keeper)), key_(std::move(own_key)), revision_(created) {}
   ~ClaimImpl() override { keeper_->RevokeAndWait(); }
 
+  const LeaseKeeper& keeper() const { return *keeper_; }
   bool is_held() const override { return keeper_->is_alive(); }
   const std::string& key() const override { return key_; }
   int64_t revision() const override { return revision_; }
@@ -219,6 +220,10 @@ Future<Result<std::unique_ptr<Claim>>> MakePatientClaim(const std::shared_ptr<Co
                                                         const CallOptions& options, const ClaimOptions& claim,
                                                         const std::optional<Term>& lease) {
   return LaunchNew<Claiming>(options, connection, name, value, claim, /*is_patient=*/true, lease);
+}
+
+const LeaseKeeper& KeeperOf(const Claim& claim) {
+  return static_cast<const ClaimImpl&>(claim).keeper();
 }
 
 }  // namespace embed

@@ -151,6 +151,11 @@ bool LeaseKeeper::is_alive() const {
   return !end_ && Now() < alive_until_;
 }
 
+Time LeaseKeeper::alive_until() const {
+  const std::lock_guard lock(mutex_);
+  return end_ ? Time() : alive_until_;
+}
+
 Future<Status> LeaseKeeper::Ended() {
   const Promise<Status> promise(connection_->callbacks());
   Future<Status> future = promise.future();

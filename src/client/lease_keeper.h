@@ -75,6 +75,8 @@ class LeaseKeeper final : public Activity {
   int64_t id() const { return id_; }
   std::chrono::seconds ttl() const { return ttl_; }
   bool is_alive() const;
+  // The earliest time at which the lease can expire. A past time once the keeper has ended.
+  Time alive_until() const;
   Future<Status> Ended();
   // Stops the renewals. Only the first reason counts.
   void Lose(const Status& why);

@@ -22,5 +22,7 @@ Future<Result<std::unique_ptr<Claim>>> MakePatientClaim(const std::shared_ptr<Co
                                                         const CallOptions& options,
                                                         const ClaimOptions& claim = {},
                                                         const std::optional<Term>& lease = std::nullopt);
+// Renews the lease of a claim that this client has made. Lives as long as the claim.
+const LeaseKeeper& KeeperOf(const Claim& claim);
 
 }  // namespace kvd::embed

@@ -31,6 +31,7 @@ add_library(kvctl_lib STATIC
   commands/version_command.cc
   commands/watch_command.cc
   connection_options.cc
+  guarded_command.cc
   hints.cc
   kubernetes/replace.cc
   manual.cc

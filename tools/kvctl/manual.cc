@@ -92,8 +92,13 @@ Manual::Group LeasePages() {
               {"lease list", "kvctl lease list"},
               {"lease revoke", "kvctl lease revoke 694d77aa9e38260f"},
               {"lock", "kvctl lock nightly -- ./backup.sh --full",
-               "Waits for the lock. Without a command it holds the lock until it is interrupted. Fails if "
-               "the lock was lost while the command ran."},
+               "Waits for the lock. Without a command it holds the lock until it is interrupted.\n"
+               "If the lock cannot be renewed, or kvctl is killed, the command and all its descendants get "
+               "SIGTERM,\n"
+               "and SIGKILL before the lock can expire. If the lock is deleted, they get SIGKILL. kvctl then "
+               "exits with 1.\n"
+               "They also get the signals that stop kvctl. Only a command that exits by itself can leave a "
+               "daemon."},
               {"elect", "kvctl elect scheduler host-1\nkvctl elect scheduler --listen"},
           }};
 }

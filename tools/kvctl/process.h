@@ -15,9 +15,16 @@ void ExitOnSignalsAsFirstProcess();
 // From now on SIGINT and SIGTERM only make WasStopped true.
 void CatchStopSignals();
 bool WasStopped();
+// For another handler of such a signal.
+void MarkStopped();
 
-// Runs a program of $PATH with further variables, and returns its status as waitpid has it. The exit code is 127 if it
-// cannot be started.
+inline constexpr int kNotStarted = 127;
+
+// Runs a program of $PATH with further variables, and returns its status as waitpid has it. The exit code is
+// kNotStarted if it cannot be started.
 int RunChild(const std::vector<std::string>& words, const std::map<std::string, std::string>& variables);
+// The part of RunChild that follows the fork.
+[[noreturn]] void BecomeProgram(const std::vector<std::string>& words,
+                                const std::map<std::string, std::string>& variables);
 
 }  // namespace kvd::ctl

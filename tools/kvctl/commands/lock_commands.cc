@@ -6,6 +6,7 @@
 #include "client/recipes.h"
 #include "command.h"
 #include "commands/lasting_command.h"
+#include "guarded_command.h"
 #include "kvd/async_client.h"
 #include "process.h"
 
@@ -65,11 +66,22 @@ Exit Hold(Session& session, Claim& claim, const etcdserverpb::RangeResponse& key
   return Release(session, claim);
 }
 
+// After an outage the lease may be near its end until the next renewal. A command that began then would be ended at once.
+Exit AwaitTimeForCommand(const embed::LeaseKeeper& lease) {
+  while (!WasStopped()) {
+    const embed::Time until = lease.alive_until();
+    if (until == embed::Time()) return Fail(kExitError, "lock lost on init");
+    if (until - embed::Now() > 2 * GraceOfCommand(lease.ttl())) return Success();
+    absl::SleepFor(absl::FromChrono(kLookForSignal));
+  }
+  return Fail(kExitError, "context canceled");
+}
+
 class LockCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags_ = &flags;
-    flags.Int64("ttl", &ttl_, "seconds that the lock outlives this program");
+    flags.Int64("ttl", &ttl_, "seconds that the lock outlives this program, or its contact with the cluster");
   }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
@@ -82,9 +94,18 @@ class LockCommand final : public Command {
     if (Exit exit = Acquire(session, lasting, args[0], "", ttl_, &lock); !exit.ok()) return exit;
     if (Exit exit = ReadClaim(lasting, *lock, "lock lost on init", &key); !exit.ok()) return exit;
     if (args.size() == 1) return Hold(session, *lock, key, "session expired");
-    const int status =
-        RunChild({args.begin() + 1, args.end()},
-                 {{"ETCD_LOCK_KEY", lock->key()}, {"ETCD_LOCK_REV", base::StrCat(key.header().revision())}});
+    const embed::LeaseKeeper& lease = embed::KeeperOf(*lock);
+    if (Exit exit = AwaitTimeForCommand(lease); !exit.ok()) return exit;
+    const auto [status, lost_lock] =
+        RunGuarded({args.begin() + 1, args.end()},
+                   {{"ETCD_LOCK_KEY", lock->key()}, {"ETCD_LOCK_REV", base::StrCat(key.header().revision())}},
+                   lease.ttl(), [&lease] { return lease.alive_until(); });
+    if (lost_lock) {
+      return Fail(
+          kExitError,
+          "the lock was lost while the command ran, or could not be renewed in time, so the command was "
+          "ended. A higher --ttl lets it outlast a longer outage");
+    }
     Exit unlocked = ReadClaim(lasting, *lock, "the lock was lost while the command ran", &key);
     if (unlocked.ok()) unlocked = Release(session, *lock);
     if (status == 0) return unlocked;
