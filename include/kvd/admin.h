@@ -67,7 +67,9 @@ class KVD_API Admin {
   // Gives the disk space of compacted history back, on one member.
   Future<Status> Defragment(const CallOptions& options = {.timeout = kForever}) const;
   // Saves a backup for Member::Restore, kvutl or etcdutl. It has every write that was acknowledged before the
-  // call. The file at `path` is replaced only when the new one is complete, checked and on disk.
+  // call. The file at `path` is replaced only when the new one is complete, checked and on disk. A link is
+  // followed. A backup of this store with a higher revision is kept as `path`.revision-N. Errors: kInvalidArgument
+  // for a pipe or a device.
   Future<Result<SnapshotInfo>> Snapshot(std::string path,
                                         const CallOptions& options = {.timeout = kForever}) const;
 

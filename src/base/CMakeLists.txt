@@ -19,6 +19,7 @@ kvd_room(base
     metrics.cc
     mutant.cc
     on_demand_executor.cc
+    output_path.cc
     paced_executor.cc
     pem.cc
     protobuf_wire.cc

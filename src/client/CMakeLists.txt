@@ -3,6 +3,7 @@ add_subdirectory(channel)
 add_library(kvd_client OBJECT
   activity.cc
   admin.cc
+  backup_file.cc
   call_executor.cc
   claim.cc
   client.cc

@@ -8,66 +8,46 @@
 #include <system_error>
 #include <utility>
 
-#include "base/file_system.h"
+#include "base/log.h"
+#include "base/output_path.h"
 #include "base/strings.h"
 #include "client/activity.h"
+#include "client/backup_file.h"
 #include "client/codec.h"
 #include "kvd/admin.h"
-#include "storage/image/image_reader.h"
 
 namespace kvd {
 namespace embed {
 namespace {
 
-// A backup that gets its name when it is complete. Blocks; for one thread.
-class BackupFile {
- public:
-  explicit BackupFile(std::string path) : path_(std::move(path)) {}
-
-  absl::Status Create() {
-    static std::atomic<uint64_t> count{0};
-    const std::string part = base::StrCat(path_, ".", getpid(), "-", ++count, ".part");
-    absl::StatusOr<std::unique_ptr<base::File>> file = fs_.Open(part, base::FileSystem::Mode::kCreateNew);
-    if (!file.ok()) return file.status();
-    file_ = *std::move(file);
-    return absl::OkStatus();
-  }
-  absl::Status Append(std::string_view bytes) {
-    return file_->WriteAt(std::exchange(size_, size_ + bytes.size()), bytes);
-  }
-  absl::Status Publish(absl::FunctionRef<absl::Status()> go_on) {
-    if (!storage::image::HasSha256(size_)) return absl::DataLossError("the snapshot is incomplete");
-    if (absl::Status intact = storage::image::CheckSha256(*file_, go_on).status(); !intact.ok())
-      return intact;
-    if (absl::Status synced = file_->Sync(); !synced.ok()) return synced;
-    if (absl::Status renamed = fs_.Rename(file_->path(), path_); !renamed.ok()) return renamed;
-    file_ = nullptr;
-    const std::string parent = std::filesystem::path(path_).parent_path().string();
-    return fs_.SyncDir(parent.empty() ? "." : parent);
-  }
-  void Discard() {
-    if (const auto file = std::exchange(file_, nullptr)) fs_.Remove(file->path()).IgnoreError();
-  }
-  uint64_t size() const { return size_; }
-
- private:
-  base::FileSystem& fs_ = base::PosixFileSystem();
-  const std::string path_;
-  std::unique_ptr<base::File> file_;
-  uint64_t size_ = 0;
-};
-
 class Saving final : public Activity {
  public:
   Saving(std::shared_ptr<Connection> shared, std::string path)
-      : Activity(std::move(shared)), file_(std::move(path)) {}
+      : Activity(std::move(shared)), path_(std::move(path)) {}
   Future<Result<SnapshotInfo>> future() const { return result_.future(); }
 
  private:
   static constexpr size_t kMostUnwritten = size_t{4} << 20;
 
   void Begin() override {
-    OnFile([this] { return file_.Create(); }, [this] { CatchUp(); });
+    OnFile([this] { return CreateFile(); }, [this] { CatchUp(); });
+  }
+  absl::Status CreateFile() {
+    static std::atomic<uint64_t> count{0};
+    const absl::StatusOr<std::string> file = base::FileToReplace(path_);
+    if (!file.ok()) return file.status();
+    return file_.Create(*file, base::StrCat(*file, ".", getpid(), "-", ++count, ".part"));
+  }
+  absl::Status PublishFile() {
+    const absl::StatusOr<std::string> kept = file_.Publish(BackupFile::Source::kCurrent, [this] {
+      return is_over_ ? absl::CancelledError() : absl::OkStatus();
+    });
+    if (!kept.ok()) return kept.status();
+    if (!kept->empty())
+      KVD_LOG(kWarn, "the former backup has a higher revision than the store, and is kept", {"path", *kept});
+    absl::Status synced = file_.SyncName();
+    if (synced.ok()) result_.Set(SnapshotInfo{static_cast<int64_t>(file_.size())});
+    return synced;
   }
   // A member sends what it has, also if it is cut off from the others. After a linearizable read it has
   // everything.
@@ -113,14 +93,7 @@ class Saving final : public Activity {
   }
   void OnStreamEnd(const Status& why) {
     if (!why.ok()) return End(why);
-    OnFile(
-        [this] {
-          absl::Status published =
-              file_.Publish([this] { return is_over_ ? absl::CancelledError() : absl::OkStatus(); });
-          if (published.ok()) result_.Set(SnapshotInfo{static_cast<int64_t>(file_.size())});
-          return published;
-        },
-        [this] { End({}); });
+    OnFile([this] { return PublishFile(); }, [this] { End({}); });
   }
   // Runs `work` on the thread for files, and then `next` on the loop.
   void OnFile(std::function<absl::Status()> work, std::function<void()> next) {
@@ -145,6 +118,7 @@ class Saving final : public Activity {
 
   const Promise<Result<SnapshotInfo>> result_ = connection_->Begin<Result<SnapshotInfo>>();
   std::atomic<bool> is_over_{false};
+  const std::string path_;
   BackupFile file_;  // for the thread for files
   // For the loop.
   Steps steps_{*connection_};

@@ -3,6 +3,7 @@
 add_library(kvd_cli STATIC
   archive_flags.cc
   backup_facts.cc
+  backup_input.cc
   command_line.cc
   command_output.cc
   completion.cc

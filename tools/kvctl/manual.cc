@@ -161,12 +161,13 @@ Manual::Group BackupPages() {
           {
               {"snapshot save",
                "kvctl snapshot save backup.db\n"
+               "kvctl snapshot save - | gzip > backup.db.gz\n"
                "kvctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 snapshot save backup.db "
                "--require-quorum",
                "Of several endpoints it takes one that confirms with a quorum that its data are current. If "
                "none\n"
-               "does, it takes the one with the newest data, and warns. `kvutl snapshot restore` restores "
-               "the file."},
+               "does, it takes the one with the newest data, warns, and replaces no newer backup.\n"
+               "FILE may be a link, a pipe, or - for stdout. `kvutl snapshot restore` restores the backup."},
               {"snapshot status", "kvctl snapshot status backup.db -w table"},
               {"backup list", "kvctl backup list --from file:///mnt/backup/kvd"},
               {"make-mirror", "kvctl make-mirror 10.1.0.1:2379 --prefix config/"},

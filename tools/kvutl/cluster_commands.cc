@@ -3,15 +3,20 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
+#include <map>
 
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/file_system.h"
 #include "base/hex.h"
+#include "base/io_error.h"
 #include "base/log.h"
+#include "base/output_path.h"
 #include "base/random.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
+#include "base/user_file.h"
 #include "command.h"
 #include "local_member.h"
 #include "new_member.h"
@@ -94,12 +99,14 @@ class InitCommand final : public Command {
     }
     file.peer_ca.lifetime = file.client_ca.lifetime = absl::ToChronoSeconds(lifetime_);
     if (absl::Status made = MakeCas(file); !made.ok()) return made;
-    if (absl::Status written = base::WriteFileAtomically(fs, path_, file.Text()); !written.ok())
+    const absl::StatusOr<std::string> target = base::FileToReplace(path_);
+    if (!target.ok()) return target.status();
+    if (absl::Status written = base::WriteFileAtomically(fs, *target, file.Text()); !written.ok())
       return written;
     const server::ParseResult member =
         server::ParseCommandLine({"--cluster-file=" + path_, "--name=" + file.members.begin()->first}, {});
     if (member.problems.empty()) return absl::OkStatus();
-    fs.Remove(path_).IgnoreError();
+    fs.Remove(*target).IgnoreError();
     return absl::InvalidArgumentError(member.problems.front().message);
   }
 
@@ -112,11 +119,13 @@ class ClusterFileCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
     flags.String("cluster-file", &path_, "the file of this machine");
+    flags.String("name", &name_, "the member whose data to read, if this machine has several");
     flags.String("output", &output_, "the file to write or replace; standard output if there is none", 'o');
     flags.Bool("new-cas", &new_cas_, "replace both CAs, so that no certificate of the old ones is accepted");
   }
 
   Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
+    if (output_ == "-") output_.clear();
     ClusterFile added;
     if (Exit wrong = AddMembers(args, added); !wrong.ok()) return wrong;
     absl::StatusOr<ClusterFile> file = ClusterFile::Read(path_);
@@ -134,7 +143,9 @@ class ClusterFileCommand final : public Command {
 
  private:
   absl::StatusOr<ClusterFile::Members> VotersWith(const ClusterFile::Members& added) const {
-    const absl::StatusOr<server::Config> member = ctl::LocalMember(path_);
+    std::map<std::string, std::string> overrides;
+    if (!name_.empty()) overrides["ETCD_NAME"] = name_;
+    const absl::StatusOr<server::Config> member = ctl::LocalMember(path_, overrides);
     if (!member.ok())
       return absl::FailedPreconditionError(
           base::StrCat("cannot find the data of a member on this machine: ", member.status().message()));
@@ -163,21 +174,27 @@ class ClusterFileCommand final : public Command {
 
   absl::Status Write(const std::string& text) const {
     base::FileSystem& fs = base::PosixFileSystem();
+    if (base::IsStream(output_)) {
+      std::ofstream stream(output_);
+      return stream << text << std::flush ? absl::OkStatus() : base::IoError("write " + output_, errno);
+    }
+    const absl::StatusOr<std::string> target = base::FileToReplace(output_);
+    if (!target.ok()) return target.status();
     struct stat old {};
-    if (stat(output_.c_str(), &old) != 0) return base::WriteFileAtomically(fs, output_, text);
+    if (stat(target->c_str(), &old) != 0) return base::WriteFileAtomically(fs, *target, text);
     // The service must be able to read its file at all times, so the new one gets its owner first.
-    const std::string next = output_ + ".next";
+    const std::string next = *target + ".next";
     absl::Status status = base::WriteFileAtomically(fs, next, text);
     if (status.ok() && chown(next.c_str(), old.st_uid, old.st_gid) != 0)
       status = absl::ErrnoToStatus(errno, "cannot give " + output_ + " its former owner");
-    if (status.ok()) status = fs.Rename(next, output_);
-    if (status.ok()) return fs.SyncDir(std::filesystem::absolute(output_).parent_path());
+    if (status.ok()) status = fs.Rename(next, *target);
+    if (status.ok()) return fs.SyncDir(std::filesystem::absolute(*target).parent_path());
     fs.Remove(next).IgnoreError();
     return status;
   }
 
   std::string path_ = server::kUsualClusterFile;
-  std::string output_;
+  std::string output_, name_;
   bool new_cas_ = false;
 };
 
@@ -204,9 +221,16 @@ class ClientCommand final : public Command {
     const std::string stem =
         std::filesystem::absolute(base::JoinPath(directory_, "kvd-" + args[0]), ignored).lexically_normal();
     absl::Status written = fs.CreateDirs(directory_);
+    // All three names are checked first, because a new key does not fit the old certificate.
+    std::vector<std::pair<std::string, std::string>> files;
     for (const auto& [suffix, text] : {std::pair("-ca.pem", *file->client_ca.Cas()),
                                        std::pair(".key", pair->key), std::pair(".pem", pair->chain)}) {
-      if (written.ok()) written = base::WriteFileAtomically(fs, stem + suffix, text);
+      const absl::StatusOr<std::string> target = base::FileToReplace(stem + suffix);
+      written.Update(target.status());
+      if (target.ok()) files.emplace_back(*target, text);
+    }
+    for (const auto& [target, text] : files) {
+      if (written.ok()) written = base::WriteFileAtomically(fs, target, text);
     }
     if (!written.ok()) return FailedWith(written);
     const std::vector<server::Member> today = ctl::TodaysMembers(ctl::LocalMemberIfAny(path_, streams.err));

@@ -2,6 +2,7 @@
 #include <filesystem>
 
 #include "backup_hash.h"
+#include "backup_input.h"
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "command.h"
@@ -68,8 +69,8 @@ class HashKvCommand final : public Command {
       return FailedWith(opened);
     const absl::StatusOr<HashKv> hash = is_directory
                                             ? HashOfDirectory(args[0], wal_dir_, revision_, options.timeout)
-                                            : HashOfFile(args[0], revision_);
-    if (!hash.ok()) return FailedWith(hash.status());
+                                            : HashOfFile(input.path(), revision_);
+    if (!hash.ok()) return FailedWith(input.Named(hash.status()));
     const std::string value = base::StrCat(hash->hash);
     const std::string at = base::StrCat(hash->hash_revision);
     const std::string compacted = base::StrCat(hash->compact_revision);

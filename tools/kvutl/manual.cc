@@ -31,16 +31,19 @@ const ctl::Manual& KvutlManual() {
                  "Stop all members, and run it on the machine whose member has reported the most revisions.\n"
                  "Then start that member, set the data of the others aside, and start them."}}},
               {"Backup files",
-               {{"snapshot status", "kvutl snapshot status backup.db -w table"},
+               {{"snapshot status", "kvutl snapshot status backup.db -w table",
+                 "FILE may be a pipe, or - for stdin. Such a backup is first copied to $TMPDIR or /tmp."},
                 {"snapshot restore",
                  "kvutl snapshot restore backup.db --data-dir /var/lib/kvd\n"
+                 "gunzip < backup.db.gz | kvutl snapshot restore - --data-dir /var/lib/kvd\n"
                  "kvutl snapshot restore backup.db --in-place --data-dir /var/lib/kvd --name m1 \\\n"
                  "  --initial-advertise-peer-urls http://10.0.0.1:2380 \\\n"
                  "  --initial-cluster "
                  "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380",
                  "Stop all members, and run it for each of them with the same file. To repair one member of "
                  "a\n"
-                 "running cluster, use `kvctl member recover` instead."}}},
+                 "running cluster, use `kvctl member recover` instead. FILE may be a pipe, or - for stdin.\n"
+                 "Such a backup is first copied to the volume of DIR."}}},
               {"Archives",
                {{"restore",
                  "kvutl restore --from file:///mnt/backup/kvd --to-time 2026-12-17T03:59Z --data-dir "

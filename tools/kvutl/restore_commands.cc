@@ -5,6 +5,7 @@
 
 #include "archive_flags.h"
 #include "archive_verify.h"
+#include "backup_input.h"
 #include "base/file_system.h"
 #include "command.h"
 #include "new_member.h"
@@ -100,7 +101,15 @@ class RestoreCommand final : public Command {
     return Success();
   }
 
-  Restored FromFile(const std::string& path, server::RestoreRequest& request) const {
+  Restored FromFile(const std::string& name, server::RestoreRequest& request) const {
+    ctl::BackupInput input;
+    if (absl::Status opened = input.Open(name, request.member.data_dir, GoOnUnlessInterrupted); !opened.ok())
+      return opened;
+    Restored restored = FromRegularFile(input.path(), request);
+    return restored.ok() || input.path() == name ? restored : input.Named(restored.status());
+  }
+
+  Restored FromRegularFile(const std::string& path, server::RestoreRequest& request) const {
     const auto members = [&path]() -> absl::StatusOr<std::vector<server::Member>> {
       const auto file = base::PosixFileSystem().Open(path, base::FileSystem::Mode::kRead);
       const absl::StatusOr<server::BackupFacts> facts =

@@ -5,6 +5,7 @@
 #include "base/executor.h"
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/output_path.h"
 #include "base/shell_word.h"
 #include "base/strings.h"
 #include "command.h"
@@ -42,7 +43,9 @@ class SalvageCommand final : public Command {
                   "--restore does not work with --wal-dir; use `kvutl recover FILE` afterwards");
     disk_ = DiskOptionsFor(args[0], wal_dir_);
     output_ = streams.output;
-    file_ = args[1];
+    const absl::StatusOr<std::string> file = base::FileToReplace(args[1]);
+    if (!file.ok()) return FailedWith(file.status());
+    file_ = *file;
     recover_command_ =
         base::StrCat("`kvutl recover ", base::ShellWord(file_), " --data-dir=", base::ShellWord(args[0]),
                      wal_dir_.empty() ? "" : " --wal-dir=" + base::ShellWord(wal_dir_), "`");

@@ -1,5 +1,6 @@
 // snapshot status. snapshot_restore.cc has the other command about backups.
 #include "backup_facts.h"
+#include "backup_input.h"
 #include "base/file_system.h"
 #include "base/strings.h"
 #include "command.h"
@@ -22,15 +23,18 @@ class StatusCommand final : public Command {
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (args.size() != 1) return Fail(ctl::kExitBadArgs, "snapshot status requires exactly one argument");
     if (Exit format = CheckFormat(options.write_out); !format.ok()) return format;
+    ctl::BackupInput input;
+    if (absl::Status opened = input.Open(args[0], "", GoOnUnlessInterrupted); !opened.ok())
+      return FailedWith(opened);
     absl::StatusOr<ctl::SnapshotFacts> facts;
     {
-      ctl::Progress progress(streams.terminal, "reading", SizeOfFile(args[0]));
-      facts = ctl::InspectBackup(base::PosixFileSystem(), args[0], [&](uint64_t bytes) {
+      ctl::Progress progress(streams.terminal, "reading", SizeOfFile(input.path()));
+      facts = ctl::InspectBackup(base::PosixFileSystem(), input.path(), [&](uint64_t bytes) {
         progress.Advance(bytes);
         return GoOnUnlessInterrupted();
       });
     }
-    if (!facts.ok()) return FailedWith(facts.status());
+    if (!facts.ok()) return FailedWith(input.Named(facts.status()));
     if (!facts->has_checksum) streams.err << ctl::kNoChecksumWarning;
     const auto number = [](auto value) { return base::StrCat(value); };
     PrintFacts(

@@ -74,8 +74,8 @@ def main():
         run(kvd, "--check-config", "--cluster-file", f"@{work}/cluster.yaml", "--data-dir", work / "new")
         testing.step("the tools")
 
-        for words in (["snapshot", "status"], ["snapshot", "restore", "--data-dir", work / "refused"]):
-            run(kvutl, *words, f"@{backup}", says="is a pipe, but a regular file is needed")
+        for words in (["snapshot", "status"], ["snapshot", "restore", "--data-dir", work / "piped"]):
+            run(kvutl, *words, f"@{backup}")
         with open(work / "large", "wb") as large:
             large.truncate(8 << 30)
         for path in ("/dev/zero", work / "large"):

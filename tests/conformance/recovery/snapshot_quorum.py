@@ -79,13 +79,35 @@ def not_to_be_trusted(args):
         said, revision = save(cluster, member, "--require-quorum")
         assert said.returncode != 0 and "CORRUPT" in said.stderr and revision == first, said
         said, revision = save(cluster, member)
+        assert said.returncode != 0 and "Save to a new file" in said.stderr and revision == first, said
+        os.remove(path)
+        said, revision = save(cluster, member)
         assert said.returncode == 0 and "CORRUPT" in said.stderr and revision == second, said
         testing.step("for an only endpoint with the alarm CORRUPT the command warns, or fails")
+
+
+def behind_its_backup(args):
+    with Cluster(args.implementation, 3) as cluster:
+        leader, survivor = cluster.leader(), cluster.follower()
+        cluster.settle()
+        survivor.stop()
+        newest = put(cluster, leader)
+        save(cluster, leader)
+        for member in cluster.members:
+            if member is not survivor:
+                member.kill()
+        survivor.start()
+        wait_until("the survivor responds", lambda: not cluster.kvctl("endpoint", "status", check=False).returncode, 60)
+        said, revision = save(cluster, survivor, "--command-timeout=2s")
+        assert said.returncode != 0 and "Save to a new file" in said.stderr and revision == newest, said
+        cluster.kvctl("snapshot", "save", os.path.join(cluster.directory, "new.db"), "--command-timeout=2s")
+    testing.step("the last survivor replaces no newer backup, and is saved to a new file")
 
 
 def main():
     args = testing.arguments(__doc__)
     not_to_be_trusted(args)
+    behind_its_backup(args)
     for implementation in (args.implementation, testing.real_etcd()):
         with_authentication(args, implementation)
     with Cluster(args.implementation, 3, ["--strict-reconfig-check=false"]) as cluster:

@@ -1,6 +1,7 @@
 // The library as its users have it: only kvd/kvd.h. Each test runs with the client of an embedded member, and
 // with one that is connected to a member by a socket.
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
 #include <atomic>
 #include <chrono>
@@ -453,6 +454,34 @@ TEST_P(EmbedTest, CancelledBeforeItsStart_AWriteHasNoEffect) {
   EXPECT_EQ(put.code(), Code::kCancelled);
   EXPECT_FALSE(put.outcome_unknown());
   EXPECT_FALSE(Must(client().Get("k")));
+}
+
+TEST_P(EmbedTest, Snapshot_KeepsLinksAndPipes) {
+  const Directory directory;
+  std::filesystem::create_symlink("backup", directory / "link");
+  for (int i = 0; i < 2; ++i) {
+    const int64_t bytes = Must(client().admin().Snapshot(directory / "link")).bytes;
+    EXPECT_TRUE(std::filesystem::is_symlink(directory / "link"));
+    EXPECT_EQ(bytes, std::filesystem::file_size(directory / "backup"));
+  }
+  const std::string pipe = directory / "pipe";
+  ASSERT_EQ(mkfifo(pipe.c_str(), 0600), 0);
+  EXPECT_EQ(client().admin().Snapshot(pipe).Get().status().code(), Code::kInvalidArgument);
+  EXPECT_TRUE(std::filesystem::is_fifo(pipe));
+}
+
+TEST(EmbedSnapshot, StoreHasLostItsData_KeepsTheNewerBackup) {
+  const Directory directory;
+  const std::string file = directory / "backup", data = directory / "data";
+  int64_t revision = 0;
+  {
+    const auto member = Must(kvd::Member::Start({.data_dir = data}));
+    for (int i = 0; i < 10; ++i) revision = Must(member->client().Put("k", "v"));
+    Must(member->client().admin().Snapshot(file));
+  }
+  std::filesystem::remove_all(data);
+  Must(Must(kvd::Member::Start({.data_dir = data}))->client().admin().Snapshot(file));
+  EXPECT_TRUE(std::filesystem::exists(file + ".revision-" + std::to_string(revision)));
 }
 
 TEST_P(EmbedTest, Snapshot_IsRestored) {
