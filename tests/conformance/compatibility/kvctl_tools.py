@@ -10,11 +10,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import tempfile
 import time
 import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, Implementation, clean_environment, die_with_parent, wait_until
 
 
@@ -97,6 +99,38 @@ def mirror_onto_itself(kvctl, implementation):
         with mirroring(kvctl, cluster, twin.endpoints):
             wait_until("a copy in a cluster with the same ID", lambda: keys(twin, "a/") == {"k": "1"}, 30)
     testing.step("make-mirror refuses to mirror a range onto itself, and nothing else")
+
+
+def mirror_of_protected_keys(kvctl, implementation):
+    def protect(cluster):
+        cluster.kvctl("--user=root:word", "auth", "enable", "--create-root")
+
+    def copies(source, target, prefix, *flags, login=()):
+        with mirroring(kvctl, source, target.endpoints, "--prefix=k", f"--dest-prefix={prefix}", *flags):
+            wait_until(f"the copy {prefix}", lambda: "secret" in target.kvctl(*login, "get", prefix).stdout, 30)
+
+    def is_refused(source, target, *flags):
+        with mirroring(kvctl, source, target.endpoints, *flags) as process:
+            assert process.wait(30) == 128 and "--dest-public" in process.stderr.read(), flags
+        assert not target.kvctl("get", "k").stdout
+
+    root, fast = "--user=root:word", ["--bcrypt-cost=4"]
+    with Cluster(implementation, 1, fast) as source, Cluster(implementation, 1, fast) as target, tempfile.TemporaryDirectory() as files:
+        source.kvctl("put", "k", "secret")
+        copies(source, target, "of-an-open-source", root)
+        protect(source)
+        is_refused(source, target, root, "--dest-user=root:word")
+        copies(source, target, "asked-for", root, "--dest-public")
+        authority = Authority(files)
+        authority.issue("member")
+        authority.issue("client")
+        with TlsCluster([implementation], both_sides(authority), authority) as secure:
+            certificate = [word.replace("--", "--dest-", 1) if word.startswith("--") else word for word in secure.tool_flags]
+            copies(source, secure, "k", root, *certificate)
+            is_refused(secure, target, *secure.tool_flags)
+        protect(target)
+        copies(source, target, "with-users", root, "--dest-user=root:word", login=[root])
+    testing.step("make-mirror publishes protected keys only on demand")
 
 
 def mirror_with_unknown_outcome(kvctl, source):
@@ -235,6 +269,7 @@ def main():
             support_bundle(kvctl, cluster, directory)
         mirror(kvctl, cluster)
         mirror_onto_itself(kvctl, cluster.implementation)
+        mirror_of_protected_keys(kvctl, cluster.implementation)
         mirror_with_unknown_outcome(kvctl, cluster)
         said = run(kvctl, cluster, "check", "datascale", "--auto-compact", "--auto-defrag")
         assert "PASS: Approximate system memory used" in said, said

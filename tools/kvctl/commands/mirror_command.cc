@@ -10,6 +10,7 @@
 #include "base/strings.h"
 #include "command.h"
 #include "commands/lasting_command.h"
+#include "connection_options.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "password_prompt.h"
 
@@ -138,6 +139,33 @@ Result<bool> AreOneCluster(LastingCommand& source, Destination& destination) {
   return is_known;
 }
 
+bool HasCertificate(const GlobalOptions& options) {
+  return options.issuer || !options.cert.empty();
+}
+
+RangeRequest AccessProbe() {
+  RangeRequest request;
+  request.set_key("health");
+  request.set_serializable(true);
+  return request;
+}
+
+// Whether a client without a login and without a certificate can read. REQUIRES: the cluster has just responded.
+Result<bool> IsOpenToAnybody(const GlobalOptions& own) {
+  if (own.issuer) return false;  // the members of a cluster file demand a certificate
+  GlobalOptions stranger = own;
+  stranger.insecure_transport = !DemandsTls(own);
+  stranger.user = stranger.password = stranger.auth_jwt_token = stranger.cert = stranger.key = "";
+  // A member that demands a certificate ends the handshake, and the call then waits for its timeout.
+  if (HasCertificate(own)) stranger.command_timeout = 2 * own.dial_timeout;
+  const absl::StatusOr<std::unique_ptr<Client>> client = Client::Create(stranger);
+  if (!client.ok()) return Status(Code::kInvalidArgument, std::string(client.status().message()));
+  RangeResponse response;
+  const Status read = (*client)->Call(AccessProbe(), &response, Retry::kRead);
+  if (embed::IsTransient(read) && !HasCertificate(own)) return read;
+  return read.ok();
+}
+
 class MirrorCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
@@ -154,6 +182,8 @@ class MirrorCommand final : public Command {
                "plain text to the destination unless its address or a certificate says TLS");
     flags.String("dest-user", &dest_.user, "username[:password] at the destination");
     flags.String("dest-password", &dest_.password, "password of --dest-user");
+    flags.Bool("dest-public", &dest_public_,
+               "copy keys that need a login or a certificate to a destination that anybody can read");
   }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
@@ -186,6 +216,10 @@ class MirrorCommand final : public Command {
             "a --dest-prefix outside it");
       }
     }
+    if (!dest_public_) {
+      if (Exit refused = RefuseToPublish(session.options(), source, destination); !refused.ok())
+        return refused;
+    }
     int64_t next = revision_;
     if (next <= 1) {
       if (Status status = CopyAll(source, destination, &next); !status.ok()) {
@@ -209,6 +243,30 @@ class MirrorCommand final : public Command {
     if (dest_.LacksPassword()) {
       dest_.password = AskPassword(session.text_in(), session.out(), "Destination Password: ");
     }
+  }
+
+  Exit RefuseToPublish(const GlobalOptions& from, LastingCommand& source, Destination& destination) const {
+    if (from.user.empty() && from.auth_jwt_token.empty() && !HasCertificate(from)) return Success();
+    // These calls wait for a cluster that is away. The users need not have the permission.
+    RangeResponse ignored;
+    Result<bool> is_open = false;
+    while (true) {
+      (void)destination.Call(AccessProbe(), &ignored, Retry::kRead);
+      is_open = IsOpenToAnybody(dest_);
+      if (!embed::IsTransient(is_open.status())) break;
+      absl::SleepFor(kRetryEvery);
+    }
+    if (!is_open.ok()) return FailedCall(is_open.status());
+    if (!*is_open) return Success();
+    do {
+      const Status reached = source.Call(AccessProbe(), &ignored);
+      is_open = embed::IsTransient(reached) ? Result<bool>(reached) : IsOpenToAnybody(from);
+    } while (source.Repeats(is_open.status()));
+    if (!is_open.ok()) return FailedCall(is_open.status());
+    if (*is_open) return Success();
+    return Fail(kExitBadArgs,
+                "the source demands a login or a certificate, but anybody can read the destination. Turn on "
+                "authentication there, or pass --dest-public to publish the keys");
   }
 
   std::string Renamed(const std::string& key) const {
@@ -271,6 +329,7 @@ class MirrorCommand final : public Command {
   std::string prefix_;
   std::string dest_prefix_;
   bool no_dest_prefix_ = false;
+  bool dest_public_ = false;
   int64_t revision_ = 0;
   uint64_t max_txn_ops_ = 128;
   GlobalOptions dest_;
