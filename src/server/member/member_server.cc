@@ -152,6 +152,7 @@ void MemberServer::Impl::CollectSizeMetrics(base::MetricSink& sink) const {
 void MemberServer::Impl::DescribeSize(kvdpb::Details& details) const {
   const std::optional<size_t> awaited = awaited_voters.count();
   details.set_members_in_file(MembersInFile(config));
+  details.set_max_learners(static_cast<uint64_t>(config.max_learners));
   details.set_counts_voters(awaited.has_value());
   details.set_awaited_voters(awaited.value_or(0));
   details.set_former_voters(static_cast<uint64_t>(node->failover().succession().voters()));

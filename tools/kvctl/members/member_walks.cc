@@ -14,6 +14,7 @@
 #include "command.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "go_format.h"
+#include "kvdpb/care.pb.h"
 #include "members/data_aside.h"
 #include "members/member_changes.h"
 #include "members/member_names.h"
@@ -22,7 +23,7 @@
 #include "server/config/kubeadm.h"
 #include "server/config/url.h"
 #include "server/membership/member_files.h"
-#include "status/member_page.h"
+#include "status/cluster_facts.h"
 
 namespace kvd::ctl {
 namespace {
@@ -72,8 +73,7 @@ class Walk {
       if (&member != old && member.islearner() && !IsReadReplica(member))
         learners.push_back(Hex(member.id()));
     }
-    if (read_replica_ || learners.empty() || learners.size() < MaxLearners().value_or(SIZE_MAX))
-      return Success();
+    if (read_replica_ || learners.empty() || learners.size() < MaxLearners()) return Success();
     return Fail(kExitError,
                 base::StrCat("too many learner members: --max-learners allows none beside ",
                              absl::StrJoin(learners, ", "),
@@ -119,14 +119,15 @@ class Walk {
   }
 
  private:
-  // etcd and kvd 0.5 do not tell it.
-  std::optional<size_t> MaxLearners() {
+  // etcd and kvd 0.7 do not tell it, and have a default of 1.
+  size_t MaxLearners() {
     for (const std::string& endpoint : session_.client().endpoints()) {
-      const std::string metrics = ReadPage(session_.options(), endpoint, "/metrics").value_or("");
-      if (const std::optional<size_t> limit = CountInMetrics(metrics, "kvd_cluster_max_learners"))
-        return limit;
+      const kvdpb::ProblemsResponse all = AskProblems(session_.client(), endpoint);
+      for (const kvdpb::Report& report : all.reports()) {
+        if (report.details().has_max_learners()) return report.details().max_learners();
+      }
     }
-    return std::nullopt;
+    return 1;
   }
 
   Session& session_;
