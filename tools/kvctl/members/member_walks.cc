@@ -140,6 +140,12 @@ std::vector<std::string> SplitUrls(const std::string& text) {
   return absl::StrSplit(text, ',', absl::SkipEmpty());
 }
 
+// A replacement that is half done leaves a cluster of three or five with one voter more or less. Nothing else tells a
+// repeated command from one with a wrong name.
+bool IsHalfReplaced(const MemberListResponse& list) {
+  return std::ranges::count(list.members(), false, &Member::islearner) % 2 == 0;
+}
+
 // Replaces an old member, which may be dead, by a new one. The cluster never has fewer running voters than before:
 // the new member is added as a learner, and the old one is removed when the new one is a voter.
 class ReplaceCommand final : public Command {
@@ -173,7 +179,8 @@ class ReplaceCommand final : public Command {
     const std::string name = name_.empty() ? old->name() : name_;
 
     // Only an interrupted run leaves a voter at these URLs, and that one has the new name.
-    if (added != nullptr && !added->islearner() && (name.empty() || added->name() != name)) {
+    if (added != nullptr && !added->islearner() &&
+        (name.empty() || added->name() != name || (name != old->name() && !IsHalfReplaced(list)))) {
       return Fail(kExitBadArgs, base::StrCat("the voter ", Hex(new_id), " (", added->name(),
                                              ") has these peer URLs. If it is ",
                                              "the new member and runs, use `member remove` for the old one"));
@@ -207,7 +214,7 @@ class ReplaceCommand final : public Command {
   Exit AwaitNew(Walk& walk, const MemberListResponse& list, uint64_t id, const std::string& name,
                 const std::vector<std::string>& urls) const {
     const Member* const added = MemberChanges::FindByUrls(list, urls);
-    if (added != nullptr && !added->islearner() && !added->name().empty()) {
+    if (added != nullptr && (!added->islearner() || IsReadReplica(*added)) && !added->name().empty()) {
       walk.Say() << "member " << Hex(id) << " has joined already, as:\n";
     } else {
       walk.Say() << "member " << Hex(id) << " is added as " << walk.role()
@@ -225,22 +232,32 @@ class ReplaceCommand final : public Command {
                       const std::vector<std::string>& urls) const {
     const Member* const added = MemberChanges::FindByUrls(list, urls);
     const std::string name = name_.empty() ? which : name_;
-    const bool is_new = added != nullptr && which != Hex(added->id()) &&
-                        (added->name().empty() || (added->islearner() && RespondingUrl(session, *added)));
-    if (is_new) {
-      // A mistyped name looks the same.
-      session.err() << "Warning: there is no old member " << Quote(which)
-                    << ", so this run removes none. Unless an earlier run has removed it, repeat the command "
-                       "with the right name\n";
-      walk.SetReadReplica(IsReadReplica(*added));
-      return AwaitNew(walk, list, added->id(), added->name().empty() ? name : added->name(), urls);
+    if (added == nullptr) {
+      return Fail(kExitError, base::StrCat(NoSuchMemberText(list, which),
+                                           ". If an interrupted run has removed it, go on with ",
+                                           walk.CommandToGoOn(name, urls)));
     }
-    if (added != nullptr && (which == added->name() || which == Hex(added->id())))
-      return Fail(kExitBadArgs, "the old member has these peer URLs; use `member recover`");
-    if (added != nullptr) return Fail(kExitError, NoSuchMemberText(list, which));
-    return Fail(kExitError, base::StrCat(NoSuchMemberText(list, which),
-                                         ". If an interrupted run has removed it, go on with ",
-                                         walk.CommandToGoOn(name, urls)));
+    const bool runs = RespondingUrl(session, *added).has_value();
+    if (which == Hex(added->id()) || (which == added->name() && !runs))
+      return Fail(kExitBadArgs,
+                  "the old member has these peer URLs. If its data are lost, use `member recover`");
+    const bool is_in_place = !added->name().empty() && (!added->islearner() || IsReadReplica(*added));
+    const bool goes_on =
+        is_in_place ? which == added->name() && name == which
+                    : !IsReadReplica(*added) && IsHalfReplaced(list) && (runs || added->name().empty());
+    if (!goes_on) {
+      return Fail(kExitError,
+                  base::StrCat(which == added->name() ? "no other member is named " + Quote(which)
+                                                      : NoSuchMemberText(list, which),
+                               ". Nothing has changed. The ", RoleName(*added), " ", Hex(added->id()),
+                               " has these peer URLs. ",
+                               is_in_place ? "If an earlier run has put it there, the replacement is complete"
+                                           : "If the old member is removed already, go on with " +
+                                                 walk.CommandToGoOn(name, urls)));
+    }
+    session.err() << "Warning: there is no old member " << Quote(which) << ", so this run removes none\n";
+    walk.SetReadReplica(IsReadReplica(*added));
+    return AwaitNew(walk, list, added->id(), added->name().empty() ? name : added->name(), urls);
   }
 
   std::string peer_urls_, name_;
