@@ -302,6 +302,11 @@ class MemberImpl final : public Member {
       serves_ = false;
       transport_->Detach({Code::kUnavailable, "the store is being opened again after: " + failure.message()});
       StopServing();
+      // A member that is displaced fails only when its own data are at the path again, on another device.
+      if (is_displaced_->exchange(false)) {
+        files_->Release(config_.config.data_dir);
+        files_->Hold(config_.config.data_dir).IgnoreError();
+      }
       events_->StartAgain();
     }
   }
@@ -399,7 +404,9 @@ class MemberImpl final : public Member {
     options.on_end = [events = events_](const absl::Status& why) {
       absl::IsAborted(why) ? events->OnFailure(FromAbsl(why)) : events->OnEnd(FromAbsl(why));
     };
-    options.on_displacement = [transport = transport_.get(), sign = sign_](const std::string& what) {
+    options.on_displacement = [transport = transport_.get(), sign = sign_,
+                               is_displaced = is_displaced_](const std::string& what) {
+      *is_displaced = !what.empty();
       sign->Show(what.empty());  // the other processes have to notice it too
       transport->SetObstacle(what.empty() ? Status() : Status(Code::kUnavailable, what));
     };
@@ -431,6 +438,7 @@ class MemberImpl final : public Member {
   // These four belong to tender_ while it runs.
   bool is_damaged_ = false;  // the last start found damaged data
   bool had_data_ = false;
+  const std::shared_ptr<std::atomic<bool>> is_displaced_ = std::make_shared<std::atomic<bool>>(false);
   std::unique_ptr<base::FileLock> turn_;  // to serve a shared store
   std::unique_ptr<MemberServer> server_;
   std::mutex server_mutex_;  // for changes of server_, and for its use by other threads

@@ -11,8 +11,8 @@ import tempfile
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "conformance"))
 
-from lib import testing
-from lib.cluster import Cluster, wait_until
+from lib import registry, testing
+from lib.cluster import Cluster, Member, wait_until
 
 PATIENCE = 60
 EXT4_SHUTDOWN, FLUSH_JOURNAL = 0x8004587D, 1
@@ -44,13 +44,23 @@ class Volume:
         subprocess.run(["umount", "--lazy", self.path], check=True)
 
 
+class Program(Member):
+    def command(self):
+        tree = registry.environment_of_tree(self.cluster.test_args)
+        return ["env", *(f"{name}={tree[name]}" for name in ("PYTHONPATH", "KVD_LIBRARY")), sys.executable, "-Bc",
+                "import kvd, sys, time; store = kvd.Store(sys.argv[1], client_url=sys.argv[2]); time.sleep(600)",
+                self.data_dir, self.client_url]
+
+
 @contextlib.contextmanager
-def member_on_volume(args, has_only_log=False):
+def member_on_volume(args, has_only_log=False, kind=Member):
     with tempfile.TemporaryDirectory(prefix="kvd-volume-") as work:
         volume = Volume(pathlib.Path(work))
         volume.attach()
         cluster = Cluster(args.implementation)
-        member, = cluster.members
+        cluster.test_args = args
+        member = kind(cluster, "m0")
+        cluster.found([member])
         if has_only_log:
             member.extra_args = [f"--wal-dir={volume.path}/wal"]
         else:
@@ -102,6 +112,16 @@ def own_volume_returns(args):
             comes_back(cluster, member, volume)
 
 
+def library_opens_it_again(args):
+    if args.implementation.has_sanitizer:
+        return
+    with member_on_volume(args, kind=Program) as (cluster, member, volume):
+        lose(member, volume)
+        volume.attach()
+        wait_until("a write", lambda: cluster.kvctl("put", "later", "v", check=False).returncode == 0, PATIENCE)
+        assert cluster.kvctl("get", "k", "--print-value-only").stdout == "v\n"
+
+
 def other_data_come_first(args):
     with member_on_volume(args) as (cluster, member, volume), Cluster(args.implementation) as stranger:
         older = volume.image.with_name("older")
@@ -142,7 +162,7 @@ def main():
         testing.need_program(program)
     if not os.access("/dev/loop-control", os.W_OK):
         testing.skip("there are no loop devices")
-    for test in own_volume_returns, other_data_come_first, copy_beside_intact_volume:
+    for test in own_volume_returns, library_opens_it_again, other_data_come_first, copy_beside_intact_volume:
         testing.step(test.__name__)
         test(args)
 
