@@ -22,6 +22,7 @@
 #include "server/bootstrap/own_urls.h"
 #include "server/config/url.h"
 #include "server/disk/repair_record.h"
+#include "server/disk/data_version.h"
 #include "server/member/failover_start.h"
 #include "server/membership/member_files.h"
 #include "server/membership/memory_mark.h"
@@ -260,6 +261,14 @@ void ClosePorts(Ports open, const server::ParseResult& parsed, server::Config& c
   }
 }
 
+// A recovery also leaves one member, which keeps the options of its cluster.
+bool WasFoundedAlone(const server::Config& config) {
+  base::FileSystem& fs = base::PosixFileSystem();
+  const auto version = server::ReadDataVersion(fs, config.MemberDir()).value_or(std::nullopt);
+  return version && version->cluster_id == server::ClusterIdOf({version->member_id}) &&
+         !server::WasRecovered(server::ReadFailover(fs, config.MemberDir()).value_or(server::FailoverRecord()));
+}
+
 Status ChoosePorts(const Member::Options& options, const server::ParseResult& parsed,
                    server::Config& config) {
   Ports ports = PortsOf(options, parsed);
@@ -272,7 +281,8 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
   const auto has = [&stored](const server::Urls& urls) {
     return std::ranges::count(stored, server::ToStrings(urls), &server::Member::peer_urls) > 0;
   };
-  if (stored.size() == 1 && has(NoUrl("peers")) && options.cluster.size() > 1 && !config.force_new_cluster) {
+  if (stored.size() == 1 && options.cluster.size() > 1 && !config.force_new_cluster &&
+      (has(NoUrl("peers")) || (options.join != Member::Join::kExisting && WasFoundedAlone(config)))) {
     return {Code::kFailedPrecondition,
             StrCat(config.data_dir,
                    " has a store of one member, and `cluster` founds an empty one. To grow the store, give "
