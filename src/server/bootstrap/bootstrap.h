@@ -55,6 +55,13 @@ struct RemoteCluster {
   std::vector<Member> members;
 };
 
+// Who responds at a peer URL.
+struct RemoteMember {
+  uint64_t cluster_id = 0;
+  uint64_t member_id = 0;
+  uint64_t history = 0;  // 0: unknown
+};
+
 // What a member of --initial-cluster without data tells the others, with --initial-cluster-state=auto.
 enum class FounderState {
   kNone,     // nothing: it knows that the cluster exists
@@ -84,6 +91,8 @@ struct BootstrapEnvironment {
   // GET /members from the first of these peer URLs that answers. `timeout` is for each URL.
   std::function<absl::StatusOr<RemoteCluster>(const std::vector<std::string>& peer_urls, Duration timeout)>
       fetch_cluster;
+  // GET /members/state, which members of etcd do not serve.
+  std::function<absl::StatusOr<RemoteMember>(const std::string& peer_url, Duration timeout)> fetch_member;
   // The cluster version that one member reports (GET /version at one of its peer URLs); none if the cluster
   // has not decided it yet. If the member itself is older than kOldestPeerVersion, the member's version.
   std::function<absl::StatusOr<std::optional<Version>>(const std::vector<std::string>& peer_urls,
@@ -173,6 +182,11 @@ class DataDir {
 // member or cluster, unless --skip-start-checks names that check, and if --read-replica does not fit the member.
 absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t cluster_id,
                            const std::vector<Member>& members);
+
+// On a restart at other peer URLs than the cluster knows: whether the member `own` does not run at those. A clone of its
+// disk would take over its streams. Errors: kFailedPrecondition, unless --skip-start-checks names this check; kCancelled.
+absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const std::vector<Member>& members,
+                            const BootstrapEnvironment& environment);
 
 // On the first start on the data of an etcd: whether no other member is older than kOldestPeerVersion.
 // Members that do not answer do not count. Errors: kFailedPrecondition.

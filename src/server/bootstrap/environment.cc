@@ -7,6 +7,7 @@
 #include "base/file_system.h"
 #include "base/json.h"
 #include "base/strings.h"
+#include "kvdpb/care.pb.h"
 #include "net/dns/host_lookup.h"
 #include "net/startup/blocking_loop.h"
 #include "server/bootstrap/announcement.h"
@@ -81,6 +82,14 @@ absl::StatusOr<RemoteCluster> FetchCluster(const PeerClient& client,
     if (absl::IsDeadlineExceeded(error)) last = kSilentMember.Mark(last);
   }
   return last;
+}
+
+absl::StatusOr<RemoteMember> FetchMember(const PeerClient& client, const std::string& url, Duration timeout) {
+  const absl::StatusOr<net::PeerResponse> response = Get(client, url, "/members/state", timeout);
+  if (!response.ok()) return response.status();
+  kvdpb::Report report;
+  if (!report.ParseFromString(response->body)) return absl::UnavailableError("a peer's response is no report");
+  return RemoteMember{report.cluster_id(), report.member_id(), report.details().history()};
 }
 
 absl::StatusOr<Announced> FetchAnnouncement(const PeerClient& client,
@@ -210,6 +219,9 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
   environment.fs = &base::PosixFileSystem();
   environment.fetch_cluster = [peers](const std::vector<std::string>& urls, Duration timeout) {
     return FetchCluster(peers, urls, timeout);
+  };
+  environment.fetch_member = [peers](const std::string& url, Duration timeout) {
+    return FetchMember(peers, url, timeout);
   };
   environment.fetch_version = [peers](const std::vector<std::string>& urls, Duration timeout) {
     return FetchVersion(peers, urls, timeout);

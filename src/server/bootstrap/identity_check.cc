@@ -1,5 +1,6 @@
-// CheckIdentity: whether the settings of a restart fit the data directory.
+// CheckIdentity and CheckIsNoClone: whether the settings of a restart fit the data directory.
 #include <algorithm>
+#include <chrono>
 #include <string>
 #include <vector>
 
@@ -144,6 +145,31 @@ absl::Status CheckIdentity(const Config& config, uint64_t local_id, uint64_t clu
           "until they are told",
           {"registered", owner->peer_urls}, {"advertised", advertised},
           {"command", UpdateCommand(config, local_id)});
+  return absl::OkStatus();
+}
+
+absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const std::vector<Member>& members,
+                            const BootstrapEnvironment& environment) {
+  const auto owner = std::ranges::find(members, own.member_id, &Member::id);
+  // A store without a peer port meets nobody.
+  if (owner == members.end() || HasAnyUrl(*owner, config.advertise_peer_urls) || config.listen_peer_urls.empty())
+    return absl::OkStatus();
+  for (const std::string& url : owner->peer_urls) {
+    if (url.starts_with(kNoUrl)) continue;
+    const absl::StatusOr<RemoteMember> other = environment.fetch_member(
+        url, std::chrono::seconds(1) + std::chrono::milliseconds(config.election_timeout_ms));
+    if (absl::IsCancelled(other.status())) return other.status();
+    // Unrelated stores have the same IDs if they were founded at one address.
+    if (!other.ok() || other->cluster_id != own.cluster_id || other->member_id != own.member_id ||
+        (other->history != 0 && own.history != 0 && other->history != own.history))
+      continue;
+    return UnlessSkipped(
+        config, StartCheck::kMember,
+        absl::FailedPreconditionError(base::StrCat(
+            config.data_dir, " is a clone of the member ", base::HexId(own.member_id), " (\"", owner->name,
+            "\"), which runs at ", url,
+            ". To move that member here, stop it first. For a second cluster with its data, restore a backup")));
+  }
   return absl::OkStatus();
 }
 

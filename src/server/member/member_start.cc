@@ -14,6 +14,7 @@
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
+#include "server/disk/data_version.h"
 #include "server/disk/lost_log_marker.h"
 #include "server/disk/repair_record.h"
 #include "server/member/failover_start.h"
@@ -198,8 +199,12 @@ absl::Status MemberStart::CheckData() {
                                                         " has a store of its own, which cannot join that at ",
                                                         url.ToString(), "; join with an empty directory"));
   }
-  absl::Status status;
-  if (disk_.has_etcd_files() && !config_.force_new_cluster) {
+  const DataVersion version =
+      ReadDataVersion(disk_.file_system(), config_.MemberDir()).value_or(std::nullopt).value_or(DataVersion());
+  const RemoteMember own{state.cluster_id, state.member_id, version.history.value_or(HistoryState()).id};
+  absl::Status status =
+      config_.force_new_cluster ? absl::OkStatus() : CheckIsNoClone(config_, own, members, environment_);
+  if (status.ok() && disk_.has_etcd_files() && !config_.force_new_cluster) {
     status = UnlessSkipped(config_, StartCheck::kVersions,
                            CheckVersionsOfOthers(state.member_id, members, environment_));
   }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "kvdpb/care.pb.h"
 #include "server/membership/founders.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/peers/peer_paths.h"
@@ -119,6 +120,13 @@ absl::StatusOr<RemoteCluster> ClusterIn(const Response& response) {
   return RemoteCluster{response.cluster_id, *std::move(members)};
 }
 
+absl::StatusOr<server::RemoteMember> MemberIn(const Response& response) {
+  kvdpb::Report report;
+  if (response.answer.status != kHttpOk || !report.ParseFromString(response.answer.body))
+    return absl::UnavailableError("no report");
+  return server::RemoteMember{report.cluster_id(), report.member_id(), report.details().history()};
+}
+
 absl::StatusOr<std::optional<server::Version>> ClusterVersionIn(const Response& response) {
   const absl::StatusOr<server::VersionReply> reply = server::VersionReplyFromJson(response.answer.body);
   if (!reply.ok()) return absl::UnavailableError("no version");
@@ -143,6 +151,9 @@ server::BootstrapEnvironment SimulatedEnvironment(AddressNetwork& network, size_
   environment.fs = &fs;
   environment.fetch_cluster = [client](const UrlList& urls, Duration timeout) {
     return client.Ask(urls, RequestFor(server::peer_path::kMembers, timeout), ClusterIn);
+  };
+  environment.fetch_member = [client](const std::string& at, Duration timeout) {
+    return client.Ask({at}, RequestFor(server::peer_path::kState, timeout), MemberIn);
   };
   environment.fetch_version = [client](const UrlList& urls, Duration timeout) {
     return client.Ask(urls, RequestFor(server::peer_path::kVersion, timeout), ClusterVersionIn);
