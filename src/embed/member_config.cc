@@ -21,8 +21,8 @@
 #include "embed/log.h"
 #include "server/bootstrap/own_urls.h"
 #include "server/config/url.h"
-#include "server/disk/repair_record.h"
 #include "server/disk/data_version.h"
+#include "server/disk/repair_record.h"
 #include "server/member/failover_start.h"
 #include "server/membership/member_files.h"
 #include "server/membership/memory_mark.h"
@@ -266,7 +266,8 @@ bool WasFoundedAlone(const server::Config& config) {
   base::FileSystem& fs = base::PosixFileSystem();
   const auto version = server::ReadDataVersion(fs, config.MemberDir()).value_or(std::nullopt);
   return version && version->cluster_id == server::ClusterIdOf({version->member_id}) &&
-         !server::WasRecovered(server::ReadFailover(fs, config.MemberDir()).value_or(server::FailoverRecord()));
+         !server::WasRecovered(
+             server::ReadFailover(fs, config.MemberDir()).value_or(server::FailoverRecord()));
 }
 
 Status ChoosePorts(const Member::Options& options, const server::ParseResult& parsed,

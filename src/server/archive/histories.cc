@@ -33,12 +33,13 @@ bool Outlasts(const Timeline& a, const Timeline& b, const std::vector<const Time
   return EndOfHistory(a, all) > begun;
 }
 
-// As among the members (recovery/succession.h): by name, or as the later of two recoveries.
+// By name, or as one of two recoveries that has begun later or wins their tie (recovery/meeting.h).
 bool Supersedes(const Timeline& successor, const Timeline& old) {
   const WriterState& ours = successor.writer;
   const WriterState& theirs = old.writer;
   if (std::ranges::count(ours.superseded, old.history) > 0) return true;
-  return theirs.recovered_at > 0 && ours.recovered_at > theirs.recovered_at &&
+  return theirs.recovered_at > 0 && ours.recovered_at > 0 &&
+         (ours.recovered_at > theirs.recovered_at || successor.history > old.history) &&
          std::ranges::count(theirs.superseded, successor.history) == 0 &&
          std::ranges::find_first_of(ours.superseded, theirs.superseded) != ours.superseded.end();
 }

@@ -552,30 +552,6 @@ absl::StatusOr<BootstrapResult> Bootstrap(const Config& config, bool has_data,
   return result;
 }
 
-absl::Status CheckOthersHaveNoLeader(const Config& config, uint64_t local_id, uint64_t cluster_id,
-                                     const std::vector<Member>& members,
-                                     const BootstrapEnvironment& environment) {
-  // If this member has led until now, the others first need an election, or two.
-  const Duration election = std::chrono::milliseconds(config.election_timeout_ms);
-  for (const Member& member : members) {
-    if (member.id == local_id || member.is_learner) continue;
-    const absl::StatusOr<RemoteCluster> cluster =
-        environment.fetch_cluster(member.peer_urls, kAskBeforeNew + election);
-    if (cluster.ok() && cluster->cluster_id != cluster_id) continue;
-    absl::Status read = cluster.status();
-    if (read.ok()) read = environment.read_with_quorum(member.peer_urls, kAskBeforeNew + 4 * election);
-    if (absl::IsCancelled(read)) return read;
-    if (!read.ok()) continue;
-    return UnlessSkipped(
-        config, StartCheck::kLeader,
-        Refused(base::StrCat("--force-new-cluster would split the cluster: the member at ",
-                             absl::StrJoin(member.peer_urls, ","),
-                             " has a leader and a quorum. Remove the setting. To give up the writes that "
-                             "only the others have, stop the others first")));
-  }
-  return absl::OkStatus();
-}
-
 absl::Status CheckVersionsOfOthers(uint64_t local_id, const std::vector<Member>& members,
                                    const BootstrapEnvironment& environment) {
   for (const Member& member : members) {

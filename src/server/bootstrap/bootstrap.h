@@ -192,11 +192,6 @@ absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const
 // Members that do not answer do not count. Errors: kFailedPrecondition.
 absl::Status CheckVersionsOfOthers(uint64_t local_id, const std::vector<Member>& members,
                                    const BootstrapEnvironment& environment);
-// For --force-new-cluster: whether no other voter of this cluster has a leader. Voters that do not respond do not
-// count. Errors: kFailedPrecondition, unless --skip-start-checks names this check.
-absl::Status CheckOthersHaveNoLeader(const Config& config, uint64_t local_id, uint64_t cluster_id,
-                                     const std::vector<Member>& members,
-                                     const BootstrapEnvironment& environment);
 // The new cluster that --initial-cluster names, after the checks of a member that forms it, with the same
 // errors. Uses only the resolver of `environment`. REQUIRES: config.initial_cluster can be parsed.
 absl::StatusOr<BootstrapResult> StaticCluster(const Config& config, const BootstrapEnvironment& environment);

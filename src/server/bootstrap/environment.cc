@@ -88,7 +88,8 @@ absl::StatusOr<RemoteMember> FetchMember(const PeerClient& client, const std::st
   const absl::StatusOr<net::PeerResponse> response = Get(client, url, "/members/state", timeout);
   if (!response.ok()) return response.status();
   kvdpb::Report report;
-  if (!report.ParseFromString(response->body)) return absl::UnavailableError("a peer's response is no report");
+  if (!report.ParseFromString(response->body))
+    return absl::UnavailableError("a peer's response is no report");
   return RemoteMember{report.cluster_id(), report.member_id(), report.details().history()};
 }
 

@@ -152,7 +152,8 @@ absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const
                             const BootstrapEnvironment& environment) {
   const auto owner = std::ranges::find(members, own.member_id, &Member::id);
   // A store without a peer port meets nobody.
-  if (owner == members.end() || HasAnyUrl(*owner, config.advertise_peer_urls) || config.listen_peer_urls.empty())
+  if (owner == members.end() || HasAnyUrl(*owner, config.advertise_peer_urls) ||
+      config.listen_peer_urls.empty())
     return absl::OkStatus();
   for (const std::string& url : owner->peer_urls) {
     if (url.starts_with(kNoUrl)) continue;
@@ -163,12 +164,12 @@ absl::Status CheckIsNoClone(const Config& config, const RemoteMember& own, const
     if (!other.ok() || other->cluster_id != own.cluster_id || other->member_id != own.member_id ||
         (other->history != 0 && own.history != 0 && other->history != own.history))
       continue;
-    return UnlessSkipped(
-        config, StartCheck::kMember,
-        absl::FailedPreconditionError(base::StrCat(
-            config.data_dir, " is a clone of the member ", base::HexId(own.member_id), " (\"", owner->name,
-            "\"), which runs at ", url,
-            ". To move that member here, stop it first. For a second cluster with its data, restore a backup")));
+    return UnlessSkipped(config, StartCheck::kMember,
+                         absl::FailedPreconditionError(base::StrCat(
+                             config.data_dir, " is a clone of the member ", base::HexId(own.member_id),
+                             " (\"", owner->name, "\"), which runs at ", url,
+                             ". To move that member here, stop it first. For a second cluster with its data, "
+                             "restore a backup")));
   }
   return absl::OkStatus();
 }

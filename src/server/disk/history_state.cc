@@ -62,8 +62,9 @@ std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state, bo
                       .blank = true};
 }
 
-HistoryState ForcedHistoryState(const MemberDisk::State& state, uint64_t seed) {
-  const uint64_t before = std::max(state.history.value_or(HistoryState()).id, NewestHistoryIn(*state.store));
+HistoryState ForcedHistoryState(const MemberDisk::State& state, uint64_t seed, uint64_t known) {
+  const uint64_t before =
+      std::max({state.history.value_or(HistoryState()).id, NewestHistoryIn(*state.store), known});
   base::Random random(seed ^ state.member_id ^ before);
   return {.id = MakeHistoryId(GenerationAfter(before), /*named_late=*/false, random.Next())};
 }

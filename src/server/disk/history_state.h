@@ -19,7 +19,7 @@ uint64_t NewestHistoryIn(const storage::Store& store);
 // an earlier kvd. After a restore it reads the whole store. `is_restored`: as in DataVersion.
 std::optional<HistoryState> FirstHistoryState(const MemberDisk::State& state, bool is_restored);
 
-// The history that --force-new-cluster begins.
-HistoryState ForcedHistoryState(const MemberDisk::State& state, uint64_t seed);
+// The history that --force-new-cluster begins. `known`: a further history whose generation it exceeds.
+HistoryState ForcedHistoryState(const MemberDisk::State& state, uint64_t seed, uint64_t known = 0);
 
 }  // namespace kvd::server

@@ -272,9 +272,9 @@ absl::StatusOr<MemberDisk::State> MemberDisk::CarryOut(Inspection& inspection) {
   State state = std::move(inspected_);
   if (version.has_value()) state.history = version->history;
   absl::Status status = OpenDatabase(inspection, state);
-  if (status.ok() && options_.force_new_cluster) {
+  if (status.ok() && options_.force_new_cluster && forced_after_) {
     // The new history comes first, so that a changed log never meets the members of the old one.
-    state.history = ForcedHistoryState(state, options_.seed);
+    state.history = ForcedHistoryState(state, options_.seed, *forced_after_);
     status = SaveVersion(state, version);
   }
   if (status.ok()) status = OpenLog(inspection, state);

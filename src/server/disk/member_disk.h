@@ -117,6 +117,9 @@ class MemberDisk {
   absl::StatusOr<const storage::Store*> InspectStore();
   // After Inspect, with force_new_cluster: Open also appends an entry with these data.
   void AddForcedEntry(std::string data);
+  // With force_new_cluster: the generation of the new history also exceeds that of this one. Nothing: the member keeps
+  // its history.
+  void ForceHistoryAfter(std::optional<uint64_t> history) { forced_after_ = history; }
   // Opens the directory, and repairs it where that loses nothing: a missing database is built again if the
   // log holds all entries from the first one on. If etcd has written the directory, takes over its data.
   // Calls Inspect if the caller has not. Errors: those of Inspect, after which nothing has changed; those of writing.
@@ -180,6 +183,7 @@ class MemberDisk {
   std::unique_ptr<Inspection> inspection_;
   State inspected_;
   std::vector<raft::Entry> forced_;  // the entries that force_new_cluster appends
+  std::optional<uint64_t> forced_after_ = 0;
 };
 
 // The log's metadata record: etcdserverpb.Metadata{NodeID = 1, ClusterID = 2}.

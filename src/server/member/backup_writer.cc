@@ -89,7 +89,8 @@ class NodeLog final : public LogSource {
     state.history = node_.history().id();
     state.restored_to = compacted_at_start_;
     const Succession succession = node_.failover().succession();
-    state.superseded.assign(succession.superseded().begin(), succession.superseded().end());
+    const std::set<uint64_t> superseded = SupersededIn(succession);
+    state.superseded.assign(superseded.rbegin(), superseded.rend());
     if (succession.history() == state.history) state.recovered_at = succession.revision();
     state.restored_from = succession.source_revision();
     state.max_learners = node_.options().settings.max_learners;

@@ -4,6 +4,7 @@
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/recovery.h"
 #include "server/config/start_checks.h"
+#include "server/disk/history_state.h"
 #include "server/disk/log_membership.h"
 #include "server/disk/log_records.h"
 #include "server/membership/aside/set_aside.h"
@@ -30,25 +31,39 @@ std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& reco
   return past.peer_urls;
 }
 
-// Closes `state`, and returns the record with the last revision of the old history.
-absl::StatusOr<FailoverRecord> RaiseForFailover(const Config& config, base::FileSystem& fs,
-                                                MemberDisk::State state, const Past& past,
-                                                archive::WallTime now) {
+// Closes `state`, and returns the record with the last revision of the old history. The new state takes a log index that
+// no entry has, so each member joins by a snapshot, which has the record of the recovery.
+absl::StatusOr<FailoverRecord> EndOldHistory(const Config& config, base::FileSystem& fs,
+                                             MemberDisk::State state, const Past& past,
+                                             archive::WallTime now) {
+  storage::Store& store = *state.store;
   const auto unapplied =
-      EntriesBetween(*state.log, raft::Index(state.store->applied().index), state.log->LastIndex());
-  absl::StatusOr<FailoverRecord> record;
-  const auto raise = [&](storage::Store& store) {
-    record = RecordEvent(fs, config.MemberDir(), failover_event::LogApplied{store.current_revision()});
-    if (!record.ok()) return record.status();
+      EntriesBetween(*state.log, raft::Index(store.applied().index), state.log->LastIndex());
+  base::ThreadExecutor apply("apply"), background("background");
+  OfflineMachine machine(std::move(state.store), {apply, background}, config.max_learners);
+  if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
+  if (!unapplied.empty() && !machine.TryApply({unapplied.begin(), unapplied.end()}))
+    return absl::DataLossError("the database cannot apply the log: " + store.damage());
+  absl::StatusOr<FailoverRecord> record =
+      RecordEvent(fs, config.MemberDir(), failover_event::LogApplied{store.current_revision()});
+  if (!record.ok()) return record;
+  if (record->is_forced()) {
+    if (!store.BeginApply().Commit({store.applied().index + 1, store.applied().term}) || !store.TryFlush())
+      return absl::UnavailableError("the database cannot record the forced start; check its disk");
+  } else {
+    machine.Change([](storage::ApplyBatch& batch) { batch.Compact(batch.revision()); });
     const absl::StatusOr<int64_t> raised =
         RevisionAfter(std::max(past.revision, store.current_revision()), now);
-    if (raised.ok()) store.RaiseRevisionOnDisk(*raised - store.current_revision());
-    return store.damage().empty() ? raised.status() : absl::DataLossError(store.damage());
-  };
-  base::ThreadExecutor apply("apply"), background("background");
-  const absl::Status raised = ApplyAndCompact(std::move(state.store), {unapplied.begin(), unapplied.end()},
-                                              {apply, background}, config.max_learners, raise);
-  return raised.ok() ? record : raised;
+    if (!raised.ok()) return raised.status();
+    if (store.damage().empty()) store.RaiseRevisionOnDisk(*raised - store.current_revision());
+  }
+  return store.damage().empty() ? record : absl::DataLossError(store.damage());
+}
+
+// As the member has them before --force-new-cluster.
+std::vector<std::string> KnownPeerUrls(const MemberDisk& disk, uint64_t member_id) {
+  const auto own = std::ranges::find(disk.known_members(), member_id, &Member::id);
+  return own == disk.known_members().end() ? std::vector<std::string>() : own->peer_urls;
 }
 
 absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const FailoverRecord& chosen,
@@ -56,10 +71,13 @@ absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const Fai
   absl::StatusOr<MemberDisk::State> state = disk.Open();
   if (!state.ok()) return state;
   const Succession earlier = SuccessionIn(*state->store, state->cluster_id);
-  const Past past = PastOfFailover(config, state->cluster_id, chosen, earlier);
+  const std::vector<std::string> known_at = KnownPeerUrls(disk, state->member_id);
+  const Past past = PastOfFailover(config, state->cluster_id, chosen, earlier, known_at,
+                                   disk.options().peer_urls.empty() ? known_at : disk.options().peer_urls);
   const absl::StatusOr<FailoverRecord> record =
-      RaiseForFailover(config, disk.file_system(), *std::move(state), past, now);
+      EndOldHistory(config, disk.file_system(), *std::move(state), past, now);
   if (!record.ok()) return record.status();
+  disk.ForceHistoryAfter(HighestHistory(past));
   state = disk.Open();
   if (!state.ok()) return state;
 
@@ -70,6 +88,7 @@ absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const Fai
   batch.PutTable(storage::Table::kCluster, kSuccessionKey, succession.SerializeAsString());
   if (!batch.Commit(store.applied()) || !store.TryFlush())
     return absl::UnavailableError("the database cannot record the failover; check its disk");
+  if (record->is_forced()) return state;
   state->hard = {std::max(state->hard.term, TermAfter(state->hard.term, succession.revision(), now)),
                  raft::kNoNode, state->hard.commit};
   const wal::HardState hard = ToWal(state->hard);
@@ -114,21 +133,69 @@ std::string CommandToJoin(const Config& config, base::FileSystem& fs) {
   return RecoverCommand(config, {other}, 0);
 }
 
-std::string CommandToJoin(const Config& config, base::FileSystem& fs, uint64_t cluster_id,
-                          const std::vector<Member>& members, const BootstrapEnvironment& environment) {
-  if (JoinsWithoutKvctl(config) || !environment.fetch_cluster) return CommandToJoin(config, fs);
-  const FailoverRecord record = ReadFailover(fs, config.MemberDir()).value_or(FailoverRecord());
+std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t cluster_id,
+                           const std::vector<Member>& members, const BootstrapEnvironment& environment) {
   const std::set<std::string> met(record.successor_urls().begin(), record.successor_urls().end());
   Past past{.peer_urls = UrlsToAsk(config, record)};
   past.Add(members);
   std::erase_if(past.peer_urls, [&met](const std::string& url) { return met.contains(url); });
+  std::string url;
   for (const std::set<std::string>& urls : {met, past.peer_urls}) {
-    const std::string url = FindQuorum(config, cluster_id, urls, environment).value_or("");
-    if (url.empty()) continue;
-    const absl::StatusOr<RemoteCluster> running = environment.fetch_cluster({url}, std::chrono::seconds(1));
-    if (running.ok()) return RecoverCommand(config, running->members, 0);
+    if (url.empty() && environment.fetch_cluster)
+      url = FindQuorum(config, cluster_id, urls, environment).value_or("");
   }
-  return CommandToJoin(config, fs);
+  std::vector<Member> running(1);
+  running[0].client_urls.assign(record.standing().client_urls().begin(),
+                                record.standing().client_urls().end());
+  if (!url.empty()) {
+    constexpr std::chrono::seconds kTimeout{1};
+    running = environment.fetch_cluster({url}, kTimeout).value_or(RemoteCluster{0, running}).members;
+    record.clear_successor_urls();
+    record.add_successor_urls(url);
+    // The count was made for the side that this member has met.
+    if (environment.fetch_member(url, kTimeout).value_or(RemoteMember()).history !=
+        record.standing().history())
+      record.clear_own_revisions();
+  }
+  return base::StrCat(FailoverMessage(record), "; to join it: `", RecoverCommand(config, running, 0), "`");
+}
+
+absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
+    const Config& config, MemberDisk& disk, const MemberDisk::State& state, const storage::Store& store,
+    uint64_t history, const BootstrapEnvironment& environment) {
+  const absl::StatusOr<FailoverRecord> record = ReadFailover(disk.file_system(), config.MemberDir());
+  const absl::StatusOr<bool> is_repeated =
+      disk.file_system().Exists(MemberPath(config.data_dir, file_name::kForced));
+  if (!record.ok() || !is_repeated.ok()) return record.ok() ? is_repeated.status() : record.status();
+  const std::vector<std::string>& moves_to = disk.options().peer_urls;
+  absl::Status fits;
+  if (*is_repeated && (HasGivenWay(*record) || disk.known_members().size() > 1)) {
+    fits = absl::FailedPreconditionError(
+        "--force-new-cluster is still set from the previous start, and would stop other members. Remove the "
+        "setting. If the quorum is lost again, run `kvctl failover` after that");
+  } else if (*is_repeated && (moves_to.empty() || moves_to == KnownPeerUrls(disk, state.member_id))) {
+    disk.ForceHistoryAfter(std::nullopt);
+    return std::nullopt;
+  }
+  failover_event::Chosen chosen{
+      .own = {}, .members = disk.known_members(), .own_id = state.member_id, .is_forced = true};
+  chosen.own.set_history(history != 0 ? history : NewestHistoryIn(store));
+  chosen.own.set_revision(store.current_revision());
+  *chosen.own.mutable_succession() = SuccessionIn(store, state.cluster_id);
+  Past past{.peer_urls = UrlsToAsk(config, *record)};
+  past.Add(chosen.members);
+  past.Add(chosen.own.succession());
+  const absl::StatusOr<std::string> url =
+      fits.ok() ? FindQuorum(config, state.cluster_id, past.peer_urls, environment) : "";
+  if (!url.ok()) return url.status();
+  if (!url->empty()) {
+    fits = absl::FailedPreconditionError(
+        base::StrCat("--force-new-cluster would split the cluster: the member at ", *url,
+                     " has a leader and a quorum. Remove the setting. To give up the writes that only the "
+                     "others have, stop the others first"));
+  }
+  if (fits = UnlessSkipped(config, StartCheck::kLeader, fits); !fits.ok()) return fits;
+  return IsSkipped(config, StartCheck::kLeader) ? std::nullopt : std::optional(std::move(chosen));
 }
 
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
@@ -143,8 +210,7 @@ absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_i
   if (!record.ok()) return record.status();
   return absl::FailedPreconditionError(
       HasGivenWay(*record)
-          ? base::StrCat(FailoverMessage(*record), "; to join it: `",
-                         CommandToJoin(config, *environment.fs, cluster_id, {}, environment), "`")
+          ? WhyItStaysDown(config, *record, cluster_id, {}, environment)
           : base::StrCat("the failover was cancelled, because the member at ", *url,
                          " has a quorum. The data of this member are unchanged; start it again"));
 }
@@ -174,6 +240,15 @@ absl::Status FinishFailover(const Config& config, base::FileSystem& fs) {
       return saved;
   }
   return RecordEvent(fs, AsideDir(config), failover_event::Rejoined{}).status();
+}
+
+absl::Status NoteWhetherForced(const Config& config, base::FileSystem& fs) {
+  const std::string path = MemberPath(config.data_dir, file_name::kForced);
+  const absl::StatusOr<bool> was_forced = fs.Exists(path);
+  if (!was_forced.ok() || *was_forced == config.force_new_cluster) return was_forced.status();
+  if (config.force_new_cluster) return base::WriteFileAtomically(fs, path, "");
+  const absl::Status removed = fs.Remove(path);
+  return removed.ok() ? fs.SyncDir(config.MemberDir()) : removed;
 }
 
 absl::Status SetAsideToRejoin(const Config& config, base::FileSystem& fs, bool was_removed,

@@ -3,6 +3,8 @@
 // Thread-safety: functions of their arguments; they block. Errors: those of the file system.
 #pragma once
 
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "server/config/config.h"
@@ -20,18 +22,27 @@ absl::StatusOr<Config> ForRejoining(Config config, base::FileSystem& fs);
 
 // As RecoverCommand. It names the other side if the member has given way, and else its last known peers.
 std::string CommandToJoin(const Config& config, base::FileSystem& fs);
-// The same for a start. Another recovery may have followed, so it asks who has the quorum now. `members`: the last known ones.
-// With an empty `environment`, it asks nobody.
-std::string CommandToJoin(const Config& config, base::FileSystem& fs, uint64_t cluster_id,
-                          const std::vector<Member>& members, const BootstrapEnvironment& environment);
+// For the start of a member that has given way. Another recovery may have followed, so it asks who has the quorum now.
+// `members`: the last known ones. With an empty `environment`, it asks nobody.
+std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t cluster_id,
+                           const std::vector<Member>& members, const BootstrapEnvironment& environment);
+
+// Checks a start with the operator's --force-new-cluster, and returns the event that makes it a recovery. There is none
+// for a copy, and if the flag was only left in the settings of a member that is still alone. `state` and `store`: as
+// inspected. `history`: the stored one. Errors: also kFailedPrecondition and kCancelled.
+absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
+    const Config& config, MemberDisk& disk, const MemberDisk::State& state, const storage::Store& store,
+    uint64_t history, const BootstrapEnvironment& environment);
+// Keeps the empty file member/forced from a start with that flag until one without it.
+absl::Status NoteWhetherForced(const Config& config, base::FileSystem& fs);
 
 // For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
 // recovery, and this is the only check of a start that writes. `is_alone`: the data have no other member any more. Errors:
 // also kFailedPrecondition and kCancelled.
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
                                         const BootstrapEnvironment& environment);
-// Opens the data of any member. For a failover it also applies the whole log, raises revision and term, and records whom
-// the member supersedes. It can be repeated after a crash. Errors: also as for MemberDisk::Open.
+// Opens the data of any member. For a chosen one it also applies the whole log, raises revision and term unless it was
+// forced, and records whom the member supersedes. It can be repeated after a crash. Errors: also as for MemberDisk::Open.
 absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, MemberDisk& disk,
                                                     base::Clock& clock);
 // The last step of each start.

@@ -135,6 +135,9 @@ void MemberServer::Impl::AwaitVoters() {
 void MemberServer::Impl::CollectSizeMetrics(base::MetricSink& sink) const {
   sink.Gauge("kvd_cluster_max_learners", "The value of --max-learners.",
              static_cast<double>(config.max_learners));
+  sink.Gauge("kvd_cluster_rival_side",
+             "1 while another history of this cluster takes writes too; `kvctl status` names it.",
+             node->failover().Rival().empty() ? 0 : 1);
   if (const std::optional<size_t> awaited = awaited_voters.count()) {
     sink.Gauge(
         "kvd_cluster_awaited_voters",

@@ -73,8 +73,7 @@ absl::Status CheckNotBarred(const Config& config, base::FileSystem& fs, const st
   }
   if (HasGivenWay(*record))
     return absl::FailedPreconditionError(
-        absl::StrCat(FailoverMessage(*record), "; to join it: `",
-                     CommandToJoin(config, fs, state.cluster_id, members, environment), "`"));
+        WhyItStaysDown(config, *record, state.cluster_id, members, environment));
   const absl::StatusOr<std::optional<std::string>> marker = ReadLostLogMarker(fs, config.MemberDir());
   if (!marker.ok()) return marker.status();
   const std::optional<std::string>& message = *marker;
@@ -199,8 +198,9 @@ absl::Status MemberStart::CheckData() {
                                                         " has a store of its own, which cannot join that at ",
                                                         url.ToString(), "; join with an empty directory"));
   }
-  const DataVersion version =
-      ReadDataVersion(disk_.file_system(), config_.MemberDir()).value_or(std::nullopt).value_or(DataVersion());
+  const DataVersion version = ReadDataVersion(disk_.file_system(), config_.MemberDir())
+                                  .value_or(std::nullopt)
+                                  .value_or(DataVersion());
   const RemoteMember own{state.cluster_id, state.member_id, version.history.value_or(HistoryState()).id};
   absl::Status status =
       config_.force_new_cluster ? absl::OkStatus() : CheckIsNoClone(config_, own, members, environment_);
@@ -218,10 +218,15 @@ absl::Status MemberStart::CheckData() {
   status = config_.force_new_cluster ? PlanForcedEntries(state, **store) : CompareWithPeers(state, **store);
   if (!status.ok()) return status;
   // Last, so that the others have little time to elect a leader before this member runs.
-  if (is_successor)
-    return CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_);
-  if (!config_.force_new_cluster) return absl::OkStatus();
-  return CheckOthersHaveNoLeader(config_, state.member_id, state.cluster_id, members, environment_);
+  const bool is_chosen = PhaseOf(*failover) == FailoverPhase::kChosen;
+  is_failover_ = is_chosen && !failover->is_forced();
+  if (config_.force_new_cluster && !is_chosen) {
+    auto forced = PlanForcedStart(config_, disk_, state, **store, own.history, environment_);
+    if (!forced.ok()) return forced.status();
+    forced_ = *std::move(forced);
+  }
+  return forced_ ? absl::OkStatus()
+                 : CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_);
 }
 
 absl::Status MemberStart::PlanForcedEntries(const MemberDisk::State& state, const storage::Store& store) {
@@ -344,6 +349,10 @@ absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& h
     case StartMode::kRestart:
       break;
   }
+  if (forced_) {
+    const absl::Status saved = RecordEvent(disk_.file_system(), config_.MemberDir(), *forced_).status();
+    if (!saved.ok()) return saved;
+  }
   absl::StatusOr<MemberDisk::State> state = OpenAfterRecovery(config_, disk_, clock_);
   if (!state.ok()) return WithAdvice(state.status());
   return state;
@@ -393,6 +402,9 @@ absl::Status MemberStart::Finish() {
     if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
   }
   if (absl::Status finished = FinishFailover(config_, disk_.file_system()); !finished.ok()) return finished;
+  if (!is_failover_) {
+    if (absl::Status noted = NoteWhetherForced(config_, disk_.file_system()); !noted.ok()) return noted;
+  }
   // After a restore that was killed when the data were whole. The name matters only if they are lost later.
   OldData(config_.data_dir, config_.WalDir(), !config_.wal_dir.empty(), disk_.file_system())
       .Finish()

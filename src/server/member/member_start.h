@@ -28,6 +28,7 @@
 #include "server/disk/new_files.h"
 #include "server/member/credentials.h"
 #include "server/member/reserved_ports.h"
+#include "server/recovery/failover_record.h"
 
 namespace kvd::server {
 
@@ -89,6 +90,8 @@ class MemberStart {
   BootstrapEnvironment environment_;
   bool has_data_ = false;
   bool founds_alone_ = false;
+  bool is_failover_ = false;  // which sets force_new_cluster without the operator
+  std::optional<failover_event::Chosen> forced_;
   // To be removed after a failure.
   std::vector<NewFiles> new_files_;
   std::vector<NewFiles>

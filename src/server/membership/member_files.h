@@ -28,6 +28,7 @@ inline constexpr std::string_view kRepair = "repair";             // disk/repair
 inline constexpr std::string_view kLeaseEnds = "lease-ends";      // member/lease_ends.h
 inline constexpr std::string_view kFailover = "failover";         // node/cluster/failover.h
 inline constexpr std::string_view kRemoved = "removed";           // member/failover_start.h
+inline constexpr std::string_view kForced = "forced";             // likewise
 inline constexpr std::string_view kLostLog = "lost-log";          // disk/lost_log_marker.h
 inline constexpr std::string_view kScrub = "scrub";               // node/integrity/scrub_progress.h
 inline constexpr std::string_view kScrubDamage = "scrub-damage";  // likewise

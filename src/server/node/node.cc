@@ -339,6 +339,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   };
   hooks.on_v2_entry = [this](const raft::Entry& entry) { v2_guard_->OnEntry(entry); };
   hooks.on_membership = [this] {
+    failover_->LoadSuccession();
     own_membership_->OnMembership();
     log_trimmer_->OnMembership();
     members_->CheckSecondVoter();

@@ -110,10 +110,9 @@ void Problems::OfPeers(const Add& add) const {
   if (const std::string rival = node_.failover().Rival(); !rival.empty()) {
     add("rivalSuccessor",
         base::StrCat("and the member at ", rival,
-                     " take different writes: one has been restored or has begun empty, or they have both "
-                     "taken over in a failover"),
-        "Save a backup of each. Stop one side, then `kvctl member recover NAME` for its members. With a "
-        "cluster file, follow \"A disk is lost\" in docs/recovery.md for them instead.");
+                     " take different writes: one side was recovered at other addresses, is a copy, or has "
+                     "begun empty"),
+        std::string(kHowToEndASide));
   }
   if (node_.duties().StopsArchive()) {
     add("archiveStopped", "leads, and cannot write the backup archive",

@@ -19,11 +19,14 @@ void Apply(const failover_event::Chosen& event, FailoverRecord& record) {
   record.set_before(record.SerializeAsString());
   record.set_state(FailoverRecord::PENDING);
   record.set_is_restored(false);
-  record.set_voters(std::ranges::count(event.members, false, &Member::is_learner));
+  record.set_is_forced(event.is_forced);
+  // As with etcd, a forced cluster of one is complete.
+  record.set_voters(event.is_forced ? 0 : std::ranges::count(event.members, false, &Member::is_learner));
   const std::vector<kvdpb::Stretch> lineage = LineageOf(event.own);
   record.mutable_ancestors()->Assign(lineage.begin(), lineage.end());
   record.mutable_ancestors()->rbegin()->clear_last();
-  // The members of earlier failovers stay, because kvd 0.4 and 0.5 have no other record of them.
+  // kvd 0.4 and 0.5 have no other record of the members of earlier failovers.
+  if (event.own.succession().history() != 0) record.clear_former();
   for (const Member& member : event.members) {
     if (member.id == event.own_id) continue;
     FailoverRecord::Former& former = *record.add_former();
@@ -98,11 +101,11 @@ void Apply(const failover_event::GaveWay& event, FailoverRecord& record) {
   record.set_state(Rejoins(own, other) ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
   *record.mutable_successor_urls() = other.peer_urls();
   *record.mutable_standing() = other;
-  record.set_is_newer_history(own.is_sole_founder() || own.succession().is_copy() ||
-                              Supersedes(own.succession(), other.history()));
+  record.set_is_newer_history(
+      own.is_sole_founder() || own.succession().is_copy() || Supersedes(own.succession(), other.history()) ||
+      (other.succession().history() == 0 && SupersededIn(other.succession()).empty()));
   own.set_revision(own.revision() + event.unapplied_writes);
-  if (const Divergence writes = DivergenceOf(own, other); writes.is_known)
-    record.set_own_revisions(writes.own);
+  if (const std::optional<int64_t> count = OwnRevisions(own, other)) record.set_own_revisions(*count);
 }
 
 void Apply(const failover_event::Rejoined&, FailoverRecord& record) {

@@ -49,6 +49,7 @@ struct Chosen {
   std::vector<Member> members;
   uint64_t own_id = 0;
   std::set<uint64_t> survivors = {};  // the members that have no write which this member lacks
+  bool is_forced = false;             // by --force-new-cluster
 };
 // Its start has applied the whole log, and is about to raise the revision.
 struct LogApplied {
@@ -71,7 +72,7 @@ struct Opened {
 };
 // The member has created an empty cluster of one, at an address that another cluster may still call.
 struct FoundedAlone {};
-// A start with --force-new-cluster.
+// A start with --force-new-cluster that is no recovery.
 struct Forced {};
 struct Confirmed {};
 struct GaveWay {

@@ -1,69 +1,55 @@
 #include "server/recovery/meeting.h"
 
 #include <algorithm>
-#include <tuple>
+#include <utility>
 
 #include "base/mutant.h"
+#include "server/membership/history.h"
 #include "server/recovery/intersect.h"
 
 namespace kvd::server {
 namespace {
 
-// A forced cluster and a restore by etcdutl inherit the record of an earlier history.
-bool BeganAlone(const kvdpb::Standing& member) {
+using kvdpb::Standing;
+
+// A restore on each machine inherits the record of an earlier history.
+bool BeganAlone(const Standing& member) {
   return member.history() != 0 && member.succession().history() == member.history();
 }
 
-bool IsCopy(const kvdpb::Standing& member) {
+bool IsCopy(const Standing& member) {
   return BeganAlone(member) && member.succession().is_copy();
 }
 
-bool IsUnserved(const kvdpb::Standing& member) {
+bool IsRecovery(const Standing& member) {
+  return BeganAlone(member) && !IsCopy(member);
+}
+
+bool IsUnserved(const Standing& member) {
   return member.is_tentative() && !member.has_served();
 }
 
-// A recovery comes before any copy. Otherwise the later one wins.
-bool HasPrecedence(const kvdpb::Standing& a, const kvdpb::Standing& b) {
-  const auto rank = [](const kvdpb::Standing& member) {
-    return std::tuple(!IsCopy(member), member.succession().revision(), member.history());
-  };
-  return rank(a) > rank(b);
-}
-
 // Unrelated stores of the library can share the ID, so this alone stops no member that has served.
-bool HaveOneId(const kvdpb::Standing& a, const kvdpb::Standing& b) {
+bool HaveOneId(const Standing& a, const Standing& b) {
   return a.cluster_id() == b.cluster_id() || Intersect(a.join_urls(), b.peer_urls()) ||
          Intersect(b.join_urls(), a.peer_urls());
 }
 
-bool SharePredecessor(const kvdpb::Standing& a, const kvdpb::Standing& b) {
-  const auto is_before_b = [&theirs = b.succession()](const auto& histories) {
-    return Intersect(histories, theirs.superseded()) || Intersect(histories, theirs.originals());
+// Whether the records show that both come from one cluster. A backup of etcd has no history.
+bool AreRelated(const Standing& a, const Standing& b) {
+  const auto line_of = [](const Standing& member) {
+    std::set<uint64_t> line = SupersededIn(member.succession());
+    line.insert(member.succession().originals().begin(), member.succession().originals().end());
+    line.insert(member.history());
+    return line;
   };
-  return is_before_b(a.succession().superseded()) || is_before_b(a.succession().originals());
-}
-
-bool ShareSource(const kvdpb::Standing& a, const kvdpb::Standing& b) {
-  return a.succession().source_revision() != 0 && b.succession().source_revision() != 0 &&
-         a.succession().source_history() == b.succession().source_history() && HaveOneId(a, b);
-}
-
-// The recovery was made for the machines of `old`, although it has found no trace of that history. Once the
-// successor has further voters, the same picture is a later restore on each machine that has not reached it yet.
-bool TookPlaceOf(const kvdpb::Standing& successor, const kvdpb::Standing& old) {
-  const bool is_alone = successor.is_current() && successor.voter_urls().empty();
-  return is_alone && HaveOneId(successor, old) && Intersect(successor.peer_urls(), old.voter_urls()) &&
-         Intersect(successor.succession().peer_urls(), old.peer_urls());
-}
-
-bool IsOriginalOf(const kvdpb::Standing& member, const kvdpb::Standing& copy) {
-  const auto& originals = copy.succession().originals();
-  return std::ranges::count(originals, member.history()) > 0 ||
-         Intersect(originals, member.succession().superseded());
+  return Intersect(line_of(a), line_of(b)) ||
+         (a.succession().source_revision() != 0 && b.succession().source_revision() != 0 &&
+          a.succession().source_history() == b.succession().source_history() && HaveOneId(a, b));
 }
 
 // The address alone may be a typo in `member add` or `member update`, and belong to an unrelated cluster.
-bool CallsAsVoter(const kvdpb::Standing& member, const kvdpb::Standing& called) {
+bool CallsAsVoter(const Standing& member, const Standing& called) {
   if (!member.has_leader() || called.name().empty()) return false;
   for (int i = 0; i < std::min(member.voter_urls_size(), member.voter_names_size()); ++i) {
     if (member.voter_names(i) == called.name() &&
@@ -73,76 +59,86 @@ bool CallsAsVoter(const kvdpb::Standing& member, const kvdpb::Standing& called) 
   return false;
 }
 
-// Whether `b` gives way if `a` holds. It is never true in both directions.
-bool Outranks(const kvdpb::Standing& a, const kvdpb::Standing& b) {
-  if (b.history() == 0 || a.history() == b.history()) return false;
-  if (Supersedes(a.succession(), b.history())) return !KVD_MUTANT("superseded_member_serves");
-  if (Supersedes(b.succession(), a.history())) return false;
-  if (b.is_sole_founder()) return !IsCopy(a) && CallsAsVoter(a, b) && a.revision() > b.revision();
-  if (IsCopy(b) && !IsCopy(a) && a.has_leader() && IsOriginalOf(a, b)) return true;
-  if (!BeganAlone(a)) return false;
-  if (!BeganAlone(b)) return !IsCopy(a) && TookPlaceOf(a, b);
-  return (SharePredecessor(a, b) || ShareSource(a, b) || TookPlaceOf(a, b)) && HasPrecedence(a, b);
+// Whether the side of `other` is on one of this cluster's own machines. `made_at`: where it has been besides its present
+// members. The same text may name a machine in another network, so each such address must have been called.
+bool IsOnOwnMachine(const Meeting& meeting, const auto& made_at) {
+  std::set<std::string> own = NamedMembersOf(meeting.own);
+  own.insert(meeting.own.succession().peer_urls().begin(), meeting.own.succession().peer_urls().end());
+  if (own.contains(meeting.responds_at)) return true;
+  std::erase_if(own, [&](const std::string& url) {
+    return std::ranges::count(made_at, url) + std::ranges::count(meeting.other.member_urls(), url) == 0;
+  });
+  return !own.empty() && std::ranges::includes(meeting.vacant, own);
 }
 
-// The part of a judgement that needs no comparison of writes.
-bool Yields(const kvdpb::Standing& own, const kvdpb::Standing& other) {
-  if (own.history() == 0 || own.history() == other.history()) return false;
-  if (IsUnserved(own) && (HaveOneId(own, other) || SharePredecessor(own, other) ||
-                          Supersedes(own.succession(), other.history()))) {
-    if (IsUnserved(other)) return HasPrecedence(other, own);
-    if (other.has_leader()) return true;
-  }
-  return !other.is_tentative() && Outranks(other, own);
+// The machine has been in the other history since that recovery, so it was a member of this one before.
+bool HasLeftForItsRecovery(const Meeting& meeting) {
+  const auto& [own, other, at, vacant, may_found_beside] = meeting;
+  if (!IsRecovery(other) || !other.is_maker() || !NamedMembersOf(own).contains(at)) return false;
+  // If it has never run here, this may be a restore on each machine that has not reached it yet.
+  if (std::ranges::count(own.member_urls(), at) == 0 &&
+      (!other.is_current() || Intersect(own.peer_urls(), other.member_urls())))
+    return false;
+  std::set<std::string> others = NamedMembersOf(own);
+  others.erase(at);
+  return AreRelated(own, other) ||
+         (HaveOneId(own, other) && Intersect(other.succession().peer_urls(), others));
 }
 
-// Whether `other` may be the cluster that has gone on without the recovery of `own`.
-bool IsContender(const kvdpb::Standing& other, const kvdpb::Standing& own) {
-  return Outranks(own, other) && !IsUnserved(other) && !other.is_sole_founder() &&
-         (IsCopy(own) || !IsCopy(other));
+// Neither recovery knows of the other. The list of members of the winner must be fresh, and must rule out that the loser
+// is later by HasLeftForItsRecovery.
+bool WinsTie(const Meeting& meeting) {
+  const auto& [own, other, at, vacant, may_found_beside] = meeting;
+  const auto& made_at = own.succession().made_at().empty() ? own.member_urls() : own.succession().made_at();
+  return other.history() > own.history() && other.is_current() && !Intersect(made_at, other.member_urls()) &&
+         Intersect(made_at, other.succession().peer_urls()) &&
+         IsOnOwnMachine(meeting, other.succession().made_at());
+}
+
+// The founders took the silence of a listed member for consent, but it has a store of its own.
+bool WasFoundedBeside(const Meeting& meeting) {
+  const auto& [own, other, at, vacant, may_found_beside] = meeting;
+  return !may_found_beside && GenerationOf(own.history()) == 1 && own.is_current() && !at.empty() &&
+         CallsAsVoter(own, other) && !Intersect(own.member_urls(), other.peer_urls()) && other.has_leader() &&
+         other.voter_urls().empty() && other.revision() > 1;
 }
 
 }  // namespace
 
-bool NeedsProbation(const Succession& succession) {
-  return succession.history() != 0 || !succession.peer_urls().empty();
+bool GivesWay(const Meeting& meeting) {
+  const auto& [own, other, at, vacant, may_found_beside] = meeting;
+  if (own.history() == 0 || own.history() == other.history()) return false;
+  if (IsUnserved(own) && (HaveOneId(own, other) || AreRelated(own, other))) {
+    if (IsUnserved(other))
+      return std::pair(!IsCopy(other), other.history()) > std::pair(!IsCopy(own), own.history());
+    if (other.has_leader()) return true;
+  }
+  if (other.is_tentative() || Supersedes(own.succession(), other.history())) return false;
+  if (Supersedes(other.succession(), own.history())) {
+    const auto& claims = other.succession().claims();
+    const auto claim = std::ranges::find(claims, own.history(), &Succession::Claim::history);
+    return IsOnOwnMachine(meeting, (claim == claims.end() ? Succession::Claim() : *claim).made_at()) &&
+           !KVD_MUTANT("superseded_member_serves");
+  }
+  if (IsCopy(other)) return false;
+  if (own.is_sole_founder())
+    return CallsAsVoter(other, own) && Intersect(other.member_urls(), own.peer_urls());
+  if (HasLeftForItsRecovery(meeting) || WasFoundedBeside(meeting)) return true;
+  if (IsCopy(own) && other.has_leader()) {
+    const bool is_original = std::ranges::count(own.succession().originals(), other.history()) > 0;
+    return (is_original || (IsRecovery(other) && AreRelated(own, other))) &&
+           IsOnOwnMachine(meeting, other.succession().made_at());
+  }
+  return IsRecovery(own) && IsRecovery(other) && AreRelated(own, other) && WinsTie(meeting);
 }
 
-Judgement Judge(const kvdpb::Standing& own, std::span<const kvdpb::Standing> met, bool is_complete) {
-  using Kind = Judgement::Kind;
-  const auto to =
-      std::ranges::find_if(met, [&own](const kvdpb::Standing& other) { return Yields(own, other); });
-  if (to != met.end()) return {Kind::kGivesWay, &*to};
-  if (!own.is_tentative()) return {Kind::kHolds};
-
-  // A member that is behind must not judge its side by its own revision.
-  kvdpb::Standing side = own;
-  for (const kvdpb::Standing& peer : met) {
-    if (own.history() == 0 || peer.history() != own.history()) continue;
-    if (peer.has_leader() && !peer.is_tentative()) return {Kind::kHolds};
-    side.set_revision(std::max(side.revision(), peer.revision()));
-  }
-  bool is_ahead = false;
-  bool is_behind = false;
-  for (const kvdpb::Standing& other : met) {
-    if (!IsContender(other, own)) continue;
-    const Divergence writes = DivergenceOf(side, other);
-    (writes.own > writes.other ? is_ahead : is_behind) = true;
-    if (writes.own > writes.other || !other.has_leader()) continue;
-    // Until then, its log or another voter may have more writes.
-    const bool knows_all = own.is_current() && (is_complete || own.voter_urls().empty());
-    return knows_all ? Judgement{Kind::kGivesWay, &other} : Judgement{};
-  }
-  return {is_complete && (own.is_current() || (is_ahead && !is_behind)) ? Kind::kHolds : Kind::kUndecided};
-}
-
-bool AreRivals(const kvdpb::Standing& own, const kvdpb::Standing& other) {
-  if (own.history() == 0 || !own.has_leader() || Outranks(own, other) || Outranks(other, own)) return false;
+bool AreRivals(const Standing& own, const Standing& other) {
+  if (own.history() == 0 || own.history() == other.history() || !own.has_leader()) return false;
   // The notice of kvd 0.4 and 0.5 says nothing of its sender.
-  if (other.cluster_id() == 0) return SharePredecessor(own, other);
-  return other.has_leader() && other.history() != 0 && other.history() != own.history() && !IsUnserved(own) &&
-         !IsUnserved(other) &&
-         (HaveOneId(own, other) || CallsAsVoter(own, other) || CallsAsVoter(other, own));
+  if (other.cluster_id() == 0) return AreRelated(own, other);
+  return other.has_leader() && other.history() != 0 && !IsUnserved(own) && !IsUnserved(other) &&
+         (HaveOneId(own, other) || AreRelated(own, other) || CallsAsVoter(own, other) ||
+          CallsAsVoter(other, own));
 }
 
 bool Rejoins(const kvdpb::Standing& own, const kvdpb::Standing& other) {

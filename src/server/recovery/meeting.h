@@ -1,34 +1,31 @@
-// What a member does when it meets members of other histories (decision 48).
+// Whether a member gives way to a member of another history (decision 48).
 //
-// A member whose history has superseded another one is *on probation* after each start, and while its side has no leader.
-// It stops no member then. Otherwise it *holds*, and the members that it outranks give way to it.
+// The order of two sides follows from facts that do not change while both exist. So each member can judge alone, by a
+// standing of any age, and two sides never give way to each other.
 //
 // Thread-safety: pure functions.
 #pragma once
 
-#include <span>
+#include <set>
+#include <string>
 
 #include "server/recovery/succession.h"
 
 namespace kvd::server {
 
-// Whether a member with this record is ever on probation. A cluster without a recovery or a copy in its past never is.
-bool NeedsProbation(const Succession& succession);
-
-struct Judgement {
-  enum class Kind {
-    kUndecided,  // it is on probation
-    kHolds,
-    kGivesWay,  // it stops, and keeps its data
-  };
-  Kind kind = Kind::kUndecided;
-  const kvdpb::Standing* to = nullptr;  // with kGivesWay: one of `met`
+// What a member knows when it judges another one.
+struct Meeting {
+  const kvdpb::Standing& own;
+  const kvdpb::Standing& other;
+  std::string responds_at;  // the URL at which the member has reached `other`; empty if `other` has called
+  // The URLs that the member has called, and at which no member of its own history is connected or has responded.
+  const std::set<std::string>& vacant;
+  bool may_found_beside = false;  // the operator has skipped the checks of a founding
 };
-// `met`: the latest standing of each other member, of any history. `is_complete`: the member has asked each address
-// that it knows, and others have had time to call. Two sides never give way to each other.
-Judgement Judge(const kvdpb::Standing& own, std::span<const kvdpb::Standing> met, bool is_complete);
+// Whether `own` stops, and keeps its data.
+bool GivesWay(const Meeting& meeting);
 
-// Whether both take writes for one cluster, and neither will give way.
+// Whether both take writes for one cluster. That lasts unless one of them gives way.
 bool AreRivals(const kvdpb::Standing& own, const kvdpb::Standing& other);
 
 // Whether `own` was a survivor in the failover of `other`, and has no later write. It then joins by itself.

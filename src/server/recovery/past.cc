@@ -102,6 +102,8 @@ void Past::Add(const Past& other) {
   for (const std::string& url : other.peer_urls) {
     if (!url.starts_with(kNoUrl)) peer_urls.insert(url);
   }
+  for (const auto& [history, urls] : other.claims) claims[history].insert(urls.begin(), urls.end());
+  is_elsewhere = is_elsewhere || other.is_elsewhere;
   revision = std::max(revision, other.revision);
   term = std::max(term, other.term);
   // With fewer than three voters, an earlier recovery may be unfinished.
@@ -111,10 +113,13 @@ void Past::Add(const Past& other) {
 void Past::Add(const Succession& succession) {
   Add(Past{.cluster_id = succession.cluster_id(),
            .histories = {succession.history()},
-           .superseded = std::set<uint64_t>(succession.superseded().begin(), succession.superseded().end()),
+           .superseded = SupersededIn(succession),
            .peer_urls = std::set<std::string>(succession.peer_urls().begin(), succession.peer_urls().end()),
            .revision = succession.revision(),
-           .voters = succession.voters()});
+           .voters = succession.voters(),
+           .is_elsewhere = succession.is_elsewhere()});
+  for (const Succession::Claim& claim : succession.claims())
+    claims[claim.history()].insert(claim.made_at().begin(), claim.made_at().end());
   histories.insert(succession.originals().begin(), succession.originals().end());
 }
 

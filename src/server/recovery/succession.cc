@@ -28,8 +28,14 @@ Succession SuccessionIn(const storage::Store& store, uint64_t cluster_id) {
   return is_own ? succession : Succession();
 }
 
+std::set<uint64_t> SupersededIn(const Succession& succession) {
+  std::set<uint64_t> histories(succession.superseded().begin(), succession.superseded().end());
+  for (const Succession::Claim& claim : succession.claims()) histories.insert(claim.history());
+  return histories;
+}
+
 bool Supersedes(const Succession& succession, uint64_t history) {
-  return std::count(succession.superseded().begin(), succession.superseded().end(), history) > 0;
+  return SupersededIn(succession).contains(history);
 }
 
 void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
@@ -37,7 +43,8 @@ void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
     if (std::find(list.begin(), list.end(), value) == list.end()) *list.Add() = value;
   };
   for (const FailoverRecord::Former& former : record.former()) {
-    add(*succession.mutable_superseded(), former.history());
+    if (former.history() != 0 && !Supersedes(succession, former.history()))
+      succession.add_superseded(former.history());
     const bool survives = former.survives() && former.history() == record.former().rbegin()->history();
     if (survives) succession.set_survivors_history(former.history());
     for (const std::string& url : former.peer_urls()) {
@@ -47,7 +54,15 @@ void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
   }
 }
 
-// A forced cluster inherits the record of the history that it continues, so its stretch includes the writes of that one.
+std::set<std::string> NamedMembersOf(const kvdpb::Standing& member) {
+  std::set<std::string> urls(member.member_urls().begin(), member.member_urls().end());
+  for (int i = 0; i < std::min(member.voter_urls_size(), member.voter_names_size()); ++i) {
+    if (!member.voter_names(i).empty()) urls.insert(member.voter_urls(i));
+  }
+  return urls;
+}
+
+// A forced copy inherits the record of the history that it continues, so its stretch includes the writes of that one.
 std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
   const Succession& succession = member.succession();
   const int dropped = std::max(succession.ancestors_size() + 1 - kMostHistories, 0);
@@ -61,23 +76,17 @@ std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
   return lineage;
 }
 
-Divergence DivergenceOf(const kvdpb::Standing& own, const kvdpb::Standing& other) {
-  const std::vector<kvdpb::Stretch> ours = LineageOf(own);
+std::optional<int64_t> OwnRevisions(const kvdpb::Standing& own, const kvdpb::Standing& other) {
   // kvd 0.6 does not tell its revision.
-  if (other.revision() == 0) return {.own = WritesIn({&ours.back(), 1}, ours.back().first())};
-  const std::vector<kvdpb::Stretch> theirs = LineageOf(other);
+  if (other.revision() == 0) return std::nullopt;
+  const std::vector<kvdpb::Stretch> ours = LineageOf(own), theirs = LineageOf(other);
   for (auto our = ours.end(); our != ours.begin();) {
     const uint64_t history = (--our)->history();
     const auto their = std::ranges::find(theirs, history, &kvdpb::Stretch::history);
-    if (history == 0 || their == theirs.end()) continue;
-    const int64_t parted = std::min(our->committed(), their->committed());
-    return {WritesIn({our, ours.end()}, parted), WritesIn({their, theirs.end()}, parted), true};
+    if (history != 0 && their != theirs.end())
+      return WritesIn({our, ours.end()}, std::min(our->committed(), their->committed()));
   }
-  // A lineage that begins with a recovery lacks the writes before it, so the total of the other side would be too large.
-  const bool is_whole = ours.front().first() == 1;
-  return {.own = WritesIn(ours, ours.front().first()),
-          .other = is_whole ? WritesIn(theirs, theirs.front().first()) : 0,
-          .is_known = own.is_sole_founder()};
+  return own.is_sole_founder() ? std::optional(WritesIn(ours, ours.front().first())) : std::nullopt;
 }
 
 }  // namespace kvd::server

@@ -5,6 +5,9 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "kvdpb/peers.pb.h"
@@ -23,21 +26,20 @@ inline constexpr int kMostHistories = 100;
 
 // Empty if the store has none, or has that of another cluster.
 Succession SuccessionIn(const storage::Store& store, uint64_t cluster_id);
+std::set<uint64_t> SupersededIn(const Succession& succession);
 bool Supersedes(const Succession& succession, uint64_t history);
 
 // Adds the former members of the failovers in this record.
 void AddFormerMembers(const FailoverRecord& record, Succession& succession);
 
+// The peer URLs of the members that have run, and of the voters of a founding or a restore that have not.
+std::set<std::string> NamedMembersOf(const kvdpb::Standing& member);
+
 // The histories in which the data of this member were written, the oldest first. The last one is its own.
 std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member);
 
-// The revisions that each of two members has written since their data were equal. The jump of a recovery does not count.
-struct Divergence {
-  int64_t own = 0;
-  int64_t other = 0;
-  // `own` is an upper bound. Otherwise the numbers are all that each lineage shows, and only serve to compare the sides.
-  bool is_known = false;
-};
-Divergence DivergenceOf(const kvdpb::Standing& own, const kvdpb::Standing& other);
+// An upper bound for the revisions that `own` has written since the data of both were equal. The jump of a recovery does
+// not count. Nothing if the lineages do not show it.
+std::optional<int64_t> OwnRevisions(const kvdpb::Standing& own, const kvdpb::Standing& other);
 
 }  // namespace kvd::server

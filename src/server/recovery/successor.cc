@@ -50,6 +50,18 @@ std::set<std::string> KnownUrls(const Config& member, const Evidence& evidence) 
   return known;
 }
 
+// Whether the data show that the recovery is made on a machine of their cluster. A spare machine may have the data of an
+// unrelated one.
+bool IsAtHome(const Past& past, const Evidence& evidence, bool is_own_source) {
+  Past source = evidence.source.past, old = evidence.old_data;
+  if (!is_own_source) return Intersect(past.made_at, old.peer_urls);
+  source.Add(evidence.source_archive);
+  source.histories.merge(source.superseded);
+  old.histories.merge(old.superseded);
+  return Intersect(past.made_at, source.peer_urls) ||
+         (Intersect(past.made_at, old.peer_urls) && Intersect(old.histories, source.histories));
+}
+
 }  // namespace
 
 std::set<std::string> UrlsInSettings(const Config& member) {
@@ -69,7 +81,7 @@ bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>
                              [&urls](const Member& member) { return Intersect(member.peer_urls, urls); });
 }
 
-Past PastOf(const Config& member, const Evidence& evidence) {
+Past PastOf(const Config& member, const Evidence& evidence, const std::vector<std::string>& made_at) {
   std::set<std::string> known = KnownUrls(member, evidence);
   const Past& of_source = evidence.source.past;
   const uint64_t id_in_settings =
@@ -113,6 +125,11 @@ Past PastOf(const Config& member, const Evidence& evidence) {
   }
   // A store without a port has no member to stop, and cannot tell whether it is a copy of one that runs.
   if (past.peer_urls.empty()) past.histories.clear();
+  past.made_at = made_at.empty() ? ToStrings(member.advertise_peer_urls) : made_at;
+  if (!past.histories.empty() && !IsAtHome(past, evidence, is_own)) {
+    past.is_elsewhere = true;
+    past.claims.clear();
+  }
   return past;
 }
 
@@ -125,6 +142,7 @@ Past PastOfCopy(const Config& member, const Evidence& evidence) {
   past.histories.clear();
   past.superseded.clear();
   past.peer_urls.clear();
+  past.is_elsewhere = false;
   return past;
 }
 
@@ -138,29 +156,44 @@ bool IsLeftBehind(const Config& member, const Evidence& evidence) {
 Succession InheritedSuccession(const Past& past) {
   Succession succession;
   succession.set_cluster_id(past.cluster_id);
+  succession.set_is_elsewhere(past.is_elsewhere);
   for (auto history = past.superseded.rbegin();
-       history != past.superseded.rend() && succession.superseded_size() < kMostHistories; ++history)
-    succession.add_superseded(*history);
+       history != past.superseded.rend() && succession.claims_size() < kMostHistories; ++history) {
+    if (!past.is_elsewhere) succession.add_superseded(*history);
+    Succession::Claim& claim = *succession.add_claims();
+    claim.set_history(*history);
+    if (const auto at = past.claims.find(*history); at != past.claims.end())
+      claim.mutable_made_at()->Assign(at->second.begin(), at->second.end());
+  }
   for (const std::string& url : past.peer_urls) succession.add_peer_urls(url);
   return succession;
 }
 
 Succession SuccessionAfter(Past past, uint64_t history, int64_t revision) {
   past.superseded.merge(past.histories);
+  for (const uint64_t old : past.superseded)
+    past.claims[old].insert(past.made_at.begin(), past.made_at.end());
   Succession succession = InheritedSuccession(past);
+  succession.mutable_made_at()->Assign(past.made_at.begin(), past.made_at.end());
   succession.set_history(history);
   succession.set_revision(revision);
   succession.set_voters(past.voters);
   return succession;
 }
 
+uint64_t HighestHistory(const Past& past) {
+  return std::max(past.histories.empty() ? 0 : *past.histories.rbegin(),
+                  past.superseded.empty() ? 0 : *past.superseded.rbegin());
+}
+
 Past PastOfFailover(const Config& member, uint64_t cluster_id, const FailoverRecord& record,
-                    const Succession& earlier) {
+                    const Succession& earlier, const std::vector<std::string>& known_at,
+                    const std::vector<std::string>& made_at) {
   Evidence evidence;
-  evidence.old_data.cluster_id = cluster_id;
+  evidence.old_data.Add(Past{.cluster_id = cluster_id, .peer_urls = {known_at.begin(), known_at.end()}});
   evidence.old_data.Add(record);
   evidence.old_data.Add(earlier);
-  return PastOf(member, evidence);
+  return PastOf(member, evidence, made_at);
 }
 
 Succession SuccessionOfFailover(const Past& past, const FailoverRecord& record, const Succession& earlier,
@@ -208,20 +241,24 @@ absl::StatusOr<FirstState> FirstStateOfSuccessor(const Past& past, int64_t in_ba
   if (!given_raise && !chosen.ok()) return chosen.status();
   FirstState state =
       FirstStateOfVoter(past, in_backup, given_raise ? *given_raise : *chosen - in_backup, now);
-  Succession succession = SuccessionAfter(past, 0, chosen.value_or(in_backup));
-  const uint32_t generation = succession.superseded().empty() ? 1 : GenerationOf(succession.superseded(0));
-  state.history = MakeHistoryId(std::min(generation + 1, kLastGeneration), /*named_late=*/false,
-                                base::Random(seed).Next());
+  state.history =
+      MakeHistoryId(std::min(std::max(GenerationOf(HighestHistory(past)), 1U) + 1, kLastGeneration),
+                    /*named_late=*/false, base::Random(seed).Next());
+  Past claimed = past;
+  std::set<uint64_t> originals;
   if (is_copy) {
-    // It goes on stopping the histories that a recovery has superseded, unless its own data are of one of them.
-    for (const uint64_t history : std::exchange(*succession.mutable_superseded(), {})) {
-      const bool is_original = !past.superseded.contains(history) || history == past.source.history();
-      is_original ? succession.add_originals(history) : succession.add_superseded(history);
-    }
-    succession.set_is_copy(true);
+    // It passes on the claims of recoveries, unless its own data are of one of their histories.
+    std::swap(originals, claimed.histories);
+    claimed.superseded.erase(past.source.history());
+    claimed.made_at.clear();
+    std::erase_if(originals, [&claimed](uint64_t history) { return claimed.superseded.contains(history); });
+    while (std::ssize(originals) > kMostHistories) originals.erase(originals.begin());
   }
-  succession.set_history(state.history);
-  succession.set_source_history(past.source.history());
+  Succession succession = SuccessionAfter(claimed, state.history, chosen.value_or(in_backup));
+  succession.set_is_copy(is_copy);
+  succession.mutable_originals()->Assign(originals.rbegin(), originals.rend());
+  // Members of kvd 0.7 give way to a later restore of their own source.
+  if (!past.is_elsewhere) succession.set_source_history(past.source.history());
   succession.set_source_revision(in_backup);
   AddLineage(past, in_backup, state.raise, succession);
   state.succession = succession.SerializeAsString();

@@ -24,6 +24,7 @@
 #include "server/replica/batch_tables.h"
 #include "server/replica/comparison_mark.h"
 #include "server/replica/permission.h"
+#include "server/replica/succession_row.h"
 #include "server/requests/canonical_request.h"
 #include "server/requests/kv_requests.h"
 #include "server/requests/log_entry.h"
@@ -644,6 +645,10 @@ void Applier::FinishConfChange(const raft::Entry& entry, const raft::ConfChange&
   BatchMemberStore members(batch);
   bool changes = refused == Error::kOk && change.node != raft::kNoNode;
   if (changes) {
+    const std::shared_ptr<const ClusterView> before = parts_.cluster.View();
+    if (const Member* const member = before->Find(change.node);
+        member != nullptr && change.type == raft::ConfChangeType::kRemoveNode)
+      ForgetRemoved(member->peer_urls, parts_.store, batch);
     Error error =
         parts_.cluster.Apply(static_cast<ChangeType>(change.type), change.node, change.context, members);
     KVD_CHECK(error == Error::kOk, "an allowed configuration change can be applied");

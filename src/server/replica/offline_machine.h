@@ -145,17 +145,4 @@ class OfflineMachine {
   raft::Index applied_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
-// Applies the entries that follow the state of `store`, compacts all of its history, and calls `use` with the result.
-// Errors: kDataLoss if its tables cannot be loaded; those of `use`.
-inline absl::Status ApplyAndCompact(std::unique_ptr<storage::Store> store, std::vector<raft::Entry> entries,
-                                    const RecoveryExecutors& executors, int64_t max_learners,
-                                    absl::FunctionRef<absl::Status(storage::Store&)> use) {
-  storage::Store& state = *store;
-  OfflineMachine machine(std::move(store), executors, max_learners);
-  if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
-  if (!entries.empty()) machine.Apply(std::move(entries));
-  machine.Change([](storage::ApplyBatch& batch) { batch.Compact(batch.revision()); });
-  return state.damage().empty() ? use(state) : absl::DataLossError(state.damage());
-}
-
 }  // namespace kvd::server

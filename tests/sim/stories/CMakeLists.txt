@@ -4,17 +4,13 @@ target_link_libraries(kvd-stories PRIVATE kvd_warnings kvd_server_recovery kvd_s
 kvd_compile_together(kvd-stories proto)
 
 if(KVD_SANITIZE)
-  set(depth 4)
+  set(search --depth=2 --walks=300)
 else()
-  set(depth 5)
+  set(search --depth=3 --walks=3000)
 endif()
-add_test(NAME sim_stories COMMAND kvd-stories --machines=5 --depth=${depth})
-# The checks can fail: the earlier rules let a rehearsal stop production, and a master without data found a cluster.
-add_test(NAME sim_stories_0.6 COMMAND kvd-stories --machines=4 --depth=5 --rules=0.6)
-set_tests_properties(sim_stories_0.6 PROPERTIES
-  PASS_REGULAR_EXPRESSION "A: a side that starts has stopped one that served.*B: an empty cluster serves beside")
-add_test(NAME sim_stories_long COMMAND kvd-stories --machines=5 --depth=6)
-set_tests_properties(sim_stories sim_stories_0.6 sim_stories_long PROPERTIES LABELS sim TIMEOUT 1800)
-kvd_core_tests(sim_ stories stories_0.6)
+add_test(NAME sim_stories COMMAND kvd-stories ${search})
+add_test(NAME sim_stories_long COMMAND kvd-stories --depth=4 --walks=50000)
+set_tests_properties(sim_stories sim_stories_long PROPERTIES LABELS sim TIMEOUT 1800)
+kvd_core_tests(sim_ stories)
 kvd_busy_tests(3 sim_ stories)
 kvd_long_tests(recoveries sim_ stories_long)

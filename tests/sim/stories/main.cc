@@ -1,11 +1,12 @@
-// kvd-stories [--machines=4|5] [--depth=STEPS] [--rules=0.6]
+// kvd-stories [--depth=STEPS] [--walks=NUMBER]
 //
-// Tries all stories of world.h with up to so many steps, and prints the shortest one that breaks each promise. Exit code 1
-// if there is one.
-#include <algorithm>
+// From each beginning, tries all stories of world.h with up to so many steps, or one more for a new cluster,
+// and with the judgements in every order. Then
+// tries random stories that are much longer. Prints the first story that breaks each promise. Exit code 1 if there is one.
 #include <deque>
 #include <iostream>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,65 +16,130 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "base/random.h"
 #include "promises.h"
 
 namespace kvd::stories {
 namespace {
 
-constexpr int kMostSteps = 12;
+constexpr int kStepsOfWalk = 30;
 
 struct Story {
-  World world;
-  std::array<Step, kMostSteps> steps;
+  World world{kMostMachines};
+  std::vector<Step> steps = {};
 };
 
-int Search(const World& first, int depth) {
-  // Of 10^8 states, two have the same hash in fewer than one of 1,000 runs.
-  absl::flat_hash_set<size_t> seen = {absl::Hash<World>()(first)};
-  std::deque<Story> open = {{first, {}}};
-  std::map<std::string_view, std::string> broken;  // the first story for each promise
-  for (int length = 1; length <= depth; ++length) {
-    for (size_t left = open.size(); left > 0; --left, open.pop_front()) {
-      Story story = open.front();
-      for (const Step step : story.world.PossibleSteps()) {
-        const std::optional<Outcome> outcome = Play(story.world, step);
-        if (!outcome) continue;
-        story.steps[length - 1] = step;
-        if (outcome->broken.empty()) {
-          if (seen.insert(absl::Hash<World>()(outcome->world)).second && length < depth)
-            open.push_back({outcome->world, story.steps});
-        } else if (!broken.contains(outcome->broken)) {
-          broken[outcome->broken] =
-              absl::StrJoin(story.steps.begin(), story.steps.begin() + length, ", ",
-                            [](std::string* text, Step one) { *text += one.ToString(); });
-        }
-      }
-    }
-    std::cout << "steps: " << length << ", states: " << seen.size() << std::endl;
+// A new cluster; one that was recovered on its machines; and one that has left two old machines behind.
+std::vector<Story> Beginnings() {
+  std::vector<Story> stories(3);
+  const std::vector<Step> recovery = {{Step::kPowerFailure}, {Step::kRecover, 0}, {Step::kBeginService, 0}};
+  stories[1].steps = stories[2].steps = recovery;
+  stories[1].steps.insert(stories[1].steps.end(), {{Step::kJoin, 1, 0}, {Step::kJoin, 2, 0}});
+  stories[2].steps.insert(stories[2].steps.end(), {{Step::kJoin, 3, 0}, {Step::kJoin, 4, 0}});
+  for (Story& story : stories) {
+    for (const Step step : story.steps) story.world.Take(step);
   }
-  for (const auto& [promise, story] : broken) std::cout << promise << ": " << story << "\n";
-  return broken.empty() ? 0 : 1;
+  return stories;
 }
+
+class Search {
+ public:
+  // Judgements do not count for the depth, and a story has one rare step.
+  void TryAll(Story first, int depth) {
+    first.world.Begin(/*rare_steps=*/1);
+    seen_.clear();
+    std::deque<Story> open = {std::move(first)};
+    for (int length = 1; length <= depth; ++length) {
+      std::deque<Story> next;
+      for (; !open.empty(); open.pop_front()) {
+        for (const Step step : open.front().world.PossibleSteps())
+          Explore(open.front(), step, length < depth ? &next : nullptr);
+      }
+      open = std::move(next);
+    }
+    std::cout << "steps: " << depth << ", states: " << seen_.size() << std::endl;
+  }
+
+  void Walk(Story story, base::Random random) {
+    story.world.Begin(/*rare_steps=*/kStepsOfWalk);
+    for (int taken = 0; taken < kStepsOfWalk;) {
+      std::vector<Step> steps = story.world.Judgements(/*only_fresh=*/false);
+      if (steps.empty() || random.Chance(0.3)) {
+        steps = story.world.PossibleSteps();
+        // Most steps end a side, so few stories would have two large ones.
+        const auto ends_a_side = [](Step step) {
+          return step.kind >= Step::kWipe && step.kind < Step::kJoin;
+        };
+        if (random.Chance(0.6)) std::erase_if(steps, ends_a_side);
+        ++taken;
+      }
+      const Step step = steps[random.Below(steps.size())];
+      World after = story.world;
+      if (!after.Take(step)) continue;
+      if (!Keeps(CheckStep(story.world, step, after), story, step) || !Keeps(CheckState(after), story, step))
+        return;
+      story.world = after;
+      story.steps.push_back(step);
+    }
+  }
+
+  int Report() const {
+    for (const auto& [promise, steps] : broken_) {
+      std::cout << promise << ": "
+                << absl::StrJoin(steps, ", ", [](std::string* text, Step one) { *text += one.ToString(); })
+                << "\n";
+    }
+    return broken_.empty() ? 0 : 1;
+  }
+
+ private:
+  bool Keeps(std::string_view broken, const Story& story, Step step) {
+    if (broken.empty()) return true;
+    std::vector<Step>& shortest = broken_[broken];
+    if (shortest.empty() || story.steps.size() + 1 < shortest.size()) {
+      shortest = story.steps;
+      shortest.push_back(step);
+    }
+    return false;
+  }
+
+  void Explore(const Story& story, Step step, std::deque<Story>* next) {
+    Story after{story.world};
+    if (!after.world.Take(step) || !Keeps(CheckStep(story.world, step, after.world), story, step)) return;
+    // Of 10^8 states, two have the same hash in fewer than one of 1,000 runs.
+    if (!seen_.insert(absl::Hash<World>()(after.world)).second ||
+        !Keeps(CheckState(after.world), story, step))
+      return;
+    after.steps = story.steps;
+    after.steps.push_back(step);
+    for (const Step judgement : after.world.Judgements(/*only_fresh=*/false)) Explore(after, judgement, next);
+    if (next != nullptr) next->push_back(std::move(after));
+  }
+
+  absl::flat_hash_set<size_t> seen_;
+  std::map<std::string_view, std::vector<Step>> broken_;
+};
 
 }  // namespace
 }  // namespace kvd::stories
 
 int main(int count, char** words) {
-  using kvd::stories::kMostMachines, kvd::stories::kMostSteps;
-  int machines = 4;
-  int depth = 6;
-  bool has_old_rules = false;
+  int depth = 3;
+  int walks = 1000;
   for (absl::string_view word : std::vector<absl::string_view>(words + 1, words + count)) {
-    const auto read = [&word](absl::string_view flag, int most, int& value) {
-      return absl::ConsumePrefix(&word, flag) && absl::SimpleAtoi(word, &value) && value >= 3 &&
-             value <= most;
+    const auto read = [&word](absl::string_view flag, int& value) {
+      return absl::ConsumePrefix(&word, flag) && absl::SimpleAtoi(word, &value) && value >= 0;
     };
-    if (word == "--rules=0.6") {
-      has_old_rules = true;
-    } else if (!read("--machines=", kMostMachines, machines) && !read("--depth=", kMostSteps, depth)) {
-      std::cerr << "usage: kvd-stories [--machines=3..5] [--depth=3..12] [--rules=0.6]\n";
+    if (!read("--depth=", depth) && !read("--walks=", walks)) {
+      std::cerr << "usage: kvd-stories [--depth=STEPS] [--walks=NUMBER]\n";
       return 2;
     }
   }
-  return kvd::stories::Search(kvd::stories::World(machines, has_old_rules), depth);
+  kvd::stories::Search search;
+  const std::vector<kvd::stories::Story> beginnings = kvd::stories::Beginnings();
+  for (const kvd::stories::Story& first : beginnings)
+    search.TryAll(first, depth + (first.steps.empty() ? 1 : 0));
+  for (int walk = 0; walk < walks; ++walk)
+    search.Walk(beginnings[walk % beginnings.size()], kvd::base::Random(static_cast<uint64_t>(walk)));
+  return search.Report();
 }

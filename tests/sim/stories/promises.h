@@ -1,20 +1,17 @@
-// The promises of docs/recovery-rules.md, checked against what really has happened in a story.
+// The promises of docs/recovery-rules.md, checked against what really has happened in a story. Each function returns the
+// promise that is broken, or an empty text.
 //
-// Thread-safety: a function of its arguments.
+// Thread-compatible, as the world is.
 #pragma once
 
-#include <optional>
 #include <string_view>
 
 #include "world.h"
 
 namespace kvd::stories {
 
-struct Outcome {
-  World world;
-  std::string_view broken;  // the promise that the step has broken; empty if none
-};
-// Takes the step, and lets the members meet until nothing changes. Nothing if the step is refused.
-std::optional<Outcome> Play(World before, Step step);
+// `step` has led from `before` to `after`.
+std::string_view CheckStep(const World& before, Step step, const World& after);
+std::string_view CheckState(const World& world);
 
 }  // namespace kvd::stories

@@ -1,11 +1,14 @@
 #include "world.h"
 
+#include <algorithm>
 #include <bit>
 #include <map>
 #include <set>
 #include <tuple>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/node_hash_map.h"
+#include "absl/strings/str_replace.h"
 #include "base/strings.h"
 #include "server/bootstrap/founding_rules.h"
 #include "server/membership/founders.h"
@@ -13,6 +16,7 @@
 #include "server/recovery/meeting.h"
 #include "server/recovery/quorum_search.h"
 #include "server/recovery/successor.h"
+#include "server/replica/succession_row.h"
 
 namespace kvd::stories {
 namespace {
@@ -23,13 +27,10 @@ using server::FailoverRecord;
 using server::Succession;
 
 constexpr int kFounders = 3;
-constexpr MachineSet kFirstVoters = 0b111;
+constexpr int kMostWrites = 16;
+constexpr uint64_t kShuffle = 0x4f1bbcdd;  // so that the IDs of one generation do not rise with the time
 constexpr int64_t kHourMs = 3'600'000;
 constexpr int64_t kYear2027Ms = 1'798'761'600'000;
-
-bool Has(MachineSet set, int machine) {
-  return (set >> machine & 1) != 0;
-}
 
 template <typename Message>
 const Message* Shared(const Message& message) {
@@ -73,6 +74,7 @@ const server::Config& SettingsOf(int machine) {
     for (int i = 0; i < kMostMachines; ++i) {
       made[i] = server::DefaultConfig();
       made[i].advertise_peer_urls = server::ParseUrlList(UrlOf(i)).value();
+      made[i].listen_peer_urls = made[i].advertise_peer_urls;
       made[i].initial_cluster = "member=" + UrlOf(i);
       for (int listed = 0; listed < kFounders; ++listed) made[i].listed_peers.push_back(UrlOf(listed));
     }
@@ -93,7 +95,8 @@ Data EmptyData(uint8_t number, uint64_t cluster_id, MachineSet voters) {
           .succession = Shared(Succession()),
           .record = Shared(FailoverRecord()),
           .voters = static_cast<uint8_t>(voters),
-          .number = number};
+          .number = number,
+          .own = static_cast<uint8_t>(voters)};
 }
 
 // As ReadMemberFacts.
@@ -124,6 +127,10 @@ Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uin
   FailoverRecord record;
   succession.ParseFromString(first.succession);
   record.ParseFromString(first.failover);
+  const auto traces = [](const Data& data, bool counts) {
+    return counts ? data.knows | 1U << data.number : 0U;
+  };
+  const bool has_tie = past.histories.contains(backup.history);
   return {.history = first.history,
           .cluster_id = past.cluster_id,
           .revision = succession.first_revision(),
@@ -132,44 +139,83 @@ Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uin
           .voters = static_cast<uint8_t>(1U << machine),
           .writes = backup.writes,
           .number = number,
-          .source_number = backup.number,
-          .began_apart = backup.began_apart || !past.histories.contains(backup.history)};
+          .knows = static_cast<HistorySet>(traces(backup, has_tie) |
+                                           traces(old, evidence.old_data.cluster_id != 0)),
+          .past = static_cast<HistorySet>(backup.past | old.past | 1U << number),
+          .own = static_cast<uint8_t>(kFirstVoters | 1U << machine | backup.own | old.own),
+          .began_apart = backup.began_apart || !has_tie};
+}
+
+// As Failover::OwnStanding.
+kvdpb::Standing MakeStanding(int machine, const Data& data, bool has_leader) {
+  const FailoverPhase phase = server::PhaseOf(*data.record);
+  kvdpb::Standing own;
+  own.set_cluster_id(data.cluster_id);
+  own.set_history(data.history);
+  own.set_revision(data.revision);
+  own.set_is_tentative(phase == FailoverPhase::kUnserved);
+  own.set_has_served(!own.is_tentative());
+  own.set_is_maker(phase == FailoverPhase::kSuccessor);
+  own.set_has_leader(has_leader);
+  own.set_is_current(has_leader);
+  own.set_name(UrlOf(machine));
+  own.add_peer_urls(UrlOf(machine));
+  for (int other = 0; other < kMostMachines; ++other) {
+    if (!Has(data.voters, other)) continue;
+    own.add_member_urls(UrlOf(other));
+    if (other == machine) continue;
+    own.add_voter_urls(UrlOf(other));
+    own.add_voter_names(UrlOf(other));
+  }
+  own.set_is_sole_founder(data.record->is_sole_founder() && own.voter_urls().empty());
+  *own.mutable_succession() = *data.succession;
+  return own;
 }
 
 }  // namespace
 
 std::string Step::ToString() const {
-  constexpr std::array kNames = {"write at",
-                                 "back up",
-                                 "stop",
-                                 "boot",
-                                 "boot the side of",
-                                 "cut",
-                                 "wipe",
-                                 "recover on",
-                                 "recover with a wrong clock on",
-                                 "copy to",
-                                 "fail over to",
-                                 "prepare a recovery on",
-                                 "prepare a failover to",
-                                 "join",
+  constexpr std::array kNames = {"write at %",
+                                 "back up %",
+                                 "remove # at %",
+                                 "stop %",
+                                 "boot %",
+                                 "boot the side of %",
+                                 "cut or connect %",
+                                 "pause or resume %",
+                                 "wipe %",
+                                 "recover on %",
+                                 "recover with a wrong clock on %",
+                                 "copy to %",
+                                 "fail over to %",
+                                 "force %",
+                                 "force a copy on %",
+                                 "prepare a recovery on %",
+                                 "prepare a failover to %",
+                                 "clone # to %",
+                                 "join % to #",
                                  "heal",
-                                 "power failure"};
-  if (kind >= kHeal) return kNames[kind];
-  return base::StrCat(kNames[kind], " m", machine + 1, kind == kJoin ? base::StrCat(" to m", other + 1) : "");
+                                 "power failure",
+                                 "(% serves)",
+                                 "(% gives way to #)"};
+  return absl::StrReplaceAll(kNames[kind],
+                             {{"%", base::StrCat("m", machine + 1)}, {"#", base::StrCat("m", other + 1)}});
 }
 
-World::World(int machines, bool has_old_rules)
-    : size_(static_cast<uint8_t>(machines)), has_old_rules_(has_old_rules) {
+World::World(int machines) : size_(static_cast<uint8_t>(machines)) {
   for (int machine = 0; machine < kFounders; ++machine)
-    machines_[machine] = {.data = EmptyData(histories_, IdOfClusterFoundedAt(0), kFirstVoters), .runs = true};
+    machines_[machine] = {.data = EmptyData(0, IdOfClusterFoundedAt(0), kFirstVoters), .runs = true};
   Take({Step::kWrite});
   Take({Step::kBackUp});
-  touched_ = 0;
+}
+
+bool World::Responds(int caller, int called) const {
+  const Machine& other = machines_[called];
+  return other.runs && !other.is_paused && other.is_cut_off == machines_[caller].is_cut_off;
 }
 
 bool World::Reach(int a, int b) const {
-  return machines_[a].runs && machines_[b].runs && machines_[a].is_cut_off == machines_[b].is_cut_off;
+  return Responds(a, b) && Responds(b, a);
 }
 
 MachineSet World::SideOf(int machine) const {
@@ -195,52 +241,145 @@ bool World::Serves(int machine) const {
 }
 
 bool World::Calls(int caller, int called) const {
+  static absl::flat_hash_map<std::pair<const Succession*, const FailoverRecord*>, MachineSet> known;
   const Data& data = machines_[caller].data;
-  return Has(data.voters | MachinesAt(data.succession->peer_urls()) | MachinesAt(data.record->old_urls()),
-             called);
+  const auto [former, is_new] = known.try_emplace({data.succession, data.record});
+  if (is_new) former->second = MachinesAt(data.succession->peer_urls()) | MachinesAt(data.record->old_urls());
+  return Has(data.voters | former->second, called);
 }
 
-bool World::IsOnProbation(int machine, bool holds) const {
+const kvdpb::Standing& World::StandingOf(int machine) const {
+  static absl::node_hash_map<std::tuple<int, Data, bool>, kvdpb::Standing> known;
   const Data& data = machines_[machine].data;
-  return server::PhaseOf(*data.record) == FailoverPhase::kUnserved ||
-         (!holds && !has_old_rules_ && server::NeedsProbation(*data.succession));
+  const bool has_leader = HasLeader(machine);
+  const auto [entry, is_new] = known.try_emplace({machine, data, has_leader});
+  if (is_new) entry->second = MakeStanding(machine, data, has_leader);
+  return entry->second;
 }
 
-// As Failover::OwnStanding.
-kvdpb::Standing World::StandingOf(int machine) const {
-  const Data& data = machines_[machine].data;
-  kvdpb::Standing own;
-  own.set_cluster_id(data.cluster_id);
-  own.set_history(data.history);
-  own.set_is_tentative(IsOnProbation(machine, machines_[machine].holds));
-  own.set_has_leader(HasLeader(machine));
-  own.set_is_current(own.has_leader());
-  own.add_peer_urls(UrlOf(machine));
-  *own.mutable_succession() = *data.succession;
-  if (has_old_rules_) return own;
-  own.set_revision(data.revision);
-  own.set_has_served(server::PhaseOf(*data.record) != FailoverPhase::kUnserved);
-  for (int other = 0; other < size_; ++other) {
-    if (other == machine || !Has(data.voters, other)) continue;
-    own.add_voter_urls(UrlOf(other));
-    own.add_voter_names(UrlOf(other));
+// A call to a paused member waits in its socket.
+Notices World::FreshNotices(int machine) const {
+  static absl::node_hash_map<std::pair<const kvdpb::Standing*, bool>, Notice> known;
+  Notices fresh;
+  for (uint8_t sender = 0; sender < size_; ++sender) {
+    const Data& theirs = machines_[sender].data;
+    if (!Responds(machine, sender) || theirs.history == machines_[machine].data.history) continue;
+    for (const bool is_response : {false, true}) {
+      if (is_response ? machines_[machine].is_paused || !Calls(machine, sender) : !Calls(sender, machine))
+        continue;
+      const kvdpb::Standing* const standing = &StandingOf(sender);
+      const Notice notice{standing, theirs, sender, is_response, known.size()};
+      fresh.push_back(&known.try_emplace({standing, is_response}, notice).first->second);
+    }
   }
-  own.set_name(UrlOf(machine));
-  own.set_is_sole_founder(data.record->is_sole_founder() && own.voter_urls().empty());
-  return own;
+  return fresh;
+}
+
+MachineSet World::VacantFor(int machine) const {
+  MachineSet called = 0;
+  for (int other = 0; other < size_ && !machines_[machine].is_paused; ++other)
+    called |= Calls(machine, other) ? 1U << other : 0;
+  return called & ~SideOf(machine);
+}
+
+void World::Listen() {
+  static std::set<Notices> known;
+  for (int machine = 0; machine < size_; ++machine) {
+    Machine& own = machines_[machine];
+    if (!own.runs) continue;
+    Notices kept = FreshNotices(machine);
+    if (own.kept != nullptr) kept.insert(kept.end(), own.kept->begin(), own.kept->end());
+    if (kept.empty()) continue;
+    std::ranges::sort(kept, {}, &Notice::number);
+    kept.erase(std::unique(kept.begin(), kept.end()), kept.end());
+    own.kept = &*known.insert(std::move(kept)).first;
+    own.vacant |= VacantFor(machine);
+  }
+}
+
+bool World::GivesWay(int machine, const Notice& notice, MachineSet vacant) const {
+  static absl::flat_hash_map<std::tuple<const kvdpb::Standing*, const Notice*, MachineSet>, bool> known;
+  const kvdpb::Standing& own = StandingOf(machine);
+  const auto [verdict, is_new] = known.try_emplace({&own, &notice, vacant});
+  if (!is_new) return verdict->second;
+  std::set<std::string> urls;
+  for (const server::Member& member : MembersAt(vacant)) urls.insert(member.peer_urls[0]);
+  return verdict->second =
+             server::GivesWay({own, *notice.standing, notice.is_response ? UrlOf(notice.sender) : "", urls});
+}
+
+// A successor begins to serve only after it has asked each address.
+std::vector<Step> World::Judgements(bool only_fresh) const {
+  std::vector<Step> steps;
+  for (uint8_t machine = 0; machine < size_; ++machine) {
+    const Machine& own = machines_[machine];
+    if (!own.runs || own.is_paused) continue;
+    const auto judge = [&](const Notices& notices, MachineSet vacant) {
+      for (const Notice* notice : notices) {
+        if (GivesWay(machine, *notice, vacant))
+          steps.push_back({Step::kGiveWay, machine, notice->sender, notice});
+      }
+    };
+    const size_t before = steps.size();
+    if (own.kept != nullptr) judge(FreshNotices(machine), VacantFor(machine));
+    const bool begins =
+        steps.size() == before && server::PhaseOf(*own.data.record) == FailoverPhase::kUnserved;
+    if (own.kept != nullptr && !only_fresh) {
+      steps.resize(before);
+      judge(*own.kept, own.vacant);
+    }
+    if (begins) steps.push_back({Step::kBeginService, machine});
+  }
+  return steps;
+}
+
+void World::Settle() {
+  for (std::vector<Step> steps; !(steps = Judgements(/*only_fresh=*/true)).empty();) Take(steps.front());
+}
+
+void World::GiveWay(int machine, const Notice& notice) {
+  Machine& own = machines_[machine];
+  Record(own.data, event::GaveWay{StandingOf(machine), *notice.standing});
+  own.runs = false;
+  own.data.knows |= notice.data.knows | 1U << notice.data.number;
+  own.data.past |= notice.data.past;
+  own.data.own |= notice.data.own;
+  histories_[own.data.number].has_given_way |= 1U << notice.data.number;
+}
+
+uint8_t World::AddHistory(int machine, Origin origin) {
+  History& history =
+      histories_[++last_history_] = {.origin = origin, .made_on = static_cast<uint8_t>(machine)};
+  for (const Machine& other : machines_)
+    history.has_left |= Has(other.data.voters, machine) ? 1U << other.data.number : 0;
+  machines_[machine].clone_of.reset();
+  return last_history_;
+}
+
+bool World::CloneStarts(int machine) const {
+  server::BootstrapEnvironment network;
+  network.fetch_member = [&](const std::string& url,
+                             server::Duration) -> absl::StatusOr<server::RemoteMember> {
+    const int called = MachineAt(url);
+    if (!Responds(machine, called)) return absl::UnavailableError("");
+    return server::RemoteMember{machines_[called].data.cluster_id, called + uint64_t{1},
+                                machines_[called].data.history};
+  };
+  const Machine& own = machines_[machine];
+  const server::RemoteMember member{own.data.cluster_id, own.clone_of.value_or(machine) + uint64_t{1},
+                                    own.data.history};
+  return server::CheckIsNoClone(SettingsOf(machine), member, MembersAt(own.data.voters), network).ok();
 }
 
 // An hour passes between two histories.
 int64_t World::Now() const {
-  return kYear2027Ms + histories_ * kHourMs;
+  return kYear2027Ms + last_history_ * kHourMs;
 }
 
 bool World::FindsQuorum(int machine, uint64_t cluster_id, MachineSet addresses) const {
   std::set<std::string> urls;
   for (int other = 0; other < size_; ++other) {
-    if (Has(addresses, other) && machines_[other].runs &&
-        machines_[other].is_cut_off == machines_[machine].is_cut_off)
-      urls.insert(UrlOf(other));
+    if (Has(addresses, other) && Responds(machine, other)) urls.insert(UrlOf(other));
   }
   server::BootstrapEnvironment network;
   network.fetch_cluster = [this](const std::vector<std::string>& at, server::Duration) {
@@ -257,7 +396,6 @@ void World::Replicate() {
   for (int machine = 0; machine < size_; ++machine) {
     Machine& own = machines_[machine];
     const bool has_leader = HasLeader(machine);
-    own.holds = own.holds && has_leader;
     for (int other = 0; has_leader && other < size_; ++other) {
       const Data& theirs = machines_[other].data;
       if (!Has(SideOf(machine), other) ||
@@ -267,6 +405,7 @@ void World::Replicate() {
       own.data = theirs;
       own.data.record = record;
     }
+    if (!Has(own.data.voters, machine)) own.runs = false;  // it was removed
   }
 }
 
@@ -274,13 +413,14 @@ bool World::Found(int machine) {
   const server::BootstrapResult founding{.local_id = static_cast<uint64_t>(machine) + 1,
                                          .cluster_id = IdOfClusterFoundedAt(machine),
                                          .members = MembersAt(1U << machine)};
-  for (int caller = 0; caller < size_ && !has_old_rules_; ++caller) {
+  for (int caller = 0; caller < size_; ++caller) {
     const Machine& other = machines_[caller];
-    if (!other.runs || other.is_cut_off != machines_[machine].is_cut_off || !Calls(caller, machine)) continue;
+    if (!Responds(machine, caller) || !Calls(caller, machine)) continue;
     const server::RemoteCluster remote{other.data.cluster_id, MembersAt(other.data.voters)};
     if (!server::CheckMayFound(SettingsOf(machine), founding, remote, /*is_listed=*/false).ok()) return false;
   }
-  Data& data = machines_[machine].data = EmptyData(++histories_, founding.cluster_id, 1U << machine);
+  Data& data = machines_[machine].data =
+      EmptyData(AddHistory(machine, Origin::kEmpty), founding.cluster_id, 1U << machine);
   data.origin = Origin::kEmpty;
   data.began_apart = true;
   Record(data, event::FoundedAlone{});
@@ -291,12 +431,17 @@ bool World::Found(int machine) {
 void World::TakeOver(int machine) {
   Data& data = machines_[machine].data;
   const server::Past past =
-      server::PastOfFailover(SettingsOf(machine), data.cluster_id, *data.record, *data.succession);
+      server::PastOfFailover(SettingsOf(machine), data.cluster_id, *data.record, *data.succession,
+                             {UrlOf(machines_[machine].clone_of.value_or(machine))}, {UrlOf(machine)});
   Record(data, event::LogApplied{data.revision});
-  data.number = ++histories_;
-  data.history =
-      server::MakeHistoryId(server::GenerationOf(data.history) + 1, /*named_late=*/false, data.number);
-  data.revision = server::RevisionAfter(std::max(past.revision, data.revision), Now()).value();
+  data.knows |= 1U << data.number;
+  data.own |= kFirstVoters | 1U << machine;
+  data.number = AddHistory(machine, Origin::kRecovery);
+  data.past |= 1U << data.number;
+  data.history = server::MakeHistoryId(server::GenerationOf(server::HighestHistory(past)) + 1,
+                                       /*named_late=*/false, data.number * kShuffle);
+  if (!data.record->is_forced())
+    data.revision = server::RevisionAfter(std::max(past.revision, data.revision), Now()).value();
   data.succession =
       Shared(server::SuccessionOfFailover(past, *data.record, *data.succession, data.history, data.revision));
   data.voters = static_cast<uint8_t>(1U << machine);
@@ -304,11 +449,12 @@ void World::TakeOver(int machine) {
   data.origin = Origin::kRecovery;
 }
 
-// As MemberStart.
+// As MemberStart. The model has no member that moves, so a clone runs only after a recovery.
 bool World::Boot(int machine) {
   Machine& own = machines_[machine];
   Data& data = own.data;
   if (own.runs || (data.history == 0 ? !Found(machine) : server::HasGivenWay(*data.record))) return false;
+  if (own.clone_of && server::PhaseOf(*data.record) != FailoverPhase::kChosen) return false;
   if (server::AwaitsFirstService(*data.record)) {
     server::Past past;
     past.Add(*data.record);
@@ -326,42 +472,74 @@ bool World::Boot(int machine) {
 
 bool World::Restore(int machine, Step::Kind kind) {
   const bool is_copy = kind == Step::kCopy;
-  const bool makes_copy = is_copy && !has_old_rules_;
   // Most stories repeat a restore that another story has made.
   static absl::flat_hash_map<std::tuple<int, Data, Data, int64_t, bool>, Data> known;
   Data& data = machines_[machine].data;
-  ++histories_;
+  const Origin origin = is_copy ? Origin::kCopy : Origin::kRecovery;
+  const uint8_t number = AddHistory(machine, origin);
   const int64_t now = Now() + (kind == Step::kRecoverWithWrongClock ? 100 * kHourMs : 0);
-  const auto [entry, is_new] = known.try_emplace({machine, data, backup_, now, makes_copy});
-  if (is_new) entry->second = Restored(machine, data, backup_, now, histories_, makes_copy);
+  const auto [entry, is_new] = known.try_emplace({machine, data, backup_, now, is_copy});
+  if (is_new) entry->second = Restored(machine, data, backup_, now, number, is_copy);
   const Data& restored = entry->second;
   if (FindsQuorum(machine, restored.cluster_id, MachinesAt(restored.record->old_urls()))) return false;
   data = restored;
-  data.origin = is_copy ? Origin::kCopy : Origin::kRecovery;
+  data.origin = origin;
   return true;
 }
 
-// As FailOverStopped.
-bool World::FailOver(int machine) {
+// As FailOverStopped and PlanForcedStart.
+bool World::FailOver(int machine, bool is_forced) {
+  Machine& own = machines_[machine];
+  const server::Past past = PastIn(own.data);
+  if (past.cluster_id == 0 || (is_forced && server::PhaseOf(*own.data.record) == FailoverPhase::kCancelled) ||
+      FindsQuorum(machine, own.data.cluster_id, MachinesAt(past.peer_urls)))
+    return false;
+  Record(own.data, event::Chosen{.own = StandingOf(machine),
+                                 .members = MembersAt(own.data.voters),
+                                 .own_id = own.clone_of.value_or(machine) + uint64_t{1},
+                                 .is_forced = is_forced});
+  return true;
+}
+
+bool World::ForceCopy(int machine) {
   Data& data = machines_[machine].data;
-  const server::Past past = PastIn(data);
-  if (past.cluster_id == 0 || FindsQuorum(machine, data.cluster_id, MachinesAt(past.peer_urls))) return false;
-  kvdpb::Standing own = StandingOf(machine);
-  own.set_revision(data.revision);
-  Record(data, event::Chosen{std::move(own), MembersAt(data.voters), static_cast<uint64_t>(machine) + 1});
+  if (server::AwaitsFirstService(*data.record) || server::PhaseOf(*data.record) == FailoverPhase::kCancelled)
+    return false;
+  Record(data, event::Forced{});
+  // It forgets the side to which it has given way.
+  data.knows = 0;
+  data.number = AddHistory(machine, Origin::kCopy);
+  data.history = server::MakeHistoryId(server::GenerationOf(data.history) + 1, /*named_late=*/false,
+                                       data.number * kShuffle);
+  data.voters = static_cast<uint8_t>(1U << machine);
+  data.own |= data.voters;
+  data.origin = Origin::kCopy;
+  data.began_apart = true;
   return true;
 }
 
 std::vector<Step> World::PossibleSteps() const {
   std::vector<Step> steps = {{Step::kHeal}, {Step::kPowerFailure}};
+  // A step begins at most one history, and the check of a way back needs one more.
+  if (last_history_ + 2 >= kMostHistories || writes_ == kMostWrites) return steps;
+  const auto is_next = [this](int machine) {
+    return machine == 0 || machine == kFounders || Has(touched_, machine - 1);
+  };
   for (uint8_t machine = 0; machine < size_; ++machine) {
-    if (machine != 0 && machine != kFounders && !Has(touched_, machine - 1)) continue;
+    if (!is_next(machine) && !Has(touched_, machine)) continue;
     const Machine& own = machines_[machine];
     for (const Step::Kind kind : {own.runs ? Step::kStop : Step::kBoot, Step::kCut, Step::kRecover,
                                   Step::kRecoverWithWrongClock, Step::kCopy, Step::kPrepareRecovery})
       steps.push_back({kind, machine});
-    if (own.data.history == 0) continue;
-    for (const Step::Kind kind : {Step::kWipe, Step::kFailOver, Step::kPrepareFailover})
+    if (own.runs) steps.push_back({Step::kPause, machine});
+    if (own.data.history == 0) {
+      for (uint8_t source = 0; source < size_ && machine >= kFounders; ++source) {
+        if (machines_[source].runs && is_next(source)) steps.push_back({Step::kClone, machine, source});
+      }
+      continue;
+    }
+    for (const Step::Kind kind :
+         {Step::kWipe, Step::kFailOver, Step::kForce, Step::kForceCopy, Step::kPrepareFailover})
       steps.push_back({kind, machine});
   }
   for (uint8_t machine = 0; machine < size_; ++machine) {
@@ -369,21 +547,22 @@ std::vector<Step> World::PossibleSteps() const {
     if (!own.runs && std::popcount(own.data.voters) > 1) steps.push_back({Step::kBootSide, machine});
     if (!own.runs || std::countr_zero(SideOf(machine)) != machine || !Serves(machine)) continue;
     steps.insert(steps.end(), {{Step::kWrite, machine}, {Step::kBackUp, machine}});
-    for (uint8_t joiner = 0; joiner < size_; ++joiner) {
-      if (!machines_[joiner].runs && machines_[joiner].is_cut_off == own.is_cut_off)
-        steps.push_back({Step::kJoin, joiner, machine});
+    for (uint8_t other = 0; other < size_; ++other) {
+      if (machines_[other].runs) continue;
+      if (machines_[other].is_cut_off == own.is_cut_off) steps.push_back({Step::kJoin, other, machine});
+      if (Has(own.data.voters, other)) steps.push_back({Step::kRemove, machine, other});
     }
   }
-  if (had_rare_step_) std::erase_if(steps, [](Step step) { return step.IsRare(); });
+  // A pause that has begun may end.
+  std::erase_if(steps, [this](Step step) {
+    return rare_steps_ == 0 && step.IsRare() &&
+           !(step.kind == Step::kPause && machines_[step.machine].is_paused);
+  });
   return steps;
 }
 
-bool World::Take(Step step) {
+bool World::Change(Step step) {
   Machine& own = machines_[step.machine];
-  if (step.StopsMember()) own.runs = false;
-  had_rare_step_ = had_rare_step_ || step.IsRare();
-  if (step.kind >= Step::kStop && step.kind <= Step::kJoin) touched_ |= 1U << step.machine;
-  bool is_done = true;
   switch (step.kind) {
     case Step::kWrite:
       own.data.writes |= 1U << writes_++;
@@ -393,12 +572,19 @@ bool World::Take(Step step) {
       backup_ = own.data;
       backup_.record = nullptr;
       break;
+    case Step::kRemove: {
+      Succession succession = *own.data.succession;
+      server::ForgetRemoved({UrlOf(step.other)}, succession);
+      own.data.succession = Shared(succession);
+      own.data.voters &= ~(1U << step.other);
+      own.data.own &= ~(1U << step.other);
+      ++own.data.joins;
+      break;
+    }
     case Step::kStop:
-      own.runs = false;
       break;
     case Step::kBoot:
-      is_done = Boot(step.machine);
-      break;
+      return Boot(step.machine);
     case Step::kBootSide:
       for (int other = 0; other < size_; ++other) {
         const Data& theirs = machines_[other].data;
@@ -408,26 +594,34 @@ bool World::Take(Step step) {
     case Step::kCut:
       own.is_cut_off = !own.is_cut_off;
       break;
+    case Step::kPause:
+      own.is_paused = !own.is_paused;
+      break;
     case Step::kWipe:
-      own.data = {};
+      own = {.data = {}, .is_cut_off = own.is_cut_off};
       break;
     case Step::kRecover:
     case Step::kRecoverWithWrongClock:
     case Step::kCopy:
     case Step::kPrepareRecovery:
-      is_done =
-          Restore(step.machine, step.kind) && (step.kind == Step::kPrepareRecovery || Boot(step.machine));
-      break;
+      return Restore(step.machine, step.kind) && (step.kind == Step::kPrepareRecovery || Boot(step.machine));
     case Step::kFailOver:
+    case Step::kForce:
     case Step::kPrepareFailover:
-      is_done = FailOver(step.machine) && (step.kind == Step::kPrepareFailover || Boot(step.machine));
-      break;
-    case Step::kJoin:
+      return FailOver(step.machine, step.kind == Step::kForce) &&
+             (step.kind == Step::kPrepareFailover || Boot(step.machine));
+    case Step::kForceCopy:
+      return ForceCopy(step.machine) && Boot(step.machine);
+    case Step::kClone:
       own.data = machines_[step.other].data;
+      own.clone_of = step.other;
+      return !server::AwaitsFirstService(*own.data.record);
+    case Step::kJoin:
+      own = {.data = machines_[step.other].data, .runs = true, .is_cut_off = own.is_cut_off};
       own.data.record = Shared(FailoverRecord());
       own.data.voters |= 1U << step.machine;
+      own.data.own |= 1U << step.machine;
       ++own.data.joins;
-      own.runs = true;
       break;
     case Step::kHeal:
       for (Machine& machine : machines_) machine.is_cut_off = false;
@@ -435,47 +629,35 @@ bool World::Take(Step step) {
     case Step::kPowerFailure:
       for (Machine& machine : machines_) machine.runs = false;
       break;
+    case Step::kBeginService:
+      Record(own.data, event::Confirmed{});
+      break;
+    case Step::kGiveWay:
+      GiveWay(step.machine, *step.notice);
+      break;
   }
-  Replicate();
-  return is_done;
+  return true;
 }
 
-// All members judge the same standings, so two sides that give way to each other would show.
-bool World::Meet(std::vector<Defeat>& defeats) {
-  std::array<kvdpb::Standing, kMostMachines> standings;
+bool World::Take(Step step) {
+  const auto forget = [](Machine& one) {
+    one = {.data = one.data, .clone_of = one.clone_of, .is_cut_off = one.is_cut_off};
+  };
+  Machine& own = machines_[step.machine];
+  if (step.IsRare() && !(step.kind == Step::kPause && own.is_paused) && rare_steps_ > 0) --rare_steps_;
+  if (step.kind == Step::kStop || (step.kind >= Step::kWipe && step.kind <= Step::kClone)) forget(own);
+  if (step.kind >= Step::kStop && step.kind <= Step::kJoin) touched_ |= 1U << step.machine;
+  std::array<uint8_t, kMostMachines> joins{};
+  for (int machine = 0; machine < size_; ++machine) joins[machine] = machines_[machine].data.joins;
+  if (!Change(step)) return false;
+  Replicate();
   for (int machine = 0; machine < size_; ++machine) {
-    if (machines_[machine].runs) standings[machine] = StandingOf(machine);
+    Machine& one = machines_[machine];
+    if (!one.runs) forget(one);
+    if (one.data.joins != joins[machine]) one.kept = nullptr;  // as Failover::LoadSuccession
   }
-  World next = *this;
-  bool has_changed = false;
-  std::vector<kvdpb::Standing> met;
-  for (int machine = 0; machine < size_; ++machine) {
-    if (!machines_[machine].runs) continue;
-    kvdpb::Standing own = standings[machine];
-    own.set_is_tentative(IsOnProbation(machine, machines_[machine].holds && own.has_leader()));
-    met.clear();
-    for (int other = 0; other < size_; ++other) {
-      if (other == machine || !Reach(machine, other) || (!Calls(machine, other) && !Calls(other, machine)))
-        continue;
-      if (own.is_tentative() || standings[other].history() != own.history()) met.push_back(standings[other]);
-    }
-    const server::Judgement judgement = server::Judge(own, met, /*is_complete=*/true);
-    Machine& changed = next.machines_[machine];
-    changed.holds = judgement.kind == server::Judgement::Kind::kHolds;
-    if (judgement.kind == server::Judgement::Kind::kGivesWay) {
-      Record(changed.data, event::GaveWay{own, *judgement.to});
-      changed.runs = false;
-      defeats.push_back({machine, MachineAt(judgement.to->peer_urls(0))});
-    } else if (changed.holds && server::PhaseOf(*changed.data.record) == FailoverPhase::kUnserved) {
-      Record(changed.data, event::Confirmed{});
-      if (changed.data.origin == Origin::kRecovery)
-        next.last_recovery_ = std::max(next.last_recovery_, changed.data.number);
-    }
-    has_changed = has_changed || !changed.runs ||
-                  next.IsOnProbation(machine, changed.holds) != standings[machine].is_tentative();
-  }
-  *this = next;
-  return has_changed;
+  Listen();
+  return true;
 }
 
 }  // namespace kvd::stories

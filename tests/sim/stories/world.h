@@ -1,15 +1,20 @@
-// A small model of machines that are stopped, cut off, wiped and recovered. Raft is reduced to "a majority of the voters
-// that reach each other serves, and has the newest data". Each decision comes from the product: src/server/recovery,
-// and src/server/bootstrap/founding_rules.h.
+// A small model of machines that are stopped, paused, cut off, wiped, cloned and recovered. Raft is reduced to "a majority
+// of the voters that reach each other serves, and has the newest data". Each decision comes from the product:
+// src/server/recovery, and the checks of src/server/bootstrap.
 //
 // Three machines begin as a cluster with one write and a backup. Their settings are kubeadm's, so a machine without data
-// founds a cluster alone. The other machines are spare ones. After each step the members meet until nothing changes.
+// founds a cluster alone. The other machines are spare ones.
+//
+// A member keeps every standing that could have reached it since its start or the last change of its members.
+// A judgement is a step of its own: one member
+// judges one of those standings, however old, at any later point of the story.
 //
 // Thread-compatible.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -19,7 +24,14 @@
 namespace kvd::stories {
 
 inline constexpr int kMostMachines = 5;
+inline constexpr int kMostHistories = 16;
 using MachineSet = unsigned;  // one bit for each machine
+using HistorySet = uint16_t;  // one bit for each Data::number
+inline constexpr MachineSet kFirstVoters = 0b111;
+
+inline bool Has(unsigned set, int element) {
+  return (set >> element & 1) != 0;
+}
 
 enum class Origin : uint8_t { kFirstCluster, kEmpty, kRecovery, kCopy };
 
@@ -35,9 +47,11 @@ struct Data {
   // Only the checks read the rest.
   uint16_t writes = 0;  // one bit for each write of the story
   Origin origin = Origin::kFirstCluster;
-  uint8_t number = 0;         // of the history, in the order of the story
-  uint8_t source_number = 0;  // of the history that a copy was made from
-  // These data come from a cluster that was founded empty, or from a restore on a machine that
+  uint8_t number = 0;    // of the history, in the order of the story
+  HistorySet knows = 0;  // the histories of which these data show a trace
+  HistorySet past = 0;   // those whose claims they may pass on
+  uint8_t own = 0;       // the machines that are members, or that a recovery has dropped
+  // These data come from a cluster that was founded empty, from a forced copy, or from a restore on a machine that
   // shows no tie to the cluster of the backup.
   bool began_apart = false;
 
@@ -45,19 +59,46 @@ struct Data {
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const Data& data) {
     return Hash::combine(std::move(hash), data.history, data.cluster_id, data.revision, data.succession,
-                         data.record, data.voters, data.joins, data.writes, data.source_number);
+                         data.record, data.voters, data.joins, data.writes, data.knows, data.past, data.own);
   }
 };
 
+// A standing that has reached a member. Notices are shared, as the records are.
+struct Notice {
+  const kvdpb::Standing* standing = nullptr;
+  Data data;  // of its sender
+  uint8_t sender = 0;
+  bool is_response = false;
+  size_t number = 0;  // in the order in which the search has made them
+};
+using Notices = std::vector<const Notice*>;
+
 struct Machine {
   Data data;
+  const Notices* kept = nullptr;  // shared; null if there are none
+  uint8_t vacant = 0;             // the addresses at which it has missed its own side while it kept a notice
+  std::optional<uint8_t> clone_of = std::nullopt;
   bool runs = false;
-  bool holds = false;
+  bool is_paused = false;
   bool is_cut_off = false;  // with the others that are
 
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const Machine& one) {
-    return Hash::combine(std::move(hash), one.data, one.runs, one.holds, one.is_cut_off);
+    return Hash::combine(std::move(hash), one.data, one.kept, one.vacant, one.clone_of, one.runs,
+                         one.is_paused, one.is_cut_off);
+  }
+};
+
+// What really has happened to a history.
+struct History {
+  Origin origin = Origin::kFirstCluster;
+  uint8_t made_on = 0;
+  HistorySet has_left = 0;       // the histories that had that machine as a voter then
+  HistorySet has_given_way = 0;  // to these, with at least one member
+
+  template <typename Hash>
+  friend Hash AbslHashValue(Hash hash, const History& one) {
+    return Hash::combine(std::move(hash), one.origin, one.made_on, one.has_left, one.has_given_way);
   }
 };
 
@@ -65,91 +106,104 @@ struct Step {
   enum Kind : uint8_t {
     kWrite,
     kBackUp,
+    kRemove,  // the stopped member `other`
     kStop,
     kBoot,
     kBootSide,  // all machines with the history of this one
     kCut,       // also undoes that
+    kPause,     // likewise
     kWipe,
-    // These first stop the member. The first four start it again.
+    // These first stop the member. The first six start it again.
     kRecover,
     kRecoverWithWrongClock,
     kCopy,
     kFailOver,  // also takes a recovery back
+    kForce,
+    kForceCopy,
     kPrepareRecovery,
     kPrepareFailover,
-    kJoin,  // the side of `other`
+    kClone,  // of the disk of `other`
+    kJoin,   // the side of `other`
     kHeal,
     kPowerFailure,
+    // Judgements.
+    kBeginService,
+    kGiveWay,
   };
   Kind kind = kHeal;
   uint8_t machine = 0;
   uint8_t other = 0;
+  const Notice* notice = nullptr;  // of kGiveWay
 
-  bool StopsMember() const { return kind >= kWipe && kind <= kPrepareFailover; }
-  // A story has at most one of these.
+  bool IsJudgement() const { return kind >= kBeginService; }
   bool IsRare() const {
-    return kind == kRecoverWithWrongClock || kind == kPrepareRecovery || kind == kPrepareFailover;
+    return kind == kRemove || kind == kPause || kind == kRecoverWithWrongClock ||
+           (kind >= kForce && kind <= kClone);
   }
   std::string ToString() const;
 };
 
-// A member has stopped for another one.
-struct Defeat {
-  int loser = 0;
-  int winner = 0;
-};
-
 class World {
  public:
-  // `has_old_rules`: members behave as those of kvd 0.6. They are never on probation once they have served, tell neither
-  // their revision nor their voters, do not listen before they found a cluster, and take a copy for a recovery.
-  World(int machines, bool has_old_rules);
+  explicit World(int machines);
 
-  // Leaves out steps that differ only by the name of a machine to which nothing has happened yet.
+  // Without the judgements. Leaves out steps that differ only by the name of a machine to which nothing has happened yet.
   std::vector<Step> PossibleSteps() const;
-  // Returns false if the step is refused. The members have not met yet.
+  // The judgements that change a member. `only_fresh`: by what each member would hear now.
+  std::vector<Step> Judgements(bool only_fresh) const;
+  // Returns false if the step is refused.
   bool Take(Step step);
-  // One exchange of notices between all members. Returns whether anything has changed.
-  bool Meet(std::vector<Defeat>& defeats);
+  // Takes fresh judgements until there is none.
+  void Settle();
+  // Lets the search begin here, with so many rare steps.
+  void Begin(int rare_steps) { rare_steps_ = static_cast<uint8_t>(rare_steps); }
 
   int size() const { return size_; }
   const Machine& operator[](int machine) const { return machines_[machine]; }
+  const History& history(int number) const { return histories_[number]; }
   bool Serves(int machine) const;
   bool Reach(int a, int b) const;
   // Whether `caller` sends its notices to the address of `called`.
   bool Calls(int caller, int called) const;
-  kvdpb::Standing StandingOf(int machine) const;
-  // The number of the last recovery that has served.
-  int last_recovery() const { return last_recovery_; }
+  const kvdpb::Standing& StandingOf(int machine) const;
+  // Whether the checks of a start let this clone run.
+  bool CloneStarts(int machine) const;
 
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const World& world) {
-    return Hash::combine(std::move(hash), world.machines_, world.backup_, world.writes_, world.histories_,
-                         world.last_recovery_, world.had_rare_step_);
+    return Hash::combine(std::move(hash), world.machines_, world.backup_, world.histories_, world.writes_,
+                         world.last_history_, world.rare_steps_);
   }
 
  private:
   MachineSet SideOf(int machine) const;
   bool HasLeader(int machine) const;
-  bool IsOnProbation(int machine, bool holds) const;
+  bool Responds(int caller, int called) const;
   int64_t Now() const;
   bool FindsQuorum(int machine, uint64_t cluster_id, MachineSet addresses) const;
+  Notices FreshNotices(int machine) const;
+  MachineSet VacantFor(int machine) const;
+  bool GivesWay(int machine, const Notice& notice, MachineSet vacant) const;
   void Replicate();
+  void Listen();
+  uint8_t AddHistory(int machine, Origin origin);
   bool Boot(int machine);
   bool Found(int machine);
   void TakeOver(int machine);
   bool Restore(int machine, Step::Kind kind);
-  bool FailOver(int machine);
+  bool FailOver(int machine, bool is_forced);
+  bool ForceCopy(int machine);
+  void GiveWay(int machine, const Notice& notice);
+  bool Change(Step step);
 
   std::array<Machine, kMostMachines> machines_;
   Data backup_;
+  std::array<History, kMostHistories> histories_;
   uint8_t size_;
-  bool has_old_rules_;
   uint8_t writes_ = 0;
-  uint8_t histories_ = 1;
-  uint8_t last_recovery_ = 0;
-  bool had_rare_step_ = false;
-  uint8_t touched_ = 0;  // a MachineSet
+  uint8_t last_history_ = 0;
+  uint8_t rare_steps_ = 0;  // that are left
+  uint8_t touched_ = 0;     // a MachineSet
 };
 
 }  // namespace kvd::stories

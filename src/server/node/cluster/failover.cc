@@ -8,6 +8,7 @@
 #include "server/disk/log_membership.h"
 #include "server/membership/founders.h"
 #include "server/node/cluster/founder_notices.h"
+#include "server/node/cluster/silent_peers.h"
 #include "server/node/integrity/repair.h"
 #include "server/node/node.h"
 #include "server/node/peers/peer_paths.h"
@@ -27,8 +28,9 @@ constexpr base::Nanos kStandingLifetime = kStandingTimeout + 2 * kStandingInterv
 constexpr size_t kMostStandings = 256;
 constexpr base::Nanos kReplayLimit = std::chrono::seconds(30);
 constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
-// An ordinary election is over before so many election timeouts.
-constexpr int kTimeoutsBeforeProbation = 3;
+// A side that gives way has done so by then, also if it had to wait for a call.
+constexpr base::Nanos kTimeToGiveWay = kStandingLifetime + 2 * kStandingInterval;
+constexpr base::Nanos kSilenceOfRival = 10 * kStandingInterval;
 
 // The notice of kvd 0.4 and 0.5 names one history, and says nothing of its sender.
 bool IsOldNotice(const FailoverRecord& message) {
@@ -40,6 +42,12 @@ kvdpb::Standing StandingIn(const FailoverRecord& message, const kvdpb::Standing&
   kvdpb::Standing standing = message.standing();
   *standing.mutable_peer_urls() = message.successor_urls();
   *standing.mutable_join_urls() = message.join_urls();
+  if (standing.member_urls().empty()) {  // up to kvd 0.7
+    *standing.mutable_member_urls() = standing.peer_urls();
+    const std::set<std::string> named = NamedMembersOf(standing);
+    standing.mutable_member_urls()->Assign(named.begin(), named.end());
+    standing.set_is_maker(standing.is_current() && standing.voter_urls().empty());
+  }
   if (!IsOldNotice(message)) return standing;
   Succession& succession = *standing.mutable_succession();
   succession.add_superseded(message.former(0).history());
@@ -93,7 +101,7 @@ absl::Status Failover::Load() {
     const base::MutexLock lock(mutex_);
     // The start records this event only in its last step.
     record_ = node_.options().settings.force_new_cluster ? After(*record, failover_event::Forced{}) : *record;
-    holds_ = IsSkipped(node_.options().settings, StartCheck::kLeader);
+    checked_at_ = Now();
   }
   LoadSuccession();
   return absl::OkStatus();
@@ -103,9 +111,12 @@ void Failover::LoadSuccession() {
   Succession succession = SuccessionIn(node_.store(), node_.cluster_id());
   const base::MutexLock lock(mutex_);
   // Only the file has the failovers of kvd 0.4 and 0.5.
-  if (PhaseOf(record_) == FailoverPhase::kUnserved || PhaseOf(record_) == FailoverPhase::kSuccessor)
+  if (succession.history() == 0 && PhaseOf(record_) == FailoverPhase::kSuccessor)
     AddFormerMembers(record_, succession);
   succession_ = std::move(succession);
+  // A machine that has joined since its standing was sent would seem to have left.
+  met_.clear();
+  in_flight_outdated_ = in_flight_;
 }
 
 base::Nanos Failover::Now() const {
@@ -149,14 +160,12 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
   });
 }
 
-bool Failover::IsOnProbation() const {
-  return PhaseOf(record_) == FailoverPhase::kUnserved || (!holds_ && NeedsProbation(succession_));
-}
-
 kvdpb::Standing Failover::OwnStanding() const {
   kvdpb::Standing own;
   const std::shared_ptr<const ClusterView> view = node_.cluster().View();
   for (const auto& [id, member] : view->members) {
+    if (id == view->local_id || HasRun(&member))
+      own.mutable_member_urls()->Add(member.peer_urls.begin(), member.peer_urls.end());
     if (id == view->local_id) {
       own.set_name(member.name);
       own.mutable_peer_urls()->Assign(member.peer_urls.begin(), member.peer_urls.end());
@@ -171,11 +180,15 @@ kvdpb::Standing Failover::OwnStanding() const {
   own.set_cluster_id(node_.cluster_id());
   own.set_history(node_.history().id());
   own.set_revision(node_.store().current_revision());
-  own.set_is_tentative(IsOnProbation());
-  own.set_has_served(PhaseOf(record_) != FailoverPhase::kUnserved);
+  own.set_is_tentative(PhaseOf(record_) == FailoverPhase::kUnserved);
+  own.set_has_served(!own.is_tentative());
+  own.set_is_maker(PhaseOf(record_) == FailoverPhase::kSuccessor &&
+                   (succession_.made_at().empty() || Intersect(succession_.made_at(), own.peer_urls())));
   // A learner never campaigns, so it keeps a leader that is long gone.
   own.set_has_leader(node_.replica().has_leader() && !view->IsLocalLearner());
-  own.set_is_current(own.has_leader() && (!own.has_served() || node_.own_membership().ready()));
+  // After a pause, its leader and its list of members may be long gone.
+  const bool is_awake = Now() - checked_at_ <= kStandingLifetime && Now() >= awake_from_;
+  own.set_is_current(own.has_leader() && (!own.has_served() || (node_.own_membership().ready() && is_awake)));
   own.set_is_sole_founder(record_.is_sole_founder() && own.voter_urls().empty());
   *own.mutable_join_urls() = record_.join_urls();
   *own.mutable_succession() = succession_;
@@ -191,33 +204,38 @@ FailoverRecord Failover::OwnMessage() const {
   return message;
 }
 
-void Failover::Meet(const std::string& url, const FailoverRecord& message) {
+void Failover::Meet(const std::string& responds_at, const FailoverRecord& message) {
   const kvdpb::Standing own = OwnStanding();
   kvdpb::Standing other = StandingIn(message, own);
+  const std::string sender = absl::StrJoin(other.peer_urls(), ",");
   if (AreRivals(own, other)) {
-    if (rival_.empty())
-      KVD_LOG(kError,
-              "another history of this cluster takes writes too; save a backup of each side, and stop one",
-              {"other-member", absl::StrJoin(other.peer_urls(), ",")});
-    rival_ = absl::StrJoin(other.peer_urls(), ",");
+    if (rival_seen_ == base::Nanos(0) || Now() - rival_seen_ >= kSilenceOfRival) {
+      rival_.clear();
+      rival_since_ = Now();
+    }
     rival_seen_ = Now();
+    if (Now() - rival_since_ >= kTimeToGiveWay && std::exchange(rival_, sender).empty())
+      KVD_LOG(kError, "another history of this cluster takes writes too", {"other-member", sender},
+              {"advice", kHowToEndASide});
   }
+  if (other.history() == own.history()) return;
   if (met_.size() >= kMostStandings) met_.erase(met_.begin());
-  met_[url] = {std::move(other), Now()};
-  Obey();
+  met_[responds_at.empty() ? "from " + sender : responds_at] = {std::move(other), responds_at, Now()};
 }
 
-bool Failover::Obey() {
-  if (has_ended_) return false;
+void Failover::Obey() {
   std::erase_if(met_, [now = Now()](const auto& met) { return now > met.second.at + kStandingLifetime; });
-  std::vector<kvdpb::Standing> met;
-  met.reserve(met_.size());
-  for (const auto& [url, entry] : met_) met.push_back(entry.standing);
-  const bool has_listened =
-      succession_.peer_urls().empty() || (listens_since_ && Now() >= *listens_since_ + kListeningTime);
-  const Judgement judgement = Judge(OwnStanding(), met, has_listened && HasAskedAll());
-  if (judgement.kind == Judgement::Kind::kGivesWay) GiveWay(*judgement.to);
-  return judgement.kind == Judgement::Kind::kHolds;
+  if (has_ended_ || met_.empty()) return;
+  std::set<std::string> vacant;
+  for (const std::string& url : UrlsToTell()) {
+    if (asked_.contains(url) && asked_.at(url)) vacant.insert(url);
+  }
+  const kvdpb::Standing own = OwnStanding();
+  const bool may_found_beside = IsSkipped(node_.options().settings, StartCheck::kBootstrapped);
+  for (const auto& [url, met] : met_) {
+    if (GivesWay({own, met.standing, met.responds_at, vacant, may_found_beside}))
+      return GiveWay(met.standing);
+  }
 }
 
 void Failover::GiveWay(const kvdpb::Standing& other) {
@@ -256,7 +274,8 @@ PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
       (!message.has_standing() && !IsOldNotice(message)))
     return {400, "not a notice\n"};
   const base::MutexLock lock(mutex_);
-  Meet(message.successor_urls().empty() ? "" : message.successor_urls(0), message);
+  Meet("", message);
+  Obey();
   return {200, OwnMessage().SerializeAsString()};
 }
 
@@ -265,14 +284,9 @@ bool Failover::is_tentative() const {
   return PhaseOf(record_) == FailoverPhase::kUnserved;
 }
 
-// It does not wait for the end of a probation, because a program may close its store before that.
 bool Failover::may_archive() const {
   const base::MutexLock lock(mutex_);
-  if (PhaseOf(record_) == FailoverPhase::kUnserved || (has_ended_ && node_.replica().stopped())) return false;
-  const auto serves_beside = [own = node_.history().id()](const auto& met) {
-    return met.second.standing.has_leader() && met.second.standing.history() != own;
-  };
-  return !IsOnProbation() || (HasAskedAll() && std::ranges::none_of(met_, serves_beside));
+  return PhaseOf(record_) != FailoverPhase::kUnserved && !(has_ended_ && node_.replica().stopped());
 }
 
 Succession Failover::succession() const {
@@ -281,9 +295,8 @@ Succession Failover::succession() const {
 }
 
 std::string Failover::Rival() const {
-  constexpr std::chrono::seconds kSilence{5};  // ten of its notices
   const base::MutexLock lock(mutex_);
-  return Now() - rival_seen_ < kSilence ? rival_ : "";
+  return Now() - rival_seen_ < kSilenceOfRival ? rival_ : "";
 }
 
 bool Failover::Awaits(const std::vector<std::string>& peer_urls) const {
@@ -296,21 +309,14 @@ std::set<std::string> Failover::UrlsToTell() const {
   urls.insert(record_.old_urls().begin(), record_.old_urls().end());
   urls.insert(record_.join_urls().begin(), record_.join_urls().end());
   const std::shared_ptr<const ClusterView> view = node_.cluster().View();
-  // Another voter may hold already, or have more writes.
-  const bool asks_own_side = IsOnProbation() && !view->IsLocalLearner();
   for (const auto& [id, member] : view->members) {
-    const bool is_connected = id == view->local_id || network_.ActiveSince(id);
-    if (id != view->local_id && !member.is_learner && (asks_own_side || !is_connected)) {
-      urls.insert(member.peer_urls.begin(), member.peer_urls.end());
-    } else if (is_connected) {
+    if (id == view->local_id || network_.ActiveSince(id)) {
       for (const std::string& url : member.peer_urls) urls.erase(url);
+    } else if (!member.is_learner || !met_.empty()) {  // read replicas do not connect to each other
+      urls.insert(member.peer_urls.begin(), member.peer_urls.end());
     }
   }
   return urls;
-}
-
-bool Failover::HasAskedAll() const {
-  return std::ranges::includes(asked_, UrlsToTell());
 }
 
 void Failover::Tell(const std::string& url) {
@@ -337,28 +343,28 @@ void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswe
       response.ok() && response->status == 200 && message.ParseFromString(response->body);
   const base::MutexLock lock(mutex_);
   in_flight_.erase(url);
-  asked_.insert(url);
+  if (in_flight_outdated_.erase(url) > 0) return;
+  asked_[url] = !has_message || message.standing().history() != node_.history().id();
   met_.erase(url);
   if (has_message) Meet(url, message);
+  Obey();
 }
 
-void Failover::EndProbation() {
+void Failover::BeginService() {
   FailoverRecord confirmed;
-  bool is_first_service = false;
   {
     const base::MutexLock lock(mutex_);
+    if (PhaseOf(record_) != FailoverPhase::kUnserved) return;
     if (!listens_since_) listens_since_ = Now();
-    const bool held = holds_;
-    if (node_.cluster().View()->IsLocalLearner() ||
-        node_.time_without_leader() > kTimeoutsBeforeProbation * node_.options().ElectionTimeout())
-      holds_ = false;
-    if (!IsOnProbation() || !Obey()) return;
-    is_first_service = PhaseOf(record_) == FailoverPhase::kUnserved;
-    holds_ = true;
-    if (!held) next_round_ = {};
+    Obey();
+    const bool has_listened = succession_.peer_urls().empty() || Now() >= *listens_since_ + kListeningTime;
+    if (has_ended_ || !has_listened || !OwnStanding().is_current()) return;
+    for (const std::string& url : UrlsToTell()) {
+      if (!asked_.contains(url)) return;
+    }
+    next_round_ = {};
     confirmed = After(record_, failover_event::Confirmed{});
   }
-  if (!is_first_service) return;
   if (const absl::Status saved = WriteFailover(fs_, member_dir_, confirmed); !saved.ok()) {
     KVD_LOG(kError, "cannot record that this member has taken over; trying again", {"error", saved});
     return;
@@ -368,13 +374,17 @@ void Failover::EndProbation() {
 }
 
 void Failover::Check() {
-  EndProbation();
+  BeginService();
   if (Now() < next_round_) return;
   next_round_ = Now() + kStandingInterval;
   std::set<std::string> urls;
   {
     const base::MutexLock lock(mutex_);
+    if (Now() - std::exchange(checked_at_, Now()) > kStandingLifetime)
+      awake_from_ = Now() + 2 * node_.options().ElectionTimeout();
+    Obey();
     urls = UrlsToTell();
+    std::erase_if(asked_, [&urls](const auto& asked) { return !urls.contains(asked.first); });
   }
   for (const std::string& url : urls) Tell(url);
 }

@@ -11,6 +11,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/file_system.h"
@@ -23,6 +24,11 @@ namespace kvd::server {
 
 class Node;
 
+inline constexpr std::string_view kHowToEndASide =
+    "Save a backup of each side with `kvctl snapshot save`. To end either side, stop each of its members: "
+    "`systemctl disable --now kvd`. To use such a machine in the other side, run `kvctl member recover NAME` "
+    "there, or with a cluster file follow \"A disk is lost\" in docs/recovery.md.";
+
 class Failover {
  public:
   // `on_end` runs when a new record is durable, and the member must exit.
@@ -31,7 +37,7 @@ class Failover {
 
   // Before the other calls. Errors: as ReadFailover.
   absl::Status Load();
-  // To be called when the store was replaced.
+  // To be called when the store was replaced, and when the members have changed.
   void LoadSuccession();
   void Request(const kvdpb::FailoverRequest& request,
                std::function<void(const kvdpb::FailoverResponse&)> done);
@@ -42,7 +48,7 @@ class Failover {
 
   // This member is a successor that does not know yet whether it is the only one. It must not serve, or admit a member.
   bool is_tentative() const;
-  // The archive may be that of a cluster to which this member is about to give way.
+  // False before the first service, and once it has given way.
   bool may_archive() const;
   Succession succession() const;
   // Whether a survivor had these URLs.
@@ -53,24 +59,24 @@ class Failover {
  private:
   struct Met {
     kvdpb::Standing standing;
+    std::string responds_at;  // as in Meeting
     base::Nanos at{0};
   };
 
   base::Nanos Now() const;
   std::string Refusal() const;
-  bool IsOnProbation() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   kvdpb::Standing OwnStanding() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   FailoverRecord OwnMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Meet(const std::string& url, const FailoverRecord& message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Returns whether this member holds, and ends it if it gives way.
-  bool Obey() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Meet(const std::string& responds_at, const FailoverRecord& message)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Ends this member if it gives way.
+  void Obey() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void GiveWay(const kvdpb::Standing& other) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void StopAfterReplay(const kvdpb::Standing& other, base::Nanos until);
   std::set<std::string> UrlsToTell() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool HasAskedAll() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Tell(const std::string& url);
   void OnResponse(const std::string& url, const absl::StatusOr<PeerAnswer>& response);
-  void EndProbation();
+  void BeginService();
 
   Node& node_;
   PeerNetwork& network_;
@@ -81,12 +87,17 @@ class Failover {
   FailoverRecord record_ ABSL_GUARDED_BY(mutex_);
   Succession succession_ ABSL_GUARDED_BY(mutex_);
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
-  bool holds_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<base::Nanos> listens_since_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, Met> met_ ABSL_GUARDED_BY(mutex_);   // by peer URL
-  std::set<std::string> asked_ ABSL_GUARDED_BY(mutex_);      // URLs, since the start
-  std::set<std::string> in_flight_ ABSL_GUARDED_BY(mutex_);  // URLs
+  std::map<std::string, Met> met_
+      ABSL_GUARDED_BY(mutex_);  // by the URL of a response, or "from " and that of a caller
+  // The URLs that were called, and whether they are vacant, as in Meeting.
+  std::map<std::string, bool> asked_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::string> in_flight_ ABSL_GUARDED_BY(mutex_);           // URLs
+  std::set<std::string> in_flight_outdated_ ABSL_GUARDED_BY(mutex_);  // called before the members changed
+  base::Nanos checked_at_ ABSL_GUARDED_BY(mutex_){0};
+  base::Nanos awake_from_ ABSL_GUARDED_BY(mutex_){0};
   std::string rival_ ABSL_GUARDED_BY(mutex_);
+  base::Nanos rival_since_ ABSL_GUARDED_BY(mutex_){0};
   base::Nanos rival_seen_ ABSL_GUARDED_BY(mutex_){0};
   // Background executor.
   base::Nanos next_round_{0};

@@ -11,12 +11,14 @@ namespace {
 
 using ::testing::ElementsAre;
 using ::testing::IsEmpty;
-using Kind = Judgement::Kind;
 using Side = kvdpb::Standing;
+using Vacant = std::set<std::string>;
 
 constexpr int64_t kParted = 10;
 
-Side Founded(uint64_t history, int64_t writes = 0) {
+// A member at the first of these addresses. The others are voters that have run.
+Side Founded(uint64_t history, const std::vector<std::string>& members = {"b", "a", "c"},
+             int64_t writes = 0) {
   Side standing;
   standing.set_cluster_id(7);
   standing.set_history(history);
@@ -24,26 +26,30 @@ Side Founded(uint64_t history, int64_t writes = 0) {
   standing.set_has_served(true);
   standing.set_is_current(true);
   standing.set_revision(kParted + writes);
+  standing.set_name(members[0]);
+  standing.add_peer_urls(members[0]);
+  standing.mutable_member_urls()->Assign(members.begin(), members.end());
+  standing.mutable_voter_urls()->Assign(members.begin() + 1, members.end());
+  *standing.mutable_voter_names() = standing.voter_urls();
   return standing;
 }
 
 // Its data are those of the first history at the revision kParted.
-Side Serving(uint64_t history, int64_t revision, const std::set<uint64_t>& superseded, int64_t writes = 0) {
-  Side standing = Founded(history);
-  *standing.mutable_succession() = SuccessionAfter({.histories = superseded}, history, revision);
+Side Recovered(uint64_t history, const std::string& made_at, const std::set<uint64_t>& superseded,
+               const std::vector<std::string>& members = {}) {
+  Side standing = Founded(history, members.empty() ? std::vector{made_at} : members);
+  const Past past{.histories = superseded, .peer_urls = {"a", "b", "c", made_at}, .made_at = {made_at}};
+  *standing.mutable_succession() = SuccessionAfter(past, history, 100);
   *standing.mutable_succession()->add_ancestors() = LineageOf(Founded(1)).back();
-  standing.set_revision(revision + writes);
-  return standing;
-}
-
-Side Starting(Side standing) {
-  standing.set_is_tentative(true);
+  standing.set_revision(100);
+  standing.set_is_maker(standing.peer_urls(0) == made_at);
   return standing;
 }
 
 Side Unserved(Side standing) {
   standing.set_has_served(false);
-  return Starting(std::move(standing));
+  standing.set_is_tentative(true);
+  return standing;
 }
 
 Side WithoutLeader(Side standing) {
@@ -52,109 +58,106 @@ Side WithoutLeader(Side standing) {
   return standing;
 }
 
-Kind Result(const Side& own, const std::vector<Side>& met, bool is_complete = true) {
-  return Judge(own, met, is_complete).kind;
-}
-
-// The histories that stop.
+// The histories that stop if each member calls the other, and no further one runs.
 std::vector<uint64_t> Stopped(const Side& a, const Side& b) {
   std::vector<uint64_t> stopped;
-  if (Result(a, {b}) == Kind::kGivesWay) stopped.push_back(a.history());
-  if (Result(b, {a}) == Kind::kGivesWay) stopped.push_back(b.history());
+  for (const auto& [own, other] : {std::pair(&a, &b), std::pair(&b, &a)}) {
+    Vacant vacant = {"a", "b", "c", "d", "e"};
+    vacant.erase(own->peer_urls(0));
+    if (GivesWay({*own, *other, other->peer_urls(0), vacant})) stopped.push_back(own->history());
+  }
   return stopped;
 }
 
-TEST(Judge, SupersededHistory_Stops_WhateverItsRevision) {
-  EXPECT_THAT(Stopped(Founded(1, 1000), WithoutLeader(Serving(2, 100, {1}))), ElementsAre(1));
-  EXPECT_THAT(Stopped(Serving(2, 900, {1}), Serving(3, 100, {1, 2})), ElementsAre(2));
+TEST(GivesWay, SupersededHistory_Stops_WhateverItsRevision) {
+  EXPECT_THAT(Stopped(Founded(1, {"b", "a"}, 1000), WithoutLeader(Recovered(2, "a", {1}))), ElementsAre(1));
+  EXPECT_THAT(Stopped(Recovered(2, "a", {1}), Recovered(3, "b", {1, 2})), ElementsAre(2)) << "a take-back";
+  EXPECT_THAT(Stopped(Founded(1), Recovered(2, "a", {1}, {"d", "e"})), ElementsAre(1))
+      << "its machine is replaced";
 }
 
-TEST(Judge, SuccessorThatHasNotServed_StopsNoClusterThatHas) {
-  const Side late = Unserved(Serving(3, 200, {1}));
+TEST(GivesWay, RecoveryAtOtherAddresses_StopsNobody_UntilAnOwnMachineJoinsIt) {
+  EXPECT_THAT(Stopped(Founded(1), Recovered(2, "d", {1})), IsEmpty());
+  EXPECT_TRUE(AreRivals(Founded(1), Recovered(2, "d", {1})) && AreRivals(Recovered(2, "d", {1}), Founded(1)));
+  for (const uint64_t production : {2, 4})
+    EXPECT_THAT(Stopped(Recovered(production, "a", {1}), Recovered(3, "d", {1})), IsEmpty());
+  EXPECT_THAT(Stopped(Founded(1), Recovered(2, "d", {1}, {"d", "a"})), ElementsAre(1));
+}
+
+TEST(GivesWay, AddressThatIsOnlyText_CountsAfterACall) {
+  const Side own = Founded(1), other = Recovered(2, "a", {1}), misspelled = Recovered(2, "alias", {1});
+  EXPECT_FALSE(GivesWay({own, other, "", Vacant{"c"}}));
+  EXPECT_TRUE(GivesWay({own, other, "", Vacant{"a"}}));
+  EXPECT_FALSE(GivesWay({own, Recovered(2, "a", {1}, {"a", "b"}), "", Vacant{"a"}}));
+  EXPECT_TRUE(GivesWay({own, misspelled, "a", Vacant{"a"}}));
+}
+
+TEST(GivesWay, SuccessorThatHasNotServed_StopsNoClusterThatHas) {
+  const Side late = Unserved(Recovered(3, "c", {1}));
   EXPECT_THAT(Stopped(Founded(1), late), ElementsAre(3));
-  EXPECT_THAT(Stopped(Serving(2, 100, {1}), late), ElementsAre(3));
+  EXPECT_THAT(Stopped(Recovered(2, "a", {1}), late), ElementsAre(3));
   EXPECT_THAT(Stopped(WithoutLeader(Founded(1)), late), IsEmpty());
+  EXPECT_THAT(Stopped(Unserved(Recovered(2, "a", {1})), late), ElementsAre(2));
 }
 
-TEST(Judge, OfTwoRecoveries_TheEarlierOneStops) {
-  EXPECT_THAT(Stopped(Serving(3, 100, {1}), Serving(2, 200, {1})), ElementsAre(3));
-  Side earlier = Serving(3, 100, {}), later = Serving(2, 200, {});
-  for (Side* restored : {&earlier, &later}) restored->mutable_succession()->set_source_revision(9);
-  EXPECT_THAT(Stopped(earlier, later), ElementsAre(3));
-  later.mutable_succession()->set_source_history(5);
-  EXPECT_THAT(Stopped(earlier, later), IsEmpty()) << "the backups are of different clusters";
-  EXPECT_THAT(Stopped(Unserved(Serving(2, 100, {1})), Unserved(Serving(3, 100, {1}))), ElementsAre(2));
+TEST(GivesWay, RecoveryOnAMembersMachine_IsLater_OnlyWhileItsMakerRespondsThere) {
+  const Side earlier = Recovered(3, "a", {1}, {"a", "b"});
+  EXPECT_THAT(Stopped(earlier, Recovered(2, "b", {1})), ElementsAre(3));
+  EXPECT_THAT(Stopped(earlier, Recovered(2, "b", {1}, {"d", "b"})), IsEmpty());
 }
 
-TEST(Judge, OtherClusterAtAFormerAddress_GoesOn_AndStopsNoSuccessorThatRestarts) {
-  EXPECT_THAT(Stopped(Founded(5), Serving(2, 100, {1})), IsEmpty());
-  EXPECT_THAT(Stopped(Serving(6, 50, {5}), Serving(2, 100, {1})), IsEmpty());
-  EXPECT_EQ(Result(Starting(Serving(2, 100, {1})), {Founded(5, 1000)}), Kind::kHolds);
-  Side stranger = Founded(5);
+TEST(GivesWay, OfTwoRecoveriesWithoutAnOrder_TheLowerIdStops) {
+  EXPECT_THAT(Stopped(Recovered(3, "a", {1}), WithoutLeader(Recovered(2, "b", {1}))), ElementsAre(2));
+  EXPECT_THAT(Stopped(WithoutLeader(Recovered(3, "a", {1})), Recovered(2, "b", {1})), IsEmpty());
+  Side lower = Recovered(2, "a", {}), higher = Recovered(3, "b", {});
+  for (Side* restored : {&lower, &higher}) restored->mutable_succession()->set_source_revision(9);
+  EXPECT_THAT(Stopped(lower, higher), ElementsAre(2));
+  higher.mutable_succession()->set_source_history(5);
+  EXPECT_THAT(Stopped(lower, higher), IsEmpty()) << "the backups are of different clusters";
+}
+
+TEST(GivesWay, OtherClusterAtAFormerAddress_GoesOn) {
+  EXPECT_THAT(Stopped(Founded(5, {"b"}), Recovered(2, "a", {1})), IsEmpty());
+  EXPECT_THAT(Stopped(Recovered(6, "b", {5}), Recovered(2, "a", {1})), IsEmpty());
+  Side stranger = Founded(5, {"b"});
   stranger.set_cluster_id(8);
-  EXPECT_THAT(Stopped(stranger, Unserved(Serving(2, 100, {1}))), IsEmpty());
+  EXPECT_THAT(Stopped(stranger, Unserved(Recovered(2, "a", {1}))), IsEmpty());
 }
 
-TEST(Judge, SuccessorThatRestarts_GivesWay_UnlessItHasMoreWrites) {
-  EXPECT_THAT(Stopped(Founded(1, 3), Starting(Serving(2, 100, {1}, 3))), ElementsAre(2));
-  const Side ahead = Starting(Serving(2, 100, {1}, 4));
-  EXPECT_THAT(Stopped(Founded(1, 3), ahead), IsEmpty());
-  EXPECT_EQ(Result(ahead, {Founded(1, 3)}), Kind::kHolds);
-  EXPECT_EQ(Result(ahead, {Founded(1, 3)}, /*is_complete=*/false), Kind::kUndecided);
-  EXPECT_EQ(Result(ahead, {Founded(1, 3), Founded(1, 4)}), Kind::kGivesWay) << "the first one is behind";
+TEST(GivesWay, RestoreOnEachMachine_StopsForAnUnknownRecovery_UnlessItHasYetToReachIt) {
+  Side restored = Founded(5, {"b", "a"});
+  EXPECT_THAT(Stopped(restored, Recovered(2, "a", {1})), ElementsAre(5));
+  restored.mutable_member_urls()->RemoveLast();
+  EXPECT_THAT(Stopped(restored, Recovered(2, "a", {1})), ElementsAre(5));
+  EXPECT_THAT(Stopped(restored, Recovered(2, "a", {1}, {"a", "b"})), IsEmpty());
 }
 
-TEST(Judge, MemberThatMayBeBehindItsSide_DoesNotGiveWayForIt) {
-  Side own = Starting(Serving(2, 100, {1}));
-  EXPECT_EQ(Result(WithoutLeader(own), {Founded(1, 3)}), Kind::kUndecided);
-  own.add_voter_urls("http://b:1");
-  EXPECT_EQ(Result(own, {Founded(1, 3)}, /*is_complete=*/false), Kind::kUndecided);
-  EXPECT_EQ(Result(own, {Founded(1, 3), Serving(2, 100, {1})}), Kind::kHolds);
-  EXPECT_EQ(Result(own, {Founded(1, 3), Starting(Serving(2, 100, {1}, 4))}), Kind::kHolds);
+TEST(GivesWay, RecordOfKvd07_CountsByTheAddressesOfItsMembers) {
+  for (const std::string at : {"a", "d"}) {
+    Side old = Recovered(2, at, {1});
+    old.mutable_succession()->clear_claims();
+    old.mutable_succession()->clear_made_at();
+    EXPECT_EQ(Stopped(Founded(1), old).size(), at == "a" ? 1 : 0);
+    old.set_is_tentative(true);
+    EXPECT_THAT(Stopped(Founded(1), old), IsEmpty()) << "a member of 0.7 may be about to give way";
+  }
 }
 
-TEST(Judge, UnknownHistoryOnTheSameMachines_GivesWayOnlyToASuccessorThatIsAlone) {
-  Side successor = Serving(2, 100, {1}), restored = Founded(5);
-  successor.add_peer_urls("http://a:1");
-  successor.mutable_succession()->add_peer_urls("http://b:1");
-  restored.add_peer_urls("http://b:1");
-  restored.add_voter_urls("http://a:1");
-  EXPECT_THAT(Stopped(restored, successor), ElementsAre(5));
-  successor.add_voter_urls("http://b:1");
-  EXPECT_THAT(Stopped(restored, successor), IsEmpty());
-}
-
-TEST(Judge, WithoutTheFactsThatKvd06Lacks_OnlyASuccessorWithoutWritesGivesWay) {
-  Side old_member = Founded(1);
-  old_member.clear_revision();
-  old_member.clear_has_served();
-  EXPECT_EQ(Result(Starting(Serving(2, 100, {1})), {old_member}), Kind::kGivesWay);
-  EXPECT_EQ(Result(Starting(Serving(2, 100, {1}, 1)), {old_member}), Kind::kHolds);
-
-  Side with_old_record = Starting(Serving(2, 100, {1}, 1));
-  with_old_record.mutable_succession()->clear_ancestors();
-  EXPECT_EQ(Result(with_old_record, {Founded(1, 50)}), Kind::kHolds);
-  EXPECT_FALSE(DivergenceOf(Founded(1, 50), with_old_record).is_known);
-}
-
-TEST(DivergenceOf, EntriesThatTheSurvivorAloneHad_CountForBothSides) {
-  Side successor = Serving(2, 100, {1}, 5);
+TEST(OwnRevisions, EntriesThatTheSurvivorAloneHad_CountForIt) {
+  Side successor = Recovered(2, "a", {1}), old = Founded(1, {"b"}, 1);
+  successor.set_revision(105);
   successor.mutable_succession()->mutable_ancestors(0)->set_last(kParted + 2);
-  const Divergence writes = DivergenceOf(Founded(1, 1), successor);
-  EXPECT_TRUE(writes.is_known);
-  EXPECT_EQ(writes.own, 1);
-  EXPECT_EQ(writes.other, 7);
+  EXPECT_EQ(OwnRevisions(old, successor), 1);
+  EXPECT_EQ(OwnRevisions(successor, old), 7);
+  successor.mutable_succession()->clear_ancestors();
+  EXPECT_EQ(OwnRevisions(old, successor), std::nullopt) << "the record of kvd 0.6";
 }
 
 TEST(Rejoins, SurvivorWithLaterWrites_KeepsItsData) {
-  Side successor = Serving(2, 100, {1});
+  Side successor = Recovered(2, "a", {1});
   successor.mutable_succession()->set_survivors_history(1);
-  successor.mutable_succession()->add_survivor_urls("http://b:1");
-  for (const int64_t writes : {0, 1}) {
-    Side survivor = Founded(1, writes);
-    survivor.add_peer_urls("http://b:1");
-    EXPECT_EQ(Rejoins(survivor, successor), writes == 0);
-  }
+  successor.mutable_succession()->add_survivor_urls("b");
+  for (const int64_t writes : {0, 1}) EXPECT_EQ(Rejoins(Founded(1, {"b"}, writes), successor), writes == 0);
 }
 
 }  // namespace

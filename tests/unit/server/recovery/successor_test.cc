@@ -109,6 +109,17 @@ TEST(PastOf, BackupOfTheSuccessorOfTheOldData_HasTheMembersToAsk) {
               ElementsAre("http://a:1", "http://new:1"));
 }
 
+TEST(SuccessionAfter, RecoveryAtOtherAddresses_AndEachLaterOne_ListNothingThatKvd07Obeys) {
+  const Config spare = MemberOf("a=http://spare:1,b=http://b:1");
+  Evidence evidence = BackupOf(MemberOf("a=http://a:1,b=http://b:1"));
+  for (const uint64_t history : {3, 4}) {
+    const Succession rehearsal = SuccessionAfter(PastOf(spare, evidence), history, 100);
+    EXPECT_THAT(rehearsal.superseded(), IsEmpty());
+    EXPECT_TRUE(Supersedes(rehearsal, 2));
+    evidence.old_data.Add(rehearsal);
+  }
+}
+
 TEST(FirstStateOfSuccessor, Copy_SupersedesOnlyWhatARecoveryHas) {
   const Config real = MemberOf("a=http://a:1,b=http://b:1");
   const auto record_of_copy = [&real](const Config& member) {
