@@ -19,6 +19,15 @@ def recover(args, member, *words, fails=False):
     return done.stderr
 
 
+def listing(*listed):
+    return "--initial-cluster=" + ",".join(f"{member.name}={member.peer_url}" for member in listed)
+
+
+def history_of(data_dir):
+    with open(f"{data_dir}/member/version") as file:
+        return next(int(line.split()[1], 16) for line in file if line.startswith("history "))
+
+
 def start(*members):
     for member in members:
         member.start()

@@ -9,7 +9,8 @@ obstacles: on a terminal, a refused change names the member in its way.
 again: `kvutl recover` needs no more flags when it is repeated.
 directory: `member recover` moves neither the data of another member nor a volume.
 cancelled: `kvctl failover` says that the quorum has returned.
-replace: `member replace` finishes when it is repeated. library: members reuse addresses, and learn who is in their way.
+replace: `member replace` finishes when it is repeated, or refuses. limit: no voter is removed beyond --max-learners.
+library: members reuse addresses, and learn who is in their way.
 """
 import json
 import os
@@ -47,6 +48,13 @@ with kvd.Store("a", peer_url=A, timeout=90) as a:
 kvd.failover("c", **options(A))
 with kvd.Store("c", **options(A)) as c:
     assert c["k"] == b"v"
+kvd.Store("single", name="a", peer_url=A).close()
+try:
+    kvd.Store("single", name="a", cluster={"a": A, "b": B, "c": C})
+except kvd.FailedPreconditionError as error:
+    assert "has a store of one member" in str(error), error
+else:
+    sys.exit("a store of one has taken the list of an empty cluster")
 """
 
 
@@ -272,18 +280,51 @@ def replace(args):
         command = ["member", "replace", dead.name, f"--peer-urls={new.peer_url}", "-w", "json"]
         for _ in range(2):
             new.joins = json.loads(cluster.kvctl(*command, "--wait=0s", check=False).stdout)["initialCluster"]
-        mistyped = cluster.kvctl("member", "replace", "typo", f"--peer-urls={new.peer_url}", "--wait=0s", check=False)
-        assert 'no old member "typo", so this run removes none' in mistyped.stderr, mistyped
+        assert 'no old member "typo", so this run removes none' in cluster.kvctl(
+            "member", "replace", "typo", f"--peer-urls={new.peer_url}", "--wait=0s", check=False).stderr
         cluster.members[cluster.members.index(dead)] = new
         new.start()
         wait_until("its start", lambda: new.name in cluster.member_ids(cluster.leader()), PATIENCE)
         cluster.kvctl(*command, endpoint=cluster.leader(), timeout=PATIENCE)
         assert f"{new.client_url}, false" in cluster.kvctl("member", "list").stdout
-        assert "use `member recover`" in cluster.kvctl(*command, check=False).stderr
+        before = cluster.member_ids()
+        assert "member recover" not in cluster.kvctl(*command).stderr
         done = cluster.kvctl("member", "replace", "former", f"--name={new.name}", f"--peer-urls={new.peer_url}", check=False)
         assert done.returncode == 1 and "there is no member" in done.stderr and done.stdout == "", done
         typo = cluster.kvctl("member", "replace", "typo", f"--peer-urls={dead.peer_url}", check=False)
         assert "there is no member" in typo.stderr
+        old, voter = (member for member in cluster.members if member is not new)
+        done = cluster.kvctl("member", "replace", old.name, f"--name={voter.name}", f"--peer-urls={voter.peer_url}", check=False)
+        assert done.returncode != 0 and cluster.member_ids() == before, done
+        testing.step("a finished run is repeated without a change, and a voter is no new member")
+
+        fourth = cluster.spare("fourth")
+        members.add(cluster, fourth, "--learner")
+        words = [f"--name={fourth.name}", f"--peer-urls={fourth.peer_url}"]
+        typo = cluster.kvctl("member", "replace", "typo", *words, check=False)
+        assert "Nothing has changed" in typo.stderr and f"{fourth.client_url}, true" in cluster.kvctl("member", "list").stdout
+        wait_until("its vote", lambda: cluster.kvctl("member", "promote", fourth.name, check=False).returncode == 0, PATIENCE)
+        cluster.kvctl("member", "replace", old.name, *words, endpoint=voter)
+        assert old.ended(PATIENCE) == 0
+        testing.step("a mistyped name promotes nobody, and a run that was interrupted after the promotion goes on")
+
+
+def limit(args):
+    for allowed in 1, 2:
+        cluster = Cluster(args.implementation, 3, [f"--max-learners={allowed}"])
+        for member in cluster.members:  # its address for gRPC then has no /metrics
+            member.extra_args = [f"--listen-client-http-urls=http://127.0.0.1:{free_port()}"]
+            member.start()
+        try:
+            wait_until("a write", lambda at=cluster: at.kvctl("put", "k", "v", check=False).returncode == 0, PATIENCE)
+            members.until_settled(cluster, "member", "add", "spare", "--learner", f"--peer-urls={cluster.spare('s').peer_url}")
+            lost = cluster.follower()
+            lost.kill()
+            done = cluster.kvctl("member", "recover", lost.name, "--wait=0s", check=False)
+            assert ("--max-learners" in done.stderr, "added as a learner" in done.stdout) == (allowed == 1, allowed == 2), done
+            assert lost.peer_url in cluster.kvctl("member", "list").stdout
+        finally:
+            cluster.close()
 
 
 def library(args):
@@ -297,7 +338,7 @@ def library(args):
 
 def main():
     scenes = {scene.__name__: scene for scene in (survivor, aside, unedited, static, repeat, obstacles, directory, again,
-                                                   cancelled, replace, library)}
+                                                   cancelled, replace, limit, library)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

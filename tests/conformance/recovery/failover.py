@@ -16,6 +16,7 @@ from lib import testing
 from lib.bootstrap import Scratch
 from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, wait_until
+from lib.recoveries import history_of
 
 PATIENCE = 90
 SLOW_PROBES = "--dial-timeout=30s"  # on a busy machine, a login and a status take more than the default
@@ -158,19 +159,23 @@ def rivals(args):
         second.start()
         fail_over(second, [second])
         first.start()
+        first, second = sorted((first, second), key=lambda member: history_of(member.data_dir))
         assert first.ended(PATIENCE) == 1 and f"has failed over to the member at {second.peer_url}" in first.log_tail(1)
-        testing.step("the later of two successors stops the earlier one")
+        testing.step("of two successors that know nothing of each other, the one with the higher ID stays")
 
         first.extra_args = ["--force-new-cluster"]
         first.start()
+        assert first.ended(PATIENCE) == 1 and "would split the cluster" in first.log_tail(1)
+        first.extra_args.append("--skip-start-checks=leader")
+        first.start()
         for member in (first, second):
             wait_until("the report",
-                       lambda at=member: "both taken over" in cluster.kvctl("status", endpoint=at, check=False).stdout, PATIENCE)
+                       lambda at=member: "different writes" in cluster.kvctl("status", endpoint=at, check=False).stdout, PATIENCE)
         both = cluster.kvctl("status", check=False)
         assert both.returncode == 2 and "different histories" in both.stdout, both
         second.kill()
-        wait_until("its end", lambda: "both taken over" not in cluster.kvctl("status", check=False).stdout, PATIENCE)
-    testing.step("status reports a forced cluster beside a successor, from either side")
+        wait_until("its end", lambda: "different writes" not in cluster.kvctl("status", check=False).stdout, PATIENCE)
+    testing.step("status reports a forced copy beside a successor, from either side")
 
 
 def main():

@@ -2,9 +2,9 @@
 
 With a cluster file, with kubeadm's flags, or in the library:
 
-rehearsal: a recovery that was only tried gives way to production when it boots.
+rehearsal: a recovery on a spare machine stops nobody, and both sides report it.
 regret: a recovery stops the old members, which count their own revisions, and is then taken back.
-power: after a failover and a power failure, the old majority boots first, and does not take the cluster back.
+power: after a failover and a power failure, the old majority boots first and writes more, but does not take the cluster back.
 """
 import os
 import pathlib
@@ -15,12 +15,12 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.bootstrap import Scratch
 from pairs.installation import Installation
+from pairs.machine import Machine
 from pairs.operators import SUPERSEDED, LibraryOperator, Operator
 from pairs.settings import ClusterFile, KubeadmWithoutArchive, Library, Source
 
 SETTINGS = {"cluster_file": (ClusterFile, Operator), "kubeadm": (KubeadmWithoutArchive, Operator),
             "library": (Library, LibraryOperator)}
-GIVEN_WAY = "this member has given way to the cluster at"
 
 
 def has_key(site, machine, key):
@@ -48,16 +48,22 @@ def await_exit(site, machine, *texts):
 
 
 def rehearsal(site, _operator):
-    spare, *production = site.machines
-    recover_alone(site, spare)
-    put(site, spare, "trial")
-    site.power_off(spare)
-    site.boot(*production)
-    put(site, production[0], "real/1", "real/2")
+    setting, production = site.setting, list(site.machines)
+    spare = Machine(production[0].data_dir.parent, "spare", setting.scheme, setting.environment)
+    site.power_off(*production)
+    done, said = site.run(setting.recover_elsewhere(spare, Source(site.backups[-1][0])))
+    assert done, said
+    site.machines = [*production, spare]
     site.boot(spare)
-    await_exit(site, spare, GIVEN_WAY, "up to 1 revision that")
-    put(site, production[1], "real/3")
-    assert not any(machine.failures for machine in production) and not has_key(site, production[0], "trial")
+    put(site, spare, "trial/1", "trial/2")
+    site.boot(*production)
+    for machine, others in (production[0], [spare]), (spare, production):
+        site.wait(f"the status of {machine} names the other side", lambda at=machine, named=others: any(
+            f"member at {one.peer_url}" in site.kvctl(at, "status")[1] for one in named), 1)
+        site.wait("its log does", lambda at=machine: "takes writes too" in at.log() and "systemctl disable" in at.log())
+    put(site, production[1], "real")
+    put(site, spare, "trial/3")
+    assert not any(machine.failures for machine in site.machines) and not has_key(site, production[0], "trial/1")
 
 
 def regret(site, _operator):
@@ -81,6 +87,9 @@ def regret(site, _operator):
     site.boot(newest)
     assert has_key(site, newest, "real/3") and not has_key(site, newest, "trial")
     assert site.client.read_all(newest).header.revision > revision
+    stopped = next(machine for machine in production if machine is not newest)
+    site.boot(stopped)
+    await_exit(site, stopped, f"{SUPERSEDED} {newest.peer_url}", "cannot tell how many")
     site.boot(spare)
     await_exit(site, spare, SUPERSEDED, "up to 1 revision that")
     put(site, newest, "real/4")
@@ -91,15 +100,15 @@ def power(site, operator):
     put(site, survivor, "first")
     site.power_off(*majority)
     operator.take_over(survivor)
-    put(site, survivor, "new/1", "new/2", "new/3", "new/4")
+    put(site, survivor, "new")
     site.power_off(survivor)
     site.boot(*majority)
-    put(site, majority[0], "old")
+    put(site, majority[0], "old", "old/2", "old/3")
     site.boot(survivor)
     for machine in majority:
         await_exit(site, machine, SUPERSEDED)
     assert "that the other side lacks" in majority[0].log() and "no revision" not in majority[0].log()
-    assert has_key(site, survivor, "new/4") and not has_key(site, survivor, "old") and not survivor.failures
+    assert has_key(site, survivor, "new") and not has_key(site, survivor, "old") and not survivor.failures
 
 
 def main():

@@ -14,14 +14,10 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, Member, wait_until
-from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, recover, save, start, with_archive
+from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, listing, recover, save, start, with_archive
 from pairs.machine import adjacent_ports
 
 MEETING = 4  # seconds; members of two clusters that reach each other have met by then
-
-
-def listing(*listed):
-    return "--initial-cluster=" + ",".join(f"{member.name}={member.peer_url}" for member in listed)
 
 
 def wipe(*wiped):
@@ -34,8 +30,7 @@ def wipe(*wiped):
 def master(args):
     with Cluster(args.implementation, 3) as cluster:
         first, *others = cluster.members
-        for number in range(3):
-            cluster.kvctl("put", f"object/{number}", "x")
+        cluster.kvctl("put", "object", "x")
         wipe(first)
         first.extra_args = [listing(first)]
         first.start()
@@ -46,11 +41,12 @@ def master(args):
             member.kill()
         shutil.rmtree(first.data_dir, ignore_errors=True)
         start(first)
-        cluster.kvctl("put", "stray", "x", endpoint=first)
+        for number in range(3):
+            cluster.kvctl("put", f"stray/{number}", "x", endpoint=first)
         start(*others)
-        exits_with(first, "has up to 1 revision that")
+        exits_with(first, "has up to 3 revisions that")
         cluster.kvctl("put", "later", "x")
-        testing.step("one that has booted first gives way to them")
+        testing.step("one that has booted first gives way to them, although it has more writes")
 
         members.until_settled(cluster, "member", "remove", cluster.member_ids()[first.name])
         cluster.settle()

@@ -55,6 +55,10 @@ class Setting:
     def recover(self, machine, source):
         return [self.kvutl, "recover", *source.arguments(), *self._identity(machine)]
 
+    def recover_elsewhere(self, machine, source):
+        """On a machine that is not among `machines`."""
+        return self.recover(machine, source)
+
     def _identity(self, machine):
         """The flags that the member and kvutl share."""
         raise NotImplementedError
@@ -90,6 +94,10 @@ class ClusterFile(Setting):
     def service(self, machine):
         return [[self.kvd, *self._identity(machine), *self.flags]]
 
+    def recover_elsewhere(self, machine, source):
+        return [self.kvutl, "recover", *source.arguments(), self._file, f"--as={machine.name}={machine.endpoint}",
+                *self.directories(machine)]
+
 
 class Static(Setting):
     """Members with --initial-cluster. They do not join by themselves, and keep the settings with which they have joined last."""
@@ -115,6 +123,9 @@ class Static(Setting):
 
     def recover(self, machine, source):
         return [*super().recover(machine, source), *([] if source.file else [f"--from={self.archive}"])]
+
+    def recover_elsewhere(self, machine, source):
+        return [*self.recover(machine, source), f"--initial-cluster={self._founders()}"]
 
 
 class Dns(Static):

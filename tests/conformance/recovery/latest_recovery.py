@@ -1,0 +1,168 @@
+"""Single rules of docs/recovery-rules.md, "When two sides meet".
+
+forced: a forced start stops the old members, and a forgotten flag stops none.
+removed: `member remove` disarms an abandoned successor, also in a cluster that was recovered before.
+sandbox: a rehearsal that advertises the address of a running member stops nobody.
+clone: the clone of a member starts only after that member has stopped.
+beside: founders give way to a listed member that has a store of its own.
+"""
+import os
+import shutil
+import sys
+import urllib.request
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import members, testing
+from lib.cluster import Cluster, wait_until
+from lib.recoveries import PATIENCE, exits_with, history_of, kvutl, listing, recover, save, start
+
+FORCE = "--force-new-cluster"
+QUICK = ["--strict-reconfig-check=false"]
+
+
+def kill(*killed):
+    for member in killed:
+        member.kill()
+
+
+def await_report(*reporting):
+    def reports(member):
+        assert member.alive(), member.log_tail()
+        with urllib.request.urlopen(member.client_url + "/metrics", timeout=30) as page:
+            return b"\nkvd_cluster_rival_side 1" in page.read()
+
+    for member in reporting:
+        wait_until(f"{member.name} reports the other side", lambda at=member: reports(at), PATIENCE, pause=0.5)
+
+
+def forced(args):
+    with Cluster(args.implementation, 3, QUICK) as cluster:
+        first, *old = cluster.members
+        cluster.kvctl("put", "key", "value")
+        revision = cluster.wait_equal()
+        kill(*cluster.members)
+        first.extra_args = [FORCE]
+        start(first)
+        history = history_of(first.data_dir)
+        first.stop()
+        start(first)
+        assert history_of(first.data_dir) == history and first.status()["header"]["revision"] == revision
+        testing.step("a flag that is left on a member that is alone makes no second recovery")
+
+        cluster.members[1:] = []
+        heirs = [cluster.spare(name) for name in ("d", "e")]
+        for heir in heirs:
+            members.add(cluster, heir)
+        cluster.members += old
+        kill(first, *heirs)
+        first.start()
+        exits_with(first, "still set from the previous start")
+        start(*heirs)
+        for member in old:
+            member.start()
+        for member in old:
+            exits_with(member, "has no revision that the other side lacks")
+        testing.step("with other members it is refused, and those stop the old ones without it")
+
+        first.extra_args = []
+        start(first)
+        kill(first, *heirs)
+        first.extra_args = [FORCE]
+        start(first)
+    testing.step("after an ordinary start, the flag works again")
+
+
+def removed(args):
+    with Cluster(args.implementation, 3, QUICK) as cluster:
+        first, *others = everyone = list(cluster.members)
+        backup = save(cluster)
+        kill(*everyone)
+        recover(args, first, backup)
+        start(first)
+        cluster.members[1:] = []
+        for member in others:
+            shutil.rmtree(member.data_dir)
+            members.add(cluster, member)
+        ids = cluster.member_ids()
+        cluster.settle()
+        kill(*everyone)
+        recover(args, first, backup)
+        start(first)
+        first.kill()
+        start(*others)
+        cluster.kvctl("member", "remove", ids[first.name])
+        cluster.settle()
+        start(first)
+        await_report(*everyone)
+        cluster.kvctl("put", "later", "write", endpoint=others[0])
+
+
+def sandbox(args):
+    with Cluster(args.implementation, 3) as cluster:
+        production = list(cluster.members)
+        backup = save(cluster)
+        kill(*production)
+        trial = cluster.spare("trial")
+        address = f"--initial-advertise-peer-urls={production[0].peer_url}"
+        kvutl(args, "recover", backup, f"--data-dir={trial.data_dir}", "--name=m0", address).check_returncode()
+        trial.extra_args = ["--name=m0", address]
+        cluster.members.append(trial)
+        start(trial)
+        trial.pause()
+        start(*production)
+        trial.resume()
+        await_report(trial, *production[1:])
+        cluster.kvctl("put", "later", "write", endpoint=production[1])
+
+
+def clone(args):
+    with Cluster(args.implementation, 3) as cluster:
+        original, twin = cluster.members[0], cluster.spare("twin")
+        original.stop()
+        shutil.copytree(original.data_dir, twin.data_dir)
+        start(original)
+        before = cluster.kvctl("member", "list").stdout
+        cluster.members.append(twin)
+        twin.start()
+        exits_with(twin, f"which runs at {original.peer_url}")
+        assert cluster.kvctl("member", "list").stdout == before
+        original.stop()
+        start(twin)
+    testing.step("a clone is refused, and a member that has moved starts")
+
+
+def beside(args):
+    with Cluster(args.implementation, 1) as cluster:
+        store, = cluster.members
+        cluster.kvctl("put", "precious", "data")
+        store.stop()
+        founders = [cluster.spare("b"), cluster.spare("c")]
+        cluster.members += founders
+        for member in cluster.members:
+            member.extra_args = [listing(*cluster.members)]
+        start(*founders)
+        cluster.kvctl("put", "stray", "write")
+        cluster.kvctl("put", "stray", "again")
+
+        empty = cluster.spare(store.name)
+        empty.peer_port, empty.data_dir = store.peer_port, store.data_dir + "-empty"
+        empty.extra_args = [listing(empty)]
+        cluster.members.append(empty)
+        empty.start()
+        exits_with(empty, "waits for this member as one of its founders")
+        testing.step("a listed member without data creates no cluster of its own")
+
+        start(store)
+        wait_until("the founders lose their quorum", lambda: not all(member.alive() for member in founders), PATIENCE)
+        for member in founders:
+            assert member.alive() or "has given way to the cluster" in member.log_tail(1), member.log_tail()
+        assert cluster.kvctl("get", "precious", "--print-value-only", endpoint=store).stdout == "data\n"
+
+
+def main():
+    scenes = {scene.__name__: scene for scene in (forced, removed, sandbox, clone, beside)}
+    args = testing.arguments(__doc__, scene=list(scenes))
+    scenes[args.scene](args)
+
+
+main()
