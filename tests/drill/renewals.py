@@ -10,13 +10,14 @@ import os
 import sys
 import threading
 import time
+from collections.abc import Iterator
 
 sys.path.insert(1, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "conformance"))
 from dead_leader import new_cluster
 from lib import releases, testing
 from lib.calls import log_in
-from lib.canary import KV, LEASE, Canary
-from lib.cluster import Cluster, Implementation, wait_until
+from lib.canary import KV, LEASE, Canary, Fields, Login
+from lib.cluster import Cluster, Implementation, Member, wait_until
 from lib.http2 import Connection, decoded, framed, message
 from network import FIRST_HOST, all_links, around
 from wire import CUT, Rule, Wire
@@ -28,17 +29,17 @@ MOST_CONNECTIONS = 100  # to the leader's peer port, with those of Raft
 RENEW, ASK = LEASE + "LeaseKeepAlive", LEASE + "LeaseTimeToLive"
 
 
-def enable_password(cluster):
+def enable_password(cluster: Cluster) -> None:
     cluster.kvctl("--user=" + ":".join(ROOT), "auth", "enable", "--create-root")
     wait_until("each member takes a login", lambda: all(log_in(member, *ROOT) for member in cluster.members), PATIENCE)
 
 
-def make_leader(cluster, successor, login=None):
-    def status(connection):
+def make_leader(cluster: Cluster, successor: Member, login: Login | None = None) -> None:
+    def status(connection: Connection) -> tuple[int, int]:
         response = decoded(connection.call("/etcdserverpb.Maintenance/Status"))
         return decoded(response[1][0])[2][0], response[4][0]
 
-    def leads():
+    def leads() -> bool:
         with contextlib.suppress(AssertionError):  # a call that meets an election
             with Connection.to(successor, login) as connection:
                 target, leader = status(connection)
@@ -53,19 +54,19 @@ def make_leader(cluster, successor, login=None):
     wait_until(f"{successor.name} leads", leads, PATIENCE)
 
 
-def all_at_once(connection, method, requests):
+def all_at_once(connection: Connection, method: str, requests: list[bytes]) -> list[Fields]:
     streams = [connection.send(method, request) for request in requests]
     return [decoded(connection.receive(stream)) for stream in streams]
 
 
-def ttl_of(lease):
+def ttl_of(lease: int) -> int:
     """Each lease has its own, so that a response for another one shows. Every tenth lease does not exist."""
     return 1000 + lease if lease % 10 else 0
 
 
 @contextlib.contextmanager
-def few_connections(leader, what):
-    def count():
+def few_connections(leader: Member, what: str) -> Iterator[None]:
+    def count() -> int:
         most = 0
         while not done.wait(0.05):
             with open(f"/proc/{leader.process.pid}/net/tcp") as table:
@@ -85,7 +86,7 @@ def few_connections(leader, what):
     assert 0 < counted.result() <= MOST_CONNECTIONS
 
 
-def calls_at_follower(leader, connection):
+def calls_at_follower(leader: Member, connection: Connection) -> None:
     leases = range(1, LEASES + 1)
     requests, expected = [message((1, lease)) for lease in leases], [(lease, ttl_of(lease)) for lease in leases]
     with few_connections(leader, f"{LEASES} streams renew a lease each"):
@@ -108,7 +109,7 @@ def calls_at_follower(leader, connection):
 
 
 @contextlib.contextmanager
-def own_wire():
+def own_wire() -> Iterator[Wire]:
     testing.enter_own_network()
     if not os.path.exists("/dev/net/tun"):
         testing.skip("there is no /dev/net/tun")
@@ -116,7 +117,7 @@ def own_wire():
         yield wire
 
 
-def distant(kvd):
+def distant(kvd: Implementation) -> None:
     with own_wire() as wire:
         cluster = new_cluster(kvd, 3, wire)
         cluster.args = ["--election-timeout=2000", "--bcrypt-cost=4"]
@@ -139,7 +140,7 @@ def distant(kvd):
                     wire.set({})
 
 
-def replaced(kvd):
+def replaced(kvd: Implementation) -> None:
     revoked, granted = message((1, 1)), message((1, 2))
     with own_wire() as wire:
         cluster = new_cluster(kvd, 3, wire)
@@ -169,8 +170,8 @@ def replaced(kvd):
             testing.step(f"the replaced leader has answered {answered} of {len(calls)} calls, and none from its own state")
 
 
-def transfers(kvd):
-    def renew(member):
+def transfers(kvd: Implementation) -> None:
+    def renew(member: Member) -> int:
         with Connection.to(member, ROOT) as connection:
             grants = all_at_once(connection, LEASE + "LeaseGrant", 8 * [message((1, 600))])
             streams, count = {connection.begin(RENEW): grant[2][0] for grant in grants}, 0
@@ -199,15 +200,15 @@ def transfers(kvd):
         testing.step(f"24 streams have made {sum(counts)} renewals through 30 transfers")
 
 
-def pauses(kvd):
-    def abandon():
+def pauses(kvd: Implementation) -> None:
+    def abandon() -> None:
         lease = decoded(connection.call(LEASE + "LeaseGrant", message((1, ttl))))[2][0]
         connection.finish(connection.send(KV + "Put", message((1, b"abandoned"), (3, lease))))
 
-    def has_ended():
+    def has_ended() -> bool:
         return 2 not in decoded(connection.call(KV + "Range", message((1, b"abandoned"))))
 
-    def pause(seconds):
+    def pause(seconds: float) -> None:
         member.pause()
         time.sleep(seconds)
         member.resume()
@@ -232,7 +233,7 @@ def pauses(kvd):
         raise AssertionError("repeated pauses keep an abandoned lease")
 
 
-def main():
+def main() -> None:
     cases = {case.__name__: case for case in (distant, replaced, transfers, pauses)}
     args = testing.arguments(__doc__, case=list(cases))
     cases[args.case](args.implementation)

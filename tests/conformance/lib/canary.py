@@ -15,9 +15,11 @@ import itertools
 import secrets
 import threading
 import time
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Self
 
 from lib import testing
-from lib.cluster import wait_until
+from lib.cluster import Member, wait_until
 from lib.http2 import Connection, GoAway, decoded, login_call, message
 
 KV, LEASE = "/etcdserverpb.KV/", "/etcdserverpb.Lease/"
@@ -25,9 +27,11 @@ PATIENCE = 120  # seconds, for the first lease and for the last checks
 PERIOD = 0.25  # seconds between two puts at a member
 MOST_CALLS = 100  # that wait for one member
 PAGE = 5000
+Login = tuple[str, str]  # a user and its password
+Fields = dict[int, list[Any]]  # of a decoded message
 
 
-def versions(connection, prefix):
+def versions(connection: Connection, prefix: bytes) -> dict[bytes, int]:
     """The version of each key with this prefix."""
     found, first, end = {}, prefix, prefix[:-1] + bytes([prefix[-1] + 1])
     while True:
@@ -39,31 +43,35 @@ def versions(connection, prefix):
             return found
 
 
-def applied_twice(found):
+def applied_twice(found: dict[bytes, int]) -> list[bytes]:
     return [key for key, version in found.items() if version != 1]
+
+
+def wait_patiently(what: str, condition: Callable[[], object]) -> None:
+    wait_until(what, condition, PATIENCE)
 
 
 class Pulse:
     """Whether a client has had the CPU time to renew a lease of `ttl` seconds. The client calls `beat` several times a second."""
 
-    def __init__(self, ttl):
+    def __init__(self, ttl: int) -> None:
         self.longest_gap = ttl / 4
         self.last, self.late_until = time.monotonic(), 0
 
-    def beat(self):
+    def beat(self) -> None:
         now = time.monotonic()
         if now - self.last > self.longest_gap:
             self.late_until = now
         self.last = now
 
-    def is_steady_since(self, moment):
+    def is_steady_since(self, moment: float) -> bool:
         return time.monotonic() - self.last <= self.longest_gap and self.late_until < moment
 
 
 class Caller(threading.Thread):
     """The calls at one member. None of them waits for another."""
 
-    def __init__(self, canary, member):
+    def __init__(self, canary: "Canary", member: Member) -> None:
         super().__init__(daemon=True)
         self.canary, self.member = canary, member
         self.pulse = Pulse(canary.ttl)
@@ -73,7 +81,7 @@ class Caller(threading.Thread):
         self.unprocessed = []  # keys
         self.needs_token = True
 
-    def run(self):
+    def run(self) -> None:
         while not self.canary.stopped.is_set():
             with contextlib.suppress(OSError), Connection.to(self.member, timeout=1) as self.connection:
                 self.converse()
@@ -82,7 +90,7 @@ class Caller(threading.Thread):
             self.pulse.beat()
             self.canary.stopped.wait(PERIOD)
 
-    def converse(self):
+    def converse(self) -> None:
         for turn in itertools.count():
             if self.canary.stopped.is_set():
                 return
@@ -96,7 +104,7 @@ class Caller(threading.Thread):
                     self.read(PERIOD)
                 return
 
-    def begin_calls(self, turn):
+    def begin_calls(self, turn: int) -> None:
         canary = self.canary
         if canary.login and self.needs_token and turn % 4 == 0:
             self.needs_token = False
@@ -110,12 +118,12 @@ class Caller(threading.Thread):
         if lease and (turn % 2 == 0 or canary.is_ending):
             self.begin(LEASE + "LeaseKeepAlive", message((1, lease)), lambda found: canary.renewed(lease, sent, found[3][0]))
 
-    def begin(self, method, request, on_response):
+    def begin(self, method: str, request: bytes, on_response: Callable[[Fields], object]) -> int:
         stream = self.connection.send(method, request)
         self.calls[stream] = on_response
         return stream
 
-    def read(self, seconds):
+    def read(self, seconds: float) -> None:
         connection, end = self.connection, time.monotonic() + seconds
         while (left := end - time.monotonic()) > 0:
             connection.socket.settimeout(left)
@@ -139,7 +147,8 @@ class Canary:
 
     On a cluster of etcd it makes the same calls, for a fair comparison, and checks nothing."""
 
-    def __init__(self, members, puts=True, fresh=(), login=None, ttl=10):
+    def __init__(self, members: Iterable[Member], puts: bool = True, fresh: Sequence[bytes] = (), login: Login | None = None,
+                 ttl: int = 10) -> None:
         self.members, self.has_puts, self.fresh, self.login, self.ttl = list(members), puts, fresh, login, ttl
         self.prefix = b"canary/%s/" % secrets.token_hex(4).encode()
         self.numbers = itertools.count()
@@ -153,27 +162,27 @@ class Canary:
         self.stopped = threading.Event()
         self.callers = [Caller(self, member) for member in self.members]
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         wait_until("the canary has a lease", self.grant, PATIENCE, PERIOD)
         self.start()
         return self
 
-    def __exit__(self, exception_type, *_):
+    def __exit__(self, exception_type: type[BaseException] | None, *_: object) -> None:
         if exception_type:
             self.stop()
         else:
             self.finish()
 
-    def start(self):
+    def start(self) -> None:
         for caller in self.callers:
             caller.pulse.beat()
             caller.start()
 
-    def stop(self):
+    def stop(self) -> None:
         """Without a check."""
         self.stopped.set()
 
-    def at_any_member(self, action):
+    def at_any_member(self, action: Callable[[Connection], object]) -> object:
         """The result of `action(connection)`, or None if it fails at each member."""
         for member in self.members:
             if member.alive() and not member.paused:
@@ -181,9 +190,9 @@ class Canary:
                     return action(connection)
         return None
 
-    def grant(self):
+    def grant(self) -> bool:
         """Whether there is a lease now."""
-        def ask(connection):
+        def ask(connection: Connection) -> int:
             sent = time.monotonic()
             lease = decoded(connection.call(LEASE + "LeaseGrant", message((1, self.ttl))))[2][0]
             for caller in self.callers:
@@ -193,9 +202,9 @@ class Canary:
                 self.lease, self.renewed_at = lease, sent
             return lease
 
-        return self.lease or self.at_any_member(ask)
+        return bool(self.lease or self.at_any_member(ask))
 
-    def renewed(self, lease, sent, ttl):
+    def renewed(self, lease: int, sent: float, ttl: int) -> None:
         with self.lock:
             if lease != self.lease:
                 return
@@ -211,7 +220,7 @@ class Canary:
             else:
                 self.late_leases += 1
 
-    def finish(self, wait=lambda what, condition: wait_until(what, condition, PATIENCE)):
+    def finish(self, wait: Callable[[str, Callable[[], object]], object] = wait_patiently) -> None:
         """Makes the checks. `wait(what, condition)` is for a test that has to restart members meanwhile."""
         if all(member.implementation.name != "kvd" for member in self.members):
             self.stop()
@@ -228,7 +237,7 @@ class Canary:
         assert not self.failures, self.failures[0]
         lists = []
 
-        def read(connection):
+        def read(connection: Connection) -> bool:
             lists[:] = [versions(connection, prefix) for prefix in (self.prefix, *self.fresh)]
             connection.finish(connection.send(LEASE + "LeaseRevoke", message((1, self.lease or 0))))
             return True

@@ -4,6 +4,7 @@ import io
 import os
 import subprocess
 import sys
+from collections.abc import Callable
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
@@ -11,7 +12,7 @@ from lib.canary import Canary
 from lib.cluster import Cluster, clean_environment, wait_until
 
 
-def fails(canary, text, mishap):
+def fails(canary: Canary, text: str, mishap: Callable[[Canary], object]) -> None:
     try:
         with canary:
             wait_until("a put", lambda: canary.acknowledged, 60)
@@ -23,10 +24,10 @@ def fails(canary, text, mishap):
         raise AssertionError(f"the canary does not say: {text}")
 
 
-def main():
+def main() -> None:
     args = testing.arguments(__doc__)
     with Cluster(args.implementation) as cluster:
-        def canary(**options):
+        def canary(**options: list[bytes]) -> Canary:
             return Canary(cluster.members, ttl=600, **options)
 
         fails(canary(), "applied twice", lambda one: cluster.kvctl("put", one.acknowledged[0].decode(), "again"))

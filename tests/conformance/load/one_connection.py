@@ -4,12 +4,13 @@ import os
 import struct
 import sys
 import time
+from collections.abc import Callable
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.calls import b64
 from lib.canary import KV, LEASE, Canary
-from lib.cluster import Cluster, wait_until
+from lib.cluster import Cluster, Member, wait_until
 from lib.http2 import WINDOW_UPDATE, Connection, decoded, frame, framed, message
 
 ROOT = ("root", "secret")
@@ -18,12 +19,12 @@ LISTS, OBJECTS, OBJECT_BYTES = 48, 20, 100_000
 LIST = message((1, b"object/"), (2, b"object0"))
 
 
-def transaction(*operations):
+def transaction(*operations: tuple[int, bytes]) -> bytes:
     """Each operation is (1, a range) or (2, a put)."""
     return message(*((2, message(operation)) for operation in operations))
 
 
-def send_json(connection, path, **body):
+def send_json(connection: Connection, path: str, **body: str) -> int:
     stream = connection.begin("/v3/kv/" + path, ("content-type", "application/json"))
     connection.send_data(stream, json.dumps(body).encode())
     return stream
@@ -38,7 +39,7 @@ LARGE_CALLS = {
 }
 
 
-def small_calls(connection, name):
+def small_calls(connection: Connection, name: str) -> None:
     key, value = message((1, name.encode())), b"a small value"
     connection.call(KV + "Put", key + message((2, value)))
     assert value in connection.call(KV + "Range", key)
@@ -51,7 +52,7 @@ def small_calls(connection, name):
         assert decoded(connection.call(LEASE + method, lease))[3][0] > 0
 
 
-def begin_large_calls(connection, begin):
+def begin_large_calls(connection: Connection, begin: Callable[[Connection], int]) -> list[int]:
     streams = []
     for _ in range(LISTS):
         streams.append(begin(connection))
@@ -59,13 +60,13 @@ def begin_large_calls(connection, begin):
     return streams
 
 
-def take_all(connection, streams):
+def take_all(connection: Connection, streams: list[int]) -> None:
     for stream in streams:
         answer, trailers = connection.finish(stream)
         assert len(answer) > OBJECTS * OBJECT_BYTES, (answer[:300], trailers)
 
 
-def behind_windows(member, name, begin):
+def behind_windows(member: Member, name: str, begin: Callable[[Connection], int]) -> None:
     """The client takes only the beginning of each large response, until its small calls are done."""
     with Connection.to(member, ROOT, window=65535) as connection:
         streams = begin_large_calls(connection, begin)
@@ -76,7 +77,7 @@ def behind_windows(member, name, begin):
     testing.step(f"small calls pass {LISTS} {name}, which arrive afterwards")
 
 
-def behind_full_socket(member, observer):
+def behind_full_socket(member: Member, observer: Connection) -> None:
     """No response can arrive, but the calls take effect."""
     with Connection.to(member, ROOT) as connection:
         streams = begin_large_calls(connection, LARGE_CALLS["lists"])
@@ -88,7 +89,7 @@ def behind_full_socket(member, observer):
     testing.step("puts take effect while the socket is full")
 
 
-def many_streams(member):
+def many_streams(member: Member) -> None:
     with Connection.to(member, ROOT) as connection:
         for first in range(0, WATCHES, 500):
             streams = [connection.begin("/etcdserverpb.Watch/Watch") for _ in range(500)]
@@ -103,7 +104,7 @@ def many_streams(member):
     testing.step(f"a put beside {WATCHES} streams reaches the last of them")
 
 
-def main():
+def main() -> None:
     args = testing.arguments(__doc__)
     with Cluster(args.implementation, 1, ["--bcrypt-cost=4"]) as cluster:
         (member,) = cluster.members

@@ -9,7 +9,7 @@ from lib.canary import Canary
 from lib.cluster import Cluster
 
 
-def main():
+def main() -> None:
     args = testing.arguments(__doc__)
     testing.enter_own_network()  # for mounts that end with the test
     if lacks := devices.missing("btrfs"):

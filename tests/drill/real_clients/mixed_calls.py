@@ -14,6 +14,8 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable, Iterator
+from typing import Self
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 DRILLS = os.path.dirname(HERE)
@@ -39,7 +41,7 @@ class Mix:
     seconds: int  # for so long new lists and bursts begin
     lists: int  # at a time
     list_pause: float  # seconds between the end of a list and the next one
-    burst: tuple  # puts, and cancelled calls after each
+    burst: tuple[int, int]  # puts, and cancelled calls after each
     least_bursts: int  # in each of two loops, however slow the machine is
     timeout: int  # seconds
     ttl: int  # seconds
@@ -54,7 +56,7 @@ MIXES = {
 class Round:
     """One session of one client."""
 
-    def __init__(self, stage, program, mix):
+    def __init__(self, stage: RoutedStage, program: programs.Program, mix: Mix) -> None:
         self.stage, self.program, self.mix = stage, program, mix
         self.session = next(_sessions)
         self.prefix = f"{PREFIX}{self.session}/"
@@ -69,9 +71,9 @@ class Round:
         self.pulse = canary.Pulse(mix.ttl)
         self.ended = threading.Event()
 
-    def call(self, kind, *words, expected=""):
+    def call(self, kind: str, *words: object, expected: str = "") -> bool:
         """Whether the call was served."""
-        def receive(*response):
+        def receive(*response: str) -> None:
             responses.append(response)
             done.set()
 
@@ -85,38 +87,38 @@ class Round:
             self.errors[kind].append(text)
             return False
 
-    def burst(self, kind, puts, cancels):
+    def burst(self, kind: str, puts: int, cancels: int) -> None:
         prefix = f"{self.prefix}{kind}/{next(self.numbers)}/"
         if self.call(kind, "burst", prefix, puts, cancels):
             self.keys.extend(f"{prefix}{number}".encode() for number in range(puts))
 
-    def on_stream(self, kind, outcome, text):
+    def on_stream(self, kind: str, outcome: str, text: str) -> None:
         with self.lock:
             if outcome == "event":
                 self.events.append(int(text))
             elif not self.ended.is_set():
                 self.errors[kind].append(text)
 
-    def client_ports(self):
+    def client_ports(self) -> set[str]:
         member = self.stage.victim
         with open(f"/proc/{member.process.pid}/net/tcp") as table:
             rows = [line.split() for line in table]
         return {row[2] for row in rows if row[1].endswith(f":{member.client_port:04X}") and row[3] == "01"}
 
-    def work(self):
-        def repeat(action, pause, least=1):
+    def work(self) -> None:
+        def repeat(action: Callable[[], None], pause: float, least: int = 1) -> None:
             for count in itertools.count(1):
                 action()
                 if count >= least and time.monotonic() + pause > end:
                     return
                 time.sleep(pause)
 
-        def begin(target, *arguments):
+        def begin(target: Callable[..., None], *arguments: object) -> threading.Thread:
             thread = threading.Thread(target=target, args=arguments, daemon=True)
             thread.start()
             return thread
 
-        def list_all():
+        def list_all() -> None:
             self.call("list", "list", PREFIX + "object/", expected=str(OBJECTS))
 
         end, puts = time.monotonic() + self.mix.seconds, []
@@ -130,7 +132,7 @@ class Round:
         for put in puts:
             put.join()
 
-    def play(self, kind, admin):
+    def play(self, kind: str, admin: Connection) -> Self:
         """`admin`: a connection to another member."""
         stage, before = self.stage, self.client_ports()
         login = (USER, PASSWORD) if stage.has_users else ("-", "-")
@@ -154,7 +156,7 @@ class Round:
         self.program.send(self.session, "close")
         return self
 
-    def check_keys(self, admin):
+    def check_keys(self, admin: Connection) -> None:
         found = canary.versions(admin, self.prefix.encode())
         assert found and set(self.keys) <= found.keys(), "no put was served, or an acknowledged one is lost"
         self.twice = len(canary.applied_twice(found))
@@ -164,13 +166,13 @@ class Round:
         if len(self.events) != writes or self.events != sorted(set(self.events)):
             self.errors["watch"].append(f"{len(self.events)} events for {writes} writes, or in a wrong order")
 
-    def row(self):
+    def row(self) -> str:
         failed = ", ".join(f"{len(texts)} x {kind}" for kind, texts in self.errors.items()) or "none"
         cancelled = self.served["burst"] * self.mix.burst[0] * self.mix.burst[1]
         cells = len(self.keys), self.twice, cancelled, self.served["list"], self.lease, len(self.ports), failed
         return " | ".join(map(str, cells))
 
-    def misses(self, on_etcd):
+    def misses(self, on_etcd: Self | None) -> Iterator[str]:
         if self.twice:
             yield f"{self.twice} puts were applied twice"
         if self.lease == "has ended":
@@ -182,7 +184,7 @@ class Round:
                 yield f"{len(texts)} x {kind} has failed: {texts[0]}"
 
 
-def prepare(stage):
+def prepare(stage: RoutedStage) -> None:
     stage.victim, *stage.others = stage.cluster.members
     stage.make_leader(stage.others[0])
     with Connection.to(stage.others[0]) as admin:
@@ -190,7 +192,7 @@ def prepare(stage):
             admin.call(canary.KV + "Put", message((1, f"{PREFIX}object/{number}".encode()), (2, os.urandom(OBJECT_BYTES))))
 
 
-def add_distance(stages, stack):
+def add_distance(stages: list[RoutedStage], stack: contextlib.ExitStack) -> None:
     for stage in stages:
         stage.enable_passwords()
         stage.make_leader(stage.others[0])  # a busy machine may have caused an election
@@ -200,12 +202,12 @@ def add_distance(stages, stack):
     assert line.stdout.readline(), "the delay line does not start"
 
 
-def play(stage, kind, program, mix):
+def play(stage: RoutedStage, kind: str, program: programs.Program, mix: Mix) -> Round:
     with Connection.to(stage.others[0], ("root", ROOT_PASSWORD) if stage.has_users else None) as admin:
         return Round(stage, program, mix).play(kind, admin)
 
 
-def main():
+def main() -> None:
     args = testing.arguments(__doc__, length=list(MIXES))
     testing.need_program("tc")
     if not os.path.exists("/dev/net/tun"):

@@ -14,8 +14,8 @@ from full_disk import MB, SmallDisks
 from lib import registry, testing
 from lib.balancer import Balancer
 from lib.bootstrap import Process, Scratch, accepts
-from lib.certificates import Authority, TlsCluster
 from lib.canary import Canary
+from lib.certificates import Authority, TlsCluster
 from lib.cluster import Cluster, free_port, wait_until
 
 PATIENCE = 60
