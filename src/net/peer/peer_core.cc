@@ -160,8 +160,12 @@ void PeerCore::Forget(uint64_t sender) {
 bool PeerCore::MakeRoom() {
   if (accepted < options.max_connections) return true;
   if (unidentified.empty()) return false;
-  const std::shared_ptr<PeerConnection> first = unidentified.front()->shared_from_this();
-  first->Close(absl::ResourceExhaustedError("too many connections on the peer port"));
+  // A follower of etcd opens a connection for each renewal, and repeats it after a failure. If the oldest one always
+  // went, no request of a large burst would get its response. The younger half stays, because a member may be in it.
+  auto chosen = unidentified.begin();
+  for (size_t older = unidentified.size() / 2; older > 0 && (*chosen)->has_running_request(); --older) ++chosen;
+  const std::shared_ptr<PeerConnection> closed = (*chosen)->shared_from_this();
+  closed->Close(absl::ResourceExhaustedError("too many connections on the peer port"));
   return true;
 }
 

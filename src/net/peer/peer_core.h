@@ -38,6 +38,8 @@ class PeerConnection : public std::enable_shared_from_this<PeerConnection> {
   virtual void Close(const absl::Status& why) = 0;
   // Closes the connection if its deadline has passed. Called several times within each timeout.
   virtual void OnTick(base::Nanos now) = 0;
+  // True while its client waits for this member's response.
+  virtual bool has_running_request() const { return false; }
 };
 
 // The memory that the bodies of requests on a group of connections may take together.
@@ -101,7 +103,7 @@ class PeerCore : public std::enable_shared_from_this<PeerCore> {
   // every sender that names its URLs.
   bool Identify(uint64_t sender);
   void Forget(uint64_t sender);
-  // Makes room for a new connection on the peer port, by closing the oldest unidentified one if necessary.
+  // Makes room for a new connection on the peer port, by closing an unidentified one if necessary.
   // Returns false if there is none.
   bool MakeRoom();
 

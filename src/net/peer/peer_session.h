@@ -26,6 +26,7 @@ class PeerSession final : public PeerConnection {
   void Start();
   void Close(const absl::Status& why) override;
   void OnTick(base::Nanos now) override;
+  bool has_running_request() const override { return state_ == State::kHandling; }
 
   // The functions below are for the handlers of a request.
   const HttpHead& head() const { return head_; }

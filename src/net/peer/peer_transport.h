@@ -159,7 +159,7 @@ struct PeerTransportOptions {
   size_t max_queued_bytes = size_t{64} << 20;  // per peer and stream; a single message may be larger
   size_t max_message_bytes = size_t{256} << 20;
   size_t max_body_bytes = size_t{8} << 20;  // of requests to the registered handlers
-  // Open connections on the peer port. A new connection beyond the limit closes the oldest unidentified one:
+  // Open connections on the peer port. A new connection beyond the limit closes an old unidentified one:
   // one that has brought no request from a known member.
   size_t max_connections = 1024;
   // The total size of request bodies on unidentified connections, and on the others. The second one must have

@@ -193,6 +193,27 @@ TEST(PeerPort, UnidentifiedConnectionsAtLimit_MembersStillConnect) {
   flood.join();
 }
 
+TEST(PeerPort, BurstOfRequestsBeyondTheLimit_OldestAreAnswered_AndMembersStillConnect) {
+  TestPeer a(1, [](PeerTransportOptions& o) { o.max_connections = 16; });
+  std::vector<PeerTransport::Respond> running;
+  std::atomic<size_t> begun = 0;
+  a.transport->Handle("/leases", [&](const PeerRequest&, PeerTransport::Respond respond) {
+    running.push_back(std::move(respond));
+    ++begun;
+  });
+  std::deque<RawSocket> burst;
+  while (burst.size() < 40) {
+    burst.emplace_back(a.port).Send(Request("POST /leases"));
+    ASSERT_TRUE(Eventually([&] { return begun == burst.size(); }));
+  }
+  TestPeer b(2);
+  Join(a, b);
+  EXPECT_TRUE(a.WaitForStreams(2));
+  for (PeerTransport::Respond& respond : running) respond({200, {}, "renewed"});
+  for (size_t i = 0; i < 4; ++i) EXPECT_THAT(burst[i].ReadAll(), HasSubstr("renewed")) << i;
+  EXPECT_EQ(burst[20].ReadAll(), "");
+}
+
 TEST(PeerPort, BodiesOnUnidentifiedConnections_ShareALimit) {
   TestPeer a(1, [](PeerTransportOptions& o) { o.max_unidentified_bytes = 100'000; });
   a.transport->AddPeer(2, {"http://127.0.0.1:1"});
