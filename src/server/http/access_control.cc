@@ -78,7 +78,9 @@ std::string PageOf(const net::HttpRequest& request, const AccessRules& rules) {
   const auto is_probe = [&request](std::string_view path) { return request.path.starts_with(path); };
   if (!is_mozilla || request.Header("accept-language").empty() || absl::c_any_of(kProbePaths, is_probe))
     return "";
-  return request.secure ? "" : base::StrCat("http://", request.host);
+  // Browsers send this header only to https and localhost, where no name is rebound. A proxy may have ended TLS.
+  if (request.secure || !request.Header("sec-fetch-site").empty()) return "";
+  return base::StrCat("http://", request.host);
 }
 
 bool IsOwnPage(std::string_view page, const net::HttpRequest& request, const AccessRules& rules) {
