@@ -163,8 +163,10 @@ void Parser::ReportHiddenByFile() {
     const size_t before = names.size();
     if (by_argument_.contains(std::string(flag.name))) base::StrAppend(&names, " --", flag.name);
     if (const std::string name = variables_.NameFor(flag); !name.empty()) base::StrAppend(&names, " ", name);
-    // The default would keep no archive, a plain one, or a shorter one. etcd has none of these flags.
-    if (names.size() > before && flag.group == FlagGroup::kBackup && !draft_.sources.contains(flag.name)) {
+    // The default would keep no archive or audit log, or a weaker one, or admit more clients. etcd has none of these flags.
+    const bool protects =
+        flag.group == FlagGroup::kBackup || flag.name == "audit-log" || flag.name == "client-cert-allowed-cn";
+    if (names.size() > before && protects && !draft_.sources.contains(flag.name)) {
       draft_.Refuse(base::StrCat(names.substr(before + 1), " would have no effect beside --config-file; put ",
                                  flag.name, " into the file"));
     }

@@ -76,6 +76,16 @@ TEST(ConfigFile, SettingWithoutEffect_IsReported) {
   EXPECT_EQ(WarningsOf(Load("{name: a, data-dir: d, backup-to: 'file:///a', backup-retention: 1h}")), "");
 }
 
+TEST(ConfigFile, IgnoredProtectionThatEtcdLacks_IsRefused) {
+  EXPECT_THAT(Load("name: a", {"--client-cert-allowed-cn=app"}).err,
+              HasSubstr("put client-cert-allowed-cn into the file"));
+  EXPECT_THAT(Load("name: a", {}, {"KVD_AUDIT_LOG=/audit"}).err, HasSubstr("put audit-log into the file"));
+  EXPECT_EQ(Load("audit-log: /audit", {"--audit-log=/audit"}).action, Action::kRun);
+  EXPECT_EQ(Load("name: a", {}, {"KVD_AUDIT_LOG="}).action, Action::kRun);
+  EXPECT_EQ(Load("client-transport-security: {allowed-cn: [app]}", {"--client-cert-allowed-cn=app"}).action,
+            Action::kRun);
+}
+
 TEST(ConfigFile, IgnoredSettingOfTheArchive_IsRefused) {
   const std::string archive = "backup-to: file:///a\n";
   EXPECT_THAT(Load("name: a", {"--backup-to=file:///a"}).err, HasSubstr("put backup-to into the file"));
