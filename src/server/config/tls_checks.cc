@@ -106,6 +106,17 @@ void AdviseAboutAutoTls(const TlsConfig& tls, bool peers, std::vector<Notice>& w
   }
 }
 
+// As in etcd, a list of names does not make the port ask for a certificate.
+void AdviseAboutAllowedNames(const TlsConfig& tls, bool peers, std::vector<Notice>& warnings) {
+  if (tls.allowed_cns.empty() && tls.allowed_hostnames.empty()) return;
+  if (tls.client_cert_auth || !tls.trusted_ca_file.empty()) return;
+  warnings.push_back({base::StrCat("--", peers ? "peer" : "client", "-cert-allowed-",
+                                   tls.allowed_cns.empty() ? "hostname" : "cn",
+                                   " keeps nobody out, because the port demands no certificate; set --",
+                                   peers ? "peer-" : "", "trusted-ca-file"),
+                      {}});
+}
+
 }  // namespace
 
 absl::Status CheckTls(const Config& config) {
@@ -134,6 +145,8 @@ void AdviseTls(const Config& config, std::vector<Notice>& warnings) {
   }
   AdviseAboutAutoTls(config.client_tls, false, warnings);
   AdviseAboutAutoTls(config.peer_tls, true, warnings);
+  AdviseAboutAllowedNames(config.client_tls, false, warnings);
+  AdviseAboutAllowedNames(config.peer_tls, true, warnings);
   AdviseAboutCipherSuites(config, warnings);
   AdviseAboutUrls(config.listen_peer_urls, config.peer_tls, true, warnings);
   AdviseAboutUrls(config.listen_client_urls, config.client_tls, false, warnings);

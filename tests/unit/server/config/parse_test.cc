@@ -320,6 +320,8 @@ TEST(Parse, CertificatesAndTheSchemesOfUrls) {
   EXPECT_TRUE(Warns(secure, "ignoring client auto TLS since certs given"));
   EXPECT_FALSE(Warns(secure, "scheme is"));
   EXPECT_FALSE(Warns(secure, "has no effect"));
+  EXPECT_TRUE(Warns(secure, "--peer-cert-allowed-cn keeps nobody out"));
+  EXPECT_FALSE(Warns(secure, "--client-cert-allowed-hostname keeps nobody out"));
   EXPECT_EQ(secure.config.client_tls.allowed_hostnames, (std::vector<std::string>{"a", "b"}));
   EXPECT_EQ(secure.config.peer_tls.allowed_cns, (std::vector<std::string>{"c"}));
 
