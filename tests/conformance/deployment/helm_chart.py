@@ -61,10 +61,10 @@ REFUSED = [
       "startupProbe:", "Enable only one of", "toTime and toRevision", "has chown", "two members", "twice"]),
     ({"fullnameOverride": "shop.eu", "replicaCount": 0, "client": {"secureTransport": True}, "auth": {"rbac": {"create": True}},
       "persistentVolumeClaimRetentionPolicy": {"enabled": True, "whenScaled": "Delete"},
-      "preferLastPodAsLeader": True, "extraArgs": ["--leader-priority=1"],
+      "preferLastPodAsLeader": True, "extraArgs": ["--leader-priority=1", "--join-user=second"],
       "extraEnvVars": [{"name": "ETCDCTL_ENDPOINTS", "value": "shop:2379"}, {"name": "ETCDCTL_USER", "value": "app"}]},
      ["is no host name", "would delete all data", "would have no TLS", "sets ETCDCTL_ENDPOINTS", "sets ETCDCTL_USER",
-      "a leader priority too"]),
+      "a leader priority too", "--join-user=second decides"]),
 ]
 
 

@@ -53,7 +53,8 @@ auth.rbac.allowNoneAuthentication is false, but authentication is off. Set auth.
 
 {{/* Settings that the chart makes itself, or that only Bitnami's scripts read. */}}
 {{- define "kvd.check.settings" -}}
-{{- $own := "^(ETCD|KVD)_(NAME|DATA_DIR|CONFIG_FILE|READ_REPLICA|FORCE_NEW_CLUSTER|INITIAL_CLUSTER(_STATE|_TOKEN)?|INITIAL_ADVERTISE_PEER_URLS|DISCOVERY.*)$" -}}
+{{- $join := ternary "" "|JOIN_(USER|PASSWORD)" (empty (include "kvd.hasRoot" .)) -}}
+{{- $own := printf "^(ETCD|KVD)_(NAME|DATA_DIR|CONFIG_FILE|READ_REPLICA|FORCE_NEW_CLUSTER|INITIAL_CLUSTER(_STATE|_TOKEN)?|INITIAL_ADVERTISE_PEER_URLS|DISCOVERY.*%s)$" $join -}}
 {{- $scripts := "^ETCD_(CFG_.*|ROOT_PASSWORD(_FILE)?|START_FROM_SNAPSHOT|DISASTER_RECOVERY)$" -}}
 {{- $client := printf "^(ETCD|KV)CTL_(ENDPOINTS|DISCOVERY_SRV%s)$" (ternary "" "|USER|PASSWORD" (empty (include "kvd.hasRoot" .))) -}}
 {{- range include "kvd.extraEnv" . | fromJsonArray }}
