@@ -42,8 +42,9 @@ struct TlsFiles {
 class DataPath : public std::string {
  public:
   DataPath() = default;
-  template <typename Path, typename = std::enable_if_t<std::is_constructible_v<std::string, const Path&>>>
-  DataPath(const Path& path) : std::string(path) {
+  template <typename Path, typename... More,
+            typename = std::enable_if_t<std::is_constructible_v<std::string, const Path&, const More&...>>>
+  DataPath(const Path& path, const More&... more) : std::string(path, more...) {
     if (std::string::empty()) push_back('\0');
   }
 

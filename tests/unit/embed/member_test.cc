@@ -121,6 +121,8 @@ TEST(Options, EmptyPath_IsRefused) {
   Member::Options options{.data_dir = std::filesystem::path()};
   EXPECT_TRUE(Says(Member::Start(options).status(), "data directory is empty"));
   EXPECT_TRUE(Says(Member::Start({.data_dir = ""}).status(), "data directory is empty"));
+  options.data_dir = {"data/more", 4};
+  EXPECT_EQ(options.data_dir, "data");
   options.data_dir = std::string();
   EXPECT_TRUE(options.data_dir.empty());
   EXPECT_TRUE(Says(Member::FailOver(options).status(), "data directory is empty"));
