@@ -354,8 +354,11 @@ void WarnIfAnyProcessCanJoin(const server::Config& config) {
     const std::string host = url.Hostname();
     if (url.IsUnix() || host == "localhost" || host == "::1" || host.starts_with("127.")) continue;
     if (url.IsSecure() && !config.peer_tls.trusted_ca_file.empty()) continue;
-    KVD_LOG(kWarn, "any process that reaches the peer port can join this store; set peer_tls with a CA",
-            {"address", url.host});
+    KVD_LOG(
+        kWarn,
+        "any process that reaches the peer port can send Raft messages, and can join this store unless it "
+        "has users; set peer_tls with a CA",
+        {"address", url.host});
   }
 }
 

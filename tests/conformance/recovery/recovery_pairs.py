@@ -31,7 +31,7 @@ from lib.bootstrap import Scratch
 from lib.cluster import die_with_parent
 from pairs.installation import Installation
 from pairs.operators import EVENTS, ChartOperator, KubeadmOperator, LibraryOperator, Operator, StaticOperator
-from pairs.settings import Chart, ClusterFile, Discovery, Dns, Kubeadm, Library, Static
+from pairs.settings import PASSWORD, Chart, ClusterFile, Discovery, Dns, Kubeadm, Library, Static
 
 SERVERS = {"cluster_file": (ClusterFile, Operator), "static": (Static, StaticOperator), "dns": (Dns, StaticOperator),
            "discovery": (Discovery, StaticOperator), "kubeadm": (Kubeadm, KubeadmOperator)}
@@ -62,7 +62,7 @@ def with_clusters(cases):
 
 
 def play(site, operator, case):
-    site.found(password=operator.rng.choice([None, None, "secret"]))
+    site.found(password=operator.rng.choice([None, None, PASSWORD]))
     operator.copy_disks()
     site.check()
     for step in case.split(","):

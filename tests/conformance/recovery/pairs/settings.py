@@ -11,6 +11,8 @@ from lib.bootstrap import DOMAIN, new_token, start_dns
 from lib.cluster import Cluster, clean_environment
 from pairs.machine import Machine
 
+PASSWORD = "secret"  # of root, in the cases that turn authentication on
+
 
 @dataclasses.dataclass(frozen=True)
 class Source:
@@ -182,7 +184,7 @@ class Chart(Setting):
 
     def service(self, machine):
         member = [self.kvd, *self._identity(machine), "--initial-cluster-state=auto", *self._ports(machine),
-                  f"--backup-to={self.archive}", *self.flags]
+                  f"--backup-to={self.archive}", f"--join-password={PASSWORD}", *self.flags]
         if not self.start_from:
             return [member]
         restore = ["snapshot", "restore"] if self.start_from.file else ["restore", f"--from={self.archive}"]
@@ -199,7 +201,7 @@ class Library(Setting):
     def _application(self, action, machine, **more):
         arguments = {"directory": str(machine.data_dir), "flags": [f"--backup-to={self.archive}", *self.flags],
                      "name": machine.name, "peer_url": machine.peer_url, "client_url": machine.client_url,
-                     "join": [one.peer_url for one in self.machines], **more}
+                     "join": [one.peer_url for one in self.machines], "user": "root", "password": PASSWORD, **more}
         return [sys.executable, os.path.join(os.path.dirname(__file__), "application.py"), action, json.dumps(arguments)]
 
     def service(self, machine):
