@@ -50,10 +50,14 @@ PeerResponse TextResponse(int status, std::string_view text) {
 }
 
 // A page that has pointed its own name at this member (DNS rebinding) sends no origin with a GET, and could read a stream.
+// It can change User-Agent, and empty Accept-Language, but not remove that.
 bool IsFromWebPage(const HttpFields& fields, std::string_view path) {
+  const auto is_language = [](const HttpFields::Field& field) {
+    return absl::EqualsIgnoreCase(field.first, "Accept-Language");
+  };
   return !fields.Get("Origin").empty() ||
-         (path.starts_with("/raft/stream/") &&
-          (fields.Get("User-Agent").starts_with("Mozilla/") || !fields.Get("Accept-Language").empty()));
+         (path.starts_with("/raft/stream/") && (fields.Get("User-Agent").starts_with("Mozilla/") ||
+                                                std::ranges::any_of(fields.fields(), is_language)));
 }
 
 }  // namespace

@@ -60,6 +60,8 @@ def foreign_pages(cluster, metrics_port):
     for where, path in ((port, "/metrics"), (port, "/v2/members"), (port, "/ui/"), (metrics_port, "/metrics"),
                         (member.peer_port, "/raft/stream/message/" + cluster.member_ids()["m1"])):
         assert ask(where, "GET", path, rebound) == (403, None), path
+    disguised = {"Host": "page.example", "User-Agent": "set by the page", "accept-language": ""}
+    assert ask(member.peer_port, "GET", "/raft/stream/message/" + cluster.member_ids()["m1"], disguised) == (403, None)
     assert cluster.kvctl("get", "k").stdout == "" and "https://page.example" in member.log()
     testing.step("a foreign page is refused on each port, also under a name that points to the member")
 
