@@ -53,7 +53,8 @@ class MistakeTest(unittest.TestCase):
         second = {"peer_url": free_url(), "join": [store.peer_url]}
         for login in ({}, {**root, "user": "app"}, {**root, "password": "wrong"}):
             for folder in ("second", None):
-                self.assertRaisesRegex(kvd.FailedPreconditionError, "`user` and `password`", self.store, folder, **second, **login)
+                with self.assertRaisesRegex(kvd.FailedPreconditionError, "`user` and `password`"):
+                    self.store(folder, **second, **login)
         self.assertEqual(len(store.members()), 1)
         self.assertEqual(self.store("second", **second, **root)["k"], b"v")
 

@@ -76,7 +76,8 @@ def own_pages(cluster):
     for proxy in ("https://kvd.example", "http://localhost:8001"):
         assert put(member, page(proxy, **{"Sec-Fetch-Site": "same-origin"})) == (200, None), proxy
     for path, site in (("/ui/", "none"), ("/ui/", "cross-site"), ("/metrics", "same-origin")):
-        assert ask(member.client_port, "GET", path, {**BROWSER, "Host": "kvd.example", "Sec-Fetch-Site": site}) == (200, None), path
+        headers = {**BROWSER, "Host": "kvd.example", "Sec-Fetch-Site": site}
+        assert ask(member.client_port, "GET", path, headers) == (200, None), path
     assert ask(member.client_port, "GET", "/metrics", page(other.client_url)) == (200, other.client_url)
     relay = f"/ui/members/{cluster.member_ids()['m1']}"
     paths = (f"{relay}/metrics", f"{relay}/ui/recent.json", f"{relay}/members", relay, "/ui/members/1/metrics")
