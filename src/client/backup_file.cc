@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/io_error.h"
 #include "base/strings.h"
 #include "storage/image/image_reader.h"
 
@@ -69,7 +70,9 @@ absl::StatusOr<std::string> BackupFile::NameForOldFile(Source source,
                                                        absl::FunctionRef<absl::Status()> go_on) {
   const auto file = fs_.Open(path_, base::FileSystem::Mode::kRead);
   const auto reader = file.ok() ? ImageReader::Open(**file) : file.status();
-  if (absl::IsNotFound(reader.status()) || absl::IsDataLoss(reader.status())) return "";  // no backup
+  // EIO is kDataLoss too, but says nothing about the content.
+  const bool is_other_data = absl::IsDataLoss(reader.status()) && base::ErrnoOf(reader.status()) == 0;
+  if (absl::IsNotFound(reader.status()) || is_other_data) return "";
   if (source == Source::kMaybeWrong) return KeepsOldBackup(path_, "the member may have wrong data");
   const auto old = reader.ok() ? PositionOfBackup(**reader, go_on) : reader.status();
   if (absl::IsCancelled(old.status())) return old.status();

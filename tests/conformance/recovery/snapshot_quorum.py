@@ -3,6 +3,7 @@ import fcntl
 import json
 import os
 import pathlib
+import shutil
 import socketserver
 import sys
 import threading
@@ -86,6 +87,14 @@ def not_to_be_trusted(args):
         testing.step("for an only endpoint with the alarm CORRUPT the command warns, or fails")
 
 
+def unreadable_backup(args, survivor, path):
+    if not shutil.which("strace"):
+        return testing.skip_part("there is no strace")
+    said = run(["strace", "-fo", path + ".trace", "-P", path, "-e", "inject=pread64:error=EIO", testing.need_helper(args, "kvctl"),
+                "--endpoints", survivor.endpoint, "--command-timeout=2s", "snapshot", "save", path], timeout=60)
+    assert said.returncode != 0 and "it may be newer" in said.stderr, said
+
+
 def behind_its_backup(args):
     with Cluster(args.implementation, 3) as cluster:
         leader, survivor = cluster.leader(), cluster.follower()
@@ -101,6 +110,7 @@ def behind_its_backup(args):
         said, revision = save(cluster, survivor, "--command-timeout=2s")
         assert said.returncode != 0 and "Save to a new file" in said.stderr and revision == newest, said
         cluster.kvctl("snapshot", "save", os.path.join(cluster.directory, "new.db"), "--command-timeout=2s")
+        unreadable_backup(args, survivor, os.path.realpath(os.path.join(cluster.directory, "new.db")))
     testing.step("the last survivor replaces no newer backup, and is saved to a new file")
 
 
