@@ -183,6 +183,12 @@ std::string Client::WhyUnreachable(const std::string& endpoint) {
   return absl::StrJoin(causes, "; ", append);
 }
 
+bool Client::LacksCertificate() {
+  return std::ranges::any_of(endpoints(), [this](const std::string& endpoint) {
+    return endpoints_->WhyNot(endpoint).kind == channel::Fault::Kind::kDemandsClientCertificate;
+  });
+}
+
 Status Client::LogIn() {
   Status status;
   if (options_.LacksPassword()) {

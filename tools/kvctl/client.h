@@ -76,6 +76,8 @@ class Client {
   Result<uint64_t> AskForLeader(absl::Duration timeout);
   // The causes, after an error with the message embed::kUnreachable. Empty `endpoint`: of all endpoints.
   std::string WhyUnreachable(const std::string& endpoint = "");
+  // After such an error: whether a member has ended the handshake because this client has no certificate.
+  bool LacksCertificate();
   // Gets a token, unless there is one or none is needed. The calls do so themselves.
   Status LogIn();
 

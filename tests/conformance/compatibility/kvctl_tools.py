@@ -6,11 +6,14 @@ top; support-bundle.
 import contextlib
 import json
 import os
+import select
 import shutil
+import socket
+import socketserver
 import subprocess
 import sys
 import tempfile
-import tempfile
+import threading
 import time
 import urllib.request
 
@@ -101,6 +104,29 @@ def mirror_onto_itself(kvctl, implementation):
     testing.step("make-mirror refuses to mirror a range onto itself, and nothing else")
 
 
+@contextlib.contextmanager
+def stalling_relay(port):
+    """Passes the first connection on, and further ones only once the event is set. Yields its port and the event."""
+    first, released = threading.Lock(), threading.Event()
+
+    class Relay(socketserver.BaseRequestHandler):
+        def handle(self):
+            if not first.acquire(blocking=False):
+                released.wait(60)
+            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)) as member:
+                other = {member: self.request, self.request: member}
+                while (ready := select.select(other, [], [], 60)[0]) and (data := ready[0].recv(65536)):
+                    other[ready[0]].sendall(data)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield server.server_address[1], released
+        finally:
+            server.shutdown()
+
+
 def mirror_of_protected_keys(kvctl, implementation):
     def protect(cluster):
         cluster.kvctl("--user=root:word", "auth", "enable", "--create-root")
@@ -128,6 +154,14 @@ def mirror_of_protected_keys(kvctl, implementation):
             certificate = [word.replace("--", "--dest-", 1) if word.startswith("--") else word for word in secure.tool_flags]
             copies(source, secure, "k", root, *certificate)
             is_refused(secure, target, *secure.tool_flags)
+        # A destination that takes a certificate need not demand one, and its silence proves nothing.
+        demanding = both_sides(authority)
+        with TlsCluster([implementation], demanding[:4] + demanding[7:], authority) as lax:
+            with stalling_relay(int(lax.endpoints.rsplit(":", 1)[1])) as (port, released), \
+                    mirroring(kvctl, source, f"https://127.0.0.1:{port}", root, *certificate) as process:
+                assert select.select([process.stderr], [], [], 30)[0] and "cannot tell" in process.stderr.readline()
+                released.set()
+                assert process.wait(60) == 128 and not lax.kvctl("get", "k").stdout
         protect(target)
         copies(source, target, "with-users", root, "--dest-user=root:word", login=[root])
     testing.step("make-mirror publishes protected keys only on demand")

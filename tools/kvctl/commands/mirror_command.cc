@@ -150,7 +150,7 @@ RangeRequest AccessProbe() {
   return request;
 }
 
-// Whether a client without a login and without a certificate can read. REQUIRES: the cluster has just responded.
+// Whether a client without a login and without a certificate can read. Silence or overload is an error.
 Result<bool> IsOpenToAnybody(const GlobalOptions& own) {
   if (own.issuer) return false;  // the members of a cluster file demand a certificate
   GlobalOptions stranger = own;
@@ -162,8 +162,9 @@ Result<bool> IsOpenToAnybody(const GlobalOptions& own) {
   if (!client.ok()) return Status(Code::kInvalidArgument, std::string(client.status().message()));
   RangeResponse response;
   const Status read = (*client)->Call(AccessProbe(), &response, Retry::kRead);
-  if (embed::IsTransient(read) && !HasCertificate(own)) return read;
-  return read.ok();
+  if (!embed::IsTransient(read) && !IsOverloaded(read)) return read.ok();
+  if (HasCertificate(own) && (*client)->LacksCertificate()) return false;
+  return Status(Code::kUnavailable, ErrorText(read));
 }
 
 class MirrorCommand final : public Command {
@@ -217,8 +218,7 @@ class MirrorCommand final : public Command {
       }
     }
     if (!dest_public_) {
-      if (Exit refused = RefuseToPublish(session.options(), source, destination); !refused.ok())
-        return refused;
+      if (Exit refused = RefuseToPublish(session, source, destination); !refused.ok()) return refused;
     }
     int64_t next = revision_;
     if (next <= 1) {
@@ -245,15 +245,20 @@ class MirrorCommand final : public Command {
     }
   }
 
-  Exit RefuseToPublish(const GlobalOptions& from, LastingCommand& source, Destination& destination) const {
+  Exit RefuseToPublish(Session& session, LastingCommand& source, Destination& destination) const {
+    const GlobalOptions& from = session.options();
     if (from.user.empty() && from.auth_jwt_token.empty() && !HasCertificate(from)) return Success();
     // These calls wait for a cluster that is away. The users need not have the permission.
     RangeResponse ignored;
     Result<bool> is_open = false;
-    while (true) {
+    for (bool told = false;; told = true) {
       (void)destination.Call(AccessProbe(), &ignored, Retry::kRead);
       is_open = IsOpenToAnybody(dest_);
       if (!embed::IsTransient(is_open.status())) break;
+      if (!told) {
+        session.err() << "cannot tell whether anybody can read the destination ("
+                      << is_open.status().message() << "): trying again. --dest-public skips this check\n";
+      }
       absl::SleepFor(kRetryEvery);
     }
     if (!is_open.ok()) return FailedCall(is_open.status());
