@@ -233,6 +233,10 @@ class DefragCommand final : public Command {
   Exit Run(const GlobalOptions& options, Streams streams, const std::vector<std::string>& args) override {
     if (Exit wrong = ctl::RefuseSurplusArguments("defrag", "", args.size()); !wrong.ok()) return wrong;
     const bool is_of_etcd = OwnerOf(data_dir_).value_or(Owner::kNobody) == Owner::kEtcd;
+    if (is_of_etcd) {
+      if (Exit wrong = streams.output->RefuseFlags({"wal-dir"}, "on the data of etcd"); !wrong.ok())
+        return wrong;
+    }
     const uint64_t before = DatabaseBytes(is_of_etcd);
     const absl::Status done =
         is_of_etcd ? DefragmentEtcdDatabase(EtcdDatabaseIn(data_dir_)) : Defragment(options.timeout);

@@ -44,6 +44,8 @@ def main():
                       f"--endpoints {member.endpoint} --backup-dir list backup --data-dir={member.data_dir}"):
             etcdctl(words)
             shutil.rmtree(work / "list" / "member")
+        assert "too many arguments" in etcdctl(f"backup --data-dir {member.data_dir} --backup-dir my list", code=1).stderr
+        assert not (work / "my").exists()
         testing.step("copies")
 
         assert etcdctl(f"--endpoints {member.endpoint} --print-value-only get backup").stdout == "a key\n"

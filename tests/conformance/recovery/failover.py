@@ -40,6 +40,9 @@ def unknown(args):
             return cluster.kvctl("failover", *flags, endpoint=survivor, check=False)
 
         wait_until("a plan", lambda: plan("--dry-run").returncode == 0, PATIENCE)
+        for name in (survivor.name, "nobody"):
+            refused = plan("--yes", "--wait=1s", f"--give-up={name}")
+            assert refused.returncode == 128 and "Leave it out" in refused.stderr and survivor.alive(), refused
         secure = odd.client_url.replace("http", "https")
         # With this election timeout, the member's port stays silent for minutes.
         for flags in (["--auto-tls", f"--listen-client-urls={secure}"], ["--election-timeout=50000"],

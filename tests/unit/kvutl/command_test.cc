@@ -368,6 +368,7 @@ TEST_F(KvutlTest, Defrag_EtcdWaitsForTheOldFile_CannotUseIt) {
   std::filesystem::rename(db, In("elsewhere"));
   std::filesystem::create_symlink(In("elsewhere"), db);
   const std::unique_ptr<base::File> opened_before = open(db);
+  EXPECT_EQ(RunKvutl({"defrag", "--data-dir", In("etcd"), "--wal-dir", In("log")}).code, ctl::kExitBadArgs);
   ASSERT_TRUE(is_database(*opened_before));
   EXPECT_EQ(RunKvutl({"defrag", "--data-dir", In("etcd")}).code, 0);
   EXPECT_FALSE(is_database(*opened_before));

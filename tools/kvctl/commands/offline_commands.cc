@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <iterator>
 
+#include "command_line.h"
 #include "flag_set.h"
 #include "options.h"
 #include "process.h"
@@ -20,15 +21,26 @@ int RunTool(const std::vector<std::string>& words, std::ostream& err) {
   return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
 }
 
+// A command line, in which flags may stand anywhere.
+struct OfflineWords {
+  std::vector<std::string> command;  // the first two words that are neither a flag nor its value
+  std::vector<std::string> rest;     // without these, and without the flags for a connection
+};
+
 // A running member keeps the files that a copy needs (base/copy_watch.h).
-int CopyDirectory(absl::Span<const std::string> words, std::ostream& err) {
+int CopyDirectory(const OfflineWords& words, std::ostream& err) {
   std::string from, to;
   bool ignored = false;
   FlagSet flags;
   flags.String("data-dir", &from, "");
   flags.String("backup-dir", &to, "");
   flags.Bool("with-v3", &ignored, "");
-  absl::Status usable = flags.Parse(words).status();
+  const absl::StatusOr<std::vector<std::string>> args = flags.Parse(words.rest);
+  absl::Status usable = args.status();
+  if (usable.ok()) {
+    const Exit surplus = RefuseSurplusArguments("backup", "", words.command.size() - 1 + args->size());
+    if (!surplus.ok()) usable = absl::InvalidArgumentError(surplus.message);
+  }
   if (usable.ok()) usable = flags.Require({"data-dir", "backup-dir"});
   base::FileSystem& fs = base::PosixFileSystem();
   if (usable.ok()) usable = fs.List(server::MemberPath(from, server::file_name::kLog)).status();
@@ -40,12 +52,6 @@ int CopyDirectory(absl::Span<const std::string> words, std::ostream& err) {
   err << "Error: " << usable.message() << "\n";
   return 1;
 }
-
-// A command line, in which flags may stand anywhere.
-struct OfflineWords {
-  std::vector<std::string> command;  // the first two words that are neither a flag nor its value
-  std::vector<std::string> rest;     // without these, and without the flags for a connection
-};
 
 OfflineWords SortOfflineWords(const std::vector<std::string>& args) {
   GlobalOptions unused;
@@ -91,7 +97,7 @@ std::optional<int> RunOfflineCommand(std::vector<std::string> args, std::ostream
   const bool copies = !words.command.empty() && words.command[0] == "backup" &&
                       std::ranges::any_of(words.rest, names_directory);
   if (!copies && words.command != std::vector<std::string>{"snapshot", "restore"}) return std::nullopt;
-  if (copies) return CopyDirectory(words.rest, err);
+  if (copies) return CopyDirectory(words, err);
   std::error_code ignored;
   const std::filesystem::path own = std::filesystem::read_symlink("/proc/self/exe", ignored);
   args = {own.parent_path() / (own.filename() == "etcdctl" ? "etcdutl" : "kvutl"), "snapshot", "restore"};

@@ -43,13 +43,14 @@ class FailoverCommand final : public Command {
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "failover takes no argument; it chooses the newest member");
     if (Exit exit = Survey(session); !exit.ok()) return exit;
+    for (const std::string& word : given_up_) {
+      if (std::ranges::any_of(lost_, [&word](const MemberFacts& member) { return IsCalled(member, word); }))
+        continue;
+      return Fail(kExitBadArgs, base::StrCat("--give-up has no effect on ", Quote(word),
+                                             ", which responds or is no member. Leave it out"));
+    }
     session.out() << Plan();
     session.output().Set(PlanFields());
-    for (const std::string& word : given_up_) {
-      if (std::ranges::none_of(lost_, [&word](const MemberFacts& member) { return IsCalled(member, word); }))
-        session.err() << "Warning: --give-up has no effect on " << Quote(word)
-                      << ", which responds or is no member.\n";
-    }
     if (!survivors_[0].state.refusal().empty()) return Fail(kExitError, "no member can take over");
     // Before the request, because the end of a container also ends this process.
     session.out() << "If the other members can come back, start them instead: nothing is lost.\n"
