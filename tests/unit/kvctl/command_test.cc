@@ -194,7 +194,8 @@ TEST(CommandLine, InputWithoutEffect_IsRefusedBeforeAnythingIsSent) {
   const std::tuple<std::vector<std::string>, std::string, std::string> cases[] = {
       {{"put", "k", "hello", "world"}, "", "put takes KEY [VALUE]. Quote"},
       {{"txn"}, "val(\"k\") = \"1\" && val(\"k\") = \"2\"\n\n\n\n", "a line of its own"},
-      {{"txn"}, "\nput k {\"a\": \"b\"}\n\n\n", "put takes KEY VALUE"},
+      {{"txn"}, "\nput k {\"a\": \"b\"}\n\n\n", "line 2: too many arguments: put takes KEY VALUE"},
+      {{"txn"}, "\nget k\n\nget k\ndel a b c\n", "line 5: too many arguments"},
       {{"txn"}, "\n\n\nput k v\n", "after the third block"},
       {{"txn"}, "val(\"k\") = \"1\"\n", "ends in the compares"},
       {{"txn"}, "\nput k v\n", "ends in the success requests"},

@@ -18,7 +18,7 @@ using etcdserverpb::RequestOp;
 using etcdserverpb::TxnRequest;
 
 // One line of a branch: put, get or del with their flags.
-Exit ParseOperation(const std::string& line, RequestOp* op) {
+Exit ParseOperation(const std::string& line, int number, RequestOp* op) {
   const std::vector<std::string> words = SplitWords(line);
   if (words.size() < 2) return Fail(kExitInvalidInput, base::StrCat("invalid txn compare request: ", line));
   const std::string& name = words[0];
@@ -34,7 +34,7 @@ Exit ParseOperation(const std::string& line, RequestOp* op) {
     return Fail(kExitInvalidInput, base::StrCat("invalid txn request: ", line));
   }
   Exit surplus = RefuseSurplusArguments(name, name == "put" ? "KEY VALUE" : "KEY [RANGE_END]", args->size());
-  if (!surplus.ok()) return surplus;
+  if (!surplus.ok()) return Fail(surplus.code, base::StrCat("line ", number, ": ", surplus.message));
   std::istringstream no_value;  // the rest of stdin belongs to the transaction
   if (name == "put") return put.Build(*args, no_value, op->mutable_request_put());
   if (name == "get") return get.Build(*args, op->mutable_request_range());
@@ -72,17 +72,19 @@ class TxnCommand final : public Command {
 
  private:
   // The input has three blocks of lines. An empty line ends each block.
-  Exit Read(Session& session, TxnRequest* request) const {
+  Exit Read(Session& session, TxnRequest* request) {
     Exit exit = ReadBlock(session, "compares", /*may_end_input=*/false,
                           [&](const std::string& line) { return AddCompare(line, request); });
     if (!exit.ok()) return exit;
-    exit = ReadBlock(session, "success requests (get, put, del)", /*may_end_input=*/false,
-                     [&](const std::string& line) { return ParseOperation(line, request->add_success()); });
+    exit = ReadBlock(
+        session, "success requests (get, put, del)", /*may_end_input=*/false,
+        [&](const std::string& line) { return ParseOperation(line, lines_, request->add_success()); });
     if (!exit.ok()) return exit;
     // Ctrl-D at a prompt cancels.
     const bool is_asked = interactive_ && isatty(STDIN_FILENO) == 1;
-    exit = ReadBlock(session, "failure requests (get, put, del)", /*may_end_input=*/!is_asked,
-                     [&](const std::string& line) { return ParseOperation(line, request->add_failure()); });
+    exit = ReadBlock(
+        session, "failure requests (get, put, del)", /*may_end_input=*/!is_asked,
+        [&](const std::string& line) { return ParseOperation(line, lines_, request->add_failure()); });
     // Does not wait for more input: the writer may keep stdin open until it has the result.
     if (!exit.ok() || !session.text_in().HasUnreadText()) return exit;
     return Fail(kExitInvalidInput,
@@ -91,10 +93,10 @@ class TxnCommand final : public Command {
   }
 
   template <typename F>
-  Exit ReadBlock(Session& session, std::string_view name, bool may_end_input, F on_line) const {
+  Exit ReadBlock(Session& session, std::string_view name, bool may_end_input, F on_line) {
     if (interactive_) session.out() << name << ":\n" << std::flush;
     std::string line;
-    while (std::getline(session.in(), line) && !session.in().eof()) {
+    for (++lines_; std::getline(session.in(), line) && !session.in().eof(); ++lines_) {
       const std::string text(absl::StripAsciiWhitespace(line));
       if (text.empty()) return Success();
       if (Exit exit = on_line(text); !exit.ok()) return exit;
@@ -125,6 +127,7 @@ class TxnCommand final : public Command {
   }
 
   bool interactive_ = false;
+  int lines_ = 0;  // the number of the line that is being read
 };
 
 }  // namespace
