@@ -99,9 +99,14 @@ def as_first_process(lock):
 
 
 def on_a_terminal(lock):
-    pathlib.Path("asks.py").write_text(
-        "import signal\nsignal.signal(signal.SIGINT, lambda *_: print('interrupted', flush=True))\n"
-        "for _ in range(3): print('got', input('word? ').upper(), flush=True)\n")
+    # Python delays a handler until the end of input() if the signal comes between the prompt and the read.
+    pathlib.Path("asks.py").write_text("""import signal
+assert not signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+print('waiting', flush=True)
+signal.sigwait([signal.SIGINT])
+for _ in range(3): print('got', input('word? ').upper(), flush=True)
+assert not signal.sigpending(), 'a second Ctrl-C'
+""")
     shell, terminal = pty.fork()
     if shell == 0:
         os.execvpe("bash", ["bash", "--norc", "-i"], clean_environment())
@@ -112,11 +117,10 @@ def on_a_terminal(lock):
         while text not in shown:
             assert select.select([terminal], [], [], max(0, end - time.monotonic()))[0], (text, shown)
             shown += os.read(terminal, 4096).decode()
-        return shown
 
-    type_until(" ".join([*lock[:-1], "--ttl=60", sys.executable, "asks.py\n"]), "word? ")
-    shown = type_until("\x03", "interrupted") + type_until("one\n", "got ONE")
-    assert shown.count("interrupted") == 1, shown
+    type_until(" ".join([*lock[:-1], "--ttl=60", sys.executable, "asks.py\n"]), "waiting")
+    type_until("\x03", "word? ")
+    type_until("one\n", "got ONE")
     type_until("\x1a", "Stopped")
     type_until("fg; echo code $?\n", "asks.py")
     type_until("two\nthree\n", "code 0")
