@@ -120,6 +120,7 @@ class ClusterFileCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags.String("cluster-file", &path_, "the file of this machine");
     flags.String("name", &name_, "the member whose data to read, if this machine has several");
+    flags.String("data-dir", &data_dir_, "that member's data directory, if its settings do not name it");
     flags.String("output", &output_, "the file to write or replace; standard output if there is none", 'o');
     flags.Bool("new-cas", &new_cas_, "replace both CAs, so that no certificate of the old ones is accepted");
   }
@@ -145,6 +146,7 @@ class ClusterFileCommand final : public Command {
   absl::StatusOr<ClusterFile::Members> VotersWith(const ClusterFile::Members& added) const {
     std::map<std::string, std::string> overrides;
     if (!name_.empty()) overrides["ETCD_NAME"] = name_;
+    if (!data_dir_.empty()) overrides["ETCD_DATA_DIR"] = data_dir_;
     const absl::StatusOr<server::Config> member = ctl::LocalMember(path_, overrides);
     if (!member.ok())
       return absl::FailedPreconditionError(
@@ -156,9 +158,9 @@ class ClusterFileCommand final : public Command {
       ClusterFile list;
       list.members = server::AddressesOfVoters(ctl::TodaysMembers(*member));
       if (list.members.empty())
-        return absl::FailedPreconditionError(
-            "this machine has no data of a member, so it does not know today's members; run the command on "
-            "one");
+        return absl::FailedPreconditionError(base::StrCat(
+            "this machine has no data of a member in ", member->data_dir,
+            ", so it does not know today's members; run the command on one, or pass --data-dir"));
       taken = absl::OkStatus();
       for (const auto& entry : added) {
         // The new machine replaces a member at its address.
@@ -194,7 +196,7 @@ class ClusterFileCommand final : public Command {
   }
 
   std::string path_ = server::kUsualClusterFile;
-  std::string output_, name_;
+  std::string output_, name_, data_dir_;
   bool new_cas_ = false;
 };
 

@@ -87,9 +87,11 @@ def cluster_files():
         os.symlink("volume/" + name, name)
     run("kvutl", "init", f"a=127.0.0.1:{free_port()}", f"b=127.0.0.2:{free_port()}", f"c=127.0.0.3:{free_port()}")
     named = "--cluster-file=cluster.yaml"
-    pathlib.Path("kvd.env").write_text(f"ETCD_DATA_DIR={os.getcwd()}/b\n")
-    run("kvutl", "snapshot", "restore", "link", named, "--name=b")
+    run("kvutl", "snapshot", "restore", "link", named, "--name=b", "--data-dir=b")
     run("kvutl", "cluster-file", named, code=1, says="--name")
+    run("kvutl", "cluster-file", named, "--name=b", code=1, says="--data-dir")
+    assert run("kvutl", "cluster-file", named, "--name=b", "--data-dir=b") == pathlib.Path("cluster.yaml").read_bytes()
+    pathlib.Path("kvd.env").write_text(f"ETCD_DATA_DIR={os.getcwd()}/b\n")
     words = ("kvutl", "cluster-file", named, "--name=b", "--output")
     assert through_pipe(*words, "pipe") == run(*words, "-") == pathlib.Path("cluster.yaml").read_bytes()
     run(*words, "cluster.yaml", "d=192.0.2.1")
