@@ -82,6 +82,17 @@ def newer_backup(cluster):
     testing.step("a cluster that has lost its data does not destroy its backup")
 
 
+def unsynced_name():
+    if not shutil.which("strace"):
+        return testing.skip_part("there is no strace")
+    os.mkdir("failing")
+    strace = ("strace", "-fo", "trace", "-P", os.path.realpath("failing"), "-e")
+    save = ("kvctl", "snapshot", "save", os.path.realpath("failing/kvd.db"))
+    run(*strace, "inject=fsync:error=EIO", *save, code=5, says="power loss")
+    run(*strace, "inject=openat:error=EACCES", *save, says="power loss")
+    testing.step("a backup fails if the disk does not take its name, but not in a directory that cannot be read")
+
+
 def cluster_files():
     for name in ("cluster.yaml", "kvd-app.key", "salvaged.db"):
         os.symlink("volume/" + name, name)
@@ -166,6 +177,7 @@ def main():
         os.mkfifo("pipe")
         backups()
         newer_backup(cluster)
+        unsynced_name()
         cluster_files()
 
 

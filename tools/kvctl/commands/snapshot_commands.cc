@@ -93,8 +93,12 @@ class SaveCommand final : public Command {
     if (!kept->empty())
       session.err() << "The former backup has a higher revision than the cluster. It is kept as " << *kept
                     << "\n";
-    if (const absl::Status synced = file.SyncName(); !synced.ok())
-      session.err() << "Warning: the backup may not survive a power loss: " << synced.message() << "\n";
+    const absl::Status synced = file.SyncName();
+    if (synced.ok()) return synced;
+    const std::string risk = base::StrCat("the backup may not survive a power loss: ", synced.message());
+    // A directory that the user may write but not read cannot be synced.
+    if (!absl::IsPermissionDenied(synced)) return {synced.code(), risk + ". Save it again"};
+    session.err() << "Warning: " << risk << "\n";
     return absl::OkStatus();
   }
 
