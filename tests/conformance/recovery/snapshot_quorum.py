@@ -90,8 +90,9 @@ def not_to_be_trusted(args):
 def unreadable_backup(args, survivor, path):
     if not shutil.which("strace"):
         return testing.skip_part("there is no strace")
-    said = run(["strace", "-fo", path + ".trace", "-P", path, "-e", "inject=pread64:error=EIO", testing.need_helper(args, "kvctl"),
-                "--endpoints", survivor.endpoint, "--command-timeout=2s", "snapshot", "save", path], timeout=60)
+    said = run(["strace", "-fo", path + ".trace", "-P", path, "-e", "inject=pread64:error=EIO",
+                testing.need_helper(args, "kvctl"), "--endpoints", survivor.endpoint, "--command-timeout=2s",
+                "snapshot", "save", path], timeout=60)
     assert said.returncode != 0 and "it may be newer" in said.stderr, said
 
 
