@@ -193,6 +193,11 @@ void FileReader::NoteUnknown(const std::string& path, const std::string& key, co
   } else if (entry.value->has_anchor) {
     return;
   }
+  // The default would keep no archive, or a shorter one. etcd has no such key.
+  if (lower.starts_with("backup") && !entry.value->has_anchor) {
+    draft_.Refuse(base::StrCat(SourceOf(entry), ": ", JoinKeys(path, key),
+                               " is unknown, and would have no effect on the archive; correct or remove it"));
+  }
   draft_.warnings.push_back(std::move(notice));
 }
 

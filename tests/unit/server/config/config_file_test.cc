@@ -91,7 +91,11 @@ TEST(ConfigFile, IgnoredSettingOfTheArchive_IsRefused) {
   EXPECT_THAT(Load("name: a", {"--backup-to=file:///a"}).err, HasSubstr("put backup-to into the file"));
   EXPECT_EQ(Load(archive, {}, {"KVD_BACKUP_ENCRYPTION_KEY_FILE=/k"}).exit_code, 1);
   EXPECT_EQ(Load(archive, {"--backup-to=file:///a"}).action, Action::kRun);
-  EXPECT_THAT(Load(archive + "backup-encryption-key: /k").err, HasSubstr("would not be encrypted"));
+  EXPECT_THAT(Load(archive + "encryption-key-file: /k").err, HasSubstr("would not be encrypted"));
+  EXPECT_THAT(Load(archive + "backup-retension: 720h").err, HasSubstr("backup-retension is unknown"));
+  EXPECT_THAT(Load("backup_to: file:///a").err, HasSubstr("did you mean backup-to?"));
+  EXPECT_EQ(Load("backups: &a {backup-to: 'file:///a'}\n<<: *a").action, Action::kRun);
+  EXPECT_EQ(ParseCommandLine({}, {"ETCD_BACKUP_DIR=/of/a/script"}).action, Action::kRun);
   EXPECT_THAT(ParseCommandLine({"--backup-to=file:///a"}, {"ETCD_BACKUP_ENCRYPTION_KEY=/k"}).err,
               HasSubstr("would not be encrypted"));
   EXPECT_EQ(ParseCommandLine({}, {"ETCD_BACKUP_ENCRYPTION_KEY=/k"}).action, Action::kRun);
