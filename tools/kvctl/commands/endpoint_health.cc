@@ -30,7 +30,9 @@ std::string WriteError(Client& client, const std::string& endpoint) {
   if (response.reports().empty()) return "";
   const kvdpb::Report& own = response.reports(0);
   if (!own.has_details() || own.details().takes_writes()) return "";
-  return own.problems().empty() ? "the member takes no writes" : own.problems(0).what();
+  std::string error = "the member takes no writes.";
+  for (const kvdpb::Problem& problem : own.problems()) base::StrAppend(&error, " ", problem.what());
+  return error;
 }
 
 }  // namespace
