@@ -20,6 +20,8 @@ namespace {
 constexpr uint64_t kSparePart = 20;
 // Stands for an unknown free space: more than any disk has, and far from an overflow.
 constexpr uint64_t kUnknownBytes = uint64_t{1} << 62;
+// A table, a file of large values, and a new manifest with the file that names it.
+constexpr uint64_t kInodesOfFlush = 4;
 constexpr base::Nanos kAlarmInterval = std::chrono::seconds(1);
 constexpr base::Nanos kReclaimInterval = std::chrono::seconds(5);
 constexpr base::Nanos kGarbageInterval = std::chrono::seconds(10);
@@ -238,6 +240,9 @@ void SpaceGuard::CountInodes() {
 // A flush that runs out of space blocks the state machine until there is room again. Only the volume of the
 // database counts here: a log that has filled its own volume can be cut after the flush.
 bool SpaceGuard::CanFlush() const {
+  if (free_inodes() < kInodeReserve &&
+      base::FreeInodes(disk_.options().member_dir).value_or(UINT64_MAX) < kInodesOfFlush)
+    return false;
   return disk_.databases().budget().MissingForFlush(store_.unflushed_bytes()) == 0;
 }
 
