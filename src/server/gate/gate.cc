@@ -11,6 +11,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "net/grpc_call.h"
 #include "server/gate/local_token.h"
+#include "server/node/duties.h"
 #include "server/node/node.h"
 #include "server/node/unapplied_auth.h"
 #include "server/replica/permission.h"
@@ -243,8 +244,12 @@ void Gate::CompactIfDue(size_t bytes) {
   constexpr size_t kRecordBytes = 64;
   if ((uncompacted_bytes_ += bytes + kRecordBytes) < options_.compact_after_bytes) return;
   uncompacted_bytes_ = 0;
-  const int64_t revision =
-      LimitCompaction(node_.store().current_revision() - options_.keep_revisions, /*is_for_space=*/false);
+  int64_t kept = options_.keep_revisions;
+  for (const kvdpb::Duties& voter : node_.duties().OfOthers()) {
+    if (voter.keep_time() > 0) return;  // only the AutoCompactor knows the age of revisions
+    kept = std::max<int64_t>(kept, voter.keep_revisions());
+  }
+  const int64_t revision = LimitCompaction(node_.store().current_revision() - kept, /*is_for_space=*/false);
   std::string request;
   base::AppendInt64Field(request, 1, revision);
   if (revision > 0 && revision > node_.store().compact_revision())

@@ -14,12 +14,18 @@ AutoCompactor::Facts CompactionFacts(Node& node) {
   const Duties& duties = node.duties();
   AutoCompactor::Facts facts{.revision = node.store().current_revision(),
                              .compact_revision = node.store().compact_revision()};
-  // A leader that tells nothing may have a longer retention.
-  if (node.service().phase() != ServicePhase::kStarting && !node.own_membership().is_learner() &&
-      duties.KnowsLeader() && !duties.AwaitsVoter())
-    facts.role = node.replica().is_leader() ? Role::kLeader : Role::kFollower;
+  const bool is_ready = node.service().phase() != ServicePhase::kStarting &&
+                        !node.own_membership().is_learner() && !duties.AwaitsVoter();
   std::vector<kvdpb::Duties> voters = duties.OfOthers();
   voters.push_back(duties.Own());
+  if (is_ready && node.replica().is_leader()) {
+    facts.role = Role::kLeader;
+  } else if (is_ready && node.replica().has_leader() &&
+             std::ssize(voters) ==
+                 std::ranges::count(node.cluster().View()->Members(), false, &Member::is_learner)) {
+    // The leader may keep more for a voter that this member does not know.
+    facts.role = Role::kFollower;
+  }
   bool compacts_for_space = facts.role == Role::kLeader && node.has_no_space();
   int64_t quota = 0;
   for (const kvdpb::Duties& voter : voters) {

@@ -59,8 +59,9 @@ int64_t AutoCompactor::Target(const Facts& facts) const {
   const base::Nanos spacing = is_periodic ? std::min(facts.keep_time, kLongestSpacing) : kRevisionSpacing;
   bool is_due = false;
   if (facts.role == Facts::Role::kLeader) {
-    const base::Nanos last = is_periodic ? compacted_at_ : std::max(compacted_at_, started_);
-    is_due = facts.history_fills_space || (HasRetention(facts) && Now() >= last + spacing);
+    // As in etcd, a new store is not compacted within the first spacing. A restart does not begin that time anew.
+    is_due = facts.history_fills_space ||
+             (HasRetention(facts) && Now() >= compacted_at_ + spacing && times_.Before(spacing) > 0);
   } else if (facts.role == Facts::Role::kFollower && is_periodic) {
     const int64_t overdue = times_.Before(facts.keep_time + facts.keep_time / 50 + spacing + spacing / 2);
     is_due = std::min(overdue, facts.revision - facts.keep_revisions) > facts.compact_revision &&

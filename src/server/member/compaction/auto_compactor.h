@@ -62,7 +62,6 @@ class AutoCompactor : public std::enable_shared_from_this<AutoCompactor> {
 
   base::Executor& executor_;
   const Hooks hooks_;
-  const base::Nanos started_ = Now();
 
   // Executor only.
   bool stopped_ = false;

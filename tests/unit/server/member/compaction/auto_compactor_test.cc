@@ -120,6 +120,16 @@ TEST_F(AutoCompactorTest, Revision_KeepsThatMany) {
   EXPECT_EQ(asked_.back(), 31 - 20);
 }
 
+TEST_F(AutoCompactorTest, Revision_CountsThroughRestarts) {
+  facts_.keep_revisions = 20;
+  for (int i = 0; i < 20; ++i) {
+    Start();
+    world_.RunFor(minutes(3));
+  }
+  EXPECT_GE(revision() - facts_.compact_revision, 20);
+  EXPECT_LE(revision() - facts_.compact_revision, 25);
+}
+
 TEST_F(AutoCompactorTest, BothKindsOfRetention_TheLongerOneCounts) {
   facts_.keep_revisions = 90;
   Start(minutes(30));

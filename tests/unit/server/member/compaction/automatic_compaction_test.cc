@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
@@ -56,6 +57,31 @@ TEST(AutomaticCompaction, NoSpace_TheLeaderCompacts) {
   cluster.Kill(leader);
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.node(other).store().compact_revision() == revision; },
                                std::chrono::minutes(3)));
+}
+
+// The revisions that stay after 40 puts at an embedded member that keeps 5 itself.
+int64_t KeptBeside(base::Nanos keep_time, int64_t keep_revisions) {
+  SimCluster::Options options;
+  options.node.keep_time = keep_time;
+  options.node.keep_revisions = keep_revisions;
+  SimCluster cluster(options);
+  EXPECT_TRUE(cluster.WaitForLeader());
+  cluster.RunFor(seconds(3));
+  Gate gate(cluster.node(0), {.keep_revisions = 5, .compact_after_bytes = 1});
+  std::string put;
+  AppendBytesField(put, 1, "key");
+  for (int i = 0; i < 40; ++i) {
+    gate.Propose(gate.OwnIdentity(), RequestField::kPut, put, [](ApplyOutcome&&) {});
+    cluster.RunFor(std::chrono::milliseconds(100));
+  }
+  const storage::Store& store = cluster.node(0).store();
+  return store.current_revision() - std::max<int64_t>(store.compact_revision(), 1);
+}
+
+TEST(AutomaticCompaction, AfterManyBytes_KeepsTheRetentionOfOtherVoters) {
+  EXPECT_EQ(KeptBeside(base::Nanos(0), 0), 6);
+  EXPECT_EQ(KeptBeside(base::Nanos(0), 20), 21);
+  EXPECT_EQ(KeptBeside(std::chrono::hours(1), 0), 40);
 }
 
 // The compact revision of a member that has been full for a quarter of an hour.
