@@ -122,6 +122,18 @@ bool Duties::KnowsBetterWriter() const {
                              [this](const auto& voter) { return IsBetterWriter(voter.second); });
 }
 
+bool Duties::WritesAsWell(uint64_t voter) const {
+  const std::map<uint64_t, VoterReports::Voter> voters = reports_.Copy();
+  const auto found = voters.find(voter);
+  const kvdpb::Duties* const other = found == voters.end() ? nullptr : DutiesOf(found->second);
+  return (other == nullptr ? kvdpb::Duties::NONE : other->writer()) >= writer();
+}
+
+bool Duties::HasOnlyTarget() const {
+  return own_.has_target() && node_.cluster().View()->IsLocalLearner() && KnowsLeader() && !AwaitsVoter() &&
+         std::ranges::none_of(OfOthers(), &kvdpb::Duties::has_target);
+}
+
 bool Duties::StopsArchive() const {
   return node_.replica().is_leader() && writer() <= kvdpb::Duties::FAILING &&
          (own_.has_target() || std::ranges::any_of(OfOthers(), &kvdpb::Duties::has_target));

@@ -46,8 +46,12 @@ class Duties {
   // Whether the voter is fit to lead, and the archive needs it in the place of this member.
   bool IsBetterWriter(const VoterReports::Voter& voter) const;
   bool KnowsBetterWriter() const;
+  // Whether the archive is known to lose nothing if this voter leads in the place of this member.
+  bool WritesAsWell(uint64_t voter) const;
   // Whether the cluster has an archive, and this member leads without writing it.
   bool StopsArchive() const;
+  // Whether this member has a target and cannot lead, and no voter has one.
+  bool HasOnlyTarget() const;
   // Whether a leader that tells nothing does not write the archive.
   bool LeaderNeglectsArchive() const;
   kvdpb::Duties::Writer writer() const {

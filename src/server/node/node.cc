@@ -279,6 +279,7 @@ void Node::MakeLeadership() {
   };
   leadership_ = std::make_unique<Leadership>(
       options_.settings, options_.ElectionTimeout(), std::move(health),
+      [this](uint64_t voter) { return duties_->WritesAsWell(voter); },
       LeaderCandidacy::Parts{cluster_, *replica_, network_, *access_, executors_.background});
 }
 

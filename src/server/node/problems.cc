@@ -120,7 +120,11 @@ void Problems::OfPeers(const Add& add) const {
         "log of a member with --backup-to has the error. Another key, or none, needs a new target.");
   } else if (node_.duties().LeaderNeglectsArchive()) {
     add("archiveStopped", "finds that the leader, etcd or an older kvd, does not write the backup archive",
-        "Move the leadership to a voter with --backup-to, if that does not happen by itself.");
+        "A voter with --backup-to takes over once it reaches all voters. `kvctl move-leader` does not wait "
+        "for that.");
+  } else if (node_.duties().HasOnlyTarget()) {
+    add("archiveStopped", "has --backup-to, but no voter has, so nobody writes the backup archive",
+        "Give all members the same --backup-to.");
   }
   // A candidate syncs its vote, and so does each voter. Both must fit into the candidate's timeout.
   const base::Nanos sync = node_.replica().log_writer().slow_writes();

@@ -144,7 +144,7 @@ void ServiceState::Check() {
   AskVoters(has_open_goal || now.phase == ServicePhase::kOutOfService || now.should_yield ||
             own.writes_wait || (own.refuses_puts && !own.is_embedded) || stalled_for() > election_ / 2);
   if (now.should_yield) node_.handover().YieldToFitter();
-  if (now.fitness == kvdpb::Report::FIT || own.is_leader) node_.handover().FollowArchive();
+  node_.handover().FollowArchive();
   if (!ready_) CheckQuorum();
   Publish();
 }

@@ -1,6 +1,6 @@
 """What a cluster promises does not depend on who leads, nor on other programs. `archive`: members without the target or its key,
-and a rollout of the key. `target`: a target that fails for the leader, or for all. `etcd`: a leader of etcd. `retention`:
-members with different retentions, and restarts. `volume`: no inodes or bytes, and systemd's cleaner."""
+and a rollout of the key. `target`: a target that fails for the leader, or for all. `etcd`, `older`: a leader of etcd, or
+of kvd 0.7. `retention`: members with different retentions, and restarts. `volume`: no inodes or bytes, and systemd's cleaner."""
 import contextlib
 import fcntl
 import json
@@ -12,11 +12,11 @@ import tempfile
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import releases, testing
+from lib import kvd_releases, releases, testing
 from lib.cluster import Cluster, Implementation, wait_until
 
 PATIENCE = 40
-QUICK = ["--election-timeout=500", "--heartbeat-interval=50", "--leader-priority-delay=1s"]
+QUICK = ["--election-timeout=500", "--heartbeat-interval=50", "--leader-priority-delay=1s", "--move-leader-hold=0s"]
 
 
 def problems(cluster):
@@ -120,6 +120,16 @@ def archive(args, place):
         await_status(cluster, 0)
         testing.step("a rollout removes the archive")
 
+        learner = cluster.spare("m3")
+        add = ["member", "add", learner.name, "--read-replica", f"--peer-urls={learner.peer_url}"]
+        wait_until("a learner", lambda: cluster.kvctl(*add, check=False).returncode == 0, PATIENCE)
+        cluster.members.append(learner)
+        learner.joins = ",".join(f"{member.name}={member.peer_url}" for member in cluster.members)
+        learner.extra_args = [*to, "--read-replica"]
+        learner.start()
+        assert "no voter" in await_status(cluster, 1, "archiveStopped")
+        testing.step("the status fails if only a read replica has a target")
+
 
 def target(args, place):
     """Each member reaches the target through a link of its own, as through a mount."""
@@ -162,6 +172,27 @@ def etcd(args, place):
             await_archived(cluster, url, member.name)
             assert cluster.leader() is own
         testing.step("a member with a target takes the leadership from etcd")
+
+
+def older(args, place):
+    url = f"file://{place}"
+    to = [f"--backup-to={url}", "--backup-sync-interval=1s"]
+    cluster = Cluster(args.implementation, 3, QUICK)
+    own, writer, preferred = cluster.members
+    writer.implementation = preferred.implementation = kvd_releases.server("0.7.0")
+    own.extra_args, writer.extra_args = to, to
+    with cluster:
+        move_leader(cluster, writer)
+        await_archived(cluster, url, "first")
+        leader_stays(cluster, 12)
+        assert cluster.leader() is writer
+        testing.step("an older leader that writes the archive stays")
+        restart(preferred, "--leader-priority=5")
+        await_leader(cluster, preferred)
+        await_archived(cluster, url, "second")
+        leader_stays(cluster, 20)
+        assert cluster.leader() is own
+        testing.step("an older member without a target does not get the leadership back by its priority")
 
 
 def retention(args, _):
@@ -210,6 +241,9 @@ def volume(args, place):
         assert "space exceeded" in cluster.kvctl("put", "a", "b", check=False).stderr
         health = cluster.kvctl("endpoint", "health", check=False)
         assert health.returncode == 1 and cause in health.stderr, health
+        cluster.kvctl("del", "key")
+        time.sleep(2)
+        assert cluster.kvctl("get", "key").stdout == ""
         subprocess.run(["curl", "-sfo", os.devnull, member.client_url + "/livez"], check=True)
         for path in place.glob("other*"):
             path.unlink()
@@ -240,7 +274,7 @@ def volume(args, place):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (archive, target, etcd, retention, volume)}
+    scenes = {scene.__name__: scene for scene in (archive, target, etcd, older, retention, volume)}
     args = testing.arguments(__doc__, scene=scenes)
     if args.scene == "volume":
         testing.enter_own_network()

@@ -14,6 +14,7 @@
 #include "server/node/duties.h"
 #include "server/node/leadership/leadership.h"
 #include "server/node/node.h"
+#include "server/node/problems.h"
 
 namespace kvd::server {
 namespace {
@@ -28,6 +29,21 @@ constexpr base::Nanos kLongestArchivePause = std::chrono::minutes(5);
 
 bool Archives(const kvdpb::Report& report) {
   return report.details().duties().writer() >= kvdpb::Duties::UNSURE;
+}
+
+// Whether each voter that `leader` reaches would have a leader in `successor` too. etcd sends no report, and counts as
+// reaching all.
+bool KeepsAllVoters(uint64_t successor, uint64_t leader, const kvdpb::ProblemsResponse& all,
+                    const ClusterView& view) {
+  const auto misses = [&all](uint64_t from, uint64_t to) {
+    const auto report = std::ranges::find(all.reports(), from, &kvdpb::Report::member_id);
+    return report != all.reports().end() && std::ranges::count(report->details().unreached(), to) > 0;
+  };
+  return std::ranges::count(all.reports(), successor, &kvdpb::Report::member_id) > 0 &&
+         std::ranges::all_of(view.Members(), [&](const Member& voter) {
+           return voter.is_learner || misses(leader, voter.id) ||
+                  !(misses(successor, voter.id) || misses(voter.id, successor));
+         });
 }
 
 }  // namespace
@@ -76,31 +92,50 @@ void Handover::YieldToFitter() {
 }
 
 void Handover::FollowArchive() {
+  if (Now() < next_archive_look_ || ArchiveCandidates().empty()) return;
+  next_archive_look_ = base::Nanos::max();
+  // Only the full reports say whom each voter reaches.
+  node_.problems().Collect(/*with_verdict=*/false, [this](const kvdpb::ProblemsResponse& all) {
+    node_.consensus().Post([this, all] { MoveForArchive(all); });
+  });
+}
+
+std::vector<Successor> Handover::ArchiveCandidates() const {
   const Duties& duties = node_.duties();
   // The member that has handed over must see its transfer succeed first.
-  const base::Nanos settled = 2 * node_.options().ElectionTimeout();
-  if (Now() < std::max({node_.replica().leader_elected() + settled, begun_at_ + settled,
-                        moved_for_archive_at_ + archive_pause_}))
-    return;
-  const bool leads = node_.replica().is_leader();
-  uint64_t target = 0;
-  if (leads && duties.KnowsBetterWriter()) {
-    std::vector<Successor> voters = VotersBeside(node_.member_id(), base::Nanos::min());
-    std::erase_if(voters, [&](const Successor& voter) {
-      return !voter.responds || !voter.keeps_up || !duties.IsBetterWriter(reports_.voters().at(voter.id));
-    });
-    target = ChooseSuccessor(voters);
-  } else if (!leads && duties.LeaderNeglectsArchive() && !node_.cluster().View()->IsLocalLearner()) {
-    target = node_.member_id();
+  if (Now() < std::max(node_.replica().leader_elected(), begun_at_) + 2 * node_.options().ElectionTimeout())
+    return {};
+  if (!node_.replica().is_leader()) {
+    const bool takes_over = duties.LeaderNeglectsArchive() && !node_.cluster().View()->IsLocalLearner() &&
+                            node_.service().condition().fitness == kvdpb::Report::FIT;
+    return takes_over ? std::vector<Successor>{{.id = node_.member_id()}} : std::vector<Successor>();
   }
+  if (!duties.KnowsBetterWriter()) return {};
+  std::vector<Successor> voters = VotersBeside(node_.member_id(), base::Nanos::min());
+  std::erase_if(voters, [&](const Successor& voter) {
+    return !voter.responds || !voter.keeps_up || !duties.IsBetterWriter(reports_.voters().at(voter.id));
+  });
+  return voters;
+}
+
+void Handover::MoveForArchive(const kvdpb::ProblemsResponse& all) {
+  const base::Nanos shortest_pause = 2 * node_.options().ElectionTimeout();
+  next_archive_look_ = Now() + shortest_pause;
+  const uint64_t leader = node_.replica().driver().leader();
+  const std::shared_ptr<const ClusterView> view = node_.cluster().View();
+  std::vector<Successor> voters = ArchiveCandidates();
+  std::erase_if(voters,
+                [&](const Successor& voter) { return !KeepsAllVoters(voter.id, leader, all, *view); });
+  const uint64_t target = ChooseSuccessor(voters);
   if (target == 0) return;
-  // The leadership may keep coming back, for example from a writer whose followers cannot reach it.
+  // The leadership may keep coming back, for example from a writer that keeps crashing.
   if (Now() > moved_for_archive_at_ + 2 * kLongestArchivePause) archive_pause_ = base::Nanos(0);
-  archive_pause_ = base::Backoff{settled, kLongestArchivePause}.After(archive_pause_);
+  archive_pause_ = base::Backoff{shortest_pause, kLongestArchivePause}.After(archive_pause_);
   moved_for_archive_at_ = Now();
+  next_archive_look_ = Now() + archive_pause_;
   KVD_LOG(kWarn, "the leader cannot write the archive; moving the leadership to a member that can",
           {"successor", base::HexId(target)}, {"advice", "kvctl status"});
-  if (leads) return Transfer(target, [](bool) {});
+  if (leader == node_.member_id()) return Transfer(target, [](bool) {});
   node_.replica().driver().TransferLeadership(target, [](raft::TransferResult) {});
 }
 

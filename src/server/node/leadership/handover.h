@@ -14,6 +14,10 @@
 #include "server/node/leadership/successor.h"
 #include "server/node/voter_reports.h"
 
+namespace kvdpb {
+class ProblemsResponse;
+}
+
 namespace kvd::server {
 
 class Node;
@@ -32,12 +36,14 @@ class Handover {
   void Replace(uint64_t leader, Done done);
   // This member leads, and hands over if a voter has reported that it is fitter. May be called at each heartbeat.
   void YieldToFitter();
-  // Moves the leadership to a voter that can write the archive, if the leader cannot (duties.h). May be called at each
-  // heartbeat.
+  // Moves the leadership to a voter that can write the archive, if the leader cannot (duties.h), and if no voter loses
+  // its leader by that. May be called at each heartbeat.
   void FollowArchive();
 
  private:
   void AwaitReports(uint64_t leader, base::Nanos deadline, Done done);
+  std::vector<Successor> ArchiveCandidates() const;
+  void MoveForArchive(const kvdpb::ProblemsResponse& all);
   // Reports from before `asked_at` do not count: their voters may hang now.
   std::vector<Successor> VotersBeside(uint64_t leader, base::Nanos asked_at) const;
   Successor DescribeOther(uint64_t id, base::Nanos connected_since, base::Nanos asked_at) const;
@@ -50,7 +56,8 @@ class Handover {
   uint64_t unconfirmed_ = 0;                   // the target of the last transfer, unless that has succeeded
   base::Nanos begun_at_ = base::Nanos::min();  // of the last transfer
   base::Nanos moved_for_archive_at_{0};
-  base::Nanos archive_pause_{0};  // after that transfer
+  base::Nanos archive_pause_{0};      // after that transfer
+  base::Nanos next_archive_look_{0};  // max() while the voters are asked
 };
 
 }  // namespace kvd::server

@@ -11,7 +11,7 @@
 namespace kvd::server {
 
 Leadership::Leadership(const Settings& settings, base::Nanos election_timeout, LeaderHealth health,
-                       const LeaderCandidacy::Parts& parts)
+                       std::function<bool(uint64_t voter)> may_succeed, const LeaderCandidacy::Parts& parts)
     : priority_(settings.leader_priority),
       delay_(settings.leader_priority_delay),
       silence_limit_(LeaderCandidacy::SilenceLimit(election_timeout)),
@@ -21,7 +21,8 @@ Leadership::Leadership(const Settings& settings, base::Nanos election_timeout, L
       backoff_(delay_),
       candidacy_(priority_, election_timeout, std::move(health), parts, backoff_),
       hold_(settings.move_leader_hold, election_timeout, parts),
-      choice_(silence_limit_) {}
+      choice_(silence_limit_),
+      may_succeed_(std::move(may_succeed)) {}
 
 Leadership::State Leadership::state() const {
   base::MutexLock lock(mutex_);
@@ -122,7 +123,9 @@ uint64_t Leadership::Due() {
   const base::Nanos now = Now();
   const base::Nanos wait = backoff_.Wait(now);
   if (!Leads() || candidacy_.withdrawn() || now - failed_at_ < wait) return 0;
-  const auto higher = [this](const LeaderMessage& report) { return report.priority > priority_; };
+  const auto higher = [this](const LeaderMessage& report) {
+    return report.priority > priority_ && may_succeed_(report.from);
+  };
   const auto allowed = [&](const LeaderMessage& report) { return higher(report) && CanLead(report); };
   const uint64_t highest = choice_.Best(wait, now, higher);
   if (highest == 0) return 0;

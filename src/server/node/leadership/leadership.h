@@ -15,6 +15,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <string_view>
 #include <vector>
 
@@ -31,8 +32,9 @@ namespace kvd::server {
 
 class Leadership {
  public:
+  // `may_succeed`: whether this member may hand over to a voter for its priority. Runs on the background executor.
   Leadership(const Settings& settings, base::Nanos election_timeout, LeaderHealth health,
-             const LeaderCandidacy::Parts& parts);
+             std::function<bool(uint64_t voter)> may_succeed, const LeaderCandidacy::Parts& parts);
 
   // To be called at least four times a second.
   void Check();
@@ -89,6 +91,8 @@ class Leadership {
   mutable base::Mutex mutex_;
   State state_ ABSL_GUARDED_BY(mutex_);
   std::vector<Successor> stable_ ABSL_GUARDED_BY(mutex_);
+
+  const std::function<bool(uint64_t voter)> may_succeed_;
 };
 
 }  // namespace kvd::server
