@@ -65,7 +65,7 @@ absl::StatusOr<Encryption> FindEncryption(Target& target, uint64_t cluster_id, u
     if (!timeline.ok()) return timeline.status();
     const bool is_own = !is_foreign && !timeline->IsOfOtherHistoryThan(history);
     if (!is_own && of_others != Encryption::kUndecided) continue;
-    const absl::StatusOr<Encryption> found = EncryptionOf(target, *timeline);
+    absl::StatusOr<Encryption> found = EncryptionOf(target, *timeline);
     if (!found.ok() || (is_own && *found != Encryption::kUndecided)) return found;
     if (!is_own) of_others = *found;
   }
