@@ -47,7 +47,7 @@ KVD_SETTING("quota-backend-bytes", kMember, kActive, int64_t, quota_backend_byte
 KVD_SETTING("no-space-auto-disarm", kMember, kActive, bool, no_space_auto_disarm, true,
     "Whether the NOSPACE alarm ends by itself once there is space; in etcd it waits for \"alarm disarm\".")
 KVD_SETTING("no-space-compaction", kMember, kActive, bool, no_space_compaction, true,
-    "Whether the leader compacts what is older than ten minutes while there is no space.")
+    "Without a retention: compact what is older than ten minutes if that ends a lack of space.")
 KVD_SETTING("self-repair", kMember, kActive, bool, self_repair, true,
     "Whether a member whose database is damaged replaces it by a copy from another voter.")
 KVD_FLAG("memory-limit", kMember, kActive, CUSTOM(SetMemoryLimit, GetMemoryLimit),
