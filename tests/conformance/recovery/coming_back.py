@@ -304,9 +304,14 @@ def replace(args):
         typo = cluster.kvctl("member", "replace", "typo", *words, check=False)
         assert "Nothing has changed" in typo.stderr and f"{fourth.client_url}, true" in cluster.kvctl("member", "list").stdout
         wait_until("its vote", lambda: cluster.kvctl("member", "promote", fourth.name, check=False).returncode == 0, PATIENCE)
-        cluster.kvctl("member", "replace", old.name, *words, endpoint=voter)
-        assert old.ended(PATIENCE) == 0
-        testing.step("a mistyped name promotes nobody, and a run that was interrupted after the promotion goes on")
+        before = cluster.member_ids()
+        done = cluster.kvctl("member", "replace", old.name, *words, check=False)
+        assert "use `member remove` for the old one" in done.stderr and cluster.member_ids() == before, done
+        fifth = cluster.spare("fifth")
+        members.until_settled(cluster, "member", "add", fifth.name, "--learner", f"--peer-urls={fifth.peer_url}")
+        typo = cluster.kvctl("member", "replace", "typo", f"--peer-urls={fifth.peer_url}", "--wait=0s", check=False)
+        assert "Nothing has changed" in typo.stderr, typo
+        testing.step("a mistyped name promotes nobody, and a voter is no new member, also among four voters")
 
 
 def limit(args):

@@ -140,12 +140,6 @@ std::vector<std::string> SplitUrls(const std::string& text) {
   return absl::StrSplit(text, ',', absl::SkipEmpty());
 }
 
-// A replacement that is half done leaves a cluster of three or five with one voter more or less. Nothing else tells a
-// repeated command from one with a wrong name.
-bool IsHalfReplaced(const MemberListResponse& list) {
-  return std::ranges::count(list.members(), false, &Member::islearner) % 2 == 0;
-}
-
 // Replaces an old member, which may be dead, by a new one. The cluster never has fewer running voters than before:
 // the new member is added as a learner, and the old one is removed when the new one is a voter.
 class ReplaceCommand final : public Command {
@@ -178,9 +172,9 @@ class ReplaceCommand final : public Command {
     uint64_t new_id = added == nullptr ? 0 : added->id();
     const std::string name = name_.empty() ? old->name() : name_;
 
-    // Only an interrupted run leaves a voter at these URLs, and that one has the new name.
+    // An interrupted run can leave a voter at these URLs. Only the old name tells it from any other voter.
     if (added != nullptr && !added->islearner() &&
-        (name.empty() || added->name() != name || (name != old->name() && !IsHalfReplaced(list)))) {
+        (name.empty() || added->name() != name || name != old->name())) {
       return Fail(kExitBadArgs, base::StrCat("the voter ", Hex(new_id), " (", added->name(),
                                              ") has these peer URLs. If it is ",
                                              "the new member and runs, use `member remove` for the old one"));
@@ -242,10 +236,10 @@ class ReplaceCommand final : public Command {
       return Fail(kExitBadArgs,
                   "the old member has these peer URLs. If its data are lost, use `member recover`");
     const bool is_in_place = !added->name().empty() && (!added->islearner() || IsReadReplica(*added));
-    const bool goes_on =
-        is_in_place ? which == added->name() && name == which
-                    : !IsReadReplica(*added) && IsHalfReplaced(list) && (runs || added->name().empty());
-    if (!goes_on) {
+    // A mistyped name looks the same, unless the new member has it. Two voters are left if the old one was dead.
+    const bool is_half_done = !is_in_place && !IsReadReplica(*added) && (runs || added->name().empty()) &&
+                              std::ranges::count(list.members(), false, &Member::islearner) == 2;
+    if (!is_half_done && (which != added->name() || name != which)) {
       return Fail(kExitError,
                   base::StrCat(which == added->name() ? "no other member is named " + Quote(which)
                                                       : NoSuchMemberText(list, which),
