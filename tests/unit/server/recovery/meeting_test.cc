@@ -85,10 +85,11 @@ TEST(GivesWay, RecoveryAtOtherAddresses_StopsNobody_UntilAnOwnMachineJoinsIt) {
 }
 
 TEST(GivesWay, AddressThatIsOnlyText_CountsAfterACall) {
-  const Side own = Founded(1), other = Recovered(2, "a", {1}), misspelled = Recovered(2, "alias", {1});
-  EXPECT_FALSE(GivesWay({own, other, "", Vacant{"c"}}));
-  EXPECT_TRUE(GivesWay({own, other, "", Vacant{"a"}}));
-  EXPECT_FALSE(GivesWay({own, Recovered(2, "a", {1}, {"a", "b"}), "", Vacant{"a"}}));
+  const Side own = Founded(1), heir = Recovered(2, "a", {1}, {"d"}), misspelled = Recovered(2, "alias", {1});
+  EXPECT_FALSE(GivesWay({own, heir, "", Vacant{"c"}}));
+  EXPECT_TRUE(GivesWay({own, heir, "", Vacant{"a"}}));
+  EXPECT_FALSE(GivesWay({own, Recovered(2, "a", {1}, {"d", "a", "b"}), "", Vacant{"a"}}));
+  EXPECT_FALSE(GivesWay({own, Recovered(2, "a", {1}), "", Vacant{"a"}})) << "it runs, but not there";
   EXPECT_TRUE(GivesWay({own, misspelled, "a", Vacant{"a"}}));
 }
 
