@@ -195,7 +195,7 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
                      "others have, stop the others first"));
   }
   if (fits = UnlessSkipped(config, StartCheck::kLeader, fits); !fits.ok()) return fits;
-  return IsSkipped(config, StartCheck::kLeader) ? std::nullopt : std::optional(std::move(chosen));
+  return ForcesCopy(config) ? std::nullopt : std::optional(std::move(chosen));
 }
 
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
@@ -234,7 +234,7 @@ absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, Member
 }
 
 absl::Status FinishFailover(const Config& config, base::FileSystem& fs) {
-  if (config.force_new_cluster) {
+  if (ForcesCopy(config)) {
     if (absl::Status saved = RecordEvent(fs, config.MemberDir(), failover_event::Forced{}).status();
         !saved.ok())
       return saved;

@@ -1,14 +1,16 @@
 """Single rules of docs/recovery-rules.md, "When two sides meet".
 
 forced: a forced start stops the old members, and a forgotten flag stops none.
+wiped: a member that has lost its data, and boots first with a forgotten flag, gives way.
 removed: `member remove` disarms an abandoned successor, also in a cluster that was recovered before.
-sandbox: a rehearsal that advertises the address of a running member stops nobody.
+sandbox: a rehearsal that advertises the address of a member stops nobody, also while that member is down.
 clone: the clone of a member starts only after that member has stopped.
 beside: founders give way to a listed member that has a store of its own.
 """
 import os
 import shutil
 import sys
+import time
 import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -17,6 +19,7 @@ from lib.cluster import Cluster, wait_until
 from lib.recoveries import PATIENCE, exits_with, history_of, kvutl, listing, recover, save, start
 
 FORCE = "--force-new-cluster"
+MEETING = 3  # seconds; members of two sides that reach each other have judged by then
 QUICK = ["--strict-reconfig-check=false"]
 
 
@@ -72,6 +75,20 @@ def forced(args):
     testing.step("after an ordinary start, the flag works again")
 
 
+def wiped(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = cluster.members
+        cluster.kvctl("put", "precious", "data")
+        cluster.settle()
+        kill(*cluster.members)
+        shutil.rmtree(first.data_dir)
+        first.extra_args = [FORCE, listing(first)]
+        start(first)
+        start(*others)
+        exits_with(first, "has given way to the cluster")
+        assert cluster.kvctl("get", "precious", "--print-value-only", endpoint=others[0]).stdout == "data\n"
+
+
 def removed(args):
     with Cluster(args.implementation, 3, QUICK) as cluster:
         first, *others = everyone = list(cluster.members)
@@ -112,6 +129,10 @@ def sandbox(args):
         start(*production)
         trial.resume()
         await_report(trial, *production[1:])
+        production[0].kill()
+        time.sleep(MEETING)
+        start(production[0])
+        await_report(*production[1:])
         cluster.kvctl("put", "later", "write", endpoint=production[1])
 
 
@@ -160,7 +181,7 @@ def beside(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (forced, removed, sandbox, clone, beside)}
+    scenes = {scene.__name__: scene for scene in (forced, wiped, removed, sandbox, clone, beside)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

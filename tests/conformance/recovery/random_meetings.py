@@ -102,7 +102,7 @@ class Meeting:
 
     def empty_founder(self):
         shutil.rmtree(self.a.data_dir)
-        self.a.extra_args = [listing(self.a)]
+        self.a.extra_args = [listing(self.a), *self.rng.choice([[], ["--force-new-cluster"]])]
         start(self.a)
         self.write(self.a, "empty", 6)
         self.power_off()

@@ -14,6 +14,7 @@
 #include "server/node/peers/peer_paths.h"
 #include "server/recovery/intersect.h"
 #include "server/recovery/meeting.h"
+#include "server/recovery/successor.h"
 #include "server/requests/log_entry.h"
 
 namespace kvd::server {
@@ -100,7 +101,7 @@ absl::Status Failover::Load() {
   {
     const base::MutexLock lock(mutex_);
     // The start records this event only in its last step.
-    record_ = node_.options().settings.force_new_cluster ? After(*record, failover_event::Forced{}) : *record;
+    record_ = ForcesCopy(node_.options().settings) ? After(*record, failover_event::Forced{}) : *record;
     checked_at_ = Now();
   }
   LoadSuccession();
