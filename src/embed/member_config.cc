@@ -282,7 +282,8 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
   const auto has = [&stored](const server::Urls& urls) {
     return std::ranges::count(stored, server::ToStrings(urls), &server::Member::peer_urls) > 0;
   };
-  if (stored.size() == 1 && options.cluster.size() > 1 && !config.force_new_cluster &&
+  // A store that was closed at once has not saved its members.
+  if (stored.size() <= 1 && options.cluster.size() > 1 && !config.force_new_cluster &&
       (has(NoUrl("peers")) || (options.join != Member::Join::kExisting && WasFoundedAlone(config)))) {
     return {Code::kFailedPrecondition,
             StrCat(config.data_dir,
