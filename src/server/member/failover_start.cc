@@ -34,20 +34,28 @@ std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& reco
 // Closes `state`, and returns the record with the last revision of the old history. The new state takes a log index that
 // no entry has, so each member joins by a snapshot, which has the record of the recovery.
 absl::StatusOr<FailoverRecord> EndOldHistory(const Config& config, base::FileSystem& fs,
-                                             MemberDisk::State state, const Past& past,
+                                             MemberDisk::State state, raft::Index committed, const Past& past,
                                              archive::WallTime now) {
   storage::Store& store = *state.store;
-  const auto unapplied =
-      EntriesBetween(*state.log, raft::Index(store.applied().index), state.log->LastIndex());
   base::ThreadExecutor apply("apply"), background("background");
   OfflineMachine machine(std::move(state.store), {apply, background}, config.max_learners);
   if (absl::Status loaded = machine.Load(); !loaded.ok()) return loaded;
-  if (!unapplied.empty() && !machine.TryApply({unapplied.begin(), unapplied.end()}))
+  const auto apply_to = [&](raft::Index last) {
+    const raft::Index applied(store.applied().index);
+    if (last <= applied) return true;
+    const auto entries = EntriesBetween(*state.log, applied, last);
+    return entries.empty() || machine.TryApply({entries.begin(), entries.end()});
+  };
+  const bool applies = apply_to(committed);
+  const int64_t shared = store.current_revision();
+  if (!applies || !apply_to(state.log->LastIndex()))
     return absl::DataLossError("the database cannot apply the log: " + store.damage());
   absl::StatusOr<FailoverRecord> record =
       RecordEvent(fs, config.MemberDir(), failover_event::LogApplied{store.current_revision()});
   if (!record.ok()) return record;
   if (record->is_forced()) {
+    // After a crash, the store was behind the log when the start was planned.
+    if (committed > 0) record->mutable_ancestors()->rbegin()->set_committed(shared);
     if (!store.BeginApply().Commit({store.applied().index + 1, store.applied().term}) || !store.TryFlush())
       return absl::UnavailableError("the database cannot record the forced start; check its disk");
   } else {
@@ -67,7 +75,8 @@ std::vector<std::string> KnownPeerUrls(const MemberDisk& disk, uint64_t member_i
 }
 
 absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const FailoverRecord& chosen,
-                                                 MemberDisk& disk, archive::WallTime now) {
+                                                 MemberDisk& disk, raft::Index committed,
+                                                 archive::WallTime now) {
   absl::StatusOr<MemberDisk::State> state = disk.Open();
   if (!state.ok()) return state;
   const Succession earlier = SuccessionIn(*state->store, state->cluster_id);
@@ -75,7 +84,7 @@ absl::StatusOr<MemberDisk::State> OpenToTakeOver(const Config& config, const Fai
   const Past past = PastOfFailover(config, state->cluster_id, chosen, earlier, known_at,
                                    disk.options().peer_urls.empty() ? known_at : disk.options().peer_urls);
   const absl::StatusOr<FailoverRecord> record =
-      EndOldHistory(config, disk.file_system(), *std::move(state), past, now);
+      EndOldHistory(config, disk.file_system(), *std::move(state), committed, past, now);
   if (!record.ok()) return record.status();
   disk.ForceHistoryAfter(HighestHistory(past));
   state = disk.Open();
@@ -216,12 +225,12 @@ absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_i
 }
 
 absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, MemberDisk& disk,
-                                                    base::Clock& clock) {
+                                                    base::Clock& clock, raft::Index committed) {
   absl::StatusOr<FailoverRecord> record = ReadFailover(disk.file_system(), config.MemberDir());
   if (!record.ok()) return record.status();
   absl::StatusOr<MemberDisk::State> state =
       PhaseOf(*record) == FailoverPhase::kChosen
-          ? OpenToTakeOver(config, *record, disk, archive::ToWallTime(clock.Wall()))
+          ? OpenToTakeOver(config, *record, disk, committed, archive::ToWallTime(clock.Wall()))
           : disk.Open();
   if (!state.ok() || !AwaitsFirstService(*record)) return state;
   const std::set<std::string> old_urls = UrlsToAsk(config, *record);

@@ -42,9 +42,10 @@ absl::Status NoteWhetherForced(const Config& config, base::FileSystem& fs);
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
                                         const BootstrapEnvironment& environment);
 // Opens the data of any member. For a chosen one it also applies the whole log, raises revision and term unless it was
-// forced, and records whom the member supersedes. It can be repeated after a crash. Errors: also as for MemberDisk::Open.
+// forced, and records whom the member supersedes. It can be repeated after a crash. `committed`: the commit index
+// that PlanForcedStart has seen in this start, or 0. Errors: also as for MemberDisk::Open.
 absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, MemberDisk& disk,
-                                                    base::Clock& clock);
+                                                    base::Clock& clock, raft::Index committed);
 // The last step of each start.
 absl::Status FinishFailover(const Config& config, base::FileSystem& fs);
 

@@ -224,6 +224,7 @@ absl::Status MemberStart::CheckData() {
     auto forced = PlanForcedStart(config_, disk_, state, **store, own.history, environment_);
     if (!forced.ok()) return forced.status();
     forced_ = *std::move(forced);
+    committed_before_force_ = state.hard.commit;
   }
   return forced_ ? absl::OkStatus()
                  : CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_);
@@ -353,7 +354,8 @@ absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& h
     const absl::Status saved = RecordEvent(disk_.file_system(), config_.MemberDir(), *forced_).status();
     if (!saved.ok()) return saved;
   }
-  absl::StatusOr<MemberDisk::State> state = OpenAfterRecovery(config_, disk_, clock_);
+  absl::StatusOr<MemberDisk::State> state =
+      OpenAfterRecovery(config_, disk_, clock_, committed_before_force_);
   if (!state.ok()) return WithAdvice(state.status());
   return state;
 }

@@ -92,6 +92,7 @@ class MemberStart {
   bool founds_alone_ = false;
   bool is_failover_ = false;  // which sets force_new_cluster without the operator
   std::optional<failover_event::Chosen> forced_;
+  raft::Index committed_before_force_{0};
   // To be removed after a failure.
   std::vector<NewFiles> new_files_;
   std::vector<NewFiles>

@@ -42,6 +42,8 @@ def forced(args):
     with Cluster(args.implementation, 3, QUICK) as cluster:
         first, *old = cluster.members
         cluster.kvctl("put", "key", "value")
+        cluster.wait_equal()
+        cluster.kvctl("lease", "grant", "600")  # a commit index reaches the disk with the next entry
         revision = cluster.wait_equal()
         kill(*cluster.members)
         first.extra_args = [FORCE]
