@@ -1,0 +1,111 @@
+"""Meetings in which one side runs kvd 0.7, or has a record that it wrote."""
+import os
+import shutil
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from lib import kvd_releases, members, testing
+from lib.cluster import Cluster
+from lib.recoveries import exits_with, listing, recover, save, start
+
+OLDER = "0.7.0"
+MEETING = 4  # seconds; members of two sides that reach each other have judged by then
+
+
+def power_off(cluster):
+    for member in cluster.members:
+        if member.alive():
+            member.kill()
+
+
+def recover_with(directory, member, backup, founders):
+    subprocess.run([os.path.join(directory, "kvutl"), "recover", backup, f"--data-dir={member.data_dir}", f"--name={member.name}",
+                    f"--initial-advertise-peer-urls={member.peer_url}", listing(*founders)], check=True, capture_output=True)
+
+
+def older_record(args, older):
+    with Cluster(older, 3) as cluster:
+        first, *old = cluster.members
+        backup = save(cluster)
+        for _ in range(3):
+            cluster.kvctl("put", "dropped", "write")
+        cluster.settle()
+        power_off(cluster)
+        recover_with(os.path.dirname(older.binary), first, backup, cluster.members)
+        start(first)
+        first.kill()
+        for member in cluster.members:
+            member.implementation = args.implementation
+        start(*old)
+        start(first)
+        for member in old:
+            exits_with(member, "has up to 3 revisions that")
+
+
+def older_members(args, older):
+    for is_forced in False, True:
+        with Cluster(older, 3) as cluster:
+            first, *old = cluster.members
+            backup = save(cluster)
+            power_off(cluster)
+            first.implementation = args.implementation
+            if is_forced:
+                first.extra_args = ["--force-new-cluster"]
+            else:
+                recover(args, first, backup)
+            start(first)
+            for member in old:
+                member.start()
+            for member in old:
+                exits_with(member, "has failed over")
+
+
+def rehearsals(args, older):
+    for ours, theirs in (older, args.implementation), (args.implementation, older):
+        with Cluster(ours, 3) as cluster:
+            production = list(cluster.members)
+            backup = save(cluster)
+            power_off(cluster)
+            spare = cluster.spare("spare", theirs)
+            recover_with(os.path.dirname(older.binary) if theirs is older else args.bin_dir, spare, backup, production)
+            cluster.members.append(spare)
+            start(spare)
+            start(*production)
+            time.sleep(MEETING)
+            assert all(member.alive() for member in cluster.members)
+            cluster.kvctl("put", "later", "write", endpoint=production[0])
+
+
+def mixed_successors(args, older):
+    with Cluster(args.implementation, 3, ["--strict-reconfig-check=false"]) as cluster:
+        first, second, third = cluster.members
+        backup = save(cluster)
+        power_off(cluster)
+        recover(args, first, backup)
+        start(first)
+        cluster.members[1:] = []
+        for member in second, third:
+            shutil.rmtree(member.data_dir)
+            member.implementation = older
+            members.add(cluster, member)
+        cluster.settle()
+        power_off(cluster)
+        start(*cluster.members)
+        third.kill()
+        members.until_settled(cluster, "member", "remove", cluster.member_ids(first)[third.name])
+        cluster.members.remove(third)
+        cluster.kvctl("put", "later", "write")
+        cluster.wait_equal()
+
+
+def main():
+    args = testing.arguments(__doc__)
+    kvd_releases.programs(OLDER, "kvd", "kvutl")
+    for test in older_record, older_members, rehearsals, mixed_successors:
+        testing.step(test.__name__)
+        test(args, kvd_releases.server(OLDER))
+
+
+main()
