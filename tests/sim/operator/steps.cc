@@ -126,6 +126,8 @@ void Steps::WipeMajority() {
     fleet_.SetFounderFlags(*all[i], all[i]->flags.token);
   }
   world_.RunFor(UpTo(seconds(6), random_));
+  // An empty cluster with a quorum would cancel the recovery.
+  for (size_t i = 0; i + 1 < all.size() && !fleet_.is_auto(); ++i) Hold(*all[i]);
   Force(*all.back(), /*may_give_up=*/false);
 }
 
@@ -212,7 +214,17 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   const int before = std::exchange(survivor.disk().choice, choice);
   survivor.flags.force_new_cluster = true;
   const StartObstacle obstacle = random_.Chance(0.5) ? RandomObstacle(random_) : StartObstacle();
+  // The others may find their quorum again before it has served, which cancels the recovery.
+  const bool was_suspect = std::exchange(survivor.care.suspect, true);
   bool runs = TryStart(survivor, obstacle);
+  world_.RunUntil([&] { return survivor.serving() != nullptr || !survivor.has_process(); }, seconds(20));
+  runs = runs && survivor.has_process();
+  if (!runs && absl::StrContains(survivor.last_error().message(), "recovery of this member was cancelled") &&
+      survivor.care.to_recover) {
+    survivor.flags.force_new_cluster = survivor.care.held = false;
+    return;
+  }
+  survivor.care.suspect = was_suspect;
   const bool would_split = !runs && absl::StrContains(survivor.last_error().message(), "would split");
   if (would_split) world_.Count(Occurrence::kForceBesideLeader, survivor.name());
   if (!runs && (obstacle.port_in_use || (would_split && random_.Chance(0.3))) && may_give_up && !moves) {

@@ -654,7 +654,7 @@ bool World::Take(Step step) {
   for (int machine = 0; machine < size_; ++machine) {
     Machine& one = machines_[machine];
     if (!one.runs) forget(one);
-    if (one.data.joins != joins[machine]) one.kept = nullptr;  // as Failover::LoadSuccession
+    if (one.data.joins != joins[machine]) one.kept = nullptr;  // as Failover::Obey
   }
   Listen();
   return true;

@@ -115,9 +115,6 @@ void Failover::LoadSuccession() {
   if (succession.history() == 0 && PhaseOf(record_) == FailoverPhase::kSuccessor)
     AddFormerMembers(record_, succession);
   succession_ = std::move(succession);
-  // A machine that has joined since its standing was sent would seem to have left.
-  met_.clear();
-  in_flight_outdated_ = in_flight_;
 }
 
 base::Nanos Failover::Now() const {
@@ -226,12 +223,19 @@ void Failover::Meet(const std::string& responds_at, const FailoverRecord& messag
 
 void Failover::Obey() {
   std::erase_if(met_, [now = Now()](const auto& met) { return now > met.second.at + kStandingLifetime; });
+  const kvdpb::Standing own = OwnStanding();
+  // A machine that has joined, or has first run, since its standing was sent would seem to have left.
+  const std::string members =
+      absl::StrJoin(own.member_urls(), ",") + " " + absl::StrJoin(own.voter_urls(), ",");
+  if (std::exchange(judged_with_, members) != members) {
+    met_.clear();
+    in_flight_outdated_ = in_flight_;
+  }
   if (has_ended_ || met_.empty()) return;
   std::set<std::string> vacant;
   for (const std::string& url : UrlsToTell()) {
     if (asked_.contains(url) && asked_.at(url)) vacant.insert(url);
   }
-  const kvdpb::Standing own = OwnStanding();
   const bool may_found_beside = IsSkipped(node_.options().settings, StartCheck::kBootstrapped);
   for (const auto& [url, met] : met_) {
     if (GivesWay({own, met.standing, met.responds_at, vacant, may_found_beside}))

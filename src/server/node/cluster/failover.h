@@ -94,6 +94,7 @@ class Failover {
   std::map<std::string, bool> asked_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> in_flight_ ABSL_GUARDED_BY(mutex_);           // URLs
   std::set<std::string> in_flight_outdated_ ABSL_GUARDED_BY(mutex_);  // called before the members changed
+  std::string judged_with_ ABSL_GUARDED_BY(mutex_);                   // the members at the last judgement
   base::Nanos checked_at_ ABSL_GUARDED_BY(mutex_){0};
   base::Nanos awake_from_ ABSL_GUARDED_BY(mutex_){0};
   std::string rival_ ABSL_GUARDED_BY(mutex_);
