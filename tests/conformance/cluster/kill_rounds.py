@@ -9,6 +9,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster
 from lib.load import Load
 
@@ -54,7 +55,8 @@ def main():
     seed = testing.seed("KILL_SEED")
     testing.step(f"seed {seed}, {rounds} rounds")
     rng = random.Random(seed)
-    with Cluster(args.implementation, 3) as cluster, Load(program, cluster) as load:
+    # The load checks the versions of its own keys, and each round ends at a fixed revision.
+    with Cluster(args.implementation, 3) as cluster, Load(program, cluster) as load, Canary(cluster.members, puts=False):
         silences = [one_round(cluster, load, rng, number) for number in range(rounds)]
     limit = 3 * ELECTION_TIMEOUT
     late = [f"round {i}: {s:.2f} s" for i, s in enumerate(silences) if s > limit]

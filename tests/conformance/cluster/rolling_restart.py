@@ -6,6 +6,7 @@ import tarfile
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
+from lib.canary import Canary
 from lib.cluster import Cluster
 from lib.load import Load
 
@@ -18,12 +19,13 @@ def rolling(args, program):
     with Cluster(args.implementation, 3) as cluster, Load(program, cluster, clients=64) as load:
         load.run()
         load.mark()
-        for member in list(cluster.members):
-            role = "leader" if cluster.leader() is member else "follower"
-            member.stop()
-            member.start()
-            member.wait_healthy()
-            testing.step(f"{member.name}, a {role}, is restarted")
+        with Canary(cluster.members):
+            for member in list(cluster.members):
+                role = "leader" if cluster.leader() is member else "follower"
+                member.stop()
+                member.start()
+                member.wait_healthy()
+                testing.step(f"{member.name}, a {role}, is restarted")
         pause = load.silence()
         load.stop()
         cluster.wait_equal()

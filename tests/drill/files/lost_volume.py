@@ -12,6 +12,7 @@ import tempfile
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "conformance"))
 
 from lib import registry, testing
+from lib.canary import Canary
 from lib.cluster import Cluster, Member, wait_until
 
 PATIENCE = 60
@@ -106,7 +107,7 @@ def comes_back(cluster, member, volume):
 
 def own_volume_returns(args):
     for has_only_log in False, True:
-        with member_on_volume(args, has_only_log) as (cluster, member, volume):
+        with member_on_volume(args, has_only_log) as (cluster, member, volume), Canary([member]):
             lose(member, volume)
             stays(cluster, member, volume)
             comes_back(cluster, member, volume)
