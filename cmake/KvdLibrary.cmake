@@ -4,7 +4,7 @@
 #   component python   the library inside the Python package (pyproject.toml)
 
 # The last release that has broken the binary interface. tests/conformance/library/library_abi.py tells when it must change.
-set(abi_version 0.5)
+set(abi_version 0.8)
 set_target_properties(kvd_embed PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION ${abi_version}
   INSTALL_RPATH_USE_LINK_PATH ON)  # for libraries outside the system's folders, such as conda's
 
@@ -23,7 +23,7 @@ if(NOT CMAKE_INSTALL_LIBDIR)
   set(CMAKE_INSTALL_LIBDIR lib)
 endif()
 include(CMakePackageConfigHelpers)
-# A program compiles unchanged with every later release, so its find_package must take them.
+# A later release seldom breaks a program, and the compiler then names the place. So find_package takes them all.
 write_basic_package_version_file(kvdConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 # kvd.pc finds the prefix from its own path, so `cmake --install --prefix` can choose it.
 cmake_path(ABSOLUTE_PATH CMAKE_INSTALL_LIBDIR BASE_DIRECTORY ${CMAKE_INSTALL_PREFIX} OUTPUT_VARIABLE library_folder)

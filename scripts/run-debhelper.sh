@@ -33,10 +33,7 @@ if [[ -d debian/libkvd ]]; then
   # A package that is built against this one takes each later release with the same soname.
   soname=$(find debian/libkvd -type l -name 'libkvd.so.*' -printf %f)
   abi=libkvd-abi-${soname#libkvd.so.}
-  provides=$abi
-  # A package that was built against 0.5.0 depends on "libkvd (<< 0.6)" instead.
-  [[ $abi != libkvd-abi-0.5 ]] || provides+=", libkvd (= 0.5.0)"
-  echo "kvd:Abi=$provides" >> debian/libkvd.substvars
+  echo "kvd:Abi=$abi" >> debian/libkvd.substvars
   dh_makeshlibs -V "libkvd (>= $version), $abi"
   dh_shlibdeps -- --warnings=1
 fi

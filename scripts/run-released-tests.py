@@ -202,6 +202,8 @@ def main() -> int:
     tree = build / "released-tests" / version
     print(f"preparing the tests of {version} in {os.path.relpath(tree)}", flush=True)
     check_out(commit, tree)
+    if (patch := LISTS / f"{version}.patch").exists():
+        output("git", "apply", patch, cwd=tree)
     mark_statements(tree, entries)
     replace_product(tree, build, version)
     names = prepare_tests(tree, args.only)

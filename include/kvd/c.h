@@ -572,7 +572,6 @@ KVD_C_API void kvd_on_fatal_error(void (*handler)(const char* what, void* contex
  * belongs to one thread at a time. --- */
 
 typedef struct kvd_watch kvd_watch;
-typedef struct kvd_lock kvd_lock;
 /* Keys or events. Free it with kvd_free. */
 typedef struct kvd_result kvd_result;
 
@@ -584,7 +583,7 @@ KVD_C_API int kvd_start(const char* data_dir, const char* const* flags, size_t f
                         kvd_member** member);
 /* Stops the member: calls and watches that run in other threads end with an error. */
 KVD_C_API void kvd_halt(kvd_member* member);
-/* Stops and frees the member and its client, which nothing may use any more: watches and locks are to be freed before. */
+/* Stops and frees the member and its client, which nothing may use any more: watches are to be freed before. */
 KVD_C_API void kvd_stop(kvd_member* member);
 KVD_C_API kvd_client* kvd_member_client(kvd_member* member);
 
@@ -608,10 +607,6 @@ KVD_C_API int kvd_next(kvd_watch* watch, int64_t timeout_ms, kvd_result** result
 /* Ends kvd_next, which another thread may be in. */
 KVD_C_API void kvd_cancel(kvd_watch* watch);
 KVD_C_API void kvd_unwatch(kvd_watch* watch);
-
-KVD_C_API int kvd_acquire(kvd_client* client, kvd_bytes name, int64_t timeout_ms, kvd_lock** lock);
-KVD_C_API int kvd_is_held(const kvd_lock* lock);
-KVD_C_API void kvd_release(kvd_lock* lock);
 
 /* What a result holds, at a place below kvd_count. */
 KVD_C_API size_t kvd_count(const kvd_result* result);

@@ -6,7 +6,7 @@
 // below the default.
 // Errors: a read goes on at another member when its own is lost. A write does so only if it has certainly had
 // no effect; otherwise it fails with Status::outcome_unknown.
-// Ownership: the client of a member belongs to it. Watches, mirrors, leases and ownerships end with their
+// Ownership: the client of a member belongs to it. Watches, mirrors, sessions and claims end with their
 // client. Destroy them first: otherwise their leases stay until they expire.
 #pragma once
 
@@ -60,7 +60,7 @@ class KVD_API Client {
   // Ends the calls that are under way, and waits for their callbacks.
   virtual ~Client() = default;
 
-  // --- The short forms. A test double implements these. ---
+  // --- The short forms of Write, Read, Erase, WatchRange and LeaderOf. A test double implements these. ---
 
   // Returns the store's new revision.
   virtual Result<int64_t> Put(std::string_view key, std::string_view value, int64_t lease = 0,
@@ -74,19 +74,11 @@ class KVD_API Client {
   // These return the number of deleted keys.
   virtual Result<int64_t> Delete(std::string_view key, const CallOptions& options = {}) = 0;
   virtual Result<int64_t> DeletePrefix(std::string_view prefix, const CallOptions& options = {}) = 0;
-  virtual Result<Outcome> Commit(const Transaction& transaction, const CallOptions& options = {}) = 0;
 
   // `from_revision` 0: changes from now on. Otherwise those since that revision, with it.
   virtual Result<std::unique_ptr<Watch>> WatchKey(std::string_view key, int64_t from_revision = 0) = 0;
   virtual Result<std::unique_ptr<Watch>> WatchPrefix(std::string_view prefix, int64_t from_revision = 0) = 0;
 
-  virtual Result<std::unique_ptr<Lease>> Grant(std::chrono::seconds ttl, const CallOptions& options = {}) = 0;
-  // Waits until no other program holds the lock, but only for the timeout: 5 seconds by default.
-  virtual Result<std::unique_ptr<Ownership>> Lock(std::string_view name, const CallOptions& options = {}) = 0;
-  // Waits likewise until this program leads the election. `value` tells others about it, for example its
-  // address.
-  virtual Result<std::unique_ptr<Ownership>> Campaign(std::string_view election, std::string_view value,
-                                                      const CallOptions& options = {}) = 0;
   // The value of the present leader; nothing if there is none.
   virtual Result<std::optional<std::string>> Leader(std::string_view election,
                                                     const CallOptions& options = {}) = 0;
@@ -131,7 +123,8 @@ class KVD_API Client {
   // The same for a lease that exists. Errors: kNotFound.
   Result<std::unique_ptr<Session>> ResumeSession(int64_t id, const CallOptions& options = {});
 
-  // Lock and Campaign with options. Those who wait keep their order, also when a member is lost.
+  // These wait until this program holds the lock, or leads the election. `value` tells others about it, for
+  // example its address. Those who wait keep their order, also when a member is lost.
   Result<std::unique_ptr<Claim>> Acquire(std::string_view name, const ClaimOptions& claim = {},
                                          const CallOptions& options = {.timeout = kForever});
   Result<std::unique_ptr<Claim>> Elect(std::string_view election, std::string_view value,

@@ -16,25 +16,6 @@
 
 namespace kvd {
 
-// Keys with a lease are deleted when it ends. It is renewed until this object is destroyed, which ends it.
-class KVD_API Lease {
- public:
-  virtual ~Lease() = default;
-  virtual int64_t id() const = 0;
-  // False once the lease has ended, or may have: it could not be renewed in time.
-  virtual bool is_alive() const = 0;
-};
-
-// A lock that this program holds, or its leadership of an election. Destroying the object gives it up. So
-// does the end of the program: after 15 seconds another one gets it.
-class KVD_API Ownership {
- public:
-  virtual ~Ownership() = default;
-  // As Lease::is_alive. What must not happen twice also needs Condition::Exists(key()) in its transaction.
-  virtual bool is_held() const = 0;
-  virtual const std::string& key() const = 0;
-};
-
 struct LeaseInfo {
   int64_t id = 0;
   std::chrono::seconds ttl{0};         // as granted, which may be more than was asked for
@@ -42,9 +23,13 @@ struct LeaseInfo {
   std::vector<std::string> keys = {};  // only from DescribeLease
 };
 
-// A Lease that tells when it is lost. After that it is not renewed, and is_alive stays false.
-class KVD_API Session : public Lease {
+// A lease that is renewed until this object is destroyed, which ends it and deletes its keys.
+class KVD_API Session {
  public:
+  virtual ~Session() = default;
+  virtual int64_t id() const = 0;
+  // False for good once the lease has ended, or may have: it could not be renewed in time.
+  virtual bool is_alive() const = 0;
   virtual std::chrono::seconds ttl() const = 0;
   // Is ready when is_alive becomes false, with the reason: kNotFound if the lease has expired or was revoked,
   // which the next renewal finds out; kDeadlineExceeded if it could not be renewed in time; kCancelled if
@@ -62,18 +47,26 @@ struct ClaimOptions {
   // How long others wait after this program has crashed.
   std::chrono::seconds ttl{15};
   bool wait = true;  // false: fails with kAlreadyExists if another program holds it
+  // false: the claim ends once it could not be renewed in time. true: the renewals go on until the cluster says
+  // that the lease has ended, and is_held is false meanwhile. For a holder that cannot stop its work.
+  bool keep_renewing = false;
 };
 
-// An Ownership that tells when it is lost: with its lease, or because its key was deleted.
-class KVD_API Claim : public Ownership {
+// A lock that this program holds, or its leadership of an election. Destroying the object gives it up. It is
+// lost with its lease, or when its key is deleted.
+class KVD_API Claim {
  public:
+  virtual ~Claim() = default;
+  // False while it is lost, or may be. What must not happen twice also needs Guard in its transaction.
+  virtual bool is_held() const = 0;
+  virtual const std::string& key() const = 0;
   // Is higher for each later owner: a fencing token for other systems.
   virtual int64_t revision() const = 0;
   // For keys that are to be deleted when the claim ends.
   virtual int64_t lease() const = 0;
   // A condition that holds as long as this program is the owner.
   Compare Guard() const { return Compare::CreateRevision(key(), Is::kEqual, revision()); }
-  // As Session::Ended.
+  // Is ready when the claim has ended, with a reason as in Session::Ended.
   virtual Future<Status> Ended() = 0;
   // Changes the value that others see. Errors: kFailedPrecondition if this program is not the owner any more.
   Status Proclaim(std::string_view value, const CallOptions& options = {}) {

@@ -76,9 +76,8 @@ class [[nodiscard]] Result {
   // REQUIRES: ok(). Otherwise they print the error and abort.
   T& operator*() & { return Checked(*this); }
   const T& operator*() const& { return Checked(*this); }
-  // A value, so that `for (auto& kv : *client.List("p"))` outlives the Result. The tag keeps the linker from taking the
-  // function of libkvd 0.5.0's header instead, which returns a reference.
-  [[gnu::abi_tag("value")]] T operator*() && { return std::move(Checked(*this)); }
+  // A value, so that `for (auto& kv : *client.List("p"))` outlives the Result.
+  T operator*() && { return std::move(Checked(*this)); }
   // The pointer is valid as long as the Result. For a loop over a field of a temporary, write `(*result).field`.
   T* operator->() { return &Checked(*this); }
   const T* operator->() const { return &Checked(*this); }

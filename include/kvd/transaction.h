@@ -1,7 +1,6 @@
-// Transactions, in three forms:
+// Transactions, in two forms:
 //
-//   Transaction, for Client::Commit    common conditions and operations on single keys
-//   Txn, for Client::Execute           all that etcd's API has: any comparison, ranges, nesting
+//   Txn, for Client::Execute           conditions and operations in one request, as in etcd's API
 //   Attempt, for Client::Transact      a function that reads and writes, and runs again after a conflict
 //
 // Threads: all types but Attempt are values. An Attempt belongs to the function that gets it.
@@ -21,46 +20,6 @@
 
 namespace kvd {
 
-// A transaction: if all conditions hold, it does what is in `then`, and otherwise what is in `otherwise`.
-struct Condition {
-  static Condition Exists(std::string key) { return {Kind::kExists, std::move(key), {}, 0}; }
-  static Condition IsMissing(std::string key) { return {Kind::kIsMissing, std::move(key), {}, 0}; }
-  static Condition HasValue(std::string key, std::string value) {
-    return {Kind::kHasValue, std::move(key), std::move(value), 0};
-  }
-  // The key has not changed since KeyValue::mod_revision.
-  static Condition IsUnchanged(std::string key, int64_t mod_revision) {
-    return {Kind::kIsUnchanged, std::move(key), {}, mod_revision};
-  }
-
-  enum class Kind { kExists, kIsMissing, kHasValue, kIsUnchanged } kind;
-  std::string key;
-  std::string value;
-  int64_t revision;
-};
-struct Operation {
-  static Operation Put(std::string key, std::string value, int64_t lease = 0) {
-    return {Kind::kPut, std::move(key), std::move(value), lease};
-  }
-  static Operation Delete(std::string key) { return {Kind::kDelete, std::move(key), {}, 0}; }
-  static Operation Get(std::string key) { return {Kind::kGet, std::move(key), {}, 0}; }
-
-  enum class Kind { kPut, kDelete, kGet } kind;
-  std::string key;
-  std::string value;
-  int64_t lease;
-};
-struct Transaction {
-  std::vector<Condition> conditions;
-  std::vector<Operation> then;
-  std::vector<Operation> otherwise = {};
-};
-struct Outcome {
-  bool conditions_held = false;
-  int64_t revision = 0;
-  std::vector<std::optional<KeyValue>> read;  // for each Get that was done
-};
-
 enum class Is { kEqual, kNotEqual, kLess, kGreater };
 
 // Holds if it holds for every key of the range. The numbers of a missing key are 0. No comparison of the
@@ -73,7 +32,6 @@ struct KVD_API Compare {
   static Compare CreateRevision(KeyRange range, Is is, int64_t revision);
   static Compare ModRevision(KeyRange range, Is is, int64_t revision);
   static Compare LeaseId(KeyRange range, Is is, int64_t lease);
-  Compare(const Condition& condition);  // NOLINT: implicit
   Compare(KeyRange range, Target what, Is is, int64_t operand, std::string bytes = {});
 
   KeyRange keys;
@@ -105,7 +63,6 @@ struct KVD_API Op {
   static Op Write(std::string key, std::string value, const WriteOptions& options = {});
   static Op Erase(KeyRange keys, const EraseOptions& options = {});
   static Op Nested(Txn txn);
-  Op(const Operation& operation);  // NOLINT: implicit
   explicit Op(Request what) : request(std::move(what)) {}
 
   Request request;

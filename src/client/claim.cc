@@ -72,12 +72,11 @@ class Claiming final : public Activity {
   using Started = Result<std::unique_ptr<Claim>>;
 
   Claiming(std::shared_ptr<Connection> shared, std::string_view name, std::string_view value,
-           const ClaimOptions& options, bool is_patient, std::optional<Term> lease = std::nullopt)
+           const ClaimOptions& options, std::optional<Term> lease = std::nullopt)
       : Activity(std::move(shared)),
         prefix_(std::string(name) + "/"),
         value_(value),
         options_(options),
-        is_patient_(is_patient),
         lease_(std::move(lease)) {}
 
   Future<Started> future() const { return started_.future(); }
@@ -159,7 +158,7 @@ class Claiming final : public Activity {
 
   void Win() {
     if (!keeper_->is_alive()) return steps_.After(kRetryPause, [this] { LookAhead(); });
-    if (!is_patient_) keeper_->EndInDoubt();
+    if (!options_.keep_renewing) keeper_->EndInDoubt();
     Settle();
     started_.Set(std::unique_ptr<Claim>(std::make_unique<ClaimImpl>(keeper_, key_, revision_)));
   }
@@ -199,7 +198,6 @@ class Claiming final : public Activity {
   const std::string prefix_;
   const std::string value_;
   const ClaimOptions options_;
-  const bool is_patient_;
   const std::optional<Term> lease_;  // that the caller has granted
   StartPromise<Started> started_{*connection_};
   Steps steps_{*connection_};
@@ -215,11 +213,10 @@ class Claiming final : public Activity {
 
 }  // namespace
 
-Future<Result<std::unique_ptr<Claim>>> MakePatientClaim(const std::shared_ptr<Connection>& connection,
-                                                        std::string_view name, std::string_view value,
-                                                        const CallOptions& options, const ClaimOptions& claim,
-                                                        const std::optional<Term>& lease) {
-  return LaunchNew<Claiming>(options, connection, name, value, claim, /*is_patient=*/true, lease);
+Future<Result<std::unique_ptr<Claim>>> ClaimWithLease(const std::shared_ptr<Connection>& connection,
+                                                      std::string_view name, std::string_view value,
+                                                      const Term& lease, const CallOptions& options) {
+  return LaunchNew<Claiming>(options, connection, name, value, ClaimOptions{.keep_renewing = true}, lease);
 }
 
 const LeaseKeeper& KeeperOf(const Claim& claim) {
@@ -236,8 +233,7 @@ Future<Result<std::unique_ptr<Claim>>> AsyncClient::Acquire(std::string_view nam
 Future<Result<std::unique_ptr<Claim>>> AsyncClient::Elect(std::string_view election, std::string_view value,
                                                           const ClaimOptions& claim,
                                                           const CallOptions& options) const {
-  return embed::LaunchNew<embed::Claiming>(options, connection_, election, value, claim,
-                                           /*is_patient=*/false);
+  return embed::LaunchNew<embed::Claiming>(options, connection_, election, value, claim);
 }
 
 }  // namespace kvd

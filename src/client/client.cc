@@ -10,7 +10,6 @@
 #include "client/channel/endpoint.h"
 #include "client/prefix_transport.h"
 #include "client/program_signals.h"
-#include "client/recipes.h"
 #include "client/remote_transport.h"
 
 namespace kvd {
@@ -35,10 +34,9 @@ class PlainWatch final : public Watch {
   const std::unique_ptr<Watcher> watcher_;
 };
 
-template <typename Base, typename Derived>
-Result<std::unique_ptr<Base>> AsBase(Result<std::unique_ptr<Derived>> made) {
-  if (!made.ok()) return made.status();
-  return std::unique_ptr<Base>(*std::move(made));
+Result<std::unique_ptr<Watch>> AsPlain(Result<std::unique_ptr<Watcher>> watcher) {
+  if (!watcher.ok()) return watcher.status();
+  return std::unique_ptr<Watch>(std::make_unique<PlainWatch>(*std::move(watcher)));
 }
 
 Result<int64_t> CountOf(const Result<Erased>& erased) {
@@ -81,49 +79,12 @@ Result<int64_t> ClientImpl::DeletePrefix(std::string_view prefix, const CallOpti
   return CountOf(Erase(KeyRange::Prefix(prefix), {}, options));
 }
 
-Result<Outcome> ClientImpl::Commit(const Transaction& transaction, const CallOptions& options) {
-  Result<TxnResult> done = Execute({{transaction.conditions.begin(), transaction.conditions.end()},
-                                    {transaction.then.begin(), transaction.then.end()},
-                                    {transaction.otherwise.begin(), transaction.otherwise.end()}},
-                                   options);
-  if (!done.ok()) return done.status();
-  Outcome outcome{done->conditions_held, done->revision, {}};
-  for (OpResult& result : done->results) {
-    if (auto* page = std::get_if<Page>(&result.response))
-      outcome.read.push_back(page->kvs.empty() ? std::nullopt : std::optional(std::move(page->kvs.front())));
-  }
-  return outcome;
-}
-
-Result<std::unique_ptr<Watch>> ClientImpl::StartWatch(const KeyRange& keys, int64_t from_revision) {
-  Result<std::unique_ptr<Watcher>> watcher = WatchRange(keys, {.from_revision = from_revision});
-  if (!connection_->closed().ok()) return connection_->Aborted();
-  // It has been tried until the timeout, and that is the code which these functions have for it.
-  if (watcher.status().code() == Code::kUnavailable)
-    return Status(Code::kDeadlineExceeded, watcher.status().message());
-  if (!watcher.ok()) return watcher.status();
-  return std::unique_ptr<Watch>(std::make_unique<PlainWatch>(*std::move(watcher)));
-}
-
 Result<std::unique_ptr<Watch>> ClientImpl::WatchKey(std::string_view key, int64_t from_revision) {
-  return StartWatch(key, from_revision);
+  return AsPlain(WatchRange(key, {.from_revision = from_revision}));
 }
 
 Result<std::unique_ptr<Watch>> ClientImpl::WatchPrefix(std::string_view prefix, int64_t from_revision) {
-  return StartWatch(KeyRange::Prefix(prefix), from_revision);
-}
-
-Result<std::unique_ptr<Lease>> ClientImpl::Grant(std::chrono::seconds ttl, const CallOptions& options) {
-  return AsBase<Lease>(OpenPatientSession(connection_, ttl, options).Get());
-}
-
-Result<std::unique_ptr<Ownership>> ClientImpl::Lock(std::string_view name, const CallOptions& options) {
-  return Campaign(name, "", options);
-}
-
-Result<std::unique_ptr<Ownership>> ClientImpl::Campaign(std::string_view election, std::string_view value,
-                                                        const CallOptions& options) {
-  return AsBase<Ownership>(MakePatientClaim(connection_, election, value, options).Get());
+  return AsPlain(WatchRange(KeyRange::Prefix(prefix), {.from_revision = from_revision}));
 }
 
 Result<std::optional<std::string>> ClientImpl::Leader(std::string_view election, const CallOptions& options) {

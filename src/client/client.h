@@ -25,20 +25,13 @@ class ClientImpl final : public Client {
                                      const CallOptions& options) override;
   Result<int64_t> Delete(std::string_view key, const CallOptions& options) override;
   Result<int64_t> DeletePrefix(std::string_view prefix, const CallOptions& options) override;
-  Result<Outcome> Commit(const Transaction& transaction, const CallOptions& options) override;
   Result<std::unique_ptr<Watch>> WatchKey(std::string_view key, int64_t from_revision) override;
   Result<std::unique_ptr<Watch>> WatchPrefix(std::string_view prefix, int64_t from_revision) override;
-  Result<std::unique_ptr<Lease>> Grant(std::chrono::seconds ttl, const CallOptions& options) override;
-  Result<std::unique_ptr<Ownership>> Lock(std::string_view name, const CallOptions& options) override;
-  Result<std::unique_ptr<Ownership>> Campaign(std::string_view election, std::string_view value,
-                                              const CallOptions& options) override;
   Result<std::optional<std::string>> Leader(std::string_view election, const CallOptions& options) override;
 
   std::shared_ptr<Connection> LibraryConnection() const override { return connection_; }
 
  private:
-  Result<std::unique_ptr<Watch>> StartWatch(const KeyRange& keys, int64_t from_revision);
-
   const std::shared_ptr<Connection> connection_;
   const AsyncClient calls_;
 };

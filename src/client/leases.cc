@@ -7,7 +7,6 @@
 #include "client/activity.h"
 #include "client/codec.h"
 #include "client/lease_keeper.h"
-#include "client/recipes.h"
 #include "kvd/async_client.h"
 
 namespace kvd {
@@ -31,26 +30,10 @@ class SessionImpl final : public Session {
 };
 
 // For the loop.
-std::unique_ptr<Session> SessionFor(const std::shared_ptr<Connection>& connection, const Term& term,
-                                    bool is_patient) {
+std::unique_ptr<Session> SessionFor(const std::shared_ptr<Connection>& connection, const Term& term) {
   std::shared_ptr<LeaseKeeper> keeper = LeaseKeeper::Start(connection, term);
-  if (!is_patient) keeper->EndInDoubt();
+  keeper->EndInDoubt();
   return std::make_unique<SessionImpl>(std::move(keeper));
-}
-
-Future<Result<std::unique_ptr<Session>>> GrantSession(const std::shared_ptr<Connection>& connection,
-                                                      std::chrono::seconds ttl, bool is_patient,
-                                                      const CallOptions& options) {
-  const auto promise = connection->Begin<Result<std::unique_ptr<Session>>>();
-  auto future = promise.future();
-  connection->Step<pb::LeaseGrantResponse>(
-      kGrant, EncodeGrant(ttl, 0), Limit::Of(options),
-      [connection, promise, is_patient, asked = Now()](const Result<pb::LeaseGrantResponse>& granted) {
-        if (!granted.ok()) return promise.Set(granted.status());
-        promise.Set(
-            SessionFor(connection, {granted->id(), std::chrono::seconds(granted->ttl()), asked}, is_patient));
-      });
-  return future;
 }
 
 // One renewal as a call. `Convert` makes its result on the loop.
@@ -88,12 +71,6 @@ Future<Result<Term>> RenewOnce(const std::shared_ptr<Connection>& connection, in
                                const CallOptions& options) {
   return LaunchNew<Renewing<Term>>(options, connection, id,
                                    [](const std::shared_ptr<Connection>&, const Term& term) { return term; });
-}
-
-Future<Result<std::unique_ptr<Session>>> OpenPatientSession(const std::shared_ptr<Connection>& connection,
-                                                            std::chrono::seconds ttl,
-                                                            const CallOptions& options) {
-  return GrantSession(connection, ttl, /*is_patient=*/true, options);
 }
 
 }  // namespace embed
@@ -151,16 +128,21 @@ Future<Result<std::vector<int64_t>>> AsyncClient::ListLeases(const CallOptions& 
 
 Future<Result<std::unique_ptr<Session>>> AsyncClient::OpenSession(std::chrono::seconds ttl,
                                                                   const CallOptions& options) const {
-  return embed::GrantSession(connection_, ttl, /*is_patient=*/false, options);
+  const auto promise = connection_->Begin<Result<std::unique_ptr<Session>>>();
+  auto future = promise.future();
+  connection_->Step<pb::LeaseGrantResponse>(
+      embed::kGrant, embed::EncodeGrant(ttl, 0), embed::Limit::Of(options),
+      [connection = connection_, promise, asked = embed::Now()](const Result<pb::LeaseGrantResponse>& lease) {
+        if (!lease.ok()) return promise.Set(lease.status());
+        promise.Set(embed::SessionFor(connection, {lease->id(), std::chrono::seconds(lease->ttl()), asked}));
+      });
+  return future;
 }
 
 Future<Result<std::unique_ptr<Session>>> AsyncClient::ResumeSession(int64_t id,
                                                                     const CallOptions& options) const {
-  return embed::LaunchNew<embed::Renewing<std::unique_ptr<Session>>>(
-      options, connection_, id,
-      [](const std::shared_ptr<embed::Connection>& connection, const embed::Term& term) {
-        return embed::SessionFor(connection, term, /*is_patient=*/false);
-      });
+  return embed::LaunchNew<embed::Renewing<std::unique_ptr<Session>>>(options, connection_, id,
+                                                                     &embed::SessionFor);
 }
 
 }  // namespace kvd

@@ -15,32 +15,6 @@ std::string ZeroByte() {
   return std::string(1, '\0');
 }
 
-Compare CompareOf(const Condition& condition) {
-  switch (condition.kind) {
-    case Condition::Kind::kExists:
-      return Compare::Version(condition.key, Is::kGreater, 0);
-    case Condition::Kind::kIsMissing:
-      return Compare::Version(condition.key, Is::kEqual, 0);
-    case Condition::Kind::kHasValue:
-      return Compare::Value(condition.key, Is::kEqual, condition.value);
-    case Condition::Kind::kIsUnchanged:
-      break;
-  }
-  return Compare::ModRevision(condition.key, Is::kEqual, condition.revision);
-}
-
-Op OpOf(const Operation& operation) {
-  switch (operation.kind) {
-    case Operation::Kind::kPut:
-      return Op::Write(operation.key, operation.value, {.lease = operation.lease});
-    case Operation::Kind::kDelete:
-      return Op::Erase(operation.key);
-    case Operation::Kind::kGet:
-      break;
-  }
-  return Op::Read(operation.key);
-}
-
 }  // namespace
 
 KeyRange KeyRange::Raw(std::string key, std::string range_end) {
@@ -66,8 +40,6 @@ KeyRange KeyRange::Between(std::string_view first, std::string_view end) {
 Compare::Compare(KeyRange range, Target what, Is is, int64_t operand, std::string bytes)
     : keys(std::move(range)), target(what), relation(is), number(operand), value(std::move(bytes)) {}
 
-Compare::Compare(const Condition& condition) : Compare(CompareOf(condition)) {}
-
 Compare Compare::Value(KeyRange range, Is is, std::string bytes) {
   return {std::move(range), Target::kValue, is, 0, std::move(bytes)};
 }
@@ -87,8 +59,6 @@ Compare Compare::ModRevision(KeyRange range, Is is, int64_t revision) {
 Compare Compare::LeaseId(KeyRange range, Is is, int64_t lease) {
   return {std::move(range), Target::kLease, is, lease};
 }
-
-Op::Op(const Operation& operation) : Op(OpOf(operation)) {}
 
 Op Op::Read(KeyRange keys, const ReadOptions& options) {
   return Op(Request(Reading{std::move(keys), options}));

@@ -36,8 +36,6 @@ namespace {
 using base::StrCat;
 using Flags = std::vector<std::string>;
 
-static_assert(sizeof(DataPath) == sizeof(std::string), "Member::Options is a part of the binary interface");
-
 constexpr char kDefaultName[] = "embedded";
 
 Status BadOption(std::string text) {
@@ -161,7 +159,7 @@ Status ChooseDirectory(const std::string& wanted, const server::ParseResult& par
   if (wanted.starts_with('\0') || (!has_file && std::ranges::count(parsed.arguments, "--data-dir=") > 0)) {
     return BadOption(
         "the path of the data directory is empty. For a store in memory, leave data_dir out, or pass null or "
-        "None; a Python package before 0.8 needs an upgrade for that");
+        "None");
   }
   if (parsed.Given("data-dir")) {
     if (wanted.empty() || IsSamePath(wanted, config.data_dir)) return {};

@@ -1,6 +1,6 @@
 // Lets the processes of a shared store sleep until the one that serves it stops. That process keeps a FIFO open, and the
 // kernel wakes all readers when it closes the FIFO or dies. The sign is only a hint: the lock decides who serves.
-// Without a sign, as under an older version or on a file system without FIFOs, the others poll the lock.
+// Without a sign, as on a file system without FIFOs, the others poll the lock.
 //
 // Thread-safety: thread-safe.
 #pragma once

@@ -16,9 +16,6 @@
 struct kvd_watch {
   std::unique_ptr<kvd::Watch> watch;
 };
-struct kvd_lock {
-  std::unique_ptr<kvd::Ownership> lock;
-};
 struct kvd_result {
   std::vector<kvd::Event> events;
 };
@@ -78,10 +75,9 @@ int kvd_put(kvd_client* client, kvd_bytes key, kvd_bytes value, int64_t* revisio
 
 int kvd_put_if(kvd_client* client, kvd_bytes key, kvd_bytes value, int64_t mod_revision, int* done) {
   const std::string name(FromC(key));
-  const auto outcome = client->client->Commit(
-      {.conditions = {mod_revision == 0 ? kvd::Condition::IsMissing(name)
-                                        : kvd::Condition::IsUnchanged(name, mod_revision)},
-       .then = {kvd::Operation::Put(name, std::string(FromC(value)))}});
+  const auto outcome =
+      client->client->Execute({.conditions = {kvd::Compare::ModRevision(name, kvd::Is::kEqual, mod_revision)},
+                               .then = {kvd::Op::Write(name, std::string(FromC(value)))}});
   if (!outcome.ok()) return ReportToC(outcome.status());
   *done = outcome->conditions_held ? 1 : 0;
   return KVD_OK;
@@ -127,21 +123,6 @@ void kvd_cancel(kvd_watch* watch) {
 
 void kvd_unwatch(kvd_watch* watch) {
   delete watch;
-}
-
-int kvd_acquire(kvd_client* client, kvd_bytes name, int64_t timeout_ms, kvd_lock** lock) {
-  auto acquired = client->client->Lock(FromC(name), {.timeout = std::chrono::milliseconds(timeout_ms)});
-  if (!acquired.ok()) return ReportToC(acquired.status());
-  *lock = new kvd_lock{*std::move(acquired)};
-  return KVD_OK;
-}
-
-int kvd_is_held(const kvd_lock* lock) {
-  return lock->lock->is_held() ? 1 : 0;
-}
-
-void kvd_release(kvd_lock* lock) {
-  delete lock;
 }
 
 size_t kvd_count(const kvd_result* result) {

@@ -5,7 +5,6 @@
 #include <optional>
 #include <utility>
 
-#include "client/recipes.h"
 #include "embed/c/c_arguments.h"
 #include "embed/c/c_call.h"
 #include "embed/c/c_handles.h"
@@ -37,6 +36,7 @@ kvd::ClaimOptions ClaimFromC(const kvd_claim_options* options) {
   if (options == nullptr) return claim;
   if (options->ttl_s != 0) claim.ttl = seconds(options->ttl_s);
   claim.wait = options->no_wait == 0;
+  claim.keep_renewing = options->keep_renewing != 0;
   return claim;
 }
 
@@ -280,10 +280,6 @@ kvd_call* kvd_claim_lock(kvd_client* client, kvd_bytes name, const kvd_claim_opt
 kvd_call* kvd_campaign(kvd_client* client, kvd_bytes election, kvd_bytes value,
                        const kvd_claim_options* options, int64_t timeout_ms) {
   return BeginCall(timeout_ms, [&](const CallOptions& call) {
-    if (options != nullptr && options->keep_renewing != 0) {
-      return kvd::embed::MakePatientClaim(client->client->LibraryConnection(), FromC(election), FromC(value),
-                                          call, ClaimFromC(options));
-    }
     return Async(client).Elect(FromC(election), FromC(value), ClaimFromC(options), call);
   });
 }

@@ -18,7 +18,6 @@ from lib.releases import ROOT
 
 CLANG = "clang++-14"
 GROWING = {"kvd_more_options"}  # its first field is its size
-SAME_LAYOUT = {"kvd::DataPath": "std::basic_string<char>"}  # src/embed/member_config.cc asserts it
 # The check must notice each of these, and name it by the last text.
 PLANTED = (
     ("member.h", "bool shared = false;", "bool shared = false, planted = false;", "Member::Options"),
@@ -36,8 +35,7 @@ def output(*command, **options):
 
 
 def type_of(node):
-    name = node["type"].get("desugaredQualType", node["type"]["qualType"])
-    return SAME_LAYOUT.get(name, name) if node.get("kind") == "FieldDecl" else name
+    return node["type"].get("desugaredQualType", node["type"]["qualType"])
 
 
 def value_of(node):

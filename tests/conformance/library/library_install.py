@@ -104,8 +104,6 @@ def wheel(_, directory):
     for name in ("libkvd", "libkvd-dev"):
         newest = max(glob.glob(f"{ROOT}/build/dist/{name}_*.deb"), key=os.path.getmtime)
         lintian(newest)
-        provides = run("dpkg-deb", "--field", newest, "Provides")
-        assert ("libkvd (= 0.5.0)" in provides) == ("libkvd-abi-0.5" in provides), provides
         run("dpkg-deb", "--extract", newest, f"{directory}/root")
     build_with_installed(directory, f"{directory}/root/usr")
 

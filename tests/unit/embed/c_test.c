@@ -28,16 +28,16 @@ static void ShortForms(kvd_client* client) {
   int64_t revision = 0;
   int done = 0;
   kvd_watch* watch = NULL;
-  kvd_lock* lock = NULL;
   kvd_result* events = NULL;
   CHECK(kvd_put(client, kvd_text("s"), kvd_text("1"), &revision) == KVD_OK);
   CHECK(kvd_put_if(client, kvd_text("s"), kvd_text("2"), revision, &done) == KVD_OK && done);
+  CHECK(kvd_put_if(client, kvd_text("s"), kvd_text("3"), revision, &done) == KVD_OK && !done);
+  CHECK(kvd_put_if(client, kvd_text("s"), kvd_text("3"), 0, &done) == KVD_OK && !done);
+  CHECK(kvd_put_if(client, kvd_text("first"), kvd_text("1"), 0, &done) == KVD_OK && done);
   CHECK(kvd_watch_prefix(client, kvd_text("s"), revision, &watch) == KVD_OK);
   CHECK(kvd_next(watch, kWaitMs, &events) == KVD_OK && kvd_mod_revision(events, 0) == revision);
   kvd_free(events);
   kvd_unwatch(watch);
-  CHECK(kvd_acquire(client, kvd_text("door"), KVD_FOREVER, &lock) == KVD_OK && kvd_is_held(lock));
-  kvd_release(lock);
   CHECK(kvd_put(client, kvd_text(""), kvd_text(""), NULL) == KVD_INVALID_ARGUMENT);
   CHECK(strstr(kvd_error(), "key is not provided") != NULL);
 }

@@ -84,24 +84,22 @@ TEST_P(EmbedTest, Keys) {
 }
 
 TEST_P(EmbedTest, Transactions) {
-  using kvd::Condition;
-  using kvd::Operation;
-  const kvd::Transaction create{.conditions = {Condition::IsMissing("k")},
-                                .then = {Operation::Put("k", "v")},
-                                .otherwise = {Operation::Get("k"), Operation::Get("none")}};
-  EXPECT_TRUE(client().Commit(create)->conditions_held);
-  const auto again = client().Commit(create);
-  ASSERT_TRUE(again.ok());
-  EXPECT_FALSE(again->conditions_held);
-  ASSERT_EQ(again->read.size(), 2);
-  EXPECT_EQ(again->read[0]->value, "v");
-  EXPECT_FALSE(again->read[1]);
-  const int64_t revision = again->read[0]->mod_revision;
-  const kvd::Transaction change{.conditions = {Condition::IsUnchanged("k", revision),
-                                               Condition::HasValue("k", "v"), Condition::Exists("k")},
-                                .then = {Operation::Delete("k")}};
-  EXPECT_TRUE(client().Commit(change)->conditions_held);
-  EXPECT_FALSE(client().Commit(change)->conditions_held);
+  const kvd::Txn create{.conditions = {Compare::Version("k", Is::kEqual, 0)},
+                        .then = {Op::Write("k", "v")},
+                        .otherwise = {Op::Read("k"), Op::Read("none")}};
+  EXPECT_TRUE(Must(client().Execute(create)).conditions_held);
+  const kvd::TxnResult again = Must(client().Execute(create));
+  EXPECT_FALSE(again.conditions_held);
+  ASSERT_EQ(again.results.size(), 2);
+  const kvd::KeyValue found = again.results[0].page()->kvs.at(0);
+  EXPECT_EQ(found.value, "v");
+  EXPECT_TRUE(again.results[1].page()->kvs.empty());
+  const kvd::Txn change{
+      .conditions = {Compare::ModRevision("k", Is::kEqual, found.mod_revision),
+                     Compare::Value("k", Is::kEqual, "v"), Compare::Version("k", Is::kGreater, 0)},
+      .then = {Op::Erase("k")}};
+  EXPECT_TRUE(Must(client().Execute(change)).conditions_held);
+  EXPECT_FALSE(Must(client().Execute(change)).conditions_held);
 }
 
 TEST_P(EmbedTest, Watches) {
@@ -134,7 +132,7 @@ TEST_P(EmbedTest, Watches) {
 
 TEST_P(EmbedTest, LeasesLocksAndElections) {
   {
-    auto lease = client().Grant(seconds(2));
+    auto lease = client().OpenSession(seconds(2));
     ASSERT_TRUE(lease.ok()) << lease.status().message();
     ASSERT_TRUE(client().Put("leased", "x", (*lease)->id()).ok());
     std::this_thread::sleep_for(seconds(3));
@@ -143,25 +141,25 @@ TEST_P(EmbedTest, LeasesLocksAndElections) {
   }
   EXPECT_FALSE(*client().Get("leased"));
 
-  auto lock = client().Lock("door");
+  auto lock = client().Acquire("door");
   ASSERT_TRUE(lock.ok()) << lock.status().message();
   EXPECT_TRUE((*lock)->is_held());
   EXPECT_TRUE(*client().Get((*lock)->key()));
-  EXPECT_EQ(client().Lock("door", {.timeout = milliseconds(100)}).status().code(),
+  EXPECT_EQ(client().Acquire("door", {}, {.timeout = milliseconds(100)}).status().code(),
             kvd::Code::kDeadlineExceeded);
   std::stop_source stop;
   std::thread stopper([&stop] {
     std::this_thread::sleep_for(milliseconds(50));
     stop.request_stop();
   });
-  EXPECT_EQ(client().Lock("door", {.timeout = seconds(30), .stop = stop.get_token()}).status().code(),
+  EXPECT_EQ(client().Acquire("door", {}, {.timeout = seconds(30), .stop = stop.get_token()}).status().code(),
             kvd::Code::kCancelled);
   stopper.join();
   lock->reset();
-  EXPECT_TRUE(client().Lock("door").ok());
+  EXPECT_TRUE(client().Acquire("door").ok());
 
   EXPECT_FALSE(*client().Leader("team"));
-  auto leadership = client().Campaign("team", "me");
+  auto leadership = client().Elect("team", "me");
   ASSERT_TRUE(leadership.ok()) << leadership.status().message();
   EXPECT_EQ(**client().Leader("team"), "me");
 }
@@ -230,9 +228,10 @@ TEST_P(EmbedTest, Execute_ComparesAndNests) {
   EXPECT_TRUE(holds(Compare::LeaseId("k", Is::kEqual, lease)));
   EXPECT_FALSE(holds(Compare::ModRevision(KeyRange::All(), Is::kLess, changed)));
   const kvd::TxnResult done = Must(client().Execute(
-      {.then = {Op::Write("k", "", {.previous = true, .keep_value = true}),
-                Op::Nested({{kvd::Condition::IsMissing("k")}, {}, {Op::Write("n", "1"), Op::Erase("none")}}),
-                Op::Read(KeyRange::All())}}));
+      {.then = {
+           Op::Write("k", "", {.previous = true, .keep_value = true}),
+           Op::Nested({{Compare::Version("k", Is::kEqual, 0)}, {}, {Op::Write("n", "1"), Op::Erase("none")}}),
+           Op::Read(KeyRange::All())}}));
   ASSERT_EQ(done.results.size(), 3);
   EXPECT_EQ(done.results[0].written()->previous.value_or(kvd::KeyValue()).lease, lease);
   EXPECT_FALSE(done.results[1].nested()->conditions_held);
@@ -572,10 +571,10 @@ TEST(Member, Stop_EndsCallsAndWatchesThatWait) {
   auto member = kvd::Member::Start({});
   ASSERT_TRUE(member.ok()) << member.status().message();
   kvd::Client& client = (*member)->client();
-  const auto lock = client.Lock("door");
+  const auto lock = client.Acquire("door");
   const auto watch = client.WatchKey("k");
   std::thread waiter([&client] {
-    EXPECT_EQ(client.Lock("door", {.timeout = seconds(600)}).status().code(), kvd::Code::kUnavailable);
+    EXPECT_EQ(client.Acquire("door", {}, {.timeout = seconds(600)}).status().code(), kvd::Code::kUnavailable);
   });
   std::thread watcher([&watch] { EXPECT_EQ((*watch)->Next().status().code(), kvd::Code::kAborted); });
   std::this_thread::sleep_for(milliseconds(200));
@@ -634,13 +633,34 @@ TEST(Client, FirstEndpointHasNoLeader_WriteGoesToTheNext) {
   EXPECT_EQ((**(*healthy)->client().Get("k")).version, 1);
 }
 
+TEST(Client, OutageLongerThanTheTtl_OnlyAClaimWithKeepRenewingIsHeldAgain) {
+  const Directory directory;
+  const std::string address = FreeAddress();
+  const kvd::Member::Options options{.data_dir = directory / "data", .flags = FlagsFor(address)};
+  auto member = Must(kvd::Member::Start(options));
+  const auto client = Must(kvd::Client::Connect({.endpoints = {address}}));
+  const auto lock = Must(client->Acquire("lock", {.ttl = seconds(4), .keep_renewing = true}, kPatient));
+  const auto lead = Must(client->Elect("lead", "me", {.ttl = seconds(4), .keep_renewing = true}, kPatient));
+  const auto plain = Must(client->Acquire("plain", {.ttl = seconds(4)}, kPatient));
+  member = nullptr;
+  EXPECT_EQ(plain->Ended().Get().code(), Code::kDeadlineExceeded);
+  ASSERT_TRUE(Eventually([&] { return !lock->is_held() && !lead->is_held(); }));
+
+  member = Must(kvd::Member::Start(options));
+  EXPECT_TRUE(Eventually([&] { return lock->is_held() && lead->is_held(); }));
+  EXPECT_TRUE(Must(client->Execute({{lock->Guard(), lead->Guard()}}, kPatient)).conditions_held);
+  EXPECT_FALSE(plain->is_held());
+  Must(client->RevokeLease(lock->lease(), kPatient));
+  EXPECT_EQ(lock->Ended().Get().code(), Code::kNotFound);
+}
+
 TEST(Member, InvalidSettings_AreAnError) {
   const auto member = kvd::Member::Start({.flags = {"--no-such-flag"}});
   ASSERT_FALSE(member.ok());
   EXPECT_NE(member.status().message().find("no-such-flag"), std::string::npos) << member.status().message();
 }
 
-// A program's test double, as it was written for version 0.2.
+// A program's test double.
 class Double final : public kvd::Client {
  public:
   using Options = const kvd::CallOptions&;
@@ -653,29 +673,21 @@ class Double final : public kvd::Client {
   kvd::Result<std::vector<kvd::KeyValue>> List(View, int64_t, Options) override { return no_; }
   kvd::Result<int64_t> Delete(View, Options) override { return no_; }
   kvd::Result<int64_t> DeletePrefix(View, Options) override { return no_; }
-  kvd::Result<kvd::Outcome> Commit(const kvd::Transaction&, Options) override { return no_; }
   Made<kvd::Watch> WatchKey(View, int64_t) override { return no_; }
   Made<kvd::Watch> WatchPrefix(View, int64_t) override { return no_; }
-  Made<kvd::Lease> Grant(seconds, Options) override { return no_; }
-  Made<kvd::Ownership> Lock(View, Options) override { return no_; }
-  Made<kvd::Ownership> Campaign(View, View, Options) override { return no_; }
   kvd::Result<std::optional<std::string>> Leader(View, Options) override { return no_; }
 
  private:
   const kvd::Status no_{Code::kInternal, "no"};
 };
 
-TEST(Client, DerivedByAProgram_LacksOnlyTheNewFunctions) {
+TEST(Client, DerivedByAProgram_HasOnlyTheShortForms) {
   Double fake;
   kvd::Client& client = fake;
   EXPECT_EQ(*client.Put("k", "v", {}, {}), 7);
   EXPECT_EQ(client.Read("k").status().code(), Code::kUnimplemented);
   EXPECT_EQ(client.Acquire("k").status().code(), Code::kUnimplemented);
   EXPECT_EQ(client.admin().Snapshot("unused").Get().status().code(), Code::kUnimplemented);
-  // Structured bindings depend on the number of fields.
-  const auto [is_delete, kv] = kvd::Event{true, {"k", "v", 1, 2, 3, 4}};
-  const auto [held, revision, read] = kvd::Outcome{true, 2, {}};
-  EXPECT_TRUE(is_delete && held && read.empty() && kv.mod_revision == revision);
 }
 
 TEST(Version, IsThatOfTheProject) {

@@ -26,9 +26,9 @@ Exit Acquire(Session& session, LastingCommand& lasting, const std::string& name,
   if (const Status status = lasting.Call(request, &lease); !status.ok()) return FailedCall(status);
   CatchStopSignals();
   std::stop_source stop;
-  auto turn =
-      embed::MakePatientClaim(session.client().connection(), name, value, {kForever, stop.get_token()}, {},
-                              embed::Term{lease.id(), std::chrono::seconds(lease.ttl()), asked});
+  auto turn = embed::ClaimWithLease(session.client().connection(), name, value,
+                                    {lease.id(), std::chrono::seconds(lease.ttl()), asked},
+                                    {kForever, stop.get_token()});
   while (!turn.Wait(kLookForSignal)) {
     if (WasStopped()) stop.request_stop();
   }
