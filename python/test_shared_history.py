@@ -39,6 +39,15 @@ def fill(store: kvd.Store) -> int:
     return min(store.put("k", bytes(50_000)) for _ in range(50))
 
 
+def overfill(store: kvd.Store, pause: float = 0) -> list[int]:
+    """Writes twice the quota, and returns the revisions."""
+    revisions = []
+    for _ in range(2 * QUOTA // 100_000):
+        revisions.append(store.put("k", bytes(100_000)))
+        time.sleep(pause)
+    return revisions
+
+
 class SharedHistoryTest(unittest.TestCase):
     def setUp(self) -> None:
         self.data = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "data"
@@ -110,7 +119,7 @@ class SharedHistoryTest(unittest.TestCase):
 
     def test_a_full_store_is_compacted_once_the_long_history_is_not_wanted(self) -> None:
         serving = self.store(history_revisions=2)
-        with self.store(), self.assertRaises(kvd.ResourceExhaustedError):
+        with self.store(history_revisions=10_000), self.assertRaises(kvd.ResourceExhaustedError):
             first = fill(serving)
             for _ in range(1000):
                 serving.put("k", os.urandom(100_000))
@@ -118,3 +127,34 @@ class SharedHistoryTest(unittest.TestCase):
         with contextlib.suppress(kvd.ResourceExhaustedError):
             serving.put("k", "")
         self.await_compaction(serving, first)
+
+    def test_a_reader_without_the_option_stops_no_write(self) -> None:
+        application, reader = self.store(history_revisions=20), self.store()
+        self.assertTrue(has(reader, fill(application)))
+        self.assertTrue(has(reader, overfill(application, 0.005)[-21]))
+
+    def test_a_serving_reader_applies_the_longest_stated_history_when_space_runs_short(self) -> None:
+        reader, application, _ = self.store(), self.store(history_revisions=2), self.store(history_revisions=100)
+        first = fill(application)
+        self.assertTrue(has(reader, first))
+        for _ in range(400):
+            revision = application.put("k", bytes(100_000))
+            self.assertTrue(has(reader, max(revision - 100, first)))
+            time.sleep(0.005)
+        self.assertFalse(has(reader, first))
+
+    def test_a_stated_time_applies_when_space_runs_short(self) -> None:
+        for order in ({}, {"history_seconds": 1}), ({"history_seconds": 1}, {}):
+            self.data = self.data.with_name(f"data{len(order[0])}")
+            with self.subTest(order), self.store(**order[0]) as serving, self.store(**order[1]):
+                self.assertFalse(has(serving, overfill(serving, 0.02)[0]))
+
+    def test_a_full_store_keeps_all_if_no_process_allows_less(self) -> None:
+        never = {"flags": ["--no-space-compaction=false"]}
+        some = {"history_revisions": 2}
+        for number, (first, second) in enumerate([({}, {}), (some, never), (never, some), ({}, {"history_seconds": 3600})]):
+            self.data = self.data.with_name(f"data{number}")
+            with self.subTest((first, second)), self.store(**first) as serving, self.store(**second):
+                oldest = fill(serving)
+                self.assertRaises(kvd.ResourceExhaustedError, overfill, serving, 0.005)
+                self.assertTrue(has(serving, oldest))

@@ -38,7 +38,7 @@ struct TlsFiles {
 };
 
 // The path of a data directory, or none. It tells an empty path, as from an unset variable, from none: such a path is held as
-// a zero byte, which no function takes. It has the layout of a string.
+// a zero byte, which no function takes.
 class DataPath : public std::string {
  public:
   DataPath() = default;
@@ -124,7 +124,7 @@ class KVD_API Member {
     // Any number of processes may open `data_dir`. One runs the member with its own options, the others call it through
     // `data_dir`/shared/socket, and one of them takes over when it ends. Start fails with kFailedPrecondition if the
     // serving process lacks an option of this one for durability, addresses or security. The store keeps the longest
-    // `history` of all open processes.
+    // `history` of all open processes. A process without one keeps all, until space runs short.
     bool shared = false;
     // Peer URLs of running members that have no `cluster`. Without data, this member joins them. Needs `peer_url`,
     // and their `cluster_token`. A member in memory gets no vote, and a store in memory admits only such members.

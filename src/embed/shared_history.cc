@@ -24,6 +24,7 @@ constexpr int kSamplesPerHistory = 100;
 absl::Status SharedHistory::Announce(const server::Config& config) {
   const int64_t seconds = std::chrono::ceil<std::chrono::seconds>(config.auto_compaction_period).count();
   own_seconds_ = seconds;
+  compacts_for_space_ = config.no_space_compaction;
   const int64_t revisions = config.auto_compaction_revisions;
   const int64_t byte =
       seconds > 0 ? kSecondsArea + seconds
@@ -34,17 +35,22 @@ absl::Status SharedHistory::Announce(const server::Config& config) {
 }
 
 int64_t SharedHistory::OldestWanted(const server::PlannedCompaction& plan) {
-  if (plan.is_for_space && WouldConflict(file_, F_WRLCK, {kAlsoWithoutSpaceByte})) return 0;
+  const bool only_stated = plan.is_short_of_space && compacts_for_space_ &&
+                           !WouldConflict(file_, F_WRLCK, {kAlsoWithoutSpaceByte});
   const std::lock_guard lock(mutex_);
-  // A process without the option would make a compaction for space too.
-  const int64_t revisions = Longest(kRevisionsArea, plan.is_for_space ? kAllHistory - 1 : kAllHistory);
-  if (!std::exchange(keeps_all_, revisions == kAllHistory) && keeps_all_)
-    KVD_LOG(kWarn,
-            "the history is not compacted while a process without the option `history` has the shared store "
-            "open");
-  const int64_t oldest = std::min(plan.revision, plan.current_revision - revisions);
+  const int64_t revisions = Longest(kRevisionsArea, only_stated ? kAllHistory - 1 : kAllHistory);
   const std::chrono::seconds age(Longest(kSecondsArea, kAllHistory));
-  return age.count() <= own_seconds_ ? oldest : std::min(oldest, RevisionBefore(age, plan.current_revision));
+  int64_t oldest = std::min(plan.revision, plan.current_revision - revisions);
+  if (age.count() > own_seconds_) oldest = std::min(oldest, RevisionBefore(age, plan.current_revision));
+  if (plan.is_offer) {
+    // The member applies its own time by itself.
+    return only_stated && own_seconds_ == 0 && (revisions > 0 || age.count() > 0) ? oldest : 0;
+  }
+  if (plan.revision > 0 && revisions == kAllHistory && !std::exchange(has_warned_, true))
+    KVD_LOG(kWarn,
+            "while a process without the option `history` has the shared store open, all history is kept "
+            "until space runs short");
+  return oldest;
 }
 
 int64_t SharedHistory::Longest(int64_t first, int64_t most) const {

@@ -1,10 +1,10 @@
 // Keeps the longest key history that any open process of a shared store wants. A compaction cannot be undone, so the
-// option of the serving process does not decide alone.
+// option of the serving process does not decide alone. A process without the option wants all history while there is
+// space. When that runs short, the longest history that a process has stated applies, whichever process serves.
 //
 // Each process holds a read lock in shared/tuning, above the checksums of shared_options.h. The position of the lock is
 // its number of revisions or seconds. The serving process looks for the highest ones before each compaction. The
-// positions must stay the same in later releases. A process of kvd 0.6 tells no value, and does not count: to keep
-// everything for it would fill the quota during an upgrade.
+// positions must stay the same in later releases.
 //
 // Thread-safety: thread-safe. Ownership: borrows the file.
 #pragma once
@@ -27,7 +27,7 @@ class SharedHistory {
  public:
   // The bytes from here on belong to this class.
   static constexpr int64_t kFirstByte = int64_t{1} << 32;
-  // The names of the options in shared_options.h. Only a process of kvd 0.6 locks their checksums in shared/tuning.
+  // The names of the options in shared_options.h.
   static constexpr std::array<std::string_view, 4> kOptions = {
       "history (revisions)", "history (time)", "--auto-compaction-mode", "--auto-compaction-retention"};
 
@@ -51,9 +51,10 @@ class SharedHistory {
 
   const Descriptor& file_;
   std::mutex mutex_;
-  int64_t own_seconds_ = 0;     // that the member keeps by itself, also across restarts
+  int64_t own_seconds_ = 0;  // that the member keeps by itself, also across restarts
+  bool compacts_for_space_ = true;
   std::deque<Sample> samples_;  // the oldest one first
-  bool keeps_all_ = false;      // at the last compaction
+  bool has_warned_ = false;
 };
 
 }  // namespace kvd::embed

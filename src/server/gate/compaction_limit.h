@@ -1,4 +1,4 @@
-// Lets the owner of a member hold back the compactions that the member makes by itself.
+// Lets the owner of a member decide on the compactions that the member makes by itself.
 #pragma once
 
 #include <cstdint>
@@ -7,9 +7,10 @@
 namespace kvd::server {
 
 struct PlannedCompaction {
-  int64_t revision = 0;          // the oldest one that is to stay
-  int64_t current_revision = 0;  // of the store
-  bool is_for_space = false;     // that of --no-space-compaction
+  int64_t revision = 0;            // the oldest one that is to stay
+  int64_t current_revision = 0;    // of the store
+  bool is_short_of_space = false;  // the quota or the volume is full, or soon will be
+  bool is_offer = false;           // the member has no reason of its own: only the owner may want it
 };
 
 // Returns the oldest revision that has to stay, at most the planned one. Below 1: no compaction. It runs on any

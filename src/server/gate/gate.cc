@@ -235,9 +235,14 @@ bool Gate::HasRoomFor(const RequestView& request) const {
   return growth == 0 || !node_.space().WouldExceed(growth);
 }
 
-int64_t Gate::LimitCompaction(int64_t revision, bool is_for_space) const {
-  if (revision <= 0 || options_.compaction_limit == nullptr) return revision;
-  return options_.compaction_limit({revision, node_.store().current_revision(), is_for_space});
+int64_t Gate::LimitCompaction(int64_t revision, bool is_offer) const {
+  if (options_.compaction_limit == nullptr) return revision;
+  // The margins let a compaction come before the first refusal. The quota's is two rounds of CompactIfDue.
+  const int64_t quota = node_.options().settings.quota_backend_bytes;
+  const bool is_short = node_.has_no_space() ||
+                        (quota > 0 && std::cmp_greater(node_.store().size_bytes(), quota - quota / 8)) ||
+                        node_.space().disk_free().value_or(UINT64_MAX) < 2 * node_.space().disk_reserve();
+  return options_.compaction_limit({revision, node_.store().current_revision(), is_short, is_offer});
 }
 
 void Gate::CompactIfDue(size_t bytes) {
@@ -249,7 +254,8 @@ void Gate::CompactIfDue(size_t bytes) {
     if (voter.keep_time() > 0) return;  // only the AutoCompactor knows the age of revisions
     kept = std::max<int64_t>(kept, voter.keep_revisions());
   }
-  const int64_t revision = LimitCompaction(node_.store().current_revision() - kept, /*is_for_space=*/false);
+  const int64_t revision =
+      LimitCompaction(node_.store().current_revision() - kept, /*is_offer=*/options_.keep_revisions == 0);
   std::string request;
   base::AppendInt64Field(request, 1, revision);
   if (revision > 0 && revision > node_.store().compact_revision())
@@ -293,7 +299,8 @@ void Gate::ProposePermitted(const Caller& caller, const RequestView& request, Ap
                             Requester requester) {
   const bool is_full = !HasRoomFor(request);
   // A full store gets no further bytes, and its compactions may have been held back until now.
-  if (options_.keep_revisions > 0 && request.field() != RequestField::kCompaction)
+  if ((options_.keep_revisions > 0 || options_.compaction_limit != nullptr) &&
+      request.field() != RequestField::kCompaction)
     CompactIfDue(is_full ? options_.compact_after_bytes : request.bytes().size());
   if (is_full) {
     node_.space().RaiseAlarm();

@@ -56,7 +56,8 @@ struct GateOptions {
   // late for a small quota.
   int64_t keep_revisions = 0;
   uint64_t compact_after_bytes = 0;
-  CompactionLimit compaction_limit = nullptr;  // may be null
+  // May be null. Without `keep_revisions`, it is offered a compaction at the same times.
+  CompactionLimit compaction_limit = nullptr;
 };
 
 class Gate {
@@ -131,7 +132,7 @@ class Gate {
   void LinearizableRead(absl::AnyInvocable<void(Error)> done);
 
   // What GateOptions::compaction_limit leaves of a compaction that the member plans by itself. Below 1: nothing.
-  int64_t LimitCompaction(int64_t revision, bool is_for_space) const;
+  int64_t LimitCompaction(int64_t revision, bool is_offer) const;
 
   KeyGate& keys() { return keys_; }
   LeaseGate& leases() { return leases_; }

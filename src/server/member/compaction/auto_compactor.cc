@@ -45,9 +45,8 @@ void AutoCompactor::Tick() {
   if (facts.clock_is_ahead) times_.ForgetInherited();
   if (times_.Record(facts.revision, SampledTime(facts))) hooks_.save(times_.Encode());
   int64_t target = compacting_ ? 0 : Target(facts);
-  const bool is_for_space = !HasRetention(facts);
-  if (target > 0 && hooks_.limit != nullptr) target = hooks_.limit(target, is_for_space);
-  if (target > std::max<int64_t>(facts.compact_revision, 0)) Compact(target, is_for_space);
+  if (hooks_.limit != nullptr) target = hooks_.limit(target);
+  if (target > std::max<int64_t>(facts.compact_revision, 0)) Compact(target, !HasRetention(facts));
   const base::Nanos usual = std::min(SampledTime(facts) / kTicksPerRetention, kLongestTick);
   pause_ = base::Backoff{kFirstTick, usual}.After(pause_);
   executor_.PostAfter(pause_, [self = shared_from_this()] { self->Tick(); });

@@ -42,8 +42,9 @@ class AutoCompactor : public std::enable_shared_from_this<AutoCompactor> {
   struct Hooks {
     std::function<Facts()> facts;
     std::function<void(std::string file)> save;  // of RevisionTimes
-    // The revision to compact in place of a planned one; below 1: none. May be null.
-    std::function<int64_t(int64_t planned, bool is_for_space)> limit;
+    // The revision to compact in place of a planned one; below 1: none. May be null. It is asked at each
+    // tick, so that it can learn the times of revisions.
+    std::function<int64_t(int64_t planned)> limit;
     // `done` may be called on any thread.
     std::function<void(int64_t revision, absl::AnyInvocable<void(Error)> done)> compact;
   };

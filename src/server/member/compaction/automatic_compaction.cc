@@ -27,7 +27,7 @@ std::shared_ptr<AutoCompactor> StartAutomaticCompaction(Gate& gate,
   hooks.save = [&writer = files.writer, &fs = files.fs, path](std::string file) {
     writer.Post([&fs, path, bytes = std::move(file)] { SaveRevisionTimes(fs, path, bytes); });
   };
-  hooks.limit = std::bind_front(&Gate::LimitCompaction, &gate);
+  hooks.limit = [&gate](int64_t planned) { return gate.LimitCompaction(planned, /*is_offer=*/false); };
   hooks.compact = [&gate](int64_t revision, absl::AnyInvocable<void(Error)> done) {
     std::string request;
     AppendInt64Field(request, 1, revision);
