@@ -462,9 +462,10 @@ class AdministrationTest(unittest.TestCase):
         url = free_url()
         with kvd.Store(client_url=url, timeout=WAIT) as store, kvd.connect(url, timeout=WAIT) as client:
             with client.lock("door", ttl=2) as claim, client.acquire("other", ttl=2) as impatient:
+                patient = client.campaign("third", "me", ttl=2, keep_renewing=True)
                 store.close()
                 self.assertIsInstance(impatient.wait_ended(WAIT), kvd.DeadlineExceededError)
-                self.assertIsNone(claim.wait_ended(0.2))
+                self.assertEqual((claim.wait_ended(0.2), patient.wait_ended(0.2)), (None, None))
                 client.close()  # waits for the member once, and not for each claim
 
     def test_close_gives_locks_up_and_ends_waits(self):

@@ -10,6 +10,7 @@ import tempfile
 import threading
 import time
 import unittest
+from unittest import mock
 
 from test_api import ROOT, WAIT, free_url
 
@@ -279,18 +280,44 @@ class MistakeTest(unittest.TestCase):
             store.revoke_lease(replaced)
             self.assertEqual(store.list_leases(), [store.get("k").lease])
 
-    def test_refreshes_use_leases_again_and_get_the_whole_ttl(self):
+    def test_each_refresh_gets_a_new_lease_and_renews_no_other(self):
         store = self.store(None)
-        for _ in range(8):
-            store.put("k", "", ttl=600)
-        leases = store.list_leases()
-        time.sleep(4)
+        leases = set()
         for i in range(20):
             self.assertEqual(store.put("k", str(i), ttl=600), store.get("k").mod_revision)
-            self.assertGreater(store.describe_lease(store.get("k").lease).remaining, 596)
-        self.assertCountEqual(store.list_leases(), leases)
+            leases.add(store.get("k").lease)
+        self.assertEqual((len(leases), set(store.list_leases())), (20, leases))
         store.put("k", "", ttl=60)
         self.assertEqual(store.describe_lease(store.get("k").lease).ttl, 60)
+
+    def test_put_if_and_write_take_a_ttl_and_leave_no_unused_lease(self):
+        for is_async in (False, True):
+            store = self.store(None)
+
+            def call(name, *arguments, store=store, is_async=is_async, **options):
+                result = getattr(kvd.aio.wrap(store) if is_async else store, name)(*arguments, **options)
+                return asyncio.run(result) if is_async else result
+
+            self.assertIs(call("put_if", "k", "first", ttl=600), True)
+            first = store.get("k")
+            self.assertIs(call("put_if", "k", "second", ttl=600), False)
+            self.assertRaises(kvd.InvalidArgumentError, call, "put", "", "v", ttl=600)
+            self.assertRaises(kvd.InvalidArgumentError, call, "write", "missing", ttl=600, keep_value=True)
+            self.assertRaises(ValueError, call, "write", "k", "v", ttl=600, keep_lease=True)
+            self.assertRaises(TypeError, call, "put_if", "k", "v", "1", ttl=600)
+            self.assertEqual((store["k"], store.list_leases()), (b"first", [first.lease]))
+
+            self.assertIs(call("put_if", "k", "third", first.mod_revision, ttl=500), True)
+            self.assertEqual(store.describe_lease(store.get("k").lease).ttl, 500)
+            self.assertEqual(call("write", "k", ttl=400, keep_value=True, previous=True).previous.value, b"third")
+            self.assertEqual((store["k"], store.describe_lease(store.get("k").lease).ttl), (b"third", 400))
+
+    def test_a_put_with_an_unknown_outcome_keeps_its_lease(self):
+        store, error = self.store(None), kvd.DeadlineExceededError(4, "late")
+        error.outcome_unknown = True
+        with mock.patch("kvd._responses.revision", side_effect=error):  # the put has taken effect
+            self.assertRaises(kvd.DeadlineExceededError, store.put, "k", "v", ttl=600)
+        self.assertEqual(store["k"], b"v")
 
     def test_each_of_many_refreshes_at_once_is_put(self):
         store = self.store(None)

@@ -4,8 +4,8 @@ from __future__ import annotations
 import math
 import select
 import time
-from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from collections.abc import Callable, Generator
+from typing import Any, Generic, TypeVar, Union
 
 from . import _library as c
 from . import _process
@@ -105,3 +105,7 @@ class Call(Generic[T]):
                 self.free()
             raise
         return self.result()
+
+
+# A generator yields one call after the other, and is sent their results or thrown their errors.
+Calls = Union[Call[T], Generator[Call[Any], Any, T]]

@@ -5,17 +5,17 @@ import inspect
 import time
 from collections.abc import Callable, ItemsView, Iterable, Iterator, MutableMapping, ValuesView
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-from . import _admin, _connection, _expiring, _operations
+from . import _admin, _connection, _operations
 from ._arguments import Data, Path, check_callable, to_bytes
 from ._attempt import schedule
-from ._call import Call
+from ._call import Call, Calls
 from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
 from ._errors import Error
 from ._mirror import NO_DEFAULT, item_or_value
 from ._objects import Attempt, Claim, Closing, Lease, Mirror, Observer, Scan, Watch
-from ._options import LeaseLike, StoreOptions
+from ._options import StoreOptions
 from ._txn import Get, Put, missing
 from ._values import Item, Page
 
@@ -27,9 +27,25 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-def _blocking(operation: Callable[Concatenate[Base, P], Call[T]]) -> Callable[Concatenate[Base, P], T]:
+def _result(calls: Calls[T]) -> T:
+    if isinstance(calls, Call):
+        return calls.result()
+    try:
+        call = next(calls)
+        while True:
+            try:
+                result = call.result()
+            except Error as error:
+                call = calls.throw(error)
+            else:
+                call = calls.send(result)
+    except StopIteration as end:
+        return cast(T, end.value)
+
+
+def _blocking(operation: Callable[Concatenate[Base, P], Calls[T]]) -> Callable[Concatenate[Base, P], T]:
     def method(self: Base, /, *arguments: P.args, **options: P.kwargs) -> T:
-        return operation(self, *arguments, **options).result()
+        return _result(operation(self, *arguments, **options))
 
     return named_like(operation, method)
 
@@ -54,20 +70,6 @@ class _Values(ValuesView[bytes]):
 
     def __contains__(self, value: object) -> bool:
         return any(value == one for one in self)
-
-
-def _run(steps: _expiring.Steps) -> int:
-    try:
-        call = next(steps)
-        while True:
-            try:
-                result = call.result()
-            except Error as error:
-                call = steps.throw(error)
-            else:
-                call = steps.send(result)
-    except StopIteration as end:
-        return int(end.value)
 
 
 class Client(Base, Closing, MutableMapping[Data, Any]):
@@ -97,16 +99,6 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
         if default is not NO_DEFAULT and _operations.is_empty_key(self, key):
             return default
         return item_or_value(_operations.get_item(self, key, revision, serializable, timeout).result(), default)
-
-    def put(self, key: Data, value: Data, *, lease: LeaseLike | None = None, ttl: float | None = None,
-            timeout: float | None = None) -> int:
-        """Returns the store's new revision. With a lease, the key is deleted when that ends.
-
-        With `ttl` the key gets a lease of its own for so many seconds. That takes several calls, each with the timeout.
-        """
-        if ttl is not None:
-            return _run(_expiring.put(self, key, value, lease, ttl, timeout))
-        return _operations.put(self, key, value, lease=lease, timeout=timeout).result()
 
     def transact(self, body: Callable[[Attempt], T], *, timeout: float | None = None) -> T:
         """Runs `body`, commits its writes, and returns its result. After a conflict it runs `body` again, until the timeout.
@@ -204,6 +196,7 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
         """Deletes all keys at once."""
         self.delete_prefix("")
 
+    put = _blocking(_operations.put)
     put_if = _blocking(_operations.put_if)
     write = _blocking(_operations.write)
     list = _blocking(_operations.list_items)

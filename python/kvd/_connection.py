@@ -357,7 +357,7 @@ def named_like(model: Callable[..., Any], function: T, result: object = None) ->
     """Gives a wrapper the documentation and the arguments of `model`. It returns the class `result`, or what the Call gives."""
     functools.update_wrapper(function, model, ("__name__", "__qualname__", "__doc__"))  # type: ignore[arg-type]
     signature = inspect.signature(model)
-    shown = result.__name__ if isinstance(result, type) else re.sub(r"^Call\[(.*)]$", r"\1", signature.return_annotation)
+    shown = result.__name__ if isinstance(result, type) else re.sub(r"^Calls?\[(.*)]$", r"\1", signature.return_annotation)
     vars(function)["__signature__"] = signature.replace(return_annotation=shown)
     return function
 

@@ -8,7 +8,7 @@ from typing import Any
 
 VERSION = "0.8.0"
 _MINOR = VERSION.rpartition(".")[0]
-_SONAME = "libkvd.so.0.5"  # as in cmake/KvdLibrary.cmake
+_SONAME = "libkvd.so.0.8"  # as in cmake/KvdLibrary.cmake
 
 PENDING = -1
 FOREVER = 2**63 - 1
@@ -165,7 +165,6 @@ _CALLS: dict[str, list[Any]] = {
     "watch_range": [Range, POINTER(WatchOptions)],
     "open_mirror": [Range, OnChange, c_void_p],
     "grant_lease": [c_int64, c_int64],
-    "claim_lock": [Bytes, POINTER(ClaimOptions)],
     "campaign": [Bytes, Bytes, POINTER(ClaimOptions)],
     "claim_proclaim leader_of observe": [Bytes],
     "mirror_reach renew_lease describe_lease revoke_lease open_session resume_session compact": [c_int64],
@@ -236,12 +235,9 @@ def _major_and_minor(version: str) -> list[int]:
 
 def _load() -> ctypes.CDLL:
     library = _open()
-    version = "older than 0.3"
-    if hasattr(library, "kvd_version"):
-        library.kvd_version.restype = c_char_p
-        version = library.kvd_version().decode()
-    # Later releases keep the C interface.
-    if not version[0].isdigit() or _major_and_minor(version) < _major_and_minor(VERSION):
+    library.kvd_version.restype = c_char_p
+    version = library.kvd_version().decode()
+    if _major_and_minor(version) < _major_and_minor(VERSION):
         raise ImportError(f"the package kvd {VERSION} needs libkvd {_MINOR} or newer, but {library._name} is {version}")
     calls = {names: [c_void_p, c_void_p, *arguments, c_int64] for names, arguments in _CALLS.items()}
     for names, (result, *arguments) in {**calls, **_FUNCTIONS}.items():

@@ -4,14 +4,15 @@
 """
 from __future__ import annotations
 
+import contextlib
 import math
-from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Generator, Iterable
+from typing import TYPE_CHECKING, Any
 
 from . import _library as c
 from . import _mirror, _responses
 from ._arguments import Data, c_bytes, check_callable, duration, integer, to_bytes, whole_seconds
-from ._call import Call
+from ._call import Call, Calls
 from ._connection import Base, Made
 from ._errors import Error, error_of
 from ._library import lib
@@ -24,21 +25,63 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 
-def put(self: Base, key: Data, value: Data, *, lease: LeaseLike | None = None, timeout: float | None = None) -> Call[int]:
+def _ttl_seconds(ttl: float) -> int:
+    if (seconds := whole_seconds(ttl, "ttl")) <= 0:
+        raise ValueError("ttl must be positive")
+    return seconds
+
+
+def _with_ttl(operation: Callable[..., Any], self: Base, key: Data, value: Data, lease: LeaseLike | None, ttl: float,
+              timeout: float | None, **options: Any) -> Generator[Call[Any], Any, Any]:
+    """A grant and a write. The key's former lease stays, because another thread or process may be giving it a key."""
+    if lease is not None or options.get("keep_lease"):
+        raise ValueError("give a lease or a ttl, not both")
+    key, value = to_bytes(key), to_bytes(value, "a value")  # a wrong type must leave no lease behind
+    lease = yield grant_lease(self, _ttl_seconds(ttl), timeout=timeout)
+    try:
+        if result := (yield operation(self, key, value, lease=lease, timeout=timeout, **options)):
+            return result
+    except Error as error:
+        if not error.outcome_unknown:
+            yield from _drop_unused(self, lease, timeout)
+        raise
+    yield from _drop_unused(self, lease, timeout)
+    return result
+
+
+def _drop_unused(self: Base, lease: LeaseLike, timeout: float | None) -> Generator[Call[Any], Any, None]:
+    with contextlib.suppress(Error):  # it expires then
+        yield revoke_lease(self, lease, timeout=timeout)
+
+
+def put(self: Base, key: Data, value: Data, *, lease: LeaseLike | None = None, ttl: float | None = None,
+        timeout: float | None = None) -> Calls[int]:
+    """Returns the store's new revision. With a lease, the key is deleted when that ends.
+
+    With `ttl` the key gets a new lease for so many seconds. The grant and the put each have the timeout.
+    """
+    if ttl is not None:
+        return _with_ttl(put, self, key, value, lease, ttl, timeout)
     return self._connection.call(lib.kvd_write, _responses.revision, timeout, c_bytes(key), c_bytes(value, "a value"),
                                  None if lease is None else write_options(lease))
 
 
 def put_if(self: Base, key: Data, value: Data, mod_revision: int = 0, *, lease: LeaseLike | None = None,
-           timeout: float | None = None) -> Call[bool]:
+           ttl: float | None = None, timeout: float | None = None) -> Calls[bool]:
     """Puts only if the key has not changed since; 0: only if it does not exist. Returns whether it has put."""
+    if ttl is not None:
+        return _with_ttl(put_if, self, key, value, lease, ttl, timeout, mod_revision=integer(mod_revision, "mod_revision"))
     whole = Txn([ModRevision(key) == mod_revision], [Put(key, value, lease=lease)])
     return self._connection.call(lib.kvd_execute, _responses.yes, timeout, whole._txn)
 
 
-def write(self: Base, key: Data, value: Data = b"", *, lease: LeaseLike | None = None, previous: bool = False,
-          keep_value: bool = False, keep_lease: bool = False, timeout: float | None = None) -> Call[Written]:
+def write(self: Base, key: Data, value: Data = b"", *, lease: LeaseLike | None = None, ttl: float | None = None,
+          previous: bool = False, keep_value: bool = False, keep_lease: bool = False,
+          timeout: float | None = None) -> Calls[Written]:
     """`put` with all options. `keep_value` changes only the lease of a key, and `keep_lease` only its value."""
+    if ttl is not None:
+        return _with_ttl(write, self, key, value, lease, ttl, timeout, previous=previous, keep_value=keep_value,
+                         keep_lease=keep_lease)
     return self._connection.call(lib.kvd_write, _responses.written, timeout, c_bytes(key), c_bytes(value, "a value"),
                                  write_options(lease, previous, keep_value, keep_lease))
 
@@ -171,34 +214,28 @@ def resume_lease(self: Base, lease: LeaseLike, *, on_lost: Callable[[Error], obj
     return self._connection.make("session", _on_lost(self, on_lost), lib.kvd_resume_session, timeout, lease_id(lease))
 
 
-def _claim_options(ttl: float, wait: bool, keep_renewing: bool = False) -> c.ClaimOptions:
-    if whole_seconds(ttl, "ttl") <= 0:
-        raise ValueError("ttl must be positive")
-    return c.ClaimOptions(math.ceil(ttl), not wait, keep_renewing)
+def campaign(self: Base, election: Data, value: Data, timeout: float | None = None, *, ttl: float = 15, wait: bool = True,
+             keep_renewing: bool = False, on_lost: Callable[[Error], object] | None = None) -> Call[Made]:
+    """Waits as `acquire` does until this program leads the election. `value` tells others about it."""
+    return self._connection.make("claim", _on_lost(self, on_lost), lib.kvd_campaign, math.inf if timeout is None else timeout,
+                                 c_bytes(election, "a name"), c_bytes(value, "a value"),
+                                 c.ClaimOptions(_ttl_seconds(ttl), not wait, bool(keep_renewing)))
 
 
 def acquire(self: Base, name: Data, timeout: float | None = None, *, ttl: float = 15, wait: bool = True,
-            on_lost: Callable[[Error], object] | None = None) -> Call[Made]:
+            keep_renewing: bool = False, on_lost: Callable[[Error], object] | None = None) -> Call[Made]:
     """Waits for a lock, by default without a limit. After a crash of this program, others wait `ttl` seconds for it.
 
-    With wait=False it raises AlreadyExistsError if another program holds the lock.
+    With wait=False it raises AlreadyExistsError if another program holds the lock. With `keep_renewing`, renewals go on
+    through an outage of any length.
     """
-    return self._connection.make("claim", _on_lost(self, on_lost), lib.kvd_claim_lock, math.inf if timeout is None else timeout,
-                                 c_bytes(name, "a name"), _claim_options(ttl, wait))
+    return campaign(self, name, b"", timeout, ttl=ttl, wait=wait, keep_renewing=keep_renewing, on_lost=on_lost)
 
 
 def lock(self: Base, name: Data, timeout: float | None = 3600, *, ttl: float = 15, wait: bool = True,
          on_lost: Callable[[Error], object] | None = None) -> Call[Made]:
-    """`acquire` for a block that runs to its end. Without `on_lost`, renewals go on through an outage of any length."""
-    return self._connection.make("claim", _on_lost(self, on_lost), lib.kvd_claim_lock, math.inf if timeout is None else timeout,
-                                 c_bytes(name, "a name"), _claim_options(ttl, wait, on_lost is None))
-
-
-def campaign(self: Base, election: Data, value: Data, timeout: float | None = None, *, ttl: float = 15, wait: bool = True,
-             on_lost: Callable[[Error], object] | None = None) -> Call[Made]:
-    """Waits as `acquire` does until this program leads the election. `value` tells others about it."""
-    return self._connection.make("claim", _on_lost(self, on_lost), lib.kvd_campaign, math.inf if timeout is None else timeout,
-                                 c_bytes(election, "a name"), c_bytes(value, "a value"), _claim_options(ttl, wait))
+    """`acquire` for a block that runs to its end. Without `on_lost`, it has `keep_renewing`."""
+    return acquire(self, name, timeout, ttl=ttl, wait=wait, keep_renewing=on_lost is None, on_lost=on_lost)
 
 
 def leader(self: Base, election: Data, *, timeout: float | None = None) -> Call[Item | None]:

@@ -115,7 +115,7 @@ class Get(Operation):
 
 
 class Put(Operation):
-    """Its result is a Written. The options are those of `write`."""
+    """Its result is a Written. The options are those of `write`, except `ttl`."""
 
     def __init__(self, key: Data, value: Data = b"", *, lease: LeaseLike | None = None, previous: bool = False,
                  keep_value: bool = False, keep_lease: bool = False) -> None:

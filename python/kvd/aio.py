@@ -12,18 +12,18 @@ import asyncio
 import functools
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-from . import _admin, _client, _connection, _expiring, _loop, _operations
+from . import _admin, _client, _connection, _loop, _operations
 from ._aio_objects import Attempt, Claim, Lease, Mirror, Observer, Scan, Watch
 from ._arguments import Data, Path, check_callable, wrong_type
 from ._attempt import schedule
-from ._call import Call
+from ._call import Call, Calls
 from ._connection import Base, Connection, Made, StoreBase, immediate, named_like
 from ._errors import Error
 from ._loop import C, Opening
 from ._mirror import NO_DEFAULT, item_or_value
-from ._options import LeaseLike, StoreOptions
+from ._options import StoreOptions
 from ._values import Item
 
 if TYPE_CHECKING:
@@ -37,8 +37,24 @@ __all__ = ["Attempt", "Claim", "Client", "Lease", "Mirror", "Observer", "Scan", 
 T = TypeVar("T")
 
 
-def _awaited(operation: Callable[P, Call[T]],
-             wait: Callable[[Call[T]], Awaitable[T]] = _loop.result) -> Callable[P, Coroutine[Any, Any, T]]:
+async def _result(calls: Calls[T]) -> T:
+    if isinstance(calls, Call):
+        return await _loop.result(calls)
+    try:
+        call = next(calls)
+        while True:
+            try:
+                result = await _loop.result(call)
+            except Error as error:
+                call = calls.throw(error)
+            else:
+                call = calls.send(result)
+    except StopIteration as end:
+        return cast(T, end.value)
+
+
+def _awaited(operation: Callable[P, Calls[T]],
+             wait: Callable[[Any], Awaitable[T]] = _result) -> Callable[P, Coroutine[Any, Any, T]]:
     async def method(*arguments: P.args, **options: P.kwargs) -> T:
         return await wait(operation(*arguments, **options))
 
@@ -54,20 +70,6 @@ def _opening(operation: Callable[Concatenate[Base, P], Call[Made]],
         return Opening(opened(lambda: operation(self, *arguments, **options)))
 
     return named_like(operation, method, kind)
-
-
-async def _run(steps: _expiring.Steps) -> int:
-    try:
-        call = next(steps)
-        while True:
-            try:
-                result = await _loop.result(call)
-            except Error as error:
-                call = steps.throw(error)
-            else:
-                call = steps.send(result)
-    except StopIteration as end:
-        return int(end.value)
 
 
 class Client(Base):
@@ -104,16 +106,6 @@ class Client(Base):
             return default
         return item_or_value(await _loop.result(_operations.get_item(self, key, revision, serializable, timeout)), default)
 
-    async def put(self, key: Data, value: Data, *, lease: LeaseLike | None = None, ttl: float | None = None,
-                  timeout: float | None = None) -> int:
-        """Returns the store's new revision. With a lease, the key is deleted when that ends.
-
-        With `ttl` the key gets a lease of its own for so many seconds. That takes several calls, each with the timeout.
-        """
-        if ttl is not None:
-            return await _run(_expiring.put(self, key, value, lease, ttl, timeout))
-        return await _loop.result(_operations.put(self, key, value, lease=lease, timeout=timeout))
-
     async def transact(self, body: Callable[[Attempt], Awaitable[T]], *, timeout: float | None = None) -> T:
         """Runs `body`, commits its writes, and returns its result. After a conflict it runs `body` again, until the timeout."""
         check_callable(body, "the function of a transaction")
@@ -132,6 +124,7 @@ class Client(Base):
             if commit if isinstance(commit, bool) else await _loop.result(commit):
                 return result
 
+    put = _awaited(_operations.put)
     put_if = _awaited(_operations.put_if)
     write = _awaited(_operations.write)
     list = _awaited(_operations.list_items)
