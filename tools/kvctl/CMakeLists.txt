@@ -49,7 +49,6 @@ add_library(kvctl_lib STATIC
   members/obstacle.cc
   members/repair_commands.cc
   members/stateful_set.cc
-  migrate/etcd_starts.cc
   migrate/migrate_command.cc
   migrate/migrate_lock.cc
   migrate/migrate_observer.cc

@@ -635,8 +635,8 @@ class MigrateCommand final : public Command {
     flags.Duration("wait", &options_.wait, "how long to wait until a new member has caught up");
     flags.String(
         "settings", &settings_,
-        "a file with the settings of etcd (systemd unit, environment, manifest, or configuration file): "
-        "stop if kvd would refuse them, and say which of them mean something else for kvd");
+        "the configuration file of etcd: stop if kvd would refuse its settings, and say which of them mean "
+        "something else for kvd");
   }
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
@@ -668,12 +668,13 @@ class MigrateCommand final : public Command {
   Exit ShowSettings(Session& session) const {
     const absl::StatusOr<std::string> text = server::SystemHostAccess().read_file(settings_);
     if (!text.ok()) return Fail(kExitBadArgs, std::string(text.status().message()));
-    const SettingsFindings findings = CheckEtcdSettings(settings_, *text);
-    for (const std::string& note : findings.notes) session.out() << settings_ << ": " << note << "\n";
-    if (findings.problems.empty() || options_.to != ServerProgram::kKvd) return Success();
+    const absl::StatusOr<SettingsFindings> findings = CheckEtcdSettings(settings_, *text);
+    if (!findings.ok()) return Fail(kExitBadArgs, std::string(findings.status().message()));
+    for (const std::string& note : findings->notes) session.out() << settings_ << ": " << note << "\n";
+    if (findings->problems.empty() || options_.to != ServerProgram::kKvd) return Success();
     std::string message =
         base::StrCat("kvd would not start with ", settings_, "; the cluster was not changed");
-    for (const std::string& problem : findings.problems) base::StrAppend(&message, "\n  ", problem);
+    for (const std::string& problem : findings->problems) base::StrAppend(&message, "\n  ", problem);
     return Fail(kExitError, message);
   }
 

@@ -2,17 +2,18 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
+
+#include "absl/status/statusor.h"
 
 namespace kvd::ctl {
 
 struct SettingsFindings {
-  std::vector<std::string> notes;     // what is not the same for kvd, and what cannot be checked
+  std::vector<std::string> notes;     // what is not the same for kvd
   std::vector<std::string> problems;  // why kvd would not start
 };
 
-// `content`: that of the file `path`, which is etcd's configuration file or one that FindEtcdStarts reads.
-SettingsFindings CheckEtcdSettings(const std::string& path, std::string_view content);
+// `content`: that of the file `path`. Errors: kInvalidArgument if it is not a configuration file of etcd.
+absl::StatusOr<SettingsFindings> CheckEtcdSettings(const std::string& path, const std::string& content);
 
 }  // namespace kvd::ctl
