@@ -1,4 +1,4 @@
-// Invisible characters and passwords in the values of settings. base/user_text.h decodes the files.
+// Invisible characters and passwords in the values of settings.
 //
 // Thread-safety: pure functions.
 #pragma once

@@ -10,8 +10,6 @@
 #include "absl/strings/str_split.h"
 #include "base/check.h"
 #include "base/strings.h"
-#include "base/user_text.h"
-#include "base/utf8.h"
 #include "server/config/input_text.h"
 
 namespace kvd::server {
@@ -256,28 +254,10 @@ absl::StatusOr<YamlFile> TreeBuilder::Run() {
   return std::move(file_);
 }
 
-// YAML refuses a tab on an empty line or before a comment, and a comment that is not UTF-8. Neither changes what
-// the file means.
-std::string WithoutOddComments(std::string_view text) {
-  std::string out;
-  for (const absl::string_view piece : absl::StrSplit(base::ToAbsl(text), '\n')) {
-    std::string_view line = base::FromAbsl(piece);
-    if (!base::IsUtf8(line)) line = line.substr(0, line.find(" #"));
-    const std::string_view content = WithoutBlanks(line);
-    base::StrAppend(&out, content.empty() || content.starts_with('#') ? std::string_view() : line, "\n");
-  }
-  return out;
-}
-
 }  // namespace
 
 absl::StatusOr<YamlFile> ParseYaml(std::string_view bytes) {
-  const absl::StatusOr<std::string> text = base::DecodeText(bytes);
-  if (!text.ok()) return text.status();
-  absl::StatusOr<YamlFile> file = TreeBuilder(*text).Run();
-  if (file.ok()) return file;
-  const std::string repaired = WithoutOddComments(*text);
-  return TreeBuilder(repaired).Run();
+  return TreeBuilder(bytes).Run();
 }
 
 }  // namespace kvd::server

@@ -39,7 +39,7 @@ struct YamlFile {
   size_t rest_line = 0;  // where content follows the first document; 0: nowhere
 };
 
-// `bytes`: in any encoding that DecodeText takes. Errors: kInvalidArgument, with the line, if the first document is
+// `bytes`: UTF-8, or UTF-16 with a byte order mark. Errors: kInvalidArgument, with the line, if the first document is
 // not YAML, or is too large with its aliases expanded.
 absl::StatusOr<YamlFile> ParseYaml(std::string_view bytes);
 

@@ -107,7 +107,8 @@ REFUSED = [
     "feature-gates: InitialCorruptCheck=yes", "tls-min-version: tls1.2", "name: m1\ninitial-cluster: m2=http://localhost:2380",
     "initial-cluster: default=http://127.0.0.9:2380", "initial-cluster: ''", "enable-log-rotation: true", "log-outputs: [.]",
     "listen-client-urls: https://127.0.0.1:2379", "data-dir: c.yml", "listen-client-urls: http://192.0.2.1:2379",
-    "auth-token: odd",
+    "auth-token: odd", "\t\n\t# comment\nname: m1", "name: m1 # M\xfcller".encode("latin-1"), CLEAN.encode("utf-16-le"),
+    CLEAN.encode("utf-32"),
     "listen-peer-urls: https://127.0.0.1:2380\npeer-transport-security: {cert-file: none.pem, key-file: none.key}",
 ]
 
@@ -117,9 +118,7 @@ ONLY_KVD_STARTS = [
     ("snapshot-count: '17'", {"snapshot-count": "17"}), ("pre-vote: 'false'", {"pre-vote": "false"}),
     ("corrupt-check-time: 5m", {"corrupt-check-time": "5m"}), ("log-outputs: stderr", {"log-outputs": "stderr"}),
     ("listen-client-urls: [http://127.0.0.1:2379]", {"listen-client-urls": "http://127.0.0.1:2379"}),
-    ("peer-transport-security:\nname: m1", {"name": "m1"}), ("\t\n\t# comment\nname: m1", {"name": "m1"}),
-    ("name: m1 # M\xfcller".encode("latin-1"), {"name": "m1"}), (CLEAN.encode("utf-16-le"), {"name": "m1"}),
-    (CLEAN.encode("utf-32"), {"name": "m1"}), ('{"data-dir": ".\\/data"}', {"data-dir": "./data"}),
+    ("peer-transport-security:\nname: m1", {"name": "m1"}), ('{"data-dir": ".\\/data"}', {"data-dir": "./data"}),
 ]
 # And these: kvd refuses what cannot work.
 ONLY_ETCD_STARTS = ["max-request-bytes: 0", "proxy: on", "auto-compaction-retention: '3000000'"]
