@@ -21,7 +21,6 @@ kvd_room(base
     on_demand_executor.cc
     output_path.cc
     paced_executor.cc
-    pem.cc
     protobuf_wire.cc
     random.cc
     removed_file.cc

@@ -138,13 +138,13 @@ Exit Session::Open() {
 
 Client& Session::client() {
   if (options_.LacksPassword() && !std::exchange(asked_password_, true)) {
-    options_.password = AskPassword(text_, output_.prompt(), "Password: ");
+    options_.password = AskPassword(in(), output_.prompt(), "Password: ");
   }
   return *client_;
 }
 
 Exit Session::Explain(Exit exit) {
-  if (!text_.status().ok()) base::StrAppend(&exit.message, "\nstdin: ", text_.status().message());
+  if (in().bad()) base::StrAppend(&exit.message, "\nstdin cannot be read, or is ", base::kNotText);
   const std::string cause = WhyTimedOut(*client_, exit.message);
   if (!cause.empty()) base::StrAppend(&exit.message, "\n", cause);
   return exit;

@@ -39,10 +39,8 @@ class Session {
   std::ostream& out() { return output_.text(); }
   // Passes control characters to the terminal.
   std::ostream& raw_out() { return streams_.out; }
-  // stdin as decoded lines, and as bytes. A command reads the bytes first, if at all.
-  std::istream& in() { return text_.stream(); }
-  base::TextInput& text_in() { return text_; }
-  std::istream& raw_in() { return streams_.in; }
+  // Read lines with base::ReadLine.
+  std::istream& in() { return streams_.in; }
   std::ostream& err() { return streams_.err; }
   std::ostream* terminal() { return streams_.terminal; }
 
@@ -65,7 +63,6 @@ class Session {
   Environment env_;
   Streams streams_;
   CommandOutput& output_;
-  base::TextInput text_{streams_.in};
   std::unique_ptr<Client> client_;
   bool asked_password_ = false;
   std::unique_ptr<Printer> printer_;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/ascii.h"
 #include "base/strings.h"
+#include "base/user_text.h"
 #include "base/utf8.h"
 
 namespace kvd::ctl {
@@ -50,22 +51,16 @@ class HiddenInput {
   std::array<struct sigaction, kEndingSignals.size()> before_;
 };
 
-std::string AskHidden(std::istream& in, std::ostream& out, std::string_view prompt) {
+}  // namespace
+
+std::string AskPassword(std::istream& in, std::ostream& out, std::string_view prompt) {
   std::string line;
   {
     const HiddenInput hidden;  // before the prompt, so that nothing that is typed after it is shown
     out << prompt << std::flush;
-    std::getline(in, line);
+    base::ReadLine(in, line);
   }
   out << std::endl;
-  return line;
-}
-
-}  // namespace
-
-std::string AskPassword(base::TextInput& in, std::ostream& out, std::string_view prompt) {
-  std::string line = AskHidden(in.stream(), out, prompt);
-  if (in.had_mark()) line.insert(0, base::kByteOrderMark);
   return std::string(absl::StripAsciiWhitespace(line));
 }
 
@@ -77,12 +72,10 @@ Exit CheckNewPassword(std::ostream& warnings, const std::string& password) {
 }
 
 Exit AskNewPassword(std::istream& in, std::ostream& out, std::string_view user, std::string* password) {
-  const auto ask = [&](const std::string& prompt) {
-    return std::string(absl::StripAsciiWhitespace(AskHidden(in, out, prompt)));
-  };
-  *password = ask(base::StrCat("Password of ", user, ": "));
+  *password = AskPassword(in, out, base::StrCat("Password of ", user, ": "));
   if (password->empty()) return Fail(kExitBadArgs, "empty password");
-  if (ask(base::StrCat("Type password of ", user, " again for confirmation: ")) != *password) {
+  if (AskPassword(in, out, base::StrCat("Type password of ", user, " again for confirmation: ")) !=
+      *password) {
     return Fail(kExitBadArgs, "given passwords are different");
   }
   return Success();

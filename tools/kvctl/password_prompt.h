@@ -8,15 +8,13 @@
 #include <string>
 #include <string_view>
 
-#include "base/user_text.h"
 #include "exit.h"
 
 namespace kvd::ctl {
 
 // Returns a line of `in` without the white space around it; empty if there is none. If stdin is a terminal, it
 // does not show the line. A signal that ends the program makes the terminal show input again.
-// The BOM of UTF-8 stays, because an existing password may begin with it. Client also tries the login without it.
-std::string AskPassword(base::TextInput& in, std::ostream& out, std::string_view prompt);
+std::string AskPassword(std::istream& in, std::ostream& out, std::string_view prompt);
 
 // Warns of a BOM or a line end in it. Errors: kExitBadArgs if it is not UTF-8.
 Exit CheckNewPassword(std::ostream& warnings, const std::string& password);

@@ -9,10 +9,15 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "base/io_error.h"
-#include "base/pem.h"
 #include "base/strings.h"
 #include "base/user_file.h"
+#include "base/user_text.h"
 
 namespace kvd::net::tls_internal {
 namespace {
@@ -23,12 +28,73 @@ absl::Status Unusable(std::string_view name, const T&... pieces) {
   return absl::InvalidArgumentError(base::StrCat(name, ": ", pieces...));
 }
 
-bool IsCertificateBlock(const base::PemBlock& block) {
+struct PemBlock {
+  std::string type;  // "CERTIFICATE", "EC PRIVATE KEY", ...
+  int line = 0;      // of BEGIN, from 1
+  std::string text = {};
+  std::string der = {};
+  std::string damage = {};  // why `der` is empty
+};
+
+// Files that were joined can have a byte order mark in any line.
+std::vector<absl::string_view> PemLines(std::string_view text) {
+  std::vector<absl::string_view> lines = absl::StrSplit(base::ToAbsl(text), '\n');
+  for (absl::string_view& line : lines)
+    line = absl::StripTrailingAsciiWhitespace(base::ToAbsl(base::BareLine(base::FromAbsl(line))));
+  return lines;
+}
+
+// Empty unless the whole line is a BEGIN line.
+std::string TypeBegunBy(absl::string_view line) {
+  const bool is_framed = absl::ConsumePrefix(&line, "-----BEGIN ") && absl::ConsumeSuffix(&line, "-----");
+  return is_framed && line.find("-----") == absl::string_view::npos ? std::string(line) : "";
+}
+
+void Decode(PemBlock& block) {
+  const BioPtr source(BIO_new_mem_buf(block.text.data(), static_cast<int>(block.text.size())));
+  char *name = nullptr, *header = nullptr;
+  unsigned char* data = nullptr;
+  long size = 0;
+  if (PEM_read_bio(source.get(), &name, &header, &data, &size) == 1) {
+    block.der.assign(reinterpret_cast<const char*>(data), static_cast<size_t>(size));
+  } else {
+    const bool is_cut = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_BAD_END_LINE;
+    block.damage = is_cut ? "its END line is missing" : "its text is not base64";
+    ERR_clear_error();
+  }
+  OPENSSL_free(name);
+  OPENSSL_free(header);
+  OPENSSL_free(data);
+}
+
+// OpenSSL gets one block at a time, or a block that is cut off would take the next one with it.
+// ETCD: a block may have empty lines.
+std::vector<PemBlock> ReadPem(std::string_view text) {
+  std::vector<PemBlock> blocks;
+  int number = 0;
+  for (const absl::string_view line : PemLines(text)) {
+    ++number;
+    if (std::string type = TypeBegunBy(line); !type.empty()) blocks.push_back({std::move(type), number});
+    if (!blocks.empty() && !line.empty()) base::StrAppend(&blocks.back().text, line, "\n");
+  }
+  for (PemBlock& block : blocks) Decode(block);
+  return blocks;
+}
+
+// What a text has, for an error message.
+std::string DescribePem(std::string_view text) {
+  std::set<std::string> types;
+  for (const PemBlock& block : ReadPem(text)) types.insert(block.type);
+  if (!types.empty()) return base::StrCat("it has only: ", absl::StrJoin(types, ", "));
+  return "no line begins with -----BEGIN; convert DER to PEM, or decode a file that is all base64";
+}
+
+bool IsCertificateBlock(const PemBlock& block) {
   return block.type == "CERTIFICATE" || block.type == "X509 CERTIFICATE" ||
          block.type == "TRUSTED CERTIFICATE";
 }
 
-bool IsKeyBlock(const base::PemBlock& block) {
+bool IsKeyBlock(const PemBlock& block) {
   return block.type.ends_with("PRIVATE KEY");
 }
 
@@ -51,7 +117,7 @@ bool IsTrustedFor(X509* certificate, int usage) {
   return !has_usage(X509_get0_reject_objects(certificate)) && (trusted == nullptr || has_usage(trusted));
 }
 
-absl::StatusOr<Certificate> CertificateOf(const base::PemBlock& block) {
+absl::StatusOr<Certificate> CertificateOf(const PemBlock& block) {
   if (!block.damage.empty()) return absl::InvalidArgumentError(block.damage);
   if (block.type != "TRUSTED CERTIFICATE") return ParseCertificate(X509Ptr(FromDer(block.der, d2i_X509)));
   absl::StatusOr<Certificate> certificate = ParseCertificate(X509Ptr(FromDer(block.der, d2i_X509_AUX)));
@@ -63,16 +129,17 @@ absl::StatusOr<Certificate> CertificateOf(const base::PemBlock& block) {
   return certificate;
 }
 
-std::string BlockProblem(const base::PemBlock& block, std::string_view why) {
+std::string BlockProblem(const PemBlock& block, std::string_view why) {
   return base::StrCat("the ", block.type, " in line ", block.line, " cannot be used: ", why);
 }
 
 absl::StatusOr<KeyPtr> ReadKey(PemInput input) {
-  const std::vector<base::PemBlock> blocks = base::ReadPem(input.text);
+  const std::vector<PemBlock> blocks = ReadPem(input.text);
   const auto block = std::ranges::find_if(blocks, IsKeyBlock);
   if (block == blocks.end())
-    return Unusable(input.name, "no private key in PEM form (", base::DescribePem(input.text), ")");
-  if (block->encrypted) return Unusable(input.name, "the key is encrypted; decrypt it with `openssl pkey`");
+    return Unusable(input.name, "no private key in PEM form (", DescribePem(input.text), ")");
+  if (block->type.starts_with("ENCRYPTED ") || block->text.find(",ENCRYPTED\n") != std::string::npos)
+    return Unusable(input.name, "the key is encrypted; decrypt it with `openssl pkey`");
   if (!block->damage.empty()) return Unusable(input.name, BlockProblem(*block, block->damage));
   KeyPtr key(FromDer(block->der, d2i_AutoPrivateKey));
   if (key == nullptr)
@@ -82,13 +149,13 @@ absl::StatusOr<KeyPtr> ReadKey(PemInput input) {
 }
 
 absl::Status CheckFirstCertificate(PemInput certificate, PemInput key) {
-  const std::vector<base::PemBlock> blocks = base::ReadPem(certificate.text);
+  const std::vector<PemBlock> blocks = ReadPem(certificate.text);
   const auto first = std::ranges::find_if(blocks, IsCertificateBlock);
   if (first == blocks.end()) {
-    const bool swapped = std::ranges::any_of(blocks, IsKeyBlock) &&
-                         std::ranges::any_of(base::ReadPem(key.text), IsCertificateBlock);
-    return Unusable(certificate.name, "no certificate in PEM form (", base::DescribePem(certificate.text),
-                    ")", swapped ? "; the certificate and the key are swapped" : "");
+    const bool swapped =
+        std::ranges::any_of(blocks, IsKeyBlock) && std::ranges::any_of(ReadPem(key.text), IsCertificateBlock);
+    return Unusable(certificate.name, "no certificate in PEM form (", DescribePem(certificate.text), ")",
+                    swapped ? "; the certificate and the key are swapped" : "");
   }
   const absl::StatusOr<Certificate> parsed = CertificateOf(*first);
   const std::string problem = parsed.ok() ? parsed->key_problem : std::string(parsed.status().message());
@@ -108,10 +175,28 @@ absl::StatusOr<std::string> ReadTlsFile(const std::string& path) {
                   error == ENOENT ? "no such file or directory" : strerror(error));
 }
 
+absl::Status CheckPemText(PemInput input) {
+  if (input.text.find('\0') != std::string_view::npos)
+    return Unusable(
+        input.name,
+        "not PEM text: it has a zero byte; save UTF-16 as UTF-8, or convert DER or PKCS #12 to PEM");
+  int number = 0;
+  for (const absl::string_view line : PemLines(input.text)) {
+    ++number;
+    const bool is_frame = absl::StartsWith(absl::StripLeadingAsciiWhitespace(line), "-----");
+    if (is_frame && absl::StrContains(line, "-----BEGIN ") && TypeBegunBy(line).empty()) {
+      return Unusable(
+          input.name, "line ", number,
+          ": -----BEGIN needs a line of its own; remove the indentation, and end each line with LF or CRLF");
+    }
+  }
+  return absl::OkStatus();
+}
+
 Bundle ReadBundle(PemInput input) {
   Bundle bundle;
   std::set<std::string> seen;
-  for (const base::PemBlock& block : base::ReadPem(input.text)) {
+  for (const PemBlock& block : ReadPem(input.text)) {
     if (!IsCertificateBlock(block) || (block.damage.empty() && !seen.insert(block.der).second)) continue;
     absl::StatusOr<Certificate> certificate = CertificateOf(block);
     if (certificate.ok()) {
@@ -125,13 +210,17 @@ Bundle ReadBundle(PemInput input) {
 }
 
 absl::StatusOr<Bundle> ReadCas(PemInput input) {
+  if (absl::Status whole = CheckPemText(input); !whole.ok()) return whole;
   Bundle bundle = ReadBundle(input);
   if (!bundle.certificates.empty()) return bundle;
   if (!bundle.skipped.empty()) return absl::InvalidArgumentError(bundle.skipped.front());
-  return Unusable(input.name, "no certificates in PEM form (", base::DescribePem(input.text), ")");
+  return Unusable(input.name, "no certificates in PEM form (", DescribePem(input.text), ")");
 }
 
 absl::StatusOr<KeyPair> ReadKeyPair(PemInput certificate, PemInput key) {
+  for (const PemInput input : {certificate, key}) {
+    if (absl::Status whole = CheckPemText(input); !whole.ok()) return whole;
+  }
   Bundle bundle = ReadBundle(certificate);
   absl::StatusOr<KeyPtr> private_key = ReadKey(key);
   const std::vector<Certificate>& chain = bundle.certificates;
@@ -158,14 +247,20 @@ absl::StatusOr<KeyPair> ReadKeyPairFiles(const std::string& cert_file, const std
 
 absl::StatusOr<std::vector<CrlPtr>> ReadCrls(PemInput input) {
   std::vector<CrlPtr> lists;
-  for (const base::PemBlock& block : base::ReadPem(input.text)) {
+  if (CrlPtr list(FromDer(input.text, d2i_X509_CRL)); list != nullptr) {
+    lists.push_back(std::move(list));
+    return lists;
+  }
+  const absl::Status whole = CheckPemText({"no revocation list in PEM or DER form", input.text});
+  if (!whole.ok()) return Unusable(input.name, whole.message());
+  for (const PemBlock& block : ReadPem(input.text)) {
     if (block.type != "X509 CRL") continue;
     if (lists.emplace_back(FromDer(block.der, d2i_X509_CRL)) == nullptr)
       return Unusable(input.name,
                       BlockProblem(block, block.damage.empty() ? "it is malformed" : block.damage));
   }
-  if (lists.empty() && lists.emplace_back(FromDer(input.text, d2i_X509_CRL)) == nullptr)
-    return Unusable(input.name, "no revocation list in PEM or DER form");
+  ERR_clear_error();
+  if (lists.empty()) return Unusable(input.name, "no revocation list in PEM or DER form");
   return lists;
 }
 

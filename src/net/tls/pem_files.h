@@ -28,7 +28,9 @@ inline constexpr size_t kMaxTlsFileBytes = size_t{256} << 20;
 // An empty file is an error.
 absl::StatusOr<std::string> ReadTlsFile(const std::string& path);
 
-// Ignores blocks of other types.
+// Refuses a text of which OpenSSL would silently miss blocks: one with UTF-16, indentation or joined lines.
+absl::Status CheckPemText(PemInput input);
+// Ignores blocks of other types, and what CheckPemText refuses. The functions below call that first.
 Bundle ReadBundle(PemInput input);
 // An input without a usable certificate is an error.
 absl::StatusOr<Bundle> ReadCas(PemInput input);

@@ -15,6 +15,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/file_system.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "base/user_file.h"
 #include "net/tls/tls_internal.h"
@@ -67,7 +68,13 @@ absl::StatusOr<tls_internal::Bundle> ReadSystemCas() {
   for (const std::string& file : files) {
     absl::StatusOr<std::string> text = base::ReadUserFile(fs, file, tls_internal::kMaxTlsFileBytes);
     if (absl::IsResourceExhausted(text.status())) return text.status();
-    if (text.ok()) texts.insert(*std::move(text));
+    if (!text.ok()) continue;
+    // The directories may have any other files.
+    if (const absl::Status whole =
+            file == files.front() ? tls_internal::CheckPemText({file, *text}) : absl::OkStatus();
+        !whole.ok())
+      KVD_LOG(kWarn, "ignoring CAs of the system", {"error", whole});
+    texts.insert(*std::move(text));
   }
   return tls_internal::ReadBundle({"the CAs of the system", absl::StrJoin(texts, "\n")});
 }

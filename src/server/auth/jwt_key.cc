@@ -15,7 +15,6 @@
 #include "absl/strings/escaping.h"
 #include "base/check.h"
 #include "base/json.h"
-#include "base/pem.h"
 #include "base/strings.h"
 
 namespace kvd::server {
@@ -77,23 +76,19 @@ int NoPassphrase(char*, int, int, void*) {
   return 0;
 }
 
-KeyPtr ReadPrivateKey(const std::string& text) {
-  const std::string pem = base::NormalizePem(text).value_or("");
+KeyPtr ReadPrivateKey(const std::string& pem) {
   return KeyPtr(PEM_read_bio_PrivateKey(Open(pem).get(), nullptr, NoPassphrase, nullptr));
 }
 
-KeyPtr ReadPublicKey(const std::string& text) {
-  const std::string pem = base::NormalizePem(text).value_or("");
+KeyPtr ReadPublicKey(const std::string& pem) {
   KeyPtr key(PEM_read_bio_PUBKEY(Open(pem).get(), nullptr, NoPassphrase, nullptr));
   if (key != nullptr) return key;
   const CertificatePtr certificate(PEM_read_bio_X509(Open(pem).get(), nullptr, NoPassphrase, nullptr));
   return KeyPtr(certificate == nullptr ? nullptr : X509_get_pubkey(certificate.get()));
 }
 
-std::string PemProblem(const std::string& text) {
-  const absl::Status read = base::NormalizePem(text).status();
-  return read.ok() ? "" : base::StrCat(" (", read.message(), ")");
-}
+constexpr std::string_view kPemAdvice =
+    "; save it whole as UTF-8, not as UTF-16 or DER, and without indentation, empty lines or a passphrase";
 
 bool Suits(const Method& method, EVP_PKEY* key) {
   switch (method.family) {
@@ -219,11 +214,11 @@ absl::StatusOr<std::shared_ptr<const JwtKey>> JwtKey::Create(std::string_view me
   if (!public_key.empty()) {
     of_public = ReadPublicKey(public_key);
     if (of_public == nullptr)
-      return Invalid("the pub-key holds no public key or certificate in PEM form" + PemProblem(public_key));
+      return Invalid(base::StrCat("the pub-key holds no public key or certificate in PEM form", kPemAdvice));
   }
   impl->key = private_key.empty() ? std::move(of_public) : ReadPrivateKey(private_key);
   if (impl->key == nullptr)
-    return Invalid("the priv-key holds no private key in PEM form" + PemProblem(private_key));
+    return Invalid(base::StrCat("the priv-key holds no private key in PEM form", kPemAdvice));
   if (of_public != nullptr && EVP_PKEY_eq(of_public.get(), impl->key.get()) != 1) {
     return Invalid("the priv-key and the pub-key do not belong together");
   }

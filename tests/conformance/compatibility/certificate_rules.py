@@ -249,9 +249,7 @@ def saved_forms(starts):
             ("CRLF", True, lambda text: text.replace(b"\n", b"\r\n")), ("no final line end", True, bytes.rstrip),
             ("trailing blanks", True, lambda text: text.replace(b"\n", b" \t\n")),
             ("empty lines", True, lambda text: text.replace(b"\n", b"\n\n")),
-            ("byte order mark", (NO_START, True), lambda text: b"\xef\xbb\xbf" + text),
-            ("UTF-16", (NO_START, True), lambda text: text.decode().encode("utf-16")),
-            ("indented", (NO_START, True), lambda text: b"  " + text.replace(b"\n", b"\n  "))):
+            ("byte order mark", (NO_START, True), lambda text: b"\xef\xbb\xbf" + text)):
         starts.check(title, expected, cert_file=change(starts.own.pem), key_file=change(starts.own.key_pem()),
                      trusted_ca_file=change(root))
     for title, expected, log, content in (
@@ -259,7 +257,10 @@ def saved_forms(starts):
             ("a cut-off CA", True, "line 1 cannot be used", other[:200] + b"\n" + root),
             ("a CA that is not base64", True, "not base64", other.replace(b"MII", b"M!I") + root),
             ("a CA in a comment", False, "", other + b"#" + root),
-            ("joined without a line end", (False, True), "", other.rstrip() + root),
+            ("joined, each with a byte order mark", (False, True), "", b"\xef\xbb\xbf".join((b"", other, root))),
+            ("joined without a line end", (False, NO_START), "line of its own", other.rstrip() + root),
+            ("an indented CA", (False, NO_START), "indentation", other + b"  " + root.replace(b"\n", b"\n  ")),
+            ("a CA in UTF-16", (False, NO_START), "save UTF-16 as UTF-8", other + root.decode().encode("utf-16-le")),
             ("a key among the CAs", (NO_START, True), "", root + starts.root.key_pem()),
             ("a malformed CA", (NO_START, True), "negative serial", ca(serial=-1).pem + root),
             ("OpenSSL's form, for clients", (NO_START, True), "", trusted_for(pki.CLIENT)),

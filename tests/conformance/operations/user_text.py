@@ -11,12 +11,15 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.cluster import Cluster, clean_environment, free_port
 
-ENCODINGS = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")
 WORD = "p\u010a\U0001f600"  # in UTF-16, it has the byte of LF and a surrogate pair
 
 
 def forms(text):
-    return [text.replace("\n", "\r\n").encode(encoding) for encoding in ENCODINGS]
+    return [text.replace("\n", end).encode(encoding) for encoding in ("utf-8", "utf-8-sig") for end in ("\n", "\r\n")]
+
+
+def wide_forms(text):
+    return [text.encode(encoding) for encoding in ("utf-16", "utf-16-le", "utf-16-be", "utf-32")]
 
 
 def run(*command, stdin=b"", fails=False, says="", **variables):
@@ -29,14 +32,16 @@ def run(*command, stdin=b"", fails=False, says="", **variables):
 def transactions():
     for number, saved in enumerate(forms(f"\nput k {WORD}\nget k\n\n\n")):
         assert not run("kvctl", "txn", stdin=saved, says=f"\nk\n{WORD}\n").stderr, number
-    run("kvctl", "txn", stdin="\nget k\n\n\nmore".encode("utf-16"), fails=True, says="after the third block")
+    run("kvctl", "txn", stdin=b"\nget k\n\n\nmore", fails=True, says="after the third block")
     for saved in forms(f'version("k") = "0"\n\n\nput k {WORD}!\nget k\n'):
         run("kvctl", "txn", stdin=saved, says=f"\nk\n{WORD}!\n")
     pathlib.Path("saved.txn").write_text('version("k") = "0"\n\n\nput k whole\nget k')
     run("sh", "-c", "cat saved.txn | kvctl txn", fails=True, says="may be cut off")
     run("sh", "-c", "kvctl txn < saved.txn", says="whole")
     run("kvctl", "txn", stdin=b"\rget k\r\r\r", fails=True, says="CR alone")
-    run("kvctl", "txn", stdin="\nget k\n\n\n".encode("utf-16")[:-1], fails=True, says="UTF-16")
+    for saved in (*wide_forms("\ndel k\n\n\n"), b"\ndel k\n\n" + "get k\r\n".encode("utf-16-le")):
+        run("kvctl", "txn", stdin=saved, fails=True, says="save it as UTF-8")
+    run("kvctl", "get", "k", says="whole")
     with subprocess.Popen(["kvctl", "txn"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, bufsize=0) as kept_open:
         kept_open.stdin.write(b"\n\n\n")
         assert kept_open.wait(60) == 0
@@ -44,7 +49,7 @@ def transactions():
     run("kvctl", "put", "k", stdin=value)
     assert run("kvctl", "get", "k", "--print-value-only").stdout == value + b"\n"
     run("kvctl", "get", "k", ETCDCTL_COMMAND_TIMEOUT="30s\r\n")
-    testing.step("a transaction is decoded, and a value is not")
+    testing.step("a transaction is text, and a value is bytes")
 
 
 def keys():
@@ -54,12 +59,15 @@ def keys():
     archive = (*check, f"--backup-to=file://{os.getcwd()}", "--backup-encryption-key-file=key")
     jwt = (*check, "--auth-token=jwt,priv-key=key,sign-method=ES256")
     pem = run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout").stdout.decode()
-    for command, text in ((archive, "a7" * 32 + "\n"), (jwt, textwrap.indent(pem, "  "))):
+    for command, text in ((archive, "a7" * 32 + "\n"), (jwt, pem)):
         for saved in forms(text):
             key.write_bytes(saved)
             run(*command)
+        for saved in wide_forms(text):
+            key.write_bytes(saved)
+            run(*command, fails=True, says="as UTF-8")
     for command, text, cause in ((archive, "a7" * 16, "it has 32"), (archive, "0x" + "a7" * 32, "character 2"),
-                                 (jwt, pem[:100], "END line is missing")):
+                                 (jwt, pem[:100], "save it whole"), (jwt, textwrap.indent(pem, "  "), "indentation")):
         key.write_text(text)
         run(*command, fails=True, says=cause)
     run("openssl", "pkey", "-pubout", "-out", "public", stdin=pem.encode())
@@ -92,6 +100,8 @@ def passwords():
     run("kvctl", "user", "add", "marked:\ufeffsecret", says="becomes a part")
     run("kvctl", "user", "add", "ended", "--new-user-password=secret\n", says="becomes a part")
     run("kvctl", "user", "add", "latin", "--interactive=false", stdin=b"p\xe4\n", fails=True, says="is not UTF-8")
+    for saved in wide_forms("secret\n"):
+        run("kvctl", "user", "add", "wide", "--interactive=false", stdin=saved, fails=True, says="save it as UTF-8")
     run("kvctl", "auth", "enable")
 
     def log_in(user, **how):
@@ -102,7 +112,7 @@ def passwords():
         log_in("u0", stdin=saved)
     other_client = ["etcdctl", "--endpoints", os.environ["ETCDCTL_ENDPOINTS"], "--user=root:\ufeffsecret", "user", "list"]
     subprocess.run(other_client, env=clean_environment(), check=True, capture_output=True, timeout=60)
-    log_in("marked", stdin="secret\n".encode("utf-8-sig"))
+    log_in("marked", ETCDCTL_PASSWORD="\ufeffsecret")
     log_in("ended", ETCDCTL_PASSWORD="secret\n")
     log_in("root", ETCDCTL_PASSWORD="\ufeffsecret\r\n")
     log_in("root", ETCDCTL_PASSWORD="wrong\n", fails=True, says="authentication failed")

@@ -15,7 +15,7 @@ class PutCommand final : public Command {
 
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     etcdserverpb::PutRequest request;
-    if (Exit exit = words_.Build(args, session.raw_in(), &request); !exit.ok()) return exit;
+    if (Exit exit = words_.Build(args, session.in(), &request); !exit.ok()) return exit;
     etcdserverpb::PutResponse response;
     const Status status = session.client().Call(request, &response, Retry::kWrite);
     return status.ok() ? session.printer().Put(response) : FailedCall(status);

@@ -241,7 +241,7 @@ class MirrorCommand final : public Command {
     dest_.max_request_bytes = from.max_request_bytes;
     dest_.max_recv_bytes = from.max_recv_bytes;
     if (dest_.LacksPassword()) {
-      dest_.password = AskPassword(session.text_in(), session.out(), "Destination Password: ");
+      dest_.password = AskPassword(session.in(), session.out(), "Destination Password: ");
     }
   }
 

@@ -54,6 +54,14 @@ bool StdinIsFile() {
   return fstat(STDIN_FILENO, &facts) == 0 && S_ISREG(facts.st_mode);
 }
 
+// Whether more than white space has arrived. Does not wait.
+bool HasUnreadText(std::istream& in) {
+  while (in.good() && in.rdbuf()->in_avail() > 0) {
+    if (in.get() > ' ') return true;
+  }
+  return false;
+}
+
 class TxnCommand final : public Command {
  public:
   void DefineFlags(FlagSet& flags) override {
@@ -86,7 +94,7 @@ class TxnCommand final : public Command {
         session, "failure requests (get, put, del)", /*may_end_input=*/!is_asked,
         [&](const std::string& line) { return ParseOperation(line, lines_, request->add_failure()); });
     // Does not wait for more input: the writer may keep stdin open until it has the result.
-    if (!exit.ok() || !session.text_in().HasUnreadText()) return exit;
+    if (!exit.ok() || !HasUnreadText(session.in())) return exit;
     return Fail(kExitInvalidInput,
                 "there is input after the third block, so nothing was sent\nEach empty line ends a block: "
                 "remove the surplus lines. See `kvctl txn --help`.");
@@ -96,13 +104,13 @@ class TxnCommand final : public Command {
   Exit ReadBlock(Session& session, std::string_view name, bool may_end_input, F on_line) {
     if (interactive_) session.out() << name << ":\n" << std::flush;
     std::string line;
-    for (++lines_; std::getline(session.in(), line) && !session.in().eof(); ++lines_) {
+    for (++lines_; base::ReadLine(session.in(), line) && !session.in().eof(); ++lines_) {
       const std::string text(absl::StripAsciiWhitespace(line));
       if (text.empty()) return Success();
       if (Exit exit = on_line(text); !exit.ok()) return exit;
       line.clear();
     }
-    const bool is_intact = session.text_in().status().ok() && !session.raw_in().bad();
+    const bool is_intact = !session.in().bad();
     const std::string last(absl::StripAsciiWhitespace(line));
     if (may_end_input && is_intact) {
       if (last.empty()) return Success();

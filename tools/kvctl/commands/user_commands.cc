@@ -10,7 +10,7 @@ namespace {
 
 Exit ReadFirstWord(Session& session, std::string* password) {
   std::string line;
-  std::getline(session.in(), line);
+  base::ReadLine(session.in(), line);
   std::istringstream words(line);
   if (!(words >> *password)) return Fail(kExitBadArgs, "empty password");
   if (std::string more; words >> more) {

@@ -142,7 +142,7 @@ class WatchCommand final : public Command {
   Exit Interactive(Session& session) {
     Exit exit = Success();
     std::string line;
-    while (exit.ok() && std::getline(session.in(), line) && !session.in().eof()) {
+    while (exit.ok() && base::ReadLine(session.in(), line) && !session.in().eof()) {
       const std::vector<std::string> words = SplitWords(line);
       if (words.empty()) {
         session.err() << "Invalid command: " << line << " (watch and progress supported)\n";

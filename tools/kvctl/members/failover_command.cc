@@ -62,7 +62,7 @@ class FailoverCommand final : public Command {
     if (!yes_) {
       session.out() << "Type yes to fail over: " << std::flush;
       std::string line;
-      std::getline(session.in(), line);
+      base::ReadLine(session.in(), line);
       if (absl::StripAsciiWhitespace(line) != "yes")
         return Fail(kExitError, "not confirmed; nothing has changed");
       const std::string confirmed = Plan();

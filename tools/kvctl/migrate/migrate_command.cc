@@ -445,7 +445,7 @@ class Migration {
     if (options_.yes) return Success();
     out() << "  Is this done? [yes/no] " << std::flush;
     std::string answer;
-    std::getline(session_.in(), answer);
+    base::ReadLine(session_.in(), answer);
     if (answer == "yes") return Success();
     // While this run waited for the answer, the member may have been stopped, and another run may have gone on.
     const absl::StatusOr<MigrateState> now = observer_.Observe();

@@ -212,7 +212,7 @@ class UndoCommand final : public Command {
     if (yes_) return Success();
     session.out() << "Write " << keys << (keys == 1 ? " key" : " keys") << "? [yes/no] " << std::flush;
     std::string answer;
-    std::getline(session.in(), answer);
+    base::ReadLine(session.in(), answer);
     absl::StripAsciiWhitespace(&answer);
     if (answer == "yes" || answer == "y") return Success();
     return Fail(kExitError, "nothing was written: the answer was not \"yes\". Scripts use --yes");

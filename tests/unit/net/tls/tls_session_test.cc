@@ -398,11 +398,13 @@ TEST_F(TlsSessionTest, CheckKeyPair_NamesTheCause) {
   EXPECT_THAT(
       text(cert, "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n"),
       HasSubstr("--key: the key is encrypted"));
-  EXPECT_THAT(text("\x30\x82\x01\x02", key), HasSubstr("--cert: no certificate in PEM form (it is in DER"));
+  EXPECT_THAT(text("\x30\x82\x01\x02", key), HasSubstr("convert DER to PEM"));
   EXPECT_THAT(text("\n" + cert.substr(0, 200), key),
               HasSubstr("line 2 cannot be used: its END line is missing"));
   EXPECT_EQ(CheckCaBundle({"", cert.substr(0, 200) + "\n" + cert + key + cert}).value_or(""), cert);
   EXPECT_FALSE(CheckCaBundle({"", "#" + cert}).ok());
+  EXPECT_THAT(text(cert + " " + cert, key), HasSubstr("remove the indentation"));
+  EXPECT_THAT(text(cert, key + std::string("-\0-\0", 4)), HasSubstr("--key: not PEM text"));
 }
 
 TEST_F(TlsSessionTest, VersionsAndCipherSuitesAreAgreedOn) {

@@ -134,11 +134,8 @@ class ProfileTest : public ::testing::Test {
 };
 
 TEST_F(ProfileTest, FilesAsPeopleSaveThem_GiveTheSameKeys) {
-  std::string utf16 = "\xFF\xFE";
-  for (const char c : std::string("[default]\r\naws_access_key_id=id\r\naws_secret_access_key=s#e;c=\r\n"))
-    utf16 += {c, '\0'};
   for (const std::string& text : std::vector<std::string>{
-           utf16, "\xEF\xBB\xBF[default]\r\naws_access_key_id = id\r\naws_secret_access_key = s#e;c=",
+           "\xEF\xBB\xBF[default]\r\naws_access_key_id = id\r\naws_secret_access_key = s#e;c=",
            "# note\n[ default ] ; mine\n\n\tAWS_ACCESS_KEY_ID: id # old\n\taws_secret_access_key = "
            "\"s#e;c=\"  \n",
            "[default]\raws_access_key_id=old\r[x]\raws_access_key_id=x\r[profile "
@@ -150,6 +147,12 @@ TEST_F(ProfileTest, FilesAsPeopleSaveThem_GiveTheSameKeys) {
     EXPECT_EQ(profile->Get("aws_access_key_id"), "id") << text;
     EXPECT_EQ(profile->Get("aws_secret_access_key"), "s#e;c=") << text;
   }
+}
+
+TEST_F(ProfileTest, FileInUtf16_IsRefusedWithTheCure) {
+  Write("credentials", std::string("\xFF\xFE[\0x\0]\0", 8));
+  EXPECT_EQ(ReadProfile(fs_, AccessOf({{"HOME", "/home"}})).status().message(),
+            "/home/.aws/credentials: not UTF-8 text; save it as UTF-8");
 }
 
 TEST_F(ProfileTest, ConfigFile_GivesRegionAndEndpoint) {
