@@ -10,7 +10,6 @@
 #include "base/steady_time.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
-#include "base/user_text.h"
 #include "base/utf8.h"
 #include "client/channel/endpoint.h"
 #include "client/lease_keeper.h"
@@ -103,11 +102,6 @@ Status GetToken(embed::Connection& connection, const GlobalOptions& options) {
   return done.future().Get();
 }
 
-void Disconnect(embed::Connection& connection) {
-  connection.Close({Code::kUnavailable, embed::kClientStopped});
-  connection.Release();
-}
-
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Client>> Client::Create(const GlobalOptions& options) {
@@ -133,7 +127,9 @@ absl::StatusOr<std::unique_ptr<Client>> Client::Create(const GlobalOptions& opti
 }
 
 Client::~Client() {
-  if (connection_ != nullptr) Disconnect(*connection_);
+  if (connection_ == nullptr) return;
+  connection_->Close({Code::kUnavailable, embed::kClientStopped});
+  connection_->Release();
 }
 
 const std::vector<std::string>& Client::endpoints() const {
@@ -150,18 +146,9 @@ const std::shared_ptr<embed::Connection>& Client::connection() {
                                       .diagnoses = false};
     const auto [user, password] = options_.Login();
     const bool logs_in = options_.auth_jwt_token.empty() && !password.empty();
-    const auto transport = std::bind_front(embed::MakeRemoteTransport, remote);
-    connection_ = std::make_shared<embed::Connection>(transport, logs_in ? user : "", password);
+    connection_ = std::make_shared<embed::Connection>(std::bind_front(embed::MakeRemoteTransport, remote),
+                                                      logs_in ? user : "", password);
     connection_->login().SetToken(std::string(server::WithoutBlanks(options_.auth_jwt_token)));
-    // A BOM or a line end usually comes from a file, but it may be a part of the password.
-    const std::string bare_user(base::BareLine(user));
-    const std::string bare_password(base::BareLine(password));
-    if (!logs_in || bare_user.empty() || bare_password.empty() ||
-        (bare_user == user && bare_password == password))
-      return;
-    if (ErrorOf(GetToken(*connection_, options_)) != Error::kAuthFailed) return;
-    Disconnect(*connection_);
-    connection_ = std::make_shared<embed::Connection>(transport, bare_user, bare_password);
   });
   return connection_;
 }

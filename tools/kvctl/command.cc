@@ -145,6 +145,13 @@ Client& Session::client() {
 
 Exit Session::Explain(Exit exit) {
   if (in().bad()) base::StrAppend(&exit.message, "\nstdin cannot be read, or is ", base::kNotText);
+  const auto [user, password] = options_.Login();
+  if (embed::ErrorOf(login_error()) == Error::kAuthFailed &&
+      (base::BareLine(user) != user || base::BareLine(password) != password)) {
+    exit.message +=
+        "\nThe user or the password has a byte order mark (BOM) or a line end (CR or LF), which counts as a "
+        "part of it. Remove that, or give the password on stdin.";
+  }
   const std::string cause = WhyTimedOut(*client_, exit.message);
   if (!cause.empty()) base::StrAppend(&exit.message, "\n", cause);
   return exit;

@@ -52,7 +52,7 @@ class Session {
   // For commands that make clients of their own, or ask each endpoint. Errors: kExitBadConnection.
   Exit LogIn();
   Status login_error() const { return client_->login_error(); }
-  // Adds a line with the cause, if `exit` is a timeout or stdin is damaged.
+  // Adds a line with the cause, if `exit` is a timeout, stdin is not text, or a login has invisible bytes.
   Exit Explain(Exit exit);
   Printer& printer() { return *printer_; }
   // A printer of the same format with other options.

@@ -91,7 +91,7 @@ absl::Status ApplyEnvironment(const std::vector<std::string>& names, const Envir
     for (const char* prefix : {"KVCTL_", "ETCDCTL_"}) {
       const std::string variable = base::StrCat(prefix, suffix);
       std::optional<std::string> value = env(variable);
-      // A login first tries its exact bytes.
+      // A login is bytes, as in etcd.
       if (value && name != "user" && name != "password") value = std::string(base::BareLine(*value));
       if (!value.has_value() || value->empty()) continue;
       if (on_command_line) {

@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "base/user_text.h"
 #include "etcdserverpb/raft_internal.pb.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "server/api/call_helpers.h"
@@ -22,7 +21,6 @@ constexpr base::Nanos kSharedFor = std::chrono::milliseconds(100);
 // How much of a wrong user name the log shows. Anybody can send a name of a megabyte, and lines of the log
 // wait in memory until they are written.
 constexpr size_t kLoggedNameBytes = 128;
-constexpr size_t kKeptPasswordBytes = base::kByteOrderMark.size() + kMaxPasswordBytes;
 
 std::string NewDigestKey(uint64_t (*random)()) {
   std::string key;
@@ -59,7 +57,7 @@ void Logins::LogIn(const std::string& user, const std::string& password, net::Un
       return;
     } else {
       login = std::make_shared<Login>(Login{.user = user,
-                                            .password = password.substr(0, kKeptPasswordBytes),
+                                            .password = password.substr(0, kMaxPasswordBytes),
                                             .digest = digest,
                                             .kind = kind,
                                             .peer = std::string(call.context().peer())});
@@ -92,7 +90,7 @@ void Logins::Check(const std::shared_ptr<Login>& login) {
   if (is_known) return Enter(login);
   const bool queued = queue_.TryPost(login->peer, [this, login] {
     if (IsAbandoned(*login)) return;
-    if (!MatchesAsSaved(login->password, login->stored.hash)) return End(*login, Error::kAuthFailed);
+    if (!PasswordMatches(login->password, login->stored.hash)) return End(*login, Error::kAuthFailed);
     Remember(*login, "");
     Enter(login);
   });

@@ -9,7 +9,6 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "base/user_text.h"
 
 namespace kvd::server {
 namespace {
@@ -60,12 +59,6 @@ bool PasswordMatches(std::string_view password, std::string_view hash) {
   password = password.substr(0, kMaxPasswordBytes);
   const std::string again = Crypt(password, std::string(hash));
   return !again.empty() && SameBytes(again, hash);
-}
-
-bool MatchesAsSaved(std::string_view password, std::string_view hash) {
-  return PasswordMatches(password, hash) ||
-         (password.starts_with(base::kByteOrderMark) &&
-          PasswordMatches(password.substr(base::kByteOrderMark.size()), hash));
 }
 
 std::string PasswordDigest(std::string_view key, std::string_view user, std::string_view password) {

@@ -24,8 +24,6 @@ absl::StatusOr<std::string> HashPassword(std::string_view password, int cost, st
 // As with etcd, only the first kMaxPasswordBytes count. False for a hash that is not one of bcrypt, or that
 // costs more than kMaxHashCost: an administrator can send any hash, and some take days or all memory.
 bool PasswordMatches(std::string_view password, std::string_view hash);
-// For logins. kvctl leaves out the BOM of a file from which it sets a password. Another client sends that file as it is.
-bool MatchesAsSaved(std::string_view password, std::string_view hash);
 
 // A fast keyed hash (HMAC-SHA-256) of a user's name and password, to recognise them in memory. Never to be
 // stored or sent.

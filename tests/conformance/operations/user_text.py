@@ -110,12 +110,11 @@ def passwords():
     for number, saved in enumerate(forms(WORD + "\n")):
         log_in(f"u{number}", ETCDCTL_PASSWORD=WORD)
         log_in("u0", stdin=saved)
-    other_client = ["etcdctl", "--endpoints", os.environ["ETCDCTL_ENDPOINTS"], "--user=root:\ufeffsecret", "user", "list"]
-    subprocess.run(other_client, env=clean_environment(), check=True, capture_output=True, timeout=60)
     log_in("marked", ETCDCTL_PASSWORD="\ufeffsecret")
     log_in("ended", ETCDCTL_PASSWORD="secret\n")
-    log_in("root", ETCDCTL_PASSWORD="\ufeffsecret\r\n")
-    log_in("root", ETCDCTL_PASSWORD="wrong\n", fails=True, says="authentication failed")
+    log_in("root", ETCDCTL_PASSWORD="\ufeffsecret", fails=True, says="byte order mark")
+    log_in("root", ETCDCTL_PASSWORD="secret\r", fails=True, says="a line end")
+    log_in("root", ETCDCTL_PASSWORD="wrong", fails=True, says="authentication failed")
     log_in("root", stdin=b"p\xe4\n", fails=True, says="is not UTF-8")
     log_in("root", fails=True, says="the password is empty")
     testing.step("passwords, also those that have a BOM or a line end")

@@ -130,7 +130,7 @@ void JoinRequests::AdmitWithLogin(const Member& sender, Login login, PeerReceive
   passwords_.Post([this, sender, login = std::move(login), respond = std::move(respond)]() mutable {
     const ErrorOr<AuthStore::Password> stored = auth_.PasswordOf(login.user);
     const bool is_admin = stored.ok() && auth_.HasRole(login.user, "root");
-    const bool matches = is_admin && MatchesAsSaved(login.password, stored->hash);
+    const bool matches = is_admin && PasswordMatches(login.password, stored->hash);
     is_hashing_ = false;
     if (matches) return Admit(sender, std::move(respond));
     if (is_admin) KVD_LOG(kWarn, "refusing a join with a wrong password", {"user", login.user});
