@@ -88,11 +88,6 @@ bool IsHistory(std::string_view name) {
   return std::ranges::count(SharedHistory::kOptions, name) > 0;
 }
 
-// A serving process of kvd 0.5 or 0.6 locks this byte of shared/options, because it has no such option.
-int64_t ByteOfLongestHistory() {
-  return base::Crc32c(0, "longest history=true");
-}
-
 }  // namespace
 
 SharedOptions::SharedOptions(const Member::Options& options, const server::Config& config) {
@@ -107,7 +102,6 @@ SharedOptions::SharedOptions(const Member::Options& options, const server::Confi
   Add(tuning_, "history (time)", number(options.history.time.count()));
   Add(tuning_, "quota_bytes", number(options.quota_bytes));
   Add(tuning_, "election_timeout", number(options.election_timeout.count()));
-  own_bytes_.insert(ByteOfLongestHistory());
   for (const std::string& flag : JoinedFlags(options.flags)) {
     const std::string name = flag.substr(0, flag.find('='));
     if (IsOwnAffair(name)) continue;
@@ -160,7 +154,7 @@ Status SharedOptions::AnnounceTuning() {
       return FromAbsl(absl::ErrnoToStatus(errno, "cannot lock shared/tuning"));
     if (!WouldConflict(*options_file_, F_RDLCK, {byte})) continue;
     missed_tuning_ = true;
-    if (IsHistory(name) && !WouldConflict(*options_file_, F_RDLCK, {ByteOfLongestHistory()})) {
+    if (IsHistory(name)) {
       KVD_LOG(kWarn, "the process that serves the shared store has another history; the longest one applies",
               {"option", name});
       continue;
@@ -176,7 +170,6 @@ Status SharedOptions::AnnounceTuning() {
 
 bool SharedOptions::OthersHaveMoreTuning() const {
   std::set<int64_t> known = tuning_bytes_;
-  for (const std::string_view name : SharedHistory::kOptions) known.insert(base::Crc32c(0, name));
   known.insert(SharedHistory::kFirstByte);
   std::vector<ByteRange> others = AllBytesBut(known);
   others.pop_back();  // the bytes of the history

@@ -7,7 +7,7 @@
 // kernel releases the locks of a process that is killed. The texts must stay the same in later releases.
 //
 // In shared/tuning, a process holds a read lock at the checksum of the name of each of its tuning options. The
-// history is the exception (shared_history.h). Its locks make a process of kvd 0.6 let this one take over first.
+// history is the exception (shared_history.h).
 //
 // Thread-compatible.
 #pragma once

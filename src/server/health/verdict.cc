@@ -57,11 +57,6 @@ class Judgement {
 
   static constexpr uint64_t kWholeCluster = 0;
 
-  static std::string CodeOf(const kvdpb::Problem& problem) {
-    const std::string& code = problem.code();
-    return code.empty() ? "reportedByMember" : code;
-  }
-
   void Add(std::string code, uint64_t member, State state, std::string what, std::string next) {
     report_.state = std::max(report_.state, state);
     report_.problems.push_back({std::move(what), std::move(next), std::move(code), member, state});
@@ -118,7 +113,7 @@ class Judgement {
     }
   }
 
-  // Null for etcd, and for kvd before 0.7.
+  // Null for etcd.
   const kvdpb::Details* DetailsOf(const MemberFacts& member) const {
     const auto report = facts_.reports.find(member.id);
     return report != facts_.reports.end() && report->second.has_details() ? &report->second.details()
@@ -162,8 +157,7 @@ class Judgement {
     }
   }
 
-  // A member of kvd 0.3 ends when its data differ, and the others go on. A member of etcd runs on, and all
-  // members refuse writes.
+  // While a member with this alarm runs, all members refuse writes.
   void CheckCorrupt(uint64_t id) {
     if (id == 0) {
       return Add("alarmCorrupt", kWholeCluster, State::kDown,
@@ -193,7 +187,7 @@ class Judgement {
       const std::string name = NameOf(member);
       if (const auto own = facts_.reports.find(member.id); own != facts_.reports.end()) {
         for (const kvdpb::Problem& problem : own->second.problems())
-          Add(CodeOf(problem), member.id, State::kNeedsAttention, problem.what(), problem.next());
+          Add(problem.code(), member.id, State::kNeedsAttention, problem.what(), problem.next());
       }
       if (!member.status) {
         CheckSilent(member);
@@ -207,13 +201,13 @@ class Judgement {
         continue;
       }
       CheckUnread(member);
-      CheckMetrics(member);
+      CheckReach(member);
       if (member.status->leader() == 0) {
         Add("noLeader", member.id, State::kNeedsAttention, absl::StrCat(name, " knows no leader."),
             "Its log says which members it cannot reach.");
       }
       const uint64_t applied = member.status->raftappliedindex();
-      // A newer member compares itself with the others, by time.
+      // A member of kvd compares itself with the others, by time.
       if (DetailsOf(member) == nullptr && applied + kManyEntries < newest) {
         Add("memberBehind", member.id, State::kNeedsAttention,
             absl::StrCat(name, " is ", newest - applied, " log entries behind."),
@@ -240,7 +234,7 @@ class Judgement {
       Add("stateUnknown", member.id, may_lack_voters ? State::kNeedsAttention : State::kWell,
           absl::StrCat("It is unknown whether ", NameOf(member),
                        " reaches all voters, or waits for more of them: its /metrics cannot be read."),
-          "Members of etcd, and of kvd before 0.7, tell that only at /metrics of their client URL.");
+          "Members of etcd tell that only at /metrics of their client URL.");
     }
   }
 
@@ -249,18 +243,8 @@ class Judgement {
            std::ranges::count(member.unreached, peer.id) > 0;
   }
 
-  void CheckMetrics(const MemberFacts& member) {
+  void CheckReach(const MemberFacts& member) {
     const std::string name = NameOf(member);
-    const bool reports = facts_.reports.contains(member.id);
-    if (member.is_disputed && !reports) {
-      Add("dataDisputed", member.id, State::kNeedsAttention,
-          absl::StrCat(name, " has other data than another member, and no majority agrees."),
-          "See \"Members with different data\" in docs/troubleshooting.md.");
-    }
-    if (member.is_damaged && !reports) {
-      Add("databaseDamaged", member.id, State::kNeedsAttention,
-          absl::StrCat("The database of ", name, " has a damaged file."), "Its log says what to do.");
-    }
     for (const MemberFacts& peer : facts_.members) {
       if (!Misses(member, peer)) continue;
       Add("peerUnreachable", member.id, State::kNeedsAttention,

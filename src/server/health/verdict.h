@@ -24,20 +24,17 @@ struct MemberFacts {
   std::optional<etcdserverpb::StatusResponse> status;  // nothing: it did not answer
   std::string error;                                   // why it did not
   uint64_t history = 0;                                // 0: it tells none
-  std::string program;                                 // "kvd 0.3.0" or "etcd"; empty: unknown
+  std::string program;                                 // "kvd 0.8.0" or "etcd"; empty: unknown
   bool is_read_replica = false;                        // it is a learner too
   bool has_failed = false;                             // `error` does not show that it is down
   std::string unread = {};  // why its report is missing, although it responds; empty if it has none to give
-  // These come from its report, or for etcd and kvd before 0.7 from its metrics.
+  // These come from its report, or for etcd from its metrics.
   bool lacks_metrics = false;            // they were needed, and could not be read
   std::vector<uint64_t> unreached = {};  // voters that do not respond to this voter
-  size_t members_in_file = 0;            // 0: it has no cluster file, or is of kvd 0.4
+  size_t members_in_file = 0;            // 0: it has no cluster file
   // The voters that the cluster should have, or 0 once it has seen that many. Nothing if it does not know.
   std::optional<size_t> awaited_voters = {};
   size_t former_voters = 0;  // before the last recovery; 0: unknown
-  // These two count for kvd 0.3, which has no report.
-  bool is_disputed = false;  // its data differ from those of another member, and no majority agrees
-  bool is_damaged = false;
 
   void Take(const kvdpb::Details& details);
 };
@@ -66,7 +63,7 @@ struct ClusterFacts {
   std::vector<MemberFacts> members;
   std::vector<etcdserverpb::AlarmMember> alarms;
   std::string read_error;                          // of a linearizable read; empty: it succeeded
-  std::map<uint64_t, kvdpb::Report> reports = {};  // by member; none of etcd or of kvd before 0.4
+  std::map<uint64_t, kvdpb::Report> reports = {};  // by member; none of etcd
   // Servers that respond at a given endpoint, but not as one of `members`. The endpoint is their name.
   std::vector<MemberFacts> unlisted = {};
   // From the cluster file of this machine (kvctl's file_facts.h).

@@ -136,8 +136,6 @@ bool GivesWay(const Meeting& meeting) {
 
 bool AreRivals(const Standing& own, const Standing& other) {
   if (own.history() == 0 || own.history() == other.history() || !own.has_leader()) return false;
-  // The notice of kvd 0.4 and 0.5 says nothing of its sender.
-  if (other.cluster_id() == 0) return AreRelated(own, other);
   return other.has_leader() && other.history() != 0 && !IsUnserved(own) && !IsUnserved(other) &&
          (HaveOneId(own, other) || AreRelated(own, other) || CallsAsVoter(own, other) ||
           CallsAsVoter(other, own));

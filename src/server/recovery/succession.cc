@@ -77,8 +77,6 @@ std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
 }
 
 std::optional<int64_t> OwnRevisions(const kvdpb::Standing& own, const kvdpb::Standing& other) {
-  // kvd 0.6 does not tell its revision.
-  if (other.revision() == 0) return std::nullopt;
   const std::vector<kvdpb::Stretch> ours = LineageOf(own), theirs = LineageOf(other);
   for (auto our = ours.end(); our != ours.begin();) {
     const uint64_t history = (--our)->history();

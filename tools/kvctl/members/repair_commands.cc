@@ -165,9 +165,8 @@ class MemberRepairCommand final : public Command {
       return Fail(kExitError, base::StrCat(args[0], " gives no status: ", member->error));
     if (member == facts.members.end() || !member->status || member->status->header().member_id() != id ||
         !facts.reports.contains(id)) {
-      return Fail(
-          kExitError,
-          args[0] + " does not respond, or is no kvd since 0.4. Start it, or use `kvctl member recover`");
+      return Fail(kExitError,
+                  args[0] + " does not respond, or is etcd. Start it, or use `kvctl member recover`");
     }
     kvdpb::RepairRequest request;
     request.set_source(source);

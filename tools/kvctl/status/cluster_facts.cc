@@ -94,7 +94,7 @@ void AskOtherEndpoints(Client& client, ClusterFacts* facts) {
   }
 }
 
-// For etcd, and kvd before 0.7. `all` has `member`.
+// For a member without a report, such as one of etcd. `all` has `member`.
 void ReadMetrics(GlobalOptions options, const std::vector<MemberFacts>& all, MemberFacts* member) {
   options.command_timeout = options.dial_timeout;
   const std::string metrics = ReadPage(options, member->endpoint, "/metrics").value_or("");
@@ -103,10 +103,6 @@ void ReadMetrics(GlobalOptions options, const std::vector<MemberFacts>& all, Mem
   };
   member->program = ProgramIn(metrics);
   member->lacks_metrics = member->program.empty();
-  member->members_in_file = CountInMetrics(metrics, "kvd_cluster_file_members").value_or(0);
-  member->awaited_voters = CountInMetrics(metrics, "kvd_cluster_awaited_voters");
-  member->is_disputed = has("kvd_digest_disputed 1");
-  member->is_damaged = has("kvd_database_damaged 1");
   member->unreached.clear();
   for (const MemberFacts& peer : all) {
     if (has(base::StrCat("etcd_network_active_peers{Local=\"", base::HexId(member->id), "\",Remote=\"",

@@ -12,7 +12,7 @@ namespace kvd::ctl {
 // members are.
 Exit AskCluster(Session& session, ClusterFacts* facts);
 
-// The reports that one member collects, its own first. None if it does not respond, or is no kvd since 0.4.
+// The reports that one member collects, its own first. None if it does not respond, or is etcd.
 kvdpb::ProblemsResponse AskProblems(Client& client, const std::string& endpoint);
 
 }  // namespace kvd::ctl

@@ -1,6 +1,5 @@
 #include "status/member_page.h"
 
-#include <cstdlib>
 #include <memory>
 #include <utility>
 
@@ -52,13 +51,6 @@ absl::StatusOr<std::string> ReadPage(const GlobalOptions& options, const std::st
         base::StrCat("HTTP status ", response->status, ": ", response->body));
   }
   return std::move(response->body);
-}
-
-std::optional<size_t> CountInMetrics(const std::string& metrics, std::string_view name) {
-  const std::string before = base::StrCat("\n", name, " ");
-  const size_t at = metrics.find(before);
-  if (at == std::string::npos) return std::nullopt;
-  return std::strtoul(&metrics[at + before.size()], nullptr, 10);
 }
 
 }  // namespace kvd::ctl

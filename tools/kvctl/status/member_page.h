@@ -3,8 +3,6 @@
 // Thread-safety: a function of its arguments.
 #pragma once
 
-#include <cstddef>
-#include <optional>
 #include <string>
 #include <string_view>
 
@@ -18,8 +16,5 @@ namespace kvd::ctl {
 // kUnavailable for any other status but 200, and those of net::HttpClient.
 absl::StatusOr<std::string> ReadPage(const GlobalOptions& options, const std::string& endpoint,
                                      std::string_view path);
-
-// The value of a metric without labels on the page /metrics; nothing if the page lacks it.
-std::optional<size_t> CountInMetrics(const std::string& metrics, std::string_view name);
 
 }  // namespace kvd::ctl

@@ -24,7 +24,7 @@ Exit AskSpace(Client& client, const std::string& prefix, uint32_t most, kvdpb::S
   request.set_most(most);
   const Status status = client.Call(request, space, Retry::kRead);
   if (status.code() == Code::kUnimplemented) {
-    return Fail(kExitError, "this member does not measure it: it is etcd, or an older kvd");
+    return Fail(kExitError, "this member does not measure it: it is etcd");
   }
   return status.ok() ? Success() : FailedCall(status);
 }

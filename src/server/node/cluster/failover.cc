@@ -33,13 +33,8 @@ constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
 constexpr base::Nanos kTimeToGiveWay = kStandingLifetime + 2 * kStandingInterval;
 constexpr base::Nanos kSilenceOfRival = 10 * kStandingInterval;
 
-// The notice of kvd 0.4 and 0.5 names one history, and says nothing of its sender.
-bool IsOldNotice(const FailoverRecord& message) {
-  return !message.has_standing() && message.former_size() == 1 && HasGivenWay(message);
-}
-
-// kvd 0.6 has the URLs only outside the standing.
-kvdpb::Standing StandingIn(const FailoverRecord& message, const kvdpb::Standing& receiver) {
+// On the wire, these URLs are outside the standing.
+kvdpb::Standing StandingIn(const FailoverRecord& message) {
   kvdpb::Standing standing = message.standing();
   *standing.mutable_peer_urls() = message.successor_urls();
   *standing.mutable_join_urls() = message.join_urls();
@@ -48,13 +43,6 @@ kvdpb::Standing StandingIn(const FailoverRecord& message, const kvdpb::Standing&
     const std::set<std::string> named = NamedMembersOf(standing);
     standing.mutable_member_urls()->Assign(named.begin(), named.end());
     standing.set_is_maker(standing.is_current() && standing.voter_urls().empty());
-  }
-  if (!IsOldNotice(message)) return standing;
-  Succession& succession = *standing.mutable_succession();
-  succession.add_superseded(message.former(0).history());
-  if (PhaseOf(message) == FailoverPhase::kRejoining) {
-    succession.set_survivors_history(message.former(0).history());
-    *succession.mutable_survivor_urls() = receiver.peer_urls();
   }
   return standing;
 }
@@ -71,18 +59,6 @@ int64_t CountUnappliedWrites(const Node& node, const raft::MemoryLog& log) {
   };
   return static_cast<int64_t>(only_on_disk) +
          std::ranges::count_if(EntriesBetween(log, applied, log.LastIndex()), may_write);
-}
-
-// For a member of kvd 0.4 or 0.5 at `url`. Every other round names the last history, and the rest take turns.
-void AddOldNotice(const std::string& url, uint64_t round, FailoverRecord& message) {
-  const Succession& succession = message.standing().succession();
-  if (message.standing().is_tentative() || succession.superseded().empty()) return;
-  const uint64_t turn = round % 2 == 0 ? 0 : round / 2 % static_cast<uint64_t>(succession.superseded_size());
-  const uint64_t history = succession.superseded(static_cast<int>(turn));
-  const bool survives =
-      history == succession.survivors_history() && Intersect(succession.survivor_urls(), std::set{url});
-  message.set_state(survives ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
-  message.add_former()->set_history(history);
 }
 
 }  // namespace
@@ -204,7 +180,7 @@ FailoverRecord Failover::OwnMessage() const {
 
 void Failover::Meet(const std::string& responds_at, const FailoverRecord& message) {
   const kvdpb::Standing own = OwnStanding();
-  kvdpb::Standing other = StandingIn(message, own);
+  kvdpb::Standing other = StandingIn(message);
   const std::string sender = absl::StrJoin(other.peer_urls(), ",");
   if (AreRivals(own, other)) {
     if (rival_seen_ == base::Nanos(0) || Now() - rival_seen_ >= kSilenceOfRival) {
@@ -275,8 +251,7 @@ void Failover::StopAfterReplay(const kvdpb::Standing& other, base::Nanos until) 
 
 PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
   FailoverRecord message;
-  if (request.method != "POST" || !message.ParseFromString(request.body) ||
-      (!message.has_standing() && !IsOldNotice(message)))
+  if (request.method != "POST" || !message.ParseFromString(request.body) || !message.has_standing())
     return {400, "not a notice\n"};
   const base::MutexLock lock(mutex_);
   Meet("", message);
@@ -331,7 +306,6 @@ void Failover::Tell(const std::string& url) {
     if (has_ended_ || !in_flight_.insert(url).second) return;
     message = OwnMessage();
   }
-  AddOldNotice(url, sent_[url]++, message);
   network_.Ask({url},
                {"POST", std::string(peer_path::kSuccessor), message.SerializeAsString(), kStandingTimeout},
                [this, url](const absl::StatusOr<PeerAnswer>& response) { OnResponse(url, response); });

@@ -102,7 +102,6 @@ class Failover {
   base::Nanos rival_seen_ ABSL_GUARDED_BY(mutex_){0};
   // Background executor.
   base::Nanos next_round_{0};
-  std::map<std::string, uint64_t> sent_;  // messages, by URL
 };
 
 }  // namespace kvd::server

@@ -153,7 +153,7 @@ void Repair::OnResponse(const absl::StatusOr<PeerAnswer>& response) {
   const bool arrived = node_.snapshots().received_index() > node_.replica().applier().applied_index();
   if (running_ && (arrived || !response.ok()) && Now() - confirmed_at_ < kCopyPatience) return;
   const std::string why = !response.ok()            ? std::string(response.status().message())
-                          : response->status == 404 ? "it is etcd, or a kvd before 0.4"
+                          : response->status == 404 ? "it is etcd"
                                                     : response->body.substr(0, 200);
   EndAttempt(base::StrCat("member ", base::HexId(source_), " sends no copy: ", why));
 }

@@ -50,7 +50,7 @@ std::string_view LeaderCandidacy::FindProblem() const {
   if (2 * (Reached().size() + 1) <= voters_.size() + 1) return "it does not reach a majority of the voters";
   const auto leading = voters_.find(leader);
   if (leading != voters_.end() && leading->second.lacks_priorities) {
-    return "the leader is etcd or an older kvd, which does not know priorities";
+    return "the leader is etcd, which does not know priorities";
   }
   return {};
 }

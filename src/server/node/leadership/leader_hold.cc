@@ -118,10 +118,8 @@ void LeaderHold::AskPredecessor() {
     --under_way_;
     if (!by_operator || until <= Now()) return;
     held_until_ = std::max(held_until_, until);
-    KVD_LOG(
-        kInfo,
-        "etcd or an older kvd has moved the leadership to this member; priorities do not move it for a time",
-        {"hold", absl::FormatDuration(absl::Trunc(absl::FromChrono(until - Now()), absl::Seconds(1)))});
+    KVD_LOG(kInfo, "etcd has moved the leadership to this member; priorities do not move it for a time",
+            {"hold", absl::FormatDuration(absl::Trunc(absl::FromChrono(until - Now()), absl::Seconds(1)))});
   };
   parts_.cluster.Ask(
       member->peer_urls, {"GET", std::string(peer_path::kLeadership), {}, kAnnounceTimeout},

@@ -43,14 +43,12 @@ TEST(ClusterReport, AllIsWell) {
   EXPECT_THAT(report.problems, IsEmpty());
 }
 
-TEST(ClusterReport, ProblemsOfAMember_HaveItsCodeOrAGeneralOne) {
+TEST(ClusterReport, ProblemsOfAMember_HaveItsCode) {
   ClusterFacts facts = Three();
   facts.reports[2].add_problems()->set_code("slowDisk");
-  facts.reports[3].add_problems();
   const ClusterReport report = Judge(facts);
   EXPECT_EQ(report.problems.at(0).code, "slowDisk");
-  EXPECT_EQ(report.problems.at(1).code, "reportedByMember");
-  EXPECT_EQ(report.problems.at(1).member, 3U);
+  EXPECT_EQ(report.problems.at(0).member, 2U);
 }
 
 TEST(ClusterReport, NameThatCannotBePasted_SuggestsTheId) {
@@ -202,7 +200,7 @@ TEST(ClusterReport, NameWithBlank_IsQuotedInCommands) {
 
 TEST(ClusterReport, DamagedDatabase_IsNotHealthy) {
   ClusterFacts facts = Three();
-  facts.members[1].is_damaged = true;
+  facts.reports[2].add_problems()->set_code("databaseDamaged");
   EXPECT_EQ(Judge(facts).state, State::kNeedsAttention);
 }
 
