@@ -73,7 +73,6 @@ class RotatedFiles {
   struct Rotated {
     absl::Time time;
     std::string path;
-    bool is_numbered = false;
   };
   std::optional<Rotated> Recognize(const std::string& name) const;
 
@@ -101,14 +100,9 @@ std::optional<RotatedFiles::Rotated> RotatedFiles::Recognize(const std::string& 
   }
   const char separator = middle[stem_.size()];
   middle = middle.substr(stem_.size() + 1, middle.size() - stem_.size() - extension_.size() - 1);
-  Rotated file{{}, JoinPath(directory_, name), separator == '.'};
+  Rotated file{{}, JoinPath(directory_, name)};
   struct stat info {};
   if (lstat(file.path.c_str(), &info) != 0 || !S_ISREG(info.st_mode)) return std::nullopt;
-  // kvd 0.2 has numbered its files: kv.1.log.
-  if (file.is_numbered && middle.find_first_not_of("0123456789") == std::string_view::npos) {
-    file.time = absl::TimeFromTimespec(info.st_mtim);
-    return file;
-  }
   const bool is_dated = separator == '-' &&
                         absl::ParseTime(kRotationTime, ToAbsl(middle), zone_, &file.time, nullptr) &&
                         absl::FormatTime(kRotationTime, file.time, zone_) == middle;
@@ -133,7 +127,7 @@ void RotatedFiles::Tidy(absl::Time now) const {
         options_.rotate_keep_days != 0 && now - file.time > absl::Hours(24) * options_.rotate_keep_days;
     if (too_many || too_old) {
       unlink(file.path.c_str());
-    } else if (options_.rotate_compress && !is_compressed && !file.is_numbered) {
+    } else if (options_.rotate_compress && !is_compressed) {
       uncompressed.push_back(file.path);
     }
   }

@@ -288,17 +288,10 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
                    " has a store of one member, and `cluster` founds an empty one. To grow the store, give "
                    "this member only a peer_url, and let the others join that")};
   }
-  if (!ports.peers && stored.size() > 1) {
-    const std::string found =
-        StrCat(config.data_dir, " has a member of a cluster, and the options name no address");
-    // Version 0.2 gave the default ports to a member with any flag, and others may have joined it there.
-    if (has(config.advertise_peer_urls) && !options.flags.empty() && !ports.clients &&
-        !parsed.Given("name")) {
-      KVD_LOG(kWarn, found + "; it listens on the default ports");
-      ports = {true, true};
-    } else if (!config.force_new_cluster) {
-      return {Code::kFailedPrecondition, found};
-    }
+  if (!ports.peers && stored.size() > 1 && !config.force_new_cluster) {
+    return {
+        Code::kFailedPrecondition,
+        StrCat(config.data_dir, " has a member of a cluster, and the options name no address; set peer_url")};
   }
   ClosePorts(ports, parsed, config);
   return {};

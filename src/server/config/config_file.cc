@@ -163,8 +163,7 @@ class FileReader {
     std::string source;
     const Flag* flag = nullptr;
     const YamlNode* value = nullptr;
-    bool of_etcd = true;       // etcd 3.7 reads this key
-    bool is_new_form = false;  // kvd 0.2 did not
+    bool of_etcd = true;  // etcd 3.7 reads this key
   };
 
   void Collect(const std::string& path, const YamlNode& map);
@@ -217,8 +216,7 @@ void FileReader::Collect(const std::string& path, const YamlNode& map) {
     } else if (value.kind != NodeKind::kNull) {
       const bool is_old = flag->group == FlagGroup::kHistory || lower == "ca-file";
       const bool of_etcd = !is_old && (!path.empty() || NestedKeyOf(flag->name).empty());
-      items_.push_back(
-          {JoinKeys(path, key), SourceOf(entry), flag, &value, of_etcd, entry.is_merged || key != lower});
+      items_.push_back({JoinKeys(path, key), SourceOf(entry), flag, &value, of_etcd});
     }
   }
 }
@@ -295,8 +293,6 @@ void FileReader::Apply(const Item& item) {
     draft_.Refuse(base::StrCat(item.source, ": invalid value for ", item.key, ": ", status.message()));
   }
   NoteGiven(flag, item.source, draft_);
-  draft_.newly_read.erase(flag.name);
-  if (item.is_new_form) draft_.newly_read.insert(flag.name);
 }
 
 void FileReader::Read(const YamlNode& root) {

@@ -26,8 +26,6 @@ struct Draft {
   std::map<std::string, std::string, std::less<>> sources;  // as in ParseResult
   std::vector<Notice> warnings;
   std::vector<Problem> problems;
-  // The flags that were given in a form that kvd 0.2 ignored, such as through a merge key.
-  std::set<std::string_view> newly_read;
 
   void Refuse(std::string message) { problems.push_back({std::move(message), false}); }
 };

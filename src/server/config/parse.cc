@@ -52,7 +52,6 @@ class Parser {
   void ReportHiddenByFile();
   void RefuseMisspelledKey();
   void DropDefaults(bool from_file);
-  void CheckFormerDataDir();
   std::string Refusal(size_t warnings, size_t problems) const;
 
   const std::vector<std::string>& args_;
@@ -191,21 +190,6 @@ void Parser::DropDefaults(bool from_file) {
   }
 }
 
-// A member whose name or data directory used to be ignored has its data in the default directory. It must not start
-// empty in another one.
-void Parser::CheckFormerDataDir() {
-  const Config& config = draft_.config;
-  const bool new_name = draft_.newly_read.contains("name");
-  const bool new_dir = draft_.newly_read.contains("data-dir");
-  if (!host_access_.exists || !(new_dir || (new_name && config.data_dir == config.name + ".etcd"))) return;
-  const std::string former = base::StrCat(new_name ? DefaultSettings().name : config.name, ".etcd");
-  if (host_access_.exists(config.MemberDir()) || !host_access_.exists(MemberPath(former))) return;
-  const std::string flag = new_dir ? "data-dir" : "name";
-  draft_.Refuse(base::StrCat("the data directory ", Quoted(config.data_dir), " has no data, but ",
-                             Quoted(former), " has: kvd 0.2 ignored ", flag, " in the form that it has in ",
-                             draft_.sources[flag], ". Set data-dir to that directory, or move it"));
-}
-
 bool Parser::ReadSettings() {
   const Flag& config_file = *FindFlag("config-file");
   std::string path = GetFlag(config_file, draft_);
@@ -256,7 +240,6 @@ ParseResult Parser::Run() {
   const size_t problems_of_reading = draft_.problems.size();
   if (has_settings) {
     Finish(draft_, host_access_);
-    CheckFormerDataDir();
     RefuseMisspelledKey();
     for (Problem& problem : FindProblems(draft_.config)) draft_.problems.push_back(std::move(problem));
     ReportWithoutEffect(draft_);

@@ -84,7 +84,6 @@ void Variables::ReadInto(Draft& draft, const std::set<std::string>& arguments,
         draft.Refuse(base::StrCat("invalid value ", Shown(flag, value), " for ", name, ": ", set.message()));
       }
       NoteGiven(flag, name, draft);
-      if (odd != as_written_.end()) draft.newly_read.insert(flag.name);
       infos.push_back({"recognized and used environment variable", {{"variable-name", name}}});
     }
   }

@@ -174,7 +174,7 @@ absl::Status TreeBuilder::Merge(const YamlNode::Ref& from, size_t at, const std:
     if (own.contains(key)) {
       Remark(at, base::StrCat("<< replaces the key ", Quoted(key), " above it, as in etcd; put << first"));
     }
-    into.entries[key] = {entry.line, entry.value, true};
+    into.entries[key] = entry;
   }
   return absl::OkStatus();
 }

@@ -21,7 +21,6 @@ struct YamlNode {
   struct Entry {
     size_t line = 0;  // of the key, from 1
     Ref value;
-    bool is_merged = false;  // it comes from a merge key
   };
 
   Kind kind = Kind::kNull;

@@ -55,7 +55,7 @@ def check_before_the_first_start(member):
 
 
 def data_directory_stays(member):
-    """Settings with which kvd 0.2 has started do not lead to an empty data directory."""
+    """Odd forms of settings do not lead to another data directory."""
     with tempfile.TemporaryDirectory() as directory:
         def checked(variables, *flags):
             result = subprocess.run([os.path.abspath(member.command()[0]), "--check-config", *flags], cwd=directory,
@@ -73,15 +73,6 @@ def data_directory_stays(member):
         assert '\ndata-dir: " " ' in checked({"ETCD_DATA_DIR": " "})
         beside = checked({"export ETCD_NAME": "a"}, "--name=b")
         assert "is ignored beside --name" in beside and "conflicting" not in beside, beside
-        refusal = 'has no data, but "default.etcd" has'
-        assert refusal not in of_file("Data-Dir: new")
-        pathlib.Path(directory, "default.etcd/member").mkdir(parents=True)
-        assert refusal in checked({"\ufeffETCD_NAME": "m1"})
-        assert refusal in of_file("<<: {data-dir: new}")
-        assert refusal in of_file("Data-Dir: new")
-        assert refusal not in of_file("<<: {data-dir: other}\ndata-dir: new")
-        pathlib.Path(directory, "new/member").mkdir(parents=True)
-        assert refusal not in of_file("Data-Dir: new")
         assert "too large with its aliases" in of_file(f"x: &a {'a' * 100_000}\ncors: [{'*a,' * 400}]")
 
 
@@ -150,8 +141,8 @@ def rotation(member):
     def rotated(hours):
         return (datetime.datetime.now(zone) - datetime.timedelta(hours=hours)).strftime("kv-%Y-%m-%dT%H-%M-%S.000.log")
 
-    recent, old, foreign = rotated(20), rotated(30) + ".gz", ["kv-notes.log", "other-2001-01-01T00-00-00.000.log", "kv.x.log"]
-    for name in (recent, recent + ".gz", old, "kv.1.log", *foreign):  # the compression of `recent` was interrupted
+    recent, old, foreign = rotated(20), rotated(30) + ".gz", ["kv-notes.log", "other-2001-01-01T00-00-00.000.log", "kv.1.log"]
+    for name in (recent, recent + ".gz", old, *foreign):  # the compression of `recent` was interrupted
         (logs / name).write_text(name)
         os.utime(logs / name, (0, 0))
     full = b"x" * ((1 << 20) - 1) + b"\n"
