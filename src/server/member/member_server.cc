@@ -33,7 +33,6 @@
 #include "server/member/member_threads.h"
 #include "server/member/memory_watch.h"
 #include "server/member/part_options.h"
-#include "server/membership/aside/set_aside.h"
 #include "server/membership/version.h"
 #include "server/node/cluster/failover.h"
 #include "server/node/disk_watch.h"
@@ -62,7 +61,11 @@ struct MemberServer::Impl {
   Impl(Config settings, Options given) : config(std::move(settings)), options(std::move(given)) {}
   ~Impl();
 
-  absl::Status Start();
+  // The parts of step 5 of MemberServer::Start.
+  absl::Status AssembleNode(MemberStart::Opened opened, const std::vector<Member>& members);
+  absl::Status AssembleServices(std::unique_ptr<archive::Target> backup_target);
+  absl::Status Listen();
+  void Serve();
   // As MemberServer::Stop, but the object stays.
   bool Stop();
 
@@ -88,8 +91,10 @@ struct MemberServer::Impl {
   MemberThreads threads{config};
   Credentials credentials;
   std::optional<base::DirectoryLock> data_dir_lock;  // for the files beside `member`
-  std::unique_ptr<MemberDisk> disk;
-  std::unique_ptr<MemberStart> starting;  // destroyed after the node, which has the files open
+  MemberDisk disk{DiskOptionsOf(config, options.descriptors, options.memory), fs, threads.background};
+  // Destroyed after the node, which has the files open.
+  MemberStart start{config, disk, threads.background.clock(), options.cancel_fd};
+  uint64_t last_term = 0;  // of the log, when it was opened
   std::unique_ptr<PeerLink> peers;
   std::unique_ptr<Node> node;
   std::unique_ptr<Gate> gate;
@@ -125,7 +130,8 @@ absl::Status MemberServer::Impl::ListenForPeers() {
 // Call it once the member is ready: before that, its view may have the voters that a recovery has removed.
 void MemberServer::Impl::AwaitVoters() {
   const Succession succession = node->failover().succession();
-  // kvd 0.6 records no ancestors. It did not ask for voters without `auto`, and an upgrade must not begin to.
+  // A recovery that kvd 0.6 has stored has no ancestors. That release did not ask for voters without `auto`,
+  // and an upgrade must not begin to.
   const bool counts = succession.ancestors_size() > 0 || awaited_voters.JoinsByItself();
   const bool are_back = awaited_voters.Update(node->cluster().View()->Members(), node->history().id(),
                                               counts ? static_cast<size_t>(succession.voters()) : 0);
@@ -227,22 +233,11 @@ void ListClockDifferences(const Node& node, const PeerLink& peers, const Problem
 
 }  // namespace
 
-absl::Status MemberServer::Impl::Start() {
-  absl::StatusOr<std::unique_ptr<archive::Target>> backup_target =
-      BackupWriter::OpenTarget(config, base::PosixFileSystem());
-  if (!backup_target.ok()) return backup_target.status();
-  disk = std::make_unique<MemberDisk>(DiskOptionsOf(config, options.descriptors, options.memory), fs,
-                                      threads.background);
-  starting = std::make_unique<MemberStart>(config, *disk, threads.background.clock(), options.cancel_fd);
-  MemberStart& start = *starting;
-  if (absl::Status checked = start.Check(); !checked.ok()) return checked;
-  // Whatever can refuse a start belongs into MemberStart::Check. From here on the start writes.
-  absl::StatusOr<MemberStart::Opened> opened_member = start.Open();
-  if (!opened_member.ok()) return opened_member.status();
+absl::Status MemberServer::Impl::AssembleNode(MemberStart::Opened opened,
+                                              const std::vector<Member>& members) {
   data_dir_lock.emplace(config.data_dir);
-  const BootstrapResult* const how = &opened_member->how;
-  MemberDisk::State* const state = &opened_member->state;
-  credentials = std::move(opened_member->credentials);
+  MemberDisk::State* const state = &opened.state;
+  credentials = std::move(opened.credentials);
 
   PeerLink::Options link = PeerOptionsOf(config, options.descriptors, options.memory);
   link.member_id = state->member_id;
@@ -264,11 +259,13 @@ absl::Status MemberServer::Impl::Start() {
   };
   events.on_end = std::bind_front(&Impl::End, this);
   events.on_displacement = options.on_displacement;
-  const uint64_t last_term = state->log->TermAt(state->log->LastIndex()).value_or(0);
-  node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), *disk,
-                                std::move(*state), how->members, *peers, std::move(events));
-  if (absl::Status loaded = node->Load(); !loaded.ok()) return loaded;
+  last_term = state->log->TermAt(state->log->LastIndex()).value_or(0);
+  node = std::make_unique<Node>(NodeOptionsOf(config, options.memory, memory), threads.ForNode(), disk,
+                                std::move(*state), members, *peers, std::move(events));
+  return node->Load();
+}
 
+absl::Status MemberServer::Impl::AssembleServices(std::unique_ptr<archive::Target> backup_target) {
   metrics.AddCollector(CollectProcessMetrics);
   metrics.AddCollector(CollectVersionMetrics);
   metrics.AddCollector([this](base::MetricSink& sink) { CollectNodeMetrics(*node, sink); });
@@ -296,8 +293,8 @@ absl::Status MemberServer::Impl::Start() {
       return opened;
   }
   if (config.enable_distributed_tracing) clients->SendTraces(threads.tracing.emplace("tracing"), metrics);
-  if (*backup_target != nullptr) {
-    backup = std::make_unique<BackupWriter>(config, *std::move(backup_target), *node,
+  if (backup_target != nullptr) {
+    backup = std::make_unique<BackupWriter>(config, std::move(backup_target), *node,
                                             threads.archive.emplace("archive", MemberThreads::kBulkyNice));
     metrics.AddCollector([this](base::MetricSink& sink) { backup->Collect(sink); });
   }
@@ -314,11 +311,17 @@ absl::Status MemberServer::Impl::Start() {
   node->problems().AddSource([this](const Problems::Add& add) { certificate_watch->List(add); });
   node->problems().AddSource([this](const Problems::Add& add) { ListClockDifferences(*node, *peers, add); });
   node->problems().SetDetails([this](kvdpb::Details& details) { DescribeSize(details); });
+  return absl::OkStatus();
+}
+
+absl::Status MemberServer::Impl::Listen() {
   start.ports().ReleaseForPeers();
   if (absl::Status listening = ListenForPeers(); !listening.ok()) return listening;
   start.ports().ReleaseForClients();
-  if (absl::Status listening = clients->Listen(credentials.client_tls); !listening.ok()) return listening;
-  if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
+  return clients->Listen(credentials.client_tls);
+}
+
+void MemberServer::Impl::Serve() {
   if (!config.library.has_ports) node->lessor().Resume(ReadLeaseEnds(fs, config.MemberDir(), last_term));
   node->Start();
   // No port is served earlier: a message of the leader would make the node run before its start has finished.
@@ -327,7 +330,6 @@ absl::Status MemberServer::Impl::Start() {
   if (backup != nullptr) backup->Start();
   compactor = StartAutomaticCompaction(*gate, [this] { return CompactionFacts(*node); }, threads.periodic(),
                                        {fs, config.MemberDir(), threads.bulk});
-  return absl::OkStatus();
 }
 
 // Also after a start that has failed half-way.
@@ -373,14 +375,35 @@ MemberServer::~MemberServer() = default;
 
 absl::StatusOr<std::unique_ptr<MemberServer>> MemberServer::Start(const Config& config,
                                                                   const Options& options) {
-  if (absl::Status moved = FinishRemovedAside(base::PosixFileSystem(), config.data_dir, config.wal_dir);
-      !moved.ok())
-    return moved;
-  absl::StatusOr<Config> settings = AfterFailover(config, base::PosixFileSystem());
+  // 1. Finish interrupted moves.
+  absl::StatusOr<Config> settings = FinishInterruptedMoves(config, base::PosixFileSystem());
   if (!settings.ok()) return settings.status();
-  auto impl = std::make_unique<Impl>(*std::move(settings), options);
-  if (absl::Status started = impl->Start(); !started.ok()) return started;
-  return std::unique_ptr<MemberServer>(new MemberServer(std::move(impl)));
+  // After an error, its destructor removes what the start has created.
+  auto member = std::make_unique<Impl>(*std::move(settings), options);
+
+  // 2. Inspect the archive's target, certificates, paths, ports and data.
+  absl::StatusOr<std::unique_ptr<archive::Target>> backup_target =
+      BackupWriter::OpenTarget(member->config, base::PosixFileSystem());
+  if (!backup_target.ok()) return backup_target.status();
+  const absl::StatusOr<MemberStart::Facts> facts = member->start.Inspect();
+  if (!facts.ok()) return facts.status();
+
+  // 3. Decide: found, join, restart, become a successor, or refuse.
+  const absl::StatusOr<MemberStart::Plan> plan = member->start.Decide(*facts);
+  if (!plan.ok()) return plan.status();
+
+  // 4. Open the data.
+  absl::StatusOr<MemberStart::Opened> opened = member->start.Open(*plan);
+  if (!opened.ok()) return opened.status();
+
+  // 5. Serve.
+  absl::Status status = member->AssembleNode(*std::move(opened), plan->how.members);
+  if (status.ok()) status = member->AssembleServices(*std::move(backup_target));
+  if (status.ok()) status = member->Listen();
+  if (status.ok()) status = member->start.Finish(*plan);
+  if (!status.ok()) return status;
+  member->Serve();
+  return std::unique_ptr<MemberServer>(new MemberServer(std::move(member)));
 }
 
 const net::MethodTable& MemberServer::methods() const {

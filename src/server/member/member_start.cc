@@ -119,6 +119,11 @@ absl::Status CheckNoMemberRuns(const Config& config, base::FileSystem& fs) {
   return absl::OkStatus();
 }
 
+absl::StatusOr<Config> FinishInterruptedMoves(const Config& config, base::FileSystem& fs) {
+  if (absl::Status moved = FinishRemovedAside(fs, config.data_dir, config.wal_dir); !moved.ok()) return moved;
+  return AfterFailover(config, fs);
+}
+
 MemberStart::MemberStart(const Config& config, MemberDisk& disk, base::Clock& clock, int cancel_fd)
     : config_(config), disk_(disk), clock_(clock), cancel_fd_(cancel_fd), ports_(config) {}
 
@@ -170,17 +175,18 @@ absl::StatusOr<const MemberDisk::State*> MemberStart::InspectOwnData() {
   return &state;
 }
 
-// On a restart: whether the data are intact, this member's, and those of its cluster.
-absl::Status MemberStart::CheckData() {
-  const absl::StatusOr<const MemberDisk::State*> inspected = InspectOwnData();
-  if (!inspected.ok()) return inspected.status();
-  const MemberDisk::State& state = **inspected;
+// Checks that the data are intact and those of the member's cluster, and whether the member becomes a successor.
+absl::StatusOr<MemberStart::Plan> MemberStart::PlanRestart(const MemberDisk::State& state) {
+  Plan plan;
   const std::vector<Member>& members = disk_.known_members();
   const absl::StatusOr<FailoverRecord> failover = ReadFailover(disk_.file_system(), config_.MemberDir());
   if (!failover.ok()) return failover.status();
   // A cancelled successor would stop the cluster that has cancelled it, also as a forced cluster.
-  if (PhaseOf(*failover) == FailoverPhase::kCancelled)
-    return CheckNotBarred(config_, disk_.file_system(), members, state, environment_);
+  if (PhaseOf(*failover) == FailoverPhase::kCancelled) {
+    absl::Status barred = CheckNotBarred(config_, disk_.file_system(), members, state, environment_);
+    if (!barred.ok()) return barred;
+    return plan;
+  }
   const bool is_successor = AwaitsFirstService(*failover);
   for (const Url& url : members.size() == 1 && !is_successor ? config_.library.join : Urls()) {
     const absl::StatusOr<RemoteCluster> other =
@@ -210,7 +216,7 @@ absl::Status MemberStart::CheckData() {
   }
   if (!status.ok()) return status;
 
-  if (!state.unusable.empty()) return absl::OkStatus();
+  if (!state.unusable.empty()) return plan;
   const absl::StatusOr<const storage::Store*> store = disk_.InspectStore();
   status = store.status();
   if (status.ok() && (*store)->applied().index > 0) status = CheckTables(**store, config_.max_learners);
@@ -219,15 +225,17 @@ absl::Status MemberStart::CheckData() {
   if (!status.ok()) return status;
   // Last, so that the others have little time to elect a leader before this member runs.
   const bool is_chosen = PhaseOf(*failover) == FailoverPhase::kChosen;
-  is_failover_ = is_chosen && !failover->is_forced();
+  plan.is_failover = is_chosen && !failover->is_forced();
   if (config_.force_new_cluster && !is_chosen) {
     auto forced = PlanForcedStart(config_, disk_, state, **store, own.history, environment_);
     if (!forced.ok()) return forced.status();
-    forced_ = *std::move(forced);
-    committed_before_force_ = state.hard.commit;
+    plan.forced = *std::move(forced);
+    plan.committed_before_force = state.hard.commit;
   }
-  return forced_ ? absl::OkStatus()
-                 : CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_);
+  if (plan.forced) return plan;
+  status = CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_);
+  if (!status.ok()) return status;
+  return plan;
 }
 
 absl::Status MemberStart::PlanForcedEntries(const MemberDisk::State& state, const storage::Store& store) {
@@ -265,7 +273,7 @@ absl::Status MemberStart::CheckPathsAndPorts() {
   return alone.ok() ? status : absl::UnavailableError(absl::StrCat(alone.message(), "; ", status.message()));
 }
 
-absl::Status MemberStart::Check() {
+absl::StatusOr<MemberStart::Facts> MemberStart::Inspect() {
   absl::StatusOr<Credentials> credentials = LoadCredentials(config_, clock_);
   if (!credentials.ok()) return credentials.status();
   credentials_ = *std::move(credentials);
@@ -287,9 +295,10 @@ absl::Status MemberStart::Check() {
 
   const absl::StatusOr<bool> has_data = HasData();
   if (!has_data.ok()) return has_data.status();
-  has_data_ = *has_data;
-  if (has_data_) return CheckData();
-  return config_.force_new_cluster ? CheckForcedWithoutData(config_) : absl::OkStatus();
+  if (!*has_data) return Facts{};
+  const absl::StatusOr<const MemberDisk::State*> data = InspectOwnData();
+  if (!data.ok()) return data.status();
+  return Facts{*data};
 }
 
 absl::Status MemberStart::CheckAlone() {
@@ -314,9 +323,9 @@ absl::Status MemberStart::CheckStillWithoutData() {
       config_.data_dir, " has got data while this member waited for its cluster; start it again"));
 }
 
-absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
+absl::StatusOr<BootstrapResult> MemberStart::FindCluster(bool has_data) {
   // A member that waits for the others of a new cluster serves its peer URLs itself.
-  if (!has_data_ && config_.initial_cluster_state == ClusterState::kAuto) ports_.ReleaseForPeers();
+  if (!has_data && config_.initial_cluster_state == ClusterState::kAuto) ports_.ReleaseForPeers();
   const absl::StatusOr<Config> config = ForRejoining(config_, disk_.file_system());
   if (!config.ok()) return config.status();
   // A member that waits for its cluster holds no lock, so a restore may fill its directory.
@@ -325,23 +334,38 @@ absl::StatusOr<BootstrapResult> MemberStart::DecideHowToStart() {
     const absl::Status paused = environment_.pause(time);
     return paused.ok() ? CheckStillWithoutData() : paused;
   };
-  absl::StatusOr<BootstrapResult> how = Bootstrap(*config, has_data_, watchful);
-  if (!how.ok()) return how;
+  return Bootstrap(*config, has_data, watchful);
+}
+
+absl::StatusOr<MemberStart::Plan> MemberStart::Decide(const Facts& facts) {
+  absl::StatusOr<Plan> plan = Plan();
+  if (facts.data != nullptr) {
+    plan = PlanRestart(*facts.data);
+    if (!plan.ok()) return plan;
+  } else if (config_.force_new_cluster) {
+    if (absl::Status alone = CheckForcedWithoutData(config_); !alone.ok()) return alone;
+  }
+  // The search creates the empty directories.
+  new_directories_.emplace_back(disk_.file_system(), config_.SnapDir());
+  absl::StatusOr<BootstrapResult> how = FindCluster(facts.data != nullptr);
+  if (!how.ok()) return how.status();
   if (how->mode == StartMode::kNew) {
     if (absl::Status is_new = environment_.check_founding(how->cluster_id, how->local_id); !is_new.ok())
       return is_new;
-    founds_alone_ = !simulation_ && FoundsAloneInReach(config_, *how);
+    plan->founds_alone = !simulation_ && FoundsAloneInReach(config_, *how);
   }
   // With `auto`, the member has listened already.
-  if (founds_alone_ && config_.initial_cluster_state != ClusterState::kAuto) {
+  if (plan->founds_alone && config_.initial_cluster_state != ClusterState::kAuto) {
     ports_.ReleaseForPeers();
     if (absl::Status is_free = CheckNotCalled(config_, *how, environment_); !is_free.ok()) return is_free;
   }
   if (absl::Status reserved = ports_.ReserveForPeers(); !reserved.ok()) return reserved;
-  return how;
+  plan->how = *std::move(how);
+  return plan;
 }
 
-absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& how) {
+absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const Plan& plan) {
+  const BootstrapResult& how = plan.how;
   switch (how.mode) {
     case StartMode::kNew:
       return disk_.Create(how.local_id, how.cluster_id, how.members);
@@ -350,46 +374,44 @@ absl::StatusOr<MemberDisk::State> MemberStart::OpenDisk(const BootstrapResult& h
     case StartMode::kRestart:
       break;
   }
-  if (forced_) {
-    const absl::Status saved = RecordEvent(disk_.file_system(), config_.MemberDir(), *forced_).status();
+  if (plan.forced) {
+    const absl::Status saved = RecordEvent(disk_.file_system(), config_.MemberDir(), *plan.forced).status();
     if (!saved.ok()) return saved;
   }
   absl::StatusOr<MemberDisk::State> state =
-      OpenAfterRecovery(config_, disk_, clock_, committed_before_force_);
+      OpenAfterRecovery(config_, disk_, clock_, plan.committed_before_force);
   if (!state.ok()) return WithAdvice(state.status());
   return state;
 }
 
-absl::StatusOr<MemberStart::Opened> MemberStart::Open() {
+absl::StatusOr<MemberStart::Opened> MemberStart::Open(const Plan& plan) {
   base::FileSystem& fs = disk_.file_system();
-  new_directories_.emplace_back(fs, config_.SnapDir());
-  absl::StatusOr<BootstrapResult> how = DecideHowToStart();
-  if (!how.ok()) return how.status();
-  if (!has_data_) {
+  const bool is_new = plan.how.mode != StartMode::kRestart;
+  if (is_new) {
     // The log first: without it, the rest is no member.
     for (const std::string& dir : {config_.WalDir(), config_.MemberDir()}) new_files_.emplace_back(fs, dir);
   }
   new_files_.emplace_back(fs, base::JoinPath(config_.data_dir, "fixtures"));
   if (absl::Status added = AddOwnCertificates(config_, credentials_); !added.ok()) return added;
-  absl::StatusOr<MemberDisk::State> state = OpenDisk(*how);
+  absl::StatusOr<MemberDisk::State> state = OpenDisk(plan);
   if (absl::IsUnavailable(state.status()) || absl::IsAlreadyExists(state.status())) {
     new_files_.clear();  // they may be those of another process
   }
   if (!state.ok()) return state.status();
-  if (founds_alone_) {
+  if (plan.founds_alone) {
     const absl::Status saved = RecordEvent(fs, config_.MemberDir(), failover_event::FoundedAlone{}).status();
     if (!saved.ok()) return saved;
   }
-  if (!has_data_ && config_.HasClusterFile()) {
+  if (is_new && config_.HasClusterFile()) {
     // The running member writes this file only once it has caught up.
-    std::vector<Member> members = how->members;
-    for (Member& member : members) member.name = member.id == how->local_id ? config_.name : member.name;
+    std::vector<Member> members = plan.how.members;
+    for (Member& member : members) member.name = member.id == plan.how.local_id ? config_.name : member.name;
     if (absl::Status saved = WritePeers(fs, config_.MemberDir(), members); !saved.ok()) return saved;
   }
-  return Opened{*std::move(how), *std::move(state), std::move(credentials_)};
+  return Opened{*std::move(state), std::move(credentials_)};
 }
 
-absl::Status MemberStart::Finish() {
+absl::Status MemberStart::Finish(const Plan& plan) {
   new_files_.clear();
   new_directories_.clear();
   if (absl::Status held = disk_.Hold(); !held.ok()) return held;
@@ -404,7 +426,7 @@ absl::Status MemberStart::Finish() {
     if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
   }
   if (absl::Status finished = FinishFailover(config_, disk_.file_system()); !finished.ok()) return finished;
-  if (!is_failover_) {
+  if (!plan.is_failover) {
     if (absl::Status noted = NoteWhetherForced(config_, disk_.file_system()); !noted.ok()) return noted;
   }
   // After a restore that was killed when the data were whole. The name matters only if they are lost later.

@@ -1,16 +1,11 @@
-// The part of a start that comes before the member runs: it checks everything, and then opens or creates the
-// data directory (decision 26).
-//
-//   MemberStart start(config, disk, clock, cancel_fd);
-//   start.Check();  // reads only
-//   start.Open();   // decides how a member without data starts, and writes
-//   ...             // build the member, release the ports, listen
-//   start.Finish();
+// The steps of a start that come before the member runs. They check everything, and then open or create the data
+// directory (decision 26). MemberServer::Start calls them in the order of this header. Each step hands its result to
+// the next one.
 //
 // If the object is destroyed before Finish, it removes the directories and certificates that it has created. They
 // would override the corrected settings of the next start. The log and the store must be closed by then.
 //
-// Thread-compatible; Check and Open block on the disk and on other members. Ownership: borrows its arguments.
+// Thread-compatible; the steps block on the disk and on other members. Ownership: borrows its arguments.
 // Errors: the message says what is wrong with the settings, the data directory or the cluster, and what to do;
 // kCancelled.
 #pragma once
@@ -35,10 +30,25 @@ namespace kvd::server {
 // An error if kvd or etcd runs on the data directory. Takes its locks for an instant, and creates no file.
 absl::Status CheckNoMemberRuns(const Config& config, base::FileSystem& fs);
 
+// Step 1. Completes the move of a removed member's data, and returns the settings with which a failover goes on.
+absl::StatusOr<Config> FinishInterruptedMoves(const Config& config, base::FileSystem& fs);
+
 class MemberStart {
  public:
+  struct Facts {
+    const MemberDisk::State* data = nullptr;  // belongs to the disk; null: the member has no data
+  };
+
+  struct Plan {
+    BootstrapResult how = {};  // found, join or restart
+    bool founds_alone = false;
+    bool is_failover = false;  // which sets force_new_cluster without the operator
+    // Set if the operator's --force-new-cluster makes a successor.
+    std::optional<failover_event::Chosen> forced = {};
+    raft::Index committed_before_force{0};
+  };
+
   struct Opened {
-    BootstrapResult how;
     MemberDisk::State state;
     Credentials credentials;
   };
@@ -55,30 +65,34 @@ class MemberStart {
   MemberStart(const MemberStart&) = delete;
   MemberStart& operator=(const MemberStart&) = delete;
 
-  // Before Check.
+  // Before Inspect.
   void Simulate(Simulation simulation) { simulation_ = std::move(simulation); }
-  // Checks the certificates, the paths and the ports, then the data and the other members.
-  absl::Status Check();
-  // For --check-config, in place of Check: whether the data are intact and this member's, or, if there are none,
+
+  // Step 2. Checks the certificates and the paths, reserves the ports, and reads the data.
+  absl::StatusOr<Facts> Inspect();
+  // Step 3. Asks the other members, and may wait for them. Whatever can refuse a start belongs into steps 2 and 3.
+  absl::StatusOr<Plan> Decide(const Facts& facts);
+  // Step 4. Creates or opens the data.
+  absl::StatusOr<Opened> Open(const Plan& plan);
+  // In step 5, once nothing else can end the start. Keeps what Open has created, and moves the files of an etcd away.
+  absl::Status Finish(const Plan& plan);
+
+  // For --check-config, in place of the steps: whether the data are intact and this member's, or, if there are none,
   // whether the settings let the member found or join a cluster. Asks no other member.
   absl::Status CheckAlone();
-  // REQUIRES: Check was OK.
-  absl::StatusOr<Opened> Open();
   ReservedPorts& ports() { return ports_; }
-  // The last step, once nothing else can end the start. Moves the files of an etcd away.
-  absl::Status Finish();
 
  private:
   absl::Status CheckPathsAndPorts();
   absl::StatusOr<bool> HasData();
   absl::StatusOr<const MemberDisk::State*> InspectOwnData();
-  absl::Status CheckData();
+  absl::StatusOr<Plan> PlanRestart(const MemberDisk::State& state);
   absl::Status PlanForcedEntries(const MemberDisk::State& state, const storage::Store& store);
   absl::Status CheckStillWithoutData();
   absl::Status CompareWithPeers(const MemberDisk::State& state, const storage::Store& store) const;
   absl::Status WithAdvice(const absl::Status& status) const;
-  absl::StatusOr<BootstrapResult> DecideHowToStart();
-  absl::StatusOr<MemberDisk::State> OpenDisk(const BootstrapResult& how);
+  absl::StatusOr<BootstrapResult> FindCluster(bool has_data);
+  absl::StatusOr<MemberDisk::State> OpenDisk(const Plan& plan);
 
   const Config& config_;
   MemberDisk& disk_;
@@ -88,11 +102,6 @@ class MemberStart {
   ReservedPorts ports_;
   Credentials credentials_;
   BootstrapEnvironment environment_;
-  bool has_data_ = false;
-  bool founds_alone_ = false;
-  bool is_failover_ = false;  // which sets force_new_cluster without the operator
-  std::optional<failover_event::Chosen> forced_;
-  raft::Index committed_before_force_{0};
   // To be removed after a failure.
   std::vector<NewFiles> new_files_;
   std::vector<NewFiles>

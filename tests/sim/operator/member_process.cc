@@ -30,12 +30,13 @@ server::DiskOptions SimulatedDiskOptions(const server::Config& config, MachineDi
   return options;
 }
 
-MemberProcess::MemberProcess(const ProcessSurroundings& surroundings, size_t machine, server::Config config,
-                             MachineDisk& disk, const StartObstacle& obstacle, uint64_t seed)
+MemberProcess::MemberProcess(const ProcessSurroundings& surroundings, size_t machine,
+                             const server::Config& config, MachineDisk& disk, const StartObstacle& obstacle,
+                             uint64_t seed)
     : surroundings_(surroundings),
       world_(surroundings.network.world()),
       machine_(machine),
-      config_(server::AfterFailover(std::move(config), disk.fs()).value()),
+      config_(server::FinishInterruptedMoves(config, disk.fs()).value()),
       disk_(disk),
       obstacle_(obstacle),
       random_(seed),
@@ -118,14 +119,17 @@ absl::Status MemberProcess::Start() {
   };
   start.Simulate({std::move(environment),
                   obstacle_.port_in_use ? absl::UnavailableError("a port is in use") : absl::OkStatus()});
-  if (absl::Status checked = start.Check(); !checked.ok()) return checked;
-  absl::StatusOr<server::MemberStart::Opened> opened = start.Open();
+  const absl::StatusOr<server::MemberStart::Facts> facts = start.Inspect();
+  if (!facts.ok()) return facts.status();
+  const absl::StatusOr<server::MemberStart::Plan> plan = start.Decide(*facts);
+  if (!plan.ok()) return plan.status();
+  absl::StatusOr<server::MemberStart::Opened> opened = start.Open(*plan);
   if (!opened.ok()) return opened.status();
 
   const bool is_auto = config_.initial_cluster_state == server::ClusterState::kAuto;
-  if (opened->how.mode == server::StartMode::kNew) {
+  if (plan->how.mode == server::StartMode::kNew) {
     world_.Count(is_auto ? Occurrence::kFoundedAuto : Occurrence::kFounded, config_.name);
-  } else if (opened->how.mode == server::StartMode::kJoin) {
+  } else if (plan->how.mode == server::StartMode::kJoin) {
     disk_.choice = -1;
     world_.Count(is_auto ? Occurrence::kJoinedAuto : Occurrence::kJoined, config_.name);
   }
@@ -149,9 +153,9 @@ absl::Status MemberProcess::Start() {
                                              config_.advertise_peer_urls.front().ToString(), disk_.fs());
   node_ =
       std::make_unique<server::Node>(std::move(options), executors, *member_disk_, std::move(opened->state),
-                                     opened->how.members, *endpoint_, NodeEvents());
+                                     plan->how.members, *endpoint_, NodeEvents());
   if (absl::Status loaded = node_->Load(); !loaded.ok()) return loaded;
-  if (absl::Status finished = start.Finish(); !finished.ok()) return finished;
+  if (absl::Status finished = start.Finish(*plan); !finished.ok()) return finished;
   if (end_) return end_->why;
   endpoint_->Open(*node_);
   if (!config_.backup_to.empty()) StartArchiver();

@@ -52,7 +52,7 @@ class MemberProcess {
     absl::Status why;
   };
 
-  MemberProcess(const ProcessSurroundings& surroundings, size_t machine, server::Config config,
+  MemberProcess(const ProcessSurroundings& surroundings, size_t machine, const server::Config& config,
                 MachineDisk& disk, const StartObstacle& obstacle, uint64_t seed);
   ~MemberProcess();
   MemberProcess(const MemberProcess&) = delete;
