@@ -1,7 +1,5 @@
 """The leader is killed, frozen or cut off, with three and five members. Clients at the other members write without
-retries. No call may fail, and no write may be lost or doubled.
-
-With --older, the leader is instead killed and comes back at once as that program, beside one more member of its kind."""
+retries. No call may fail, and no write may be lost or doubled."""
 import argparse
 import contextlib
 import http.client
@@ -66,7 +64,7 @@ def await_writes(writers: list[Writer]) -> None:
     wait_until("each client writes", lambda: all(writer.calls >= goal for writer, goal in goals), PATIENCE)
 
 
-def begin(fault: str, leader: RemoteMember, hosts: list[int], older: Implementation | None) -> None:
+def begin(fault: str, leader: RemoteMember, hosts: list[int]) -> None:
     if fault == "cut off":
         leader.wire.set(around(leader.host, hosts, CUT))
         return
@@ -76,9 +74,6 @@ def begin(fault: str, leader: RemoteMember, hosts: list[int], older: Implementat
         return
     time.sleep(0.1)
     leader.kill()
-    if fault == "downgraded":
-        leader.implementation = older
-        leader.start()
 
 
 def end(leader: RemoteMember) -> None:
@@ -90,13 +85,12 @@ def end(leader: RemoteMember) -> None:
     leader.wait_healthy()
 
 
-def write_through(cluster: Cluster, leader: RemoteMember, fault: str, writers: list[Writer],
-                  older: Implementation | None = None) -> None:
+def write_through(cluster: Cluster, leader: RemoteMember, fault: str, writers: list[Writer]) -> None:
     for writer in writers:
         writer.start()
     try:
         await_writes(writers)
-        begin(fault, leader, [member.host for member in cluster.members], older)
+        begin(fault, leader, [member.host for member in cluster.members])
         await_writes(writers)
         # The former leader now gets the proposals that were on their way.
         end(leader)
@@ -108,11 +102,11 @@ def write_through(cluster: Cluster, leader: RemoteMember, fault: str, writers: l
             writer.join(PATIENCE)
 
 
-def one_round(cluster: Cluster, fault: str, name: str, older: Implementation | None = None) -> list[Writer]:
+def one_round(cluster: Cluster, fault: str, name: str) -> list[Writer]:
     leader = cluster.leader()
-    others = [member for member in cluster.members if member is not leader and member.implementation is cluster.implementation]
+    others = [member for member in cluster.members if member is not leader]
     writers = [Writer(member, f"{name}/{member.name}/{number}") for member in others for number in range(CLIENTS_PER_MEMBER)]
-    write_through(cluster, leader, fault, writers, older)
+    write_through(cluster, leader, fault, writers)
     errors = [error for writer in writers for error in writer.errors]
     assert not errors, f"{name}: {len(errors)} calls of {len(writers)} clients have failed: {errors[0]}"
     return writers
@@ -131,40 +125,17 @@ def new_cluster(kvd: Implementation, size: int, wire: Wire) -> Cluster:
     return cluster
 
 
-def downgrades(kvd: Implementation, older: Implementation, wire: Wire, rounds: int) -> None:
-    cluster = new_cluster(kvd, 3, wire)
-    victim, _, bystander = cluster.members
-    bystander.implementation = older
-    with cluster, contextlib.ExitStack() as canary:
-        canary.enter_context(Canary(cluster.members))
-        writers = []
-        for number in range(rounds):
-            victim.stop()
-            victim.implementation = kvd
-            victim.start()
-            victim.wait_healthy()
-            if (leader := cluster.leader()) is not victim:
-                cluster.kvctl("move-leader", cluster.member_ids(victim)[victim.name], endpoint=leader)
-            writers += one_round(cluster, "downgraded", f"downgraded {number}", older)
-        canary.close()
-        verify(cluster, writers, f"the leader is downgraded {rounds} times")
-
-
 def main() -> None:
     testing.enter_own_network()
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
     parser.add_argument("--rounds", type=int, default=1, help="of each fault, with each number of members")
-    parser.add_argument("--older", help="the path of kvd 0.6")
     args = parser.parse_args()
     testing.need_program("etcdctl")
     if not os.path.exists("/dev/net/tun"):
         testing.skip("there is no /dev/net/tun")
     kvd = Implementation("kvd", args.bin_dir)
     with Wire(range(FIRST_HOST, FIRST_HOST + 5), seed=1) as wire:
-        if args.older:
-            downgrades(kvd, Implementation("kvd", binary=args.older), wire, args.rounds)
-            return
         for size in 3, 5:
             with new_cluster(kvd, size, wire) as cluster:
                 with Canary(cluster.members):

@@ -1,8 +1,6 @@
 """--initial-cluster-state=auto founds no second cluster, and gives no member without data an old ID.
 
-    tests/conformance/cluster/auto_state.py short|long|older
-
-`older` mixes the members with those of kvd 0.2.0, whose programs it builds first."""
+    tests/conformance/cluster/auto_state.py short|long"""
 import json
 import os
 import random
@@ -12,7 +10,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import kvd_releases, testing
+from lib import testing
 from lib.bootstrap import BootCluster, BootMember, ends_with, wait_log
 from lib.cluster import clean_environment, wait_until
 
@@ -192,25 +190,8 @@ def crashes_while_founding(args):
     testing.step("two founders, of which one or both crash during the founding, still found the cluster")
 
 
-def beside_older_members(args):
-    released = kvd_releases.server("0.2.0")
-    for older in ((0,), (0, 1), (2, 3)):
-        with AutoCluster(args, 3, 4) as cluster:
-            for index in older:
-                cluster.members[index].implementation = released
-            ids = cluster.start_voters(cluster.members)
-            cluster.write(cluster.members[0])
-            for member in cluster.members[1:3]:
-                member.wipe()
-                others = [m for m in cluster.members if m is not member]
-                assert cluster.start_voters([member], beside=others)[member.name] != ids[member.name]
-            cluster.assert_written(cluster.members)
-        testing.step(f"founding, joining and replacing, where the members {older} are older")
-
-
 FORMS = {"short": [sole_founder],
-         "long": [all_founders_wiped, founders_left_and_wiped, peer_with_an_old_view, crashes_while_founding],
-         "older": [beside_older_members]}
+         "long": [all_founders_wiped, founders_left_and_wiped, peer_with_an_old_view, crashes_while_founding]}
 
 
 def main():

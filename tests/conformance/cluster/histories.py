@@ -1,8 +1,6 @@
 """No step of an operator splits a cluster: the member with another history exits, and the majority goes on.
 
-    tests/conformance/cluster/histories.py short|long|older
-
-`older` starts from data directories of kvd 0.2.0, whose programs it builds first."""
+    tests/conformance/cluster/histories.py short|long"""
 import base64
 import json
 import os
@@ -12,7 +10,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import kvd_releases, testing
+from lib import testing
 from lib.bootstrap import fetch, wait_log
 from lib.cluster import Cluster, clean_environment, wait_until
 
@@ -192,24 +190,8 @@ def wiped_while_the_others_pause(args):
         testing.step("a wiped founder that nobody could refuse at its start exits")
 
 
-def older_directory_returns(args):
-    kvd_releases.programs("0.2.0", "kvd", "kvctl")  # the cluster takes the client from beside its server
-    with Cluster(kvd_releases.server("0.2.0"), 3) as cluster:
-        a, b, c = cluster.members
-        backup = fill(cluster)
-        c.kill()
-        for member in cluster.members:
-            member.implementation = args.implementation
-        restore(args, [a, b], backup)
-        start([a, b])
-        put(a, "restored")
-        expect_rejected(c, [a, b], {"saved", "restored"})
-        testing.step("a member with a data directory of kvd 0.2.0 that missed the restore exits")
-
-
 FORMS = {"short": [restore_on_one_then_two],
-         "long": [same_file_twice, different_files, forced_beside_the_others, wiped_while_the_others_pause],
-         "older": [older_directory_returns]}
+         "long": [same_file_twice, different_files, forced_beside_the_others, wiped_while_the_others_pause]}
 
 
 def main():

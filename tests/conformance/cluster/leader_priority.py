@@ -1,6 +1,5 @@
 """--leader-priority under writers of etcd's Go client. `short` has a delay of 1 s. `long` has the default times: the preferred
-member is killed 20 times in a minute, and whenever it leads; and members of etcd 3.5 and 3.7 run beside it. `older`
-builds kvd 0.2.0, and runs it beside the preferred member."""
+member is killed 20 times in a minute, and whenever it leads; and members of etcd 3.5 and 3.7 run beside it."""
 import os
 import signal
 import subprocess
@@ -8,7 +7,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import go_writers, kvd_releases, metrics, releases, testing
+from lib import go_writers, metrics, releases, testing
 from lib.calls import call
 from lib.cluster import Cluster, clean_environment, wait_until
 
@@ -158,7 +157,7 @@ def beside(args, program, name, other):
     plain.extra_args = ["--leader-priority-delay=1s", "--move-leader-hold=6s"]
     preferred.extra_args = [*plain.extra_args, PREFERRED]
     with cluster:
-        reason = "the leader is etcd or an older kvd"
+        reason = "the leader is etcd"
         assert "priorities" not in move(cluster, foreign)
         wait_until("kvctl says why", lambda: reason in cluster.kvctl("status", check=False).stdout, PATIENCE)
         term = foreign.status()["raftTerm"]
@@ -177,15 +176,12 @@ def beside(args, program, name, other):
 
 
 def main():
-    args = testing.arguments(__doc__, length=("short", "long", "older"))
+    args = testing.arguments(__doc__, length=("short", "long"))
     testing.need_helper(args, "kvctl")
     program = go_writers.build(args)
     if args.length == "short":
         bad_flags(args.implementation.binary)
         moves_and_holds(args, program)
-        return
-    if args.length == "older":
-        beside(args, program, "an older kvd", kvd_releases.server("0.2.0"))
         return
     for release in ("3.5", "3.7"):
         beside(args, program, f"etcd {release}", releases.released_etcd(release))

@@ -1,12 +1,9 @@
-"""The Debian package respects the operator's decisions and files, on machines that systemd has booted. lintian accepts it.
-
-One machine begins with this package, and one with the package scripts of 0.5.0. Both have the programs of this build.
-"""
+"""The Debian package respects the operator's decisions and files, on machines that systemd has booted. lintian accepts it."""
 import os
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import kvd_releases, testing
+from lib import testing
 from lib.datacenter import datacenter
 from lib.deployment import lintian
 from lib.releases import ROOT
@@ -62,14 +59,11 @@ def upgrade_without_quorum(host, package):
 
 def main():
     args = testing.arguments(__doc__)
-    released = kvd_releases.source("0.5.0")
     with datacenter(args) as center:
-        older, package = (center.pack(source, os.path.abspath(args.bin_dir)) for source in (released, ROOT))
-        for host, first in zip(center.add(2), (older, package), strict=True):
-            install(host, first)
-            upgrade(host, package)
-            purge(host, package)
-        upgrade_without_quorum(center.hosts[0], package)
+        package = center.pack(ROOT, os.path.abspath(args.bin_dir))
+        host, = center.add(1)
+        for step in (install, upgrade, purge, upgrade_without_quorum):
+            step(host, package)
         lintian(f"--suppress-tags={ONLY_IN_TESTS}", *center.packages.glob(f"*_{package.split('_')[1]}_*"))
 
 

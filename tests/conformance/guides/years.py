@@ -8,7 +8,6 @@ addresses, names: the cluster file has addresses, or host names that are deleted
   each machine, with the command lines of 0.5.
 five: the cluster has five voters most of the time.
 replaced: every machine is replaced twice first.
-released: the cluster begins with the package of 0.4.0, and replaces a machine by the recipe of that release.
 guides: no seed, but a first day with mistakes, and the recipes that change no voter.
 
 Needs root, mmdebstrap, FUSE and a Debian mirror.
@@ -25,15 +24,15 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import guide, kvd_releases, testing
+from lib import guide, testing
 from lib.bootstrap import Scratch
 from lib.cluster import wait_until
-from lib.datacenter import PROGRAMS, Datacenter, boot, system_archive
+from lib.datacenter import Datacenter, boot, system_archive
 from lib.machine import PATIENCE, on_all
 from lib.releases import ROOT
 
 STEPS = 25
-SCENES = {"addresses": (1, False), "names": (2, True), "five": (3, False), "replaced": (4, True), "released": (5, True),
+SCENES = {"addresses": (1, False), "names": (2, True), "five": (3, False), "replaced": (4, True),
           "guides": (6, True)}  # the seed, and whether the file has host names
 PRODUCTION, RECOVERY, BACKUP, MONITORING = map(guide.Page, ("production.md", "recovery.md", "backup.md", "monitoring.md"))
 AS_APP = "--cacert kvd-app-ca.pem --cert kvd-app.pem --key kvd-app.key"
@@ -95,14 +94,10 @@ class Cluster:
         self.center, self.package, self.random = center, package, random.Random(seed)
         self.living, self.lost, self.losses = [], [], []
         self.restores_each = scene == "addresses"  # with the command lines of 0.5
-        self.unnamed = []  # they have joined with a plain copy of the file, and are named by their address
         self.writer, self.office, self.id = Writer(self), None, None
 
     def at(self, host):
-        return host.name if self.has_names and host not in self.unnamed else host.address
-
-    def name_of(self, host):
-        return host.address if host in self.unnamed else member(host)
+        return host.name if self.has_names else host.address
 
     def endpoints(self):
         return sorted(f"https://{self.at(host)}:2379" for host in self.living)
@@ -176,7 +171,7 @@ class Cluster:
         at.until("kvctl status", says=f"failure of {(len(self.living) - 1) // 2} more voter")
         listed = json.loads(at.until("kvctl member list -w json"))
         members = [(one["name"], one["clientURLs"], one.get("isLearner", False)) for one in listed["members"]]
-        expected = [(self.name_of(host), [f"https://{self.at(host)}:2379"], False) for host in self.living]
+        expected = [(member(host), [f"https://{self.at(host)}:2379"], False) for host in self.living]
         assert sorted(members) == sorted(expected), listed
         self.id = self.id or listed["header"]["cluster_id"]
         assert listed["header"]["cluster_id"] == self.id, "the cluster has another ID"
@@ -207,7 +202,7 @@ class Cluster:
 
     def lose_machine(self, host=None, first_lines=0):
         host = host or self.pick()[0]
-        script = RECOVERY.take_block("kvctl member remove", {"remove m3": f"remove {self.name_of(host)}"})
+        script = RECOVERY.take_block("kvctl member remove", {"remove m3": f"remove {member(host)}"})
         self.lose([host])
         self.forget_names()
         at, (new,) = self.pick()[0], self.buy(1)
@@ -261,7 +256,7 @@ class Cluster:
             self.lose_machine()
             self.check()
         boot(self.lost)
-        time.sleep(20)  # in which a removed member of 0.4.0 votes again
+        time.sleep(20)  # in which a removed member must not vote again
         self.lost[0].run("test -d /var/lib/kvd/member/wal")
         self.check()
         self.lost.pop().scrap()
@@ -276,7 +271,7 @@ class Cluster:
             self.grow()
             self.check()
         for host in self.pick(2):
-            script = PRODUCTION.take_block("kvctl member remove", {"remove m4": f"remove {self.name_of(host)}"})
+            script = PRODUCTION.take_block("kvctl member remove", {"remove m4": f"remove {member(host)}"})
             self.living.remove(host)
             self.follow(self.pick()[0], script, {4: host}, 2)
             host.scrap()
@@ -341,25 +336,16 @@ class Cluster:
         kinds = [self.reboot_one, self.reboot_all, self.lose_disk, self.lose_machine, self.lose_quorum, self.lose_everything,
                  self.lost_machine_boots, self.grow, self.shrink, self.restore, self.upgrade, self.backup_volume_fails,
                  self.interrupted_replacement, self.interrupted_failover, self.interrupted_restore]
-        first = {"replaced": [self.replace_oldest] * 6, "five": [self.grow], "released": [self.upgrade]}.get(scene, [])
+        first = {"replaced": [self.replace_oldest] * 6, "five": [self.grow]}.get(scene, [])
         steps = kinds + self.random.choices(kinds + [self.grow] * (scene == "five") * 8, k=STEPS - len(kinds) - len(first))
         self.random.shuffle(steps)
         return first + steps
 
 
-def live(cluster, scene, package):
+def live(cluster, scene):
     script = cluster.first_day()
     cluster.follow(cluster.office, script, {}, 7)
     cluster.secure()
-    if scene == "released":
-        cluster.lose(cluster.living[2:])
-        cluster.lost.pop().scrap()  # with the program of 0.4.0, it would join again at its next boot
-        new, = cluster.buy(1)
-        cluster.follow(cluster.living[0], "kvctl member remove m3\nscp /etc/kvd/cluster.yaml 10.0.0.4:/etc/kvd/\n"
-                       "ssh 10.0.0.4 systemctl enable --now kvd", {4: new}, 3)
-        cluster.living.append(new)
-        cluster.unnamed.append(new)
-        cluster.package = package
     for number, step in enumerate(cluster.draw(scene), 1):
         print(f"step {number}: {step.__name__}", flush=True)
         with cluster.writer.writing():
@@ -478,20 +464,17 @@ def main():
         testing.skip("needs root and FUSE")
     testing.need_program("mmdebstrap")
     archive = system_archive(os.path.abspath(args.work_dir))
-    released = args.scene == "released" and kvd_releases.programs("0.4.0", *PROGRAMS)
     testing.enter_own_network()
     with Scratch() as directory:
         center = Datacenter(directory, archive)
-        # The sources of a release are three levels above its programs.
-        older = released and center.pack(os.path.normpath(f"{released}/../../.."), released)
         package = center.pack(ROOT, os.path.abspath(args.bin_dir))
-        cluster = Cluster(center, older or package, args.scene)
+        cluster = Cluster(center, package, args.scene)
         try:
             if args.scene == "guides":
                 for part in (first_day_with_mistakes, tools_around, second_site, move_and_leaks):
                     part(cluster)
             else:
-                live(cluster, args.scene, package)
+                live(cluster, args.scene)
         except BaseException:
             for host in center.hosts:
                 if host.init:

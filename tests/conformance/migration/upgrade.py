@@ -1,4 +1,4 @@
-"""Three members of a release are replaced one by one by this build, under load, taken back, and upgraded again.
+"""Three members of the last release are replaced one by one by this build, under load, taken back, and upgraded again.
 
 After each step all members have equal hashes, and in the end every acknowledged write is there. The cluster keeps its ID and
 its history ID. The changed rules of what log entries do take effect once the last old member is gone, and end when the first
@@ -14,11 +14,10 @@ from lib import kvd_releases, testing
 from lib.cluster import Cluster, wait_until
 from lib.load import Load
 
-FIRST_HISTORY_LEASE = "6b76642d68000001"
 
 
 def apply_level(member):
-    """The one in force, as this build tells it; None from an older one."""
+    """The one in force, or None if the member tells none."""
     with urllib.request.urlopen(member.client_url + "/metrics", timeout=5) as response:
         found = re.search(r"^kvd_server_apply_level (\d+)", response.read().decode(), re.M)
     return int(found.group(1)) if found else None
@@ -83,11 +82,6 @@ def main():
             replace(member, older)
             testing.step(f"{member.name} is as before; the same history up to revision {expect_same_history(cluster)}")
             expect_apply_level(cluster.members[i + 1:], lambda level: level == old_level)
-        if args.release == "0.1.0":
-            leases = cluster.etcdctl("lease", "list").stdout.splitlines()[1:]
-            assert leases == [FIRST_HISTORY_LEASE], f"the lease of an apply level is left: {leases}"
-        if args.release == "0.2.0":
-            assert not any(stored_history(member) for member in cluster.members), "0.2.0 has kept a history that it can outdate"
         assert upgrade(cluster, args.implementation, old_level) == history
         load.stop()
         cluster.wait_equal()

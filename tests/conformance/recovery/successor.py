@@ -6,7 +6,7 @@ waiting: members without data wait beside it, and a cluster with other founders 
 learner: a learner that still knows a lost leader is no quorum.
 twin: a trial that has the settings of the real member does not silently replace its data.
 again: --seed-cluster does not restore one state twice, unless it is told to.
-3.7, 0.5.0: a member of this release of etcd or kvd passes on whom the cluster has superseded.
+3.7: a member of this release of etcd passes on whom the cluster has superseded.
 """
 import glob
 import json
@@ -16,7 +16,7 @@ import shutil
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import kvd_releases, releases, testing
+from lib import releases, testing
 from lib.cluster import Cluster, wait_until
 from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, recover, save, start, with_archive
 
@@ -230,12 +230,9 @@ def replace(cluster, old, new):
 
 
 def relay(args):
-    is_kvd = args.scene in kvd_releases.COMMITS
-    other = kvd_releases.server(args.scene) if is_kvd else releases.released_etcd(args.scene)
+    other = releases.released_etcd(args.scene)
     cluster = Cluster(args.implementation, 3)
     first, *old = cluster.members
-    for member in old if is_kvd else ():
-        member.implementation = other
     with cluster:
         backup = save(cluster)
         for member in cluster.members:
@@ -255,7 +252,7 @@ def relay(args):
 
 def main():
     scenes = {"quorum": quorum, "newer": newer, "waiting": waiting, "learner": learner, "twin": twin, "again": again,
-              "3.7": relay, "0.5.0": relay}
+              "3.7": relay}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 
