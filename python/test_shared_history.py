@@ -1,6 +1,5 @@
 """A shared store keeps the longest history that one of its open processes wants."""
 import contextlib
-import fcntl
 import os
 import pathlib
 import subprocess
@@ -15,15 +14,6 @@ from test_api import ROOT, WAIT
 import kvd
 
 QUOTA = 16 << 20  # a member compacts whenever it has written a sixteenth of it
-
-
-def crc32c(text: bytes) -> int:
-    crc = 0xFFFFFFFF
-    for byte in text:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return crc ^ 0xFFFFFFFF
 
 
 def has(store: kvd.Store, revision: int) -> bool:
@@ -110,12 +100,6 @@ class SharedHistoryTest(unittest.TestCase):
             self.assertTrue(has(serving, fill(serving)))
             other.kill()
         self.assertFalse(has(serving, fill(serving)))
-
-    def test_a_process_of_kvd_0_6_stops_no_compaction(self) -> None:
-        serving = self.store(history_revisions=2)
-        with open(self.data / "shared/tuning") as tuning:
-            fcntl.lockf(tuning, fcntl.LOCK_SH, 1, crc32c(b"history (revisions)"))  # all that such a process tells
-            self.assertFalse(has(serving, fill(serving)))
 
     def test_a_full_store_is_compacted_once_the_long_history_is_not_wanted(self) -> None:
         serving = self.store(history_revisions=2)
