@@ -156,6 +156,7 @@ def migrate(args, cluster):
 
     admin.until(f"kvctl --endpoints {endpoints[0]} put precious data")
     admin.run(page.take("kvctl --endpoints=ONE-MEMBER"), says="Snapshot saved")
+    admin.write("/etc/etcd.yml", "name: m3\ndata-dir: /var/lib/etcd\nenable-v2: true\n")
     admin.run(page.take("kvctl … migrate --dry-run"), code=1, says="/network/config")
 
     # Interrupted after one member, and continued without the v2 key.
