@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "../test_server.h"
 #include "net/client/http_client.h"
+#include "unit/net/test_server.h"
 
 namespace kvd::net {
 namespace {
