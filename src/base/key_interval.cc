@@ -27,15 +27,6 @@ bool KeyInterval::Covers(const KeyInterval& other) const {
   return false;
 }
 
-bool KeyInterval::Overlaps(const KeyInterval& other) const {
-  if (empty() || other.empty()) return false;
-  if (other.is_single()) return Contains(other.start_);
-  if (is_single()) return other.Contains(start_);
-  const bool other_starts_inside = is_open() || other.start_ < end_;
-  const bool this_starts_inside = other.is_open() || start_ < other.end_;
-  return other_starts_inside && this_starts_inside;
-}
-
 std::string PrefixRangeEnd(std::string_view prefix) {
   std::string end(prefix);
   while (!end.empty() && static_cast<unsigned char>(end.back()) == 0xff) end.pop_back();

@@ -64,7 +64,6 @@ class KeyInterval {
   }
   // True if every key of `other` is a key of this interval.
   bool Covers(const KeyInterval& other) const;
-  bool Overlaps(const KeyInterval& other) const;
 
  private:
   enum class Kind : unsigned char { kSingle, kOpen, kHalfOpen };

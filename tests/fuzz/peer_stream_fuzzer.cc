@@ -13,6 +13,7 @@
 #include "net/peer/message_codec.h"
 #include "raftpb/raft.pb.h"
 #include "server/node/peers/raft_messages.h"
+#include "support/outgoing_message.h"
 
 namespace {
 

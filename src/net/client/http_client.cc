@@ -377,19 +377,4 @@ void HttpClient::Stop() {
   asio::post(impl_->io, [impl = impl_] { impl->StopOnThread(); });
 }
 
-absl::StatusOr<PeerResponse> HttpCallBlocking(std::string_view base_url, const PeerRequest& request,
-                                              HttpCallOptions options) {
-  asio::io_context io(1);
-  absl::StatusOr<PeerResponse> result = absl::InternalError("the HTTP call did not end");
-  {
-    HttpClient client(io);
-    client.Call(base_url, request, options, [&](absl::StatusOr<PeerResponse> r) {
-      result = std::move(r);
-      client.Stop();
-    });
-    io.run();
-  }
-  return result;
-}
-
 }  // namespace kvd::net

@@ -104,8 +104,4 @@ class HttpClient {
   std::shared_ptr<Impl> impl_;
 };
 
-// Does a call and waits for its result. The calling thread runs the event loop.
-absl::StatusOr<PeerResponse> HttpCallBlocking(std::string_view base_url, const PeerRequest& request,
-                                              HttpCallOptions options);
-
 }  // namespace kvd::net

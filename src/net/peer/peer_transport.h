@@ -253,8 +253,4 @@ class PeerTransport {
   std::shared_ptr<Impl> impl_;
 };
 
-// Converts a message for Send. The entries' bytes are moved, not copied. REQUIRES: the message is not a
-// MsgSnap.
-OutgoingMessage ToOutgoing(raftpb::Message&& message);
-
 }  // namespace kvd::net

@@ -369,10 +369,6 @@ absl::StatusOr<RecoveryPlan> RecoveryPlanner::PlanOnce(const Wanted& wanted, boo
   return absl::NotFoundError(base::StrCat(point, " is before the archive begins", earliest));
 }
 
-absl::StatusOr<RecoveryPlan> PlanRecovery(Target& target, const Wanted& wanted) {
-  return RecoveryPlanner(target).Plan(wanted);
-}
-
 std::vector<RecoveryPlan> PlanEveryBase(const Timeline& timeline) {
   std::vector<RecoveryPlan> plans;
   for (const Range& range : RestorableRanges(timeline)) {

@@ -83,8 +83,6 @@ class RecoveryPlanner {
   uint64_t passed_over_ = 0;
 };
 
-absl::StatusOr<RecoveryPlan> PlanRecovery(Target& target, const Wanted& wanted);
-
 // One plan for each base, up to the next base and its hash. Together they cover all that can be restored.
 std::vector<RecoveryPlan> PlanEveryBase(const Timeline& timeline);
 

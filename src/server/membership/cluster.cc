@@ -85,22 +85,6 @@ bool ClusterView::IsLocalLearner() const {
   return member != nullptr && member->is_learner;
 }
 
-std::vector<std::string> ClusterView::ClientUrls() const {
-  std::vector<std::string> urls;
-  for (const auto& [id, member] : members)
-    urls.insert(urls.end(), member.client_urls.begin(), member.client_urls.end());
-  std::sort(urls.begin(), urls.end());
-  return urls;
-}
-
-std::vector<std::string> ClusterView::PeerUrls() const {
-  std::vector<std::string> urls;
-  for (const auto& [id, member] : members)
-    urls.insert(urls.end(), member.peer_urls.begin(), member.peer_urls.end());
-  std::sort(urls.begin(), urls.end());
-  return urls;
-}
-
 Cluster::Cluster(Options options) : options_(options), view_(std::make_shared<const ClusterView>()) {}
 
 std::shared_ptr<const ClusterView> Cluster::View() const {

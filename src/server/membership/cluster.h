@@ -61,8 +61,6 @@ struct ClusterView {
   std::vector<Member> Members() const;    // sorted by ID
   const Member* Find(uint64_t id) const;  // null if unknown
   bool IsLocalLearner() const;
-  std::vector<std::string> ClientUrls() const;  // of all members, sorted
-  std::vector<std::string> PeerUrls() const;
 };
 
 class Cluster {

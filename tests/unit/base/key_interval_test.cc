@@ -44,7 +44,7 @@ TEST(KeyInterval, FromRequest_Spellings) {
   EXPECT_FALSE(KeyInterval::FromRequest("a", "b").empty());
 }
 
-TEST(KeyInterval, CoversAndOverlaps_EqualTheSetsOfKeys) {
+TEST(KeyInterval, Covers_EqualsTheSetsOfKeys) {
   const std::vector<std::string> universe = Words(4);
   std::vector<KeyInterval> intervals;
   const std::vector<std::string> bounds = Words(2);
@@ -60,16 +60,12 @@ TEST(KeyInterval, CoversAndOverlaps_EqualTheSetsOfKeys) {
     EXPECT_EQ(intervals[a].empty(), keys[a].empty());
     for (size_t b = 0; b < intervals.size(); ++b) {
       const bool covers = std::includes(keys[a].begin(), keys[a].end(), keys[b].begin(), keys[b].end());
-      std::vector<std::string> common;
-      std::set_intersection(keys[a].begin(), keys[a].end(), keys[b].begin(), keys[b].end(),
-                            std::back_inserter(common));
       // An interval without upper bound also has keys that are longer than those in the sets.
       if (!intervals[b].is_open() || intervals[a].is_open()) {
         ASSERT_EQ(intervals[a].Covers(intervals[b]), covers) << a << " " << b;
       } else {
         ASSERT_FALSE(intervals[a].Covers(intervals[b])) << a << " " << b;
       }
-      ASSERT_EQ(intervals[a].Overlaps(intervals[b]), !common.empty()) << a << " " << b;
     }
   }
 }

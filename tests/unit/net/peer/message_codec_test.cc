@@ -6,6 +6,7 @@
 #include "base/protobuf_wire.h"
 #include "base/random.h"
 #include "raftpb/raft.pb.h"
+#include "support/outgoing_message.h"
 
 namespace kvd::net {
 namespace {

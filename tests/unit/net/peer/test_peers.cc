@@ -5,6 +5,8 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include <boost/asio/io_context.hpp>
+
 #include "base/check.h"
 
 namespace kvd::net {
@@ -197,6 +199,21 @@ std::string RawSocket::ReadUntil(std::string_view text) {
   char c;
   while (out.find(text) == std::string::npos && ::recv(fd_, &c, 1, 0) == 1) out += c;
   return out;
+}
+
+absl::StatusOr<PeerResponse> HttpCallBlocking(std::string_view base_url, const PeerRequest& request,
+                                              HttpCallOptions options) {
+  boost::asio::io_context io(1);
+  absl::StatusOr<PeerResponse> result = absl::InternalError("the HTTP call did not end");
+  {
+    HttpClient client(io);
+    client.Call(base_url, request, options, [&](absl::StatusOr<PeerResponse> r) {
+      result = std::move(r);
+      client.Stop();
+    });
+    io.run();
+  }
+  return result;
 }
 
 }  // namespace kvd::net

@@ -97,4 +97,8 @@ class RawSocket {
   int fd_;
 };
 
+// Does a call and waits for its result. The calling thread runs the event loop.
+absl::StatusOr<PeerResponse> HttpCallBlocking(std::string_view base_url, const PeerRequest& request,
+                                              HttpCallOptions options);
+
 }  // namespace kvd::net

@@ -178,12 +178,12 @@ TEST_F(ArchiverTest, NewTimeline_FollowsOneThatBeganInTheFuture) {
     scheduler_.RunFor(seconds(15));
     EXPECT_THAT(Timelines(), SizeIs(seed));
     const auto target = MakeFileTarget(fs_, "/backup", 0, 99);
-    const absl::StatusOr<RecoveryPlan> plan = PlanRecovery(*target, {});
+    const absl::StatusOr<RecoveryPlan> plan = RecoveryPlanner(*target).Plan({});
     ASSERT_TRUE(plan.ok()) << plan.status();
     EXPECT_EQ(plan->last, 10 * seed);
     Wanted moment;
     moment.time = plan->time;
-    const absl::StatusOr<RecoveryPlan> at_time = PlanRecovery(*target, moment);
+    const absl::StatusOr<RecoveryPlan> at_time = RecoveryPlanner(*target).Plan(moment);
     ASSERT_TRUE(at_time.ok()) << at_time.status();
     EXPECT_EQ(at_time->last, 10 * seed);
   }

@@ -56,7 +56,9 @@ class ArchiveHistoriesTest : public ArchiverTest {
     return ids;
   }
 
-  absl::StatusOr<RecoveryPlan> Plan(const Wanted& wanted = {}) { return PlanRecovery(*reader_, wanted); }
+  absl::StatusOr<RecoveryPlan> Plan(const Wanted& wanted = {}) {
+    return RecoveryPlanner(*reader_).Plan(wanted);
+  }
   // The history from which a restore comes.
   std::string Source(const Wanted& wanted = {}) {
     const absl::StatusOr<RecoveryPlan> plan = Plan(wanted);

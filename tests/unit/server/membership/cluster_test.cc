@@ -70,8 +70,8 @@ TEST_F(ClusterTest, AppliedChangesAreSeenAndStored) {
   auto view = cluster_.View();
   EXPECT_EQ(view->members.size(), 4u);
   EXPECT_TRUE(view->Find(4)->is_learner);
-  EXPECT_THAT(view->PeerUrls(), ElementsAre("http://p1", "http://p2", "http://p3", "http://p4"));
-  EXPECT_THAT(view->ClientUrls(), ElementsAre("http://client-m1", "http://client-m2", "http://client-m3"));
+  EXPECT_THAT(view->Find(4)->peer_urls, ElementsAre("http://p4"));
+  EXPECT_THAT(view->Find(3)->client_urls, ElementsAre("http://client-m3"));
 
   ASSERT_EQ(cluster_.Apply(ChangeType::kAddNode, 4, Context(4, "", false, true), tables_), Error::kOk);
   ASSERT_EQ(
