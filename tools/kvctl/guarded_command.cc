@@ -31,10 +31,13 @@ constexpr std::array kPassedSignals = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
 constexpr milliseconds kLongestGrace{10'000};
 constexpr milliseconds kGuardTick{50};
 
-// From kvctl to the guard: a signal, or else a new time.
+// The sender of a signal reaches all processes of a group, or of a service, within this time.
+constexpr milliseconds kSpreadOfSignal{100};
+
+// To the guard: a signal, or else a new time.
 struct GuardOrder {
   int signal = 0;
-  bool has_reached_command = false;
+  bool is_from_witness = false;
   embed::Time held_until = {};
 };
 
@@ -44,11 +47,10 @@ bool SendOrder(const GuardOrder& order) {
   return send(socket_to_guard, &order, sizeof(order), MSG_NOSIGNAL | MSG_DONTWAIT) > 0;
 }
 
-void PassSignal(int number, siginfo_t* origin, void* /*context*/) {
+void PassSignal(int number) {
   const int error = errno;
   MarkStopped();
-  // The terminal sends these two to the whole process group.
-  SendOrder({number, origin->si_code == SI_KERNEL && (number == SIGINT || number == SIGQUIT)});
+  SendOrder({number});
   errno = error;
 }
 
@@ -60,6 +62,13 @@ std::vector<int> NumbersInDirectory(const char* directory) {
     if (int number = 0; absl::SimpleAtoi(at->path().filename().string(), &number)) numbers.push_back(number);
   }
   return numbers;
+}
+
+// A child of kvctl must not keep its connections open.
+void CloseAllBut(int socket) {
+  for (const int descriptor : NumbersInDirectory("/proc/self/fd")) {
+    if (descriptor != socket) close(descriptor);
+  }
 }
 
 // Parents come before their children. Empty if /proc is missing, or has the IDs of another PID namespace.
@@ -92,8 +101,12 @@ bool SignalEach(const std::vector<pid_t>& processes, int number) {
 // Runs in the guard process, which has all signals blocked.
 class CommandGuard {
  public:
-  CommandGuard(int socket, pid_t command, std::chrono::seconds ttl, embed::Time held_until)
-      : socket_(socket), command_(command), grace_(GraceOfCommand(ttl)), held_until_(held_until) {}
+  CommandGuard(int socket, pid_t command, pid_t group, std::chrono::seconds ttl, embed::Time held_until)
+      : socket_(socket),
+        command_(command),
+        group_(group),
+        grace_(GraceOfCommand(ttl)),
+        held_until_(held_until) {}
 
   GuardedEnd Run() {
     sigset_t child_ended;
@@ -101,13 +114,15 @@ class CommandGuard {
     sigaddset(&child_ended, SIGCHLD);
     const int endings = signalfd(-1, &child_ended, SFD_NONBLOCK);
     while (!IsOver()) {
-      const embed::Time next = kill_at_ ? embed::Now() + kGuardTick : held_until_ - grace_;
+      const embed::Time next =
+          kill_at_ || !to_pass_.empty() ? embed::Now() + kGuardTick : held_until_ - grace_;
       const milliseconds wait = std::chrono::ceil<milliseconds>(next - embed::Now());
       std::array<pollfd, 2> events = {{{has_kvctl_ ? socket_ : -1, POLLIN, 0}, {endings, POLLIN, 0}}};
       poll(events.data(), events.size(), static_cast<int>(std::clamp(wait, milliseconds(0), grace_).count()));
       signalfd_siginfo ending;
       [[maybe_unused]] const ssize_t taken = read(endings, &ending, sizeof(ending));
       TakeOrders();
+      PassDueSignals();
     }
     return {status_.value_or(0), lost_lock_};
   }
@@ -119,12 +134,27 @@ class CommandGuard {
     while ((got = recv(socket_, &order, sizeof(order), MSG_DONTWAIT)) > 0) {
       if (order.signal == 0) {
         held_until_ = order.held_until;
-        continue;
+      } else if (order.is_from_witness) {
+        reached_group_[order.signal] = embed::Now();
+      } else {
+        was_signalled_ = true;
+        to_pass_.emplace(order.signal, embed::Now());
       }
-      was_signalled_ = true;
-      if (!order.has_reached_command) Signal(order.signal);
     }
     has_kvctl_ = got < 0 && errno == EAGAIN;
+  }
+
+  // Many programs give up their cleanup at a second signal.
+  void PassDueSignals() {
+    std::erase_if(to_pass_, [this](const auto& signal) {
+      const auto& [number, came_at] = signal;
+      if (embed::Now() < came_at + kSpreadOfSignal) return false;
+      const auto reached = reached_group_.find(number);
+      const bool has_it = reached != reached_group_.end() && reached->second >= came_at - kSpreadOfSignal &&
+                          getpgid(command_) == group_;
+      if (!status_ && !has_it) kill(command_, number);
+      return true;
+    });
   }
 
   bool IsOver() {
@@ -136,6 +166,10 @@ class CommandGuard {
       lost_lock_ = !status_ && now >= held_until_ - grace_;
       if (!status_ && !lost_lock_ && has_kvctl_) return false;
       kill_at_ = now + (status_ && has_kvctl_ ? kLongestGrace : grace_);
+      terminate_at_ = status_ ? now + kSpreadOfSignal : now;
+    }
+    if (terminate_at_ && now >= *terminate_at_) {
+      terminate_at_.reset();
       if (now < last_moment) Signal(SIGTERM);
     }
     if (status_ && !has_children) return true;
@@ -156,19 +190,38 @@ class CommandGuard {
   bool Signal(int number) const {
     std::vector<pid_t> processes = OwnDescendants();
     if (processes.empty() && !status_) processes = {command_};
+    if (reached_group_.contains(number))
+      std::erase_if(processes, [this](pid_t process) { return getpgid(process) == group_; });
     return SignalEach(processes, number);
   }
 
   const int socket_;
   const pid_t command_;
+  const pid_t group_;  // of kvctl
   const milliseconds grace_;
   embed::Time held_until_;
   std::optional<int> status_;
   std::optional<embed::Time> kill_at_;  // set once the guard has begun to end the processes
+  std::optional<embed::Time> terminate_at_;
+  std::map<int, embed::Time> to_pass_;        // the signals that kvctl has got, and when
+  std::map<int, embed::Time> reached_group_;  // the same for the witness
   bool has_kvctl_ = true;
   bool was_signalled_ = false;
   bool lost_lock_ = false;
 };
+
+// A process cannot tell whether a signal was for its whole group. So this one, which nobody signals alone, reports each
+// signal that it gets. It has all signals blocked.
+[[noreturn]] void RunWitness(pid_t kvctl) {
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  prctl(PR_SET_NAME, "lock-witness");
+  CloseAllBut(socket_to_guard);
+  sigset_t passed;
+  sigemptyset(&passed);
+  for (const int number : kPassedSignals) sigaddset(&passed, number);
+  for (int number = 0; getppid() == kvctl && sigwait(&passed, &number) == 0;) SendOrder({number, true});
+  _exit(0);
+}
 
 // In the guard process. `mask`: the signal mask for the command.
 pid_t StartGuardedCommand(const std::vector<std::string>& words,
@@ -184,9 +237,7 @@ pid_t StartGuardedCommand(const std::vector<std::string>& words,
     BecomeProgram(words, variables);
   }
   setsid();  // a signal to the process group must not stop or end the guard
-  for (const int descriptor : NumbersInDirectory("/proc/self/fd")) {
-    if (descriptor != socket) close(descriptor);  // kvctl's connections
-  }
+  CloseAllBut(socket);
   return command;
 }
 
@@ -224,8 +275,8 @@ GuardedEnd RunGuarded(const std::vector<std::string>& words,
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets.data()) != 0) return kNeverRan;
   socket_to_guard = sockets[0];
   struct sigaction passing {};
-  passing.sa_sigaction = PassSignal;
-  passing.sa_flags = SA_SIGINFO | SA_RESTART;
+  passing.sa_handler = PassSignal;
+  passing.sa_flags = SA_RESTART;
   std::map<int, struct sigaction> former;
   for (const int number : kPassedSignals) {
     sigaction(number, nullptr, &former[number]);
@@ -236,18 +287,23 @@ GuardedEnd RunGuarded(const std::vector<std::string>& words,
   sigset_t all, mask;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, &mask);
+  const pid_t kvctl = getpid(), group = getpgrp();
   const pid_t guard = fork();
   if (guard == 0) {
     close(sockets[0]);
     const pid_t command = StartGuardedCommand(words, variables, mask, sockets[1]);
-    const GuardedEnd end = command < 0 ? kNeverRan : CommandGuard(sockets[1], command, ttl, first).Run();
+    const GuardedEnd end =
+        command < 0 ? kNeverRan : CommandGuard(sockets[1], command, group, ttl, first).Run();
     send(sockets[1], &end, sizeof(end), MSG_NOSIGNAL);
     _exit(0);
   }
-  pthread_sigmask(SIG_SETMASK, &mask, nullptr);
   close(sockets[1]);
+  const pid_t witness = fork();
+  if (witness == 0) RunWitness(kvctl);
+  pthread_sigmask(SIG_SETMASK, &mask, nullptr);
   const std::optional<GuardedEnd> end = guard < 0 ? kNeverRan : AwaitGuard(first, held_until);
   if (guard > 0) waitpid(guard, nullptr, 0);
+  if (witness > 0 && kill(witness, SIGKILL) == 0) waitpid(witness, nullptr, 0);
   for (const auto& [number, action] : former) sigaction(number, &action, nullptr);
   close(socket_to_guard.exchange(-1));
   return end ? *end : EndWithoutGuard();

@@ -26,7 +26,8 @@ struct GuardedEnd {
 std::chrono::milliseconds GraceOfCommand(std::chrono::seconds ttl);
 
 // As RunChild (process.h). `held_until` gives the earliest end of the lock, or a past time if it is lost. Passes SIGINT,
-// SIGTERM, SIGHUP and SIGQUIT on. Descendants stay only if the command exits by itself, without such a signal.
+// SIGTERM, SIGHUP and SIGQUIT to the command, unless they were for the whole process group. Descendants stay only if the
+// command exits by itself, without such a signal.
 GuardedEnd RunGuarded(const std::vector<std::string>& words,
                       const std::map<std::string, std::string>& variables, std::chrono::seconds ttl,
                       absl::FunctionRef<embed::Time()> held_until);

@@ -97,8 +97,8 @@ Manual::Group LeasePages() {
                "SIGTERM,\n"
                "and SIGKILL before the lock can expire. If the lock is deleted, they get SIGKILL. kvctl then "
                "exits with 1.\n"
-               "They also get the signals that stop kvctl. Only a command that exits by itself can leave a "
-               "daemon.\n"
+               "The command also gets the signals that stop kvctl. Only a command that exits by itself can "
+               "leave a daemon.\n"
                "Unless kvctl runs as root, it cannot end a process of another user, as under sudo."},
               {"elect", "kvctl elect scheduler host-1\nkvctl elect scheduler --listen"},
           }};

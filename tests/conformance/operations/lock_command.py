@@ -84,6 +84,27 @@ def ordinary_ends(cluster, lock):
     testing.step("exit codes, stdin, a daemon, and SIGTERM")
 
 
+def each_signal_once(lock):
+    pathlib.Path("counts.py").write_text("""import pathlib, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+pathlib.Path('begun').write_text('yes')
+signal.sigwait([signal.SIGTERM])
+pathlib.Path('count').write_text('2' if signal.sigtimedwait([signal.SIGTERM], 1) else '1')
+""")
+    job = f"{sys.executable} counts.py"
+    for send, script in ((os.kill, f"exec {job}"), (os.killpg, f"exec {job}"), (os.kill, f"{job}; true"),
+                         (os.killpg, f"{job}; true"), (os.kill, f"trap 'sleep 0.3; kill $!' TERM; {job} & wait; wait")):
+        for name in ("begun", "count"):
+            pathlib.Path(name).unlink(missing_ok=True)
+        with subprocess.Popen([*lock[:-1], "--ttl=60", "--", "sh", "-c", script], env=clean_environment(),
+                              start_new_session=True) as holder:
+            read("begun")
+            send(holder.pid, signal.SIGTERM)
+            holder.wait(30)
+            assert read("count") == "1", (send, script)
+    testing.step("a signal to kvctl or to its process group arrives once, also through a shell")
+
+
 def as_first_process(lock):
     if os.geteuid() != 0:
         return testing.skip_part("only root can make a PID namespace")
@@ -138,6 +159,7 @@ def main():
         lock = [kvctl, "--endpoints", cluster.endpoints, "lock", "--ttl=3", "job", "--"]
         lost_locks(cluster, lock)
         ordinary_ends(cluster, lock)
+        each_signal_once(lock)
         as_first_process(lock)
         on_a_terminal(lock)
 
