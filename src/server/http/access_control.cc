@@ -131,7 +131,8 @@ bool RefuseForeignPage(net::HttpCall& call, const AccessRules& rules, net::LogLi
     KVD_LOG(kWarn, "rejecting a request of a web page that --cors does not list", {"origin", shown});
   RefuseAccess(call, kForbidden,
                base::StrCat("web pages of the origin ", shown,
-                            " may not use this member. If you trust them, add that origin to --cors\n"));
+                            " may not use this member. If you trust them, add that origin to --cors, "
+                            "exactly as shown\n"));
   return true;
 }
 

@@ -158,9 +158,11 @@ absl::StatusOr<std::unique_ptr<ImageReader>> ImageReader::Open(const base::File&
     best = meta;
     found = true;
   }
-  if (!found)
-    return absl::DataLossError(
-        base::StrCat(file.path(), " is not an etcd database: it has no intact meta page"));
+  if (!found) {
+    return absl::DataLossError(base::StrCat(
+        file.path(), " is not an etcd database: ",
+        *size == 0 ? "it is empty" : "it has no intact meta page. If it is compressed, unpack it first"));
+  }
   if (best.page_count > *size / best.page_size) {
     return absl::DataLossError(base::StrCat(file.path(), " is cut off: ", *size, " bytes of ",
                                             best.page_count, " pages of ", best.page_size));

@@ -132,7 +132,7 @@ auth.token.signMethod: the chart generates only RSA keys. For {{ .signMethod }},
 {{- $hasLogin := or (include "kvd.hasRoot" $) (include "kvd.tls" (dict "root" $ "side" "client") | fromJson).ca }}
 {{- $isPublic := or (has .service.type (list "LoadBalancer" "NodePort")) .service.externalIPs }}
 {{- if and .service.enabled $isPublic (not $hasLogin) (not .auth.rbac.allowNoneAuthentication) }}
-service: type or externalIPs would let everybody outside Kubernetes read and write all keys. Set auth.rbac.create or auth.client.enableAuthentication. If a firewall protects the address, set auth.rbac.allowNoneAuthentication to true.
+service: type or externalIPs would let everybody outside Kubernetes read and write all keys. Set auth.rbac.create, or auth.client.enableAuthentication with secureTransport. If a firewall protects the address, set auth.rbac.allowNoneAuthentication to true.
 {{- end }}
 {{- with .startFromSnapshot }}
 {{- if and .enabled (not (and .existingClaim .snapshotFilename)) }}
