@@ -47,6 +47,8 @@ bool NamesExistingFile(const Flag& flag, std::string_view value, const HostAcces
 
 std::string CleanValue(const Flag& flag, std::string_view value, Blanks blanks, const std::string& source,
                        const HostAccess& host_access, Draft& draft) {
+  // Bytes, as for kvctl, which may have set root's password from the same Secret.
+  if (flag.name == "join-password") return std::string(value);
   const bool keeps_blanks =
       IsSecret(flag) || (blanks == Blanks::kKeepInText && IsText(flag) && flag.choices.empty());
   const std::string_view clean = keeps_blanks ? WithoutLineEnd(value) : WithoutBlanks(value);

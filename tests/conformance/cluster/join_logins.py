@@ -59,7 +59,10 @@ def without_tls(args):
         lost.kill()
         shutil.rmtree(lost.data_dir)
         is_refused(cluster, lost, "kvctl member remove")
-        joins(cluster, lost, "--join-password=\ufeffsecret\r\n")
+        is_refused(cluster, lost, "the password is wrong", "--join-password=secret\n")
+        cluster.kvctl(ROOT, "user", "add", "joiner", "--new-user-password=secret\n")
+        cluster.kvctl(ROOT, "user", "grant-role", "joiner", "root")
+        joins(cluster, lost, "--join-user=joiner", "--join-password=secret\n")
         assert len(ids(cluster)) == 4 and not any("secret" in member.log() for member in cluster.members)
         testing.step("so does one that has lost its data")
 
