@@ -84,9 +84,11 @@ class Http2Session final : public Session, public WheelTimer {
   bool MayHoldMore() const {
     return lasting_bytes_ < base::MemoryBudget::kMuchBytes || memory().budget().HasRoomForMore();
   }
-  // True if any other call may begin. Those of one connection leave half of the memory to the others.
-  bool MayCall() const {
-    return memory().MayCall() && CallBytes() <= lasting_bytes_ + memory().budget().limit() / 2;
+  // Whether the connection may have another call. Its calls leave half of the memory to the others. A bidirectional
+  // stream has a margin, so that a client's own burst keeps no renewal out.
+  bool HasShareFor(bool bidi) const {
+    const size_t limit = memory().budget().limit();
+    return CallBytes() <= lasting_bytes_ + limit / 2 + (bidi ? limit / 16 : 0);
   }
   // A cancelled call keeps a copy until its handler has released it. So its memory still counts for the connection.
   const std::shared_ptr<const void>& cancelled_calls() const { return cancelled_calls_; }

@@ -131,7 +131,7 @@ void Http2Stream::RefuseForMemory() {
 void Http2Stream::OnRequest() {
   if (headers_.list_bytes() > Http2Session::kStreamBytes) {
     CountInput();
-    // Thousands of long headers fit into one read, because HPACK compresses them. MayCall must see them.
+    // Thousands of long headers fit into one read, because HPACK compresses them. HasMemory must see them.
     session_->connection().ChargeMemory();
   }
   if (IsGrpcContentType(headers_.content_type()) && session_->connection().listen().grpc) {
@@ -161,7 +161,7 @@ void Http2Stream::DropRequest() {
 
 // Returns false if there is no memory for the call. `bidi`: it is a bidirectional stream.
 bool Http2Stream::HasMemory(bool bidi) {
-  if (!session_->MayCall()) return false;
+  if (!session_->memory().MayCall() || !session_->HasShareFor(bidi)) return false;
   if (!bidi && headers_.list_bytes() <= Http2Session::kStreamBytes) return true;
   if (!session_->MayHoldMore()) return false;
   call_.lasting_bytes = Http2Session::kStreamBytes + call_.input_bytes;
@@ -209,8 +209,10 @@ void Http2Stream::StartGrpc() {
     response_.Close(StatusCode::kDeadlineExceeded, "context deadline exceeded");
     return;
   }
-  if (!HasMemory(call_.grpc->kind == GrpcMethod::Kind::kBidi)) {
-    response_.Close(StatusCode::kResourceExhausted, memory_->Refuse(base::MemoryBudget::Refusal::kCall));
+  if (const bool bidi = call_.grpc->kind == GrpcMethod::Kind::kBidi; !HasMemory(bidi)) {
+    std::string why = memory_->Refuse(base::MemoryBudget::Refusal::kCall);
+    if (!session_->HasShareFor(bidi)) why += ". The running calls of one connection may take half of it";
+    response_.Close(StatusCode::kResourceExhausted, why);
     return;
   }
   assembler_.Reset(session_->options().max_receive_message_bytes);

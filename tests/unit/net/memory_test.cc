@@ -295,10 +295,12 @@ TEST_F(Memory, CancelledCallsThatStillRun_TakeHalfAtMost_AndOthersAreServed) {
   EXPECT_LE(budget_.used(), 33 * kMiB);
   other.Call(1, "/test.Echo/Unary", std::string(kMiB, 'x'));
   EXPECT_TRUE(other.Answered(1));
+  client.Call(20'001, "/test.Echo/Chat", "a renewal");
+  EXPECT_TRUE(client.Answered(20'001));
   server_->ReleaseHanging();
   EXPECT_TRUE(Becomes([&] { return budget_.used() < 2 * kMiB; })) << budget_.used();
-  client.Call(20'001, "/test.Echo/Unary", "x");
-  EXPECT_TRUE(client.Answered(20'001));
+  client.Call(20'003, "/test.Echo/Unary", "x");
+  EXPECT_TRUE(client.Answered(20'003));
 }
 
 TEST_F(Memory, HolderOfLargeRequests_ReceivesNoMoreUntilThereIsRoom_HolderOfResponsesDoes) {
