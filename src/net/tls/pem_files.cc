@@ -30,7 +30,7 @@ absl::Status Unusable(std::string_view name, const T&... pieces) {
 
 struct PemBlock {
   std::string type;  // "CERTIFICATE", "EC PRIVATE KEY", ...
-  int line = 0;      // of BEGIN, from 1
+  int line = 0;      // from 1
   std::string text = {};
   std::string der = {};
   std::string damage = {};  // why `der` is empty
@@ -44,9 +44,9 @@ std::vector<absl::string_view> PemLines(std::string_view text) {
   return lines;
 }
 
-// Empty unless the whole line is a BEGIN line.
-std::string TypeBegunBy(absl::string_view line) {
-  const bool is_framed = absl::ConsumePrefix(&line, "-----BEGIN ") && absl::ConsumeSuffix(&line, "-----");
+// Empty unless the whole line is such a line. `frame`: "-----BEGIN " or "-----END ".
+std::string TypeIn(absl::string_view line, absl::string_view frame = "-----BEGIN ") {
+  const bool is_framed = absl::ConsumePrefix(&line, frame) && absl::ConsumeSuffix(&line, "-----");
   return is_framed && line.find("-----") == absl::string_view::npos ? std::string(line) : "";
 }
 
@@ -72,12 +72,20 @@ void Decode(PemBlock& block) {
 std::vector<PemBlock> ReadPem(std::string_view text) {
   std::vector<PemBlock> blocks;
   int number = 0;
+  bool is_open = false;
   for (const absl::string_view line : PemLines(text)) {
     ++number;
-    if (std::string type = TypeBegunBy(line); !type.empty()) blocks.push_back({std::move(type), number});
-    if (!blocks.empty() && !line.empty()) base::StrAppend(&blocks.back().text, line, "\n");
+    if (std::string type = TypeIn(line); !type.empty()) {
+      blocks.push_back({std::move(type), number});
+      is_open = true;
+    }
+    if (is_open && !line.empty()) base::StrAppend(&blocks.back().text, line, "\n");
+    if (std::string type = TypeIn(line, "-----END "); !type.empty() && !std::exchange(is_open, false))
+      blocks.push_back({.type = std::move(type), .line = number, .damage = "its BEGIN line is missing"});
   }
-  for (PemBlock& block : blocks) Decode(block);
+  for (PemBlock& block : blocks) {
+    if (block.damage.empty()) Decode(block);
+  }
   return blocks;
 }
 
@@ -184,7 +192,7 @@ absl::Status CheckPemText(PemInput input) {
   for (const absl::string_view line : PemLines(input.text)) {
     ++number;
     const bool is_frame = absl::StartsWith(absl::StripLeadingAsciiWhitespace(line), "-----");
-    if (is_frame && absl::StrContains(line, "-----BEGIN ") && TypeBegunBy(line).empty()) {
+    if (is_frame && absl::StrContains(line, "-----BEGIN ") && TypeIn(line).empty()) {
       return Unusable(
           input.name, "line ", number,
           ": -----BEGIN needs a line of its own; remove the indentation, and end each line with LF or CRLF");

@@ -256,6 +256,7 @@ def saved_forms(starts):
             ("comments and doubles", True, "", b"# one\n" + root + b"subject=CN = two\n" + root + other),
             ("a cut-off CA", True, "line 1 cannot be used", other[:200] + b"\n" + root),
             ("a CA that is not base64", True, "not base64", other.replace(b"MII", b"M!I") + root),
+            ("a CA without its first line", True, "BEGIN line is missing", root + other.partition(b"\n")[2]),
             ("a CA in a comment", False, "", other + b"#" + root),
             ("joined, each with a byte order mark", (False, True), "", b"\xef\xbb\xbf".join((b"", other, root))),
             ("joined without a line end", (False, NO_START), "line of its own", other.rstrip() + root),
@@ -277,6 +278,8 @@ def admission(starts):
         (True, None), (False, [lost]), (False, [leaf(middle), middle]), (False, [leaf(root), root]))], crl_file=crl)
     check("revocation list in PEM", [probe((False, True)), probe(False, [lost])], crl_file=pki.pem("X509 CRL", crl))
     check("damaged revocation list", (False, NO_START), log="no revocation list", crl_file=crl[:-9])
+    check("second revocation list without its first line", (False, NO_START), log="BEGIN line is missing",
+          crl_file=pki.pem("X509 CRL", root.revoke()) + pki.pem("X509 CRL", crl).partition(b"\n")[2])
     check("allowed common names", [probe(expected, [leaf(root, subject=name)], "peer") for expected, name in (
         (True, "a"), (True, "b.test"), (False, "A"), (False, "ab"))], "--peer-cert-allowed-cn=a,b.test")
     check("allowed host names", [probe(expected, [leaf(root, subject="a.etcd", hosts=[host])], port)
