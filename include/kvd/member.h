@@ -37,20 +37,19 @@ struct TlsFiles {
   std::string ca = {};  // if set, the other side needs a certificate of this CA
 };
 
-// The path of a data directory, or none. It tells an empty path, as from an unset variable, from none: such a path is held as
-// a zero byte, which no function takes.
+// The path of a data directory, or none. It tells an empty path that was given, as from an unset variable, from none.
 class DataPath : public std::string {
  public:
   DataPath() = default;
   template <typename Path, typename... More,
             typename = std::enable_if_t<std::is_constructible_v<std::string, const Path&, const More&...>>>
-  DataPath(const Path& path, const More&... more) : std::string(path, more...) {
-    if (std::string::empty()) push_back('\0');
-  }
+  DataPath(const Path& path, const More&... more) : std::string(path, more...), is_given_(true) {}
 
-  // For none, and for an empty path.
-  bool empty() const { return *c_str() == '\0'; }
-  operator std::filesystem::path() const { return c_str(); }
+  bool is_none() const { return empty() && !is_given_; }
+  operator std::filesystem::path() const { return static_cast<const std::string&>(*this); }
+
+ private:
+  bool is_given_ = false;
 };
 
 struct RestoreOptions {

@@ -153,10 +153,11 @@ std::string MemoryParent() {
   return access(temporary.c_str(), W_OK) == 0 ? temporary : "/dev/shm";
 }
 
-Status ChooseDirectory(const std::string& wanted, const server::ParseResult& parsed, MemberConfig* member) {
+Status ChooseDirectory(const DataPath& wanted, const server::ParseResult& parsed, MemberConfig* member) {
   server::Config& config = member->config;
   const bool has_file = parsed.Given("config-file");
-  if (wanted.starts_with('\0') || (!has_file && std::ranges::count(parsed.arguments, "--data-dir=") > 0)) {
+  if ((wanted.empty() && !wanted.is_none()) ||
+      (!has_file && std::ranges::count(parsed.arguments, "--data-dir=") > 0)) {
     return BadOption(
         "the path of the data directory is empty. For a store in memory, leave data_dir out, or pass null or "
         "None");

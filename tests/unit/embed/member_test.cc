@@ -126,6 +126,8 @@ TEST(Options, EmptyPath_IsRefused) {
   options.data_dir = std::string();
   EXPECT_TRUE(options.data_dir.empty());
   EXPECT_TRUE(Says(Member::FailOver(options).status(), "data directory is empty"));
+  EXPECT_EQ(options.data_dir, "");
+  EXPECT_EQ(options.data_dir += "data", "data");
   options.data_dir = {};
   const Member::Options copy{.data_dir = options.data_dir};
   Must(Member::Start(copy));
