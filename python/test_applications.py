@@ -1,5 +1,6 @@
 """What applications need: several processes, containers, restarts, and a cluster that grows."""
 import asyncio
+import concurrent.futures
 import ctypes
 import inspect
 import os
@@ -55,6 +56,18 @@ class ApplicationTest(unittest.TestCase):
         self.assertRaisesRegex(kvd.Error, "To grow the store", self.store, name="a", cluster={"a": free_url(), "b": free_url()})
         other = self.store("other", peer_url="127.0.0.1:0")
         self.assertRaisesRegex(kvd.Error, "a store of its own", self.store, peer_url=free_url(), join=[other.peer_url])
+
+    def test_a_store_that_has_grown_takes_cluster_also_without_its_file_of_peers(self):
+        urls = {"a": free_url(), "b": free_url()}
+        with self.store("a", name="a", peer_url=urls["a"]) as first:
+            first["k"] = "v"
+        self.assertRaisesRegex(kvd.Error, "To grow the store", self.store, "a", name="a", cluster=urls)
+        with self.store("a", name="a", peer_url=urls["a"]), self.store("b", name="b", peer_url=urls["b"], join=[urls["a"]]):
+            pass
+        (self.directory / "a/member/peers").unlink(missing_ok=True)  # as after a short run
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            stores = list(pool.map(lambda name: self.store(name, name=name, cluster=urls), urls))
+        self.assertEqual([store["k"] for store in stores], [b"v", b"v"])
 
     def test_an_unused_client_survives_a_fork(self):
         store = self.store(client_url="127.0.0.1:0")

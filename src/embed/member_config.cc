@@ -26,6 +26,7 @@
 #include "server/member/failover_start.h"
 #include "server/membership/member_files.h"
 #include "server/membership/memory_mark.h"
+#include "server/recovery/past.h"
 #include "server/restore/file_owner.h"
 #include "server/restore/former_directories.h"
 #include "wal/wal.h"
@@ -260,13 +261,17 @@ void ClosePorts(Ports open, const server::ParseResult& parsed, server::Config& c
   }
 }
 
-// A recovery also leaves one member, which keeps the options of its cluster.
-bool WasFoundedAlone(const server::Config& config) {
+// A recovery also leaves one member, which keeps the options of its cluster. The file of the peers is missing or old
+// after a short run, so the data decide.
+bool IsAloneSinceFounding(const server::Config& config) {
   base::FileSystem& fs = base::PosixFileSystem();
   const auto version = server::ReadDataVersion(fs, config.MemberDir()).value_or(std::nullopt);
-  return version && version->cluster_id == server::ClusterIdOf({version->member_id}) &&
-         !server::WasRecovered(
-             server::ReadFailover(fs, config.MemberDir()).value_or(server::FailoverRecord()));
+  if (!version || version->cluster_id != server::ClusterIdOf({version->member_id}) ||
+      server::WasRecovered(server::ReadFailover(fs, config.MemberDir()).value_or(server::FailoverRecord())))
+    return false;
+  const std::optional<server::MemberFacts> data = server::ReadLastData(
+      server::OldData(config.data_dir, config.WalDir(), !config.wal_dir.empty(), fs), config);
+  return data && data->failure.ok() && data->members.size() <= 1;
 }
 
 Status ChoosePorts(const Member::Options& options, const server::ParseResult& parsed,
@@ -281,9 +286,8 @@ Status ChoosePorts(const Member::Options& options, const server::ParseResult& pa
   const auto has = [&stored](const server::Urls& urls) {
     return std::ranges::count(stored, server::ToStrings(urls), &server::Member::peer_urls) > 0;
   };
-  // A store that was closed at once has not saved its members.
   if (stored.size() <= 1 && options.cluster.size() > 1 && !config.force_new_cluster &&
-      (has(NoUrl("peers")) || (options.join != Member::Join::kExisting && WasFoundedAlone(config)))) {
+      (has(NoUrl("peers")) || (options.join != Member::Join::kExisting && IsAloneSinceFounding(config)))) {
     return {Code::kFailedPrecondition,
             StrCat(config.data_dir,
                    " has a store of one member, and `cluster` founds an empty one. To grow the store, give "
