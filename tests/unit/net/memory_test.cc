@@ -314,12 +314,14 @@ TEST_F(Memory, HolderOfLargeRequests_ReceivesNoMoreUntilThereIsRoom_HolderOfResp
         Frame(kHeaders, kEndHeaders | kEndStream, 1 + 2 * i, RequestHeaders("GET", "/large", "")));
   }
   ASSERT_TRUE(Becomes([&] { return budget_.used() >= kMiB; }));
-  // True if the server renews the connection's window before it answers a ping.
+  // True if the server renews the connection's window. Its reply to the first ping can overtake that frame.
   const auto renewed = [&client] {
-    client.socket.Send(Frame(kPing, 0, 0, "12345678"));
     bool seen = false;
-    while (client.frames.Next(&client.frame) && client.frame.type != kPing) {
-      seen = seen || (client.frame.type == kWindow && client.frame.stream == 0);
+    for (int pings = 0; pings < 2; ++pings) {
+      client.socket.Send(Frame(kPing, 0, 0, "12345678"));
+      while (client.frames.Next(&client.frame) && client.frame.type != kPing) {
+        seen = seen || (client.frame.type == kWindow && client.frame.stream == 0);
+      }
     }
     return seen;
   };
