@@ -58,17 +58,15 @@ absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding
     // With its old ID and no data it could vote twice in one term. A cluster with another ID accepts no such vote.
     return is_same_cluster ? absl::FailedPreconditionError(message) : RefusedUnlessSkipped(config, message);
   }
-  if (is_known && known->id == own.id) {
-    if (is_listed || is_same_cluster) return absl::OkStatus();
-    return RefusedUnlessSkipped(config,
-                                "a running cluster waits for this member as one of its founders, so no empty "
-                                "cluster is founded; give it the --initial-cluster of the other members");
-  }
+  const bool is_founder = is_known && known->id == own.id;
+  if (is_founder && (is_listed || is_same_cluster)) return absl::OkStatus();
   // `member add` leaves the name empty. Founders from DNS have none either, but the ID that follows from their URLs.
-  if (is_known && known->name.empty() && config.discovery_srv.empty()) {
+  if (is_founder || (is_known && known->name.empty() && config.discovery_srv.empty())) {
     return RefusedUnlessSkipped(
-        config, base::StrCat("the running cluster has added this member as ", base::HexId(known->id),
-                             "; start it with --initial-cluster-state=existing"));
+        config,
+        base::StrCat(
+            "the running cluster has added this member as ", base::HexId(known->id),
+            "; start it with --initial-cluster-state=existing, and with all members in --initial-cluster"));
   }
   // The other founders could be a majority of a second, empty cluster. A successor is alone before its first service.
   const bool runs =

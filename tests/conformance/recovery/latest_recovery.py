@@ -172,7 +172,7 @@ def beside(args):
         empty.extra_args = [listing(empty)]
         cluster.members.append(empty)
         empty.start()
-        exits_with(empty, "waits for this member as one of its founders")
+        exits_with(empty, "with all members in --initial-cluster")
         testing.step("a listed member without data creates no cluster of its own")
 
         start(store)
