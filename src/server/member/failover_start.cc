@@ -22,6 +22,10 @@ std::string AsideDir(const Config& config) {
   return base::JoinPath(config.data_dir, file_name::kRemovedMember);
 }
 
+bool ForcesCopy(const Config& config) {
+  return config.force_new_cluster && IsSkipped(config, StartCheck::kLeader);
+}
+
 std::set<std::string> UrlsToAsk(const Config& config, const FailoverRecord& record) {
   Past past;
   past.Add(record);
@@ -232,26 +236,20 @@ absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, Member
       PhaseOf(*record) == FailoverPhase::kChosen
           ? OpenToTakeOver(config, *record, disk, committed, archive::ToWallTime(clock.Wall()))
           : disk.Open();
-  if (!state.ok() || !AwaitsFirstService(*record)) return state;
+  if (!state.ok() || (!AwaitsFirstService(*record) && !ForcesCopy(config))) return state;
   const std::set<std::string> old_urls = UrlsToAsk(config, *record);
+  const failover_event::Opened opened{IsSkipped(config, StartCheck::kLeader),
+                                      {old_urls.begin(), old_urls.end()},
+                                      ToStrings(config.library.join)};
   record = RecordEvent(disk.file_system(), config.MemberDir(),
-                       failover_event::Opened{IsSkipped(config, StartCheck::kLeader),
-                                              {old_urls.begin(), old_urls.end()},
-                                              ToStrings(config.library.join)});
+                       AwaitsFirstService(*record) ? FailoverEvent(opened) : failover_event::Forced{});
   if (!record.ok()) return record.status();
   return state;
 }
 
-absl::Status FinishFailover(const Config& config, base::FileSystem& fs) {
-  if (ForcesCopy(config)) {
-    if (absl::Status saved = RecordEvent(fs, config.MemberDir(), failover_event::Forced{}).status();
-        !saved.ok())
-      return saved;
-  }
-  return RecordEvent(fs, AsideDir(config), failover_event::Rejoined{}).status();
-}
-
-absl::Status NoteWhetherForced(const Config& config, base::FileSystem& fs) {
+absl::Status FinishFailover(const Config& config, base::FileSystem& fs, bool is_failover) {
+  absl::Status rejoined = RecordEvent(fs, AsideDir(config), failover_event::Rejoined{}).status();
+  if (!rejoined.ok() || is_failover) return rejoined;
   const std::string path = MemberPath(config.data_dir, file_name::kForced);
   const absl::StatusOr<bool> was_forced = fs.Exists(path);
   if (!was_forced.ok() || *was_forced == config.force_new_cluster) return was_forced.status();

@@ -33,8 +33,6 @@ std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t
 absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
     const Config& config, MemberDisk& disk, const MemberDisk::State& state, const storage::Store& store,
     uint64_t history, const BootstrapEnvironment& environment);
-// Keeps the empty file member/forced from a start with that flag until one without it.
-absl::Status NoteWhetherForced(const Config& config, base::FileSystem& fs);
 
 // For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
 // recovery, and this is the only check of a start that writes. `is_alone`: the data have no other member any more. Errors:
@@ -46,8 +44,9 @@ absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_i
 // that PlanForcedStart has seen in this start, or 0. Errors: also as for MemberDisk::Open.
 absl::StatusOr<MemberDisk::State> OpenAfterRecovery(const Config& config, MemberDisk& disk,
                                                     base::Clock& clock, raft::Index committed);
-// The last step of each start.
-absl::Status FinishFailover(const Config& config, base::FileSystem& fs);
+// The last step of each start. It keeps the empty file member/forced from a start with the operator's --force-new-cluster
+// until one without it. `is_failover`: that setting comes from AfterFailover.
+absl::Status FinishFailover(const Config& config, base::FileSystem& fs, bool is_failover);
 
 // After a stop: sets the data aside if the next start is to join again. A removed member with a cluster file keeps
 // them instead, and gets the empty file member/removed, which bars its start. `members`: the last known ones.

@@ -425,10 +425,8 @@ absl::Status MemberStart::Finish(const Plan& plan) {
     absl::Status removed = disk_.file_system().Remove(MemberPath(config_.data_dir, file_name::kRemoved));
     if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
   }
-  if (absl::Status finished = FinishFailover(config_, disk_.file_system()); !finished.ok()) return finished;
-  if (!plan.is_failover) {
-    if (absl::Status noted = NoteWhetherForced(config_, disk_.file_system()); !noted.ok()) return noted;
-  }
+  if (absl::Status finished = FinishFailover(config_, disk_.file_system(), plan.is_failover); !finished.ok())
+    return finished;
   // After a restore that was killed when the data were whole. The name matters only if they are lost later.
   OldData(config_.data_dir, config_.WalDir(), !config_.wal_dir.empty(), disk_.file_system())
       .Finish()

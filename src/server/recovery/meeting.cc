@@ -65,8 +65,8 @@ bool IsOnOwnMachine(const Meeting& meeting, const auto& made_at) {
   std::set<std::string> own = NamedMembersOf(meeting.own);
   own.insert(meeting.own.succession().peer_urls().begin(), meeting.own.succession().peer_urls().end());
   if (own.contains(meeting.responds_at)) return true;
-  // Otherwise a sandbox would win as soon as the member whose address it advertises restarts. kvd 0.5 cannot respond.
-  if (Intersect(own, meeting.other.peer_urls()) && meeting.other.cluster_id() != 0) return false;
+  // Otherwise a sandbox would win as soon as the member whose address it advertises restarts.
+  if (Intersect(own, meeting.other.peer_urls())) return false;
   std::erase_if(own, [&](const std::string& url) {
     return std::ranges::count(made_at, url) + std::ranges::count(meeting.other.member_urls(), url) == 0;
   });

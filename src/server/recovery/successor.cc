@@ -8,7 +8,6 @@
 #include "base/strings.h"
 #include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
-#include "server/config/start_checks.h"
 #include "server/membership/founders.h"
 #include "server/membership/history.h"
 #include "server/recovery/intersect.h"
@@ -75,10 +74,6 @@ std::set<std::string> UrlsInSettings(const Config& member) {
   for (const auto& [name, listed] : ParseInitialCluster(member.initial_cluster).value_or(UrlsMap()))
     add(listed);
   return urls;
-}
-
-bool ForcesCopy(const Settings& member) {
-  return member.force_new_cluster && IsSkipped(member, StartCheck::kLeader);
 }
 
 bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>& urls) {

@@ -17,8 +17,6 @@ namespace kvd::server {
 
 // The peer URLs that the settings name, the own ones included.
 std::set<std::string> UrlsInSettings(const Config& member);
-// Whether a start with these settings makes a copy by --force-new-cluster, and no recovery.
-bool ForcesCopy(const Settings& member);
 bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>& urls);
 
 // All that the machine of a restore has read.

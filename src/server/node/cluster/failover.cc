@@ -14,7 +14,6 @@
 #include "server/node/peers/peer_paths.h"
 #include "server/recovery/intersect.h"
 #include "server/recovery/meeting.h"
-#include "server/recovery/successor.h"
 #include "server/requests/log_entry.h"
 
 namespace kvd::server {
@@ -76,8 +75,7 @@ absl::Status Failover::Load() {
   if (!record.ok()) return record.status();
   {
     const base::MutexLock lock(mutex_);
-    // The start records this event only in its last step.
-    record_ = ForcesCopy(node_.options().settings) ? After(*record, failover_event::Forced{}) : *record;
+    record_ = *record;
     checked_at_ = Now();
   }
   LoadSuccession();
