@@ -65,7 +65,8 @@ class Meeting:
 
     def failover(self):
         self.a.start()
-        wait_until("a plan", lambda: self.cluster.kvctl("failover", "--dry-run", check=False).returncode == 0, PATIENCE, pause=0.5)
+        wait_until("a plan", lambda: self.cluster.kvctl("failover", "--dry-run", check=False).returncode == 0,
+                   PATIENCE, pause=0.5)
         self.cluster.kvctl("failover", "--yes", "--wait=1s", check=False)
         self.a.ended(PATIENCE)
         start(self.a)
@@ -131,7 +132,8 @@ class Meeting:
         wait_until("all others give way", has_ended, PATIENCE)
         for member in winners:
             member.wait_healthy()
-        found = wait_until("a read", lambda: self.cluster.kvctl("get", "side", "--print-value-only", check=False).stdout, PATIENCE)
+        found = wait_until("a read", lambda: self.cluster.kvctl("get", "side", "--print-value-only", check=False).stdout,
+                           PATIENCE)
         assert found == "right\n", found
         self.write(winners[-1], "last")
         assert has_ended()
