@@ -212,6 +212,7 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   const int choice = fleet_.ledger().Choose(
       {.inherited = had ? had->writes : Writes(), .repeats_from = had ? had->revision : 0});
   const int before = std::exchange(survivor.disk().choice, choice);
+  const bool is_repeated = survivor.disk().fs().Exists("/data/member/forced").value_or(false);
   survivor.flags.force_new_cluster = true;
   const StartObstacle obstacle = random_.Chance(0.5) ? RandomObstacle(random_) : StartObstacle();
   // The others may find their quorum again before it has served, which cancels the recovery.
@@ -239,7 +240,13 @@ void Steps::Force(Machine& survivor, bool may_give_up) {
   if (!runs)
     return world_.verdict().Fail("liveness", "a forced cluster does not start: " + fleet_.Describe());
   world_.Count(Occurrence::kForce, survivor.name());
-  fleet_.Want(choice);
+  // A member that is still alone takes the flag for a forgotten one, and keeps its history.
+  if (is_repeated && fleet_.machines().size() == 1 &&
+      fleet_.ledger().ChoiceOf(survivor.history()) == fleet_.wanted()) {
+    survivor.disk().choice = before;
+  } else {
+    fleet_.Want(choice);
+  }
   survivor.flags.force_new_cluster = false;
   // The others run on in their history until the operator gets to them. A wiped one with state auto needs no help.
   for (Machine& machine : fleet_.machines()) {
