@@ -29,6 +29,8 @@ using server::Succession;
 constexpr int kFounders = 3;
 constexpr int kMostWrites = 16;
 constexpr uint64_t kShuffle = 0x4f1bbcdd;  // so that the IDs of one generation do not rise with the time
+// The same for restores: the second one gets a lower ID than the first, and the third a higher one.
+constexpr uint64_t kFirstSeed = 4;
 constexpr int64_t kHourMs = 3'600'000;
 constexpr int64_t kYear2027Ms = 1'798'761'600'000;
 
@@ -122,7 +124,8 @@ Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uin
   const server::Past past =
       is_copy ? server::PastOfCopy(settings, evidence) : server::PastOf(settings, evidence);
   const server::FirstState first =
-      server::FirstStateOfSuccessor(past, backup.revision, std::nullopt, now, number, is_copy).value();
+      server::FirstStateOfSuccessor(past, backup.revision, std::nullopt, now, kFirstSeed + number, is_copy)
+          .value();
   Succession succession;
   FailoverRecord record;
   succession.ParseFromString(first.succession);
