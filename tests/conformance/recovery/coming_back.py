@@ -288,7 +288,9 @@ def replace(args):
         cluster.kvctl(*command, endpoint=cluster.leader(), timeout=PATIENCE)
         assert f"{new.client_url}, false" in cluster.kvctl("member", "list").stdout
         before = cluster.member_ids()
-        assert "member recover" not in cluster.kvctl(*command).stderr
+        again = cluster.kvctl(*command, check=False)
+        assert again.returncode == 128 and "the replacement is complete" in again.stderr, again
+        assert "member recover" not in again.stderr and "Warning" not in again.stderr, again
         done = cluster.kvctl("member", "replace", "former", f"--name={new.name}", f"--peer-urls={new.peer_url}", check=False)
         assert done.returncode == 1 and "there is no member" in done.stderr and done.stdout == "", done
         typo = cluster.kvctl("member", "replace", "typo", f"--peer-urls={dead.peer_url}", check=False)

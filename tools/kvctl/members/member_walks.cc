@@ -239,8 +239,9 @@ class ReplaceCommand final : public Command {
     // A mistyped name looks the same, unless the new member has it. Two voters are left if the old one was dead.
     const bool is_half_done = !is_in_place && !IsReadReplica(*added) && (runs || added->name().empty()) &&
                               std::ranges::count(list.members(), false, &Member::islearner) == 2;
-    if (!is_half_done && (which != added->name() || name != which)) {
-      return Fail(kExitError,
+    // A finished replacement under the old name looks like the old member with its own URLs.
+    if (!is_half_done && (is_in_place || which != added->name() || name != which)) {
+      return Fail(which == added->name() ? kExitBadArgs : kExitError,
                   base::StrCat(which == added->name() ? "no other member is named " + Quote(which)
                                                       : NoSuchMemberText(list, which),
                                ". Nothing has changed. The ", RoleName(*added), " ", Hex(added->id()),
