@@ -110,6 +110,7 @@ absl::StatusOr<Announced> FetchAnnouncement(const PeerClient& client,
 
 struct JoinCredentials {
   std::string token = {}, user = {}, password = {};
+  std::optional<std::set<std::string>> listed = std::nullopt;  // the peer URLs in the settings
 };
 
 // The password goes only to a member that asks for it.
@@ -118,6 +119,7 @@ absl::StatusOr<net::PeerResponse> CallToJoin(const PeerClient& client, const std
                                              const JoinCredentials& credentials, Duration timeout) {
   base::Json body = base::Json::parse(MemberToJson(own));
   if (!credentials.token.empty()) body[kJoinTokenField] = absl::BytesToHexString(credentials.token);
+  if (credentials.listed && !credentials.listed->contains(url)) body[kJoinUnlistedField] = true;
   net::PeerRequest request;
   request.method = "POST";
   request.path = std::string(path);
@@ -242,7 +244,8 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
     return FetchAnnouncement(peers, urls, timeout);
   };
   const std::vector<std::string> own = ToStrings(config.advertise_peer_urls);
-  const JoinCredentials credentials{config.library.token, config.join_user, config.join_password};
+  const JoinCredentials credentials{config.library.token, config.join_user, config.join_password,
+                                    UrlsInSettings(config)};
   environment.ask_to_join = [peers, own, credentials,
                              path = config.read_replica ? kJoinAsReplicaPath : kJoinPath](
                                 const std::vector<std::string>& urls, uint64_t former_id, Duration timeout) {

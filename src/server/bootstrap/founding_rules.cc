@@ -33,6 +33,18 @@ std::set<std::set<std::string>> AddressesOfVoters(const std::vector<Member>& mem
 
 }  // namespace
 
+std::set<std::string> UrlsInSettings(const Config& member) {
+  std::set<std::string> urls(member.listed_peers.begin(), member.listed_peers.end());
+  const auto add = [&urls](const Urls& more) {
+    for (const Url& url : more) urls.insert(url.ToString());
+  };
+  add(member.advertise_peer_urls);
+  add(member.library.join);
+  for (const auto& [name, listed] : ParseInitialCluster(member.initial_cluster).value_or(UrlsMap()))
+    add(listed);
+  return urls;
+}
+
 absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding, const RemoteCluster& remote,
                            bool is_listed) {
   const Member& own = *std::ranges::find(founding.members, founding.local_id, &Member::id);

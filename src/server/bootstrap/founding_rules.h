@@ -4,6 +4,9 @@
 // Errors: kFailedPrecondition, with the way to join that cluster; kCancelled.
 #pragma once
 
+#include <set>
+#include <string>
+
 #include "absl/status/status.h"
 #include "base/cause.h"
 #include "server/bootstrap/bootstrap.h"
@@ -14,6 +17,9 @@ namespace kvd::server {
 // Causes of an error of BootstrapEnvironment::fetch_cluster. Without either, something has responded with an error.
 inline constexpr base::Cause kNoMember{"no member"};  // nothing can be reached, or only a member without data
 inline constexpr base::Cause kSilentMember{"silent"};  // the time has run out
+
+// The peer URLs that the settings name, the own ones included.
+std::set<std::string> UrlsInSettings(const Config& member);
 
 // `remote`: what a member of --initial-cluster reports if `is_listed`, and otherwise one that has called.
 absl::Status CheckMayFound(const Config& config, const BootstrapResult& founding, const RemoteCluster& remote,

@@ -10,6 +10,7 @@
 #include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
+#include "server/membership/version.h"
 #include "server/recovery/quorum_search.h"
 #include "server/recovery/successor.h"
 #include "server/replica/offline_machine.h"
@@ -175,18 +176,22 @@ std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t
 
 absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
     const Config& config, MemberDisk& disk, const MemberDisk::State& state, const storage::Store& store,
-    uint64_t history, const BootstrapEnvironment& environment) {
+    const DataVersion& version, const BootstrapEnvironment& environment) {
   const absl::StatusOr<FailoverRecord> record = ReadFailover(disk.file_system(), config.MemberDir());
-  const absl::StatusOr<bool> is_repeated =
-      disk.file_system().Exists(MemberPath(config.data_dir, file_name::kForced));
-  if (!record.ok() || !is_repeated.ok()) return record.ok() ? is_repeated.status() : record.status();
+  const std::string marker = MemberPath(config.data_dir, file_name::kForced);
+  const absl::StatusOr<bool> was_forced = disk.file_system().Exists(marker);
+  if (!record.ok() || !was_forced.ok()) return record.ok() ? was_forced.status() : record.status();
+  const uint64_t history = version.history.value_or(HistoryState()).id;
+  // kvd 0.7 leaves no trace of the flag.
+  const bool is_repeated =
+      *was_forced || (history != 0 && ParseVersion(version.kvd).value_or(Version()) < Version{0, 8});
   const std::vector<std::string>& moves_to = disk.options().peer_urls;
   absl::Status fits;
-  if (*is_repeated && (HasGivenWay(*record) || disk.known_members().size() > 1)) {
+  if (is_repeated && (HasGivenWay(*record) || disk.known_members().size() > 1)) {
     fits = absl::FailedPreconditionError(
-        "--force-new-cluster is still set from the previous start, and would stop other members. Remove the "
-        "setting. If the quorum is lost again, run `kvctl failover` after that");
-  } else if (*is_repeated && (moves_to.empty() || moves_to == KnownPeerUrls(disk, state.member_id))) {
+        "--force-new-cluster may be left from the previous start, and would stop other members. Remove the "
+        "setting, and start this member. If the quorum is lost, then run `kvctl failover`, or set it again");
+  } else if (is_repeated && (moves_to.empty() || moves_to == KnownPeerUrls(disk, state.member_id))) {
     disk.ForceHistoryAfter(std::nullopt);
     return std::nullopt;
   }
@@ -202,10 +207,13 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
       fits.ok() ? FindQuorum(config, state.cluster_id, past.peer_urls, environment) : "";
   if (!url.ok()) return url.status();
   if (!url->empty()) {
-    fits = absl::FailedPreconditionError(
-        base::StrCat("--force-new-cluster would split the cluster: the member at ", *url,
-                     " has a leader and a quorum. Remove the setting. To give up the writes that only the "
-                     "others have, stop the others first"));
+    // Otherwise a service manager would repeat the start until the others are briefly down.
+    if (absl::Status noted = base::WriteFileAtomically(disk.file_system(), marker, ""); !noted.ok())
+      return noted;
+    fits = absl::FailedPreconditionError(base::StrCat(
+        "--force-new-cluster would split the cluster: the member at ", *url,
+        " has a leader and a quorum. Remove the setting. To give up the writes that only the "
+        "others have, stop them, and start this member once without the setting and then with it"));
   }
   if (fits = UnlessSkipped(config, StartCheck::kLeader, fits); !fits.ok()) return fits;
   return ForcesCopy(config) ? std::nullopt : std::optional(std::move(chosen));
@@ -221,9 +229,12 @@ absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_i
   if (!url.ok() || url->empty()) return url.status();
   record = RecordEvent(*environment.fs, config.MemberDir(), failover_event::QuorumFound{*url, is_alone});
   if (!record.ok()) return record.status();
+  const char* const of_take_back = PhaseOf(*record) == FailoverPhase::kCancelled
+                                       ? ""
+                                       : "the take-back was cancelled, because the other side runs: ";
   return absl::FailedPreconditionError(
       HasGivenWay(*record)
-          ? WhyItStaysDown(config, *record, cluster_id, {}, environment)
+          ? of_take_back + WhyItStaysDown(config, *record, cluster_id, {}, environment)
           : base::StrCat("the failover was cancelled, because the member at ", *url,
                          " has a quorum. The data of this member are unchanged; start it again"));
 }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/config/config.h"
+#include "server/disk/data_version.h"
 #include "server/disk/member_disk.h"
 #include "server/recovery/failover_record.h"
 
@@ -29,13 +30,13 @@ std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t
 
 // Checks a start with the operator's --force-new-cluster, and returns the event that makes it a recovery. There is none
 // for a copy, and if the flag was only left in the settings of a member that is still alone. `state` and `store`: as
-// inspected. `history`: the stored one. Errors: also kFailedPrecondition and kCancelled.
+// inspected. A quorum of the others leaves the file member/forced. Errors: also kFailedPrecondition and kCancelled.
 absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
     const Config& config, MemberDisk& disk, const MemberDisk::State& state, const storage::Store& store,
-    uint64_t history, const BootstrapEnvironment& environment);
+    const DataVersion& version, const BootstrapEnvironment& environment);
 
 // For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
-// recovery, and this is the only check of a start that writes. `is_alone`: the data have no other member any more. Errors:
+// recovery, also on the disk. `is_alone`: the data have no other member any more. Errors:
 // also kFailedPrecondition and kCancelled.
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,
                                         const BootstrapEnvironment& environment);

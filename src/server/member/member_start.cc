@@ -227,7 +227,7 @@ absl::StatusOr<MemberStart::Plan> MemberStart::PlanRestart(const MemberDisk::Sta
   const bool is_chosen = PhaseOf(*failover) == FailoverPhase::kChosen;
   plan.is_failover = is_chosen && !failover->is_forced();
   if (config_.force_new_cluster && !is_chosen) {
-    auto forced = PlanForcedStart(config_, disk_, state, **store, own.history, environment_);
+    auto forced = PlanForcedStart(config_, disk_, state, **store, version, environment_);
     if (!forced.ok()) return forced.status();
     plan.forced = *std::move(forced);
     plan.committed_before_force = state.hard.commit;

@@ -26,6 +26,8 @@ inline constexpr char kJoinTokenField[] = "clusterToken";
 // The login in such a request. These three are hexadecimal, because they need not be UTF-8.
 inline constexpr char kJoinUserField[] = "user";
 inline constexpr char kJoinPasswordField[] = "password";
+// Present if the settings of the sender do not name the member that it asks.
+inline constexpr char kJoinUnlistedField[] = "unlisted";
 
 struct Founders {
   std::vector<Member> members =

@@ -168,11 +168,11 @@ std::string FailoverMessage(const FailoverRecord& record) {
         ". If that cluster has the wrong data, stop its members, and repeat the recovery on "
         "one machine");
   }
-  const std::string cause =
-      record.is_newer_history()
-          ? base::StrCat("this member has given way to the cluster at ", other,
-                         ", which has gone on without it")
-          : base::StrCat("the cluster has failed over to the member at ", other, ", or was recovered there");
+  const std::string cause = record.is_newer_history()
+                                ? base::StrCat("this member has given way to the cluster at ", other,
+                                               ", which has gone on without it")
+                                : base::StrCat("the cluster has failed over to the member at ", other,
+                                               ", or was recovered there, such as by --force-new-cluster");
   if (PhaseOf(record) == kRejoining) return cause + ", and this member joins it";
   return base::StrCat(
       cause, ". ", DescribeOwnRevisions(record),

@@ -63,7 +63,9 @@ bool CallsAsVoter(const Standing& member, const Standing& called) {
 // members. The same text may name a machine in another network, so each such address must have been called.
 bool IsOnOwnMachine(const Meeting& meeting, const auto& made_at) {
   std::set<std::string> own = NamedMembersOf(meeting.own);
-  own.insert(meeting.own.succession().peer_urls().begin(), meeting.own.succession().peer_urls().end());
+  // A recovery on a retired machine names no address.
+  if (!made_at.empty() || !meeting.other.succession().is_elsewhere())
+    own.insert(meeting.own.succession().peer_urls().begin(), meeting.own.succession().peer_urls().end());
   if (own.contains(meeting.responds_at)) return true;
   // Otherwise a sandbox would win as soon as the member whose address it advertises restarts.
   if (Intersect(own, meeting.other.peer_urls())) return false;

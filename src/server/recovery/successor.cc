@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "server/archive/restored_revision.h"
 #include "server/bootstrap/bootstrap.h"
+#include "server/bootstrap/founding_rules.h"
 #include "server/membership/founders.h"
 #include "server/membership/history.h"
 #include "server/recovery/intersect.h"
@@ -51,30 +52,20 @@ std::set<std::string> KnownUrls(const Config& member, const Evidence& evidence) 
 }
 
 // Whether the data show that the recovery is made on a machine of their cluster. A spare machine may have the data of an
-// unrelated one.
+// unrelated one. A machine that the source has dropped needs data of the cluster, and not those of a rehearsal.
 bool IsAtHome(const Past& past, const Evidence& evidence, bool is_own_source) {
   Past source = evidence.source.past, old = evidence.old_data;
   if (!is_own_source) return Intersect(past.made_at, old.peer_urls);
   source.Add(evidence.source_archive);
   source.histories.merge(source.superseded);
-  old.histories.merge(old.superseded);
-  return Intersect(past.made_at, source.peer_urls) ||
+  if (!old.is_elsewhere) old.histories.merge(old.superseded);
+  if (old.is_elsewhere && !source.is_elsewhere) old.histories.clear();
+  return HasMemberAt(evidence.source.members, {past.made_at.begin(), past.made_at.end()}) ||
+         Intersect(past.made_at, evidence.source_archive.peer_urls) ||
          (Intersect(past.made_at, old.peer_urls) && Intersect(old.histories, source.histories));
 }
 
 }  // namespace
-
-std::set<std::string> UrlsInSettings(const Config& member) {
-  std::set<std::string> urls(member.listed_peers.begin(), member.listed_peers.end());
-  const auto add = [&urls](const Urls& more) {
-    for (const Url& url : more) urls.insert(url.ToString());
-  };
-  add(member.advertise_peer_urls);
-  add(member.library.join);
-  for (const auto& [name, listed] : ParseInitialCluster(member.initial_cluster).value_or(UrlsMap()))
-    add(listed);
-  return urls;
-}
 
 bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>& urls) {
   return std::ranges::any_of(members,
@@ -129,6 +120,7 @@ Past PastOf(const Config& member, const Evidence& evidence, const std::vector<st
   if (!past.histories.empty() && !IsAtHome(past, evidence, is_own)) {
     past.is_elsewhere = true;
     past.claims.clear();
+    if (Intersect(past.made_at, of_source.peer_urls)) past.made_at.clear();
   }
   return past;
 }
@@ -171,8 +163,12 @@ Succession InheritedSuccession(const Past& past) {
 
 Succession SuccessionAfter(Past past, uint64_t history, int64_t revision) {
   past.superseded.merge(past.histories);
-  for (const uint64_t old : past.superseded)
-    past.claims[old].insert(past.made_at.begin(), past.made_at.end());
+  for (const uint64_t old : past.superseded) {
+    // A later recovery of a rehearsal on a retired machine does not bring that machine back into the cluster.
+    const auto [claim, is_new] = past.claims.try_emplace(old);
+    if (is_new || !claim->second.empty() || !past.is_elsewhere)
+      claim->second.insert(past.made_at.begin(), past.made_at.end());
+  }
   Succession succession = InheritedSuccession(past);
   succession.mutable_made_at()->Assign(past.made_at.begin(), past.made_at.end());
   succession.set_history(history);
@@ -193,7 +189,12 @@ Past PastOfFailover(const Config& member, uint64_t cluster_id, const FailoverRec
   evidence.old_data.Add(Past{.cluster_id = cluster_id, .peer_urls = {known_at.begin(), known_at.end()}});
   evidence.old_data.Add(record);
   evidence.old_data.Add(earlier);
-  return PastOf(member, evidence, made_at);
+  Past past = PastOf(member, evidence, made_at);
+  // A member that is still alone on a retired machine stays there, unless it takes a recovery back.
+  if (earlier.is_elsewhere() && earlier.made_at().empty() && record.former().empty() &&
+      !record.has_standing())
+    past.made_at.clear();
+  return past;
 }
 
 Succession SuccessionOfFailover(const Past& past, const FailoverRecord& record, const Succession& earlier,

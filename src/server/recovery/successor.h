@@ -15,8 +15,6 @@
 
 namespace kvd::server {
 
-// The peer URLs that the settings name, the own ones included.
-std::set<std::string> UrlsInSettings(const Config& member);
 bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>& urls);
 
 // All that the machine of a restore has read.

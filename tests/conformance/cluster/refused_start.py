@@ -188,7 +188,10 @@ def forgotten_force(args, others):
         member = cluster.leader()
         member.kill()
         cluster.implementation = member.implementation = args.implementation
-        refuses(member, [FORCE], "would split the cluster", "--skip-start-checks=leader", watched=member.data_dir)
+        with unchanged(member.data_dir):
+            refuses(member, [FORCE], "would split the cluster", "--skip-start-checks=leader",
+                    watched=f"{member.data_dir}/member/wal")
+            os.remove(f"{member.data_dir}/member/forced")
         start(member)
         assert len(cluster.member_ids(member)) == 3
         member.kill()

@@ -103,6 +103,7 @@ def main():
                         order = ", wal last and interrupted"
                 size = sum(os.path.getsize(os.path.join(top, name))
                            for top, _, names in os.walk(copy.data_dir) for name in names)
+                copy.extra_args = ["--skip-start-checks=member"]  # its original runs
                 copy.start()
                 cluster.members.append(copy)  # so that it ends with the test
                 copy.wait_healthy()

@@ -1,8 +1,11 @@
 """Single rules of docs/recovery-rules.md, "When two sides meet".
 
 forced: a forced start stops the old members, and a forgotten flag stops none.
+retried: a forced start that a quorum has refused does not succeed when that quorum is down.
 wiped: a member that has lost its data, and boots first with a forgotten flag, gives way.
 removed: `member remove` disarms an abandoned successor, also in a cluster that was recovered before.
+retired: a rehearsal on a machine that a recovery has dropped stops nobody, also when it is repeated or forced.
+lured: a member without data does not join a rehearsal by itself.
 sandbox: a rehearsal that advertises the address of a member stops nobody, also while that member is down.
 clone: the clone of a member starts only after that member has stopped.
 beside: founders give way to a listed member that has a store of its own.
@@ -61,7 +64,7 @@ def forced(args):
         cluster.members += old
         kill(first, *heirs)
         first.start()
-        exits_with(first, "still set from the previous start")
+        exits_with(first, "left from the previous start")
         start(*heirs)
         for member in old:
             member.start()
@@ -75,6 +78,27 @@ def forced(args):
         first.extra_args = [FORCE]
         start(first)
     testing.step("after an ordinary start, the flag works again")
+
+
+def retried(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, *others = cluster.members
+        first.stop()
+        first.extra_args = [FORCE]
+        first.start()
+        exits_with(first, "would split the cluster")
+        kill(*others)
+        first.start()
+        exits_with(first, "left from the previous start")
+
+        first.extra_args = []
+        first.start()
+        wait_until("its start", lambda: not os.path.exists(f"{first.data_dir}/member/forced"), PATIENCE)
+        first.kill()
+        first.extra_args = [FORCE]
+        start(first)
+        others[0].start()
+        exits_with(others[0], FORCE)
 
 
 def wiped(args):
@@ -116,6 +140,55 @@ def removed(args):
         cluster.kvctl("put", "later", "write", endpoint=others[0])
 
 
+def retired(args):
+    with Cluster(args.implementation, 3) as cluster:
+        production, former, _ = cluster.members
+        backup = save(cluster)
+        kill(*cluster.members)
+        recover(args, production, backup, listing(*cluster.members))
+        start(production)
+        backup = save(cluster)
+        shutil.rmtree(former.data_dir)
+        for is_forced in False, False, True:
+            production.kill()
+            if is_forced:
+                former.extra_args = [FORCE]
+            else:
+                recover(args, former, backup, listing(*cluster.members))
+            start(former)
+            start(production)
+            await_report(production, former)
+            former.kill()
+
+
+def lured(args):
+    with Cluster(args.implementation, 3, ["--initial-cluster-state=auto"]) as cluster:
+        emptied, *others = production = list(cluster.members)
+        backup = save(cluster)
+        cluster.kvctl("put", "side", "production")
+        cluster.settle()
+        kill(*production)
+        trial = cluster.spare("trial")
+        recover(args, trial, backup, listing(*production))
+        cluster.members.append(trial)
+        start(trial)
+        shutil.rmtree(emptied.data_dir)
+        emptied.start()
+        wait_until("the refusal", lambda: "it was recovered at an address" in emptied.log(), PATIENCE)
+        start(*others)
+        emptied.wait_healthy(PATIENCE)
+        await_report(trial, *others)
+        assert cluster.kvctl("get", "side", "--print-value-only", endpoint=others[0]).stdout == "production\n"
+        assert list(cluster.member_ids(trial)) == [trial.name]
+
+        kill(*production)
+        shutil.rmtree(emptied.data_dir)
+        emptied.extra_args = [listing(*production, trial)]
+        emptied.start()
+        wait_until("its join", lambda: emptied.name in cluster.member_ids(trial), PATIENCE)
+    testing.step("it joins once its settings name that side")
+
+
 def sandbox(args):
     with Cluster(args.implementation, 3) as cluster:
         production = list(cluster.members)
@@ -150,6 +223,8 @@ def clone(args):
         exits_with(twin, f"which runs at {original.peer_url}")
         assert cluster.kvctl("member", "list").stdout == before
         original.stop()
+        shutil.rmtree(twin.data_dir)
+        shutil.copytree(original.data_dir, twin.data_dir)
         start(twin)
     testing.step("a clone is refused, and a member that has moved starts")
 
@@ -183,7 +258,7 @@ def beside(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (forced, wiped, removed, sandbox, clone, beside)}
+    scenes = {scene.__name__: scene for scene in (forced, retried, wiped, removed, retired, lured, sandbox, clone, beside)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

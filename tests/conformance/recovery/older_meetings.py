@@ -7,8 +7,8 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import kvd_releases, members, testing
-from lib.cluster import Cluster
-from lib.recoveries import exits_with, listing, recover, save, start
+from lib.cluster import Cluster, wait_until
+from lib.recoveries import PATIENCE, exits_with, listing, recover, save, start
 
 OLDER = "0.7.0"
 MEETING = 4  # seconds; members of two sides that reach each other have judged by then
@@ -52,6 +52,14 @@ def older_members(args, older):
             power_off(cluster)
             first.implementation = args.implementation
             if is_forced:
+                first.extra_args = ["--force-new-cluster"]
+                first.start()
+                exits_with(first, "left from the previous start")
+                first.extra_args = []
+                first.start()
+                wait_until("a start without the flag",
+                           lambda at=first: "serving peer traffic" in at.log().split("left from")[-1], PATIENCE)
+                first.kill()
                 first.extra_args = ["--force-new-cluster"]
             else:
                 recover(args, first, backup)

@@ -151,7 +151,8 @@ def learner(args):
         recover(args, new, backup, f"--initial-cluster={survivor.joins}", f"--give-up={voter.name}")
         new.start()
         new.wait_healthy(PATIENCE)
-        exits_with(survivor, "has failed over")
+        cluster.kvctl("put", "later", "write", endpoint=new)
+        assert survivor.alive(), "a recovery at another address has stopped a member"
 
 
 def twin(args):

@@ -37,6 +37,8 @@ MachineSet LaterRecoveriesIn(const World& world, const Data& data, int number) {
 std::string_view CheckRule(const World& world, int machine, const Data& loser, const Data& winner) {
   if (loser.origin == Origin::kEmpty && winner.origin != Origin::kCopy && Has(winner.voters, machine))
     return "";
+  if (winner.is_on_retired && (winner.voters & loser.voters) == 0)
+    return "3: a recovery on a retired machine has stopped a side";
   MachineSet made_on = LaterRecoveriesIn(world, winner, loser.number);
   if (made_on == 0) {
     const bool is_original = Has(loser.knows, winner.number) || winner.origin == Origin::kRecovery;
@@ -64,7 +66,7 @@ bool MustGiveWay(const World& world, int machine, int other) {
   if (!world.Calls(machine, other) || ours.began_apart || theirs.began_apart ||
       theirs.origin != Origin::kRecovery)
     return false;
-  const MachineSet own = ours.voters | (ours.own & kFirstVoters);
+  const MachineSet own = ours.voters | (theirs.succession->is_elsewhere() ? 0 : ours.own & kFirstVoters);
   if (Has(theirs.knows, ours.number)) return Has(own, other);
   const bool is_maker = server::PhaseOf(*theirs.record) == server::FailoverPhase::kSuccessor;
   if (is_maker && Has(ours.voters, other)) return !Has(ours.knows, theirs.number);

@@ -146,7 +146,10 @@ Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uin
                                            traces(old, evidence.old_data.cluster_id != 0)),
           .past = static_cast<HistorySet>(backup.past | old.past | 1U << number),
           .own = static_cast<uint8_t>(kFirstVoters | 1U << machine | backup.own | old.own),
-          .began_apart = backup.began_apart || !has_tie};
+          .began_apart = backup.began_apart || !has_tie,
+          .is_on_retired = has_tie && Has(backup.own & ~backup.voters, machine) &&
+                           Has(MachinesAt(backup.succession->peer_urls()), machine) &&
+                           (old.history == 0 || (old.is_on_retired && !backup.succession->is_elsewhere()))};
 }
 
 // As Failover::OwnStanding.
@@ -436,6 +439,7 @@ void World::TakeOver(int machine) {
   const server::Past past =
       server::PastOfFailover(SettingsOf(machine), data.cluster_id, *data.record, *data.succession,
                              {UrlOf(machines_[machine].clone_of.value_or(machine))}, {UrlOf(machine)});
+  if (data.record->has_standing()) data.is_on_retired = false;  // a take-back
   Record(data, event::LogApplied{data.revision});
   data.knows |= 1U << data.number;
   data.own |= kFirstVoters | 1U << machine;
@@ -622,6 +626,7 @@ bool World::Change(Step step) {
     case Step::kJoin:
       own = {.data = machines_[step.other].data, .runs = true, .is_cut_off = own.is_cut_off};
       own.data.record = Shared(FailoverRecord());
+      own.data.is_on_retired = false;
       own.data.voters |= 1U << step.machine;
       own.data.own |= 1U << step.machine;
       ++own.data.joins;

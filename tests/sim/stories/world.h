@@ -54,6 +54,8 @@ struct Data {
   // These data come from a cluster that was founded empty, from a forced copy, or from a restore on a machine that
   // shows no tie to the cluster of the backup.
   bool began_apart = false;
+  // They come from a restore on a machine that the backup's cluster had dropped, and that had no data of that cluster.
+  bool is_on_retired = false;
 
   friend bool operator==(const Data&, const Data&) = default;
   template <typename Hash>

@@ -334,8 +334,10 @@ void Failover::BeginService() {
     if (PhaseOf(record_) != FailoverPhase::kUnserved) return;
     if (!listens_since_) listens_since_ = Now();
     Obey();
-    const bool has_listened = succession_.peer_urls().empty() || Now() >= *listens_since_ + kListeningTime;
-    if (has_ended_ || !has_listened || !OwnStanding().is_current()) return;
+    const kvdpb::Standing own = OwnStanding();
+    if (has_ended_ || !own.is_current()) return;
+    const bool has_port = own.peer_urls().empty() || !own.peer_urls(0).starts_with(kNoUrl);
+    if (has_port && Now() < *listens_since_ + kListeningTime) return;
     for (const std::string& url : UrlsToTell()) {
       if (!asked_.contains(url)) return;
     }

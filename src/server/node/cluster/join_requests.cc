@@ -15,6 +15,7 @@
 #include "server/membership/memory_mark.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/cluster/silent_peers.h"
+#include "server/recovery/intersect.h"
 
 namespace kvd::server {
 namespace {
@@ -101,6 +102,17 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   if (!urls.ok()) return respond({400, std::string(urls.status().message())});
   sender->peer_urls = ToStrings(*urls);
   sender->is_read_replica = request.path == kJoinAsReplicaPath;
+  // Its machine would make a rehearsal one of the cluster's own recoveries, which stops the cluster.
+  if (const Succession succession = failover_.succession();
+      succession.is_elsewhere() && Intersect(succession.peer_urls(), sender->peer_urls) &&
+      base::ParseJson(request.body).value_or(base::Json()).contains(kJoinUnlistedField) &&
+      !failover_.Awaits(sender->peer_urls) &&
+      FindByPeerUrls(*cluster_.View(), sender->peer_urls) == nullptr) {
+    return respond(
+        {503,
+         "it was recovered at an address that the settings of this member do not name. To join that "
+         "side, name it in the cluster file or in --initial-cluster, or run `kvctl member add` there"});
+  }
   // This member's view of the cluster may be out of date.
   access_.LinearizableRead(
       [this, joiner = *std::move(sender), has_certificate = request.has_certificate,
