@@ -126,7 +126,8 @@ class Meeting:
                 self.toggle_pause(member)
 
         def has_ended():
-            assert all(member.alive() for member in winners), "a member of the winning side has exited"
+            for member in winners:
+                assert member.alive(), f"{member.name} of the winning side has exited with {member.process.returncode}"
             return not any(member.alive() for member in everyone if member not in winners)
 
         wait_until("all others give way", has_ended, PATIENCE)
