@@ -369,14 +369,12 @@ Lessor::Lessor(Options options, base::Executor& executor)
   impl_->binder = std::make_unique<Impl::Binder>(*this);
 }
 
+// Waiting renewals get no answer, because their callers may be destroyed already. An orderly stop calls Demote first.
 Lessor::~Lessor() {
-  Impl::Waiters waiters;
-  {
-    base::MutexLock lock(impl_->mu);
-    impl_->stopped = true;
-    waiters = impl_->TakeAllWaiters();
-  }
-  Impl::Complete(std::move(waiters), Error::kNotLeader);
+  Impl::Waiters dropped;
+  base::MutexLock lock(impl_->mu);
+  impl_->stopped = true;
+  dropped = impl_->TakeAllWaiters();
 }
 
 storage::LeaseBinder& Lessor::binder() {

@@ -15,8 +15,8 @@
 //
 // Thread-safety: any thread may call every method. The applier calls Grant, Revoke, Checkpoint, Attach and
 // Detach in log order. The callbacks of Options run on `executor`. The callback of Renew runs on the caller's
-// thread or, if it had to wait, on the thread that calls Revoke, Checkpoint, Clear, Demote or the destructor.
-// No lock is held while one of these callbacks runs.
+// thread or, if it had to wait, on the thread that calls Revoke, Checkpoint, Clear or Demote. The destructor
+// drops it. No lock is held while one of these callbacks runs.
 //
 // Ownership: `executor` must outlive the lessor or have been stopped. Units: TTLs are seconds, as in the API.
 // Errors: kLeaseNotFound, kLeaseExists, kLeaseTtlTooLarge. Renewals fail with kNotLeader where this member

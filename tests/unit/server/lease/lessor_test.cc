@@ -451,13 +451,14 @@ TEST_F(LessorTest, ClearForgetsEverything) {
   EXPECT_EQ(lessor_->TimeToLive(1, false)->granted_ttl_s, 2);
 }
 
-TEST_F(LessorTest, DestructionAnswersWaitingRenewals) {
+TEST_F(LessorTest, DestructionDropsWaitingRenewals) {
   lessor_->Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
   scheduler_.RunFor(seconds(5));
   const auto answer = Renew(1);
   lessor_.reset();
-  EXPECT_EQ(*answer, -2);
+  EXPECT_EQ(*answer, 0);
+  EXPECT_EQ(answer.use_count(), 1);
   scheduler_.RunFor(seconds(5));
   EXPECT_THAT(expired_, UnorderedElementsAre(1));  // from before
 }
