@@ -106,7 +106,7 @@ class NodeLog final : public LogSource {
   absl::StatusOr<Position> Applied() override {
     auto answer = std::make_shared<Answer<Position>>();
     AskApplied([answer](Position position) { answer->Set(position); });
-    return answer->Wait(before_wait_);
+    return Await(*answer);
   }
   void AskCurrent(std::function<void(Position)> done) override {
     node_.replica().LinearizableRead([this, done = std::move(done)](Error error) {
@@ -121,7 +121,7 @@ class NodeLog final : public LogSource {
         [answer, index, &disk = node_.replica().log_writer().entries()](const raft::MemoryLog& log) {
           answer->Set(index + 1 < log.FirstIndex() ? disk.TermAt(index) : log.TermAt(index));
         });
-    return answer->Wait(before_wait_);
+    return Await(*answer);
   }
 
   absl::StatusOr<std::vector<raft::Entry>> Read(raft::Index first, raft::Index last) override {
@@ -143,7 +143,7 @@ class NodeLog final : public LogSource {
       }
       answer->Set(std::move(found));
     });
-    absl::StatusOr<Found> found = answer->Wait(before_wait_);
+    absl::StatusOr<Found> found = Await(*answer);
     if (!found.ok()) return found.status();
     if (absl::IsOutOfRange(found->status)) {
       const auto stored =
@@ -200,6 +200,12 @@ class NodeLog final : public LogSource {
   }
 
  private:
+  // A call of the target may return after the node has stopped.
+  template <typename T>
+  absl::StatusOr<T> Await(Answer<T>& answer) {
+    if (node_.replica().stopped()) return absl::CancelledError("the member has stopped");
+    return answer.Wait(before_wait_);
+  }
   void AskApplied(std::function<void(Position)> done) {
     node_.apply().Post([this, done = std::move(done)] { done(Now()); });
   }
