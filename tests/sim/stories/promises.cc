@@ -16,8 +16,8 @@ bool CanBeTakenBack(World world, Step defeat) {
     if (!world.Take(step)) return false;
     world.Settle();
   }
-  for (uint8_t machine = 0; machine < world.size(); ++machine) {
-    if (world[machine].data.history == winner) world.Take({Step::kBootSide, machine});
+  for (int machine = 0; machine < world.size(); ++machine) {
+    if (world[machine].data.history == winner) world.Take({Step::kBootSide, static_cast<uint8_t>(machine)});
   }
   world.Settle();
   return world.Serves(defeat.machine) && world[defeat.machine].data.writes == loser.writes;
