@@ -182,16 +182,17 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
   const absl::StatusOr<bool> was_forced = disk.file_system().Exists(marker);
   if (!record.ok() || !was_forced.ok()) return record.ok() ? was_forced.status() : record.status();
   const uint64_t history = version.history.value_or(HistoryState()).id;
-  // kvd 0.7 leaves no trace of the flag.
-  const bool is_repeated =
-      *was_forced || (history != 0 && ParseVersion(version.kvd).value_or(Version()) < Version{0, 8});
   const std::vector<std::string>& moves_to = disk.options().peer_urls;
+  const bool stays = moves_to.empty() || moves_to == KnownPeerUrls(disk, state.member_id);
+  // kvd 0.7 leaves no trace of the flag, except that it registers the address.
+  const bool is_repeated =
+      *was_forced || (stays && history != 0 && ParseVersion(version.kvd).value_or(Version()) < Version{0, 8});
   absl::Status fits;
   if (is_repeated && (HasGivenWay(*record) || disk.known_members().size() > 1)) {
     fits = absl::FailedPreconditionError(
         "--force-new-cluster may be left from the previous start, and would stop other members. Remove the "
         "setting, and start this member. If the quorum is lost, then run `kvctl failover`, or set it again");
-  } else if (is_repeated && (moves_to.empty() || moves_to == KnownPeerUrls(disk, state.member_id))) {
+  } else if (is_repeated && stays) {
     disk.ForceHistoryAfter(std::nullopt);
     return std::nullopt;
   }

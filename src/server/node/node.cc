@@ -340,7 +340,7 @@ std::unique_ptr<Replica> Node::MakeReplica(MemberDisk& disk, MemberDisk::State& 
   };
   hooks.on_v2_entry = [this](const raft::Entry& entry) { v2_guard_->OnEntry(entry); };
   hooks.on_membership = [this] {
-    failover_->LoadSuccession();
+    failover_->OnMembership();
     own_membership_->OnMembership();
     log_trimmer_->OnMembership();
     members_->CheckSecondVoter();
@@ -463,7 +463,7 @@ bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
     disk_watch_->Fail(std::string(installed.message()));
     return false;
   }
-  failover_->LoadSuccession();
+  failover_->OnMembership();
   own_membership_->OnSnapshot();
   repair_->OnInstalled(snapshot.meta.index, repairs);
   integrity_->OnSnapshot();

@@ -20,6 +20,7 @@ void Apply(const failover_event::Chosen& event, FailoverRecord& record) {
   record.set_state(FailoverRecord::PENDING);
   record.set_is_restored(false);
   record.set_is_forced(event.is_forced);
+  record.set_has_served(event.has_served);
   // As with etcd, a forced cluster of one is complete.
   record.set_voters(event.is_forced ? 0 : std::ranges::count(event.members, false, &Member::is_learner));
   const std::vector<kvdpb::Stretch> lineage = LineageOf(event.own);

@@ -50,6 +50,7 @@ struct Chosen {
   uint64_t own_id = 0;
   std::set<uint64_t> survivors = {};  // the members that have no write which this member lacks
   bool is_forced = false;             // by --force-new-cluster
+  bool has_served = false;            // since its start
 };
 // Its start has applied the whole log, and is about to raise the revision.
 struct LogApplied {

@@ -189,7 +189,10 @@ Past PastOfFailover(const Config& member, uint64_t cluster_id, const FailoverRec
   evidence.old_data.Add(Past{.cluster_id = cluster_id, .peer_urls = {known_at.begin(), known_at.end()}});
   evidence.old_data.Add(record);
   evidence.old_data.Add(earlier);
-  Past past = PastOf(member, evidence, made_at);
+  std::set<std::string> at(made_at.begin(), made_at.end());
+  if (record.has_served())
+    at.insert(known_at.begin(), known_at.end());  // it may have moved without `member update`
+  Past past = PastOf(member, evidence, {at.begin(), at.end()});
   // A member that is still alone on a retired machine stays there, unless it takes a recovery back.
   if (earlier.is_elsewhere() && earlier.made_at().empty() && record.former().empty() &&
       !record.has_standing())

@@ -8,6 +8,7 @@ retired: a rehearsal on a machine that a recovery has dropped stops nobody, also
 lured: a member without data does not join a rehearsal by itself.
 sandbox: a rehearsal that advertises the address of a member stops nobody, also while that member is down.
 clone: the clone of a member starts only after that member has stopped.
+moved: a failover on a member that has served at another address stops the old members. One on a clone does not.
 beside: founders give way to a listed member that has a store of its own.
 """
 import os
@@ -229,6 +230,32 @@ def clone(args):
     testing.step("a clone is refused, and a member that has moved starts")
 
 
+def moved(args):
+    for has_served in True, False:
+        with Cluster(args.implementation, 3) as cluster:
+            original, *old = cluster.members
+            twin = cluster.members[0] = cluster.spare("twin")
+            twin.client_port = original.client_port  # kvctl calls the registered URL
+            original.stop()
+            shutil.copytree(original.data_dir, twin.data_dir)
+            if has_served:
+                start(twin)
+            kill(*old)
+            if not has_served:
+                twin.start()
+            wait_until("a plan", lambda: cluster.kvctl("failover", "--dry-run", check=False).returncode == 0, PATIENCE, pause=0.5)
+            cluster.kvctl("failover", "--yes", "--wait=1s", check=False)
+            twin.ended(PATIENCE)
+            start(twin)
+            for member in old:
+                member.start()
+            if has_served:
+                for member in old:
+                    exits_with(member, "has failed over")
+            else:
+                await_report(twin, *old)
+
+
 def beside(args):
     with Cluster(args.implementation, 1) as cluster:
         store, = cluster.members
@@ -258,7 +285,7 @@ def beside(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (forced, retried, wiped, removed, retired, lured, sandbox, clone, beside)}
+    scenes = {scene.__name__: scene for scene in (forced, retried, wiped, removed, retired, lured, sandbox, clone, moved, beside)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

@@ -70,6 +70,19 @@ def older_members(args, older):
                 exits_with(member, "has failed over")
 
 
+def older_data_at_new_addresses(args, older):
+    with Cluster(older, 3) as cluster:
+        cluster.kvctl("put", "key", "value")
+        cluster.wait_equal()
+        power_off(cluster)
+        moved = cluster.spare("moved", args.implementation)
+        shutil.copytree(cluster.members[0].data_dir, moved.data_dir)
+        cluster.members.append(moved)
+        moved.extra_args = ["--force-new-cluster", listing(moved)]
+        start(moved)
+        assert cluster.kvctl("get", "key", "--print-value-only").stdout == "value\n"
+
+
 def rehearsals(args, older):
     for ours, theirs in (older, args.implementation), (args.implementation, older):
         with Cluster(ours, 3) as cluster:
@@ -111,7 +124,7 @@ def mixed_successors(args, older):
 def main():
     args = testing.arguments(__doc__)
     kvd_releases.programs(OLDER, "kvd", "kvutl")
-    for test in older_record, older_members, rehearsals, mixed_successors:
+    for test in older_record, older_members, older_data_at_new_addresses, rehearsals, mixed_successors:
         testing.step(test.__name__)
         test(args, kvd_releases.server(OLDER))
 

@@ -91,6 +91,15 @@ void Failover::LoadSuccession() {
   succession_ = std::move(succession);
 }
 
+// A start learns its members from the log. It should hear of a successor before it takes a write.
+void Failover::OnMembership() {
+  LoadSuccession();
+  node_.background().Post([this] {
+    next_round_ = {};
+    if (!node_.replica().stopped() && !node_.replica().applier().halted()) Check();
+  });
+}
+
 base::Nanos Failover::Now() const {
   return node_.background().clock().Monotonic();
 }
@@ -117,10 +126,12 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
       FailoverRecord record;
       {
         const base::MutexLock lock(mutex_);
-        record =
-            After(record_, failover_event::Chosen{
-                               OwnStanding(), node_.cluster().View()->Members(), node_.member_id(),
-                               std::set<uint64_t>(request.survivors().begin(), request.survivors().end())});
+        record = After(record_, failover_event::Chosen{
+                                    .own = OwnStanding(),
+                                    .members = node_.cluster().View()->Members(),
+                                    .own_id = node_.member_id(),
+                                    .survivors = {request.survivors().begin(), request.survivors().end()},
+                                    .has_served = node_.own_membership().ready()});
       }
       response.set_refusal(std::string(WriteFailover(fs_, member_dir_, record).message()));
       reply(response);
@@ -318,13 +329,17 @@ void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswe
   FailoverRecord message;
   const bool has_message =
       response.ok() && response->status == 200 && message.ParseFromString(response->body);
-  const base::MutexLock lock(mutex_);
-  in_flight_.erase(url);
-  if (in_flight_outdated_.erase(url) > 0) return;
-  asked_[url] = !has_message || message.standing().history() != node_.history().id();
-  met_.erase(url);
-  if (has_message) Meet(url, message);
-  Obey();
+  {
+    const base::MutexLock lock(mutex_);
+    in_flight_.erase(url);
+    if (in_flight_outdated_.erase(url) == 0) {
+      asked_[url] = !has_message || message.standing().history() != node_.history().id();
+      met_.erase(url);
+      if (has_message) Meet(url, message);
+      return Obey();
+    }
+  }
+  if (has_message) Tell(url);
 }
 
 void Failover::BeginService() {

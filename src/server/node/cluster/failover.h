@@ -38,7 +38,7 @@ class Failover {
   // Before the other calls. Errors: as ReadFailover.
   absl::Status Load();
   // To be called when the store was replaced, and when the members have changed.
-  void LoadSuccession();
+  void OnMembership();
   void Request(const kvdpb::FailoverRequest& request,
                std::function<void(const kvdpb::FailoverResponse&)> done);
   // peer_path::kSuccessor.
@@ -63,6 +63,7 @@ class Failover {
     base::Nanos at{0};
   };
 
+  void LoadSuccession();
   base::Nanos Now() const;
   std::string Refusal() const;
   kvdpb::Standing OwnStanding() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
