@@ -1,5 +1,6 @@
 #include "net/peer/stream_reader.h"
 
+#include <algorithm>
 #include <boost/asio/buffer.hpp>
 #include <utility>
 
@@ -16,12 +17,16 @@ using boost::system::error_code;
 namespace {
 constexpr size_t kStreamReadBytes = size_t{128} << 10;
 constexpr size_t kMaxRefusalBytes = 4096;
+constexpr base::Nanos kShortPause = std::chrono::milliseconds(2);
+// A peer or a proxy may end each stream that it has accepted.
+constexpr base::Nanos kShortPauseEvery = std::chrono::seconds(1);
 }  // namespace
 
 StreamReader::StreamReader(std::shared_ptr<PeerCore> core, std::shared_ptr<Peer> peer, StreamKind kind)
     : core_(std::move(core)),
       peer_(std::move(peer)),
       kind_(kind),
+      pause_(core_->options.reconnect_backoff),
       buffer_(std::make_unique_for_overwrite<char[]>(kStreamReadBytes)) {}
 
 StreamReader::~StreamReader() = default;
@@ -208,9 +213,18 @@ void StreamReader::Fail(std::string_view action, const absl::Status& why) {
   peer_->SetOwnStream(kind_, false);
   peer_->Deactivate(action, why);
   if (base::kConnectionRefused.Of(why)) peer_->OnConnectionRefused();
-  core_->thread.PostAfter(core_->options.reconnect_backoff, [self = self(), attempt = attempt_] {
+  core_->thread.PostAfter(NextPause(), [self = self(), attempt = attempt_] {
     if (self->attempt_ == attempt) self->StartDial();
   });
+}
+
+base::Nanos StreamReader::NextPause() {
+  const base::Nanos now = core_->Now();
+  if (have_head_ && head_.status == 200 && now >= next_short_pause_) {
+    next_short_pause_ = now + kShortPauseEvery;
+    pause_ = kShortPause;
+  }
+  return std::exchange(pause_, std::min(2 * pause_, core_->options.reconnect_backoff));
 }
 
 void StreamReader::Close(const absl::Status& why) {

@@ -1,5 +1,6 @@
 // Receives the messages that a peer sends to this member. It sends GET /raft/stream/... to the peer and
-// decodes the response. When the connection fails or ends, it connects again after a pause.
+// decodes the response. When the connection fails or ends, it connects again after a pause. After a lost
+// stream the first pauses are short, because a refused connection shows that the peer has stopped.
 //
 // Thread: the I/O thread.
 #pragma once
@@ -38,6 +39,7 @@ class StreamReader final : public PeerConnection {
   void OnRefused();
   void OnBody(std::string_view bytes);
   void Fail(std::string_view action, const absl::Status& why);
+  base::Nanos NextPause();
   std::shared_ptr<StreamReader> self() { return std::static_pointer_cast<StreamReader>(shared_from_this()); }
 
   const std::shared_ptr<PeerCore> core_;
@@ -47,6 +49,8 @@ class StreamReader final : public PeerConnection {
   uint64_t attempt_ =
       0;  // the number of the connection; handlers of earlier connections compare it and do nothing
   base::Nanos deadline_ = base::Nanos::max();
+  base::Nanos pause_;                                  // before the next connection
+  base::Nanos next_short_pause_ = base::Nanos::min();  // the earliest time for it
   std::string url_;
   HttpUrl server_;  // url_, parsed
   Route route_;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <cmath>
 #include <numeric>
 #include <string_view>
 #include <thread>
@@ -213,6 +214,26 @@ TEST(PeerTransport, ConnectionRefused_StopReportedOnlyWhenThePeerHasNoStream) {
   }
   b.reset();
   EXPECT_TRUE(a.handler.WaitFor([&](RecordingHandler& h) { return h.stopped[2] > before; }));
+}
+
+TEST(PeerTransport, LostStream_IsDialedAgainAtOnceWithGrowingPauses) {
+  TestPeer a(1, [](PeerTransportOptions& o) { o.reconnect_backoff = std::chrono::hours(1); });
+  auto b = std::make_unique<TestPeer>(2);
+  b->transport->AddPeer(1, {a.url()});
+  ASSERT_TRUE(Eventually([&] { return b->transport->Counters(1).has_value(); }));
+  a.transport->AddPeer(2, {b->url()});
+  ASSERT_TRUE(Eventually([&] { return a.transport->Counters(2).value_or(PeerCounters()).own_stream; }));
+  const base::Nanos stopped_at = base::SystemClock().Monotonic();
+  b.reset();
+  ASSERT_TRUE(a.handler.WaitFor([](RecordingHandler& h) { return h.stopped[2] > 0; }));
+  // Each of the two streams reports once for a pause of 2, 4, 8, ... ms.
+  int reports = 0;
+  ASSERT_TRUE(a.handler.WaitFor([&](RecordingHandler& h) {
+    reports = h.stopped[2];
+    return base::SystemClock().Monotonic() - stopped_at > std::chrono::milliseconds(100);
+  }));
+  const auto passed = (base::SystemClock().Monotonic() - stopped_at) / std::chrono::milliseconds(1);
+  EXPECT_LE(reports, 2 * std::log2(passed));
 }
 
 TEST(PeerTransport, OwnStream_OnlyWhileThePeerIsAtItsUrl) {
