@@ -124,7 +124,7 @@ LINES = [
     compared(MEMORY, "resident after a restart", "million", "restart_1m", "resident_mib", 0.25),
     *(compared("2 GB", f"{measure.replace('_', ' ')}: {what}", "lifecycle", measure, figure, goal)
       for what, figure, goals in (
-          ("time", "took_seconds", {"new_member": 0.5, "backup": 1, "restore": 1, "cold_restart": 0.5, "first_list": 0.5,
+          ("time", "took_seconds", {"new_member": 0.5, "backup": 0.7, "restore": 1, "cold_restart": 0.5, "first_list": 0.5,
                                     "first_list_in_large_pages": 0.5}),
           ("bytes", "moved_mib", {"new_member": 0.5, "backup": 1}))
       for measure, goal in goals.items()),

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/protobuf_wire.h"
 #include "base/strings.h"
 #include "net/front_door.h"
 #include "server/api/call_helpers.h"
@@ -13,7 +14,8 @@
 namespace kvd::server {
 namespace {
 
-constexpr size_t kChunkBytes = size_t{32} * 1024;
+// Eight times that of etcd: each message costs both sides time. Larger ones gain no more.
+constexpr size_t kChunkBytes = size_t{256} * 1024;
 // No chunk is written while this much waits for the client.
 constexpr size_t kMaxQueuedBytes = size_t{1} << 20;
 static_assert(kMaxQueuedBytes >= net::FrontDoorOptions{}.stream_high_bytes, "OnWritable must follow");
@@ -76,11 +78,15 @@ void SnapshotStream::WriteChunks() {
     absl::StatusOr<std::string> blob = reader_->Read(kChunkBytes);
     if (!blob.ok()) return Fail(blob.status());
     written_ += blob->size();
-    std::string message;  // SnapshotResponse{remaining_bytes = 2, blob = 3, version = 4}
-    if (!at_end) AppendUint64Field(message, 2, size_ - written_);
-    AppendBytesField(message, 3, *blob);
+    std::string head;  // of SnapshotResponse{remaining_bytes = 2, blob = 3, version = 4}
+    if (!at_end) AppendUint64Field(head, 2, size_ - written_);
+    base::AppendLength(head, 3, blob->size());
+    std::string tail;
     const Version version = gate_.cluster().View()->version.value_or(ServerVersion());
-    AppendBytesField(message, 4, StorageVersion(version).ToString());
+    AppendBytesField(tail, 4, StorageVersion(version).ToString());
+    net::Message message(std::move(head));
+    message.Append(net::Piece(*std::move(blob)));
+    message.AppendCopy(tail);
     call_->Write(std::move(message));
     if (!at_end) continue;
     KVD_LOG(kInfo, "successfully sent database snapshot to client", {"total-bytes", size_});

@@ -81,6 +81,7 @@ void SnapshotImage::Close() {
 
 absl::StatusOr<std::string> SnapshotImage::Reader::Read(size_t max_bytes) {
   std::string bytes;
+  bytes.reserve(std::min<uint64_t>(max_bytes, image_->size_bytes_));  // or it is copied as it grows
   while (bytes.size() < max_bytes) {
     if (taken_ == made_.size()) {
       if (made_bytes_ == image_->size_bytes_) break;

@@ -143,7 +143,7 @@ TEST_F(MaintenanceServiceTest, DowngradeToTheClustersOwnVersion_KeepsIt) {
 }
 
 TEST_F(MaintenanceServiceTest, Snapshot_EndsWithItsDigest) {
-  Put("a", "1");
+  Put("a", std::string(300'000, 'v'));
   auto stream = Open("Maintenance/Snapshot");
   ASSERT_TRUE(cluster_.RunUntil([&] { return stream->finished(); }));
   EXPECT_EQ(stream->error(), "");
@@ -161,7 +161,7 @@ TEST_F(MaintenanceServiceTest, Snapshot_EndsWithItsDigest) {
   EXPECT_EQ(digest.remaining_bytes(), 0u);
   pb::SnapshotResponse first;
   ASSERT_TRUE(first.ParseFromString(stream->messages().front()));
-  EXPECT_EQ(first.blob().size(), 32768);
+  EXPECT_EQ(first.blob().size(), 256 * 1024);
   cluster_.RunFor(std::chrono::seconds(1));
   EXPECT_THAT(*cluster_.fs(0).List("/data/member/snap"), ::testing::IsEmpty()) << "no file is written";
 }
