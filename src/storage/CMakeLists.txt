@@ -28,6 +28,7 @@ kvd_room(storage
     history_loader.cc
     image.cc
     index/key_index.cc
+    index/past_counts.cc
     index/shared_index.cc
     meta.cc
     open.cc

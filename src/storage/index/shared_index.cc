@@ -61,10 +61,17 @@ int64_t SharedIndex::Count(const View& view, const base::KeyInterval& interval) 
   int64_t count = Measure(view, interval, /*with_bytes=*/false).keys;
   if (count >= 0) return count;
   count = 0;
-  std::string resume, next;
-  while (!Read()->CountAt(interval, resume, view.read_revision, kKeysPerCount, &count, &next))
-    std::swap(resume, next);
-  return count;
+  if (std::string rest; Read()->CountAt(interval, {}, view.read_revision, kKeysPerCount, &count, &rest))
+    return count;
+  const auto examine = [&](const base::KeyInterval& part) {
+    int64_t keys = 0;
+    std::string resume, next;
+    while (!Read()->CountAt(part, resume, view.read_revision, kKeysPerCount, &keys, &next))
+      std::swap(resume, next);
+    return keys;
+  };
+  return view.pending == nullptr ? past_counts_.Count(interval, view.read_revision, examine)
+                                 : examine(interval);
 }
 
 int64_t SharedIndex::unpublished() const {

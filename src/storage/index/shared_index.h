@@ -19,6 +19,7 @@
 #include "base/mutex.h"
 #include "storage/event.h"
 #include "storage/index/key_index.h"
+#include "storage/index/past_counts.h"
 #include "storage/reading/view.h"
 #include "storage/store.h"
 
@@ -60,7 +61,7 @@ class SharedIndex {
   // The size of the interval in the view.
   IntervalSize Measure(const View& view, const base::KeyInterval& interval, bool with_bytes) const;
   // The number of keys that exist in the interval. Its cost follows the keys that were created or deleted there
-  // since the view's revision.
+  // since the view's revision, except for the further pages of a list (past_counts.h).
   int64_t Count(const View& view, const base::KeyInterval& interval) const;
   // The number of changes in the present batch. A read of an interval may have to examine them all.
   int64_t unpublished() const;
@@ -89,6 +90,7 @@ class SharedIndex {
   KeyIndex index_ ABSL_GUARDED_BY(mu_);
   std::vector<UnpublishedChange> unpublished_ ABSL_GUARDED_BY(mu_);
   int64_t published_ ABSL_GUARDED_BY(mu_) = 1;
+  mutable PastCounts past_counts_;
   std::vector<int64_t> raised_;
   std::atomic<bool> has_leased_keys_{false};
 };

@@ -278,19 +278,29 @@ void CollectedSource::Sort(size_t keep) {
   keys_.resize(keep);
 }
 
-// Reads all records, but keeps only the best ones in memory: a heap, with the last one of their order at its front.
+// Reads all records, but keeps only the best ones in memory. Once there are enough, they form a heap with the last one of
+// their order at its front.
 void CollectedSource::SortByValue(size_t keep) {
-  const auto before = OrderBy(query_.args, [](const Key& key) { return ValueOf(key.record); });
+  const auto before = OrderBy(query_.args, [](const Key& key) { return key.value(); });
   std::vector<Key> best;
+  best.reserve(keep);
   const auto offer = [&](Key& key, std::string_view record) {
-    if (best.size() == keep) {
-      const std::string_view value = ValueOf(record), last = ValueOf(best.front().record);
+    const std::string_view value = ValueOf(record);
+    const bool is_full = best.size() == keep;
+    if (is_full) {
+      const std::string_view last = best.front().value();
       if (value == last ? key.key > best.front().key : !IsBefore(query_.args, value, last)) return;
       std::pop_heap(best.begin(), best.end(), before);
       best.pop_back();
     }
-    best.push_back({std::move(key.key), key.version, std::string(record)});
-    std::push_heap(best.begin(), best.end(), before);
+    const auto value_at = static_cast<uint32_t>(value.empty() ? 0 : value.data() - record.data());
+    best.push_back({std::move(key.key), key.version, std::string(record), value_at,
+                    static_cast<uint32_t>(value.size())});
+    if (is_full) {
+      std::push_heap(best.begin(), best.end(), before);
+    } else if (best.size() == keep && keep < keys_.size()) {
+      std::make_heap(best.begin(), best.end(), before);
+    }
   };
   LatestCursor latest(query_.store, query_.interval);
   std::vector<Key*> others;
@@ -310,7 +320,7 @@ void CollectedSource::SortByValue(size_t keep) {
     ++read;
   });
   if (read < versions.size()) ReportMissingRecord(query_.store.engine());
-  std::sort_heap(best.begin(), best.end(), before);
+  std::sort(best.begin(), best.end(), before);
   keys_ = std::move(best);
 }
 

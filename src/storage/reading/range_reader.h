@@ -99,7 +99,11 @@ class CollectedSource {
   struct Key {
     std::string key;
     KeyVersion version;
-    std::string record;  // only if the keys are sorted by value
+    // Only if the keys are sorted by value. A comparison must not have to decode the record.
+    std::string record;
+    uint32_t value_at = 0, value_size = 0;
+
+    std::string_view value() const { return {record.data() + value_at, value_size}; }
   };
   void Sort(size_t keep);
   void SortByValue(size_t keep);

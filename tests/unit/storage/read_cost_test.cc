@@ -12,6 +12,7 @@
 
 #include "base/random.h"
 #include "storage/index/key_index.h"
+#include "storage/index/past_counts.h"
 #include "storage/reading/previous_records.h"
 #include "storage/store.h"
 #include "storage/store_stats.h"
@@ -45,6 +46,34 @@ TEST(IndexCost, WalksAndCounts_ExamineOnlyWhatHasTurnedSinceTheirRevision) {
   EXPECT_TRUE(index.CountAt(base::KeyInterval::All(), {}, 3, 100, &count, &next));
   EXPECT_EQ(count, 10'001);
   EXPECT_FALSE(index.CountAt(base::KeyInterval::All(), {}, 2, 100, &count, &next));
+}
+
+TEST(IndexCost, PagesOfAList_CountEachKeyAtMostTwice) {
+  constexpr uint64_t kKeys = 10'000, kPage = 100;
+  PastCounts counts;
+  uint64_t examined = 0;
+  // Revision r has the first r * kKeys keys.
+  const auto count = [&](const base::KeyInterval& page, uint64_t revision) {
+    return static_cast<uint64_t>(
+        counts.Count(page, static_cast<int64_t>(revision), [&](const base::KeyInterval& part) {
+          const auto number = [](std::string_view key) {
+            return std::stoull(std::string(key.substr(1))) - 1'000'000;
+          };
+          const uint64_t keys =
+              (part.is_open() ? revision * kKeys : number(part.end())) - number(part.start());
+          examined += keys;
+          return static_cast<int64_t>(keys);
+        }));
+  };
+  for (uint64_t done = 0; done < kKeys; done += kPage) {
+    ASSERT_EQ(count(base::KeyInterval::From(NumberedKey(done)), 1), kKeys - done);
+    ASSERT_EQ(count(base::KeyInterval::From(NumberedKey(done)), 2), 2 * kKeys - done);
+    const std::string first = NumberedKey(0), end = NumberedKey(3 * kKeys - done);
+    ASSERT_EQ(count(done == 0 ? base::KeyInterval::From(first) : base::KeyInterval::Between(first, end), 3),
+              3 * kKeys - done);
+  }
+  EXPECT_LE(examined, (1 + 2 + 3 + 3) * kKeys);
+  EXPECT_EQ(count(base::KeyInterval::From(NumberedKey(5)), 1), kKeys - 5) << "a list that starts again";
 }
 
 class ReadCostTest : public ::testing::Test {
@@ -94,6 +123,26 @@ class ReadCostTest : public ::testing::Test {
   std::unique_ptr<EngineHome> home_;
   std::unique_ptr<Store> store_;
 };
+
+TEST_F(ReadCostTest, Pages_OfReplacedKeys_CountWhatIsLeft) {
+  constexpr uint64_t kKeys = 9'000, kPage = 500;
+  Open(EngineKind::kModel);
+  Put(0, kKeys, 1);
+  const int64_t revision = store_->current_revision();
+  Delete(0, kKeys);
+  Put(kKeys / 2, 2 * kKeys, 1);
+  const auto count = [&](uint64_t from, uint64_t to, int64_t at) {
+    OpResult page;
+    store_->Range({.key = NumberedKey(from), .range_end = NumberedKey(to), .limit = kPage, .revision = at},
+                  &page);
+    return static_cast<uint64_t>(page.count);
+  };
+  for (uint64_t done = 0; done < kKeys; done += kPage) {
+    ASSERT_EQ(count(done, 2 * kKeys, revision), kKeys - done);
+    ASSERT_EQ(count(done, 2 * kKeys, revision + 1), 0U);
+    ASSERT_EQ(count(0, kKeys - done, revision), kKeys - done);
+  }
+}
 
 TEST_F(ReadCostTest, Count_AtOldRevisions_EqualsAModel) {
   constexpr uint64_t kSpace = 12'000;
