@@ -1,6 +1,7 @@
 // Locks and elections, with the keys of etcd's clients: each candidate has the key NAME/LEASE, and the oldest
 // key wins. The client does the steps itself, and not a member's lock service. Every step can then be
 // repeated at another member, and no member that was left behind can delete the key.
+#include <algorithm>
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -21,6 +22,8 @@ namespace {
 
 // How long a failed call waits for the removal of its key, which would keep others waiting.
 constexpr std::chrono::seconds kWithdrawTimeout{1};
+// A lock that was free is often released within this time. It then needs no read and no watch of its key.
+constexpr std::chrono::milliseconds kUnwatchedTime{10};
 
 // Calls `on_gone` when the key that was created at `revision` has been deleted, or with an error. Calls `on_found`
 // each time that it has read the key: at first, and after a compaction or a restore.
@@ -99,23 +102,41 @@ class Claiming final : public Activity {
     Enter();
   }
 
+  // Reads the newest candidate among those that are older than the revision `created`; 0: among all.
+  Op ReadLastBefore(int64_t created) const {
+    return Op::Read(KeyRange::Prefix(prefix_), {.limit = 1,
+                                                .reverse = true,
+                                                .keys_only = true,
+                                                .sort_by = SortBy::kCreateRevision,
+                                                .max_create_revision = std::max<int64_t>(created - 1, 0)});
+  }
+
   void Enter() {
     const Txn txn{{Compare::CreateRevision(key_, Is::kEqual, 0)},
-                  {Op::Write(key_, value_, {.lease = keeper_->id()})},
+                  {ReadLastBefore(0), Op::Write(key_, value_, {.lease = keeper_->id()})},
                   {Op::Read(key_)}};
     steps_.Ask<pb::TxnResponse>(
         kRepeatableTxn, EncodeTxn(txn), [this, txn](Result<pb::TxnResponse> response) {
           const Result<TxnResult> done = response.ok() ? Take(*response, txn) : response.status();
           if (!done.ok()) return Retry(done.status(), &Claiming::Enter);
+          trouble_ = {};
           const Page* found = done->results.front().page();
-          revision_ =
-              found != nullptr && !found->kvs.empty() ? found->kvs.front().create_revision : done->revision;
-          own_key_ = FollowUntilGone(
-              *connection_, key_, revision_,
-              [this](const Status& error) { End(error.ok() ? KeyIsGone() : error); },
-              [this] { OnKeyRead(); });
-          LookAhead();
+          if (found == nullptr) return End(KeyIsGone());
+          revision_ = done->conditions_held || found->kvs.empty() ? done->revision
+                                                                  : found->kvs.front().create_revision;
+          if (done->conditions_held && found->kvs.empty()) {
+            unwatched_.After(kUnwatchedTime, [this] { FollowOwnKey(); });
+            return Win();
+          }
+          FollowOwnKey();
+          done->conditions_held ? WaitBehind(found->kvs.front()) : LookAhead();
         });
+  }
+
+  void FollowOwnKey() {
+    own_key_ = FollowUntilGone(
+        *connection_, key_, revision_, [this](const Status& error) { End(error.ok() ? KeyIsGone() : error); },
+        [this] { OnKeyRead(); });
   }
 
   // A restore can bring back an earlier owner.
@@ -126,13 +147,7 @@ class Claiming final : public Activity {
   // Finds the candidate before this one.
   void LookAhead() {
     ahead_ = nullptr;
-    const ReadOptions last_before{.limit = 1,
-                                  .reverse = true,
-                                  .keys_only = true,
-                                  .sort_by = SortBy::kCreateRevision,
-                                  .max_create_revision = revision_ - 1};
-    const Txn txn{{Compare::CreateRevision(key_, Is::kEqual, revision_)},
-                  {Op::Read(KeyRange::Prefix(prefix_), last_before)}};
+    const Txn txn{{Compare::CreateRevision(key_, Is::kEqual, revision_)}, {ReadLastBefore(revision_)}};
     steps_.Ask<pb::TxnResponse>(
         kRepeatableTxn, EncodeTxn(txn), [this, txn](Result<pb::TxnResponse> response) {
           const Result<TxnResult> done = response.ok() ? Take(*response, txn) : response.status();
@@ -177,6 +192,7 @@ class Claiming final : public Activity {
 
   void OnEnd(const Status& why) override {
     steps_.Clear();
+    unwatched_.Clear();
     ahead_ = nullptr;
     own_key_ = nullptr;
     if (keeper_ != nullptr) keeper_->Lose(why);
@@ -201,6 +217,7 @@ class Claiming final : public Activity {
   const std::optional<Term> lease_;  // that the caller has granted
   StartPromise<Started> started_{*connection_};
   Steps steps_{*connection_};
+  Steps unwatched_{*connection_};
   std::shared_ptr<LeaseKeeper> keeper_;
   std::string key_;
   int64_t revision_ = 0;  // that has created key_
