@@ -350,6 +350,9 @@ typedef struct kvd_write_options {
 /* Response: kvs, revision, count (of the whole range), more (the limit has left keys out). */
 KVD_C_API kvd_call* kvd_read(kvd_client* client, kvd_range keys, const kvd_read_options* options,
                              int64_t timeout_ms);
+/* As kvd_read of one key, for a caller that waits anyway: it may block for up to 100 ms. That is faster in a shared store. */
+KVD_C_API kvd_call* kvd_read_key(kvd_client* client, kvd_bytes key, const kvd_read_options* options,
+                                 int64_t timeout_ms);
 /* Response: revision, kvs (the previous one, if it was asked for and there was one). */
 KVD_C_API kvd_call* kvd_write(kvd_client* client, kvd_bytes key, kvd_bytes value,
                               const kvd_write_options* options, int64_t timeout_ms);

@@ -9,6 +9,7 @@ namespace {
 
 // Of the write that the thread begins; null if there is none.
 thread_local constinit const CallOptions* blocking_options = nullptr;
+thread_local constinit bool has_blocking_read = false;
 
 }  // namespace
 
@@ -24,6 +25,18 @@ bool BlockingWrite::TakeThread(bool member_syncs) {
   const CallOptions* const options = std::exchange(blocking_options, nullptr);
   if (options == nullptr || options->stop.stop_possible()) return false;
   return options->timeout >= (member_syncs ? kForever : CallOptions().timeout);
+}
+
+BlockingRead::BlockingRead(bool is_allowed) {
+  has_blocking_read = is_allowed;
+}
+
+BlockingRead::~BlockingRead() {
+  has_blocking_read = false;
+}
+
+bool BlockingRead::TakeThread() {
+  return std::exchange(has_blocking_read, false);
 }
 
 void CallExecutor::Begin(absl::FunctionRef<void()> first) {

@@ -28,6 +28,19 @@ class BlockingWrite {
   static bool TakeThread(bool member_syncs);
 };
 
+// While this exists, the calling thread begins a read of one key and will wait for it. The client of a shared store may then
+// make it on that thread (embed/direct_reads.h), where no stop token can interrupt it.
+class BlockingRead {
+ public:
+  explicit BlockingRead(bool is_allowed);
+  ~BlockingRead();
+  BlockingRead(const BlockingRead&) = delete;
+  BlockingRead& operator=(const BlockingRead&) = delete;
+
+  // Whether the transport may use the calling thread; true at most once for each read.
+  static bool TakeThread();
+};
+
 class CallExecutor final : public base::Executor, public std::enable_shared_from_this<CallExecutor> {
  public:
   explicit CallExecutor(base::Executor& loop) : loop_(loop) {}

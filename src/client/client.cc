@@ -60,6 +60,7 @@ Result<int64_t> ClientImpl::Put(std::string_view key, std::string_view value, in
 
 Result<std::optional<KeyValue>> ClientImpl::Get(std::string_view key, int64_t revision,
                                                 const CallOptions& options) {
+  const BlockingRead blocking(!options.stop.stop_possible());
   const NoProgramCallbacks no_callbacks;
   return calls_.Get(key, revision, options).Get();
 }

@@ -224,11 +224,14 @@ class MemberImpl final : public Member {
     MemberTransport* transport = nullptr;
     const auto make_transport = [&](base::Executor& loop, Waits& waits) {
       std::unique_ptr<Transport> remote;
-      if (!config_.socket.empty())
+      std::unique_ptr<DirectReads> direct;
+      if (!config_.socket.empty()) {
         remote = MakeRemoteTransport(
             {std::make_shared<Endpoints>(std::vector{"unix:" + config_.socket}, channel::Options())}, loop,
             waits);
-      auto made = std::make_unique<MemberTransport>(std::move(remote), loop, waits);
+        direct = std::make_unique<DirectReads>(config_.shared_dir->fd);
+      }
+      auto made = std::make_unique<MemberTransport>(std::move(remote), std::move(direct), loop, waits);
       transport = made.get();
       return WithPrefix(settings.prefix, std::move(made));
     };

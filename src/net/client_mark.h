@@ -10,5 +10,8 @@ namespace kvd::net {
 // choice before it counts a connection as ready. Every other server takes it as a generous limit. It grants no
 // permission.
 inline constexpr uint32_t kFailsOverMark = 0x6b7664;
+// In the same place: the client repeats each call that fails, and does not read between calls. A server that stops does
+// not wait for its answer to a ping.
+inline constexpr uint32_t kRepeatsCallsMark = kFailsOverMark + 2;
 
 }  // namespace kvd::net

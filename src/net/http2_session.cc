@@ -371,7 +371,9 @@ void Http2Session::Drain() {
   draining_ = Draining::kNoticeSent;
   nghttp2_submit_shutdown_notice(frames_);
   nghttp2_submit_ping(frames_, NGHTTP2_FLAG_NONE, kDrainPing);
-  connection_.thread().Arm(*this, connection_.thread().Now() + kDrainNoticeTime);
+  const bool repeats = nghttp2_session_get_remote_settings(frames_, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE) ==
+                       kRepeatsCallsMark;
+  connection_.thread().Arm(*this, connection_.thread().Now() + (repeats ? base::Nanos(0) : kDrainNoticeTime));
 }
 
 bool Http2Session::shunned() const {

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "client/call_executor.h"
 #include "embed/c/c_arguments.h"
 #include "embed/c/c_call.h"
 #include "embed/c/c_handles.h"
@@ -71,6 +72,12 @@ kvd_call* kvd_read(kvd_client* client, kvd_range keys, const kvd_read_options* o
   const kvd::ReadOptions read = arguments.Reading(options);
   return arguments.Begin(timeout_ms,
                          [&](const CallOptions& call) { return Async(client).Read(range, read, call); });
+}
+
+kvd_call* kvd_read_key(kvd_client* client, kvd_bytes key, const kvd_read_options* options,
+                       int64_t timeout_ms) {
+  const kvd::embed::BlockingRead blocking(/*is_allowed=*/true);  // nobody can cancel the call yet
+  return kvd_read(client, kvd_only(key), options, timeout_ms);
 }
 
 kvd_call* kvd_write(kvd_client* client, kvd_bytes key, kvd_bytes value, const kvd_write_options* options,

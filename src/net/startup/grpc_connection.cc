@@ -12,6 +12,7 @@
 #include "absl/strings/numbers.h"
 #include "base/strings.h"
 #include "net/client/dial.h"
+#include "net/client_mark.h"
 #include "net/grpc_wire.h"
 #include "net/http/http_wire.h"
 #include "net/startup/blocking_loop.h"
@@ -225,6 +226,8 @@ void GrpcConnection::Impl::StartSession() {
   const nghttp2_settings_entry settings[] = {
       {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, kWindowBytes},
+      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
+       options.repeats_calls ? kRepeatsCallsMark : uint32_t{kMaxHeaderBytes}},
   };
   nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings, std::size(settings));
   nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0, kWindowBytes);
@@ -330,8 +333,7 @@ absl::Status GrpcConnection::Impl::Run(std::string_view method, const Metadata& 
   call = nullptr;
   timer.cancel();
   if (run.ok()) run = *one.result;
-  // Does nothing if the server has already ended the stream.
-  if (!broken) {
+  if (!broken && nghttp2_session_find_stream(session, one.stream) != nullptr) {
     nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, one.stream, NGHTTP2_CANCEL);
     Pump();
   }

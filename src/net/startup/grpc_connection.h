@@ -1,5 +1,5 @@
-// A small gRPC client for start-up code: one connection on a BlockingLoop, with one call at a time. Programs
-// that are only clients use the gRPC library instead.
+// A small gRPC client for code that may block: one connection on a BlockingLoop, with one call at a time.
+// Programs that are only clients use the gRPC library instead.
 //
 // Thread-safety: thread-compatible. Ownership: the loop must outlive the connection.
 // Errors: the status that the server has sent. Also kUnavailable (no connection, or it was lost),
@@ -34,10 +34,11 @@ class GrpcConnection {
     uint32_t max_message_bytes = 4 << 20;
     std::shared_ptr<const TlsContext> tls = nullptr;  // needed for https URLs
     std::shared_ptr<Routes> routes = nullptr;         // null: connect directly
+    bool repeats_calls = false;                       // sends kRepeatsCallsMark (net/client_mark.h)
   };
   using Metadata = std::vector<std::pair<std::string, std::string>>;  // names in lower case
 
-  // `url` is "http://host:port" or "https://host:port".
+  // `url` is "http://host:port", "https://host:port" or "unix://path".
   static absl::StatusOr<std::unique_ptr<GrpcConnection>> Connect(BlockingLoop& loop, std::string_view url,
                                                                  const Options& options);
   ~GrpcConnection();
