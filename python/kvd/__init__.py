@@ -15,6 +15,7 @@ A process that is forked after the first Store or call cannot use kvd. The log g
 import importlib
 from typing import TYPE_CHECKING
 
+from . import _values
 from ._client import Client, Store, connect, failover, recover, restore, take_back
 from ._errors import (AbortedError, AlreadyExistsError, CancelledError, ClosedError, CompactedError, DataLossError,
                       DeadlineExceededError, Error, FailedPreconditionError, ForkError, InternalError, InvalidArgumentError,
@@ -24,8 +25,7 @@ from ._library import VERSION as __version__
 from ._objects import Attempt, Claim, Lease, Mirror, Observer, Scan, Watch
 from ._txn import (Condition, CreateRevision, Delete, Get, LeaseId, ModRevision, Operation, Put, Txn, Value, Version, exists,
                    missing)
-from ._values import (Changes, Erased, Event, Item, LeaderChange, LeaseInfo, MemberInfo, Page, Permission, Range, Status, Tls,
-                      TxnResult, Written)
+from ._values import Event, Item, LeaderChange, Page
 
 __all__ = ["Client", "Store", "connect", "failover", "recover", "restore", "take_back",
            "AbortedError", "AlreadyExistsError", "CancelledError", "ClosedError",
@@ -39,12 +39,18 @@ __all__ = ["Client", "Store", "connect", "failover", "recover", "restore", "take
 
 if TYPE_CHECKING:
     from . import aio as aio
+    from ._values import Changes, Erased, LeaseInfo, MemberInfo, Permission, Range, Status, Tls, TxnResult, Written
 else:
     def __getattr__(name):
-        """Imports kvd.aio on its first use, because asyncio takes long to import."""
+        """Imports kvd.aio and the dataclasses on their first use, because they take long."""
+        if name in _values.RECORDS:
+            return globals().setdefault(name, getattr(_values, name))
         if name == "aio":
             return importlib.import_module(".aio", __name__)
         raise AttributeError(f"module 'kvd' has no attribute {name!r}")
+
+    def __dir__():
+        return sorted({*globals(), *__all__})
 
 # Tracebacks name the exceptions as programs import them.
 for _name in __all__:

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from . import _responses
 from ._arguments import Path, c_path, c_text, c_texts, choice, integer
@@ -10,7 +11,10 @@ from ._call import Call
 from ._connection import Base
 from ._library import lib
 from ._options import c_range
-from ._values import ACCESSES, Access, Keys, MemberInfo, Permission, Status
+from ._values import ACCESSES, Access, Keys
+
+if TYPE_CHECKING:
+    from ._values import MemberInfo, Permission, Status
 
 
 def _member(id: int) -> int:

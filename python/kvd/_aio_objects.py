@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from . import _loop
+from . import _loop, _values
 from ._arguments import Data, duration
 from ._attempt import AttemptBase
 from ._call import Call
@@ -16,10 +16,12 @@ from ._errors import ClosedError, Error, timed_out
 from ._feeds import Feed, ObserverBase, ScanBase, WatchBase
 from ._holdings import ClaimBase, Holding, LeaseBase
 from ._mirror import NO_DEFAULT, MirrorBase, item_or_value
-from ._values import Changes, Event, Item, Range
+from ._values import Event, Item
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+    from ._values import Changes, Range
 
 T = TypeVar("T")
 
@@ -163,7 +165,7 @@ class Attempt(AttemptBase):
     async def get(self, key: Data, default: T) -> bytes | T: ...
 
     async def get(self, key: Data, default: Any = NO_DEFAULT) -> Any:
-        return item_or_value(self._item(await self._load(Range.key(key))), default)
+        return item_or_value(self._item(await self._load(_values.Range.key(key))), default)
 
     async def list(self, prefix: Data = "") -> list[Item]:
-        return self._items(await self._load(Range.prefix(prefix)))
+        return self._items(await self._load(_values.Range.prefix(prefix)))

@@ -1,7 +1,6 @@
 """Checks arguments, and gives them the types of kvd/c.h. ctypes alone would cut numbers and texts without an error."""
 from __future__ import annotations
 
-import inspect
 import math
 import numbers
 import operator
@@ -103,6 +102,8 @@ def choice(name: str, names: Sequence[str], what: str) -> int:
 
 
 def check_callable(function: object, what: str) -> None:
+    import inspect  # here and elsewhere: it takes long, and a short script seldom needs it
+
     if not callable(function):
         raise wrong_type(what, "callable", function)
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):

@@ -1,14 +1,13 @@
 """The read-modify-write transaction, without its waits. It reads at one revision, and commits if nothing read has changed."""
 from __future__ import annotations
 
-import inspect
-import random
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from . import _library as c
-from . import _responses
+from . import _responses, _values
 from ._arguments import Data, duration, to_bytes
 from ._call import Call
 from ._connection import Connection
@@ -16,9 +15,10 @@ from ._errors import ClosedError, CompactedError, timed_out
 from ._library import lib
 from ._options import LeaseLike, c_range, lease_id, read_options
 from ._txn import Delete, ModRevision, Put, Txn
-from ._values import Item, Range
+from ._values import Item
 
-_random = random.Random()  # the program's own sequence stays as it is
+if TYPE_CHECKING:
+    from ._values import Range
 
 
 class AttemptBase:
@@ -100,6 +100,8 @@ class AttemptBase:
 
     def _check_has_run(self, result: object) -> None:
         """A generator or a coroutine that still has this attempt would use it after the commit. Others are mere results."""
+        import inspect
+
         if inspect.isgenerator(result):
             frame = result.gi_frame
         elif inspect.isasyncgen(result):
@@ -123,7 +125,7 @@ class AttemptBase:
             return True
         # The comparison of a prefix finds new keys. Only that of each key finds a deletion.
         when = [ModRevision(key) == (item.mod_revision if item else 0) for key, item in self._read.items()]
-        when += [ModRevision(Range.prefix(prefix)) <= self._revision for prefix in self._listed]
+        when += [ModRevision(_values.Range.prefix(prefix)) <= self._revision for prefix in self._listed]
         then = [Delete(key) if item is None else Put(key, item.value, lease=item.lease) for key, item in self._written.items()]
         return self._connection.call(lib.kvd_execute, _responses.yes, self._deadline - time.monotonic(), Txn(when, then)._txn)
 
@@ -137,10 +139,12 @@ def schedule(connection: Connection, timeout: float | None) -> Iterator[tuple[fl
     begun = time.monotonic()
     deadline = begun + (connection.timeout if timeout is None else duration(timeout))
     yield deadline, 0
+    import random  # only after a conflict
+
     longest, limit = 0.001, 0.032
     while (left := deadline - time.monotonic()) > 0.005:
         limit = min(max(limit, 16 * (time.monotonic() - begun)), 1)
-        pause = _random.uniform(0, min(longest, left / 2))
+        pause = random.SystemRandom().uniform(0, min(longest, left / 2))  # the program's own sequence stays as it is
         begun = time.monotonic() + pause
         yield deadline, pause
         longest = min(4 * longest, limit)

@@ -1,13 +1,12 @@
 """The blocking client, and the store inside this process."""
 from __future__ import annotations
 
-import inspect
 import time
 from collections.abc import Callable, ItemsView, Iterable, Iterator, MutableMapping, ValuesView
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-from . import _admin, _connection, _operations
+from . import _admin, _connection, _operations, _process
 from ._arguments import Data, Path, check_callable, to_bytes
 from ._attempt import schedule
 from ._call import Call, Calls
@@ -98,13 +97,16 @@ class Client(Base, Closing, MutableMapping[Data, Any]):
         """An Item, or None. With a default it returns the value or the default, as a dict does."""
         if default is not NO_DEFAULT and _operations.is_empty_key(self, key):
             return default
-        return item_or_value(_operations.get_item(self, key, revision, serializable, timeout).result(), default)
+        call = _operations.get_item(self, key, revision, serializable, timeout, not _process.has_gevent())
+        return item_or_value(call.result(), default)
 
     def transact(self, body: Callable[[Attempt], T], *, timeout: float | None = None) -> T:
         """Runs `body`, commits its writes, and returns its result. After a conflict it runs `body` again, until the timeout.
 
         An exception of `body` ends the call without a write.
         """
+        import inspect
+
         check_callable(body, "the function of a transaction")
         attempts = schedule(self._connection, timeout)
         while True:

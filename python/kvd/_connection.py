@@ -3,10 +3,9 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import inspect
-import re
 import threading
 import time
+import types
 import weakref
 from collections.abc import Callable, Iterable
 from ctypes import byref, c_void_p, sizeof
@@ -20,10 +19,12 @@ from ._errors import ClosedError, Error, error_of
 from ._library import lib
 from ._options import MemberOptions, StartOptions, c_tls, member_options
 from ._process import Handle
-from ._values import LeaderChange, Tls
+from ._values import LeaderChange
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec, Unpack
+
+    from ._values import Tls
 
     P = ParamSpec("P")
 
@@ -306,6 +307,8 @@ def connect(*endpoints: str, user: str | None = None, password: str | None = Non
 
 
 def _check_not_async(callback: object) -> None:
+    import inspect
+
     if inspect.iscoroutinefunction(callback):
         raise TypeError("an async function needs the client of kvd.aio")
 
@@ -355,10 +358,16 @@ class StoreBase(Base):
 
 def named_like(model: Callable[..., Any], function: T, result: object = None) -> T:
     """Gives a wrapper the documentation and the arguments of `model`. It returns the class `result`, or what the Call gives."""
+    returns = model.__annotations__["return"]
+    if isinstance(result, type):
+        returns = result.__name__
+    elif returns.startswith(("Call[", "Calls[")):
+        returns = returns.partition("[")[2][:-1]
+    # `inspect` shows the signature of __wrapped__. So it is not needed until somebody asks.
+    shown = types.FunctionType(model.__code__, model.__globals__, None, model.__defaults__, model.__closure__)
+    shown.__kwdefaults__, shown.__annotations__ = model.__kwdefaults__, {**model.__annotations__, "return": returns}
     functools.update_wrapper(function, model, ("__name__", "__qualname__", "__doc__"))  # type: ignore[arg-type]
-    signature = inspect.signature(model)
-    shown = result.__name__ if isinstance(result, type) else re.sub(r"^Calls?\[(.*)]$", r"\1", signature.return_annotation)
-    vars(function)["__signature__"] = signature.replace(return_annotation=shown)
+    vars(function)["__wrapped__"] = shown
     return function
 
 

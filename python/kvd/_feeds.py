@@ -5,15 +5,18 @@ import math
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _library as c
-from . import _process, _responses
+from . import _process, _responses, _values
 from ._call import Call
 from ._connection import Child, Made
 from ._errors import ClosedError, Error
 from ._library import lib
-from ._values import Changes, Event, Item, Page
+from ._values import Event, Item, Page
+
+if TYPE_CHECKING:
+    from ._values import Changes
 
 T = TypeVar("T")
 
@@ -94,7 +97,7 @@ class Feed(Child, Generic[T]):
         self._end()
 
 
-class WatchBase(Feed[Changes]):
+class WatchBase(Feed["Changes"]):
     def __init__(self, made: Made) -> None:
         super().__init__(made, lib.kvd_watcher_next, lib.kvd_watcher_cancel, _responses.changes)
         self._events: deque[Event] = deque()
@@ -117,7 +120,7 @@ class WatchBase(Feed[Changes]):
 
     def _drain(self) -> Changes:
         events, self._events = self._events, deque()
-        return Changes(list(events), self._reported)
+        return _values.Changes(list(events), self._reported)
 
 
 class ObserverBase(Feed["Item | None"]):

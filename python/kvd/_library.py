@@ -40,14 +40,6 @@ class RangeView(Structure):
     _fields_ = [("kind", c_int), *_fields(View, "key end")]
 
 
-class KeyValue(Structure):
-    _fields_ = [*_fields(View, "key value"), *_fields(c_int64, "create_revision mod_revision version lease")]
-
-
-class Change(Structure):
-    _fields_ = [("is_delete", c_int), ("kv", KeyValue), ("previous", POINTER(KeyValue))]
-
-
 class LeaseInfo(Structure):
     _fields_ = _fields(c_int64, "id ttl_s remaining_s")
 
@@ -73,7 +65,7 @@ class Response(Structure):
 
 Response._fields_ = [
     *_fields(c_int64, "revision count"), *_fields(c_int, "more yes"), ("kvs", c_void_p), ("kv_count", c_size_t),
-    *_array("changes", "change_count", Change), *_array("responses", "response_count", POINTER(Response)),
+    ("changes", c_void_p), ("change_count", c_size_t), *_array("responses", "response_count", POINTER(Response)),
     *_array("leases", "lease_count", LeaseInfo), *_array("names", "name_count", View),
     *_array("members", "member_count", MemberInfo), *_array("permissions", "permission_count", Permission),
     ("status", POINTER(MemberStatus))]
@@ -159,6 +151,7 @@ class ClaimOptions(Structure):
 # The functions that take a handle, these arguments and a timeout, and return a kvd_call.
 _CALLS: dict[str, list[Any]] = {
     "read": [Range, POINTER(ReadOptions)],
+    "read_key": [Bytes, POINTER(ReadOptions)],
     "write": [Bytes, Bytes, POINTER(WriteOptions)],
     "erase": [Range, c_int],
     "execute": [POINTER(Txn)],

@@ -4,7 +4,6 @@ The threads of a member must not wait for the GIL or for a handler, so the lines
 """
 from __future__ import annotations
 
-import json
 import logging
 import signal
 import socket
@@ -23,6 +22,8 @@ def _emit(line: str) -> None:
     if not logger.hasHandlers():
         print(f"{line}\n", end="", file=sys.stderr, flush=True)  # one write, because processes may share stderr
         return
+    import json
+
     try:
         fields = json.loads(line)
     except ValueError:

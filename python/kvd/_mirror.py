@@ -3,7 +3,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, ItemsView, Iterator, Mapping, ValuesView
-from typing import Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _library as c
 from . import _process, _responses
@@ -13,7 +13,10 @@ from ._connection import Child, Made
 from ._errors import ClosedError
 from ._library import lib
 from ._logs import logger
-from ._values import Changes, Item, Page
+from ._values import Item, Page
+
+if TYPE_CHECKING:
+    from ._values import Changes
 
 T = TypeVar("T")
 

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
+from . import _values
 from ._arguments import Data, duration
 from ._attempt import AttemptBase
 from ._connection import Made
@@ -15,10 +16,12 @@ from ._errors import ClosedError, Error, timed_out
 from ._feeds import Feed, ObserverBase, ScanBase, WatchBase
 from ._holdings import ClaimBase, Holding, LeaseBase
 from ._mirror import NO_DEFAULT, MirrorBase, item_or_value
-from ._values import Changes, Event, Item, Range
+from ._values import Event, Item
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+    from ._values import Changes, Range
 
 T = TypeVar("T")
 
@@ -175,11 +178,11 @@ class Attempt(AttemptBase):
 
     def get(self, key: Data, default: Any = NO_DEFAULT) -> Any:
         """An Item, or None. With a default it returns the value or the default, as a dict does."""
-        return item_or_value(self._item(self._load(Range.key(key))), default)
+        return item_or_value(self._item(self._load(_values.Range.key(key))), default)
 
     def list(self, prefix: Data = "") -> list[Item]:
         """A key that another client adds to the prefix is a conflict too."""
-        return self._items(self._load(Range.prefix(prefix)))
+        return self._items(self._load(_values.Range.prefix(prefix)))
 
     def __getitem__(self, key: Data) -> bytes:
         found = self.get(key)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator, Iterable
 from typing import TYPE_CHECKING, Any
 
 from . import _library as c
-from . import _mirror, _responses
+from . import _mirror, _responses, _values
 from ._arguments import Data, c_bytes, check_callable, duration, integer, to_bytes, whole_seconds
 from ._call import Call, Calls
 from ._connection import Base, Made
@@ -19,10 +19,12 @@ from ._library import lib
 from ._options import LeaseLike, ReadOptions, ScanOptions, c_prefix, c_range, lease_id, read_options, write_options
 from ._process import Handle
 from ._txn import Condition, ModRevision, Operation, Put, Txn
-from ._values import Changes, Erased, Item, Keys, LeaseInfo, Page, Range, TxnResult, Written
+from ._values import Item, Keys, Page
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+    from ._values import Changes, Erased, LeaseInfo, TxnResult, Written
 
 
 def _ttl_seconds(ttl: float) -> int:
@@ -94,8 +96,11 @@ def is_empty_key(self: Base, key: Data) -> bool:
     return True
 
 
-def get_item(self: Base, key: Data, revision: int, serializable: bool, timeout: float | None) -> Call[Item | None]:
+def get_item(self: Base, key: Data, revision: int, serializable: bool, timeout: float | None,
+             may_block: bool = False) -> Call[Item | None]:
     options = None if revision == 0 and not serializable else read_options(revision=revision, serializable=serializable)
+    if may_block:
+        return self._connection.call(lib.kvd_read_key, _responses.item, timeout, c_bytes(key), options)
     return self._connection.call(lib.kvd_read, _responses.item, timeout, c.Range(0, c_bytes(key)), options)
 
 
@@ -128,7 +133,7 @@ def delete(self: Base, key: Data, *, timeout: float | None = None) -> Call[bool]
 
 def delete_prefix(self: Base, prefix: Data, *, timeout: float | None = None) -> Call[int]:
     """Returns the number of deleted keys."""
-    return self._connection.call(lib.kvd_erase, _responses.count, timeout, c_range(Range.prefix(prefix)), False)
+    return self._connection.call(lib.kvd_erase, _responses.count, timeout, c_range(_values.Range.prefix(prefix)), False)
 
 
 def erase(self: Base, keys: Keys, *, previous: bool = False, timeout: float | None = None) -> Call[Erased]:
@@ -149,7 +154,7 @@ def watch(self: Base, prefix: Keys, from_revision: int = 0, timeout: float | Non
 
     `from_revision` 0: changes from now on. `open_timeout` limits this call.
     """
-    if isinstance(prefix, Range) and prefix == Range.key(""):  # a member would watch the key "\0"
+    if isinstance(prefix, _values.Range) and prefix == _values.Range.key(""):  # a member would watch the key "\0"
         raise error_of(3, b"etcdserver: key is not provided")
     options = c.WatchOptions(integer(from_revision, "from_revision"), bool(previous), bool(progress), not puts, not deletes)
     idle = None if timeout is None else duration(timeout)

@@ -3,13 +3,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from ctypes import sizeof
-from typing import Literal, Protocol, TypedDict, Union
+from typing import TYPE_CHECKING, Literal, Protocol, TypedDict, Union
 
 from . import _library as c
+from . import _values
 from ._arguments import (Data, Path, c_bytes, c_path, c_text, c_texts, choice, duration, integer, milliseconds, whole_seconds,
                          wrong_type)
 from ._errors import Error, error_of
-from ._values import KINDS, Keys, LeaderChange, Range, Tls
+from ._values import KINDS, Keys, LeaderChange
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeIs
+
+    from ._values import Range, Tls
 
 _ORDERS = ("key", "version", "create_revision", "mod_revision", "value")
 
@@ -70,9 +76,14 @@ class StoreOptions(StartOptions, total=False):
     data_dir: Path | None
 
 
+def is_range(keys: Keys) -> TypeIs[Range]:
+    """Text needs no dataclasses."""
+    return not isinstance(keys, (str, bytes)) and isinstance(keys, _values.Range)
+
+
 def c_range(keys: Keys, default: int = 0) -> c.Range:
     """Text stands for one key."""
-    if isinstance(keys, Range):
+    if is_range(keys):
         return c.Range(choice(keys.kind, KINDS, "the kind of a range"), c_bytes(keys.first), c_bytes(keys.end))
     return c.Range(default, c_bytes(keys))
 
@@ -103,7 +114,7 @@ def write_options(lease: LeaseLike | None, previous: bool = False, keep_value: b
 def c_tls(tls: Tls | None, what: str) -> c.TlsFiles:
     if tls is None:
         return c.TlsFiles()
-    if not isinstance(tls, Tls):
+    if not isinstance(tls, _values.Tls):
         raise wrong_type(what, "kvd.Tls", tls)
     paths = [c_path(path, what) for path in (tls.certificate, tls.key, tls.ca)]
     if b"" in paths:  # without its CA, a port would admit everybody

@@ -4,14 +4,18 @@ from __future__ import annotations
 import struct
 import sys
 from collections.abc import Iterable
-from ctypes import addressof, c_char, string_at
-from typing import Any
+from ctypes import c_char, string_at
+from typing import TYPE_CHECKING, Any
 
 from . import _library as c
-from ._values import (ACCESSES, KINDS, Changes, Erased, Event, Item, LeaseInfo, MemberInfo, Page, Permission, Range, Status,
-                      Written)
+from . import _values
+from ._values import ACCESSES, KINDS, Event, Item, Page
 
-_KEY_VALUE = struct.Struct("PNPNqqqq")  # c.KeyValue. This is several times as fast as its fields
+if TYPE_CHECKING:
+    from ._values import Changes, Erased, LeaseInfo, MemberInfo, Permission, Status, Written
+
+_KEY_VALUE = struct.Struct("PNPNqqqq")  # kvd_kv. This is several times as fast as the fields of a Structure
+_CHANGE = struct.Struct(f"i{_KEY_VALUE.format}P0q")  # kvd_change
 # The address space. A slice of it copies bytes as string_at does, but without a foreign call.
 _MEMORY: Any = (c_char * sys.maxsize).from_address(0)
 
@@ -63,29 +67,28 @@ def page(response: c.Response) -> Page:
 
 
 def written(response: c.Response) -> Written:
-    return Written(response.revision, item(response))
+    return _values.Written(response.revision, item(response))
 
 
 def erased(response: c.Response) -> Erased:
-    return Erased(response.revision, response.count, items(response))
-
-
-def _event(change: c.Change) -> Event:
-    now = _items_at(addressof(change.kv), 1)[0]
-    event = Event(*now, bool(change.is_delete))
-    event.create_revision, event.version, event.lease = now.create_revision, now.version, now.lease
-    if change.previous:
-        event.previous = _items_at(addressof(change.previous.contents), 1)[0]
-    return event
+    return _values.Erased(response.revision, response.count, items(response))
 
 
 def changes(response: c.Response) -> Changes:
-    return Changes([_event(change) for change in response.changes[:response.change_count]], response.revision)
+    events, memory, new, address = [], _MEMORY, tuple.__new__, response.changes or 0
+    for is_delete, key, key_size, value, value_size, created, changed, version, lease, previous in _CHANGE.iter_unpack(
+            memory[address:address + response.change_count * _CHANGE.size]):
+        event = new(Event, (memory[key:key + key_size], memory[value:value + value_size], changed, bool(is_delete)))
+        event.__dict__ = {"create_revision": created, "version": version, "lease": lease}
+        if previous:
+            event.previous = _items_at(previous, 1)[0]
+        events.append(event)
+    return _values.Changes(events, response.revision)
 
 
 def lease(response: c.Response) -> LeaseInfo:
     info = response.leases[0]
-    return LeaseInfo(info.id, info.ttl_s, info.remaining_s, [raw(key) for key in response.names[:response.name_count]])
+    return _values.LeaseInfo(info.id, info.ttl_s, info.remaining_s, [raw(key) for key in response.names[:response.name_count]])
 
 
 def lease_ids(response: c.Response) -> list[int]:
@@ -98,16 +101,17 @@ def names(response: c.Response) -> list[str]:
 
 def status(response: c.Response) -> Status:
     of = response.status[0]
-    return Status(of.member_id, of.cluster_id, of.leader_id, bool(of.is_leader), bool(of.is_learner), of.revision, of.raft_term,
-                  of.raft_index, of.applied_index, of.database_bytes, of.used_bytes, _texts([of.version])[0], names(response))
+    return _values.Status(of.member_id, of.cluster_id, of.leader_id, bool(of.is_leader), bool(of.is_learner), of.revision,
+                          of.raft_term, of.raft_index, of.applied_index, of.database_bytes, of.used_bytes,
+                          _texts([of.version])[0], names(response))
 
 
 def members(response: c.Response) -> list[MemberInfo]:
-    return [MemberInfo(member.id, _texts([member.name])[0], _texts(member.peer_urls[:member.peer_url_count]),
-                       _texts(member.client_urls[:member.client_url_count]), bool(member.is_learner))
+    return [_values.MemberInfo(member.id, _texts([member.name])[0], _texts(member.peer_urls[:member.peer_url_count]),
+                               _texts(member.client_urls[:member.client_url_count]), bool(member.is_learner))
             for member in response.members[:response.member_count]]
 
 
 def permissions(response: c.Response) -> list[Permission]:
-    return [Permission(Range(KINDS[one.keys.kind], raw(one.keys.key), raw(one.keys.end)), ACCESSES[one.access])
+    return [_values.Permission(_values.Range(KINDS[one.keys.kind], raw(one.keys.key), raw(one.keys.end)), ACCESSES[one.access])
             for one in response.permissions[:response.permission_count]]

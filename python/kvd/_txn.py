@@ -6,13 +6,15 @@ from ctypes import pointer
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
 
 from . import _library as c
-from . import _responses
+from . import _responses, _values
 from ._arguments import Data, c_bytes, integer, to_bytes, wrong_type
 from ._options import LeaseLike, ReadOptions, c_range, lease_id, read_options, write_options
-from ._values import Erased, Keys, Page, TxnResult, Written
+from ._values import Keys, Page
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+    from ._values import Erased, TxnResult, Written
 
 _EQUAL, _NOT_EQUAL, _LESS, _GREATER = range(4)
 _READ, _WRITE, _ERASE, _TXN = range(4)
@@ -160,5 +162,6 @@ class Txn(Operation):
 
     def _result(self, response: c.Response) -> TxnResult:
         done = self._then if response.yes else self._otherwise
-        return TxnResult(bool(response.yes), response.revision,
-                         [done[at]._result(inner[0]) for at, inner in enumerate(response.responses[:response.response_count])])
+        responses = response.responses[:response.response_count]
+        return _values.TxnResult(bool(response.yes), response.revision,
+                                 [done[at]._result(inner[0]) for at, inner in enumerate(responses)])
