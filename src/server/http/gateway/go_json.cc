@@ -1,5 +1,6 @@
 #include "server/http/gateway/go_json.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -144,7 +145,10 @@ class SyntaxCheck {
   }
 
   bool PassString() {
+    const auto is_plain = [](unsigned char c) { return c >= 0x20 && c != '"' && c != '\\'; };
     for (++at_; !at_end(); ++at_) {
+      at_ = static_cast<size_t>(std::find_if_not(text_.begin() + at_, text_.end(), is_plain) - text_.begin());
+      if (at_end()) break;
       const char c = text_[at_];
       if (c == '"') {
         ++at_;

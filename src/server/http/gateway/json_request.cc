@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <cstring>
 #include <limits>
 #include <utility>
 #include <vector>
@@ -86,13 +87,12 @@ constexpr std::array<uint8_t, 256> kBase64Values = [] {
 // Like Go's decoder: padding is required exactly if the length is a multiple of four, and line ends are
 // ignored. False if `text` is not base64.
 bool DecodeBase64(std::string_view text, std::string* out) {
-  if (text.find_first_of("-_") != std::string_view::npos &&
-      text.find_first_of("+/") != std::string_view::npos) {
-    return false;
-  }
+  // find_first_of would make a call for each character of the text.
+  const auto has = [text](char c) { return text.find(c) != std::string_view::npos; };
+  if ((has('-') || has('_')) && (has('+') || has('/'))) return false;
   std::string joined;
   const bool padded = text.size() % 4 == 0;
-  if (text.find_first_of("\r\n") != std::string_view::npos) {
+  if (has('\r') || has('\n')) {
     std::copy_if(text.begin(), text.end(), std::back_inserter(joined),
                  [](char c) { return c != '\r' && c != '\n'; });
     text = joined;
@@ -102,20 +102,37 @@ bool DecodeBase64(std::string_view text, std::string* out) {
     for (int i = 0; i < 2 && text.ends_with('='); ++i) text.remove_suffix(1);
   }
   if (text.size() % 4 == 1) return false;
-  out->clear();
-  out->reserve(text.size() / 4 * 3 + 2);
-  uint32_t bits = 0;
-  int have = 0;
-  for (const char c : text) {
-    const uint8_t value = kBase64Values[static_cast<unsigned char>(c)];
-    if (value == 64) return false;
-    bits = bits << 6 | value;
-    have += 6;
-    if (have < 8) continue;
-    have -= 8;
-    out->push_back(static_cast<char>(bits >> have));
+  out->resize(text.size() / 4 * 3 + 3);
+  char* to = out->data();
+  uint32_t seen = 0;  // the bits of all values
+  const auto decode = [&](const char* four) {
+    const auto value = [four](int i) -> uint32_t {
+      return kBase64Values[static_cast<unsigned char>(four[i])];
+    };
+    const uint32_t a = value(0), b = value(1), c = value(2), d = value(3);
+    seen |= a | b | c | d;
+    *to++ = static_cast<char>(a << 2 | b >> 4);
+    *to++ = static_cast<char>(b << 4 | c >> 2);
+    *to++ = static_cast<char>(c << 6 | d);
+  };
+  const size_t whole = text.size() / 4 * 4;
+  for (size_t at = 0; at < whole; at += 4) decode(&text[at]);
+  std::array last{'A', 'A', 'A', 'A'};
+  text.copy(last.data(), last.size(), whole);
+  decode(last.data());
+  out->resize(text.size() * 3 / 4);
+  return seen < 64;
+}
+
+// Eight bytes at a time, because most of a request is base64.
+bool HasOnlyAscii(std::string_view text) {
+  uint64_t bits = 0;
+  for (uint64_t word = 0; text.size() >= sizeof word; text.remove_prefix(sizeof word)) {
+    std::memcpy(&word, text.data(), sizeof word);
+    bits |= word;
   }
-  return true;
+  for (const char c : text) bits |= static_cast<unsigned char>(c);
+  return (bits & 0x8080808080808080) == 0;
 }
 
 struct Integer {
@@ -231,12 +248,14 @@ class RequestReader {
   }
 
   bool ReadString() {
-    size_t end = at_ + 1;
-    while (json_[end] != '"') end += json_[end] == '\\' ? 2 : 1;
+    size_t end = json_.find('"', at_ + 1);
+    // An odd number of backslashes escapes a quote.
+    while ((end - json_.find_last_not_of('\\', end - 1)) % 2 == 0) end = json_.find('"', end + 1);
     const std::string_view text = json_.substr(at_ + 1, end - at_ - 1);
     token_ = json_.substr(at_, end + 1 - at_);
     at_ = end + 1;
-    if (!base::IsUtf8(text)) return Fail("syntax error ", token_at_, "invalid UTF-8 in string");
+    if (!HasOnlyAscii(text) && !base::IsUtf8(text))
+      return Fail("syntax error ", token_at_, "invalid UTF-8 in string");
     if (text.find('\\') == std::string_view::npos) {
       string_ = text;
       return true;

@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "absl/strings/escaping.h"
 #include "base/strings.h"
 #include "etcdserverpb/rpc.pb.h"
 #include "kvdpb/usage.pb.h"
@@ -113,6 +114,26 @@ TEST(JsonRequestTest, LongNestedMessages_HaveTheRightLengths) {
   ASSERT_TRUE(txn.ParseFromString(*bytes));
   EXPECT_EQ(txn.SerializeAsString(), *bytes);
   EXPECT_EQ(txn.success(0).request_txn().success(1).request_put().key(), std::string(600, '\0'));
+}
+
+TEST(JsonRequestTest, Strings_OfEachLength_AreReadAndChecked) {
+  const auto read = [](std::string_view name, std::string_view text) {
+    return MessageFromJson(base::StrCat("{\"", name, "\":1,\"key\":\"", text, "\"}"),
+                           *pb::PutRequest::descriptor());
+  };
+  std::string bytes;
+  for (int size = 1; size < 40; ++size) {
+    bytes.push_back(static_cast<char>(251 - 37 * size));
+    for (const std::string& text : {absl::Base64Escape(bytes), absl::WebSafeBase64Escape(bytes)}) {
+      pb::PutRequest put;
+      ASSERT_TRUE(put.ParseFromString(read(R"(\"\\\"\\)", text).value()));
+      EXPECT_EQ(put.key(), bytes);
+      for (size_t at = 0; at < text.size(); ++at) {
+        EXPECT_FALSE(read("x", std::string(text).replace(at, 1, "*")).ok()) << text << " " << at;
+        EXPECT_FALSE(read(std::string(text).replace(at, 1, "\xff"), text).ok()) << text << " " << at;
+      }
+    }
+  }
 }
 
 TEST(JsonRequestTest, WrongValues_HaveGosErrors) {
