@@ -118,6 +118,7 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         for_the_manual("embedded", str(build / "bench" / "embedded_bench")),
         for_the_manual("python", "bench/embedded/python_bench.py", "3"),
         for_the_manual("shared", "bench/embedded/shared_bench.py"),
+        for_the_manual("interfaces", "bench/embedded/interfaces.py", f"--build={build}"),
         for_the_manual("read_replicas", "bench/read_replicas.py", f"--bin-dir={build / 'bin'}"),
         *(benchmark(scenario, flags) for scenario, flags in BENCHMARKS.items()),
         Step("dist", "dist", ["sh", "-c", "scripts/check-library-updates.py && make dist"]),

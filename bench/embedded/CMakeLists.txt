@@ -7,3 +7,6 @@ target_link_libraries(footprint_step PRIVATE kvd_warnings kvd::kvd SQLite::SQLit
 # So that LD_LIBRARY_PATH can name another libkvd.
 target_link_options(footprint_step PRIVATE LINKER:--enable-new-dtags)
 set_target_properties(footprint_step PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bench)
+add_library(interface_calls MODULE interface_calls.cc)
+target_link_libraries(interface_calls PRIVATE kvd_warnings kvd::kvd SQLite::SQLite3)
+set_target_properties(interface_calls PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bench)
