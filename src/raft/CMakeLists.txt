@@ -1,6 +1,7 @@
 kvd_room(raft
   SOURCES
     conf_change.cc
+    early_election.cc
     election.cc
     membership.cc
     memory_log.cc
@@ -14,6 +15,7 @@ kvd_room(raft
     reconfigure.cc
     replication.cc
     snapshot.cc
+    suspicion.cc
     trace.cc
     transfer.cc
   DEPS kvd_base absl::status absl::statusor absl::span)

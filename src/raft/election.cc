@@ -10,6 +10,19 @@ namespace kvd::raft {
 
 using Impl = RaftCore::Impl;
 
+namespace {
+bool AsksForPreVotes(trace::CampaignKind kind) {
+  return kind == trace::CampaignKind::kPreElection || kind == trace::CampaignKind::kEarlyPreElection;
+}
+
+std::string_view ContextOf(trace::CampaignKind kind) {
+  if (kind == trace::CampaignKind::kTransfer) return kTransferCampaign;
+  const bool early =
+      kind == trace::CampaignKind::kEarlyPreElection || kind == trace::CampaignKind::kEarlyElection;
+  return early ? kEarlyCampaign : "";
+}
+}  // namespace
+
 void Impl::SetRole(Role role, NodeId leader) {
   if (role != role_) {
     trace::RoleChanged event{role_, role, term_, leader};
@@ -19,6 +32,7 @@ void Impl::SetRole(Role role, NodeId leader) {
   if (leader != leader_) {
     trace::LeaderChanged event{leader_, leader, term_};
     leader_ = leader;
+    if (leader != kNoNode) last_leader_ = leader;
     Trace(event);
   }
 }
@@ -32,6 +46,7 @@ void Impl::Reset(Term term) {
   heartbeat_elapsed_ = 0;
   const auto ticks = static_cast<uint64_t>(config_.election_ticks);
   election_timeout_ = static_cast<int>(ticks + random_.Below(ticks));
+  suspicion_.Reset();
   acknowledged_ = 0;
   relied_on_ = 0;
   votes_.clear();
@@ -57,7 +72,7 @@ void Impl::BecomeFollower(Term term, NodeId leader) {
 void Impl::BecomePreCandidate() {
   // The term and the vote stay as they are, so a member that cannot win does not disturb the others.
   votes_.clear();
-  early_election_ = false;
+  suspicion_.Reset();
   SetRole(Role::kPreCandidate, kNoNode);
 }
 
@@ -117,11 +132,17 @@ void Impl::Campaign(trace::CampaignKind kind) {
 }
 
 void Impl::RequestVotes(trace::CampaignKind kind) {
-  const bool pre = kind == trace::CampaignKind::kPreElection;
-  if (pre) {
+  const bool pre = AsksForPreVotes(kind);
+  if (kind == trace::CampaignKind::kEarlyPreElection) {
+    votes_.clear();  // it stays a follower, and keeps its leader
+  } else if (pre) {
     BecomePreCandidate();
   } else {
     BecomeCandidate();
+  }
+  if (kind == trace::CampaignKind::kEarlyElection) {
+    suspicion_.Take(Suspicion::Part::kCampaigns);
+    suspicion_.OnEarlyElection();
   }
   Trace(trace::Campaigned{kind, pre ? term_ + 1 : term_, log_.LastTerm(), log_.LastIndex()});
   for (const Progress& p : peers_) {
@@ -136,49 +157,28 @@ void Impl::RequestVotes(trace::CampaignKind kind) {
 }
 
 void Impl::SendVoteRequest(NodeId to, trace::CampaignKind kind) {
-  const bool pre = kind == trace::CampaignKind::kPreElection;
+  const bool pre = AsksForPreVotes(kind);
   Send({.type = pre ? MessageType::kPreVote : MessageType::kVote,
         .to = to,
         .term = pre ? term_ + 1 : term_,
         .log_term = log_.LastTerm(),
         .index = log_.LastIndex(),
-        .context = std::string(kind == trace::CampaignKind::kTransfer ? kTransferCampaign : "")});
-}
-
-// The election timer keeps running, so an early election that gets no answers does not delay the regular one.
-void Impl::StartEarlyElection(NodeId stopped) {
-  if (role_ != Role::kFollower || leader_ != stopped) return;
-  KVD_PROBE("raft/early election");
-  ForgetLeader();
-  if (reluctant_) return;
-  Campaign(trace::CampaignKind::kPreElection);
-  early_election_ = true;
-}
-
-// All followers start an early election at about the same time, and would split the votes. So only the member
-// with the longest log goes on. Among equal logs, the lowest ID decides.
-bool Impl::OutrankRival(const Message& request) {
-  const bool rival = role_ == Role::kPreCandidate && early_election_ &&
-                     request.type == MessageType::kPreVote && request.term == term_ + 1;
-  if (!rival) return false;
-  const bool equal_logs = request.index == log_.LastIndex() && request.log_term == log_.LastTerm();
-  if (equal_logs ? request.from < id_ : log_.IsUpToDate(request.index, request.log_term)) {
-    SetRole(Role::kFollower, kNoNode);
-    return false;
-  }
-  // The rival has ignored the first request if it had not noticed the end of the leader yet.
-  SendVoteRequest(request.from, trace::CampaignKind::kPreElection);
-  return true;
+        .context = std::string(ContextOf(kind))});
 }
 
 void Impl::CountVote(NodeId from, bool granted, bool pre) {
   Trace(trace::VoteCounted{pre, from, granted});
   auto same = [from](const auto& v) { return v.first == from; };
   if (std::none_of(votes_.begin(), votes_.end(), same)) votes_.emplace_back(from, granted);
-  auto answer = [this](NodeId id) -> std::optional<bool> {
+  if (from == last_leader_) last_leader_ = kNoNode;
+  const bool early = suspicion_.part() == Suspicion::Part::kCampaigns;
+  auto answer = [this, early](NodeId id) -> std::optional<bool> {
     for (const auto& [voter, vote] : votes_) {
       if (voter == id) return vote;
     }
+    // Otherwise split votes would wait for the failed leader, until the election timeout.
+    if (early && id == last_leader_) return false;
+    if (AsksEarly() && id == leader_ && KVD_MUTANT("silence_counts_as_pre_vote")) return true;
     return std::nullopt;
   };
   switch (JointVoteOf(conf_, answer)) {
@@ -186,12 +186,16 @@ void Impl::CountVote(NodeId from, bool granted, bool pre) {
       return;
     case VoteResult::kLost:
       BecomeFollower(term_, kNoNode);
+      if (early) Suspect(SuspicionCause::kLostElection);
       return;
     case VoteResult::kWon:
-      if (pre) {
-        RequestVotes(trace::CampaignKind::kElection);
-      } else {
+      if (!pre) {
         BecomeLeader();
+      } else if (!AsksEarly()) {
+        RequestVotes(trace::CampaignKind::kElection);
+      } else if (MayCampaignEarly()) {  // a refused pre-vote may have revealed a change of the members
+        KVD_PROBE("raft/early election");
+        RequestVotes(trace::CampaignKind::kEarlyElection);
       }
   }
 }
@@ -231,6 +235,12 @@ void Impl::AnswerVoteRequest(const Message& m) {
   if (granted && !pre) {
     election_elapsed_ = 0;
     vote_ = m.from;
+  }
+  if (role_ != Role::kFollower || !pre || m.term <= term_) return;
+  if (granted) {
+    suspicion_.Take(Suspicion::Part::kSupports);
+  } else if (m.context == kEarlyCampaign && suspicion_.part() == Suspicion::Part::kNone) {
+    Suspect(SuspicionCause::kShorterLog);
   }
 }
 

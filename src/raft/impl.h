@@ -6,8 +6,8 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -17,13 +17,10 @@
 #include "raft/quorum.h"
 #include "raft/raft_core.h"
 #include "raft/raft_log.h"
+#include "raft/suspicion.h"
 #include "raft/trace.h"
 
 namespace kvd::raft {
-
-// The context of vote requests in a leadership transfer. Voters answer them although they have a leader.
-// etcd's members use the same text.
-inline constexpr std::string_view kTransferCampaign = "CampaignTransfer";
 
 struct RaftCore::Impl {
   Impl(const Config& config, const LogView* view, base::Random random, TraceSink* trace);
@@ -57,10 +54,6 @@ struct RaftCore::Impl {
   void Campaign(trace::CampaignKind kind);
   void RequestVotes(trace::CampaignKind kind);
   void SendVoteRequest(NodeId to, trace::CampaignKind kind);
-  void StartEarlyElection(NodeId stopped);
-  // Decides between this member and another pre-candidate of an early election. True if this member goes on;
-  // the request then gets no answer.
-  bool OutrankRival(const Message& request);
   // Takes over the commit index in a rejected vote.
   void LearnCommit(const Message& m);
   void CountVote(NodeId from, bool granted, bool pre);
@@ -68,8 +61,18 @@ struct RaftCore::Impl {
   bool IsQuorumActive();
   void CheckQuorum();
   void ForgetLeader();
-  // Whether this member has heard a leader within the last election timeout.
-  bool InLease() const { return leader_ != kNoNode && election_elapsed_ < config_.election_ticks; }
+  // Whether this member has heard its leader so recently that it ignores candidates.
+  bool InLease() const { return leader_ != kNoNode && !suspicion_.Agrees(election_elapsed_); }
+
+  // --- early_election.cc ---
+  bool AsksEarly() const { return suspicion_.part() == Suspicion::Part::kAsks; }
+  bool MayCampaignEarly() const;
+  void Suspect(SuspicionCause cause);
+  void AskEarly();
+  void OnStopped(NodeId id);
+  // Decides between this member and another one that asks for pre-votes. True if this member goes on; the request
+  // then gets no answer.
+  bool OutrankRival(const Message& request);
 
   // --- propose.cc ---
   ProposeResult Propose(absl::Span<base::SharedBytes> payloads);
@@ -170,6 +173,8 @@ struct RaftCore::Impl {
   int heartbeat_elapsed_ = 0;
   bool reluctant_ = false;
   int election_timeout_ = 0;  // in ticks; drawn anew for each term
+  Suspicion suspicion_;
+  NodeId last_leader_ = kNoNode;  // until it answers a request for a vote or a pre-vote
 
   // Follower only: the index in the last answer to an accepted append of the present leader.
   Index acknowledged_ = 0;
@@ -179,9 +184,8 @@ struct RaftCore::Impl {
   // The last term whose leader has said that it takes bound proposals.
   Term binding_term_ = 0;
 
-  // Candidate only.
+  // Candidate only, or a follower that asks for an early election.
   std::vector<std::pair<NodeId, bool>> votes_;
-  bool early_election_ = false;  // the pre-election began because the leader has stopped, not at a timeout
   // The vote for itself in this term, which counts once it is on disk. self_vote_ready_ is the number of the
   // Ready with that vote, 0 if it was in no Ready yet.
   Term self_vote_term_ = 0;
@@ -201,6 +205,7 @@ struct RaftCore::Impl {
   std::vector<Message> send_now_;
   std::vector<Message> send_after_persist_;
   std::vector<ReadState> reads_;
+  std::optional<LeaderSuspected> suspected_;
   uint64_t number_ = 0;
   // As of the last Ready.
   HardState last_hard_;

@@ -17,10 +17,13 @@ RaftCore::Impl::Impl(const Config& config, const LogView* view, base::Random ran
       id_(config.id),
       trace_(trace),
       random_(random),
-      log_(view, config.applied, std::max(config.hard_state.commit, config.applied)) {
+      log_(view, config.applied, std::max(config.hard_state.commit, config.applied)),
+      suspicion_(config.patience_ticks, config.election_ticks) {
   KVD_CHECK(id_ != kNoNode, "a member has an ID");
   KVD_CHECK(config.heartbeat_ticks > 0 && config.election_ticks > config.heartbeat_ticks,
             "elections must be rarer than heartbeats");
+  KVD_CHECK(config.patience_ticks == 0 || config.patience_ticks > 2 * config.heartbeat_ticks,
+            "a follower that gets each heartbeat must not miss its leader");
   KVD_CHECK(config.max_inflight_messages > 0 && config.max_inflight_bytes > 0, "a window cannot be empty");
   term_ = config.hard_state.term;
   vote_ = config.hard_state.vote;
@@ -37,6 +40,7 @@ void Impl::Tick() {
   // An election begins when the candidate's vote is on disk. Otherwise a slow disk would restart it for ever.
   if (role_ == Role::kCandidate && self_vote_term_ == term_) return;
   ++election_elapsed_;
+  suspicion_.Tick();
   if (role_ != Role::kLeader) {
     const bool due = election_elapsed_ >= election_timeout_ || KVD_BUGGIFY("raft/campaign early");
     if (due && reluctant_ &&
@@ -46,6 +50,12 @@ void Impl::Tick() {
     } else if (due && Promotable()) {
       election_elapsed_ = 0;
       Campaign(trace::CampaignKind::kPreElection);
+      return;
+    }
+    if (AsksEarly()) {
+      AskEarly();
+    } else if (suspicion_.Begins(election_elapsed_)) {
+      Suspect(SuspicionCause::kSilence);
     }
     return;
   }
@@ -85,6 +95,13 @@ bool IsLocal(MessageType type) {
 
 bool IsVoteRequest(MessageType type) {
   return type == MessageType::kVote || type == MessageType::kPreVote;
+}
+
+// A transfer has the leader's consent. An early election has a majority of pre-votes and has raised a term, so a
+// leader that has just returned would lose its place without a successor.
+bool OverridesLeader(const Message& request) {
+  return request.context == kTransferCampaign ||
+         (request.context == kEarlyCampaign && request.type == MessageType::kVote);
 }
 
 // Sent only by the leader of the message's term.
@@ -137,6 +154,8 @@ StepResult Impl::Step(Message m) {
     return StepResult::kOk;
   }
   if (m.type == MessageType::kVoteResp || m.type == MessageType::kPreVoteResp) LearnCommit(m);
+  // A pre-vote that was granted for the present term says nothing about the next one.
+  if (m.type == MessageType::kPreVoteResp && !m.reject && m.term != term_ + 1) return StepResult::kIgnored;
   switch (role_) {
     case Role::kLeader:
       return StepLeader(m);
@@ -151,7 +170,7 @@ StepResult Impl::Step(Message m) {
 
 bool Impl::CheckTerm(const Message& m) {
   if (m.term > term_) {
-    if (IsVoteRequest(m.type) && m.context != kTransferCampaign && InLease()) {
+    if (IsVoteRequest(m.type) && !OverridesLeader(m) && InLease()) {
       // There is a leader. The candidate is cut off from it, or has been removed from the cluster.
       KVD_PROBE("raft/vote ignored while a leader is active");
       Trace(trace::VoteCast{m.type == MessageType::kPreVote, m.from, m.term,
@@ -161,12 +180,17 @@ bool Impl::CheckTerm(const Message& m) {
     // A pre-vote and its positive answer name a future term, which this member must not enter yet.
     if (m.type == MessageType::kPreVote) return true;
     if (m.type == MessageType::kPreVoteResp && !m.reject) return true;
-    if (role_ == Role::kLeader) Trace(trace::SteppedDown{trace::StepDownReason::kHigherTerm, term_});
+    if (role_ == Role::kLeader) {
+      Trace(trace::SteppedDown{trace::StepDownReason::kHigherTerm, term_});
+      if (transferee_ == kNoNode) suspicion_.OnDeposed();
+    }
+    if (m.type == MessageType::kVote && m.context == kEarlyCampaign) suspicion_.OnEarlyElection();
     BecomeFollower(m.term, IsFromLeader(m.type) ? m.from : kNoNode);
     return true;
   }
   if (m.type == MessageType::kApp || m.type == MessageType::kHeartbeat) {
     KVD_PROBE("raft/message of an earlier leader");
+    suspicion_.OnFormerLeaderHeard();
     // This member was cut off and has raised its term. The leader ignores its vote requests, because it still
     // has followers. An answer with the higher term makes the leader step down, so that this member can
     // rejoin.
@@ -208,12 +232,20 @@ StepResult Impl::StepFollower(Message& m) {
     case MessageType::kApp:
     case MessageType::kHeartbeat:
     case MessageType::kSnap:
+      suspicion_.OnLeaderHeard(leader_ == m.from ? election_elapsed_ : 0);
+      if (m.type == MessageType::kHeartbeat)
+        suspicion_.OnConsent(m.reject_hint != 0 || KVD_MUTANT("suspected_without_consent"));
       election_elapsed_ = 0;
       SetRole(Role::kFollower, m.from);
       if (m.vote == m.from && !KVD_BUGGIFY("raft/leader seems to be older")) binding_term_ = term_;
       if (m.type == MessageType::kHeartbeat) return HandleHeartbeat(m);
       if (m.type == MessageType::kApp) return HandleAppend(m);
       HandleSnapshot(m);
+      return StepResult::kOk;
+    case MessageType::kPreVoteResp:
+      if (!AsksEarly()) return StepResult::kIgnored;
+      // Refusals end nothing: the next tick asks again.
+      if (!m.reject) CountVote(m.from, /*granted=*/true, /*pre=*/true);
       return StepResult::kOk;
     case MessageType::kProp:
       // A bound one was sent to this member as the leader of its term.
@@ -339,7 +371,7 @@ void RaftCore::ReportUnreachable(NodeId id) {
   impl_->Unreachable(id);
 }
 void RaftCore::ReportStopped(NodeId id) {
-  impl_->StartEarlyElection(id);
+  impl_->OnStopped(id);
 }
 void RaftCore::ReportSnapshot(NodeId id, bool ok) {
   impl_->ReportSnapshot(id, ok);
@@ -380,6 +412,9 @@ bool RaftCore::ConfChangeAwaitsApply() const {
 }
 NodeId RaftCore::transferee() const {
   return impl_->transferee_;
+}
+int RaftCore::patience() const {
+  return impl_->suspicion_.patience();
 }
 Term RaftCore::term() const {
   return impl_->term_;

@@ -79,6 +79,9 @@ struct Config {
   // A leader sends heartbeats every so many ticks. Must be less than election_ticks. Lost appends and lost
   // confirmations of reads are repeated at this interval too.
   int heartbeat_ticks = 1;
+  // A majority that has not heard its leader for this many ticks replaces it (raft/suspicion.h). 0: this member
+  // waits for the election timeout, and so do its followers. Otherwise it must be above 2 * heartbeat_ticks.
+  int patience_ticks = 0;
 
   // Upper limit for the entries in one MsgApp, in bytes (EntryBytes). A single entry may exceed it. Smaller
   // messages lose less when one is dropped; larger ones cost less per entry.
@@ -154,6 +157,22 @@ struct Persisted {
   Index snapshot_index = 0;  // of the snapshot in that Ready; 0 if none
 };
 
+// Why a follower has begun to ask for an early election.
+enum class SuspicionCause : uint8_t {
+  kSilence,       // of the leader, for this member's patience
+  kStop,          // RaftCore::ReportStopped
+  kShorterLog,    // of another member that asks
+  kLostElection,  // an early one
+};
+std::string_view SuspicionCauseName(SuspicionCause cause);
+
+struct LeaderSuspected {
+  NodeId leader = kNoNode;  // the last one that this member knew
+  Term term = 0;
+  SuspicionCause cause = SuspicionCause::kSilence;
+  int silent_ticks = 0;
+};
+
 // A batch of effects. The order in which the driver handles them is described above.
 struct Ready {
   uint64_t number = 0;                 // 1, 2, 3, ...
@@ -170,6 +189,7 @@ struct Ready {
   // To apply, in order. These entries are on this member's disk, and each is handed out once.
   std::vector<Entry> committed = {};
   std::vector<ReadState> reads = {};
+  std::optional<LeaderSuspected> suspected = {};  // to report
   Persisted ack = {};
 };
 
@@ -267,6 +287,8 @@ class RaftCore {
   bool ConfChangeAwaitsApply() const;
   // Whether a leader would drop a forwarded proposal because of Config::max_uncommitted_bytes.
   bool TooMuchUncommitted() const;
+  // The silence of a leader that this member accepts at present, in ticks.
+  int patience() const;
   Term term() const;
   Index commit() const;
   Index applied() const;

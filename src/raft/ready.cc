@@ -31,6 +31,7 @@ Ready Impl::TakeReady() {
   r.send_now.swap(send_now_);
   r.send_after_persist.swap(send_after_persist_);
   r.reads.swap(reads_);
+  r.suspected.swap(suspected_);
   if (log_.HasCommitted(config_.max_apply_bytes)) {
     log_.TakeCommitted(config_.max_committed_per_ready_bytes, &r.committed);
     if (role_ == Role::kLeader) {

@@ -115,6 +115,7 @@ void Impl::BroadcastHeartbeat(const std::string& context) {
     Send({.type = MessageType::kHeartbeat,
           .to = p.id,
           .commit = std::min(p.match, log_.commit()),
+          .reject_hint = Index(config_.patience_ticks > 0 ? 1 : 0),
           .context = context});
   }
 }

@@ -109,6 +109,20 @@ std::string_view StepResultName(StepResult result) {
   return "?";
 }
 
+std::string_view SuspicionCauseName(SuspicionCause cause) {
+  switch (cause) {
+    case SuspicionCause::kSilence:
+      return "the leader is silent";
+    case SuspicionCause::kStop:
+      return "the leader has stopped";
+    case SuspicionCause::kShorterLog:
+      return "a member with a shorter log misses the leader";
+    case SuspicionCause::kLostElection:
+      return "an early election has failed";
+  }
+  return "?";
+}
+
 std::string_view ProgressStateName(ProgressState state) {
   switch (state) {
     case ProgressState::kProbe:
@@ -141,6 +155,10 @@ std::string_view Kind(CampaignKind kind) {
       return "election";
     case CampaignKind::kTransfer:
       return "transfer";
+    case CampaignKind::kEarlyPreElection:
+      return "early pre-election";
+    case CampaignKind::kEarlyElection:
+      return "early election";
   }
   return "?";
 }
@@ -266,6 +284,9 @@ struct Printer {
   S operator()(const ReadReleased& e) const { return Cat("released ", e.reads, " at index ", e.index); }
   S operator()(const ProposalDropped& e) const { return Cat("dropped proposal: ", ProposeResultName(e.why)); }
   S operator()(const LeaderForgotten& e) const { return Cat("forgot leader ", e.leader); }
+  S operator()(const LeaderSuspected& e) const {
+    return Cat("suspects leader ", e.leader, " at term ", e.term, ": ", SuspicionCauseName(e.cause));
+  }
   S operator()(const MessageRefused& e) const {
     return Cat("refused ", MessageTypeName(e.type), " of ", e.from, " at term ", e.term, ": ",
                StepResultName(e.why));

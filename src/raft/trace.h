@@ -31,7 +31,7 @@ struct LeaderChanged {
   NodeId to;
   Term term;
 };
-enum class CampaignKind : uint8_t { kPreElection, kElection, kTransfer };
+enum class CampaignKind : uint8_t { kPreElection, kElection, kTransfer, kEarlyPreElection, kEarlyElection };
 struct Campaigned {
   CampaignKind kind;
   Term term;
@@ -131,6 +131,7 @@ struct ProposalDropped {
 struct LeaderForgotten {
   NodeId leader;
 };
+using raft::LeaderSuspected;
 // A message that no correct member sends (StepResult::kMalformed and those after it).
 struct MessageRefused {
   NodeId from;
@@ -143,7 +144,7 @@ using Event =
     std::variant<RoleChanged, LeaderChanged, Campaigned, CampaignRefused, VoteCast, VoteCounted, SteppedDown,
                  EntriesAppended, LogTruncated, CommitAdvanced, AppendRejected, ProgressChanged, SnapshotSent,
                  SnapshotReceived, ConfChangeRefused, ConfChanged, Transfer, ReadRound, ReadRequestCounted,
-                 ReadReleased, ProposalDropped, LeaderForgotten, MessageRefused>;
+                 ReadReleased, ProposalDropped, LeaderForgotten, LeaderSuspected, MessageRefused>;
 
 // A line of text without the member's ID: "became Candidate at term 2".
 std::string ToString(const Event& event);

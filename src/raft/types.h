@@ -109,6 +109,7 @@ struct Message {
   //                                reject_hint, log_term: the last entry at which the logs can agree
   //   MsgVote, MsgPreVote          index, log_term: the last entry of the candidate
   //   their responses, rejected    commit, log_term: the last entry that the voter knows to be committed
+  //   MsgHeartbeat                 reject_hint: 1 if the leader has a Config::patience_ticks
   //   MsgReadIndex                 log_term: the term of the sender; 0 from etcd and kvd 0.5
   Term log_term = 0;
   Index index = 0;
@@ -118,8 +119,14 @@ struct Message {
   NodeId vote = kNoNode;
   std::vector<Entry> entries = {};
   std::shared_ptr<const Snapshot> snapshot = {};  // MsgSnap; the driver adds its `data`
-  std::string context = {};  // heartbeats: the number of a read round; votes: kTransferCampaign, or empty
+  std::string context = {};  // heartbeats: the number of a read round; votes: one of the two below, or empty
 };
+
+// The context of vote requests in a leadership transfer. Voters answer them although they have a leader.
+// etcd's members use the same text.
+inline constexpr std::string_view kTransferCampaign = "CampaignTransfer";
+// The context of the requests for pre-votes and votes in an early election. It means nothing to etcd.
+inline constexpr std::string_view kEarlyCampaign = "CampaignEarly";
 
 // What must survive a restart, beside the log.
 struct HardState {

@@ -4,6 +4,7 @@
 #include <tuple>
 #include <variant>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_format.h"
 #include "base/crc32c.h"
 #include "base/strings.h"
@@ -15,6 +16,16 @@ using raft::Index;
 using raft::NodeId;
 using raft::Term;
 namespace trace = raft::trace;
+
+namespace {
+bool IsQuorum(const raft::ConfState& membership, absl::FunctionRef<bool(NodeId)> counts) {
+  const auto is_majority = [&](const std::vector<NodeId>& voters) {
+    return 2 * std::ranges::count_if(voters, counts) > std::ssize(voters);
+  };
+  const std::vector<NodeId>& outgoing = membership.voters_outgoing;
+  return is_majority(membership.voters) && (outgoing.empty() || is_majority(outgoing));
+}
+}  // namespace
 
 RaftChecker::Mark RaftChecker::MarkOf(const raft::Entry& entry) {
   const bool is_normal = entry.type == raft::EntryType::kNormal;
@@ -240,20 +251,32 @@ void RaftChecker::Handle(NodeId id, Member&, const trace::MessageRefused& e) {
 }
 
 void RaftChecker::Handle(NodeId id, Member& m, const trace::ReadRequestCounted& e) {
-  const auto is_majority = [&](const std::vector<NodeId>& voters) {
-    const auto confirmed =
-        std::ranges::count_if(voters, [&](NodeId voter) { return voter == id || voter == e.from; });
-    return 2 * confirmed > std::ssize(voters);
-  };
-  const std::vector<NodeId>& outgoing = m.membership.voters_outgoing;
-  if (e.term == m.term && is_majority(m.membership.voters) && (outgoing.empty() || is_majority(outgoing)))
+  if (e.term == m.term &&
+      IsQuorum(m.membership, [&](NodeId voter) { return voter == id || voter == e.from; }))
     return;
   Fail("read quorum", id,
        base::StrCat("leads in term ", m.term, " and counts a request of member ", absl::Hex(e.from),
                     " of term ", e.term));
 }
 
+void RaftChecker::Handle(NodeId id, Member& m, const trace::Campaigned& e) {
+  if (e.kind != trace::CampaignKind::kElection && e.kind != trace::CampaignKind::kEarlyElection) return;
+  const auto has_granted = [&](NodeId voter) {
+    const auto found = members_.find(voter);
+    return voter == id || (found != members_.end() && found->second.pre_votes.contains({e.term, id}));
+  };
+  if (!IsQuorum(m.membership, has_granted))
+    Fail("pre-votes", id, base::StrCat("begins term ", e.term, " without a majority of pre-votes"));
+}
+
+void RaftChecker::Handle(NodeId id, Member&, const trace::LeaderSuspected& e) {
+  if (e.cause == raft::SuspicionCause::kSilence && !consenting_.contains(e.term))
+    Fail("consent", id, base::StrCat("suspects the leader of term ", e.term, " before the election timeout"));
+}
+
 void RaftChecker::OnSend(const raft::Message& message) {
+  if (message.type == raft::MessageType::kHeartbeat && message.reject_hint != 0)
+    consenting_.insert(message.term);
   auto found = members_.find(message.from);
   if (found == members_.end()) return;
   Member& m = found->second;

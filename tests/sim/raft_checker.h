@@ -10,6 +10,8 @@
 //   own term             a leader commits an entry of an older term by counting members
 //   one change           a leader proposes a second membership change before the first is applied
 //   terms                a member's term decreases
+//   pre-votes            a member raises its term without a majority of pre-votes, and not for a transfer
+//   consent              a leader is suspected for its silence, although its heartbeats do not allow that
 //   promises             a restarted member has lost its vote, its term or an acknowledged entry
 //   read quorum          a read's request replaces a round, although it is of another term or makes no quorum
 //   messages             a member refuses a message as malformed
@@ -20,6 +22,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -64,6 +67,7 @@ class RaftChecker final : public raft::TraceSink {
     // Sent to other members since the member was created.
     raft::Term promised_term = 0;
     std::map<raft::Term, raft::NodeId> votes;
+    std::set<std::pair<raft::Term, raft::NodeId>> pre_votes;  // granted
     std::pair<raft::Index, raft::Term> acknowledged = {0, 0};
     std::pair<raft::Index, raft::Term> led_commit = {0, 0};  // the last entry that it committed as leader
 
@@ -86,6 +90,11 @@ class RaftChecker final : public raft::TraceSink {
   void Handle(raft::NodeId id, Member& m, const raft::trace::SnapshotReceived& e);
   void Handle(raft::NodeId id, Member& m, const raft::trace::MessageRefused& e);
   void Handle(raft::NodeId id, Member& m, const raft::trace::ReadRequestCounted& e);
+  void Handle(raft::NodeId id, Member& m, const raft::trace::Campaigned& e);
+  void Handle(raft::NodeId id, Member& m, const raft::trace::LeaderSuspected& e);
+  static void Handle(raft::NodeId, Member& m, const raft::trace::VoteCast& e) {
+    if (e.pre && e.verdict == raft::trace::VoteVerdict::kGranted) m.pre_votes.emplace(e.term, e.candidate);
+  }
   static void Handle(raft::NodeId, Member& m, const raft::trace::ConfChanged& e) {
     m.membership = e.conf_state;
   }
@@ -105,6 +114,7 @@ class RaftChecker final : public raft::TraceSink {
   Verdict& verdict_;
   std::map<raft::NodeId, Member> members_;
   std::map<raft::Term, raft::NodeId> leaders_;
+  std::set<raft::Term> consenting_;  // the terms whose leaders may be replaced early
   // Every entry that any log has contained, with the term of the entry before it.
   std::map<std::pair<raft::Index, raft::Term>, std::pair<Mark, raft::Term>> entries_;
   std::map<raft::Index, Committed> committed_;

@@ -183,6 +183,7 @@ absl::Status SimCluster::Boot(size_t i, Start start, std::vector<Member> members
   options.seed = RandomOfLife(i).Split("raft").Next();
   if (m.trace != nullptr) options.trace = m.trace.get();
   options.apply_level = m.apply_level;
+  if (i < options_.without_patience) options.patience_ticks = 0;
   if (i < options_.priorities.size()) options.settings.leader_priority = options_.priorities[i];
   options.settings.read_replica = m.read_replica;
   Node::Events events;

@@ -57,6 +57,7 @@ class SimCluster {
     base::Nanos read_echo_delay{0};  // each read index arrives again, up to this much later; 0: only once
     server::NodeOptions node = DefaultNode();
     std::vector<uint32_t> priorities = {};  // --leader-priority by slot; 0 for the rest
+    size_t without_patience = 0;            // the first so many slots, like members of etcd
     uint64_t flush_every_batches = 50;      // the engine flushes after so many batches
     uint64_t buffer_bytes = 0;              // of storage::BufferOptions; 0: the engine has no buffer
     uint64_t wal_segment_bytes = 64'000'000;

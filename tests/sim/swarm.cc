@@ -87,6 +87,9 @@ Swarm DrawSwarm(uint64_t seed) {
   limits.max_log_bytes = followers.One(std::array<uint64_t, 2>{4000, 64 << 20});
   Draw watches(seed ^ 0x77617463686573);
   limits.watch_previous_bytes = watches.One(std::array<size_t, 3>{0, 50, 4 << 20});
+  Draw patience(seed ^ 0x70617469656e6365);
+  c.node.patience_ticks = patience.One(std::array<int, 4>{0, 3, 4, 4});
+  c.without_patience = patience.One(std::array<size_t, 4>{0, 0, 1, 2});
   c.flush_every_batches = draw.One(std::array<uint64_t, 4>{1, 5, 50, 1000});
   c.buffer_bytes = draw.One(std::array<uint64_t, 4>{0, 0, 500, 32768});
   c.wal_segment_bytes = draw.One(std::array<uint64_t, 3>{8192, 65536, 4'000'000});
@@ -226,10 +229,11 @@ std::string Swarm::Describe() const {
   const server::NodeOptions& n = cluster.node;
   return absl::StrCat(
       "members ", cluster.members, ", tick ", ms(n.heartbeat), " ms, election ", n.election_ticks,
-      " ticks, loss ", cluster.loss, ", delay ", ms(cluster.max_delay), " ms, snapshot count ",
-      n.settings.snapshot_count, ", catch-up ", n.settings.snapshot_catchup_entries, ", flush every ",
-      cluster.flush_every_batches, ", buffer ", cluster.buffer_bytes, ", segment ", cluster.wal_segment_bytes,
-      ", drift ", cluster.max_drift, ", clients ", clients, ", keys ", keys, ", ", ms(duration),
+      " ticks, patience ", n.patience_ticks, " ticks (none at ", cluster.without_patience, " members), loss ",
+      cluster.loss, ", delay ", ms(cluster.max_delay), " ms, snapshot count ", n.settings.snapshot_count,
+      ", catch-up ", n.settings.snapshot_catchup_entries, ", flush every ", cluster.flush_every_batches,
+      ", buffer ", cluster.buffer_bytes, ", segment ", cluster.wal_segment_bytes, ", drift ",
+      cluster.max_drift, ", clients ", clients, ", keys ", keys, ", ", ms(duration),
       " ms; every (ms): crash ", ms(crash_every), ", in an operation ", ms(crash_at_op_every), ", kill ",
       ms(kill_every), ", pause ", ms(pause_every), ", partition ", ms(partition_every), ", cut ",
       ms(cut_link_every), ", stall ", ms(stall_every), ", full disk ", ms(full_disk_every), ", sync failure ",

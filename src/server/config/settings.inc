@@ -21,7 +21,8 @@ KVD_SETTING("snapshot-count", kMember, kActive, uint64_t, snapshot_count, 10'000
 KVD_SETTING("heartbeat-interval", kMember, kActive, uint64_t, heartbeat_interval_ms, 100,
     "Milliseconds between two heartbeats.")
 KVD_SETTING("election-timeout", kMember, kActive, uint64_t, election_timeout_ms, 1000,
-    "Milliseconds without a leader before an election.")
+    "Milliseconds without a leader before an election. While this flag and --heartbeat-interval have their default "
+    "values, a majority replaces a silent leader earlier, after 300 to 400 ms. Any other value turns that off.")
 KVD_SETTING("initial-election-tick-advance", kMember, kActive, bool, initial_election_tick_advance, true,
     "Whether to shorten the first election timeout at the start.")
 KVD_SETTING("leader-priority", kMember, kActive, uint32_t, leader_priority, 0,

@@ -54,6 +54,13 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   node.client_urls = ToStrings(config.advertise_client_urls);
   node.heartbeat = std::chrono::milliseconds(config.heartbeat_interval_ms);
   node.election_ticks = config.ElectionTicks();
+  // With other timers, the operator has said how long a leader may be silent. The values decide, not whether they are
+  // given, because configuration files often repeat the defaults.
+  const Settings defaults;
+  if (config.heartbeat_interval_ms == defaults.heartbeat_interval_ms &&
+      config.election_timeout_ms == defaults.election_timeout_ms) {
+    node.patience_ticks = 4;
+  }
   node.scrub_rate = config.scrub_rate;
   node.keep_time = config.auto_compaction_period;
   node.keep_revisions = config.auto_compaction_revisions;

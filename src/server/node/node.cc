@@ -43,6 +43,7 @@ raft::Config CoreConfig(const NodeOptions& options, const MemberDisk::State& sta
   config.id = state.member_id;
   config.election_ticks = options.election_ticks;
   config.heartbeat_ticks = 1;
+  config.patience_ticks = options.patience_ticks;
   config.hard_state = state.hard;
   config.conf_state = state.conf_state;
   config.applied = applied;

@@ -62,6 +62,7 @@ struct NodeOptions {
   std::vector<std::string> client_urls;  // published to the cluster
   base::Nanos heartbeat = std::chrono::milliseconds(100);
   int election_ticks = 10;     // heartbeats in an election timeout
+  int patience_ticks = 0;      // as in raft::Config
   uint64_t scrub_rate = 0;     // bytes per second; 0: no limit
   base::Nanos keep_time{0};    // of the key history; 0: not set
   int64_t keep_revisions = 0;  // likewise

@@ -68,6 +68,7 @@ RaftDriver::RaftDriver(const raft::Config& config, std::unique_ptr<raft::MemoryL
   term_ = core_->term();
   commit_ = core_->commit();
   last_index_ = core_->last_index();
+  stats_.patience = options_.tick * core_->patience();
 }
 
 RaftDriver::~RaftDriver() = default;
@@ -283,6 +284,7 @@ void RaftDriver::OnTick() {
   writer_.KeepAfter(Unneeded(now));
   if (std::exchange(applied_at_tick_, reported_applied_) != reported_applied_) applied_at_ = now;
   NoteLateHeartbeat(now);
+  stats_.patience.store(options_.tick * core_->patience(), std::memory_order_relaxed);
   if (options_.on_tick) options_.on_tick();
   if (replacement_ != nullptr && !is_leader() && core_->applicable() >= replacement_->meta.index) {
     sink_.OnSnapshot(std::exchange(replacement_, nullptr));
@@ -367,8 +369,8 @@ void RaftDriver::StepMessage(raft::Message message) {
   if (message.type == raft::MessageType::kApp && OutrunsApplier(message)) return;
   if (!absent_voter_.OnMessage(message, consensus_.clock())) return;
   if (message.type == raft::MessageType::kTimeoutNow) transferred_term_ = message.term + 1;
-  // Only the vote requests of a transfer have a context.
-  if (message.type == raft::MessageType::kVote && !message.context.empty()) transferred_term_ = message.term;
+  if (message.type == raft::MessageType::kVote && message.context == raft::kTransferCampaign)
+    transferred_term_ = message.term;
   const raft::NodeId from = message.from;
   const raft::MessageType type = message.type;
   const raft::Term term = message.term;
@@ -531,6 +533,7 @@ void RaftDriver::HandleReady(raft::Ready& ready) {
   if (!ready.send_now.empty()) transport_.Send(std::move(ready.send_now));
   for (const raft::ReadState& read : ready.reads) reads_.OnResponse(read, consensus_.clock().Monotonic());
   AckUnwritten();
+  if (ready.suspected) NoteSuspicion(*ready.suspected);
 }
 
 void RaftDriver::Acknowledge(const raft::Persisted& ack) {
@@ -636,6 +639,14 @@ void RaftDriver::UpdateFollowers(base::Nanos now) {
 std::vector<RaftDriver::Lag> RaftDriver::Lags() const {
   base::MutexLock lock(lags_mutex_);
   return lags_;
+}
+
+void RaftDriver::NoteSuspicion(const raft::LeaderSuspected& suspected) {
+  stats_.suspicions.Add();
+  const base::Nanos silence = options_.tick * suspected.silent_ticks;
+  KVD_LOG(kInfo, "asking the other members for an early election",
+          {"reason", raft::SuspicionCauseName(suspected.cause)}, {"leader", base::HexId(suspected.leader)},
+          {"term", suspected.term}, {"silence", absl::FormatDuration(absl::Nanoseconds(silence.count()))});
 }
 
 // As etcd does: a leader whose heartbeats leave a whole interval late may lose its followers.

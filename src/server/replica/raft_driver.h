@@ -156,9 +156,11 @@ class RaftDriver {
   uint64_t refused_messages() const { return refused_messages_.load(std::memory_order_relaxed); }
   // For the metrics; any thread.
   struct Stats {
-    base::OwnedCounter failed_reads;     // rounds of reads that ended with a change of the leader
-    base::OwnedCounter slow_reads;       // reads that got no answer in time
-    base::OwnedCounter late_heartbeats;  // by follower
+    base::OwnedCounter failed_reads;      // rounds of reads that ended with a change of the leader
+    base::OwnedCounter slow_reads;        // reads that got no answer in time
+    base::OwnedCounter late_heartbeats;   // by follower
+    base::OwnedCounter suspicions;        // raft::LeaderSuspected
+    std::atomic<base::Nanos> patience{};  // as of the last tick
   };
   const Stats& stats() const { return stats_; }
   // How far the followers are behind. Empty unless this member leads.
@@ -240,6 +242,7 @@ class RaftDriver {
   void TrimLog() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void LeaveUnappliedOnDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   void UpdateFollowers(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
+  void NoteSuspicion(const raft::LeaderSuspected& suspected);
   void NoteLateHeartbeat(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);
   // The last index up to which neither another member nor the archive needs the log.
   raft::Index Unneeded(base::Nanos now) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(consensus_role_);

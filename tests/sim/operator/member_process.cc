@@ -137,6 +137,7 @@ absl::Status MemberProcess::Start() {
   }
 
   server::NodeOptions options = server::NodeOptionsOf(config_, server::ShareMemory(0), memory_);
+  options.patience_ticks = 3;  // the fleet's longer ticks would turn it off
   options.seed = random_.Split("node").Next();
   options.limits.snapshot_point_every = options.limits.trim_every = 5;
   options.settings.catch_up_time = {};

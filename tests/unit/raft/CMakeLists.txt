@@ -10,6 +10,7 @@ kvd_test(raft_test
     quorum_test.cc
     read_index_test.cc
     replication_test.cc
+    suspicion_test.cc
     transfer_test.cc
   DEPS kvd_raft)
 

@@ -41,6 +41,7 @@ struct Swarm {
         lazy_disk(r.Unit()) {
     config.election_ticks = static_cast<int>(r.Between(3, 10));
     config.heartbeat_ticks = 1;
+    config.patience_ticks = r.Chance(0.3) ? 0 : 3;
     config.max_message_bytes = r.Chance(0.5) ? 64 : 1 << 20;
     config.max_inflight_messages = r.Chance(0.5) ? 2 : 64;
     config.max_inflight_bytes = r.Chance(0.5) ? 100 : 1 << 20;

@@ -65,6 +65,11 @@ void CollectConsensus(const Node& node, NodeSink sink) {
              node.own_membership().is_learner() ? 1 : 0);
   sink.Counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen.",
                replica.leader_changes());
+  sink.Counter("kvd_server_leader_suspicions_total",
+               "Times that this member began to ask for an early election.", driver.suspicions.value());
+  sink.Gauge("kvd_server_leader_patience_seconds",
+             "The silence of a leader after which this member asks for an election.",
+             std::chrono::duration<double>(driver.patience.load(std::memory_order_relaxed)).count());
   sink.Counter("etcd_server_heartbeat_send_failures_total", "Heartbeats that this leader has sent late.",
                driver.late_heartbeats.value());
   sink.Counter("etcd_server_read_indexes_failed_total",
