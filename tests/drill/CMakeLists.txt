@@ -69,7 +69,13 @@ kvd_long_tests(crashes drill_ dead_leader_20)
 add_test(NAME drill_dead_leader_beside_etcd COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/dead_leader_beside_etcd.py
   --rounds 2 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_BINARY_DIR}/tests/conformance)
 set_tests_properties(drill_dead_leader_beside_etcd PROPERTIES LABELS drill TIMEOUT 1800 SKIP_RETURN_CODE 77)
-kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd)
+add_test(NAME drill_frozen_leader_leases COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/frozen_leader_leases.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_BINARY_DIR}/tests/conformance)
+add_test(NAME drill_healthy_elections COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/healthy_elections.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(drill_frozen_leader_leases drill_healthy_elections PROPERTIES LABELS drill TIMEOUT 2400 SKIP_RETURN_CODE 77)
+kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd frozen_leader_leases)
+kvd_long_tests(load drill_ healthy_elections)
 
 foreach(case distant replaced transfers pauses)
   add_test(NAME drill_renewals_${case} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/renewals.py
