@@ -107,7 +107,8 @@ def comes_back(cluster, member, volume):
 
 def own_volume_returns(args):
     for has_only_log in False, True:
-        with member_on_volume(args, has_only_log) as (cluster, member, volume), Canary([member]):
+        # A put could fail on the volume before the member looks at its path, and would end it.
+        with member_on_volume(args, has_only_log) as (cluster, member, volume), Canary([member], puts=False):
             lose(member, volume)
             stays(cluster, member, volume)
             comes_back(cluster, member, volume)
