@@ -108,7 +108,7 @@ def unequal_survivors(args, directory):
             cluster.etcdctl(*root, "put", "filler", endpoint=leader, stdin="x" * 1_000_000)
         for number in range(20):
             kvctl(newer, "put", f"order/{number}", "paid")
-        for member in (leader, *lost):
+        for member in (*lost, leader):  # in the other order, `newer` could be elected and bring `older` up to date
             member.kill()
         older.resume()
 
