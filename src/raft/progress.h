@@ -40,6 +40,8 @@ struct Progress {
   // The member has answered an append since the last heartbeat. If it has not, the leader sends an empty
   // append to find out whether earlier ones were lost.
   bool acked_since_beat = false;
+  // The member's last answer to a heartbeat has shown that it has no Config::patience_ticks.
+  bool needs_timeout = false;
   Inflights inflights;
 
   bool Paused() const { return state == ProgressState::kSnapshot || flow_paused; }

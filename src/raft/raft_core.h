@@ -80,7 +80,7 @@ struct Config {
   // confirmations of reads are repeated at this interval too.
   int heartbeat_ticks = 1;
   // A majority that has not heard its leader for this many ticks replaces it (raft/suspicion.h). 0: this member
-  // waits for the election timeout, and so do its followers. Otherwise it must be above 2 * heartbeat_ticks.
+  // waits for the election timeout, and so does its cluster. Otherwise it must be above 2 * heartbeat_ticks.
   int patience_ticks = 0;
 
   // Upper limit for the entries in one MsgApp, in bytes (EntryBytes). A single entry may exceed it. Smaller

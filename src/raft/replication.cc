@@ -109,13 +109,15 @@ bool Impl::SendAppend(Progress& p) {
 }
 
 void Impl::BroadcastHeartbeat(const std::string& context) {
+  // A member of etcd would fail the writes that it has passed on.
+  const bool consents = config_.patience_ticks > 0 && std::ranges::none_of(peers_, &Progress::needs_timeout);
   for (const Progress& p : peers_) {
     if (p.id == id_) continue;
     // The follower may commit only entries that it has acknowledged, because later ones may differ from ours.
     Send({.type = MessageType::kHeartbeat,
           .to = p.id,
           .commit = std::min(p.match, log_.commit()),
-          .reject_hint = Index(config_.patience_ticks > 0 ? 1 : 0),
+          .reject_hint = Index(consents ? 1 : 0),
           .context = context});
   }
 }
@@ -172,7 +174,10 @@ StepResult Impl::HandleHeartbeat(const Message& m) {
     log_.CommitTo(m.commit);
     Trace(trace::CommitAdvanced{m.commit, term_});
   }
-  Send({.type = MessageType::kHeartbeatResp, .to = m.from, .context = m.context});
+  Send({.type = MessageType::kHeartbeatResp,
+        .to = m.from,
+        .reject_hint = Index(config_.patience_ticks > 0 ? 1 : 0),
+        .context = m.context});
   return lost ? Refuse(m, StepResult::kLostEntries) : StepResult::kOk;
 }
 
@@ -222,6 +227,7 @@ StepResult Impl::HandleAppendAnswer(const Message& m) {
 void Impl::HandleHeartbeatAnswer(const Message& m) {
   Progress& p = *Find(m.from);
   p.recent_active = true;
+  p.needs_timeout = m.reject_hint == 0;
   if (p.state == ProgressState::kReplicate && KVD_BUGGIFY("raft/probe again")) {
     ChangeProgress(p, ProgressState::kProbe);
   }

@@ -109,7 +109,8 @@ struct Message {
   //                                reject_hint, log_term: the last entry at which the logs can agree
   //   MsgVote, MsgPreVote          index, log_term: the last entry of the candidate
   //   their responses, rejected    commit, log_term: the last entry that the voter knows to be committed
-  //   MsgHeartbeat                 reject_hint: 1 if the leader has a Config::patience_ticks
+  //   MsgHeartbeat                 reject_hint: 1 unless a member is known to lack a Config::patience_ticks
+  //   MsgHeartbeatResp             reject_hint: 1 if the sender has one
   //   MsgReadIndex                 log_term: the term of the sender; 0 from etcd and kvd 0.5
   Term log_term = 0;
   Index index = 0;

@@ -134,6 +134,28 @@ TEST(EarlyElection, LeaderOrNeededVoterHasNoPatience_WholeTimeout) {
   }
 }
 
+// A member of etcd would fail the writes that it has passed to the leader.
+TEST(EarlyElection, MemberOutsideTheMajorityHasNoPatience_WholeTimeout) {
+  PatientCluster c(5, 5);
+  c.Run(1);
+  c.Run(9, 1);
+  for (NodeId id = 2; id <= 5; ++id) EXPECT_EQ(c.core(id).term(), c.first_term) << id;
+}
+
+TEST(EarlyElection, MemberIsDownSinceTheElection_OthersNeedNoTimeout) {
+  TestCluster c(5, {.patience_ticks = 4});
+  c.Isolate(5);
+  c.Elect(1);
+  c.Tick(1);
+  c.Stabilize();
+  c.Isolate(1);
+  for (int tick = 0; tick < 4; ++tick) {
+    for (NodeId id = 2; id <= 4; ++id) c.Tick(id);
+    c.Stabilize();
+  }
+  EXPECT_EQ(c.core(2).role(), Role::kLeader);
+}
+
 TEST(EarlyElection, ShortStallsOfTheLeader_OnlyTheFirstCausesAnElection) {
   PatientCluster c(3);
   for (int stall = 0; stall < 20; ++stall) {
