@@ -76,6 +76,9 @@ Swarm DrawSwarm(uint64_t seed) {
   limits.trim_every = draw.One(std::array<uint64_t, 3>{5, 50, 1000});
   limits.max_message_bytes = draw.One(std::array<uint64_t, 4>{1, 200, 4096, 1 << 20});
   limits.max_inflight_messages = draw.One(std::array<size_t, 4>{1, 2, 8, 512});
+  // This network reorders a window, which is then sent again. With one entry in each message, that would look like a loop.
+  if (limits.max_message_bytes <= 200)
+    limits.max_inflight_messages = std::min<size_t>(limits.max_inflight_messages, 64);
   limits.max_uncommitted_bytes = draw.One(std::array<uint64_t, 3>{300, 64 << 20, 64 << 20});
   limits.max_apply_bytes = draw.One(std::array<uint64_t, 3>{100, 64 << 20, 64 << 20});
   limits.watch_queue_bytes = draw.One(std::array<size_t, 3>{100, 2000, 4 << 20});
