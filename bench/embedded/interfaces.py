@@ -27,6 +27,8 @@ import kvd
 
 ROUNDS = 5
 SERVE = "import kvd, sys\nwith kvd.Store(sys.argv[1], shared=True, sync=False): print(flush=True), sys.stdin.read()"
+# The path is absolute, because the scripts run in another directory.
+SCRIPT_ENVIRONMENT = os.environ | {"PYTHONPATH": str(pathlib.Path(kvd.__file__).parents[1]), "PYTHONDONTWRITEBYTECODE": ""}
 
 
 class Task(NamedTuple):
@@ -155,8 +157,7 @@ def tool_calls(program: pathlib.Path, url: str) -> Calls:
 def script(program: str) -> Interface:
     """With the bytecode of its modules, as after an installation."""
     command = [sys.executable, "-S", "-X", "pycache_prefix=bytecode", "-c", program]
-    environment = os.environ | {"PYTHONPATH": str(pathlib.Path(kvd.__file__).parents[1]), "PYTHONDONTWRITEBYTECODE": ""}
-    return interface({"get": lambda *_: subprocess.run(command, env=environment, check=True)}, most=2)
+    return interface({"get": lambda *_: subprocess.run(command, env=SCRIPT_ENVIRONMENT, check=True)}, most=2)
 
 
 def medians(*cells: tuple[Interface, Task]) -> list[float | None]:
@@ -204,7 +205,7 @@ def compare_with_sqlite(module: ctypes.CDLL) -> None:
             if not sync:
                 path = copy_of("kvd")
                 serving = stack.enter_context(subprocess.Popen([sys.executable, "-c", SERVE, path], stdin=subprocess.PIPE,
-                                                               stdout=subprocess.PIPE))
+                                                               stdout=subprocess.PIPE, env=SCRIPT_ENVIRONMENT))
                 assert serving.stdout and serving.stdout.readline()
                 guest = python_calls(stack.enter_context(kvd.Store(path, shared=True, sync=False)))
                 pairs["Python, shared store"] = interface(guest, functools.partial(cpu_seconds, serving.pid)), in_python
