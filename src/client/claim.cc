@@ -102,7 +102,7 @@ class Claiming final : public Activity {
     Enter();
   }
 
-  // Reads the newest candidate among those that are older than the revision `created`; 0: among all.
+  // Reads the last key of the queue that was created before the revision `created`. 0 means no bound.
   Op ReadLastBefore(int64_t created) const {
     return Op::Read(KeyRange::Prefix(prefix_), {.limit = 1,
                                                 .reverse = true,

@@ -210,8 +210,8 @@ class CommandGuard {
   bool lost_lock_ = false;
 };
 
-// A process cannot tell whether a signal was for its whole group. So this one, which nobody signals alone, reports each
-// signal that it gets. It has all signals blocked.
+// A process cannot tell whether a signal was sent to its whole process group. The witness gets only such signals, and
+// reports each one to the guard. It has all signals blocked.
 [[noreturn]] void RunWitness(pid_t kvctl) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   prctl(PR_SET_NAME, "lock-witness");

@@ -52,7 +52,8 @@ std::set<std::string> KnownUrls(const Config& member, const Evidence& evidence) 
 }
 
 // Whether the data show that the recovery is made on a machine of their cluster. A spare machine may have the data of an
-// unrelated one. A machine that the source has dropped needs data of the cluster, and not those of a rehearsal.
+// unrelated one. A machine that the source has dropped counts only if it still has data of the cluster. The data of a
+// rehearsal do not count.
 bool IsAtHome(const Past& past, const Evidence& evidence, bool is_own_source) {
   Past source = evidence.source.past, old = evidence.old_data;
   if (!is_own_source) return Intersect(past.made_at, old.peer_urls);

@@ -91,7 +91,8 @@ void Failover::LoadSuccession() {
   succession_ = std::move(succession);
 }
 
-// A start learns its members from the log. It should hear of a successor before it takes a write.
+// After a crash, a member knows its peers only once it has replayed its log. It calls them at once, so that it finds a
+// successor before it takes a write.
 void Failover::OnMembership() {
   LoadSuccession();
   node_.background().Post([this] {
