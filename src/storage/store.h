@@ -306,6 +306,8 @@ class Store {
   size_t RecordBytes(std::string_view key) const;
   // The size of the latest records of the interval's keys. O(log n).
   int64_t LiveBytes(const base::KeyInterval& interval) const;
+  // What their earlier records and deletions add to size_bytes(). O(log n).
+  int64_t HistoryBytes(const base::KeyInterval& interval) const;
   // Visits the keys of the interval in ascending order from *resume on (inclusive; empty: from the start),
   // deleted ones too. Stops after some hundred keys, so that writes need not wait, and returns false; *resume is
   // then the next key. `visit` must not call the store.

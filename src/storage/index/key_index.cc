@@ -23,15 +23,11 @@ using key_index_internal::kMaxHeight;
 using key_index_internal::Leaf;
 using key_index_internal::MaskBelow;
 using key_index_internal::Node;
+using key_index_internal::StoredBytes;
 using key_index_internal::SumOf;
 using key_index_internal::TurnedOf;
 
 namespace {
-
-// In etcd's file, a record also has its revision as a key, and an element in its page.
-uint64_t StoredBytes(std::string_view key, const KeyVersion& version) {
-  return 17 + 16 + (version.tombstone ? key.size() + 3 : version.record_bytes);
-}
 
 // As the revision of a walk: it skips no deleted key.
 constexpr int64_t kAllKeys = -1;
@@ -86,7 +82,7 @@ struct KeyIndex::Tree {
   uint64_t hash_sum = 0;
   int64_t unhashed = 0;
   size_t entry_bytes = 0;
-  uint64_t stored_bytes = 0;
+  int64_t stored_bytes = 0;
   size_t node_bytes = sizeof(Leaf);
 
   // Used while loading:
@@ -193,6 +189,16 @@ struct KeyIndex::Tree {
     live += change;
   }
 
+  // Renews the sums over the keys from `first` to `last`, and returns that of the node.
+  static LiveSum SumAgain(Node* node, std::string_view first, std::string_view last) {
+    if (!node->leaf) {
+      auto* inner = static_cast<Inner*>(node);
+      for (int i = inner->ChildFor(first), end = inner->ChildFor(last); i <= end; ++i)
+        inner->below[i] = SumAgain(inner->children[i], first, last);
+    }
+    return SumOf(node);
+  }
+
   // A key on this path is created or deleted.
   void Turn(const Path& path, int64_t revision) {
     for (int d = 0; d < path.depth; ++d) {
@@ -213,7 +219,7 @@ struct KeyIndex::Tree {
     Leaf* leaf = path.leaf;
     ++keys;
     entry_bytes += entry->bytes();
-    if (entry->live()) AddLive(path, entry->sum());
+    AddLive(path, entry->sum());
     if (leaf->n < kFanout) {
       leaf->Insert(path.at, entry);
       return;
@@ -489,7 +495,7 @@ LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version, uint32
     tree_->CountHash(*entry, 1);
     tree_->Turn(path, version.mod_main);
     tree_->Insert(path, entry);
-    return entry->sum();
+    return {entry->sum().keys, entry->sum().bytes};
   }
   Entry* entry = path.leaf->entries[path.at];
   KVD_CHECK(entry->data()[entry->count - 1].revision() < version.revision(), "a key's revisions must ascend");
@@ -503,11 +509,10 @@ LiveSum KeyIndex::Append(std::string_view key, const KeyVersion& version, uint32
   tree_->entry_bytes += entry->bytes();
   LiveSum change = entry->sum();
   change -= before;
-  if (change == LiveSum{}) return change;
   uint64_t bit = uint64_t{1} << path.at;
   path.leaf->live = version.tombstone ? path.leaf->live & ~bit : path.leaf->live | bit;
   tree_->AddLive(path, change);
-  return change;
+  return {change.keys, change.bytes};
 }
 
 const KeyVersion* KeyIndex::Find(std::string_view key, int64_t revision) const {
@@ -597,7 +602,7 @@ int64_t KeyIndex::keys() const {
   return tree_->keys;
 }
 uint64_t KeyIndex::stored_bytes() const {
-  return tree_->stored_bytes;
+  return static_cast<uint64_t>(tree_->stored_bytes);
 }
 size_t KeyIndex::memory_bytes() const {
   return tree_->entry_bytes + tree_->node_bytes;
@@ -683,10 +688,14 @@ namespace {
 
 // Does what KeyIndex::Sweep describes, for one key.
 void SweepEntry(Entry* entry, int64_t compact_revision, absl::Span<const int64_t> pins,
-                absl::FunctionRef<void(const KeyVersion&)> drop, bool* kept_for_pins) {
+                absl::FunctionRef<void(const KeyVersion&)> on_drop, bool* kept_for_pins) {
   KeyVersion* v = entry->data();
   const KeyVersion* newest = entry->At(compact_revision);
   if (newest == nullptr) return;
+  const auto drop = [&](const KeyVersion& version) {
+    if (&version != &v[entry->count - 1]) entry->many.replaced_bytes -= StoredBytes(entry->key(), version);
+    on_drop(version);
+  };
   auto base = static_cast<uint32_t>(newest - v);
   uint32_t kept = 0;
   for (uint32_t i = 0; i < base; ++i) {
@@ -719,6 +728,7 @@ bool KeyIndex::Sweep(int64_t compact_revision, absl::Span<const int64_t> pins, s
   size_t looked = 0;
   bool more = false;
   std::vector<std::string_view> empty;
+  const Entry *first_swept = nullptr, *last_swept = nullptr;
   Tree::VisitFrom(tree_->root, tree_->turned, kAllKeys, resume, [&](Entry* entry) {
     if (looked == max_keys) {
       resume_at->assign(entry->key());
@@ -731,6 +741,8 @@ bool KeyIndex::Sweep(int64_t compact_revision, absl::Span<const int64_t> pins, s
       const auto drop = [&](const KeyVersion& version) {
         dead->push_back({version.revision(), version.tombstone, version.large});
         tree_->stored_bytes -= StoredBytes(entry->key(), version);
+        if (first_swept == nullptr) first_swept = entry;
+        last_swept = entry;
       };
       SweepEntry(entry, compact_revision, pins, drop, kept_for_pins);
       tree_->entry_bytes += entry->bytes();
@@ -738,6 +750,8 @@ bool KeyIndex::Sweep(int64_t compact_revision, absl::Span<const int64_t> pins, s
     }
     return true;
   });
+  if (first_swept != nullptr)
+    tree_->live = Tree::SumAgain(tree_->root, first_swept->key(), last_swept->key());
   for (std::string_view key : empty) tree_->Erase(key);
   return !more;
 }

@@ -59,15 +59,18 @@ static_assert(sizeof(KeyVersion) == 32);
 struct LiveSum {
   int64_t keys = 0;
   int64_t bytes = 0;
+  int64_t old_bytes = 0;  // of earlier records and deletions, as KeyIndex::stored_bytes counts them
 
   LiveSum& operator+=(const LiveSum& other) {
     keys += other.keys;
     bytes += other.bytes;
+    old_bytes += other.old_bytes;
     return *this;
   }
   LiveSum& operator-=(const LiveSum& other) {
     keys -= other.keys;
     bytes -= other.bytes;
+    old_bytes -= other.old_bytes;
     return *this;
   }
   friend bool operator==(const LiveSum&, const LiveSum&) = default;
@@ -88,7 +91,7 @@ class KeyIndex {
   KeyIndex& operator=(const KeyIndex&) = delete;
 
   // Adds a version, which must be newer than all others of the key (CHECKed). Returns the change of the sums
-  // over live keys. `hash` is that of the version's record (record_hash.h), unless it is a tombstone.
+  // over live keys, without `old_bytes`. `hash` is that of the version's record (record_hash.h), unless it is a tombstone.
   LiveSum Append(std::string_view key, const KeyVersion& version, uint32_t hash = kNotHashed);
 
   // The newest version with mod_main <= revision, which may be a tombstone; null if there is none. Valid
@@ -104,7 +107,7 @@ class KeyIndex {
 
   // The number of keys in the interval that exist now. O(log n).
   int64_t CountLive(const base::KeyInterval& interval) const;
-  // Their number and size. O(log n), and reads up to 64 keys at either end of the interval.
+  // Their number and size, and that of the interval's history. O(log n), and reads up to 64 keys at either end of the interval.
   LiveSum SumLive(const base::KeyInterval& interval) const;
   // Adds the number of keys that exist at `revision` to *count, from `resume` on. `max_keys` limits the keys that it has to
   // examine; that and the result are as in Walk. REQUIRES: the revision is pinned, or not compacted.

@@ -24,12 +24,21 @@ inline constexpr int kFanout = 64;      // entries or children of a node: as man
 inline constexpr int kLoadFanout = 56;  // of a node that FinishLoad builds, to leave room for insertions
 inline constexpr int kMaxHeight = 16;
 
+// In etcd's file, a record also has its revision as a key, and an element in its page.
+inline int64_t StoredBytes(std::string_view key, const KeyVersion& version) {
+  return 17 + 16 + (version.tombstone ? std::ssize(key) + 3 : int64_t{version.record_bytes});
+}
+
 // A key and its versions. A single version lies in the entry, several in an array. The key's bytes follow the
 // entry in memory.
 struct Entry {
+  struct Array {
+    KeyVersion* versions;
+    int64_t replaced_bytes;  // StoredBytes of all but the newest
+  };
   union {
     KeyVersion one;
-    KeyVersion* many;
+    Array many;
   };
   uint32_t count = 0;
   uint32_t capacity = 1;
@@ -47,16 +56,22 @@ struct Entry {
     return entry;
   }
   static void Free(Entry* entry) {
-    if (entry->capacity > 1) delete[] entry->many;
+    if (entry->capacity > 1) delete[] entry->many.versions;
     std::free(entry);
   }
 
   std::string_view key() const { return {reinterpret_cast<const char*>(this + 1), key_size}; }
-  const KeyVersion* data() const { return capacity > 1 ? many : &one; }
-  KeyVersion* data() { return capacity > 1 ? many : &one; }
+  const KeyVersion* data() const { return capacity > 1 ? many.versions : &one; }
+  KeyVersion* data() { return capacity > 1 ? many.versions : &one; }
   absl::Span<const KeyVersion> versions() const { return {data(), count}; }
   bool live() const { return count > 0 && !data()[count - 1].tombstone; }
-  LiveSum sum() const { return live() ? LiveSum{1, data()[count - 1].listed_bytes()} : LiveSum{}; }
+  LiveSum sum() const {
+    if (count == 0) return {};
+    const KeyVersion& newest = data()[count - 1];
+    const int64_t replaced = capacity > 1 ? many.replaced_bytes : 0;
+    return newest.tombstone ? LiveSum{0, 0, replaced + StoredBytes(key(), newest)}
+                            : LiveSum{1, newest.listed_bytes(), replaced};
+  }
   size_t bytes() const {
     return sizeof(Entry) + key_size + 8 + (capacity > 1 ? capacity * sizeof(KeyVersion) + 8 : 0);
   }
@@ -65,14 +80,14 @@ struct Entry {
     if (wanted == capacity) return;
     KeyVersion keep;
     if (wanted <= 1) {
-      if (count > 0) keep = many[0];
-      delete[] many;
+      if (count > 0) keep = many.versions[0];
+      delete[] many.versions;
       one = keep;
     } else {
       auto* bigger = new KeyVersion[wanted];
       std::copy_n(data(), count, bigger);
-      if (capacity > 1) delete[] many;
-      many = bigger;
+      if (capacity > 1) delete[] many.versions;
+      many = Array{bigger, capacity > 1 ? many.replaced_bytes : 0};
     }
     capacity = wanted;
   }
@@ -84,7 +99,10 @@ struct Entry {
   }
   void Push(const KeyVersion& version) {
     if (count == capacity) Reserve(NextCapacity());
-    if (count > 0) data()[count - 1].replaced = true;
+    if (count > 0) {
+      many.versions[count - 1].replaced = true;
+      many.replaced_bytes += StoredBytes(key(), many.versions[count - 1]);
+    }
     data()[count++] = version;
   }
   // Frees memory after versions were removed.
@@ -236,9 +254,7 @@ struct Inner : Node {
 // Sums over the first `n` entries.
 inline LiveSum SumOf(const Leaf* leaf, int n) {
   LiveSum sum;
-  for (uint64_t left = leaf->live & MaskBelow(n); left != 0; left &= left - 1) {
-    sum += leaf->entries[std::countr_zero(left)]->sum();
-  }
+  for (int i = 0; i < n; ++i) sum += leaf->entries[i]->sum();
   return sum;
 }
 

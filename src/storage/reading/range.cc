@@ -91,6 +91,10 @@ int64_t Store::LiveBytes(const base::KeyInterval& interval) const {
   return Impl()->index().Read()->SumLive(interval).bytes;
 }
 
+int64_t Store::HistoryBytes(const base::KeyInterval& interval) const {
+  return Impl()->index().Read()->SumLive(interval).old_bytes;
+}
+
 bool Store::VisitSpace(const base::KeyInterval& interval, std::string* resume,
                        absl::FunctionRef<void(std::string_view key, const KeySpace& space)> visit) const {
   std::shared_ptr<StoreImpl> impl = Impl();

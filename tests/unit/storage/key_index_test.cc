@@ -30,7 +30,12 @@ class Oracle {
     LiveSum sum;
     for (const auto& [key, versions] : keys) {
       const KeyVersion& newest = versions.back();
-      if (!interval.Contains(key) || newest.tombstone) continue;
+      if (!interval.Contains(key)) continue;
+      for (const KeyVersion& v : versions) {
+        if (v.tombstone) sum.old_bytes += 36 + std::ssize(key);
+        if (!v.tombstone && &v != &newest) sum.old_bytes += 33 + int64_t{v.record_bytes};
+      }
+      if (newest.tombstone) continue;
       const int64_t length_of_length = newest.record_bytes < 128 ? 1 : newest.record_bytes < 16384 ? 2 : 3;
       sum += {1, 1 + length_of_length + static_cast<int64_t>(newest.record_bytes)};
     }
