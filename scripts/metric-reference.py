@@ -17,7 +17,7 @@ NAME = r"(?:kvd|etcd|grpc_server|process|promhttp|os|go)_[a-z0-9_]+"
 CALL = re.compile(rf'(\w+)\(\s*"({NAME})",\s*((?:"[^"]*"\s*)+)[,)]')
 TYPE_OF_FUNCTION = {
     "Counter": "counter", "AddCounter": "counter", "AddCounters": "counter", "count": "counter",
-    "Gauge": "gauge", "AddGauge": "gauge", "AddGauges": "gauge",
+    "Gauge": "gauge", "gauge": "gauge", "AddGauge": "gauge", "AddGauges": "gauge",
     "Histogram": "histogram", "AddHistograms": "histogram", "Seconds": "histogram", "NoTime": "histogram",
 }
 
@@ -45,6 +45,9 @@ SECTIONS = [
      "See [Checks of the data](monitoring.md#checks-of-the-data) and [Self-repair](troubleshooting.md#self-repair)."),
     ("kvd_leader_", "The preferred leader", "See [Prefer a leader](members.md#prefer-a-leader)."),
     ("kvd_(memory|disk|database)_", "Memory and disk space", "See [Sizing](sizing.md#memory)."),
+    ("kvd_limit_", "Limits",
+     "Each [limit](limits.md#limits-for-some-keys-or-users) has these, by `prefix` or `user`. Client URLs show them only to a user who\n"
+     "may see that limit. The URLs of `--listen-metrics-urls` show all, so keep tenants away from those."),
     ("kvd_trace_", "Traces", "These metrics exist with `--enable-distributed-tracing`. See [Traces](monitoring.md#traces)."),
     ("kvd_", "Members and requests", "[Requests are slow](troubleshooting.md#requests-are-slow) explains the stages of a write."),
     ("etcd_|grpc_", "Metrics of etcd",

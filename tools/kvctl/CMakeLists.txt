@@ -75,6 +75,7 @@ add_library(kvctl_lib STATIC
   status/space_report.cc
   status/status_command.cc
   status/support_bundle_command.cc
+  status/tenant_problems.cc
   status/top_command.cc
   undo/change_filter.cc
   undo/dependents.cc

@@ -17,6 +17,11 @@ void Fail(const net::UnaryCall& call, Error error) {
   call.Fail(static_cast<net::StatusCode>(ErrorCode(error)), std::string(ErrorText(error)));
 }
 
+void Fail(const net::UnaryCall& call, const ApplyOutcome& outcome) {
+  call.Fail(static_cast<net::StatusCode>(ErrorCode(outcome.error)),
+            base::StrCat(ErrorText(outcome.error), outcome.reason.empty() ? "" : ": ", outcome.reason));
+}
+
 void Finish(net::StreamCall& call, Error error) {
   call.Finish(static_cast<net::StatusCode>(ErrorCode(error)), std::string(ErrorText(error)));
 }
@@ -58,7 +63,7 @@ std::string WithHeader(const ResponseHeaderFields& header, std::string body) {
 void ProposeAndReply(Gate& gate, net::UnaryCall call, const Caller& caller, const RequestView& request) {
   const Requester requester = Requester::Of(call.context());
   auto reply = [&gate, call = std::move(call)](ApplyOutcome&& outcome) {
-    if (outcome.error != Error::kOk) return Fail(call, outcome.error);
+    if (outcome.error != Error::kOk) return Fail(call, outcome);
     call.Reply(WithHeader(gate.Header(outcome.revision), std::move(outcome.body)));
   };
   static_assert(kFitsInline<decltype(reply)>, "each put would allocate");

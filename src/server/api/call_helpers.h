@@ -21,6 +21,7 @@ bool Parse(std::string_view bytes, google::protobuf::MessageLite* message);
 
 // End a call with etcd's code and text for the error.
 void Fail(const net::UnaryCall& call, Error error);
+void Fail(const net::UnaryCall& call, const ApplyOutcome& outcome);
 void Finish(net::StreamCall& call, Error error);
 // End a call whose request is not a message of its type.
 void FailMalformed(const net::UnaryCall& call);

@@ -218,7 +218,7 @@ void KvService::ProposeTxn(const net::UnaryCall& call, const RequestView& reques
   gate_.Propose(
       caller, request,
       [this, call](ApplyOutcome&& outcome) {
-        if (outcome.error != Error::kOk) return Fail(call, outcome.error);
+        if (outcome.error != Error::kOk) return Fail(call, outcome);
         if (outcome.late_body != nullptr)
           return ReplyLateBody(gate_, lists_, call, std::move(outcome.late_body));
         call.Reply(WithHeader(gate_.Header(outcome.revision), std::move(outcome.body)));

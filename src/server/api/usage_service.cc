@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "server/api/call_helpers.h"
 #include "server/observability/usage/space_survey.h"
@@ -88,6 +89,13 @@ void UsageService::Register(Handlers& handlers) {
   handlers.AddUnary("/kvdpb.Usage/Top", AsBytes, std::bind_front(&UsageService::Top, this));
   handlers.AddUnary("/kvdpb.Usage/Space", As<kvdpb::SpaceRequest>,
                     std::bind_front(&UsageService::Space, this));
+  handlers.AddUnary("/kvdpb.Usage/Limits", AsBytes, std::bind_front(&UsageService::Limits, this));
+}
+
+void UsageService::Limits(const net::UnaryCall& call, std::string_view, const Caller& caller) {
+  if (const Error refused = gate_.CheckUser(caller); refused != Error::kOk) return Fail(call, refused);
+  call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()),
+                        gate_.keys().Limits(caller).SerializeAsString()));
 }
 
 void UsageService::Space(const net::UnaryCall& call, const kvdpb::SpaceRequest& request) {
@@ -117,6 +125,18 @@ void UsageService::Top(const net::UnaryCall& call, std::string_view, const Calle
     load->set_prefix(prefix.prefix);
     load->set_parts(static_cast<uint32_t>(prefix.parts));
     Set(prefix.load, load->mutable_load());
+  }
+  constexpr size_t kMostLags = 20;
+  std::vector<WatchLag> lags = gate_.keys().WatchLags();
+  response.set_clients_behind(static_cast<uint32_t>(lags.size()));
+  lags.resize(std::min(lags.size(), kMostLags));
+  for (const WatchLag& lag : lags) {
+    kvdpb::WatchLag* behind = response.add_behind();
+    behind->set_user(lag.client.user);
+    behind->set_address(lag.client.address);
+    behind->set_watches(lag.watches);
+    behind->set_key(lag.key);
+    behind->set_revisions(lag.revisions);
   }
   call.Reply(WithHeader(gate_.Header(gate_.keys().current_revision()), response.SerializeAsString()));
 }

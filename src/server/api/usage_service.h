@@ -1,4 +1,4 @@
-// kvdpb.Usage: which clients and which keys make this member work, and which keys take the most room.
+// kvdpb.Usage: which clients and which keys make this member work, which keys take the most room, and the use of limits.
 //
 // Threads: see server/api/services.h. Ownership: borrows the gate and the meter.
 #pragma once
@@ -23,6 +23,7 @@ class UsageService {
   class Survey;
 
   void Top(const net::UnaryCall& call, std::string_view, const Caller& caller);
+  void Limits(const net::UnaryCall& call, std::string_view, const Caller& caller);
   void Space(const net::UnaryCall& call, const kvdpb::SpaceRequest& request);
 
   Gate& gate_;

@@ -93,6 +93,10 @@ class GrpcSink final : public WatchSink {
     call_->WriteFramed(Encode(responses, size, &next));
   }
   size_t queued_bytes() override { return call_->queued_bytes(); }
+  WatchClient client() const override {
+    UsageMeter::Client named = UsageMeter::ClientNamed(client_);
+    return {std::move(named.user), std::move(named.address)};
+  }
   void RequestDone(size_t bytes) override {
     waiting_bytes_.fetch_sub(bytes + kRequestOverhead);
     if (MayRead()) call_->ResumeReading();

@@ -155,9 +155,10 @@ Error ErrorFromText(std::string_view text) {
   for (const Row& row : kRows) {
     if (row.text == text) return row.error;
   }
-  // etcd's peer port leaves the prefix out, version 0.1 and libkvd add a reason, and gRPC has a size limit of its own.
+  // etcd's peer port leaves the prefix out, some errors get a reason added, and gRPC has a size limit of its own.
   if (text == "mvcc: required revision is a future revision") return Error::kFutureRevision;
-  for (const Error error : {Error::kLearnerNotReady, Error::kOutOfService}) {
+  for (const Error error : {Error::kLearnerNotReady, Error::kOutOfService, Error::kPrefixFull,
+                            Error::kTooManyWrites, Error::kUserWritesTooMuch}) {
     if (text.starts_with(ErrorText(error))) return error;
   }
   if (text.find("larger than max") != std::string_view::npos) return Error::kRequestTooLarge;

@@ -302,12 +302,15 @@ void Gate::ProposePermitted(const Caller& caller, const RequestView& request, Ap
   if ((options_.keep_revisions > 0 || options_.compaction_limit != nullptr) &&
       request.field() != RequestField::kCompaction)
     CompactIfDue(is_full ? options_.compact_after_bytes : request.bytes().size());
+  // A write that a limit refuses raises no alarm. On a full disk, clients must learn that another member may have room.
+  if (!is_full || !node_.space().disk_nearly_full()) {
+    if (std::optional<ApplyOutcome> refused = node_.limits().Admit(caller, request, &done))
+      return done(*std::move(refused));
+  }
   if (is_full) {
     node_.space().RaiseAlarm();
     return done(RefusedBeforeLog(Error::kNoSpace));
   }
-  if (Error refused = node_.limits().Admit(caller, request, &done); refused != Error::kOk)
-    return done(RefusedBeforeLog(refused));
   // The store may wait for disk space, and the program that lends its thread may be the one that frees it.
   if (node_.space().disk_nearly_full()) base::LentThread::Decline();
   node_.replica().Propose(request, caller, std::move(done), requester);

@@ -6,6 +6,7 @@
 
 #include "base/key_interval.h"
 #include "base/strings.h"
+#include "kvdpb/usage.pb.h"
 #include "server/node/node.h"
 #include "server/replica/permission.h"
 #include "storage/store.h"
@@ -96,6 +97,28 @@ ErrorOr<bool> KeyGate::VisitSpace(
   const Error refused = CheckRead(node_.auth(), caller, key, range_end);
   if (refused != Error::kOk) return refused;
   return node_.store().VisitSpace(base::KeyInterval::FromRequest(key, range_end), resume, visit);
+}
+
+kvdpb::LimitsResponse KeyGate::Limits(const Caller& caller) const {
+  const auto may_read = [&](std::string_view key, std::string_view end) {
+    return CheckRead(node_.auth(), caller, key, end) == Error::kOk;
+  };
+  kvdpb::LimitsResponse response = node_.limits().Report([&](const WriteLimit& limit) {
+    if (may_read(KeyOf(limit), "")) return true;
+    if (!limit.user.empty()) return caller.refused == Error::kOk && caller.user == limit.user;
+    return may_read(limit.prefix.empty() ? kOpenEnd : limit.prefix, base::PrefixRangeEnd(limit.prefix));
+  });
+  for (const WatchLag& lag : response.limits().empty() ? std::vector<WatchLag>() : WatchLags()) {
+    for (kvdpb::LimitUse& use : *response.mutable_limits()) {
+      if (use.user().empty() ? lag.key.starts_with(use.prefix()) : lag.client.user == use.user())
+        use.set_watches_behind(use.watches_behind() + lag.watches);
+    }
+  }
+  return response;
+}
+
+std::vector<WatchLag> KeyGate::WatchLags() const {
+  return node_.watch_hub().lags();
 }
 
 Error KeyGate::CheckTxn(const Caller& caller, const storage::TxnArgs& txn) const {

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "base/metrics.h"
@@ -18,6 +19,9 @@
 #include "storage/requests.h"
 #include "storage/writing/txn_args.h"
 
+namespace kvdpb {
+class LimitsResponse;
+}
 namespace kvd::storage {
 struct KeySpace;
 class RangeCursor;
@@ -51,6 +55,9 @@ class KeyGate {
       const Caller& caller, std::string_view prefix, std::string* resume,
       absl::FunctionRef<void(std::string_view key, const storage::KeySpace& space)> visit) const;
 
+  // The limits that the caller may know of (usage.proto), without a header.
+  kvdpb::LimitsResponse Limits(const Caller& caller) const;
+
   // Whether the caller has the permission for every operation of the transaction.
   Error CheckTxn(const Caller& caller, const storage::TxnArgs& txn) const;
 
@@ -79,6 +86,8 @@ class KeyGate {
   using OnWatch = std::function<void(const Caller&, const base::KeyInterval& keys, Error refused)>;
   std::unique_ptr<WatchStream> Watch(std::function<Caller()> caller, std::shared_ptr<WatchSink> sink,
                                      OnWatch on_watch = nullptr);
+  // Only for an administrator.
+  std::vector<WatchLag> WatchLags() const;
   // A stream of watches gets no events while its sink has more queued bytes than this.
   size_t max_queued_watch_bytes() const;
 

@@ -117,11 +117,11 @@ bool IsUnreadable(std::string_view value) {
   return !DecodeObject(value, Extent::kWhole).has_value();
 }
 
-bool IsBeingDeleted(std::string_view value) {
+bool IsBeingDeleted(std::string_view value, int64_t most_lines) {
   const bool may_be =
       value.starts_with(kProtobufMagic) || value.find("deletionTimestamp") != std::string_view::npos;
   if (!may_be) return false;
-  const std::optional<Node> object = DecodeObject(value, Extent::kHead);
+  const std::optional<Node> object = DecodeObject(value, Extent::kHead, most_lines);
   return object && (*object)["metadata"]["deletionTimestamp"].type == Node::Type::kText;
 }
 

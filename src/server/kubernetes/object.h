@@ -27,7 +27,7 @@ enum class Extent { kHead, kWhole };
 std::optional<Node> DecodeObject(std::string_view value, Extent extent, int64_t most_lines = INT64_MAX);
 
 // Whether the value is an object with a deletionTimestamp.
-bool IsBeingDeleted(std::string_view value);
+bool IsBeingDeleted(std::string_view value, int64_t most_lines = INT64_MAX);
 
 // The value as it is shown. The node's name is "object", "encrypted", or "value" for all other bytes.
 Node ShownValue(std::string_view value, bool show_secrets, int64_t most_lines = INT64_MAX);

@@ -15,6 +15,7 @@
 #include "server/member/part_options.h"
 #include "server/node/peers/peer_link.h"
 #include "server/observability/metrics/call_metrics.h"
+#include "server/observability/metrics/limit_metrics.h"
 #include "server/observability/metrics/metrics.h"
 #include "server/observability/profiling/profile_pages.h"
 
@@ -106,8 +107,11 @@ ClientPorts::ClientPorts(const Config& config, const DescriptorShares& descripto
                            base::MetricSink& sink) { CollectCallMetrics(methods, gate, extensive, sink); });
   slow_requests_.ReportCallsOf(door_.methods(), config.warning_unary_request_duration);
   if (config.enable_pprof) RegisterProfilePages(door_, threads.lists.first());
-  RegisterMetrics(door_, metrics);
-  RegisterMetrics(metrics_door_, metrics);
+  // Tenants reach the client port, and must learn nothing about one another.
+  RegisterMetrics(door_, metrics,
+                  [&gate](const net::HttpCall& call) { return LimitMetrics(gate, ScraperOf(gate, call)); });
+  RegisterMetrics(metrics_door_, metrics,
+                  [&gate](const net::HttpCall&) { return LimitMetrics(gate, gate.OwnIdentity()); });
 }
 
 absl::Status ClientPorts::Listen(std::shared_ptr<const net::TlsContext> tls) {

@@ -26,18 +26,18 @@ AutoCompactor::Facts CompactionFacts(Node& node) {
     // The leader may keep more for a voter that this member does not know.
     facts.role = Role::kFollower;
   }
-  bool compacts_for_space = facts.role == Role::kLeader && node.has_no_space();
-  int64_t quota = 0;
+  bool compacts_for_space = facts.role == Role::kLeader;
   for (const kvdpb::Duties& voter : voters) {
     facts.keep_time = std::max(facts.keep_time, base::Nanos(voter.keep_time()));
     facts.keep_revisions = std::max<int64_t>(facts.keep_revisions, voter.keep_revisions());
     facts.clock_is_ahead |= base::Nanos(voters.back().wall_time()) - RevisionTimes::kClockTolerance >
                             base::Nanos(voter.wall_time());
     compacts_for_space &= voter.compacts_for_space();
-    if (voter.quota() > 0 && (quota == 0 || voter.quota() < quota)) quota = voter.quota();
   }
   facts.history_fills_space =
-      compacts_for_space && node.space().HistoryFillsSpace(static_cast<uint64_t>(quota));
+      compacts_for_space &&
+      ((node.has_no_space() && node.space().HistoryFillsSpace(duties.LowestQuota().value_or(0))) ||
+       node.limits().HistoryFillsALimit());
   return facts;
 }
 

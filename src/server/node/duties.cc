@@ -89,6 +89,17 @@ std::vector<kvdpb::Duties> Duties::OfOthers() const {
   return others;
 }
 
+std::optional<uint64_t> Duties::LowestQuota() const {
+  std::vector<kvdpb::Duties> voters = OfOthers();
+  voters.push_back(own_);
+  std::optional<uint64_t> lowest;
+  for (const kvdpb::Duties& voter : voters) {
+    if (voter.quota() > 0)
+      lowest = std::min(lowest.value_or(UINT64_MAX), static_cast<uint64_t>(voter.quota()));
+  }
+  return lowest;
+}
+
 bool Duties::AwaitsVoter() const {
   const std::map<uint64_t, VoterReports::Voter> voters = reports_.Copy();
   return std::ranges::any_of(node_.cluster().View()->Members(), [&](const Member& member) {

@@ -38,6 +38,8 @@ class Duties {
   kvdpb::Duties Own() const;
   // Of the other voters that tell them. Their `wall_time` is advanced to now.
   std::vector<kvdpb::Duties> OfOthers() const;
+  // Of this member and the other voters, in bytes. Nothing if none has a quota.
+  std::optional<uint64_t> LowestQuota() const;
   // Whether a voter has just connected, and has not told them yet.
   bool AwaitsVoter() const;
   // Whether this member leads, or knows the duties of the leader.

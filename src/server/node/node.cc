@@ -421,6 +421,9 @@ void Node::Housekeep() {
   replica_->ExpireRequests();
   if (!disk_watch_->Check()) return;
   space_->Check();
+  // The alarm of one member stops the writes of all.
+  limits_->SetCapacity(std::min(space_->capacity(), duties_->LowestQuota().value_or(UINT64_MAX)));
+  hub_->NoteLags();
   repair_->Check();
   snapshots_->RemoveAbandoned();
   // The other parts would act on a state that is empty or half applied.

@@ -183,6 +183,7 @@ void SpaceGuard::Check() {
   const storage::EngineSizes sizes = store_.engine_sizes();
   database_waits_.store(sizes.waits_for_space, std::memory_order_release);
   CheckDisk(sizes);
+  EstimateCapacity(sizes);
   CheckQuota();
   FlushEarly(sizes);
   if (sizes.compaction_overdue) store_.HintOverdue(bulk_);
@@ -227,6 +228,17 @@ void SpaceGuard::CheckDisk(const storage::EngineSizes& sizes) {
   } else if (was_full) {
     KVD_LOG(kInfo, "the disk has space again: writes are taken", {"free-bytes", *free});
   }
+}
+
+void SpaceGuard::EstimateCapacity(const storage::EngineSizes& sizes) {
+  // The files are compressed, and have some records twice.
+  const auto files = static_cast<double>(std::max<uint64_t>(sizes.disk_bytes + sizes.memory_bytes, 1));
+  const auto room = static_cast<double>(disk_.databases().budget().RoomForPuts());
+  const double on_disk = static_cast<double>(db_size()) * (1 + room / files);
+  const uint64_t most =
+      options_.quota_bytes > 0 ? static_cast<uint64_t>(options_.quota_bytes) : kUnknownBytes;
+  capacity_.store(on_disk < static_cast<double>(most) ? static_cast<uint64_t>(on_disk) : most,
+                  std::memory_order_release);
 }
 
 void SpaceGuard::CountInodes() {

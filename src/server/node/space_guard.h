@@ -75,6 +75,8 @@ class SpaceGuard {
   uint64_t db_size() const { return db_size_.load(std::memory_order_acquire); }
   // The quota, or without one the size for which the disk has room.
   uint64_t max_db_size() const;
+  // The db_size at which this member will refuse puts, for its quota or its disk, if new data are like the present ones.
+  uint64_t capacity() const { return capacity_.load(std::memory_order_acquire); }
   // The free bytes of the database's volume or that of the log, whichever has fewer. Nothing if the file system does not tell.
   std::optional<uint64_t> disk_free() const;
   bool disk_nearly_full() const { return disk_nearly_full_.load(std::memory_order_acquire); }
@@ -101,6 +103,7 @@ class SpaceGuard {
 
  private:
   void CheckDisk(const storage::EngineSizes& sizes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
+  void EstimateCapacity(const storage::EngineSizes& sizes);
   void CountInodes();
   bool IsSizeSettled() const;
   void CheckQuota() ABSL_EXCLUSIVE_LOCKS_REQUIRED(background_role_);
@@ -134,6 +137,7 @@ class SpaceGuard {
   std::atomic<bool> flushing_early_{false};  // on the bulk executor, or about to
   std::atomic<uint64_t> db_size_{0};
   std::atomic<uint64_t> judged_size_{0};  // db_size_, or 0 unless IsSizeSettled
+  std::atomic<uint64_t> capacity_{UINT64_MAX};
   std::atomic<bool> disk_nearly_full_{false};
   std::atomic<bool> database_waits_{false};
   std::atomic<uint64_t> disk_free_;

@@ -6,6 +6,7 @@ kvd_part(server observability
     audit/slow_requests.cc
     metrics/call_metrics.cc
     metrics/digest_metrics.cc
+    metrics/limit_metrics.cc
     metrics/metrics.cc
     metrics/node_metrics.cc
     metrics/peer_metrics.cc

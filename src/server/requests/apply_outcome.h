@@ -20,6 +20,8 @@ struct ApplyOutcome {
   std::string body;
   // If it is set, it gives the body, which is too long to be held in memory (storage::OpResult).
   std::unique_ptr<storage::AnswerCursor> late_body = nullptr;
+  // What a client gets after the text of `error`. Mostly empty.
+  std::string reason = {};
 
   // The whole body. Reads `late_body`, so not on the apply thread, and only where the response is known to be
   // short.

@@ -105,6 +105,7 @@ constexpr ApiMethod kApiMethods[] = {
     {"/kvdpb.Care/Failover", "/v3/kvd/failover", kAnyMember, kWrite},
     {"/kvdpb.Usage/Top", "/v3/kvd/top", kAnyMember, kRead},
     {"/kvdpb.Usage/Space", "/v3/kvd/space", kAnyMember, kRead, kPrefixFields},
+    {"/kvdpb.Usage/Limits", "/v3/kvd/limits", kAnyMember, kRead},
     {"/grpc.health.v1.Health/Check", "", kOpenAlone, kUnrecorded},
     {"/grpc.health.v1.Health/Watch", "", kOpen, kUnrecorded},
 };

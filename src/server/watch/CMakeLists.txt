@@ -2,6 +2,7 @@ kvd_part(server watch
   SOURCES
     hub_catch_up.cc
     hub_delivery.cc
+    hub_lags.cc
     hub_requests.cc
     response_batch.cc
     watch_hub.cc

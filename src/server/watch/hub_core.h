@@ -1,8 +1,9 @@
-// The implementation of WatchHub, in four files:
+// The implementation of WatchHub, in five files:
 //  - watch_hub.cc (intake): takes events and calls from other threads;
 //  - hub_requests.cc: processes the requests of streams;
 //  - hub_delivery.cc: sends events to watchers;
-//  - hub_catch_up.cc: reads history for watchers that are behind.
+//  - hub_catch_up.cc: reads history for watchers that are behind;
+//  - hub_lags.cc: finds the clients that stay behind.
 //
 // A watcher is synced or unsynced (watcher.h). Invariants, on the watch executor, between two tasks:
 //  - a synced watcher has been sent all its events with next_revision <= revision <= revision_;
@@ -21,6 +22,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -52,7 +54,8 @@ struct Stream {
   // The IDs of watches that a compaction has ended. They stay in use until the client cancels the watches.
   std::set<int64_t> compacted_ids;
   size_t unsynced = 0;
-  size_t progress_watchers = 0;  // watchers with kProgressNotify
+  std::optional<base::Nanos> behind_since;  // each NoteLags since then has found an unsynced watcher
+  size_t progress_watchers = 0;             // watchers with kProgressNotify
   base::Executor::TimerId progress_timer = 0;
   // progress_from of the watchers with kStartsLater. While one of them is ahead, a progress response would
   // not be true for all watches of the stream.
@@ -150,6 +153,8 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   // The hub is destroyed: later tasks do nothing.
   void Abandon() { abandoned_.store(true, std::memory_order_relaxed); }
   Stats stats() const;
+  void NoteLags();
+  std::vector<WatchLag> lags() const;
   const Timings& timings() const { return timings_; }
   const Options& options() const { return options_; }
 
@@ -239,6 +244,7 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   base::Nanos Now() const { return watch_.clock().Monotonic(); }
 
   // Catch-up.
+  void FindLags();
   void AwaitCommits();
   void CatchUp();
   void ReadHistory(SliceQuery query);  // for the watchers in reading_
@@ -292,6 +298,10 @@ class WatchHub::Core : public std::enable_shared_from_this<WatchHub::Core> {
   bool large_next_ = true;               // the next read is one of them
   bool waiting_for_room_ = false;        // no more are tried before a timer has ended
   int refused_reads_ = 0;                // since that timer
+
+  mutable base::Mutex lags_mu_;
+  std::vector<WatchLag> lags_ ABSL_GUARDED_BY(lags_mu_);  // shared
+  std::atomic<bool> was_behind_{false};                   // shared: a stream has Stream::behind_since
 
   // Shared, for stats().
   Timings timings_;

@@ -245,6 +245,12 @@ void WatchHub::EndStreams() {
 WatchHub::Stats WatchHub::stats() const {
   return core_->stats();
 }
+std::vector<WatchLag> WatchHub::lags() const {
+  return core_->lags();
+}
+void WatchHub::NoteLags() {
+  core_->NoteLags();
+}
 const WatchHub::Timings& WatchHub::timings() const {
   return core_->timings();
 }

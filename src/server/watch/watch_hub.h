@@ -25,6 +25,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "base/clock.h"
@@ -114,6 +115,10 @@ class WatchHub {
   void EndStreams();
 
   Stats stats() const;  // any thread
+  // Any thread. The clients that were behind at the last NoteLags, the furthest first. That is to be called several times a
+  // second.
+  std::vector<WatchLag> lags() const;
+  void NoteLags();
 
   // How long the hub's work takes, for the metrics; any thread.
   struct Timings {

@@ -2,7 +2,9 @@
 // transport: encoded WatchRequests come in, encoded WatchResponses go out.
 #pragma once
 
+#include <compare>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -14,6 +16,21 @@
 #include "server/watch/response_batch.h"
 
 namespace kvd::server {
+
+struct WatchClient {
+  std::string user;  // or the name in the certificate
+  std::string address;
+
+  auto operator<=>(const WatchClient&) const = default;
+};
+
+// The watches of one client that have lacked events for a second or more.
+struct WatchLag {
+  WatchClient client;
+  uint32_t watches = 0;
+  std::string key;        // of the watch that is furthest behind; cut if it is long
+  int64_t revisions = 0;  // by which that watch is behind
+};
 
 // Receives a stream's responses. The transport implements it.
 //
@@ -28,6 +45,8 @@ class WatchSink {
   virtual size_t queued_bytes() = 0;
   // A request of this size has been processed, and its responses were passed to Send.
   virtual void RequestDone(size_t /*bytes*/) {}
+  // Who reads the responses, for WatchHub::lags.
+  virtual WatchClient client() const { return {}; }
   // Ends the stream when all responses are sent. The last call.
   virtual void Finish(absl::StatusCode code, std::string_view message) = 0;
 };

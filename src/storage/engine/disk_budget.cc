@@ -95,6 +95,13 @@ bool DiskBudget::AdmitsPuts(const Usage& usage) {
   return admits_puts_;
 }
 
+uint64_t DiskBudget::RoomForPuts() const {
+  const base::MutexLock lock(mutex_);
+  if (!usage_) return kUnlimitedBytes;
+  return static_cast<uint64_t>(
+      std::max<int64_t>(FreeAfterFlush(*usage_) + debt_ - reserve_ - log_segment_, 0));
+}
+
 uint64_t DiskBudget::MissingForFlush(uint64_t unflushed_bytes) const {
   const int64_t needed = SignedBytes(unflushed_bytes) + reserve_ / kMarginPart;
   return static_cast<uint64_t>(std::max<int64_t>(needed - Free(), 0));

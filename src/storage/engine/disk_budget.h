@@ -40,6 +40,8 @@ class DiskBudget {
   };
   // Whether the member takes puts. To be called several times a second.
   bool AdmitsPuts(const Usage& usage);
+  // What puts can still take before they are refused, as of the last AdmitsPuts. Optional work does not lower it.
+  uint64_t RoomForPuts() const;
   // What the volume lacks for a flush; 0: it fits.
   uint64_t MissingForFlush(uint64_t unflushed_bytes) const;
 

@@ -34,6 +34,9 @@ ONLY_IN_TROUBLE = {"etcd_network_peer_sent_failures_total", "etcd_debugging_serv
 # Only with --backup-to. backup_drill.py evaluates their alerts.
 OF_THE_ARCHIVE = {"kvd_backup_restorable", "kvd_backup_breaks_total", "kvd_backup_newest_restorable_age_seconds"}
 WITH_TLS = {"kvd_tls_certificate_expiry_timestamp_seconds"}
+# Only with limits. tenants_kubernetes.py evaluates their alerts.
+WITH_LIMITS = {"kvd_limit_fill_ratio", "kvd_limit_max_writes_per_second", "kvd_limit_puts_total", "kvd_limit_refusals_total",
+               "kvd_limit_watches_behind"}
 SECRET = "s3cret-marker"
 
 # Counters, with labels, that must grow equally during the work.
@@ -199,7 +202,7 @@ def named_metrics(page):
             text = content.read()
         names = {re.sub("_(bucket|sum|count)$", "", name)
                  for name in re.findall(r"\b(?:etcd|grpc|kvd|process|os|go)_[a-z0-9_]+", text)}
-        unknown = names - set(page) - LABELS - ONLY_IN_TROUBLE - OF_THE_ARCHIVE - WITH_TLS
+        unknown = names - set(page) - LABELS - ONLY_IN_TROUBLE - OF_THE_ARCHIVE - WITH_TLS - WITH_LIMITS
         assert names and not unknown, f"{file}: {unknown}"
     if shutil.which("promtool"):
         subprocess.run(["promtool", "check", "rules", os.path.join(directory, "kvd-alerts.yml")], check=True,

@@ -78,7 +78,7 @@ def login_call(user, password):
 class Connection:
     """`window` is how much the server may send of each answer; 0: nothing, ever."""
 
-    def __init__(self, port, window=2**31 - 1, host="127.0.0.1", timeout=30):
+    def __init__(self, port, window=2**31 - 1, host="127.0.0.1", timeout=30, tls=None):
         self.window = window
         self.token = None
         self.last_stream = 2**31 - 1  # the last one that the server may process, by its GOAWAY
@@ -91,6 +91,9 @@ class Connection:
         self.room = {0: 65535}  # stream -> what the server takes now; 0: on all streams together
         self.socket = socket.create_connection((host, port), timeout=timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            tls.set_alpn_protocols(["h2"])
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" +
                             # Without a table every header is spelled out.
                             frame(SETTINGS, 0, 0, struct.pack(">HIHI", HEADER_TABLE_SIZE, 0, INITIAL_WINDOW_SIZE,

@@ -11,9 +11,9 @@ from lib.cluster import die_with_parent, free_port, wait_until
 
 
 class Prometheus:
-    """`rules`: (name of the alert, expression) of alerts that fire at once."""
+    """`rules`: (name of the alert, expression) of alerts that fire at once. `job`: how to scrape, if not plain members."""
 
-    def __init__(self, cluster, rules):
+    def __init__(self, cluster, rules, job=None):
         for program in ("prometheus", "promtool"):
             if shutil.which(program) is None:
                 testing.skip(f"there is no {program}; it is in Debian's package prometheus")
@@ -25,7 +25,7 @@ class Prometheus:
         config = self.write("prometheus.json", {
             "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},
             "rule_files": ["rules.json"],
-            "scrape_configs": [{"job_name": "etcd", "static_configs": [{"targets": [m.endpoint for m in cluster.members]}]}]})
+            "scrape_configs": [{"job_name": "etcd", **(job or {"static_configs": [{"targets": [m.endpoint for m in cluster.members]}]})}]})
         checked = subprocess.run(["promtool", "check", "config", config], capture_output=True, text=True, check=False)
         assert checked.returncode == 0, checked.stdout + checked.stderr
         with open(os.path.join(self.directory, "log"), "wb") as log:

@@ -1,5 +1,6 @@
 // limit set, list and remove: limits for writes (server/replica/limits/write_limit.h).
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -71,8 +72,9 @@ class LimitSetCommand final : public Command {
   void DefineFlags(FlagSet& flags) override {
     flags_ = &flags;
     flags.String("for-user", &limit_.user, kUserHelp);
-    flags.String("max-bytes", &max_bytes_,
-                 "disk space for the keys and their values, without their history: 1GiB");
+    flags.String(
+        "max-bytes", &max_bytes_,
+        "disk space for the keys and their values; also for their history while space is short: 1GiB");
     flags.Int64("writes-per-second", &limit_.writes_per_second,
                 "changed keys per second, in the whole cluster");
   }
@@ -215,64 +217,80 @@ class LimitListCommand final : public Command {
  public:
   Exit Run(Session& session, const std::vector<std::string>& args) override {
     if (!args.empty()) return Fail(kExitBadArgs, "limit list takes no arguments");
-    etcdserverpb::RangeResponse prefixes, users;
-    Status status = ReadLimits(session, WriteLimit::kPrefixKeys, &prefixes);
-    if (status.ok()) status = ReadLimits(session, WriteLimit::kUserKeys, &users);
-    if (!status.ok()) return FailedCall(status);
-    ListPrefixes(session, prefixes);
-    if (users.kvs_size() > 0) ListUsers(session, users);
-    session.output().Set({limits_, TextsNode("invalid", invalid_)});
-    if (prefixes.kvs_size() + users.kvs_size() > 0) WarnIfNotInForce(session, users.kvs_size() > 0);
+    std::vector<WriteLimit> limits;
+    const Status stored = ReadStored(session, &limits);
+    if (!stored.ok() && stored.code() != Code::kPermissionDenied) return FailedCall(stored);
+    // Members of etcd, and of the release before, do not tell the use.
+    kvdpb::LimitsResponse response;
+    const Status measured = session.client().Call(kvdpb::LimitsRequest(), &response, Retry::kRead);
+    if (!measured.ok() && !stored.ok()) return FailedCall(stored);
+    for (const kvdpb::LimitUse& use : response.limits()) {
+      const WriteLimit limit{use.prefix(), use.user(), use.max_bytes(), use.writes_per_second()};
+      uses_[KeyOf(limit)] = use;
+      if (!stored.ok()) limits.push_back(limit);
+    }
+    Print(session, limits);
+    const auto is_of_user = [](const WriteLimit& limit) { return !limit.user.empty(); };
+    if (!limits.empty()) WarnIfNotInForce(session, std::ranges::any_of(limits, is_of_user));
     return Success();
   }
 
  private:
-  static std::string Rate(const WriteLimit& limit) {
-    return limit.writes_per_second > 0 ? std::to_string(limit.writes_per_second) : "-";
-  }
-  void ListPrefixes(Session& session, const etcdserverpb::RangeResponse& stored) {
-    const auto line = [&](const std::string& prefix, const std::string& used, const std::string& most,
-                          const std::string& writes) {
-      session.out() << absl::StrFormat("%-40s %10s %10s %12s\n", prefix, used, most, writes);
-    };
-    line("prefix", "size", "max bytes", "max writes/s");
-    for (const mvccpb::KeyValue& kv : stored.kvs()) {
-      const std::optional<WriteLimit> limit = server::ParseLimit(kv.key(), kv.value());
-      if (!limit) {
-        line(absl::CHexEscape(kv.key()), "", "invalid", "");
-        invalid_.push_back(kv.key());
-        continue;
-      }
-      const std::optional<uint64_t> used = UsedBy(session, limit->prefix);
-      limits_.Add(Node::Map("", LimitFields(*limit)))
-          .Add(used ? CountNode("bytes", *used) : NullNode("bytes"));
-      line(absl::CHexEscape(limit->prefix), used ? HumanBytes(*used) : "?",
-           limit->max_bytes > 0 ? HumanBytes(static_cast<uint64_t>(limit->max_bytes)) : "-", Rate(*limit));
+  // Those for prefixes come first. Nothing is added after an error.
+  Status ReadStored(Session& session, std::vector<WriteLimit>* limits) {
+    etcdserverpb::RangeResponse all;
+    for (const std::string_view keys : WriteLimit::kKeys) {
+      etcdserverpb::RangeResponse some;
+      if (Status status = ReadLimits(session, keys, &some); !status.ok()) return status;
+      all.MergeFrom(some);
     }
-  }
-  void ListUsers(Session& session, const etcdserverpb::RangeResponse& stored) {
-    session.out() << absl::StrFormat("\n%-40s %12s\n", "user", "max writes/s");
-    for (const mvccpb::KeyValue& kv : stored.kvs()) {
-      const std::optional<WriteLimit> limit = server::ParseLimit(kv.key(), kv.value());
-      session.out() << absl::StrFormat("%-40s %12s\n", absl::CHexEscape(limit ? limit->user : kv.key()),
-                                       limit ? Rate(*limit) : "invalid");
-      if (limit) {
-        limits_.Add(Node::Map("", LimitFields(*limit)));
+    for (const mvccpb::KeyValue& kv : all.kvs()) {
+      if (const std::optional<WriteLimit> limit = server::ParseLimit(kv.key(), kv.value())) {
+        limits->push_back(*limit);
       } else {
         invalid_.push_back(kv.key());
       }
     }
-  }
-  static std::optional<uint64_t> UsedBy(Session& session, const std::string& prefix) {
-    kvdpb::SpaceRequest request;
-    request.set_prefix(prefix);
-    request.set_most(1);
-    kvdpb::SpaceResponse space;
-    const Status status = session.client().Call(request, &space, Retry::kRead);
-    return status.ok() ? std::optional(static_cast<uint64_t>(space.total().bytes())) : std::nullopt;
+    return Status();
   }
 
-  Node limits_ = Node::List("limits");
+  void Print(Session& session, const std::vector<WriteLimit>& limits) {
+    const auto size = [](int64_t bytes) { return HumanBytes(static_cast<uint64_t>(bytes)); };
+    const auto line = [](const std::string& prefix, const std::string& used, const std::string& most,
+                         const std::string& writes, const std::string& history, const std::string& fill) {
+      return absl::StrFormat("%-40s %10s %10s %12s %10s %6s\n", prefix, used, most, writes, history, fill);
+    };
+    std::string prefixes = line("prefix", "size", "max bytes", "max writes/s", "history", "full"), users;
+    Node list = Node::List("limits");
+    for (const WriteLimit& limit : limits) {
+      const std::string rate = limit.writes_per_second > 0 ? std::to_string(limit.writes_per_second) : "-";
+      Node& node = list.Add(Node::Map("", LimitFields(limit)));
+      if (!limit.user.empty()) {
+        absl::StrAppendFormat(&users, "%-40s %12s\n", absl::CHexEscape(limit.user), rate);
+        continue;
+      }
+      const std::string most = limit.max_bytes > 0 ? size(limit.max_bytes) : "-";
+      const auto found = uses_.find(KeyOf(limit));
+      if (found == uses_.end()) {
+        for (const char* name : {"bytes", "historyBytes", "fill"}) node.Add(NullNode(name));
+        prefixes += line(absl::CHexEscape(limit.prefix), "?", most, rate, "?", "?");
+        continue;
+      }
+      const kvdpb::LimitUse& use = found->second;
+      node.Add(Node::Number("bytes", use.bytes()));
+      node.Add(Node::Number("historyBytes", use.old_bytes()));
+      node.Add(Node::Literal("fill", absl::StrFormat("%.3f", use.fill())));
+      prefixes += line(absl::CHexEscape(limit.prefix), size(use.bytes()), most, rate, size(use.old_bytes()),
+                       limit.max_bytes > 0 ? absl::StrFormat("%.0f %%", 100 * use.fill()) : "-");
+    }
+    for (const std::string& key : invalid_)
+      prefixes += line(absl::CHexEscape(key), "", "invalid", "", "", "");
+    session.out() << prefixes;
+    if (!users.empty()) session.out() << absl::StrFormat("\n%-40s %12s\n", "user", "max writes/s") << users;
+    session.output().Set({std::move(list), TextsNode("invalid", invalid_)});
+  }
+
+  std::map<std::string, kvdpb::LimitUse> uses_;  // by the key of the limit
   std::vector<std::string> invalid_;
 };
 
@@ -282,7 +300,7 @@ std::vector<CommandEntry> LimitCommands() {
   return {{"limit set", "[prefix]",
            "limit the disk space or the writes of the keys with a prefix, or the writes of a user",
            [] { return std::make_unique<LimitSetCommand>(); }},
-          {"limit list", "", "show all limits, and how much disk space the keys take",
+          {"limit list", "", "show the limits, and how much disk space the keys and their history take",
            [] { return std::make_unique<LimitListCommand>(); }},
           {"limit remove", "[prefix]", "remove the limit of a prefix or user",
            [] { return std::make_unique<LimitRemoveCommand>(); }}};

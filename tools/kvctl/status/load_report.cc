@@ -132,6 +132,16 @@ NamedLoads HeaviestOf(const std::map<std::string, Load>& loads, double least, si
   return sorted;
 }
 
+// The furthest first. A client has an entry for each member at which it is behind.
+std::vector<kvdpb::WatchLag> FurthestBehind(const std::vector<kvdpb::TopResponse>& members, size_t most) {
+  std::vector<kvdpb::WatchLag> lags;
+  for (const kvdpb::TopResponse& member : members)
+    lags.insert(lags.end(), member.behind().begin(), member.behind().end());
+  std::ranges::stable_sort(lags, std::greater(), &kvdpb::WatchLag::revisions);
+  lags.resize(std::min(most, lags.size()));
+  return lags;
+}
+
 // The load of all members together.
 struct LoadSummary {
   Load total;
@@ -145,9 +155,7 @@ LoadSummary SummarizeLoad(const std::vector<kvdpb::TopResponse>& members, size_t
   for (const kvdpb::TopResponse& member : members) {
     Add(member.total(), &summary.total);
     for (const kvdpb::ClientLoad& client : member.clients()) {
-      Add(client.load(),
-          &clients[client.user().empty() ? client.address()
-                                         : absl::StrCat(client.user(), " at ", client.address())]);
+      Add(client.load(), &clients[ClientName(client.user(), client.address())]);
     }
     for (const kvdpb::PrefixLoad& prefix : member.prefixes()) {
       // A request is counted in each of its prefixes, so only those count that end with the wanted part.
@@ -167,6 +175,10 @@ LoadSummary SummarizeLoad(const std::vector<kvdpb::TopResponse>& members, size_t
 
 }  // namespace
 
+std::string ClientName(const std::string& user, const std::string& address) {
+  return user.empty() ? address : absl::StrCat(user, " at ", address);
+}
+
 std::string DescribeLoad(const std::vector<kvdpb::TopResponse>& members, size_t most, std::string_view root) {
   const LoadSummary summary = SummarizeLoad(members, most, root);
   std::vector<ReportRow> rows = {
@@ -175,6 +187,14 @@ std::string DescribeLoad(const std::vector<kvdpb::TopResponse>& members, size_t 
   for (const auto& [heading, loads] : summary.sections) {
     if (!loads.empty() || heading == "clients" || heading == "keys") rows.push_back({heading});
     for (const NamedLoad& load : loads) rows.push_back(LoadRow(load));
+  }
+  const std::vector<kvdpb::WatchLag> lags = FurthestBehind(members, most);
+  if (!lags.empty())
+    rows.push_back({"behind", absl::StrFormat("%9s %9s  %s", "watches", "revisions", "key")});
+  for (const kvdpb::WatchLag& lag : lags) {
+    rows.push_back(
+        {absl::CHexEscape(ClientName(lag.user(), lag.address())),
+         absl::StrFormat("%9d %9d  %s", lag.watches(), lag.revisions(), absl::CHexEscape(lag.key()))});
   }
   return AlignRows(rows);
 }
@@ -188,6 +208,12 @@ Node LoadTree(const std::vector<kvdpb::TopResponse>& members, size_t most, std::
       std::vector<Node>& fields = list.Add(LoadNode("", entry.load)).children;
       fields.insert(fields.begin(), Node::Text("name", entry.name));
     }
+  }
+  Node& behind = tree.Add(Node::List("behind"));
+  for (const kvdpb::WatchLag& lag : FurthestBehind(members, most)) {
+    behind.Add(Node::Map("", {Node::Text("name", ClientName(lag.user(), lag.address())),
+                              Node::Number("watches", lag.watches()),
+                              Node::Number("revisions", lag.revisions()), Node::Text("key", lag.key())}));
   }
   return tree;
 }

@@ -14,6 +14,8 @@
 
 namespace kvd::ctl {
 
+std::string ClientName(const std::string& user, const std::string& address);
+
 // `members`: the answer of each member. Shows at most `most` clients and `most` prefixes, the heaviest first.
 // Longer prefixes are indented below shorter ones. A prefix that has nearly all the load of the one above it
 // replaces that one.

@@ -6,6 +6,7 @@
 #include "status/cluster_facts.h"
 #include "status/file_facts.h"
 #include "status/leader_facts.h"
+#include "status/tenant_problems.h"
 
 namespace kvd::ctl {
 namespace {
@@ -32,7 +33,8 @@ class ClusterStatusCommand final : public Command {
       return waiting.empty() ? exit : Fail(exit.code, "no member serves yet." + waiting);
     }
     AddFileFacts(session.options(), facts);
-    const ClusterReport report = Judge(facts);
+    ClusterReport report = Judge(facts);
+    AddTenantProblems(session.client(), facts, &report.problems);
     session.output().Set(StatusFields(facts, report));
     Print(facts, report, session.out());
     session.out() << DescribePriorities(facts);

@@ -163,6 +163,40 @@ groups:
           description: Member {{ $labels.To }} has lacked entries for {{ $value | humanizeDuration }}, says the leader {{ $labels.instance }}.
           runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
+      - alert: KvdLimitNearlyReached
+        expr: |
+          max by (job, prefix, user) (kvd_limit_fill_ratio{job=~".*(kvd|etcd).*"}) > 0.8
+            or max by (job, prefix, user) (
+              rate(kvd_limit_puts_total{job=~".*(kvd|etcd).*"}[5m]) / kvd_limit_max_writes_per_second{job=~".*(kvd|etcd).*"}
+            ) > 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ with $labels.user }}The user {{ . }}{{ else }}The prefix {{ $labels.prefix }}{{ end }} of {{ $labels.job }} is near its limit."
+          description: "It uses {{ $value | humanizePercentage }} of the space, or of the writes per second, that it may take."
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#tenants
+
+      - alert: KvdLimitRefuses
+        expr: sum by (job, prefix, user) (increase(kvd_limit_refusals_total{job=~".*(kvd|etcd).*"}[5m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ with $labels.user }}The user {{ . }}{{ else }}The prefix {{ $labels.prefix }}{{ end }} of {{ $labels.job }} gets writes refused."
+          description: kvctl status names the limit.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#tenants
+
+      - alert: KvdWatchesBehind
+        expr: sum by (job, prefix, user) (kvd_limit_watches_behind{job=~".*(kvd|etcd).*"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ with $labels.user }}The user {{ . }}{{ else }}The prefix {{ $labels.prefix }}{{ end }} of {{ $labels.job }} has watches that are behind."
+          description: kvctl top names the clients.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#tenants
+
       - alert: KvdQuotaNearlyUsed
         expr: |
           etcd_mvcc_db_total_size_in_bytes{job=~".*(kvd|etcd).*"} / etcd_server_quota_backend_bytes{job=~".*(kvd|etcd).*"} > 0.9

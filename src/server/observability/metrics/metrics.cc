@@ -31,7 +31,8 @@ net::HttpResponse MetricsResponse(const net::HttpRequest& request, std::string t
 
 }  // namespace
 
-void RegisterMetrics(net::FrontDoor& door, base::MetricRegistry& registry) {
+void RegisterMetrics(net::FrontDoor& door, base::MetricRegistry& registry,
+                     std::function<std::string(const net::HttpCall&)> more) {
   // Both are as those of the library that serves etcd's metrics.
   base::CounterFamily& scrapes = registry.AddCounters("promhttp_metric_handler_requests_total",
                                                       "Requests for this page, by HTTP status.", {"code"});
@@ -41,8 +42,10 @@ void RegisterMetrics(net::FrontDoor& door, base::MetricRegistry& registry) {
       .Set(1);
   // etcd serves the page for every method.
   door.RegisterHttp("", "/metrics",
-                    [&registry, &served = scrapes.With({"200"})](const std::shared_ptr<net::HttpCall>& call) {
-                      net::HttpResponse response = MetricsResponse(call->request(), registry.Text());
+                    [&registry, &served = scrapes.With({"200"}),
+                     more = std::move(more)](const std::shared_ptr<net::HttpCall>& call) {
+                      net::HttpResponse response =
+                          MetricsResponse(call->request(), registry.Text() + more(*call));
                       served.Add();
                       call->Reply(std::move(response));
                     });

@@ -4,19 +4,24 @@
 // Thread-safety: collectors may run on any thread, and on several at once.
 #pragma once
 
+#include <functional>
+#include <string>
+
 namespace kvd::base {
 class MetricRegistry;
 class MetricSink;
 }  // namespace kvd::base
 namespace kvd::net {
 class FrontDoor;
+class HttpCall;
 }  // namespace kvd::net
 
 namespace kvd::server {
 
 // Serves /metrics, with gzip if the client asks for it. Call it before `door` starts; `registry` must outlive
-// `door`.
-void RegisterMetrics(net::FrontDoor& door, base::MetricRegistry& registry);
+// `door`. `more` gives the text of further metrics, which depend on who asks.
+void RegisterMetrics(net::FrontDoor& door, base::MetricRegistry& registry,
+                     std::function<std::string(const net::HttpCall&)> more);
 
 // Collectors for MetricRegistry::AddCollector.
 // process_* and os_fd_*: CPU time, memory and file descriptors of this process, read from /proc.

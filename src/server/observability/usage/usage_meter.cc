@@ -120,6 +120,11 @@ std::string UsageMeter::ClientOf(const net::CallContext& call) const {
   return name;
 }
 
+UsageMeter::Client UsageMeter::ClientNamed(std::string_view name) {
+  const size_t separator = name.rfind(kSeparator);
+  return {std::string(name.substr(0, separator)), std::string(name.substr(separator + 1)), {}};
+}
+
 void UsageMeter::AddSent(std::string_view client, size_t bytes) {
   const uint32_t stands_for = Sample(bytes);
   if (stands_for == 0) return;
@@ -173,9 +178,7 @@ UsageMeter::Report UsageMeter::Read() {
   report.total = report.total * per_second;
   const HeavyHitters clients = Merged(before_.clients, present_.clients);
   for (const HeavyHitters::Entry& entry : clients.entries()) {
-    const size_t separator = entry.name.rfind(kSeparator);
-    report.clients.push_back(
-        {entry.name.substr(0, separator), entry.name.substr(separator + 1), entry.load * per_second});
+    report.clients.emplace_back(ClientNamed(entry.name)).load = entry.load * per_second;
   }
   for (size_t parts = 0; parts <= kMaxParts; ++parts) {
     const HeavyHitters prefixes = Merged(before_.prefixes[parts], present_.prefixes[parts]);

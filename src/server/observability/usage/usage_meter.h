@@ -59,6 +59,7 @@ class UsageMeter {
   void Add(const net::FinishedCall& call);
   // The name of the client that makes this call, for AddSent. On the call's I/O thread.
   std::string ClientOf(const net::CallContext& call) const;
+  static Client ClientNamed(std::string_view name);
   // `client` is sent this many bytes of events.
   void AddSent(std::string_view client, size_t bytes);
   Report Read();

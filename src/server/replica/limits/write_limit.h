@@ -29,7 +29,7 @@ struct WriteLimit {
 
   std::string prefix = {};  // of the keys; unused if there is a user
   std::string user = {};
-  int64_t max_bytes = 0;          // of keys, values and metadata, without their history; 0: no limit
+  int64_t max_bytes = 0;          // of keys, values and metadata (space_rule.h); 0: no limit
   int64_t writes_per_second = 0;  // 0: no limit
 
   friend bool operator==(const WriteLimit&, const WriteLimit&) = default;

@@ -38,7 +38,9 @@ TEST_F(AuthenticationTest, LimitOfAUser_HoldsForItsWritesOnly) {
       ++done;
       continue;
     }
-    ASSERT_EQ(error, "8 etcdserver: this user writes more keys per second than it may (kvctl limit list)");
+    ASSERT_EQ(error,
+              "8 etcdserver: this user writes more keys per second than it may (kvctl limit list): "
+              "the user \"ann\" may have 20 writes per second");
     EXPECT_EQ(As(root_, "KV/Put", PutOf("a")), "") << "another user";
     EXPECT_EQ(As(ann_, "KV/Range", RangeOf("a")), "") << "a read";
     Pause(std::chrono::milliseconds(5));

@@ -51,6 +51,11 @@ class WriteLimitsTest : public ServiceTest {
     put.set_value(std::string(bytes, 'x'));
     return put;
   }
+  // Without the name of the limit, which tenants_test.cc checks.
+  std::string ErrorOf(const std::string& method, const google::protobuf::MessageLite& request) {
+    const std::string error = ServiceTest::ErrorOf(method, request);
+    return error.substr(0, error.find(": the prefix "));
+  }
   // The error of a put, or "".
   std::string TryPut(const std::string& key, size_t bytes = 1) {
     const std::string error = ErrorOf("KV/Put", PutOf(key, bytes));
@@ -84,7 +89,7 @@ TEST_F(WriteLimitsTest, MaxBytes_RefusesGrowthOnly) {
   EXPECT_EQ(TryPut("/a/5"), "");
 }
 
-TEST_F(WriteLimitsTest, ChangeOfAFewBytes_CountsExactly) {
+TEST_F(WriteLimitsTest, AFullPrefix_TakesUpdatesThatAddLittle) {
   pb::LeaseGrantRequest grant;
   grant.set_id(INT64_MAX / 2);
   grant.set_ttl(1000);
@@ -95,7 +100,10 @@ TEST_F(WriteLimitsTest, ChangeOfAFewBytes_CountsExactly) {
   ASSERT_EQ(TryPut("/a/2", 1000), "");
   Set("/a/", R"({"max_bytes":100})");
   leased.mutable_value()->append("xx");
+  EXPECT_EQ(ErrorOf("KV/Put", leased), "0 ");
+  leased.mutable_value()->append(4200, 'x');
   EXPECT_EQ(ErrorOf("KV/Put", leased), kFull);
+  EXPECT_EQ(TryPut("/a/3", 0), kFull);
   EXPECT_EQ(TryPut("/a/2", 999), "");
 }
 
@@ -120,7 +128,7 @@ TEST_F(WriteLimitsTest, APutInTwoParts_IsMeasuredAsAWhole) {
   base::AppendBytesField(txn, 2, operation);
   const auto call = Start("KV/Txn", txn);
   ASSERT_TRUE(cluster_.RunUntil([&call] { return call->finished(); }));
-  EXPECT_EQ("8 " + call->error(), kFull);
+  EXPECT_THAT("8 " + call->error(), testing::StartsWith(kFull));
 }
 
 TEST_F(WriteLimitsTest, DeletionsAreNeverRefused) {

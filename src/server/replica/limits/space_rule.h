@@ -1,0 +1,55 @@
+// The rule by which a limit of bytes admits puts (decision 58).
+//
+// The keys of a prefix may take its `max_bytes`. Keys and history together may exceed that by four times the free space of
+// the store. So no history is refused before the store is 80 % full, the prefix with the largest excess is refused first, and
+// the store never runs full of history.
+//
+// A full prefix must still be able to delete as Kubernetes does: by updates that add a few bytes, while its controllers renew
+// their leases. Such updates get further parts of the free space.
+//
+// Thread-safety: pure functions. All sizes are in bytes, as the quota counts them.
+#pragma once
+
+#include <cstdint>
+
+#include "absl/functional/function_ref.h"
+
+namespace kvd::server {
+
+struct PrefixSpace {
+  int64_t max_bytes = 0;  // > 0
+  int64_t live = 0;
+  int64_t history = 0;
+  int64_t free = 0;  // in the whole store; may be negative
+};
+
+// What a request writes below one prefix, at most.
+struct PutSizes {
+  // An update that adds no more than this is no growth.
+  static constexpr int64_t kSlightGrowth = 4096;
+
+  int64_t puts = 0;
+  int64_t bytes = 0;   // of the new records
+  int64_t growth = 0;  // of the live keys
+
+  PutSizes& operator+=(const PutSizes& more) {
+    puts += more.puts;
+    bytes += more.bytes;
+    growth += more.growth;
+    return *this;
+  }
+};
+
+enum class SpaceVerdict { kFits, kKeysAreFull, kHistoryIsFull };
+
+// `marks_deletions`: whether the request puts only objects of Kubernetes that are being deleted. It is asked last.
+SpaceVerdict JudgeSpace(const PrefixSpace& space, const PutSizes& sizes,
+                        absl::FunctionRef<bool()> marks_deletions);
+
+// The used part of what the keys, or keys and history, may take. From 1 on, a new key is refused.
+double FillOfKeys(const PrefixSpace& space);
+double FillOfHistory(const PrefixSpace& space);
+// Whether a store of this size can have a prefix whose history is full.
+bool CanHistoryBeFull(int64_t size, int64_t free);
+
+}  // namespace kvd::server

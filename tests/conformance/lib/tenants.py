@@ -1,0 +1,114 @@
+"""A cluster for several tenants on loopback, which is set up by the commands of docs/tenants.md."""
+import contextlib
+import os
+import ssl
+import subprocess
+import urllib.request
+
+from lib import guide
+from lib.bootstrap import Process
+from lib.cluster import clean_environment, free_port, wait_until
+
+NEW_CLUSTER = "https://10.1.0.1:2379"
+
+
+def adjacent_ports():
+    """The first of two. A member of a cluster file has its peer port after its client port."""
+    ports = [free_port() for _ in range(3)]
+    return ports[0] if ports[1] == ports[0] + 1 else ports[1]
+
+
+class Host(contextlib.ExitStack):
+    """The members of a cluster file, with authentication on. Commands run in `directory`, as on a member."""
+
+    def __init__(self, args, page, directory, size, *flags):
+        super().__init__()
+        self.page, self.directory, self.flags = page, directory, flags
+        self.ports = [adjacent_ports() for _ in range(size)]
+        self.file, self.pki = f"{directory}/cluster.yaml", f"{directory}/pki"
+        self.environment = {**clean_environment(), "KVCTL_CLUSTER_FILE": self.file,
+                            "PATH": os.path.abspath(args.bin_dir) + os.pathsep + os.environ["PATH"]}
+        self.kvd = os.path.join(args.bin_dir, "kvd")
+        self.members = []
+        os.makedirs(self.pki)
+
+    def __enter__(self):
+        super().__enter__()
+        self.run("kvutl init " + " ".join(f"m{n}=127.0.0.1:{port}" for n, port in enumerate(self.ports)))
+        self.run(f"kvutl client --cluster-file {self.file} prometheus --output {self.pki}")
+        self.members = [self.enter_context(Process(self.directory, f"m{n}", self.command(n))) for n in range(len(self.ports))]
+        wait_until("the cluster serves", lambda: self.attempt("kvctl endpoint health").returncode == 0, 60, 0.2)
+        self.follow("kvctl user add root")
+        return self
+
+    def command(self, n):
+        return [self.kvd, f"--cluster-file={self.file}", f"--name=m{n}", f"--data-dir={self.directory}/m{n}", *self.flags]
+
+    @property
+    def urls(self):
+        return [f"https://127.0.0.1:{port}" for port in self.ports]
+
+    def attempt(self, script):
+        return subprocess.run(["bash", "-ec", script], cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL,
+                              capture_output=True, text=True, timeout=120, check=False)
+
+    def run(self, script):
+        done = self.attempt(script)
+        assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+    def script(self, beginning, tenant="tenant-a", **fill):
+        """The block of the page that begins so."""
+        return self.page.take_block(beginning, {
+            "tenant-a": tenant, "/etc/kubernetes/pki": self.pki, "kvutl client": f"kvutl client --cluster-file {self.file}", **fill})
+
+    def follow(self, beginning, tenant="tenant-a", **fill):
+        return self.run(self.script(beginning, tenant, **fill))
+
+    def add(self, tenant, max_bytes):
+        """Returns the flags of its API server."""
+        printed = self.follow("kvutl client", tenant, **{"1GiB": max_bytes}) + self.page.block("--etcd-prefix")
+        return [line.replace("tenant-a", tenant) for line in printed.splitlines() if line.startswith("--")]
+
+    def files(self, user):
+        """Its CA, certificate and key."""
+        return [f"{self.pki}/kvd-{user}{end}" for end in ("-ca.pem", ".pem", ".key")]
+
+    def tls(self, user):
+        ca, certificate, key = self.files(user)
+        context = ssl.create_default_context(cafile=ca)
+        context.load_cert_chain(certificate, key)
+        return context
+
+    def kvctl_of(self, user):
+        """The beginning of a command of this user, who has no cluster file."""
+        ca, certificate, key = self.files(user)
+        return f"env -u KVCTL_CLUSTER_FILE kvctl --endpoints {','.join(self.urls)} --cacert {ca} --cert {certificate} --key {key}"
+
+    def get(self, user, path, member=0):
+        with urllib.request.urlopen(self.urls[member] + path, context=self.tls(user), timeout=30) as response:
+            return response.read().decode()
+
+    def compact(self):
+        revision = self.run("kvctl put /compacted now -w fields | sed -n 's/.*Revision\" : //p'").strip()
+        self.follow("kvctl compaction", REVISION=revision)
+
+
+def move(old, new, tenant, max_bytes, stop):
+    """"Move a tenant to another cluster", up to the start of its API server, whose flags it returns."""
+    flags = new.add(tenant, max_bytes)
+    old.run(f"mkdir -p new; cp {' '.join(new.files(tenant))} new")
+    mirror = old.script("kvctl make-mirror", tenant, **{NEW_CLUSTER: new.urls[0]})
+    shell = f"cd {old.directory}; PATH={old.environment['PATH']} KVCTL_CLUSTER_FILE={old.file} exec {mirror}"
+    with Process(old.directory, "mirror", ["bash", "-c", shell]) as copy:
+        stop()
+        old.follow("kvctl put", tenant)
+        ask, *cleanup = new.script("kvctl get", tenant).splitlines()
+        wait_until("the mark has arrived", lambda: new.run(ask) == "yes\n" or copy.process.poll() is not None, 120, 0.2)
+        assert copy.process.poll() is None, copy.log()
+    new.run("\n".join(cleanup))
+    return flags
+
+
+def page():
+    return guide.Page("tenants.md")
