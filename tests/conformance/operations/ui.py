@@ -7,7 +7,6 @@ import functools
 import http.server
 import json
 import os
-import shutil
 import subprocess
 import sys
 import threading
@@ -16,6 +15,7 @@ import urllib.request
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.bootstrap import is_ok
+from lib.browser import DESKTOP, PHONE, chromium
 from lib.certificates import Authority
 from lib.cluster import Cluster, free_port, tied, wait_until
 from lib.stored_keys import encoded, field, json_object, protobuf_object
@@ -38,50 +38,6 @@ Promise.all([
   read("/v3/kv/put", { method: "POST", body: put, headers: { "Content-Type": "application/json" } }),
 ]).then((texts) => done(texts.join("")));
 """
-
-
-class Browser:
-    def __init__(self, webdriver, service, directory, width=1200, height=1000):
-        self.directory = directory
-        options = webdriver.ChromeOptions()
-        options.binary_location = shutil.which("chromium")
-        for flag in ("headless=new", "disable-gpu", "disable-quic", "no-first-run", "disable-background-networking",
-                     "disable-component-update", "disable-sync", "host-resolver-rules=MAP rebound.test 127.0.0.1", "no-proxy-server",
-                     f"window-size={width},{height}"):
-            options.add_argument(f"--{flag}")
-        if os.geteuid() == 0:
-            options.add_argument("--no-sandbox")  # it does not start for root otherwise
-        options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-        self.driver = webdriver.Chrome(service=service(shutil.which("chromedriver")), options=options)
-
-    def open(self, url):
-        self.driver.get("about:blank")
-        self.driver.get(url)
-
-    def run(self, script, *args):
-        return self.driver.execute_script(script, *args)
-
-    def text(self):
-        return self.run("return document.body.innerText")
-
-    def await_text(self, *expected):
-        return wait_until(f"the page shows {expected}", lambda: all(text in self.text() for text in expected), READY)
-
-    def click(self, text):
-        """Clicks the first link or button with this text."""
-        assert self.run("""const found = [...document.querySelectorAll('a, button')].find((e) => e.innerText === arguments[0]);
-                           found?.click(); return found !== undefined""", text), (text, self.text())
-
-    def search(self, text):
-        self.run("const field = document.querySelector('.trail input'); field.value = arguments[0]; field.form.requestSubmit()", text)
-
-    def screenshot(self, name):
-        os.makedirs(self.directory, exist_ok=True)
-        self.driver.save_screenshot(os.path.join(self.directory, f"ui-{name}.png"))
-
-    def log_in(self, user, password):
-        self.run("""const form = document.querySelector('dialog form');
-                    [form.user.value, form.password.value] = arguments; form.requestSubmit()""", user, password)
 
 
 def call(cluster, path, request):
@@ -116,7 +72,7 @@ def members(cluster, browser, page):
 
     def is_heavy():
         put(cluster, b"/heavy/pods/1", b"x" * 1000)
-        return "/heavy/pods/" in browser.text() and "127.0.0.1\t" in browser.text()
+        return "/heavy/pods/" in browser.text() and "127.0.0.1" in browser.names("Heaviest clients, per second")
 
     wait_until("the page shows the heaviest keys and clients", is_heavy, READY)
     browser.screenshot("healthy")
@@ -126,8 +82,8 @@ def members(cluster, browser, page):
     browser.await_text("needs attention", "m2 does not respond")
     cluster.members[1].stop()
     for _ in ("an open page", "a fresh page"):
-        browser.await_text("No quorum: only 1 of 3 voting members", "m1 does not respond", "m0 knows no leader")
-        assert "m0 does not" not in browser.text() and "follower" not in browser.text(), browser.text()
+        text = browser.await_text("No quorum: only 1 of 3 voting members", "m1 does not respond", "m0 knows no leader", without="follower")
+        assert "m0 does not" not in text, text
         browser.screenshot("no-quorum")
         browser.open(page)
     for stopped in cluster.members[1:]:
@@ -211,7 +167,7 @@ def backups_and_certificates(cluster, browser):
         browser.await_text("needs attention", f"m0 has a certificate in {cert}", "valid for 9 days",
                            "Backups: the archive can restore the state of")
         member.stop()
-        browser.await_text("This browser reaches no voting member.", "m0 no response")
+        browser.await_text("The state of the cluster is unknown.", "m0 no response", without="uptime")
     testing.step("it shows the state of backups and certificates, and no old figures of a member that has stopped")
 
 
@@ -227,7 +183,7 @@ def keys(cluster, browser, page):
     browser.click("/app/")
     browser.await_text("settings", HOSTILE, "grün")
     browser.click("\\x01\\xff/")
-    browser.await_text("all keys /app/ \\x01\\xff/", "b\t1")
+    browser.await_text("all keys /app/ \\x01\\xff/", "in 1 key")
     browser.click("b")
     browser.await_text("00000000  00 ff")
     browser.open(f"{page}#/keys//app/")
@@ -275,9 +231,13 @@ def kubernetes(cluster, browser, page):
         browser.await_text('password: "<hidden', "version 1")
         browser.click("differences")
         browser.await_text('+   password: "<hidden')
-        assert "-word" not in browser.run("return document.body.innerHTML"), form
+        assert "-word" not in browser.run("return document.body.innerHTML") and "Raw" not in browser.text(), form
         browser.click("Show secret values")
         browser.await_text("first-word", "other-word")
+        browser.click("Leases")
+        browser.await_text("leases")
+        browser.driver.back()
+        browser.await_text('password: "<hidden', without="-word")
     testing.step("it shows Kubernetes objects and their differences, and hides the values of Secrets")
 
 
@@ -317,13 +277,13 @@ def search_and_leases(cluster, browser, page):
 
 
 def phone(browser, page):
-    browser.driver.set_window_size(400, 800)
-    for place, expected in (("", "The cluster is healthy."), ("#/keys//app/", HOSTILE), ("#/key//app/live", "version 1")):
+    browser.resize(*PHONE)
+    for place, expected in (("", "The cluster is healthy."), ("#/keys//app/", HOSTILE), ("#/key//app/live", "version 1"),
+                            ("#/usage/", "Largest prefixes"), ("#/leases/", "/services/Web-2"), ("#/search/e", "/services/Web-2")):
         browser.open(page + place)
         browser.await_text(expected)
-        width, shown = browser.run("return [document.scrollingElement.scrollWidth, innerWidth]")
-        assert width <= shown, (place, width, shown)
-    browser.driver.set_window_size(1200, 1000)
+        assert browser.fits(), place
+    browser.resize(*DESKTOP)
     testing.step("a phone need not scroll sideways")
 
 
@@ -344,47 +304,31 @@ def login(cluster, browser, page):
     browser.click("Keys")
     browser.await_text("/app/")
     browser.click("Log out")
-    browser.await_text("This cluster has users.")
+    browser.await_text("This cluster has users.", "it works until it expires", without="/app/")
     browser.log_in("reader", "secret")
     browser.await_text("You may read", "/services/")
     browser.search("web-")
     browser.await_text("Found in 1 of 1 keys.")
+    browser.click("Usage")
+    browser.await_text("Only an administrator", "prefixes that you may read")
+    assert browser.names("Largest prefixes") == ["/services/"], browser.text()
     testing.step("it asks for a login where there are users, and says what a user may read")
 
 
 def main():
     args = testing.arguments(__doc__)
-    for program in ("chromium", "chromedriver"):
-        testing.need_program(program)
-    try:
-        from selenium import webdriver
-        from selenium.webdriver.chrome.service import Service
-    except ImportError:
-        testing.skip("there is no python3-selenium")
-    with Cluster(args.implementation, 3) as cluster:
+    with Cluster(args.implementation, 3) as cluster, chromium(args.work_dir) as browser:
         page = f"{cluster.members[0].client_url}/ui/"
-        browser = Browser(webdriver, Service, args.work_dir)
-        try:
-            foreign_pages(args.implementation, browser)
-            members(cluster, browser, page)
-            other_addresses(cluster, browser)
-            backups_and_certificates(cluster, browser)
-            keys(cluster, browser, page)
-            kubernetes(cluster, browser, page)
-            search_and_leases(cluster, browser, page)
-            phone(browser, page)
-            large_values(cluster, browser, page)
-            login(cluster, browser, page)
-            messages = [entry["message"] for entry in browser.driver.get_log("browser")]
-            # A member that is down, and requests without a login, are errors for the browser.
-            errors = [message for message in messages if "Failed to load resource" not in message]
-            assert not errors, errors
-        except AssertionError:
-            browser.screenshot("failure")
-            print(browser.text())
-            raise
-        finally:
-            browser.driver.quit()
+        foreign_pages(args.implementation, browser)
+        members(cluster, browser, page)
+        other_addresses(cluster, browser)
+        backups_and_certificates(cluster, browser)
+        keys(cluster, browser, page)
+        kubernetes(cluster, browser, page)
+        search_and_leases(cluster, browser, page)
+        phone(browser, page)
+        large_values(cluster, browser, page)
+        login(cluster, browser, page)
 
 
 if __name__ == "__main__":

@@ -21,33 +21,54 @@ export class CallError extends Error {
   get isCompacted() {
     return this.code === 11;
   }
+  get isUnavailable() {
+    return this.code === 14;
+  }
 }
+
+// No response has come.
+export class Silence extends Error {}
+
+let calls = new AbortController();
+
+// It is aborted by the next endCalls.
+export const callsSignal = () => calls.signal;
+
+export function endCalls() {
+  calls.abort();
+  calls = new AbortController();
+}
+
+const limited = (ms) => AbortSignal.any([calls.signal, AbortSignal.timeout(ms)]);
+const orSilence = (promise) => promise.catch(() => Promise.reject(new Silence("no response")));
 
 // The login goes to the member that serves this page only: another program may have the address of another member.
-async function open(member, path, request, signal) {
-  const headers = { "Content-Type": "application/json" };
+// If that member wants a login, the window gets the event "needslogin".
+async function open(member, path, request, signal, headers = {}) {
   const token = sessionStorage.getItem(TOKEN);
-  if (token && member === HERE) headers.Authorization = token;
-  const response = await fetch(new URL(`v3/${path}`, member), {
+  const response = await orSilence(fetch(new URL(`v3/${path}`, member), {
     method: "POST",
-    headers,
+    headers: { "Content-Type": "application/json", ...(token && member === HERE && { Authorization: token }), ...headers },
     body: JSON.stringify(request),
     signal,
-  });
+  }));
   if (response.ok) return response;
-  const error = await response.json().catch(() => ({}));
-  throw new CallError(error.code, error.message ?? `HTTP status ${response.status}`);
+  const body = await response.json().catch(() => ({}));
+  const { code, message = `HTTP status ${response.status}` } = body.error?.code ? body.error : body;
+  const error = new CallError(code, message);
+  if (error.needsLogin && member === HERE && !signal.aborted) dispatchEvent(new Event("needslogin"));
+  throw error;
 }
 
-export async function call(path, request = {}, { member = HERE, patience = PATIENCE_MS } = {}) {
-  const response = await open(member, path, request, AbortSignal.timeout(patience));
-  return response.json();
+export async function call(path, request = {}, { member = HERE, patience = PATIENCE_MS, headers } = {}) {
+  const response = await open(member, path, request, limited(patience), headers);
+  return orSilence(response.json());
 }
 
-// A page that is not JSON, as text.
-export async function page(path, member = HERE) {
-  const response = await fetch(new URL(path, member), { signal: AbortSignal.timeout(PATIENCE_MS) });
-  return response.text();
+// A page outside the gateway, as text. With a body, the request is a POST.
+export async function page(path, member = HERE, body = null) {
+  const response = await orSilence(fetch(new URL(path, member), { method: body ? "POST" : "GET", body, signal: limited(PATIENCE_MS) }));
+  return orSilence(response.text());
 }
 
 // Why a member's health check fails; null if it passes.
@@ -60,22 +81,53 @@ export async function healthFailure(member = HERE) {
   }
 }
 
-// The answers of a call that has several. Ends when `signal` is aborted.
-export async function* stream(path, request, signal) {
-  const response = await open(HERE, path, request, signal);
+// The responses of a watch. It ends only by an error, or when `signal` is aborted. A slow reader slows down the member.
+export async function* watch(create_request, signal) {
+  const response = await open(HERE, "watch", { create_request }, signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (;;) {
-    const { value, done } = await reader.read();
-    if (done) return;
-    const lines = (rest + value).split("\n");
+  for (let rest = ""; ; ) {
+    const { value, done } = await orSilence(reader.read());
+    if (done) throw new Silence("the watch has ended");
+    const lines = value.split("\n");
+    lines[0] = rest + lines[0];
     rest = lines.pop();
     for (const line of lines) {
       const { result, error } = JSON.parse(line);
       if (error) throw new CallError(error.code, error.message);
+      if (result.canceled) throw new Error(result.cancel_reason || "the watch was cancelled");
       yield result;
     }
   }
+}
+
+// The events of a watch up to the present, as { events, revision }; or { compacted }, the first revision that is left.
+// Only a progress request tells that a watch has caught up, and a browser can send one only over a WebSocket.
+export function replay(create_request) {
+  const token = sessionStorage.getItem(TOKEN);
+  const socket = new WebSocket(new URL("v3/watch", HERE.replace(/^http/, "ws")), token ? ["Bearer", token] : []);
+  const { signal } = calls;
+  const send = (request) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(request));
+  const close = () => socket.close();
+  // The member ignores the request while the watch is behind.
+  const asking = setInterval(() => send({ progress_request: {} }), 200);
+  signal.addEventListener("abort", close);
+  return new Promise((resolve, reject) => {
+    const batches = [];
+    socket.onopen = () => send({ create_request });
+    socket.onclose = () => reject(new Error("the WebSocket to the member has failed, and a proxy may be the cause"));
+    socket.onmessage = ({ data }) => {
+      const { result, error } = JSON.parse(data);
+      if (error) reject(new CallError(error.code, error.message));
+      else if (result.compact_revision) resolve({ compacted: Number(result.compact_revision) });
+      else if (result.canceled) reject(new Error(result.cancel_reason));
+      else if (result.events) batches.push(result.events);
+      else if (!result.created) resolve({ events: batches.flat(), revision: Number(result.header.revision) });
+    };
+  }).finally(() => {
+    clearInterval(asking);
+    signal.removeEventListener("abort", close);
+    close();
+  });
 }
 
 export async function logIn(name, password) {

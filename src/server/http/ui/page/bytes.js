@@ -10,12 +10,13 @@ export function prefixEnd(prefix) {
   return kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);
 }
 
+export const toArray = (bytes) => Uint8Array.from(bytes, (c) => c.charCodeAt(0));
 export const encodeText = (text) => String.fromCharCode(...new TextEncoder().encode(text));
 
 // The text if the bytes are UTF-8, else null.
 export function decodeText(bytes) {
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(Uint8Array.from(bytes, (c) => c.charCodeAt(0)));
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toArray(bytes));
   } catch {
     return null;
   }
@@ -34,6 +35,22 @@ export function printable(bytes) {
   const text = decodeText(bytes);
   if (text !== null) return text.replace(/[\0-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g, (c) => (c < "\x80" ? "\\x" + hex(c) : "\ufffd"));
   return bytes.replace(/[^\x20-\x7e]/g, (c) => "\\x" + hex(c));
+}
+
+// For a key, so that different keys look different: also backslashes, invisible characters and all spaces but single ones
+// between words are written as codes.
+export function keyText(bytes) {
+  const coded = (text) => [...encodeText(text)].map((c) => "\\x" + hex(c)).join("");
+  const text = decodeText(bytes);
+  if (text === null) return bytes.replace(/[^\x21-\x5b\x5d-\x7e]/g, (c) => "\\x" + hex(c));
+  return text.replace(/^ +| {2,}| $|\\(?=x)|(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/gu, coded);
+}
+
+// One word for bash or zsh. The bytes must not contain NUL.
+export function shellWord(bytes) {
+  if (/^[\w/.:@+,-]+$/.test(bytes)) return bytes;
+  if (/^[\x21-\x26\x28-\x7e]+$/.test(bytes)) return `'${bytes}'`;
+  return `$'${bytes.replace(/[^\w/.:@+,-]/g, (c) => "\\x" + hex(c))}'`;
 }
 
 // Sixteen bytes a line, with their text beside them.

@@ -1,31 +1,74 @@
-// Makes elements. Text from the cluster becomes text on the page, never HTML.
+// Describes elements, and makes the document match a description. An element that stays in the description stays in the
+// document, with its focus and its selection. Text from the cluster becomes text on the page, never HTML.
 
-export function element(name, properties = {}, ...children) {
-  const made = Object.assign(document.createElement(name), properties);
-  made.append(...children.filter((child) => child !== null && child !== undefined));
-  return made;
+// A child is an element, a text, a list of children, or null or false for none. Children are matched by their place, or by
+// the attribute `key`. An attribute is left out if it is null or false. One that begins with "on" is a function.
+export const element = (name, attributes = {}, ...children) => ({ name, attributes, children });
+
+function flattened(children, path = "") {
+  return children.flatMap((child, i) => {
+    if (Array.isArray(child)) return flattened(child, `${path}${i}.`);
+    if (child === null || child === undefined || child === false) return [];
+    return [[`${child.name} ${path}${child.attributes?.key ?? i}`, child]];
+  });
 }
 
-export function table(heads, rows, className = "") {
-  return element(
-    "div",
-    { className: "scroll" },
-    element(
-      "table",
-      { className },
-      element("thead", {}, element("tr", {}, ...heads.map((head) => element("th", {}, head)))),
-      element("tbody", {}, ...rows.map((cells) => element("tr", {}, ...cells.map((cell) => element("td", {}, cell))))),
-    ),
-  );
+function created(parent, { name }) {
+  if (!name) return document.createTextNode("");
+  return document.createElementNS(name === "svg" ? "http://www.w3.org/2000/svg" : parent.namespaceURI, name);
 }
 
-export const note = (text = "") => element("p", { className: "note" }, text);
+function update(node, child) {
+  if (!child.name) {
+    if (node.data !== String(child)) node.data = child;
+    return;
+  }
+  for (const name of Object.keys({ ...node.described, ...child.attributes })) {
+    const value = child.attributes[name] ?? false;
+    if (name === "key" || value === node.described?.[name]) continue;
+    if (name.startsWith("on")) node[name] = value || null;
+    else if (value === false) node.removeAttribute(name);
+    else node.setAttribute(name, value);
+  }
+  node.described = child.attributes;
+  draw(node, child.children);
+}
+
+export function draw(parent, children) {
+  const unused = new Set(parent.childNodes);
+  const byKey = new Map([...unused].map((node) => [node.key, node]));
+  const nodes = flattened(children).map(([key, child]) => {
+    const node = unused.delete(byKey.get(key)) ? byKey.get(key) : Object.assign(created(parent, child), { key });
+    update(node, child);
+    return node;
+  });
+  for (const node of unused) node.remove();
+  let next = parent.firstChild;
+  for (const node of nodes) {
+    // A node that is moved loses the focus. So the others move around it.
+    if (node === next || node.contains(document.activeElement)) next = node.nextSibling;
+    else parent.insertBefore(node, next);
+  }
+}
+
+export const note = (...children) => element("p", { class: "note" }, ...children);
+export const button = (text, onclick, attributes = {}) => element("button", { onclick, ...attributes }, text);
+
+// A text that has its commands in backticks.
+export const withCommands = (text) => text.split("`").map((part, i) => (i % 2 === 1 ? element("code", {}, part) : part));
 
 // `pairs`: [name, value]. Those with the value null are left out.
-export function facts(pairs, className = "") {
-  const shown = pairs.filter(([, value]) => value !== null);
-  return element("dl", { className }, ...shown.flatMap(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]));
+export const facts = (pairs) =>
+  element("dl", {}, pairs.map(([name, value]) => value !== null && element("div", {}, element("dt", {}, name), element("dd", {}, value))));
+
+// `shares`: fractions of its length, one after the other. The page's content policy allows no style attribute.
+export function bar(shares) {
+  const percent = (share) => `${(100 * Math.min(1, share || 0)).toFixed(1)}%`;
+  return element("svg", { class: "bar", "aria-hidden": "true" }, shares.map((share, i) =>
+    element("rect", { class: `line${i}`, x: percent(sum(shares.slice(0, i))), width: percent(share), height: "100%" })));
 }
+
+export const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
 
 // Two digits are enough to see how large something is.
 const short = (number) => (number >= 10 ? String(Math.round(number)) : number.toPrecision(2).replace(/\.0$/, ""));

@@ -1,157 +1,168 @@
-// One key: its value, its earlier values, and their differences.
-import { call } from "./api.js";
-import { fromBase64, toBase64 } from "./bytes.js";
+// One key: its value, its earlier values, their differences, and the command that brings one back.
+import { keyText, shellWord, toArray } from "./bytes.js";
 import { differences } from "./diff.js";
-import { bytesText, element, facts, idText, note, table } from "./dom.js";
-import { follow, paced, trail } from "./trail.js";
-import { linesOf, previewOf } from "./value.js";
+import { button, bytesText, element, facts, idText, note, withCommands } from "./dom.js";
+import { Feed, adviceFor, failureNote } from "./feed.js";
+import { follower } from "./follow.js";
+import { History, valueOf } from "./history.js";
+import { Table, tag } from "./table.js";
+import { trail } from "./trail.js";
+import { linesOf, plainLines } from "./value.js";
 
-const VERSIONS = 20; // of a key's history, at a time
-const MOST_VERSIONS = 200;
+const VERSIONS = 20; // at first
+const DECODE_MS = 250; // between two values of a busy key
+const ENDS = {
+  complete: "This is the whole history of the key.",
+  compacted: "Older versions have been compacted. `kvctl history --from` reads them from an archive or a backup.",
+};
 
-const valueOf = (kv) => fromBase64(kv.value ?? "");
+const decoded = async (kv) => ({ ...kv, lines: await linesOf(valueOf(kv)) });
 
-// The versions of one key, the newest first, and the value of one of them. Of the others it keeps a preview only.
+function save(name, bytes) {
+  const href = URL.createObjectURL(new Blob([toArray(bytes)], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+function undoView(key, kv) {
+  if (key.includes("\0")) return note("A command line cannot name this key, because it contains the byte 0.");
+  const flags = `--to-revision ${kv.mod_revision} --overwrite`;
+  const command = key.startsWith("-") ? `kvctl undo ${flags} -- ${shellWord(key)}` : `kvctl undo ${shellWord(key)} ${flags}`;
+  return element("p", { class: "undo" }, "To bring this version back: ", element("code", {}, command),
+    kv.lease && withCommands(" If its lease has ended, add `--without-lease`."));
+}
+
 export class KeyPage {
-  constructor(key, report) {
+  newest; // the key as it is now. Null: it does not exist; undefined: not known yet
+  chosen = null; // the version that is shown instead, with its lines
+  compared = null; // [before, after], with their lines
+  error = null; // of the last click
+  isRaw = false;
+  showsSecrets = false;
+  // The value to show unless the user has chosen one: { kv, shown }. That of a deleted key is its last one.
+  latest = new Feed(() => this.decodeLatest(), DECODE_MS);
+  older = new Feed(() => this.history.fill(this.table.most), 0);
+  table = new Table("History", [
+    { title: "revision", cell: (row) => [row.id, " ", row.version ? `version ${row.version}` : tag("deleted")] },
+    { title: "value", kind: "preview wide", cell: (row) => row.preview },
+    { title: "size", kind: "number wide", cell: (row) => row.version > 0 && bytesText(row.size) },
+    { title: "", kind: "actions", cell: (row) => this.actions(row) },
+  ], { most: VERSIONS, more: "Older" });
+
+  constructor(key) {
     this.key = key;
-    this.report = report;
-    this.versions = []; // a deletion has no create_revision
+    this.history = new History(key);
+    this.feed = follower({ key: this.history.key }, async () => {
+      const { kv = null, revision } = await this.history.restart();
+      this.newest = kv;
+      return revision;
+    }, (events) => {
+      this.history.add(events, this.table.most);
+      this.newest = events.at(-1).type === "DELETE" ? null : events.at(-1).kv;
+    });
+  }
+
+  // Back does not show a secret again.
+  enter() {
     this.showsSecrets = false;
-    this.drawn = Promise.resolve();
-    this.compared = null; // { before, after }: two versions with their values
-    this.value = element("div");
-    this.changes = element("section");
-    this.list = element("div");
-    this.older = element("button", { hidden: true }, "Older");
-    this.note = element("p", { className: "note" });
-    this.view = element("div", {}, trail(key), this.changes, this.value, element("section", {}, element("h2", {}, "History"), this.list, this.note, this.older));
   }
 
-  async run(signal) {
-    const { revision, kv } = await this.at(0);
-    this.shown = kv;
-    this.follows = true; // shows the newest version
-    if (kv) {
-      this.add(kv);
-      await this.loadOlder();
-    }
-    this.show();
-    const show = paced(() => this.show());
-    this.note.textContent = await follow({ key: toBase64(this.key) }, revision, signal, (events) => {
-      for (const { kv } of events) this.add(kv);
-      if (this.follows) this.shown = events.at(-1).kv;
-      show();
-    });
+  // The revision of the newest value; undefined if there is none.
+  get lastPut() {
+    return this.history.versions.find(({ version }) => version > 0)?.id;
   }
 
-  async at(revision) {
-    const answer = await call("kv/range", { key: toBase64(this.key), revision, serializable: true });
-    return { revision: answer.header.revision, kv: answer.kvs?.[0] };
+  get shown() {
+    return this.chosen ?? (this.lastPut ? this.latest.value : null);
   }
 
-  add(kv, place = 0) {
-    const { mod_revision, create_revision, version } = kv;
-    const start = previewOf(valueOf(kv));
-    this.versions.splice(place, 0, { mod_revision, create_revision, version, start });
-    this.versions.length = Math.min(this.versions.length, MOST_VERSIONS);
+  async decodeLatest() {
+    return decoded(this.newest ?? (await this.history.at(this.lastPut)).kv);
   }
 
-  async choose(version) {
-    const { kv } = await this.at(version.mod_revision);
-    this.shown = kv ?? version;
-    this.follows = version === this.versions[0];
-    this.show();
+  update() {
+    this.feed.refresh();
+    if (this.newest === undefined) return;
+    if (this.history.end === null && this.history.versions.length < this.table.most) this.older.refresh();
+    const isDecoded = Number(this.latest.value?.mod_revision) === this.lastPut && (!this.newest || this.newest.value === this.latest.value.value);
+    if (!this.chosen && this.lastPut && !isDecoded && !this.latest.error?.isCompacted) this.latest.refresh();
   }
 
-  // Shows what this version has changed.
-  async compare(version) {
-    const [before, after] = await Promise.all([this.at(Number(version.mod_revision) - 1), this.at(version.mod_revision)]);
-    this.compared = { before: before.kv, after: after.kv };
-    await this.show();
-    this.changes.scrollIntoView({ block: "nearest" });
-  }
-
-  button(text, action, disabled = false) {
-    return element("button", { className: "quiet", disabled, onclick: () => action().catch(this.report) }, text);
-  }
-
-  // One call follows the other, so that a slow response cannot show an older version.
-  show() {
-    this.drawn = this.drawn.then(() => this.draw()).catch(this.report);
-    return this.drawn;
-  }
-
-  async draw() {
-    const { shown, compared } = this;
-    for (const kv of [shown, compared?.before, compared?.after]) if (kv) kv.lines ??= await linesOf(valueOf(kv));
-    const rows = this.versions.map((version, i) => {
-      const isShown = version.mod_revision === shown?.mod_revision;
-      const hasPredecessor = version.create_revision && this.versions[i + 1]?.create_revision;
-      return [
-        version.mod_revision,
-        version.create_revision ? `version ${version.version}` : "deleted",
-        element("span", { className: "preview" }, version.start),
-        this.button(isShown ? "shown" : "show", () => this.choose(version), isShown),
-        hasPredecessor ? this.button("differences", () => this.compare(version)) : "",
-      ];
-    });
-    this.list.replaceChildren(rows.length > 0 ? table(["revision", "", "value", "", ""], rows, "history") : "");
-    this.changes.replaceChildren(...(compared ? this.differencesView(compared) : []));
-    this.value.replaceChildren(...this.valueView(shown));
+  actions({ id, version }) {
+    const read = async (revision) => decoded((await this.history.at(revision)).kv);
+    // `task` returns the fields to set. Of two clicks, the later one counts.
+    const action = (text, task, attributes) => button(text, async () => {
+      const click = (this.click = {});
+      const fields = await task().catch((error) => ({ error }));
+      if (click !== this.click) return;
+      Object.assign(this, { error: null, compared: null }, fields);
+      scrollTo({ top: 0, behavior: "smooth" });
+    }, attributes);
+    const isShown = id === Number(this.shown?.mod_revision);
+    const isOldest = id === this.history.versions.at(-1)?.id && this.history.end !== null;
+    const compare = async () => {
+      const compared = await Promise.all([read(id - 1), read(id)]);
+      return { compared, chosen: compared[1] };
+    };
+    return [
+      version > 1 && !isOldest && action("differences", compare),
+      version > 0 && action(isShown ? "shown" : "show", async () => ({ chosen: await read(id) }), { "aria-pressed": String(isShown) }),
+    ];
   }
 
   textOf({ text, masked }) {
     return this.showsSecrets ? text : masked ?? text;
   }
 
-  differencesView({ before, after }) {
-    const lines = differences(before.lines, after.lines);
+  differencesView([before, after]) {
     const classes = { "+": "added", "-": "removed" };
+    const lines = (after.differences ??= differences(before.lines, after.lines));
     const same = before.value === after.value ? "The value has not changed." : "The values differ only in bytes that are not shown.";
-    return [
+    return element("section", { class: "card" },
       element("h2", {}, `Differences from revision ${before.mod_revision} to ${after.mod_revision}`),
-      lines.length === 0
-        ? note(same)
-        : element("pre", {}, ...lines.map(({ mark, line }) => element("div", { className: classes[mark] ?? "" }, `${mark} ${this.textOf(line)}`))),
-    ];
+      lines.length === 0 ? note(same) : element("pre", { tabindex: 0 }, lines.map(({ mark, line }) => element("div", { class: classes[mark] }, `${mark} ${this.textOf(line)}`))));
   }
 
   valueView(kv) {
-    if (!kv?.create_revision) return [note(kv ? `Deleted at revision ${kv.mod_revision}.` : "This key does not exist.")];
-    const value = valueOf(kv);
-    const { lines } = kv;
-    const toggle = async () => {
-      this.showsSecrets = !this.showsSecrets;
-      this.show();
-    };
-    return [
+    const isNewest = kv.mod_revision === this.newest?.mod_revision;
+    const hasSecrets = [kv, ...(this.compared ?? [])].some(({ lines }) => lines.some((line) => line.masked));
+    // The raw bytes have the secrets in plain text.
+    const mayBeRaw = this.showsSecrets || !hasSecrets;
+    const lines = this.isRaw && mayBeRaw ? (kv.rawLines ??= plainLines(valueOf(kv), true)) : kv.lines;
+    const toggle = (name) => () => (this[name] = !this[name]);
+    const fileName = `${keyText(this.key).split(/[/:]/).at(-1) || "value"}-${kv.mod_revision}.bin`;
+    const isEarlier = !isNewest && (this.chosen || !this.newest);
+    return element("section", { class: "card value" },
+      element("div", { class: "tools" },
+        element("h2", {}, `Version ${kv.version}`, isEarlier ? tag("not the current value", "warning") : this.chosen && tag("held")),
+        this.chosen && button("Follow the key", () => Object.assign(this, { chosen: null, compared: null })),
+        hasSecrets && button(this.showsSecrets ? "Hide secret values" : "Show secret values", toggle("showsSecrets")),
+        mayBeRaw && button("Raw", toggle("isRaw"), { "aria-pressed": String(this.isRaw) }),
+        button("Save", () => save(fileName, valueOf(kv)))),
       facts([
-        ["size", bytesText(value.length)],
+        ["size", bytesText((kv.size ??= valueOf(kv).length))],
         ["changed at revision", kv.mod_revision],
         ["created at revision", kv.create_revision],
         ["lease", kv.lease ? element("a", { href: `#/leases/${kv.lease}` }, idText(kv.lease)) : "none"],
-      ], "facts"),
-      element("pre", {}, lines.map((line) => this.textOf(line)).join("\n")),
-      lines.some((line) => line.masked) ? element("p", {}, this.button(this.showsSecrets ? "Hide secret values" : "Show secret values", toggle)) : "",
-    ];
+      ]),
+      // The next version would take the selection away.
+      element("pre", { tabindex: 0, onselectstart: () => void (this.chosen = kv) }, lines.map((line) => this.textOf(line)).join("\n")),
+      isEarlier && undoView(this.key, kv));
   }
 
-  // Each earlier version is read at the revision before the next one.
-  async loadOlder() {
-    this.older.hidden = true;
-    for (let i = 0; i < VERSIONS; ++i) {
-      try {
-        const { kv } = await this.at(Number(this.versions.at(-1).mod_revision) - 1);
-        if (!kv) return;
-        this.add(kv, this.versions.length);
-      } catch (error) {
-        if (!error.isCompacted) throw error;
-        this.note.textContent = "Older versions have been compacted.";
-        return;
-      }
-    }
-    this.older.hidden = this.versions.length >= MOST_VERSIONS;
-    this.older.onclick = () => this.loadOlder().then(() => this.show()).catch(this.report);
+  view() {
+    const { versions, end } = this.history;
+    if (this.newest === undefined) return [trail(this.key)];
+    const isFull = versions.length >= this.table.most;
+    const notes = [end ? note(withCommands(ENDS[end])) : !isFull && !this.older.error && note("Looking for older versions…"), failureNote(this.older, "Older versions")];
+    return [
+      trail(this.key),
+      !this.newest && element("p", { class: "problem mild" }, versions.length > 0 ? `This key was deleted at revision ${versions[0].id}.` : "This key does not exist."),
+      this.error && element("p", { class: "problem", role: "alert" }, adviceFor(this.error)),
+      failureNote(this.latest, "The value"),
+      this.compared && this.differencesView(this.compared),
+      this.shown && this.valueView(this.shown),
+      this.table.view(versions, { hasMore: end === null && isFull, notes }),
+    ];
   }
 }

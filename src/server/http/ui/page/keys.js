@@ -1,116 +1,212 @@
-// The parts of the keys below a prefix, and their changes while one looks at them.
+// The parts of the keys below a prefix, their sizes, and their changes while one looks at them.
 import { call, readableRanges } from "./api.js";
-import { fromBase64, prefixEnd, printable, toBase64 } from "./bytes.js";
-import { bytesText, countText, element, note, table } from "./dom.js";
-import { follow, linkTo, paced, partOf, trail } from "./trail.js";
+import { fromBase64, keyText, prefixEnd, toBase64 } from "./bytes.js";
+import { note } from "./dom.js";
+import { Feed, ONCE, changed, failureNote } from "./feed.js";
+import { follower } from "./follow.js";
+import { CUT_NAME_BYTES, cutNote, measure, sizeSummary, sizeTable } from "./space.js";
+import { Table, tag } from "./table.js";
+import { isPrefix, linkTo, partOf, trail } from "./trail.js";
 import { previewOf } from "./value.js";
 
-const PARTS = 100; // on a page
 const SCANNED = 50; // keys of one request
-const EVENTS = 50;
-const SPACE_PATIENCE_MS = 60_000;
+const CHECKED = 10; // prefixes in one interval
+const CHANGES = 50;
 
-// Up to PARTS of them from the key `from` on. `next`: where the next page starts; null: nowhere.
-async function listParts(prefix, from) {
-  const parts = [];
-  for (let next = from || "\0"; ; ) {
-    const answer = await call("kv/range", {
-      key: toBase64(next),
-      range_end: toBase64(prefixEnd(prefix)),
-      limit: SCANNED,
-      keys_only: true,
-      serializable: true,
-    });
-    const { revision } = answer.header;
-    const keys = (answer.kvs ?? []).map((kv) => fromBase64(kv.key));
-    for (const key of keys) {
+const rangeOf = (prefix, from = prefix) => ({ key: toBase64(from || "\0"), range_end: toBase64(prefixEnd(prefix)) });
+const readKeys = (range, limit) => call("kv/range", { ...range, limit, keys_only: true, serializable: true });
+
+// The names of the first parts below a prefix.
+class Names {
+  all = new Set();
+  doubted = new Set(); // prefixes that may have lost their last key
+
+  constructor(prefix) {
+    this.prefix = prefix;
+    this.next = prefix; // where the parts begin that it does not know; null: it knows all
+  }
+
+  covers(name) {
+    return this.next === null || name < this.next;
+  }
+
+  // Reads until it has at least `count` names. Returns the revision of its first read.
+  async fill(count) {
+    let revision;
+    while (this.next !== null && this.all.size < count) {
+      const { header, kvs = [], more } = await readKeys(rangeOf(this.prefix, this.next), SCANNED);
+      revision ??= header.revision;
+      const parts = kvs.map((kv) => partOf(fromBase64(kv.key), this.prefix));
+      for (const { name } of parts) this.all.add(name);
+      // The rest of a prefix is skipped.
       const last = parts.at(-1);
-      if (last?.isPrefix && key.startsWith(last.name)) continue;
-      if (parts.length === PARTS) return { parts, next: key, revision };
-      parts.push(partOf(key, prefix));
+      this.next = !more ? null : last.isPrefix ? prefixEnd(last.name) : `${last.name}\0`;
     }
-    if (!answer.more) return { parts, next: null, revision };
-    // The rest of a prefix is skipped.
-    const last = parts.at(-1);
-    next = last.isPrefix ? prefixEnd(last.name) : last.name + "\0";
+    return revision;
+  }
+
+  async check() {
+    for (const name of [...this.doubted].slice(0, CHECKED)) {
+      if (!(await readKeys(rangeOf(name), 1)).kvs) this.all.delete(name);
+      this.doubted.delete(name);
+    }
+  }
+
+  apply(events, count) {
+    for (const { type, kv } of events) {
+      const { name, isPrefix } = partOf(fromBase64(kv.key), this.prefix);
+      if (!this.covers(name)) continue;
+      if (type !== "DELETE") {
+        this.all.add(name);
+        this.doubted.delete(name);
+      } else if (isPrefix) {
+        this.doubted.add(name);
+      } else {
+        this.all.delete(name);
+      }
+    }
+    if (this.all.size <= 2 * count) return;
+    const sorted = [...this.all].sort();
+    this.next = sorted[count];
+    this.all = new Set(sorted.slice(0, count));
+    this.doubted = new Set([...this.doubted].filter((name) => this.all.has(name)));
   }
 }
 
-// For a user who may not read a whole prefix.
-async function readableKeysView() {
-  const rows = (await readableRanges()).map(({ key = "", range_end = "" }) => {
-    const [name, end] = [fromBase64(key), fromBase64(range_end)];
-    if (end === "") return [linkTo({ name }, printable(name))];
-    if (end === prefixEnd(name)) return [linkTo({ name, isPrefix: true }, printable(name))];
-    return [`from ${printable(name)} ${end === "\0" ? "on" : `to ${printable(end)}`}: use the search`];
-  });
-  if (rows.length === 0) return [note("You have no permission to read keys.")];
-  return [note("You have no permission to read all keys here."), table(["You may read"], rows, "keys")];
+function commonPrefix(a, b) {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) ++length;
+  return a.slice(0, length);
+}
+
+// A response has only the largest parts of `asked`. This measures the longer prefixes that the sorted `names` share.
+async function measureNames(names, asked, sizes) {
+  const groups = Map.groupBy(names.filter((name) => name !== asked && !sizes.has(name)), (name) => name[asked.length]);
+  for (const group of groups.values()) {
+    const { prefix, whole, parts, isCut } = await measure(commonPrefix(group[0], group.at(-1)));
+    const found = isPrefix(prefix) ? [{ id: prefix, ...whole }] : parts.filter(({ id }) => group.includes(id));
+    for (const part of found) sizes.set(part.id, part);
+    if (isCut) await measureNames(group, prefix, sizes);
+  }
+}
+
+function readableView({ key = "", range_end = "" }) {
+  const [name, end] = [fromBase64(key), fromBase64(range_end)];
+  if (end === "" || end === prefixEnd(name)) return linkTo({ name, isPrefix: end !== "" });
+  return `from ${keyText(name)} ${end === "\0" ? "on" : `to ${keyText(end)}`}: use the search`;
 }
 
 export class PrefixPage {
-  constructor(prefix, report) {
+  names = null;
+  changes = []; // the newest first
+  reading = Promise.resolve(); // events wait for it, so that an older response cannot undo them
+  space = new Feed(() => this.measure(), ONCE);
+  smallSizes = new Feed(() => this.measureShown(), ONCE);
+  upkeep = new Feed(() => (this.reading = this.names.check().then(() => this.isByName && this.names.fill(this.table.most))));
+  readable = new Feed(readableRanges, ONCE);
+  permitted = new Table("You may read", [{ title: "keys", kind: "name", cell: readableView }], { empty: "You have no permission to read keys." });
+  recent = new Table("Changes", [
+    { title: "key", kind: "name", cell: ({ name, isDelete }) => [linkTo({ name }), isDelete && tag("deleted")] },
+    { title: "value", kind: "preview wide", cell: (row) => row.preview },
+    { title: "revision", kind: "number", cell: (row) => row.revision },
+    { title: "time", kind: "number wide", cell: (row) => row.time },
+  ], { most: CHANGES, empty: "Changes appear here as they happen." });
+
+  constructor(prefix) {
     this.prefix = prefix;
-    this.report = report;
-    this.parts = element("div");
-    this.more = element("button", { hidden: true }, "More");
-    this.changes = [];
-    this.list = element("div");
-    this.note = element("p", { className: "note" }, "Changes appear here as they happen.");
-    this.view = element("div", {}, trail(prefix), this.parts, this.more, element("section", {}, element("h2", {}, "Changes"), this.list, this.note));
+    this.watch = follower(rangeOf(prefix), () => this.load(), (events) => this.apply(events));
+    const cell = ({ id, isDeleted }) => [
+      linkTo({ name: id, isPrefix: partOf(id, prefix).isPrefix || (id.length === CUT_NAME_BYTES && !this.names.all.has(id)) }, keyText(id.slice(prefix.length)) || "(this key)"),
+      isDeleted && tag("deleted"),
+    ];
+    this.table = sizeTable("Keys", { title: "name", cell }, () => this.space.value.whole.total, { order: "name", empty: "There are no keys here." });
   }
 
-  async run(signal) {
-    const names = [];
-    // The room that the parts take is a second request, since it looks at every key.
-    const sizes = new Map();
-    const show = () => this.parts.replaceChildren(names.length === 0
-      ? element("p", { className: "note" }, "There are no keys here.")
-      : table(["key", "keys", "size", "old versions"], names.map((part) => {
-        const link = linkTo(part, printable(part.name.slice(this.prefix.length)) || "(this key)");
-        const space = sizes.get(part.name);
-        if (!space) return [link, "", "", ""];
-        return [link, countText(space.keys ?? 0), bytesText(Number(space.bytes ?? 0)), countText(space.old_versions ?? 0)];
-      }), "keys"));
-    const load = async (from) => {
-      const { parts, next, revision } = await listParts(this.prefix, from);
-      names.push(...parts);
-      show();
-      this.more.hidden = next === null;
-      this.more.onclick = () => load(next).catch(this.report);
-      return revision;
-    };
-    let revision;
-    try {
-      revision = await load(this.prefix);
-    } catch (error) {
-      if (!error.isDenied) throw error;
-      this.view.replaceChildren(trail(this.prefix), ...(await readableKeysView()));
-      return;
-    }
-    call("kvd/space", { prefix: toBase64(this.prefix), most: 1000 }, { patience: SPACE_PATIENCE_MS }).then(({ parts = [] }) => {
-      for (const part of parts) sizes.set(fromBase64(part.name), part.space);
-      show();
-    }, () => {});
-    const keys = { key: toBase64(this.prefix || "\0"), range_end: toBase64(prefixEnd(this.prefix)) };
-    const showChanges = paced(() => this.showChanges());
-    this.note.textContent = await follow(keys, revision, signal, (events) => {
-      this.note.textContent = "";
-      const time = new Date();
-      const rows = events.slice(-EVENTS).map(({ type, kv }) => ({
-        revision: kv.mod_revision,
-        time,
-        isDelete: type === "DELETE",
-        name: fromBase64(kv.key),
-        value: previewOf(fromBase64(kv.value ?? "")),
-      }));
-      this.changes = [...rows.reverse(), ...this.changes].slice(0, EVENTS);
-      showChanges();
+  get feed() {
+    return this.watch.error?.isDenied ? this.readable : this.watch;
+  }
+
+  async load() {
+    const names = new Names(this.prefix);
+    const revision = await names.fill(this.table.most);
+    this.names = names;
+    changed();
+    return revision;
+  }
+
+  async apply(events) {
+    await this.reading.catch(() => {});
+    this.names.apply(events, this.table.most);
+    const time = new Date().toLocaleTimeString();
+    const rows = events.slice(-CHANGES).map(({ type, kv }) => ({
+      id: `${kv.mod_revision} ${kv.key}`,
+      name: fromBase64(kv.key),
+      revision: kv.mod_revision,
+      time,
+      isDelete: type === "DELETE",
+      preview: previewOf(fromBase64(kv.value ?? "")),
+    }));
+    this.changes = [...rows.reverse(), ...this.changes].slice(0, CHANGES);
+  }
+
+  async measure() {
+    const space = await measure(this.prefix);
+    return { ...space, sizes: new Map(space.parts.map((part) => [part.id, part])), shown: 0 };
+  }
+
+  async measureShown() {
+    const [space, shown] = [this.space.value, this.table.most];
+    const names = [...this.names.all].sort().slice(0, shown).filter((name) => name.length < CUT_NAME_BYTES);
+    await measureNames(names, this.prefix, space.sizes);
+    space.shown = shown;
+  }
+
+  // In any other order, the rows are those of the measurement.
+  get isByName() {
+    return this.table.order === this.table.columns[0];
+  }
+
+  update() {
+    this.feed.refresh();
+    if (!this.names || this.feed !== this.watch) return;
+    this.space.refresh();
+    const lacksNames = this.isByName && this.names.next !== null && this.names.all.size < this.table.most;
+    if (lacksNames || this.names.doubted.size > 0) this.upkeep.refresh();
+    if (lacksNames || !this.isByName || !this.space.value?.isCut || this.space.value.shown === this.table.most) return;
+    if (!this.smallSizes.error && !this.smallSizes.isBusy) this.smallSizes.again();
+    this.smallSizes.refresh();
+  }
+
+  rows() {
+    const { names } = this;
+    const sizes = this.space.value?.sizes ?? new Map();
+    const measured = [...sizes.keys()].filter((name) => !this.isByName || names.covers(name));
+    return [...new Set([...names.all, ...measured])].map((id) => {
+      const isKnown = names.covers(id) && id.length !== CUT_NAME_BYTES;
+      return { id, ...sizes.get(id), isDeleted: isKnown ? !names.all.has(id) : sizes.get(id)?.keys === 0 };
     });
   }
 
-  showChanges() {
-    this.list.replaceChildren(table(["revision", "time", "", "key", "value"], this.changes.map(({ revision, time, isDelete, name, value }) =>
-      [revision, time.toLocaleTimeString(), isDelete ? "deleted" : "put", linkTo({ name }, printable(name)), element("span", { className: "preview" }, value)]), "changes"));
+  view() {
+    if (this.feed === this.readable) {
+      const rows = this.readable.value?.map((range, id) => ({ id, ...range }));
+      return [trail(this.prefix), note("You have no permission to read all keys here."), rows && this.permitted.view(rows)];
+    }
+    if (!this.names) return [trail(this.prefix)];
+    const rows = this.rows();
+    const isCut = this.names.next !== null;
+    const notes = [
+      !this.isByName && this.space.value?.isCut && cutNote(),
+      isCut && this.isByName && this.table.isReversed && note("Only the first names are reversed. The search finds the others."),
+      this.space.value && this.table.shown.rows.some((row) => row.total === undefined) && note("A row without sizes has not been measured yet."),
+      failureNote(this.upkeep, "The list"),
+      failureNote(this.smallSizes, "Some sizes"),
+    ];
+    return [
+      trail(this.prefix),
+      sizeSummary(this.space),
+      this.table.view(rows, { hasMore: this.isByName && isCut, onMore: () => this.upkeep.again(), notes }),
+      this.recent.view(this.changes, { notes: this.changes.length === CHANGES && note(`These are the last ${CHANGES} changes.`) }),
+    ];
   }
 }

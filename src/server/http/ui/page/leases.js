@@ -1,62 +1,73 @@
 // Leases with their remaining time and their keys: all of them, or one.
 import { call } from "./api.js";
-import { fromBase64, printable } from "./bytes.js";
-import { countText, durationText, element, idText, note, table } from "./dom.js";
+import { fromBase64 } from "./bytes.js";
+import { countText, durationText, element, idText } from "./dom.js";
+import { Feed, INTERVAL_MS, ONCE, ageNote, ageText } from "./feed.js";
+import { Table } from "./table.js";
 import { linkTo } from "./trail.js";
 
-const LEASES = 50; // at a time
+const LEASES = 50; // at first
 const KEYS_IN_LIST = 3;
-const KEYS_OF_ONE = 1000;
+// No watch reports leases, so they are asked for again. These bound the cost of that.
+const RENEWED = 5; // rows in one round
+const LOOK_UP_MS = 200; // the next round waits this long for each row that was read
+const LONG = 1000; // a list of more leases or keys is read again only when the user asks
 
 // A user who may not read all keys of a lease may still see its time.
 async function lookUp(ID) {
-  try {
-    return { keys: [], ...(await call("lease/timetolive", { ID, keys: true })) };
-  } catch (error) {
-    if (!error.isDenied) throw error;
-    return call("lease/timetolive", { ID });
-  }
+  const { TTL = 0, grantedTTL = 0, keys } = await call("lease/timetolive", { ID, keys: true }).then(
+    (lease) => ({ keys: [], ...lease }),
+    (error) => (error.isDenied ? call("lease/timetolive", { ID }) : Promise.reject(error)));
+  return { id: ID, remaining: Number(TTL), granted: Number(grantedTTL), count: keys?.length, keys: keys?.slice(0, LONG), time: Date.now() };
 }
 
-function keysCell(keys, most) {
+function keysCell({ keys, count }, most) {
   if (keys === undefined) return "no permission";
-  const links = keys.slice(0, most).map(fromBase64).map((name) => linkTo({ name }, printable(name)));
-  if (keys.length > most) links.push(`and ${countText(keys.length - most)} more`);
-  return links.length > 0 ? element("div", {}, ...links) : "none";
-}
-
-async function rowOf(id, mostKeys) {
-  const { TTL = 0, grantedTTL = 0, keys } = await lookUp(id);
-  const link = element("a", { href: `#/leases/${id}` }, idText(id));
-  if (Number(TTL) < 0) return [link, "expired or revoked", "", ""];
-  return [link, durationText(Number(TTL)), durationText(Number(grantedTTL)), keysCell(keys, mostKeys)];
+  const links = keys.slice(0, most).map((key) => element("div", { key }, linkTo({ name: fromBase64(key) })));
+  return count === 0 ? "none" : [links, count > most && `and ${countText(count - most)} more`];
 }
 
 export class LeasesPage {
+  leases = new Map(); // those that are shown, by ID
+  feed = new Feed(() => this.ask(), 2 * INTERVAL_MS);
+
   // `id` is decimal, as in the JSON gateway; empty: all leases.
-  constructor(id, report) {
+  constructor(id) {
     this.id = id;
-    this.report = report;
-    this.rows = [];
-    this.count = note();
-    this.list = element("div");
-    this.more = element("button", { hidden: true }, "More");
-    this.view = element("div", {}, this.count, this.list, this.more);
+    this.table = new Table(id ? "Lease" : "Leases", [
+      { title: "lease", kind: "id", cell: ({ id }) => element("a", { href: `#/leases/${id}` }, idText(id)) },
+      { title: "keys", kind: "name below", cell: (row) => keysCell(row, id ? LONG : KEYS_IN_LIST) },
+      { title: "remaining", kind: "number", cell: ({ remaining }) => (remaining < 0 ? "ended" : durationText(remaining)) },
+      { title: "TTL", kind: "number", cell: ({ remaining, granted }) => remaining >= 0 && durationText(granted) },
+      { title: "as of", kind: "number", cell: ({ time }) => `${ageText(time)} ago` },
+    ], { most: LEASES, empty: "There are no leases." });
   }
 
-  async run() {
-    if (this.id !== "") return this.load([this.id], KEYS_OF_ONE);
-    const { leases = [] } = await call("lease/leases");
-    this.count.textContent = `Leases at ${new Date().toLocaleTimeString()}: ${countText(leases.length)}`;
-    if (leases.length > 0) await this.load(leases.map(({ ID }) => ID), KEYS_IN_LIST);
+  // Returns the number of leases.
+  async ask() {
+    const all = this.id ? [this.id] : ((await call("lease/leases")).leases ?? []).map(({ ID }) => ID).sort();
+    const ids = all.slice(0, this.table.most);
+    const known = this.feed.interval === ONCE ? [] : ids.map((id) => this.leases.get(id)).filter(Boolean);
+    const renewed = known.filter(({ count = 0 }) => count <= LONG).sort((a, b) => a.time - b.time).slice(0, RENEWED);
+    const kept = new Map(known.filter((lease) => !renewed.includes(lease)).map((lease) => [lease.id, lease]));
+    const leases = await Promise.all(ids.map((id) => kept.get(id) ?? lookUp(id)));
+    this.leases = new Map(leases.map((lease) => [lease.id, lease]));
+    const isLong = all.length > LONG || (this.id && leases[0].count > LONG);
+    this.feed.interval = isLong ? ONCE : Math.max(2 * INTERVAL_MS, (ids.length - kept.size) * LOOK_UP_MS);
+    return all.length;
   }
 
-  async load(ids, mostKeys) {
-    this.more.hidden = true;
-    const next = ids.slice(this.rows.length, this.rows.length + LEASES);
-    this.rows.push(...(await Promise.all(next.map((id) => rowOf(id, mostKeys)))));
-    this.list.replaceChildren(table(["lease", "remaining", "TTL", "keys"], this.rows, "leases"));
-    this.more.hidden = this.rows.length === ids.length;
-    this.more.onclick = () => this.load(ids, mostKeys).catch(this.report);
+  update() {
+    this.feed.refresh();
+  }
+
+  view() {
+    const count = this.feed.value;
+    if (count === null) return null;
+    const notes = this.feed.interval === ONCE && ageNote(this.feed, ["Reading", "Read", "Read"]);
+    return [
+      !this.id && element("h2", { class: "topic" }, `${countText(count)} ${count === 1 ? "lease" : "leases"}`),
+      this.table.view([...this.leases.values()], { hasMore: count > this.leases.size, onMore: () => this.feed.again(), notes }),
+    ];
   }
 }

@@ -1,56 +1,54 @@
-// What the browser knows about one member. Its metrics and its recent load need no login.
-import { HERE, call, page } from "./api.js";
+// What the browser knows about the members. Their metrics and their recent load need no login.
+// Each member has its own feeds, so that a silent one delays nothing else.
+import { HERE, Silence, call, page } from "./api.js";
 import { idText } from "./dom.js";
+import { Feed, memberList } from "./feed.js";
 import { Metrics } from "./metrics.js";
 
-export class Member {
-  // `info`: its entry in the member list. `isHere`: it serves this page.
-  constructor(info, isHere) {
+class Member {
+  // `info`: its entry in the member list. `isKnown`: the other members know the address of this page. Otherwise they refuse
+  // it, and its member relays their figures.
+  constructor(info, isHere, isKnown) {
+    this.info = info;
     this.id = idText(info.ID);
     this.name = info.name || this.id;
-    this.hasStarted = Boolean(info.name);
     this.isLearner = Boolean(info.isLearner);
-    this.isReadReplica = false;
-    this.clientURLs = info.clientURLs ?? [];
-    this.peerURLs = info.peerURLs ?? [];
-    this.url = isHere ? HERE : this.clientURLs[0];
-    this.metrics = null; // null: the browser gets no response
-    this.recent = null; // also null for a member of etcd
-    this.load = null; // also null without the permission
-    this.isConnected = false; // with a member that responds
+    this.url = isHere ? HERE : info.clientURLs?.[0];
+    const relay = new URL(`ui/members/${this.id}/`, HERE).href;
+    this.sources = (isHere ? [HERE] : isKnown ? [this.url, relay] : [relay, this.url]).filter(Boolean);
+    this.figures = new Feed(() => this.askFigures());
+    this.load = new Feed(() => this.askLoad());
+    this.mayAskLoad = isHere || (isKnown && Boolean(this.url));
   }
 
-  // `isKnown`: the other members know the address of this page. Otherwise they refuse it, and its member relays their figures.
-  async ask(isKnown) {
-    const relay = new URL(`ui/members/${this.id}/`, HERE).href;
-    const sources = this.url === HERE ? [HERE] : isKnown ? [this.url, relay] : [relay, this.url];
-    for (const source of sources.filter(Boolean)) {
+  async askFigures() {
+    for (const source of this.sources) {
       const metrics = await page("metrics", source).then((text) => new Metrics(text), () => null);
       // An address may lead to another member, for example through a tunnel.
       if (metrics?.label("etcd_server_id", "server_id") !== this.id) continue;
-      this.metrics = metrics;
-      [this.recent, this.load] = await Promise.all([
-        page("ui/recent.json", source).then(JSON.parse).catch(() => null),
-        source === relay ? null : call("kvd/top", {}, { member: source }).catch(() => null),
-      ]);
-      return;
+      this.sources = [...new Set([source, ...this.sources])];
+      return { metrics, recent: await page("ui/recent.json", source).then(JSON.parse).catch(() => null) };
     }
+    throw new Silence();
   }
 
+  async askLoad() {
+    const top = await call("kvd/top", {}, { member: this.url });
+    if (top.header.member_id !== this.info.ID) throw new Silence();
+    return top;
+  }
+
+  // Null without a current response.
+  get metrics() {
+    return this.figures.current?.metrics ?? null;
+  }
+  // Also null for a member of etcd.
+  get recent() {
+    return this.figures.current?.recent ?? null;
+  }
   // 0 if the member has no such metric.
-  figure(name) {
-    return this.metrics?.sum(name) ?? 0;
-  }
-  get isRunning() {
-    return this.metrics !== null || this.isConnected;
-  }
-  get role() {
-    if (!this.isRunning) return this.hasStarted ? "no response" : "not started";
-    if (this.isReadReplica) return "read replica";
-    if (this.isLearner) return "learner";
-    if (!this.metrics) return "voter";
-    if (this.figure("etcd_server_has_leader") === 0) return "knows no leader";
-    return this.figure("etcd_server_is_leader") === 1 ? "leader" : "follower";
+  figure(name, labels) {
+    return this.metrics?.sum(name, labels) ?? 0;
   }
   // [{ file, isOwn, seconds }]: how long each certificate remains valid. The others are those of trusted CAs.
   get certificates() {
@@ -59,18 +57,18 @@ export class Member {
   }
 }
 
-// Asks all members of a member list. Returns them in the order of their names.
-export async function askMembers(list) {
-  const members = list.members.map((info) => new Member(info, info.ID === list.header.member_id));
-  const isKnown = members.some((member) => member.clientURLs.includes(location.origin));
-  await Promise.all(members.map((member) => member.ask(isKnown)));
-  const newest = Math.max(...members.map((member) => member.figure("etcd_server_proposals_committed_total")));
-  for (const member of members) {
-    const remote = new RegExp(`Remote="${member.id}"`);
-    member.isConnected = members.some((other) => other.metrics?.sum("etcd_network_active_peers", remote) > 0);
-    const own = new RegExp(`server_id="${member.id}"`);
-    member.isReadReplica = members.some((other) => other.metrics?.sum("kvd_server_read_replica_info", own) > 0);
-    member.entriesBehind = member.metrics ? Math.max(0, newest - member.figure("etcd_server_proposals_applied_total")) : 0;
+export class Members {
+  known = new Map(); // by entry of the member list, as JSON
+  all = []; // in the order of their names
+
+  update() {
+    memberList.refresh();
+    const { members = [], header } = memberList.value ?? {};
+    const isKnown = members.some(({ clientURLs }) => clientURLs?.includes(location.origin));
+    this.known = new Map(members.map((info) => {
+      const entry = JSON.stringify([info, isKnown]);
+      return [entry, this.known.get(entry) ?? new Member(info, info.ID === header.member_id, isKnown)];
+    }));
+    this.all = [...this.known.values()].sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   }
-  return members.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
 }

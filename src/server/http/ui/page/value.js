@@ -1,6 +1,6 @@
 // Values as lines of text: Kubernetes objects, JSON, other text, or bytes.
-import { HERE } from "./api.js";
-import { beginning, decodeText, hexDump, printable } from "./bytes.js";
+import { HERE, page } from "./api.js";
+import { beginning, decodeText, hexDump, printable, toArray } from "./bytes.js";
 import { bytesText } from "./dom.js";
 
 const PREVIEW_BYTES = 200;
@@ -25,12 +25,13 @@ function indented(text) {
   }
 }
 
-function plainLines(value) {
+// `isRaw`: JSON is not indented.
+export function plainLines(value, isRaw = false) {
   const shown = beginning(value, SHOWN_BYTES);
   let text = decodeText(shown);
   // eslint-disable-next-line no-control-regex -- these bytes show that a value is no text
   if (text !== null && /[\0-\x08\x0e-\x1f]/.test(text)) text = null;
-  if (text !== null && shown.length === value.length) text = indented(text);
+  if (text !== null && shown.length === value.length && !isRaw) text = indented(text);
   const lines = (text ?? hexDump(shown)).split("\n").map((line) => ({ text: line }));
   if (value.length > shown.length) lines.push({ text: `… and ${bytesText(value.length - shown.length)} more`, rest: value.slice(shown.length) });
   return lines;
@@ -40,9 +41,9 @@ const mayBeObject = (value) => /^(k8s\0|k8s:enc:|\xd9\xd9\xf7)/.test(value) || (
 
 // The member has the decoder of kvctl.
 async function objectLines(value) {
-  const response = await fetch(new URL("ui/object", HERE), { method: "POST", body: Uint8Array.from(value, (byte) => byte.charCodeAt(0)) });
-  if (!response.ok) throw new Error(`the member does not decode the object: HTTP status ${response.status}`);
-  return (await response.json()).map(({ text, hidden }) => {
+  const response = await page("ui/object", HERE, toArray(value));
+  if (!response.startsWith("[")) throw new Error("the member does not decode the object");
+  return JSON.parse(response).map(({ text, hidden }) => {
     const secret = hidden.base64 ? `!!binary ${hidden.base64}` : JSON.stringify(hidden);
     return hidden ? { text: text.replace(/"<hidden[^"]*"$/, () => secret), masked: text } : { text };
   });

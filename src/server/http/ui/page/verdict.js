@@ -1,40 +1,48 @@
 // Gets the verdict on the cluster from a member, which has the rules of `kvctl status` (src/server/health/verdict.h).
 import { HERE, call } from "./api.js";
+import { element, note, withCommands } from "./dom.js";
+import { Feed } from "./feed.js";
 
 const COLOURS = { healthy: "good", needsAttention: "warning", down: "bad" };
 
-// Null if no member that responds has --backup-to. Only the leader writes the archive, so its check decides.
-export function backupState(members) {
-  const writers = members.filter((member) => member.metrics?.has("kvd_backup_restorable"));
-  if (writers.length === 0) return null;
-  const leaders = writers.filter((member) => member.role === "leader");
-  return {
-    isRestorable: (leaders.length > 0 ? leaders : writers).some((member) => member.figure("kvd_backup_restorable") === 1),
-    ageSeconds: Math.min(...writers.map((member) => member.figure("kvd_backup_newest_restorable_age_seconds"))),
-  };
+async function ask(member) {
+  const { verdict, header } = await call("kvd/problems", { with_verdict: true }, { member });
+  if (!verdict) throw new Error("the member gives no verdict");
+  return { ...verdict, revision: header.revision };
 }
 
-const ask = (member) => call("kvd/problems", { with_verdict: true }, { member }).catch((error) => ({ error }));
+function problemView({ code, what, next }, revision) {
+  const text = code === "noQuorum" ? `No quorum: ${what.replace(/^O/, "o")}` : what;
+  return element("p", { class: "problem" }, withCommands(`${text} ${next.replace("compaction REVISION", `compaction ${revision}`)}`));
+}
 
-// Returns { state: "good", "warning" or "bad", summary, problems }. A problem is a text with its commands in backticks.
-export async function askVerdict(members) {
-  let response = await ask(HERE);
-  // This member may be the one that is down or cut off.
-  if ((response.verdict?.state ?? "down") === "down") {
+export class Verdict {
+  own = new Feed(() => ask(HERE));
+  second = new Feed(() => ask(this.other.url));
+  other = null; // is asked while this member may be the one that is down or cut off
+
+  update(members) {
+    this.own.refresh();
     const others = members.filter((member) => member.url !== HERE && member.metrics);
-    const other = others.find((member) => member.figure("etcd_server_has_leader") === 1) ?? (response.verdict ? null : others[0]);
-    const second = other ? await ask(other.url) : {};
-    if (second.verdict) response = second;
+    const withLeader = others.find((member) => member.figure("etcd_server_has_leader") === 1);
+    this.other = this.own.failure ? withLeader ?? others[0] : this.own.value?.state === "down" ? withLeader : null;
+    if (this.other) this.second.refresh();
   }
-  const { verdict, header, error } = response;
-  if (!verdict) {
-    const reachesVoter = members.some((member) => !member.isLearner && member.metrics);
-    const summary = reachesVoter ? `The state of the cluster is unknown: ${error?.message}` : "This browser reaches no voting member.";
-    return { state: "bad", summary, problems: [] };
+
+  get feed() {
+    return this.other && this.second.isCurrent ? this.second : this.own;
   }
-  const problems = (verdict.problems ?? []).map(({ code, what, next }) => {
-    const text = code === "noQuorum" ? `No quorum: ${what.replace(/^O/, "o")}` : what;
-    return `${text} ${next.replace("compaction REVISION", `compaction ${header.revision}`)}`;
-  });
-  return { state: COLOURS[verdict.state], summary: verdict.summary, problems };
+
+  view() {
+    const { feed } = this;
+    const { state, summary, problems = [], revision } = feed.current ?? {};
+    const unknown = feed.value || feed.failure ? "The state of the cluster is unknown." : "Asking the members…";
+    return [
+      element("div", { role: "status" },
+        element("p", { class: `summary ${COLOURS[state] ?? ""}` }, summary ?? unknown),
+        problems.map((problem) => problemView(problem, revision))),
+      !feed.isCurrent && feed.value && note(`The verdict of ${feed.age} ago was: ${feed.value.summary}`),
+      feed === this.second && note(`This is the verdict of ${this.other.name}, because the member that serves this page is down or cut off.`),
+    ];
+  }
 }

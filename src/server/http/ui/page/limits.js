@@ -1,0 +1,69 @@
+// What `kvctl limit list` shows: the limits of prefixes and users, and their use. The member decides their state.
+import { call } from "./api.js";
+import { fromBase64 } from "./bytes.js";
+import { bytesText, countText, element, note, withCommands } from "./dom.js";
+import { Feed, INTERVAL_MS, failureNote } from "./feed.js";
+import { Table, figure, tag } from "./table.js";
+import { linkTo } from "./trail.js";
+
+const WARNINGS = 3;
+// By state: its rank, its text and its CSS class.
+const STATES = { OK: [0, "ok", "good"], NEAR: [1, "near", "warning"], REFUSING: [2, "refusing", "bad"] };
+
+async function ask() {
+  const { limits = [], history_counts = false } = await call("kvd/limits");
+  const rows = limits.map(({ prefix = "", user, state = "OK", reason, ...figures }) => {
+    const number = (name) => Number(figures[name] ?? 0);
+    return {
+      id: user ? `user ${user}` : `prefix ${fromBase64(prefix)}`,
+      prefix: fromBase64(prefix),
+      user,
+      state: STATES[state] ?? [1, state, "warning"],
+      reason,
+      bytes: user ? null : number("bytes"),
+      oldBytes: user ? null : number("old_bytes"),
+      maxBytes: number("max_bytes") || null,
+      maxWrites: number("writes_per_second") || null,
+      puts: number("puts"),
+      refusals: number("refusals"),
+    };
+  });
+  return { rows, historyCounts: history_counts };
+}
+
+const nameView = ({ user, prefix }) => (user ? `user ${user}` : linkTo({ name: prefix, isPrefix: true }, prefix ? null : "all keys"));
+
+export class Limits {
+  feed = new Feed(ask, 2 * INTERVAL_MS);
+  table = new Table("Limits", [
+    { title: "for", kind: "name", value: (row) => row.id, cell: (row) => [nameView(row), row.reason && note(withCommands(row.reason))] },
+    { title: "state", value: ({ state }) => state[0], format: String, cell: ({ state }) => tag(state[1], state[2]) },
+    figure("current", "bytes", bytesText),
+    figure("old", "oldBytes", bytesText, "wide"),
+    figure("limit", "maxBytes", bytesText),
+    figure("writes/s allowed", "maxWrites", countText, "wide"),
+    figure("puts", "puts", countText, "wide"),
+    figure("refused here", "refusals", countText, "wide"),
+  ], {
+    order: "state",
+    most: 20,
+    empty: withCommands("There are none that you may see. `kvctl limit set` adds one."),
+    shares: (row) => row.maxBytes && [row.bytes / row.maxBytes, this.feed.value.historyCounts ? row.oldBytes / row.maxBytes : 0],
+  });
+
+  // For the overview: the limits that are near or refuse writes.
+  warnings() {
+    const rows = (this.feed.current?.rows ?? []).filter(({ state }) => state[0] > 0).sort((a, b) => b.state[0] - a.state[0]);
+    return [
+      rows.slice(0, WARNINGS).map((row) => element("p", { key: row.id, class: "problem mild" }, "Limit of ", nameView(row), tag(row.state[1], row.state[2]), " ", withCommands(row.reason ?? ""))),
+      rows.length > WARNINGS && note(element("a", { href: "#/usage/" }, `${countText(rows.length - WARNINGS)} more limits are near, or refuse writes.`)),
+    ];
+  }
+
+  view() {
+    const { value } = this.feed;
+    return value && this.table.view(value.rows, {
+      notes: [value.historyCounts && note("Space is short, so old versions count against the limits."), failureNote(this.feed, "The limits")],
+    });
+  }
+}

@@ -1,0 +1,101 @@
+// What fills the store, and who writes it.
+import { readableRanges } from "./api.js";
+import { fromBase64, keyText, prefixEnd } from "./bytes.js";
+import { element, note, sum, withCommands } from "./dom.js";
+import { Feed, ONCE } from "./feed.js";
+import { Limits } from "./limits.js";
+import { Load } from "./load.js";
+import { Members } from "./member.js";
+import { cutNote, measure, sizeOf, sizeSummary, sizeTable } from "./space.js";
+import { tag } from "./table.js";
+import { isPrefix, linkTo } from "./trail.js";
+
+const SHOWN = 8;
+const KUBERNETES_ROOT = "/registry/";
+
+const added = (sizes) => Object.fromEntries(Object.keys(sizeOf()).map((name) => [name, sum(sizes.map((size) => size[name]))]));
+
+// A single part says no more than its prefix, so this goes on to the parts of that.
+async function measureAll() {
+  let space = await measure("");
+  while (space.parts.length === 1 && isPrefix(space.parts[0].id) && space.parts[0].id !== space.prefix) space = await measure(space.parts[0].id);
+  return space;
+}
+
+// For a user who may not read all keys: the prefixes that it may read.
+async function measureReadable() {
+  const ranges = (await readableRanges()).map(({ key = "", range_end = "" }) => [fromBase64(key), fromBase64(range_end)]);
+  const prefixes = [...new Set(ranges.filter(([key, end]) => end === prefixEnd(key)).map(([key]) => key))];
+  const parts = [];
+  for (const id of prefixes) {
+    if (!prefixes.some((outer) => outer !== id && id.startsWith(outer))) parts.push({ id, isPrefix: true, ...(await measure(id)).whole });
+  }
+  return { whole: added(parts), parts, isLimited: true };
+}
+
+// Sums by resource and by namespace. The keys are ROOT RESOURCE/[NAMESPACE/]NAME (tools/kvctl/kubernetes/keys.h).
+async function measureKubernetes(all) {
+  const root = all.parts.some(({ id }) => id === KUBERNETES_ROOT) && all.prefix !== KUBERNETES_ROOT ? await measure(KUBERNETES_ROOT) : all;
+  if (!root.parts.some(({ id }) => id === `${root.prefix}namespaces/`)) return null;
+  let { isCut } = root;
+  const folders = ({ parts }) => parts.filter(({ id }) => id.endsWith("/"));
+  const below = async ({ id }) => {
+    const space = await measure(id);
+    isCut ||= space.isCut && folders(space).length > 0;
+    return folders(space);
+  };
+  const resources = [];
+  for (const part of folders(root)) resources.push(...(/^services\/$|\./.test(part.id.slice(root.prefix.length)) ? await below(part) : [part]));
+  const namespaces = new Map();
+  for (const resource of resources) {
+    for (const part of await below(resource)) {
+      const id = part.id.slice(resource.id.length, -1);
+      namespaces.set(id, { id, ...added([part, namespaces.get(id) ?? sizeOf()]) });
+    }
+  }
+  return { root: root.prefix, resources, namespaces: [...namespaces.values()], isCut };
+}
+
+async function survey() {
+  const all = await measureAll().catch((error) => (error.isDenied ? measureReadable() : Promise.reject(error)));
+  return { ...all, kubernetes: all.isLimited ? null : await measureKubernetes(all) };
+}
+
+const deleted = (row) => row.keys === 0 && row.oldVersions > 0 && tag("deleted");
+
+export class UsagePage {
+  members = new Members();
+  load = new Load();
+  limits = new Limits();
+  space = new Feed(survey, ONCE);
+  feed = this.limits.feed;
+
+  constructor() {
+    const table = (title, name, cell) => sizeTable(title, { title: name, cell: (row) => [cell(row), deleted(row)] }, () => this.space.value.whole.total,
+      { most: SHOWN, empty: "There are none." });
+    this.prefixes = table("Largest prefixes", "prefix", (row) => linkTo({ name: row.id, isPrefix: row.isPrefix ?? isPrefix(row.id) }));
+    this.resources = table("Kubernetes resources", "resource", ({ id }) => linkTo({ name: id, isPrefix: true }, keyText(id.slice(this.space.value.kubernetes?.root.length, -1))));
+    this.namespaces = table("Kubernetes namespaces", "namespace", ({ id }) => keyText(id));
+  }
+
+  update() {
+    this.members.update();
+    this.load.update(this.members.all);
+    this.feed.refresh();
+    this.space.refresh();
+  }
+
+  view() {
+    const { parts, prefix, isCut, isLimited, kubernetes } = this.space.value ?? {};
+    return [
+      element("h2", { class: "topic" }, "What fills the store"),
+      sizeSummary(this.space),
+      parts && prefix !== (kubernetes?.root ?? null) && this.prefixes.view(parts, { notes: [isCut && cutNote(), isLimited && note("These are the prefixes that you may read.")] }),
+      kubernetes && element("div", { class: "columns" }, this.resources.view(kubernetes.resources), this.namespaces.view(kubernetes.namespaces)),
+      kubernetes?.isCut && note(withCommands("These sums lack the smaller parts of very long lists. `kvctl usage` counts them all.")),
+      this.limits.view(),
+      element("h2", { class: "topic" }, "Who writes and reads it"),
+      this.load.view(this.members.all),
+    ];
+  }
+}
