@@ -30,6 +30,10 @@ export class CallError extends Error {
 export class Silence extends Error {}
 
 let calls = new AbortController();
+let heard = 0;
+
+// When the member that serves this page has last responded to a call.
+export const lastHeard = () => heard;
 
 // It is aborted by the next endCalls.
 export const callsSignal = () => calls.signal;
@@ -52,6 +56,7 @@ async function open(member, path, request, signal, headers = {}) {
     body: JSON.stringify(request),
     signal,
   }));
+  if (member === HERE) heard = Date.now();
   if (response.ok) return response;
   const body = await response.json().catch(() => ({}));
   const { code, message = `HTTP status ${response.status}` } = body.error?.code ? body.error : body;
@@ -64,6 +69,12 @@ export async function call(path, request = {}, { member = HERE, patience = PATIE
   const response = await open(member, path, request, limited(patience), headers);
   return orSilence(response.json());
 }
+
+// The options of a call that fails at once on a member without a leader.
+export const WITH_LEADER = { headers: { "Grpc-Metadata-Hasleader": "true" } };
+
+// Fails if the member is cut off, so that what it reads by itself may be old.
+export const needLeader = () => call("cluster/member/list", {}, WITH_LEADER);
 
 // A page outside the gateway, as text. With a body, the request is a POST.
 export async function page(path, member = HERE, body = null) {

@@ -51,6 +51,8 @@ export function draw(parent, children) {
   }
 }
 
+export const hasSelection = (node) => !getSelection().isCollapsed && Boolean(node?.contains(getSelection().anchorNode));
+
 export const note = (...children) => element("p", { class: "note" }, ...children);
 export const button = (text, onclick, attributes = {}) => element("button", { onclick, ...attributes }, text);
 

@@ -1,5 +1,5 @@
 // Decides for all views when to ask again, and whether what they show is current.
-import { CallError, HERE, Silence, call, callsSignal } from "./api.js";
+import { CallError, HERE, Silence, call, callsSignal, lastHeard } from "./api.js";
 import { button, durationText, element, note, withCommands } from "./dom.js";
 
 export const INTERVAL_MS = 2000;
@@ -41,6 +41,8 @@ export class Feed {
     } else {
       this.value = value;
       this.due = this.started + this.interval;
+      // These feeds ask together, so that the figures of different members can be compared.
+      if (this.interval === INTERVAL_MS) this.due -= this.started % INTERVAL_MS;
       this.confirm();
     }
     changed();
@@ -65,7 +67,8 @@ export class Feed {
   }
   // Why it is not current. Null if it is, or if the response may still come in time.
   get failure() {
-    const isLate = this.isBusy && !this.isCurrent && this.interval !== ONCE && Date.now() - Math.max(this.started, this.time) > SILENCE_MS;
+    const waited = Date.now() - Math.max(this.started, lastHeard());
+    const isLate = this.isBusy && !this.isCurrent && this.interval !== ONCE && waited > SILENCE_MS;
     return this.error ?? (isLate ? new Silence() : null);
   }
   get age() {
@@ -105,7 +108,7 @@ export function freshness(feed) {
   const state = time === null ? "This page may not be current. " : `This is the state of ${feed.age} ago. `;
   return {
     label: element("span", { class: `freshness ${label === "live" ? "good" : failure ? "bad" : ""}` }, label),
-    warning: failure && element("p", { class: "problem" }, element("strong", {}, state), adviceFor(failure), " ", retry(feed)),
+    warning: failure && element("p", { class: "problem" }, !failure.isDenied && element("strong", {}, state), adviceFor(failure), " ", retry(feed)),
   };
 }
 

@@ -1,5 +1,5 @@
 // Follows keys with a watch.
-import { CallError, call, callsSignal, watch } from "./api.js";
+import { CallError, WITH_LEADER, call, callsSignal, watch } from "./api.js";
 import { Feed, INTERVAL_MS } from "./feed.js";
 
 // A feed that calls `load`, which reads the keys and returns its revision, and then `onEvents` with all later changes.
@@ -20,12 +20,11 @@ export function follower(keys, load, onEvents) {
   }
 
   async function confirm(signal) {
-    const headers = { "Grpc-Metadata-Hasleader": "true" };
     for (let revision = 0; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS))) {
       if (isBehind) throw new Error("the keys change faster than this browser can follow");
       overdue = revision;
       try {
-        revision = Number((await call("kv/range", { key: keys.key, count_only: true }, { headers })).header.revision);
+        revision = Number((await call("kv/range", { key: keys.key, count_only: true }, WITH_LEADER)).header.revision);
         if (!signal.aborted) feed.confirm();
       } catch (error) {
         // Without a quorum, the keys of this member can still be seen.

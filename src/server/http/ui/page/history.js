@@ -7,8 +7,7 @@ export const valueOf = (kv) => fromBase64(kv.value ?? "");
 
 // `id` is its revision. A deletion has the version 0.
 export function versionOf(kv) {
-  const value = valueOf(kv);
-  return { id: Number(kv.mod_revision), version: Number(kv.version ?? 0), size: value.length, preview: previewOf(value) };
+  return { id: Number(kv.mod_revision), version: Number(kv.version ?? 0), preview: previewOf(valueOf(kv)) };
 }
 
 export class History {

@@ -1,8 +1,8 @@
 // One key: its value, its earlier values, their differences, and the command that brings one back.
 import { keyText, shellWord, toArray } from "./bytes.js";
 import { differences } from "./diff.js";
-import { button, bytesText, element, facts, idText, note, withCommands } from "./dom.js";
-import { Feed, adviceFor, failureNote } from "./feed.js";
+import { button, bytesText, element, facts, hasSelection, idText, note, withCommands } from "./dom.js";
+import { Feed, adviceFor, changed, failureNote } from "./feed.js";
 import { follower } from "./follow.js";
 import { History, valueOf } from "./history.js";
 import { Table, tag } from "./table.js";
@@ -43,9 +43,8 @@ export class KeyPage {
   latest = new Feed(() => this.decodeLatest(), DECODE_MS);
   older = new Feed(() => this.history.fill(this.table.most), 0);
   table = new Table("History", [
-    { title: "revision", cell: (row) => [row.id, " ", row.version ? `version ${row.version}` : tag("deleted")] },
+    { title: "revision", cell: (row) => [row.id, row.version ? tag(`version ${row.version}`) : tag("deleted", "warning")] },
     { title: "value", kind: "preview wide", cell: (row) => row.preview },
-    { title: "size", kind: "number wide", cell: (row) => row.version > 0 && bytesText(row.size) },
     { title: "", kind: "actions", cell: (row) => this.actions(row) },
   ], { most: VERSIONS, more: "Older" });
 
@@ -85,7 +84,14 @@ export class KeyPage {
     if (this.newest === undefined) return;
     if (this.history.end === null && this.history.versions.length < this.table.most) this.older.refresh();
     const isDecoded = Number(this.latest.value?.mod_revision) === this.lastPut && (!this.newest || this.newest.value === this.latest.value.value);
-    if (!this.chosen && this.lastPut && !isDecoded && !this.latest.error?.isCompacted) this.latest.refresh();
+    // The next version would take the selection away.
+    if (!isDecoded && hasSelection(document.querySelector(".value"))) this.chosen = this.shown;
+    if (!this.chosen && this.lastPut && !isDecoded && (this.newest || !this.latest.error?.isCompacted)) this.latest.refresh();
+  }
+
+  follow() {
+    Object.assign(this, { chosen: null, compared: null });
+    getSelection().empty();
   }
 
   actions({ id, version }) {
@@ -96,7 +102,9 @@ export class KeyPage {
       const fields = await task().catch((error) => ({ error }));
       if (click !== this.click) return;
       Object.assign(this, { error: null, compared: null }, fields);
-      scrollTo({ top: 0, behavior: "smooth" });
+      changed();
+      const detail = document.querySelector(".detail");
+      if (detail?.getBoundingClientRect().top < 0) detail.scrollIntoView();
     }, attributes);
     const isShown = id === Number(this.shown?.mod_revision);
     const isOldest = id === this.history.versions.at(-1)?.id && this.history.end !== null;
@@ -135,7 +143,7 @@ export class KeyPage {
     return element("section", { class: "card value" },
       element("div", { class: "tools" },
         element("h2", {}, `Version ${kv.version}`, isEarlier ? tag("not the current value", "warning") : this.chosen && tag("held")),
-        this.chosen && button("Follow the key", () => Object.assign(this, { chosen: null, compared: null })),
+        this.chosen && button("Follow the key", () => this.follow()),
         hasSecrets && button(this.showsSecrets ? "Hide secret values" : "Show secret values", toggle("showsSecrets")),
         mayBeRaw && button("Raw", toggle("isRaw"), { "aria-pressed": String(this.isRaw) }),
         button("Save", () => save(fileName, valueOf(kv)))),
@@ -145,8 +153,7 @@ export class KeyPage {
         ["created at revision", kv.create_revision],
         ["lease", kv.lease ? element("a", { href: `#/leases/${kv.lease}` }, idText(kv.lease)) : "none"],
       ]),
-      // The next version would take the selection away.
-      element("pre", { tabindex: 0, onselectstart: () => void (this.chosen = kv) }, lines.map((line) => this.textOf(line)).join("\n")),
+      element("pre", { tabindex: 0 }, lines.map((line) => this.textOf(line)).join("\n")),
       isEarlier && undoView(this.key, kv));
   }
 
@@ -158,11 +165,13 @@ export class KeyPage {
     return [
       trail(this.key),
       !this.newest && element("p", { class: "problem mild" }, versions.length > 0 ? `This key was deleted at revision ${versions[0].id}.` : "This key does not exist."),
-      this.error && element("p", { class: "problem", role: "alert" }, adviceFor(this.error)),
-      failureNote(this.latest, "The value"),
-      this.compared && this.differencesView(this.compared),
-      this.shown && this.valueView(this.shown),
-      this.table.view(versions, { hasMore: end === null && isFull, notes }),
+      element("div", { class: "split" },
+        element("div", { class: "detail" },
+          this.error && element("p", { class: "problem", role: "alert" }, adviceFor(this.error)),
+          failureNote(this.latest, "The value"),
+          this.compared && this.differencesView(this.compared),
+          this.shown && this.valueView(this.shown)),
+        this.table.view(versions, { hasMore: end === null && isFull, notes })),
     ];
   }
 }

@@ -99,6 +99,7 @@ function readableView({ key = "", range_end = "" }) {
 export class PrefixPage {
   names = null;
   changes = []; // the newest first
+  followedFrom = 0; // the revision after which the present watch began
   reading = Promise.resolve(); // events wait for it, so that an older response cannot undo them
   space = new Feed(() => this.measure(), ONCE);
   smallSizes = new Feed(() => this.measureShown(), ONCE);
@@ -112,14 +113,14 @@ export class PrefixPage {
     { title: "time", kind: "number wide", cell: (row) => row.time },
   ], { most: CHANGES, empty: "Changes appear here as they happen." });
 
-  constructor(prefix) {
+  constructor(prefix, order = "name") {
     this.prefix = prefix;
     this.watch = follower(rangeOf(prefix), () => this.load(), (events) => this.apply(events));
-    const cell = ({ id, isDeleted }) => [
-      linkTo({ name: id, isPrefix: partOf(id, prefix).isPrefix || (id.length === CUT_NAME_BYTES && !this.names.all.has(id)) }, keyText(id.slice(prefix.length)) || "(this key)"),
-      isDeleted && tag("deleted"),
-    ];
-    this.table = sizeTable("Keys", { title: "name", cell }, () => this.space.value.whole.total, { order: "name", empty: "There are no keys here." });
+    const cell = ({ id, isDeleted }) => {
+      const isPrefix = partOf(id, prefix).isPrefix || (id.length === CUT_NAME_BYTES && !this.names.all.has(id));
+      return [linkTo({ name: id, isPrefix, bySize: !this.isByName }, keyText(id.slice(prefix.length)) || "(this key)"), isDeleted && tag("deleted")];
+    };
+    this.table = sizeTable("Keys", { title: "name", cell }, () => this.space.value.whole.total, { order, empty: "There are no keys here." });
   }
 
   get feed() {
@@ -130,6 +131,7 @@ export class PrefixPage {
     const names = new Names(this.prefix);
     const revision = await names.fill(this.table.most);
     this.names = names;
+    this.followedFrom = Number(revision);
     changed();
     return revision;
   }
@@ -198,7 +200,7 @@ export class PrefixPage {
     const notes = [
       !this.isByName && this.space.value?.isCut && cutNote(),
       isCut && this.isByName && this.table.isReversed && note("Only the first names are reversed. The search finds the others."),
-      this.space.value && this.table.shown.rows.some((row) => row.total === undefined) && note("A row without sizes has not been measured yet."),
+      this.space.value && this.table.shown.rows.some((row) => row.total === undefined) && note("A row without sizes has not been measured."),
       failureNote(this.upkeep, "The list"),
       failureNote(this.smallSizes, "Some sizes"),
     ];
@@ -206,7 +208,16 @@ export class PrefixPage {
       trail(this.prefix),
       sizeSummary(this.space),
       this.table.view(rows, { hasMore: this.isByName && isCut, onMore: () => this.upkeep.again(), notes }),
-      this.recent.view(this.changes, { notes: this.changes.length === CHANGES && note(`These are the last ${CHANGES} changes.`) }),
+      this.recent.view(this.changes, {
+        notes: note(this.changes.length === CHANGES && `These are the last ${CHANGES} changes. `,
+          this.changes.at(-1)?.revision < this.followedFrom && `Changes up to revision ${this.followedFrom} may be missing.`),
+      }),
     ];
+  }
+}
+
+export class SizesPage extends PrefixPage {
+  constructor(prefix) {
+    super(prefix, "total");
   }
 }

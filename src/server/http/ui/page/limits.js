@@ -2,7 +2,7 @@
 import { call } from "./api.js";
 import { fromBase64 } from "./bytes.js";
 import { bytesText, countText, element, note, withCommands } from "./dom.js";
-import { Feed, INTERVAL_MS, failureNote } from "./feed.js";
+import { Feed, INTERVAL_MS } from "./feed.js";
 import { Table, figure, tag } from "./table.js";
 import { linkTo } from "./trail.js";
 
@@ -28,7 +28,8 @@ async function ask() {
       refusals: number("refusals"),
     };
   });
-  return { rows, historyCounts: history_counts };
+  const share = ({ bytes, maxBytes }) => (maxBytes ? bytes / maxBytes : 0);
+  return { rows: rows.sort((a, b) => share(b) - share(a)), historyCounts: history_counts };
 }
 
 const nameView = ({ user, prefix }) => (user ? `user ${user}` : linkTo({ name: prefix, isPrefix: true }, prefix ? null : "all keys"));
@@ -38,8 +39,8 @@ export class Limits {
   table = new Table("Limits", [
     { title: "for", kind: "name", value: (row) => row.id, cell: (row) => [nameView(row), row.reason && note(withCommands(row.reason))] },
     { title: "state", value: ({ state }) => state[0], format: String, cell: ({ state }) => tag(state[1], state[2]) },
-    figure("current", "bytes", bytesText),
-    figure("old", "oldBytes", bytesText, "wide"),
+    figure("size", "bytes", bytesText),
+    figure("old size", "oldBytes", bytesText, "wide"),
     figure("limit", "maxBytes", bytesText),
     figure("writes/s allowed", "maxWrites", countText, "wide"),
     figure("puts", "puts", countText, "wide"),
@@ -62,8 +63,6 @@ export class Limits {
 
   view() {
     const { value } = this.feed;
-    return value && this.table.view(value.rows, {
-      notes: [value.historyCounts && note("Space is short, so old versions count against the limits."), failureNote(this.feed, "The limits")],
-    });
+    return value && this.table.view(value.rows, { notes: value.historyCounts && note("Space is short, so old versions count against the limits.") });
   }
 }

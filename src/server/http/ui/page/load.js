@@ -20,7 +20,7 @@ function rowsOf(entries, nameOf) {
     const row = rows.get(id) ?? { reads: 0, writes: 0, data: 0 };
     rows.set(id, { id, reads: row.reads + reads, writes: row.writes + writes, data: row.data + received_bytes + sent_bytes });
   }
-  return [...rows.values()].filter((row) => FIGURES.some((name) => row[name] > 0));
+  return [...rows.values()].filter((row) => FIGURES.some((name) => row[name] > 0)).sort((a, b) => b.data - a.data);
 }
 
 // Without prefixes that say no more than a longer one.
@@ -54,7 +54,7 @@ export class Load {
     if (tops.length === 0) return null;
     [this.total] = rowsOf(tops.map(({ total }) => ({ load: total })), () => "");
     const prefixes = rowsOf(tops.flatMap((top) => top.prefixes ?? []).filter((entry) => entry.parts), (entry) => fromBase64(entry.prefix ?? ""));
-    const missing = members.filter((member) => !member.mayAskLoad || member.load.failure);
+    const missing = members.filter((member) => !member.mayAskLoad || member.load.failure || (member.load.value && !member.load.isCurrent));
     return [
       element("div", { class: "columns" }, this.prefixes.view(telling(prefixes)), this.clients.view(rowsOf(tops.flatMap((top) => top.clients ?? []), clientName))),
       this.behindView(members),

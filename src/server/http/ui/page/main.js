@@ -1,13 +1,13 @@
 // Shows the view that the address names, and asks for a login when the cluster wants one.
-//   #/  the cluster    #/usage/  space and load    #/keys/PREFIX  keys below a prefix    #/key/KEY  one key
-//   #/search/TEXT  keys that contain a text    #/leases/  all leases    #/leases/ID  one lease
+//   #/  the cluster    #/usage/  space and load    #/keys/PREFIX  keys below a prefix    #/sizes/PREFIX  the same, by size
+//   #/key/KEY  one key    #/search/TEXT  keys that contain a text    #/leases/  all leases    #/leases/ID  one lease
 // A view has update(), which refreshes its feeds, view(), which describes it, and the `feed` on which all of it depends.
 import { CallError, endCalls, healthFailure, isLoggedIn, logIn, logOut } from "./api.js";
 import { fromPath } from "./bytes.js";
 import { draw, element, idText } from "./dom.js";
 import { adviceFor, changed, freshness, memberList } from "./feed.js";
 import { KeyPage } from "./key.js";
-import { PrefixPage } from "./keys.js";
+import { PrefixPage, SizesPage } from "./keys.js";
 import { LeasesPage } from "./leases.js";
 import { Overview } from "./overview.js";
 import { SearchPage } from "./search.js";
@@ -22,6 +22,7 @@ const KEPT_VISITS = 10;
 const PAGES = {
   usage: [UsagePage, "#/usage/"],
   keys: [PrefixPage, "#/keys/"],
+  sizes: [SizesPage, "#/keys/"],
   key: [KeyPage, "#/keys/"],
   search: [SearchPage, "#/keys/"],
   leases: [LeasesPage, "#/leases/"],
@@ -63,7 +64,7 @@ function show() {
   endCalls();
   if (visit) Object.assign(visit, { scroll: scrollY, link: document.activeElement.closest("main a")?.href });
   if (!history.state) history.replaceState(Math.random(), "");
-  const [, kind, name = ""] = location.hash.match(/^#\/(usage|keys|key|search|leases)\/(.*)$/s) ?? [];
+  const [, kind, name = ""] = location.hash.match(/^#\/(usage|keys|sizes|key|search|leases)\/(.*)$/s) ?? [];
   const [Page, tab] = PAGES[kind] ?? [Overview, "#/"];
   const id = `${history.state}${location.hash}`;
   visit = visits.get(id) ?? { id, page: new Page(fromPath(name)), scroll: 0 };

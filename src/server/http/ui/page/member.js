@@ -18,6 +18,7 @@ class Member {
     this.sources = (isHere ? [HERE] : isKnown ? [this.url, relay] : [relay, this.url]).filter(Boolean);
     this.figures = new Feed(() => this.askFigures());
     this.load = new Feed(() => this.askLoad());
+    this.entriesBehind = null;
     this.mayAskLoad = isHere || (isKnown && Boolean(this.url));
   }
 
@@ -70,5 +71,15 @@ export class Members {
       return [entry, this.known.get(entry) ?? new Member(info, info.ID === header.member_id, isKnown)];
     }));
     this.all = [...this.known.values()].sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+  }
+
+  refreshFigures() {
+    const responding = this.all.filter((member) => member.metrics);
+    // While responses arrive, the earlier ones would look behind.
+    if (!responding.some((member) => member.figures.isBusy)) {
+      const newest = Math.max(...responding.map((member) => member.figure("etcd_server_proposals_committed_total")));
+      for (const member of responding) member.entriesBehind = Math.max(0, newest - member.figure("etcd_server_proposals_applied_total"));
+    }
+    for (const member of this.all) member.figures.refresh();
   }
 }

@@ -1,5 +1,6 @@
 // The state of the cluster: members, alarms, backups, rates and latencies, and who causes the load.
-import { bytesText, countText, durationText, element, facts, note, rateText, sum, timeText } from "./dom.js";
+import { bytesText, countText, durationText, element, facts, note, rateText, sum, timeText, withCommands } from "./dom.js";
+import { failureNote, memberList } from "./feed.js";
 import { Limits } from "./limits.js";
 import { Load } from "./load.js";
 import { Members } from "./member.js";
@@ -8,7 +9,7 @@ import { plot } from "./plot.js";
 import { tag } from "./table.js";
 import { Verdict } from "./verdict.js";
 
-function memberFacts(member, members) {
+function memberFacts(member) {
   const { metrics, info } = member;
   const addresses = [["ID", member.id], ["clients", info.clientURLs?.join("\n") ?? null], ["peers", info.peerURLs?.join("\n") ?? null]];
   if (!metrics) return addresses;
@@ -16,14 +17,13 @@ function memberFacts(member, members) {
   const quota = member.figure("etcd_server_quota_backend_bytes");
   const free = member.figure("kvd_disk_free_bytes");
   const validity = Math.min(...member.certificates.filter(({ isOwn }) => isOwn).map(({ seconds }) => seconds));
-  const newest = Math.max(...members.map((other) => other.figure("etcd_server_proposals_committed_total")));
   return [
     ...addresses,
     ["version", metrics.label("kvd_server_version", "version") ?? `etcd ${metrics.label("etcd_server_version", "server_version")}`],
     ["uptime", durationText(Date.now() / 1000 - member.figure("process_start_time_seconds"))],
     ["data", bytesText(size) + (quota > 0 && size > quota / 100 ? ` (${Math.round((100 * size) / quota)} % of its quota)` : "")],
     ["free disk space", free > 0 ? bytesText(free) : null],
-    ["entries behind", countText(Math.max(0, newest - member.figure("etcd_server_proposals_applied_total")))],
+    ["entries behind", member.entriesBehind === null ? "–" : countText(member.entriesBehind)],
     ["memory", bytesText(member.figure("process_resident_memory_bytes"))],
     ["certificates", validity === Infinity ? null : validity > 0 ? `valid for ${durationText(validity)}` : "expired"],
   ];
@@ -47,14 +47,14 @@ function card(member, members) {
   const isConnected = isReported(members, "etcd_network_active_peers", `Remote="${member.id}"`);
   return element("section", { key: member.id, class: "card member" },
     element("h2", {}, member.name, tag(...roleOf(member, members, isConnected))),
-    facts(memberFacts(member, members)),
+    facts(memberFacts(member)),
     member.figures.failure && isConnected && note("This browser gets no response from it. Other members have a connection to it."));
 }
 
 // Only the leader writes the archive, so its check decides.
 function backupText(members) {
   const writers = members.filter((member) => member.metrics?.has("kvd_backup_restorable"));
-  if (writers.length === 0) return members.some((member) => member.metrics) && "Backups: no member that responds has --backup-to.";
+  if (writers.length === 0) return members.some((member) => member.metrics) ? "Backups: no member that responds has `--backup-to`." : "";
   const leaders = writers.filter((member) => member.figure("etcd_server_is_leader") === 1);
   if (!(leaders.length > 0 ? leaders : writers).some((member) => member.figure("kvd_backup_restorable") === 1)) {
     return "Backups: the newest state cannot be restored.";
@@ -100,7 +100,7 @@ export class Overview {
 
   update() {
     this.members.update();
-    for (const member of this.members.all) member.figures.refresh();
+    this.members.refreshFigures();
     this.verdict.update(this.members.all);
     this.load.update(this.members.all);
     this.limits.feed.refresh();
@@ -111,8 +111,9 @@ export class Overview {
     return [
       this.verdict.view(),
       this.limits.warnings(),
+      this.verdict.own.isCurrent && failureNote(memberList, "The list of members"),
       element("div", { class: "cards" }, members.map((member) => card(member, members))),
-      note(backupText(members)),
+      note(withCommands(backupText(members))),
       plots(members),
       this.load.view(members),
     ];

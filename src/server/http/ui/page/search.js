@@ -1,5 +1,5 @@
 // Finds the keys that contain a text. It reads the names of all keys that the user may read, but no values.
-import { call, readableRanges } from "./api.js";
+import { call, needLeader, readableRanges } from "./api.js";
 import { decodeText, fromBase64, toBase64 } from "./bytes.js";
 import { button, countText, note } from "./dom.js";
 import { Feed, ONCE, ageText } from "./feed.js";
@@ -45,6 +45,7 @@ export class SearchPage {
         this.ranges = await readableRanges();
       }
     }
+    await needLeader();
   }
 
   update() {

@@ -24,9 +24,9 @@ export function sizeTable(title, first, whole, options) {
   return new Table(title, [
     { kind: "name", value: (row) => row.id, ...first },
     figure("keys", "keys", countText, "wide"),
-    figure("current", "bytes", bytesText, "wide"),
+    figure("size", "bytes", bytesText, "wide"),
     figure("old versions", "oldVersions", countText, "wide"),
-    figure("old", "oldBytes", bytesText),
+    figure("old size", "oldBytes", bytesText),
     figure("total", "total", bytesText),
   ], { order: "total", shares: (row) => row.total !== undefined && [row.bytes / whole(), row.oldBytes / whole()], ...options });
 }

@@ -1,21 +1,18 @@
 // A table that can be sorted, says where it is cut, and can be used while its rows change.
-import { bar, button, countText, element, note } from "./dom.js";
+import { bar, button, countText, element, hasSelection, note } from "./dom.js";
 import { ageText } from "./feed.js";
 
 const MORE_ROWS = 100;
 const AIMING_MS = 2000;
 
 let input = { target: null, time: 0 }; // the last one of the user
-for (const type of ["pointermove", "pointerdown", "pointerup", "keyup"]) {
+for (const type of ["pointermove", "pointerdown", "pointerup", "keydown", "keyup"]) {
   addEventListener(type, ({ target, buttons }) => (input = { target, time: buttons ? Infinity : Date.now() }), true);
 }
 addEventListener("pointercancel", () => (input.time = Date.now()), true);
 
 // Whether the user aims at one of its rows, or has selected text in them.
-function isInUse(body) {
-  const selection = getSelection();
-  return (body.contains(input.target) && Date.now() - input.time < AIMING_MS) || (!selection.isCollapsed && body.contains(selection.anchorNode));
-}
+const isInUse = (body) => (body.contains(input.target) && Date.now() - input.time < AIMING_MS) || hasSelection(body);
 
 const compare = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
@@ -39,7 +36,7 @@ export class Table {
     const { order } = this;
     if (!order) return rows;
     const sign = Boolean(order.format) === this.isReversed ? 1 : -1;
-    return rows.toSorted((a, b) => sign * compare(order.value(a) ?? -1, order.value(b) ?? -1) || compare(a.id, b.id));
+    return rows.toSorted((a, b) => sign * compare(order.value(a) ?? -1, order.value(b) ?? -1));
   }
 
   // The rows stand still while they are in use. The one with the focus stays when it has left the list.

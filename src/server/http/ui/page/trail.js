@@ -13,8 +13,9 @@ export function partOf(key, prefix) {
 
 export const isPrefix = (name) => /.[/:]$/s.test(name);
 
-export const linkTo = ({ name, isPrefix }, text = null) =>
-  element("a", { href: `#/${isPrefix ? "keys" : "key"}/${toPath(name)}` }, text ?? keyText(name));
+// `bySize`: the list of a prefix opens with its largest parts.
+export const linkTo = ({ name, isPrefix, bySize }, text = null) =>
+  element("a", { href: `#/${!isPrefix ? "key" : bySize ? "sizes" : "keys"}/${toPath(name)}` }, text ?? keyText(name));
 
 // Links to all prefixes of the name, and the search field with `searched` in it.
 export function trail(name, searched = "") {

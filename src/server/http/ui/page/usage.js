@@ -1,8 +1,8 @@
 // What fills the store, and who writes it.
-import { readableRanges } from "./api.js";
-import { fromBase64, keyText, prefixEnd } from "./bytes.js";
+import { call, needLeader, readableRanges } from "./api.js";
+import { fromBase64, keyText, prefixEnd, toBase64 } from "./bytes.js";
 import { element, note, sum, withCommands } from "./dom.js";
-import { Feed, ONCE } from "./feed.js";
+import { Feed, INTERVAL_MS, ONCE } from "./feed.js";
 import { Limits } from "./limits.js";
 import { Load } from "./load.js";
 import { Members } from "./member.js";
@@ -11,7 +11,7 @@ import { tag } from "./table.js";
 import { isPrefix, linkTo } from "./trail.js";
 
 const SHOWN = 8;
-const KUBERNETES_ROOT = "/registry/";
+const ROOTS = 5; // the largest prefixes that are checked for Kubernetes
 
 const added = (sizes) => Object.fromEntries(Object.keys(sizeOf()).map((name) => [name, sum(sizes.map((size) => size[name]))]));
 
@@ -33,10 +33,20 @@ async function measureReadable() {
   return { whole: added(parts), parts, isLimited: true };
 }
 
+// The --etcd-prefix of kube-apiserver, or null.
+async function kubernetesRoot({ prefix, parts }) {
+  for (const root of new Set(["/registry/", prefix, ...parts.slice(0, ROOTS).map(({ id }) => id)])) {
+    const { count } = await call("kv/range", { key: toBase64(`${root}namespaces/kube-system`), count_only: true, serializable: true });
+    if (count) return root;
+  }
+  return null;
+}
+
 // Sums by resource and by namespace. The keys are ROOT RESOURCE/[NAMESPACE/]NAME (tools/kvctl/kubernetes/keys.h).
 async function measureKubernetes(all) {
-  const root = all.parts.some(({ id }) => id === KUBERNETES_ROOT) && all.prefix !== KUBERNETES_ROOT ? await measure(KUBERNETES_ROOT) : all;
-  if (!root.parts.some(({ id }) => id === `${root.prefix}namespaces/`)) return null;
+  const prefix = await kubernetesRoot(all);
+  if (prefix === null) return null;
+  const root = prefix === all.prefix ? all : await measure(prefix);
   let { isCut } = root;
   const folders = ({ parts }) => parts.filter(({ id }) => id.endsWith("/"));
   const below = async ({ id }) => {
@@ -45,7 +55,7 @@ async function measureKubernetes(all) {
     return folders(space);
   };
   const resources = [];
-  for (const part of folders(root)) resources.push(...(/^services\/$|\./.test(part.id.slice(root.prefix.length)) ? await below(part) : [part]));
+  for (const part of folders(root)) resources.push(...(/^services\/$|\./.test(part.id.slice(prefix.length)) ? await below(part) : [part]));
   const namespaces = new Map();
   for (const resource of resources) {
     for (const part of await below(resource)) {
@@ -53,7 +63,7 @@ async function measureKubernetes(all) {
       namespaces.set(id, { id, ...added([part, namespaces.get(id) ?? sizeOf()]) });
     }
   }
-  return { root: root.prefix, resources, namespaces: [...namespaces.values()], isCut };
+  return { root: prefix, resources, namespaces: [...namespaces.values()], isCut };
 }
 
 async function survey() {
@@ -68,21 +78,25 @@ export class UsagePage {
   load = new Load();
   limits = new Limits();
   space = new Feed(survey, ONCE);
-  feed = this.limits.feed;
+  leader = new Feed(needLeader, 2 * INTERVAL_MS);
 
   constructor() {
     const table = (title, name, cell) => sizeTable(title, { title: name, cell: (row) => [cell(row), deleted(row)] }, () => this.space.value.whole.total,
       { most: SHOWN, empty: "There are none." });
-    this.prefixes = table("Largest prefixes", "prefix", (row) => linkTo({ name: row.id, isPrefix: row.isPrefix ?? isPrefix(row.id) }));
-    this.resources = table("Kubernetes resources", "resource", ({ id }) => linkTo({ name: id, isPrefix: true }, keyText(id.slice(this.space.value.kubernetes?.root.length, -1))));
+    this.prefixes = table("Largest prefixes", "prefix", (row) => linkTo({ name: row.id, isPrefix: row.isPrefix ?? isPrefix(row.id), bySize: true }));
+    this.resources = table("Kubernetes resources", "resource", ({ id }) =>
+      linkTo({ name: id, isPrefix: true, bySize: true }, keyText(id.slice(this.space.value.kubernetes?.root.length, -1))));
     this.namespaces = table("Kubernetes namespaces", "namespace", ({ id }) => keyText(id));
+  }
+
+  get feed() {
+    return this.limits.feed.isCurrent && this.leader.error ? this.leader : this.limits.feed;
   }
 
   update() {
     this.members.update();
     this.load.update(this.members.all);
-    this.feed.refresh();
-    this.space.refresh();
+    for (const feed of [this.limits.feed, this.leader, this.space]) feed.refresh();
   }
 
   view() {
