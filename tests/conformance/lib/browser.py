@@ -13,7 +13,7 @@ DESKTOP, PHONE = (1280, 1000), (375, 800)
 FLAGS = ("headless=new", "disable-gpu", "disable-quic", "no-first-run", "disable-background-networking", "disable-component-update",
          "disable-sync", "host-resolver-rules=MAP rebound.test 127.0.0.1", "no-proxy-server")
 # The card of the table with the title arguments[0], or else the whole page.
-CARD = "const card = document.querySelector(`table[aria-label='${arguments[0]}']`)?.closest('.card') ?? (arguments[0] ? null : document);"
+CARD = "const card = arguments[0] ? document.querySelector(`table[aria-label='${arguments[0]}']`)?.closest('.card') : document;"
 
 
 class Browser:
