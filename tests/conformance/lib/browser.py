@@ -10,8 +10,8 @@ from lib.cluster import wait_until
 
 PATIENCE = 30  # seconds
 DESKTOP, PHONE = (1280, 1000), (375, 800)
-FLAGS = ("headless=new", "disable-gpu", "disable-quic", "no-first-run", "disable-background-networking", "disable-component-update",
-         "disable-sync", "host-resolver-rules=MAP rebound.test 127.0.0.1", "no-proxy-server")
+FLAGS = ("headless=new", "disable-gpu", "disable-quic", "no-first-run", "disable-background-networking",
+         "disable-component-update", "disable-sync", "host-resolver-rules=MAP rebound.test 127.0.0.1", "no-proxy-server")
 # The card of the table with the title arguments[0], or else the whole page.
 CARD = "const card = arguments[0] ? document.querySelector(`table[aria-label='${arguments[0]}']`)?.closest('.card') : document;"
 
@@ -68,11 +68,12 @@ class Browser:
         return wait_until(f"the page shows {expected}, without {without}", found, PATIENCE)
 
     def await_live(self) -> None:
-        wait_until("the page is live", lambda: self.run("return document.getElementById('freshness').innerText") == "live", PATIENCE)
+        script = "return document.getElementById('freshness').innerText"
+        wait_until("the page is live", lambda: self.run(script) == "live", PATIENCE)
 
     def rows(self, table: str) -> list[list[str]]:
-        return self.run(CARD + "return [...card?.querySelectorAll('tbody tr') ?? []].map((row) => [...row.cells].map((cell) => cell.innerText.trim()))",
-                        table)
+        return self.run(CARD + """return [...card?.querySelectorAll('tbody tr') ?? []]
+                                  .map((row) => [...row.cells].map((cell) => cell.innerText.trim()))""", table)
 
     def names(self, table: str) -> list[str]:
         return [row[0] for row in self.rows(table)]
@@ -94,7 +95,8 @@ class Browser:
         self.actions().send_keys(*keys).perform()
 
     def search(self, text: str) -> None:
-        self.run("const field = document.querySelector('.trail input'); field.value = arguments[0]; field.form.requestSubmit()", text)
+        self.run("""const field = document.querySelector('.trail input');
+                    field.value = arguments[0]; field.form.requestSubmit()""", text)
 
     def log_in(self, user: str, password: str) -> None:
         self.await_text("This cluster has users.")
@@ -108,7 +110,8 @@ class Browser:
 
     def fits(self) -> bool:
         """Whether nothing needs to be scrolled sideways."""
-        return self.run("return [document.documentElement, ...document.querySelectorAll('.card')].every((one) => one.scrollWidth <= one.clientWidth)")
+        return self.run("""return [document.documentElement, ...document.querySelectorAll('.card')]
+                           .every((one) => one.scrollWidth <= one.clientWidth)""")
 
     def screenshot(self, name: str) -> None:
         self.driver.save_screenshot(os.path.join(self.directory, f"ui-{name}.png"))
@@ -122,7 +125,7 @@ def chromium(directory: str, home: str | None = None) -> Iterator[Browser]:
         yield browser
         messages = [entry["message"] for entry in browser.driver.get_log("browser")]
         # A member that is down, and requests without a login, are errors for the browser.
-        errors = [message for message in messages if "Failed to load resource" not in message and "WebSocket connection" not in message]
+        errors = [text for text in messages if "Failed to load resource" not in text and "WebSocket connection" not in text]
         assert not errors, errors
     except AssertionError:
         browser.screenshot("failure")

@@ -1,4 +1,4 @@
-"""The page at /ui on the data of a real control plane. Its sums agree with `kvctl usage`, and each view fits a desktop and a phone.
+"""The page at /ui on the data of a real control plane. Its sums agree with `kvctl usage`, and each view fits a phone too.
 
 The screenshots go to the work directory. ui-desktop-cluster.png, -usage, -key and -no-quorum are the pictures in docs/images."""
 import json
@@ -15,7 +15,8 @@ from lib.control_plane import Kubernetes
 from operations.ui_live import repeating
 
 HOST = "10.77.0.1"
-CONTROLLERS = [f"{name}-controller" for name in ("namespace", "deployment", "replicaset", "serviceaccount", "root-ca-certificate-publisher")]
+CONTROLLERS = [f"{name}-controller" for name in (
+    "namespace", "deployment", "replicaset", "serviceaccount", "root-ca-certificate-publisher")]
 PLOTTED_SECONDS = 112
 
 
@@ -25,8 +26,9 @@ def fill(kubernetes):
         kubernetes.kubectl("-n", namespace, "create", "deployment", name, "--image=nginx:1.26", f"--replicas={replicas}")
         kubernetes.kubectl("-n", namespace, "create", "configmap", "state", f"--from-literal=rules={'x' * 3000}")
     kubernetes.kubectl("-n", "shop", "create", "secret", "generic", "db", "--from-literal=password=hunter2")
-    kubernetes.kubectl("-n", "shop", "create", "configmap", "settings", "--from-literal=currency=EUR", "--from-literal=theme=light")
-    kubernetes.kubectl("-n", "shop", "patch", "configmap", "settings", "-p", '{"data": {"theme": "dark", "checkout": "v2"}}')
+    kubernetes.kubectl("-n", "shop", "create", "configmap", "settings", "--from-literal=currency=EUR",
+                       "--from-literal=theme=light")
+    kubernetes.ask("PATCH", "/api/v1/namespaces/shop/configmaps/settings", {"data": {"theme": "dark", "checkout": "v2"}})
     kubernetes.kubectl("-n", "shop", "delete", "configmap", "settings")
     kubernetes.kubectl("delete", "namespace", "staging")
 
@@ -59,7 +61,8 @@ def look(browser, page, name, place, expected, *clicks):
 
 def views(cluster, browser, page):
     look(browser, page, "keys", "#/keys//registry/", ("Sizes measured", "/registry/configmaps/"), "total")
-    look(browser, page, "key", "#/key//registry/configmaps/shop/settings", ("was deleted", "+   theme: dark", "kvctl undo"), "differences")
+    look(browser, page, "key", "#/key//registry/configmaps/shop/settings", ("was deleted", "+   theme: dark", "kvctl undo"),
+         "differences")
     look(browser, page, "secret", "#/key//registry/secrets/shop/db", ("<hidden", "whole history"))
     look(browser, page, "search", "#/search/shop/web", ("Searched",))
     look(browser, page, "leases", "#/leases/", ("/registry/masterleases/",))
@@ -80,7 +83,8 @@ def main():
         def work(i):
             namespace = "shop" if i % 4 == 0 else "monitoring"
             kubernetes.ask("PATCH", f"/api/v1/namespaces/{namespace}/configmaps/state", {"data": {"round": str(i)}})
-            kubernetes.ask("GET", "/api/v1/namespaces/shop/secrets/db" if i % 2 else "/apis/apps/v1/namespaces/shop/deployments/web")
+            group, name = ("api/v1", "secrets/db") if i % 2 else ("apis/apps/v1", "deployments/web")
+            kubernetes.ask("GET", f"/{group}/namespaces/shop/{name}")
 
         try:
             fill(kubernetes)

@@ -60,7 +60,8 @@ def repeating(action, pause=0.02):
 def load(cluster):
     """Rewrites /busy/key, and writes ever other keys beside it."""
     def write(i):
-        call(cluster.members[i % 3], "kv/put", {"key": encoded("/busy/key" if i % 2 else f"/busy/{i % 400:03}"), "value": encoded(f"value {i}")})
+        key = "/busy/key" if i % 2 else f"/busy/{i % 400:03}"
+        call(cluster.members[i % 3], "kv/put", {"key": encoded(key), "value": encoded(f"value {i}")})
 
     return repeating(write)
 
@@ -82,8 +83,10 @@ def hung_members(cluster, browser):
     # The page's own clock measures this, because a busy machine delays the test.
     browser.run("""window.longest = 0;
                    setInterval(() => {
-                     const verdict = performance.getEntriesByType('resource').findLast((entry) => entry.name.endsWith('/problems') && entry.responseStatus === 200);
-                     if (verdict && document.querySelector('.summary.good')) window.longest = Math.max(window.longest, performance.now() - verdict.responseEnd);
+                     const verdict = performance.getEntriesByType('resource')
+                       .findLast((entry) => entry.name.endsWith('/problems') && entry.responseStatus === 200);
+                     if (verdict && document.querySelector('.summary.good'))
+                       longest = Math.max(longest, performance.now() - verdict.responseEnd);
                    }, 250);""")
     browser.calls()
     wait_until("the next verdict", lambda: browser.run("return window.longest") > 0, PATIENCE)
@@ -190,7 +193,7 @@ def sizes(cluster, browser):
     browser.click("total")
     browser.await_names("Keys", "rewritten/", "removed/ deleted", "p077/")
     assert browser.rows("Keys")[0][3:] == ["20", "977 KiB", "977 KiB"], browser.rows("Keys")[0]
-    share = browser.run("return document.querySelector('.bar .line1').getBBox().width / document.querySelector('.bar').clientWidth")
+    share = browser.run("const bar = document.querySelector('.bar'); return bar.lastChild.getBBox().width / bar.clientWidth")
     assert 0.85 < share < 0.92, share
     browser.click("size")
     browser.await_names("Keys", "p077/")
@@ -239,6 +242,7 @@ def limits(cluster, browser):
     browser.open(f"{page_of(first)}#/usage/")
     wait_until("the states", lambda: [row[1] for row in browser.rows("Limits")] == ["refusing", "near", "ok"], PATIENCE)
     assert [name.split()[0] for name in browser.names("Limits")] == ["/full/", "/near/", "/calm/"], browser.names("Limits")
+    assert [row[2] for row in browser.rows("Limits")] == ["90 %", "90 %", "1 %"], browser.rows("Limits")
     reason = next(limit["reason"] for limit in keys.call("kvd/limits")["limits"] if limit["prefix"] == encoded("/near/"))
     browser.click("Cluster")
     browser.await_text("Limit of /full/ refusing", "Limit of /near/ near", reason.replace("`", ""), without="Limit of /calm/")
@@ -277,7 +281,8 @@ def lives(cluster, browser):
     first, second, deleted = keys.put("/h/key", "one"), keys.put("/h/key", "two"), keys.delete("/h/key")
     life = [f"{deleted} deleted", f"{second} version 2", f"{first} version 1"]
     browser.open(f"{page}#/key//h/key")
-    browser.await_text(f"This key was deleted at revision {deleted}.", "whole history", f"kvctl undo /h/key --to-revision {second} --overwrite")
+    browser.await_text(f"This key was deleted at revision {deleted}.", "whole history",
+                       f"kvctl undo /h/key --to-revision {second} --overwrite")
     assert browser.names("History") == life, browser.names("History")
     life.insert(0, f"{keys.put('/h/key', 'three')} version 1")
     for _ in ("an open page", "a fresh page"):
@@ -344,7 +349,8 @@ def values(cluster, browser):
     keys.put_all({f"/spaces/{name}": "" for name in names})
     browser.open(f"{page}#/keys//spaces/")
     browser.await_text("a b")
-    assert len({" ".join(name.split()).replace("\u200b", "") for name in browser.names("Keys")}) == len(names), browser.names("Keys")
+    looks = {" ".join(name.split()).replace("\u200b", "") for name in browser.names("Keys")}
+    assert len(looks) == len(names), looks
     testing.step("keys that differ only in spaces look different")
 
 

@@ -26,10 +26,11 @@ async function ask() {
       maxWrites: number("writes_per_second") || null,
       puts: number("puts"),
       refusals: number("refusals"),
+      fill: figures.max_bytes ? number("fill") : null,
+      watchesBehind: number("watches_behind"),
     };
   });
-  const share = ({ bytes, maxBytes }) => (maxBytes ? bytes / maxBytes : 0);
-  return { rows: rows.sort((a, b) => share(b) - share(a)), historyCounts: history_counts };
+  return { rows: rows.sort((a, b) => b.fill - a.fill), historyCounts: history_counts };
 }
 
 const nameView = ({ user, prefix }) => (user ? `user ${user}` : linkTo({ name: prefix, isPrefix: true }, prefix ? null : "all keys"));
@@ -39,17 +40,19 @@ export class Limits {
   table = new Table("Limits", [
     { title: "for", kind: "name", value: (row) => row.id, cell: (row) => [nameView(row), row.reason && note(withCommands(row.reason))] },
     { title: "state", value: ({ state }) => state[0], format: String, cell: ({ state }) => tag(state[1], state[2]) },
-    figure("size", "bytes", bytesText),
+    figure("used", "fill", (fill) => `${Math.floor(100 * fill)} %`),
+    figure("size", "bytes", bytesText, "wide"),
     figure("old size", "oldBytes", bytesText, "wide"),
     figure("limit", "maxBytes", bytesText),
-    figure("writes/s allowed", "maxWrites", countText, "wide"),
+    figure("most writes/s", "maxWrites", countText, "wide"),
     figure("puts", "puts", countText, "wide"),
-    figure("refused here", "refusals", countText, "wide"),
+    figure("refused", "refusals", countText, "wide"),
+    figure("watches behind", "watchesBehind", countText, "wide"),
   ], {
     order: "state",
     most: 20,
     empty: withCommands("There are none that you may see. `kvctl limit set` adds one."),
-    shares: (row) => row.maxBytes && [row.bytes / row.maxBytes, this.feed.value.historyCounts ? row.oldBytes / row.maxBytes : 0],
+    shares: ({ fill }) => fill !== null && [fill],
   });
 
   // For the overview: the limits that are near or refuse writes.
@@ -63,6 +66,8 @@ export class Limits {
 
   view() {
     const { value } = this.feed;
-    return value && this.table.view(value.rows, { notes: value.historyCounts && note("Space is short, so old versions count against the limits.") });
+    const notes = value?.rows.length > 0 && note("Refusals and watches are those of this member.",
+      value.historyCounts && " Space is short, so a write can also be refused for old versions.");
+    return value && this.table.view(value.rows, { notes });
   }
 }
