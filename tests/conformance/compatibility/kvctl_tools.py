@@ -21,6 +21,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, Implementation, clean_environment, die_with_parent, wait_until
+from lib.stored_keys import Keys
 
 
 def run(kvctl, cluster, *words, code=0, timeout=120):
@@ -177,6 +178,22 @@ def mirror_with_unknown_outcome(kvctl, source):
     testing.step("make-mirror exits after a write whose outcome is unknown")
 
 
+def mirror_at_limits(kvctl, source):
+    expected = {f"{number:03}": "v" for number in range(120)}
+    Keys(source.members[0]).put_all({"slow/" + key: value for key, value in expected.items()})
+    source.settle()
+    with Cluster(source.implementation, 1, ["--bcrypt-cost=4"]) as target:
+        target.kvctl("limit", "set", "slow/", "--writes-per-second=40")
+        with mirroring(kvctl, source, target.endpoints, "--prefix=slow/", "--max-txn-ops=20") as process:
+            wait_until("the copy", lambda: process.poll() is not None or keys(target, "slow/") == expected, 60)
+            assert process.poll() is None, process.stderr.read()
+        assert {kv["version"] for kv in Keys(target.members[0]).records("slow/").values()} == {"1"}
+        target.kvctl("limit", "set", "full/", "--max-bytes=100")
+        with mirroring(kvctl, source, target.endpoints, "--prefix=slow/", "--dest-prefix=full/") as process:
+            assert process.wait(30) == 1 and "as much room" in process.stderr.read()
+    testing.step("make-mirror waits at a limit of writes, and exits at a limit of space")
+
+
 def old_commands(kvctl, cluster):
     assert run(kvctl, cluster, "set", "/dir/a", "1") == "1\n"
     assert run(kvctl, cluster, "mk", "/dir/sub/b", "2") == "2\n"
@@ -305,6 +322,7 @@ def main():
         mirror_onto_itself(kvctl, cluster.implementation)
         mirror_of_protected_keys(kvctl, cluster.implementation)
         mirror_with_unknown_outcome(kvctl, cluster)
+        mirror_at_limits(kvctl, cluster)
         said = run(kvctl, cluster, "check", "datascale", "--auto-compact", "--auto-defrag")
         assert "PASS: Approximate system memory used" in said, said
         assert not keys(cluster, "/etcdctl-check-datascale/")

@@ -39,8 +39,7 @@ bool IsTooLarge(const absl::Status& status) {
 
 bool MayPass(const absl::Status& status) {
   return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status) ||
-         Says(status, Error::kTooManyRequests) || Says(status, Error::kTooManyWrites) ||
-         Says(status, Error::kUserWritesTooMuch);
+         AsksToWait(server::ErrorFromText(base::FromAbsl(status.message())));
 }
 
 size_t BytesOfItem(const Item& item) {
