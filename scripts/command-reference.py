@@ -15,7 +15,7 @@ INTRODUCTIONS = {
 
 A flag of every command can also be a variable: `--endpoints` is `KVCTL_ENDPOINTS` or `ETCDCTL_ENDPOINTS`. It is an error to
 set both the flag and its variable.""",
-    "kvutl": """It has the commands of `etcdutl`, and more. It needs no running member.
+    "kvutl": """It has the commands of `etcdutl`, and more. Only `cluster-file --rotate-cas` needs running members.
 [Recovery](recovery.md) and [Backup and restore](backup.md) show it at work.
 [Scripts](scripts.md) has the fields of `-w json`.""",
 }

@@ -17,6 +17,7 @@
 #include "base/strings.h"
 #include "base/url_parts.h"
 #include "base/user_file.h"
+#include "ca_rotation.h"
 #include "command.h"
 #include "local_member.h"
 #include "new_member.h"
@@ -123,43 +124,68 @@ class ClusterFileCommand final : public Command {
     flags.String("data-dir", &data_dir_, "that member's data directory, if its settings do not name it");
     flags.String("output", &output_, "the file to write or replace; standard output if there is none", 'o');
     flags.Bool("new-cas", &new_cas_, "replace both CAs, so that no certificate of the old ones is accepted");
+    flags.Bool("rotate-cas", &rotate_cas_,
+               "write the next of three steps that replace both CAs without an outage");
   }
 
   Exit Run(const GlobalOptions&, Streams streams, const std::vector<std::string>& args) override {
     if (output_ == "-") output_.clear();
+    if (new_cas_ && rotate_cas_)
+      return Fail(ctl::kExitBadArgs, "--new-cas and --rotate-cas exclude each other");
     ClusterFile added;
     if (Exit wrong = AddMembers(args, added); !wrong.ok()) return wrong;
     absl::StatusOr<ClusterFile> file = ClusterFile::Read(path_);
     if (!file.ok()) return FailedWith(file.status());
-    const absl::StatusOr<ClusterFile::Members> members = VotersWith(added.members);
+    const absl::StatusOr<server::Config> own = OwnMember();
+    if (!own.ok()) return FailedWith(own.status());
+    const absl::StatusOr<ClusterFile::Members> members = VotersWith(*own, added.members);
     absl::Status status = members.ok() ? file->ListInstead(*members) : members.status();
+    RotationStep step = RotationStep::kTrustNext;
     if (status.ok() && new_cas_) status = MakeCas(*file);
+    if (status.ok() && rotate_cas_) status = Rotate(*own, *file, &step);
     if (status.ok() && !output_.empty()) status = Write(file->Text());
     if (!status.ok()) return FailedWith(status);
     streams.output->Set({output_.empty() ? Node::Text("text", file->Text()) : Node::Text("file", output_),
                          ListedMembers(*file)});
     if (output_.empty()) streams.out << file->Text();
+    if (rotate_cas_) {
+      streams.output->SetOne(Node::Number("rotationStep", static_cast<int>(step)));
+      streams.err << AdviceFor(step);  // stdout may have the file
+    }
     return Success();
   }
 
  private:
-  absl::StatusOr<ClusterFile::Members> VotersWith(const ClusterFile::Members& added) const {
+  absl::StatusOr<server::Config> OwnMember() const {
     std::map<std::string, std::string> overrides;
     if (!name_.empty()) overrides["ETCD_NAME"] = name_;
     if (!data_dir_.empty()) overrides["ETCD_DATA_DIR"] = data_dir_;
-    const absl::StatusOr<server::Config> member = ctl::LocalMember(path_, overrides);
-    if (!member.ok())
-      return absl::FailedPreconditionError(
-          base::StrCat("cannot find the data of a member on this machine: ", member.status().message()));
+    absl::StatusOr<server::Config> member = ctl::LocalMember(path_, overrides);
+    if (member.ok()) return member;
+    return absl::FailedPreconditionError(
+        base::StrCat("cannot find the data of a member on this machine: ", member.status().message()));
+  }
+
+  static absl::Status Rotate(const server::Config& own, ClusterFile& file, RotationStep* step) {
+    ClusterFile fresh;
+    if (absl::Status made = MakeCas(fresh); !made.ok()) return made;
+    const absl::StatusOr<RotationStep> next = RotateCas(file, fresh);
+    if (!next.ok()) return next.status();
+    *step = *next;
+    return CheckMembersAccept(file, own, ctl::TodaysMembers(own));
+  }
+
+  static absl::StatusOr<ClusterFile::Members> VotersWith(const server::Config& own,
+                                                         const ClusterFile::Members& added) {
     // The data show a removal a moment after its command has returned.
     constexpr int kAttempts = 10;
     absl::Status taken;
     for (int attempt = 0; attempt < kAttempts; ++attempt, absl::SleepFor(absl::Milliseconds(300))) {
       ClusterFile list;
-      list.members = server::AddressesOfVoters(ctl::TodaysMembers(*member));
+      list.members = server::AddressesOfVoters(ctl::TodaysMembers(own));
       if (list.members.empty())
         return absl::FailedPreconditionError(base::StrCat(
-            "this machine has no data of a member in ", member->data_dir,
+            "this machine has no data of a member in ", own.data_dir,
             ", so it does not know today's members; run the command on one, or pass --data-dir"));
       taken = absl::OkStatus();
       for (const auto& entry : added) {
@@ -198,6 +224,7 @@ class ClusterFileCommand final : public Command {
   std::string path_ = server::kUsualClusterFile;
   std::string output_, name_, data_dir_;
   bool new_cas_ = false;
+  bool rotate_cas_ = false;
 };
 
 class ClientCommand final : public Command {

@@ -16,9 +16,12 @@ const ctl::Manual& KvutlManual() {
                  "An address is HOST or HOST:PORT. Peers use the port after that of clients."},
                 {"cluster-file",
                  "kvutl cluster-file m4=10.0.0.4 --output m4.yaml\n"
-                 "kvutl cluster-file --output /etc/kvd/cluster.yaml",
+                 "kvutl cluster-file --output /etc/kvd/cluster.yaml\n"
+                 "kvutl cluster-file --rotate-cas --output next.yaml",
                  "The output has the private keys of the cluster's CAs. The command changes no member:\n"
-                 "a new machine joins when it starts with the file."},
+                 "a new machine joins when it starts with the file. `--rotate-cas` connects to each member, "
+                 "and\n"
+                 "writes nothing until all of them run with the step before."},
                 {"client", "kvutl client apiserver --output /etc/kubernetes/pki",
                  "With authentication on, NAME is the user. A second call replaces the files."}}},
               {"Recovery",

@@ -4,16 +4,19 @@ recipes: the setup, a lost disk, restores, a lost quorum, a lost machine and a r
 survivors: a failover with authentication, in which a voter and a read replica survive.
 site: a real API server, whose first site is cut off.
 expiry: certificates that last 30 s.
+rotation: a changed setting and new CAs, under the load of etcd's Go client.
 """
+import contextlib
 import json
 import os
 import re
 import shlex
 import sys
 import time
+import types
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import conda, guide, services, testing
+from lib import conda, go_writers, guide, services, testing
 from lib.cluster import wait_until
 from lib.control_plane import Kubernetes
 from lib.deployment import DEPLOY
@@ -242,10 +245,93 @@ def expiry(site):
     testing.step(f"{calls} new connections in three minutes, and a start after the expiry")
 
 
+@contextlib.contextmanager
+def load(site, files):
+    """Fails if a call, the watch or the lease of a client with these files of `kvutl client` fails."""
+    site.machines[0].run("kvctl del writers/ --prefix")
+    voters = [types.SimpleNamespace(endpoint=f"https://{machine.address}:2379") for machine in site.machines[:3]]
+    with go_writers.GoWriters(site.args.writers, voters, 2, files) as writers:
+        writers.await_writes(20)
+        yield writers
+        testing.step(f"{writers.finish()} writes, and no failed call")
+
+
+def rotation(site):
+    m1, m2, m3, replica = site.machines
+    page = site.production
+    site.found()
+    site.add_replica()
+    rotate = page.take_block("kvutl cluster-file --rotate-cas")
+
+    def issue(name):
+        m1.run(f"kvutl client app --output {site.shared}/{name}")
+        return f"{site.shared}/{name}/kvd-app"
+
+    def put_with(files, **expected):
+        m1.run(f"kvctl --endpoints 10.0.0.2:2379 {AS_CLIENT.replace(PKI, files)} put a b", **expected)
+
+    def refuses(at, *named):
+        before = at.run("cat /etc/kvd/cluster.yaml")
+        said = at.run("kvutl cluster-file --rotate-cas --output /etc/kvd/cluster.yaml", code=1, says="nothing was written")
+        assert sorted(re.findall(r"^  (\w+): ", said, re.MULTILINE)) == list(named), said
+        assert at.run("cat /etc/kvd/cluster.yaml") == before
+
+    def install(writers, *chosen):
+        for machine in chosen:
+            site.follow(m1, page.take_block("scp next.yaml", {"10.0.0.1": machine.address}))
+            writers.await_writes(20)
+
+    first = issue("first")
+    with load(site, first) as writers:
+        for machine in site.machines:
+            machine.run(page.take_block("echo ETCD_QUOTA"))
+            writers.await_writes(20)
+            machine.run(f"curl -s {AS_CLIENT.replace(PKI, first)} https://{machine.address}:2379/metrics"
+                        " | grep ^etcd_server_quota_backend_bytes", says=" 8.589934592e+09")
+            said = m1.run("kvctl status")
+            assert machine is not m1 or "quota-backend-bytes" in said, said
+        assert "quota-backend-bytes" not in said, said
+        pid = m1.run("cat /run/kvd.pid")
+        m1.run(page.take_block("echo ETCD_QUOTA", {"8589934592": "much"}), says="QUOTA_BACKEND_BYTES")
+        assert m1.run("sed -i '$d' /etc/kvd/kvd.env; cat /run/kvd.pid") == pid
+        testing.step("a setting is changed on each member, and a wrong one stops none")
+
+        m1.run(f"{rotate} --new-cas", code=128, says="exclude each other")
+        replica.run("systemctl stop kvd")
+        refuses(m1, "r1")
+        replica.run("systemctl start kvd")
+        # m3 gets other new CAs than the rest, as after an interruption.
+        m1.run(rotate, says="Step 1 of 3")
+        install(writers, m3)
+        m1.run(rotate, says="Step 1 of 3")
+        install(writers, m1, m2, replica)
+        refuses(m1, "m3")
+        install(writers, m3)
+    second = issue("second")
+    with load(site, second) as writers:
+        m1.run(rotate, says="Step 2 of 3")
+        install(writers, m2)
+        refuses(m2, "m1", "m3", "r1")
+        assert m3.run("kvutl cluster-file --rotate-cas 2> /dev/null") == m1.run("cat next.yaml")
+        install(writers, m1, m3, replica)
+    put_with(second)
+    third = issue("third")
+    with load(site, third) as writers:
+        assert json.loads(m1.run(f"{rotate} -w json 2> /dev/null"))["rotationStep"] == 3
+        install(writers, *site.machines)
+    put_with(third)
+    put_with(second, code=1)
+    text = m1.run("cat /etc/kvd/cluster.yaml")
+    assert text.count("BEGIN CERTIFICATE") == text.count("BEGIN PRIVATE KEY") == 2 and "rotation" not in text
+    expect_voters(m1, 3)
+    testing.step("the CAs are rotated, and no step is written while a member lacks the one before")
+
+
 def main():
-    scenes = {"recipes": recipes, "survivors": survivors, "site": second_site, "expiry": expiry}
+    scenes = {"recipes": recipes, "survivors": survivors, "site": second_site, "expiry": expiry, "rotation": rotation}
     args = testing.arguments(__doc__, scene=list(scenes))
     args.kubernetes = args.scene == "site" and conda.kubernetes(args.work_dir)
+    args.writers = args.scene == "rotation" and go_writers.build(args)
     testing.enter_own_network()
     with machines(4) as cluster:
         scenes[args.scene](Site(args, cluster))

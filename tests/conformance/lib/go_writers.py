@@ -26,9 +26,10 @@ def build(args, source=WRITERS):
 
 
 class GoWriters:
-    def __init__(self, program, members, count):
+    def __init__(self, program, members, count, client_files=""):
         self.process = subprocess.Popen(tied([program, str(count), *(member.endpoint for member in members)]), text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=clean_environment())
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                        env={**clean_environment(), "CLIENT_FILES": client_files})
 
     def __enter__(self):
         return self

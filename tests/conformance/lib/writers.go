@@ -2,6 +2,7 @@
 //
 //	writers COUNT ENDPOINT...
 //
+// With $CLIENT_FILES it uses TLS. The value is the path of the files of `kvutl client`, without .pem, .key and -ca.pem.
 // For each line on standard input it prints a Report. At the end of the input it stops, checks that each acknowledged
 // write has taken effect exactly once and has reached the watch, and prints a last Report.
 package main
@@ -9,6 +10,8 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"log"
@@ -117,14 +120,31 @@ func keepAlive(client *clientv3.Client, lease clientv3.LeaseID) {
 	fail("the renewals of the lease have ended: %v", err)
 }
 
+func tlsConfig(stem string) *tls.Config {
+	if stem == "" {
+		return nil
+	}
+	pair, err := tls.LoadX509KeyPair(stem+".pem", stem+".key")
+	if err != nil {
+		log.Fatal(err)
+	}
+	pem, err := os.ReadFile(stem + "-ca.pem")
+	cas := x509.NewCertPool()
+	if err != nil || !cas.AppendCertsFromPEM(pem) {
+		log.Fatal("no CAs: ", err)
+	}
+	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: cas}
+}
+
 func main() {
 	count, err := strconv.Atoi(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
 	var all [clients]*clientv3.Client
+	config := clientv3.Config{Endpoints: os.Args[2:], TLS: tlsConfig(os.Getenv("CLIENT_FILES")), Logger: zap.NewNop()}
 	for i := range all {
-		if all[i], err = clientv3.New(clientv3.Config{Endpoints: os.Args[2:], Logger: zap.NewNop()}); err != nil {
+		if all[i], err = clientv3.New(config); err != nil {
 			log.Fatal(err)
 		}
 	}

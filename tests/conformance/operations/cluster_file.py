@@ -1,13 +1,15 @@
-"""The file of `kvutl init`: as editors save it, and wrong in several ways."""
+"""The file of `kvutl init`: as editors save it, wrong in several ways, and in each step of a rotation of its CAs."""
+import contextlib
 import os
 import pathlib
 import subprocess
 import sys
+import textwrap
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import services, testing
 from lib.bootstrap import Scratch
-from lib.cluster import clean_environment
+from lib.cluster import clean_environment, tied, wait_until
 
 
 def check(kvd, kvutl, directory):
@@ -55,11 +57,54 @@ def check(kvd, kvutl, directory):
     testing.step("a cut, wrong or world-readable file is refused with the cause")
 
 
+def rotation(kvd, kvctl, kvutl, directory):
+    """guides/production_guide.py has several members, and load."""
+    def run(*command):
+        return subprocess.run(command, cwd=directory, env=clean_environment(), capture_output=True, text=True, timeout=60,
+                              check=False)
+
+    def rotate():
+        return run(kvutl, "cluster-file", *own, "--rotate-cas", f"--output={file}")
+
+    @contextlib.contextmanager
+    def member():
+        with subprocess.Popen(tied([kvd, *own]), env=clean_environment(), stderr=subprocess.DEVNULL) as process:
+            try:
+                wait_until("the member serves", lambda: run(kvctl, own[0], "put", "a", "b").returncode == 0, 60)
+                yield
+            finally:
+                process.terminate()
+
+    file = pathlib.Path(directory, "rotated.yaml")
+    own = [f"--cluster-file={file}", f"--data-dir={directory}/data"]
+    run(kvutl, "init", "m=10.0.0.2", f"--output={file}")
+    further = textwrap.indent(pathlib.Path(directory, "kvd-app-ca.pem").read_text(), "  ")
+    first = file.read_text()
+    file.write_text(first + further)
+    for step in (1, 2, 3):
+        with member():
+            assert f"Step {step} of 3" in rotate().stderr
+            text = file.read_text()
+            if step < 3:
+                again = rotate()
+                assert again.returncode == 1 and "\n  m: " in again.stderr and file.read_text() == text, again
+        assert further.replace(" ", "") in text.replace(" ", "") and file.stat().st_mode & 0o777 == 0o600
+        file.write_text(text[:text.rindex("  -----BEGIN CERTIFICATE")])
+        assert "cut off" in run(kvd, "--check-config", *own).stderr
+        if step == 1:
+            file.write_text(text[:text.rindex("  -----BEGIN PRIVATE KEY")])
+            assert "Copy the file of another member" in rotate().stderr
+        file.write_bytes(text.replace("\n", " \r\n").encode())
+    assert (text.count("BEGIN CERTIFICATE"), text.count("BEGIN PRIVATE KEY")) == (3, 2) and first.splitlines()[-3] not in text
+    testing.step("each step of a rotation waits for the restart, and keeps a CA that the operator has added")
+
+
 def main():
-    kvd, _, kvutl = map(os.path.abspath, services.tools(testing.arguments(__doc__)))
+    kvd, kvctl, kvutl = map(os.path.abspath, services.tools(testing.arguments(__doc__)))
     testing.enter_own_network("10.0.0.2")
     with Scratch() as directory:
         check(kvd, kvutl, directory)
+        rotation(kvd, kvctl, kvutl, directory)
 
 
 main()
