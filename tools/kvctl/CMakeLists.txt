@@ -86,7 +86,10 @@ add_library(kvctl_lib STATIC
 # Readable values, `history` and `undo`.
 target_sources(kvctl_lib PRIVATE
   kubernetes/keys.cc
+  kubernetes/managers.cc
+  kubernetes/roots.cc
   undo/archive_source.cc
+  undo/change_summary.cc
   undo/deletion.cc
   undo/deletion_series.cc
   undo/file_source.cc

@@ -66,7 +66,8 @@ Manual::Group KeyPages() {
           {"history",
            "kvctl history config --diff\n"
            "kvctl history services/ --prefix --rev 42\n"
-           "kvctl history --namespace shop --from file:///mnt/backup/kvd",
+           "kvctl history --namespace shop --from file:///mnt/backup/kvd\n"
+           "kvctl history --summary --since 1h --from file:///mnt/backup/kvd",
            "`--from` takes an archive or a backup file. An archive also covers compacted revisions, and\n"
            "has the time and the user of each change."},
           {"undo",

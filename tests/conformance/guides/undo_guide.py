@@ -6,7 +6,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import guide, testing
 from lib.bootstrap import Scratch
 from lib.cluster import Cluster, clean_environment, wait_until
-from lib.stored_keys import Keys, field, protobuf_object
+from lib.stored_keys import Keys, field, json_object, protobuf_object
 
 
 def main():
@@ -17,7 +17,8 @@ def main():
         wait_until("a base", lambda: cluster.kvctl("backup", "list", f"--from=file://{archive}", check=False).stdout, 60)
         keys = Keys(cluster.members[0])
         shop = {"/registry/namespaces/shop": protobuf_object("Namespace", "", "shop"),
-                "/registry/deployments/shop/web": protobuf_object("Deployment", "shop", "web", api="apps/v1"),
+                "/registry/deployments/shop/web": json_object("Deployment", "shop", "web", "apps/v1",
+                                                              {"managedFields": [{"manager": "helm"}]}),
                 "/registry/secrets/shop/db": protobuf_object("Secret", "shop", "db", field(2, {"password": "hunter2"}))}
         keys.put_all(shop)
         keys.put("/registry/namespaces/shop", protobuf_object("Namespace", "", "shop", deleting=True))

@@ -165,6 +165,19 @@ def run(scene, archive):
     assert {"shop", "shop-2"} <= {entry["name"] for entry in usage["namespaces"]}, usage
 
 
+def managers(scene):
+    """The API server gives the entry of `kubectl scale` no time."""
+    scene.kubectl("create", "deployment", "scaled", "--image=none", "--field-manager=creator")
+    for replicas in (2, 0):
+        scene.kubectl("scale", "deployment", "scaled", f"--replicas={replicas}")
+    changes = json.loads(scene.cluster.kvctl("history", ROOT + "deployments/default/scaled", "-w", "json").stdout)
+    first = {}
+    for change in changes:
+        first.setdefault(change["object"]["spec"]["replicas"], change["managers"])
+    assert first[1] == ["creator"] and first[2] == ["kubectl"] and "kubectl" in first[0], first
+    testing.step("history names who has scaled a Deployment")
+
+
 def main():
     args = testing.arguments(__doc__)
     testing.need_program("openssl")
@@ -178,7 +191,9 @@ def main():
                                     [f"--etcd-prefix={ROOT[:-1]}"])
             os.environ["SSL_CERT_FILE"] = f"{kubernetes.pki}/ca.pem"
             try:
-                run(Scene(cluster, kubernetes), archive)
+                scene = Scene(cluster, kubernetes)
+                run(scene, archive)
+                managers(scene)
             finally:
                 kubernetes.stop()
 

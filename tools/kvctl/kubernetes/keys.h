@@ -17,8 +17,9 @@ class Client;
 namespace kvd::k8s {
 
 inline constexpr std::string_view kDefaultRoot = "/registry/";
+inline constexpr std::string_view kNoRoot = "\xff/";  // no API server has it
 inline constexpr std::string_view kEtcdPrefixHelp =
-    "the --etcd-prefix of kube-apiserver; /registry, or found in the cluster, if not set";
+    "the --etcd-prefix of kube-apiserver; needed if the cluster has several control planes";
 
 std::string RootOf(std::string_view etcd_prefix);
 
@@ -34,11 +35,8 @@ std::optional<KeyParts> SplitKey(std::string_view root, std::string_view key);
 // The names that the resource of a kind may have in a key, without a group.
 std::vector<std::string> ResourcesOfKind(std::string_view kind);
 
-// The roots below which the cluster has the namespace kube-system; only kDefaultRoot if that is one. Looks at a
-// few dozen prefixes of one or two parts, and leaves out what the user may not read. Another error ends the search, and
-// sets `*has_failed`.
-std::vector<std::string> FindRoots(ctl::Client& client, bool* has_failed = nullptr);
-// That of `etcd_prefix`; without one, the cluster's only root, or else kDefaultRoot.
+// For sums by namespace: the root of `etcd_prefix`; without one, the cluster's only root (kubernetes/roots.h), or
+// kDefaultRoot if it has none. kNoRoot if it has several, because the sums of one would pass for those of all.
 std::string ChooseRoot(ctl::Client& client, std::string_view etcd_prefix);
 
 }  // namespace kvd::k8s

@@ -19,8 +19,9 @@ class ChangeFilter {
   // Errors: kInvalidArgument.
   absl::Status Parse();
   bool needs_times() const { return !since_text_.empty() || !until_text_.empty(); }
+  bool needs_roots() const { return !resources_.empty(); }
   bool is_set() const { return needs_times() || !kinds_.empty(); }
-  // `root`: as in kubernetes/keys.h. A change whose time may be in the interval passes.
+  // `root`: that of the key, as in kubernetes/keys.h. A change whose time may be in the interval passes.
   bool Passes(std::string_view root, const Change& change, const std::optional<ChangeTime>& time) const;
 
  private:

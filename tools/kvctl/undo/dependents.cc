@@ -6,23 +6,14 @@
 #include "undo/object_rules.h"
 
 namespace kvd::ctl::undo {
+namespace {
 
-absl::Status AddDependents(SourceFlags& source, const PlanOptions& options, Plan& plan) {
+// `owners`: keys below `root`.
+absl::Status AddDependentsBelow(const std::string& root, std::vector<std::string> owners, LiveObjects& live,
+                                SourceFlags& source, const PlanOptions& options, Plan& plan) {
   const SourceContext& context = source.context();
-  if (context.selection.is_namespace()) return absl::OkStatus();
-  LiveObjects live(*context.cluster, options.etcd_prefix);
-  std::vector<std::string> owners;
-  for (const Item& item : plan.items) {
-    if (item.is_object && item.action == Action::kCreate &&
-        live.PlaceOf(item.key).resource.find('.') != std::string::npos)
-      owners.push_back(item.key);
-  }
-  if (owners.empty()) return absl::OkStatus();
-
   Journal journal(context.scratch_dir);
-  if (absl::Status read =
-          source.ReadOther(Selection::Prefix(live.PlaceOf(owners[0]).root), options.revision, journal);
-      !read.ok())
+  if (absl::Status read = source.ReadOther(Selection::Prefix(root), options.revision, journal); !read.ok())
     return read;
   const absl::StatusOr<State> state = journal.StateAt(options.revision);
   if (!state.ok()) return state.status();
@@ -51,8 +42,32 @@ absl::Status AddDependents(SourceFlags& source, const PlanOptions& options, Plan
       const std::string space = live.PlaceOf(key).name_space;
       plan.items.emplace_back(Item{key, {}, Action::kDependent}).note = Printable(base::StrCat(
           "undo ", space.empty() ? base::ShellWord(key) : "--namespace " + base::ShellWord(space),
-          " --to-revision ", options.revision));
+          " --to-revision ", options.revision,
+          space.empty() || root == k8s::kDefaultRoot ? "" : " --etcd-prefix " + base::ShellWord(root)));
     }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status AddDependents(SourceFlags& source, const PlanOptions& options, Plan& plan) {
+  const SourceContext& context = source.context();
+  const auto is_created = [](const Item& item) { return item.is_object && item.action == Action::kCreate; };
+  if (context.selection.is_namespace() || std::ranges::none_of(plan.items, is_created))
+    return absl::OkStatus();
+  LiveObjects live(*context.cluster, context.selection, options.etcd_prefix);
+  for (const Item& item : plan.items) live.NoteRoot(item.key);
+  std::map<std::string, std::vector<std::string>> owners;  // by their root
+  for (const Item& item : plan.items) {
+    const Place place = live.PlaceOf(item.key);
+    if (is_created(item) && place.resource.find('.') != std::string::npos)
+      owners[place.root].push_back(item.key);
+  }
+  for (auto& [root, keys] : owners) {
+    if (absl::Status added = AddDependentsBelow(root, std::move(keys), live, source, options, plan);
+        !added.ok())
+      return added;
   }
   return live.status();
 }

@@ -44,42 +44,31 @@ std::string FormOf(std::string_view value) {
 
 }  // namespace
 
+absl::Status StatusOfSearch(const k8s::Roots& roots) {
+  if (roots.status().ok()) return absl::OkStatus();
+  return absl::UnavailableError("cannot find out which keys belong to Kubernetes: " +
+                                ErrorText(roots.status()));
+}
+
 std::string Place::Definition() const {
   const size_t slash = resource.find('/');
   return base::StrCat(root, kDefinitions, resource.substr(slash + 1), ".", resource.substr(0, slash));
 }
 
-LiveObjects::LiveObjects(const LiveCluster& cluster, const std::string& etcd_prefix) : cluster_(cluster) {
-  if (!etcd_prefix.empty()) roots_ = {k8s::RootOf(etcd_prefix)};
+LiveObjects::LiveObjects(const LiveCluster& cluster, const Selection& selection,
+                         const std::string& etcd_prefix)
+    : cluster_(cluster), roots_(k8s::Roots::Find(cluster.client(), etcd_prefix, selection.key())) {
+  status_ = StatusOfSearch(roots_);
 }
 
-void LiveObjects::NoteRoot(std::string_view key) {
-  constexpr std::string_view kSign = "/namespaces/kube-system";
-  if (!key.ends_with(kSign)) return;
-  const std::string guessed = PlaceOf(key).root;
-  if (std::ranges::count(*roots_, guessed) == 0)
-    roots_->emplace_back(key.substr(0, key.size() - kSign.size() + 1));
+bool LiveObjects::IsObject(std::string_view key, std::string_view value) const {
+  return k8s::IsEncrypted(value) || k8s::IsCompressed(value) || value.starts_with(k8s::kProtobufMagic) ||
+         !k8s::IsUnreadable(value) || !roots_.Of(key).empty();
 }
 
-bool LiveObjects::IsObject(std::string_view key, std::string_view value) {
-  if (k8s::IsEncrypted(value) || k8s::IsCompressed(value) || value.starts_with(k8s::kProtobufMagic) ||
-      !k8s::IsUnreadable(value))
-    return true;
-  if (!key.starts_with('/')) return false;
-  const std::string root = PlaceOf(key).root;
-  return std::ranges::count(*roots_, root) > 0;
-}
-
-Place LiveObjects::PlaceOf(std::string_view key) {
-  bool has_failed = false;
-  if (!roots_) roots_ = k8s::FindRoots(cluster_.client(), &has_failed);
-  if (has_failed)
-    status_.Update(absl::UnavailableError("cannot find out which keys belong to Kubernetes: " +
-                                          ErrorText(cluster_.client().last_error())));
-  std::string root(key.substr(0, key.find('/', 1) + 1));
-  for (const std::string& known : *roots_) {
-    if (key.starts_with(known)) root = known;
-  }
+Place LiveObjects::PlaceOf(std::string_view key) const {
+  std::string root(roots_.Of(key));
+  if (root.empty()) root = key.substr(0, key.find('/', 1) + 1);
   const k8s::KeyParts parts = k8s::SplitKey(root, key).value_or(k8s::KeyParts());
   return {root, std::string(parts.resource), std::string(parts.name_space), std::string(parts.name)};
 }

@@ -10,10 +10,14 @@
 #include <string>
 #include <vector>
 
+#include "kubernetes/roots.h"
 #include "output/tree.h"
 #include "undo/live_cluster.h"
 
 namespace kvd::ctl::undo {
+
+// kUnavailable if an error has ended the search.
+absl::Status StatusOfSearch(const k8s::Roots& roots);
 
 // The parts of a key, as in kubernetes/keys.h. `resource` is empty for a key of another form.
 struct Place {
@@ -29,18 +33,18 @@ struct Place {
 
 class LiveObjects {
  public:
-  // `etcd_prefix`: empty if it is to be found.
-  LiveObjects(const LiveCluster& cluster, const std::string& etcd_prefix);
+  // `etcd_prefix`: empty if the roots of the chosen keys are to be found.
+  LiveObjects(const LiveCluster& cluster, const Selection& selection, const std::string& etcd_prefix);
 
   const absl::Status& status() const { return status_; }
   // Keys that the user may not read count as missing.
   bool was_denied() const { return was_denied_; }
 
-  // For each key that is brought back. The one that shows a root may be deleted itself.
-  void NoteRoot(std::string_view key);
+  // For each key that is brought back.
+  void NoteRoot(std::string_view key) { roots_.Note(key); }
   // Whether an API server has written the value. Below its root, that holds for any value.
-  bool IsObject(std::string_view key, std::string_view value);
-  Place PlaceOf(std::string_view key);
+  bool IsObject(std::string_view key, std::string_view value) const;
+  Place PlaceOf(std::string_view key) const;
   std::optional<mvccpb::KeyValue> Get(const std::string& key);
   // Whether an API server has ever run on these keys.
   bool HasApiServer(const Place& place) {
@@ -69,7 +73,7 @@ class LiveObjects {
   const LiveCluster& cluster_;
   absl::Status status_;
   bool was_denied_ = false;
-  std::optional<std::vector<std::string>> roots_;
+  k8s::Roots roots_;
   std::map<std::string, std::optional<mvccpb::KeyValue>> records_;
   std::map<std::pair<std::string, std::string>, std::optional<bool>> uses_;
   // By their root.

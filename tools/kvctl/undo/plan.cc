@@ -84,7 +84,7 @@ void DropLease(const PlanOptions& options, Item& item) {
 absl::StatusOr<Plan> MakePlan(const LiveCluster& cluster, const Selection& selection, State state,
                               const PlanOptions& options) {
   Plan plan;
-  LiveObjects live(cluster, options.etcd_prefix);
+  LiveObjects live(cluster, selection, options.etcd_prefix);
   plan.items.reserve(state.size());
   while (!state.empty()) {
     State::node_type entry = state.extract(state.begin());

@@ -8,8 +8,9 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/strings.h"
-#include "kubernetes/keys.h"
+#include "kubernetes/roots.h"
 #include "text.h"
+#include "undo/live_objects.h"
 
 namespace kvd::ctl::undo {
 
@@ -44,16 +45,24 @@ Exit SourceFlags::Check() const {
   return Success();
 }
 
-absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client) const {
+absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need need,
+                                                          std::ostream& err) const {
   if (!etcd_prefix_.empty()) return Selection::Namespace(k8s::RootOf(etcd_prefix_), namespace_);
-  const std::vector<std::string> roots =
-      client != nullptr ? k8s::FindRoots(*client) : std::vector<std::string>();
-  if (roots.size() > 1) {
+  const k8s::Roots roots = client != nullptr ? k8s::Roots::Find(*client, "") : k8s::Roots();
+  if (roots.all().size() > 1) {
     return absl::InvalidArgumentError(
         base::StrCat("several Kubernetes clusters have their keys here; choose one with --etcd-prefix: ",
-                     absl::StrJoin(roots, ", ")));
+                     Printable(absl::StrJoin(roots.all(), ", "))));
   }
-  return Selection::Namespace(roots.empty() ? std::string(k8s::kDefaultRoot) : roots.front(), namespace_);
+  if (!roots.status().ok() && (need == Need::kCluster || !has_from())) return StatusOfSearch(roots);
+  const std::string root = roots.all().empty() ? std::string(k8s::kDefaultRoot) : *roots.all().begin();
+  const bool has_asked = client != nullptr && roots.status().ok() && !other_cluster_;
+  const std::string gap = has_asked ? roots.gap() : "the source is not searched for them";
+  if (!gap.empty()) {
+    err << "Warning: the control plane in " << Printable(root) << " is used. There may be others, but " << gap
+        << "; --etcd-prefix chooses one\n";
+  }
+  return Selection::Namespace(root, namespace_);
 }
 
 Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, Need need, int64_t first) {
@@ -73,7 +82,7 @@ Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, N
     }
   }
   const absl::StatusOr<Selection> selection =
-      keys ? absl::StatusOr<Selection>(*keys) : NamespaceSelection(client);
+      keys ? absl::StatusOr<Selection>(*keys) : NamespaceSelection(client, need, session.err());
   if (!selection.ok()) return ExitOf(selection.status());
   std::optional<LiveCluster> cluster;
   if (client != nullptr) {
