@@ -166,16 +166,16 @@ def run(scene, archive):
 
 
 def managers(scene):
-    """The API server gives the entry of `kubectl scale` no time."""
+    """The API server gives the entry of `kubectl scale` no time, and removes it at 0 replicas."""
     scene.kubectl("create", "deployment", "scaled", "--image=none", "--field-manager=creator")
-    for replicas in (2, 0):
+    for replicas in (2, 3, 0):
         scene.kubectl("scale", "deployment", "scaled", f"--replicas={replicas}")
     changes = json.loads(scene.cluster.kvctl("history", ROOT + "deployments/default/scaled", "-w", "json").stdout)
     first = {}
     for change in changes:
-        first.setdefault(change["object"]["spec"]["replicas"], change["managers"])
-    assert first[1] == ["creator"] and first[2] == ["kubectl"] and "kubectl" in first[0], first
-    testing.step("history names who has scaled a Deployment")
+        first.setdefault(change["object"]["spec"]["replicas"], change.get("managers"))
+    assert first[1] == ["creator"] and first[2] == ["kubectl"] and "kubectl" in first[3] and first[0] is None, first
+    testing.step("history names who has scaled a Deployment, if Kubernetes records it")
 
 
 def main():

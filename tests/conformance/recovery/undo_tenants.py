@@ -105,7 +105,7 @@ def in_protobuf(entries: list[Entry], generation: int, deleting: bool) -> bytes:
     metadata = field(1, "web") + field(7, generation) + (field(9, field(1, 1)) if deleting else b"")
     for manager, second, subresource in entries:
         time = field(4, field(1, 1798761600 + second)) if second else b""
-        metadata += field(17, field(1, manager) + field(2, "Update") + time + field(8, subresource))
+        metadata += field(17, field(1, manager) + field(2, "Update") + time + field(7, field(1, "{}")) + field(8, subresource))
     return b"k8s\0" + field(1, field(1, "apps/v1") + field(2, "Deployment")) + field(2, field(1, metadata))
 
 
@@ -123,6 +123,7 @@ def managers(cluster: Cluster) -> None:
              ([helm, status], 1, False, ["controller"]),
              ([helm, status, label], 1, False, ["la\x1bbel"]),
              ([helm, status, label], 1, False, ["controller", "la\x1bbel"]),
+             ([helm, status], 1, False, None),
              ([helm, status, scale], 2, False, ["kubectl"]),
              ([helm, status, scale], 3, False, ["kubectl"]),
              ([helm, status, scale], 4, True, None),

@@ -12,15 +12,26 @@ namespace {
 
 struct ManagerEntry {
   std::string manager, operation, subresource;
-  int64_t time = 0;  // seconds since 1970; 0: it has none
+  int64_t time = 0;        // seconds since 1970; 0: it has none
+  size_t field_bytes = 0;  // of its set of fields
 
-  bool operator==(const ManagerEntry&) const = default;
+  // Whether this entry shows no write since the version that had `old`.
+  bool Repeats(const ManagerEntry& old) const {
+    return manager == old.manager && operation == old.operation && subresource == old.subresource &&
+           time == old.time && field_bytes <= old.field_bytes;
+  }
 };
 
 struct ManagedObject {
   std::vector<ManagerEntry> entries;
   std::string generation;
   bool is_being_deleted = false;
+
+  size_t FieldBytes() const {
+    size_t bytes = 0;
+    for (const ManagerEntry& entry : entries) bytes += entry.field_bytes;
+    return bytes;
+  }
 };
 
 // The numbers are those of ObjectMeta and ManagedFieldsEntry in fields.inc.
@@ -36,7 +47,8 @@ ManagedObject ManagedInProtobuf(std::string_view envelope) {
     base::FieldReader time(BytesOf(entry, 4));
     object.entries.push_back({std::string(BytesOf(entry, 1)), std::string(BytesOf(entry, 2)),
                               std::string(BytesOf(entry, 8)),
-                              time.Next() && time.field() == 1 ? static_cast<int64_t>(time.varint()) : 0});
+                              time.Next() && time.field() == 1 ? static_cast<int64_t>(time.varint()) : 0,
+                              BytesOf(entry, 7).size()});
   }
   return object;
 }
@@ -53,7 +65,7 @@ ManagedObject ManagedIn(std::string_view value) {
     absl::Time time;
     const bool has_time = absl::ParseTime(absl::RFC3339_full, entry["time"].text, &time, nullptr);
     object.entries.push_back({entry["manager"].text, entry["operation"].text, entry["subresource"].text,
-                              has_time ? absl::ToUnixSeconds(time) : 0});
+                              has_time ? absl::ToUnixSeconds(time) : 0, ToJson(entry["fieldsV1"]).size()});
   }
   return object;
 }
@@ -64,11 +76,13 @@ std::set<std::string> ManagersOf(std::string_view value, const std::optional<std
   ManagedObject now = ManagedIn(value);
   if (now.entries.empty()) return {};
   const ManagedObject old = before ? ManagedIn(*before) : now;
-  const auto is_old = [&](const ManagerEntry& entry) { return std::ranges::count(old.entries, entry) > 0; };
+  const auto is_old = [&](const ManagerEntry& entry) {
+    return std::ranges::any_of(old.entries, [&](const ManagerEntry& other) { return entry.Repeats(other); });
+  };
   if (!std::ranges::all_of(now.entries, is_old)) {
     std::erase_if(now.entries, is_old);
-  } else if (now.is_being_deleted) {
-    return {};  // neither a deletion nor the removal of a finalizer gets an entry
+  } else if (now.is_being_deleted || now.FieldBytes() < old.FieldBytes()) {
+    return {};  // neither a deletion nor the removal of a field gets an entry
   }
   const int64_t newest = std::ranges::max(now.entries, {}, &ManagerEntry::time).time;
   std::set<std::string> managers;
