@@ -6,7 +6,8 @@
 # the packages of `install-deps.sh test-core`. `make test-extra` runs every test that is neither core nor long.
 #
 # kvd_long_tests(PART PREFIX NAME...): CI leaves them out, and `make test-all PARTS=PART` runs them, one at a time.
-# A part should take at most 30 minutes. The part `release` has the tests that compile kvd again.
+# A part should take at most 30 minutes. The part `release` has the tests that compile kvd again. The gate of a release runs the
+# part `gate`, and the part `first-run` after it has built the packages.
 #
 # kvd_allow_for_sanitizers(): an instrumented build triples the time limits of the tests that this folder has added so far.
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The part `sanitizers` of `make test-all`. Builds each preset, checks that it finds planted faults, and runs its tests.
+# The steps `asan-ubsan` and `tsan` of `make test-all`. Builds each preset, checks that it finds planted faults, and runs its tests.
 #
 #   scripts/run-sanitizers.sh [asan-ubsan] [tsan]
 set -euo pipefail

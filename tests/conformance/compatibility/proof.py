@@ -6,9 +6,9 @@ alone. The exit code is 1 if it fails again although it passes on etcd.
 etcd's robustness checker (lib/robustness.py) needs root. The exit code is also 1 if it rejects a history, or if it could
 decide no round of a scenario.
 
-SUITES is "all", or "robustness" and names of lib/suites.py with commas. Only "all" writes the page. The output of each test
-stays in the folder "proof" of --work-dir. An interrupted run with the same programs continues from there; remove it to start
-over.
+SUITES is "all", or "robustness" and names of lib/suites.py with commas. "robustness:PATTERN", as the last one, chooses
+scenarios by a regular expression. Only "all" writes the page. The output of each test stays in the folder "proof" of --work-dir.
+An interrupted run with the same programs continues from there; remove it to start over.
 """
 import collections
 import hashlib
@@ -106,14 +106,15 @@ def document(origin, outcomes, rounds):
 def main():
     args = testing.arguments(__doc__, suites=None)
     kvd, everything = args.implementation.binary, args.suites == "all"
-    names = [*SUITES, "robustness"] if everything else args.suites.split(",")
+    chosen, _, scenarios = args.suites.partition(":")
+    names = [*SUITES, "robustness"] if everything else chosen.split(",")
     if others := set(names) - {*SUITES, "robustness"}:
         sys.exit(f"there is no suite {', '.join(sorted(others))}; there are robustness, {', '.join(SUITES)}")
     if "robustness" in names and os.geteuid() != 0:
         sys.exit("the robustness checker needs root, because it mounts volumes")
     origin = everything and origin_of(kvd)
     outcomes = {name: prove(name, kvd, args.work_dir) for name in names if name in SUITES}
-    rounds = robustness.run(args.work_dir, kvd, folder_of(kvd, args.work_dir)) if "robustness" in names else []
+    rounds = robustness.run(args.work_dir, kvd, folder_of(kvd, args.work_dir), scenarios or ".*") if "robustness" in names else []
     if everything:
         with open(DOCUMENT, "w", encoding="utf-8") as file:
             file.writelines(document(origin, outcomes, rounds))

@@ -1,6 +1,8 @@
-"""The Debian packages on a fresh Debian that systemd has booted: installed, started, upgraded under load, removed.
+"""The Debian packages on a fresh Debian that systemd has booted.
 
-The upgrade starts from the version before, which the test builds from the history of the repository.
+fresh: installed, started and removed.
+upgrade: upgraded under load from the version before, which the test builds from the history of the repository, and removed.
+
 Needs root, mmdebstrap and systemd-nspawn, and a Debian mirror. The booted system has a network of its own.
 """
 import os
@@ -108,7 +110,7 @@ def remove(system):
 
 
 def main():
-    args = testing.arguments(__doc__)
+    args = testing.arguments(__doc__, case=("fresh", "upgrade"))
     if os.geteuid() != 0:
         testing.skip("needs root")
     for program in ("mmdebstrap", "systemd-nspawn", "unshare"):
@@ -116,13 +118,14 @@ def main():
     work = os.path.abspath(args.work_dir)
     archive = debian_archive(work)
     if not os.environ.get("KVD_OWN_NETWORK"):
-        first, later = build_packages(previous_source()), build_packages(ROOT)
+        first = build_packages(previous_source()) if args.case == "upgrade" else []
+        later = build_packages(ROOT)
         lintian(*later)
         os.environ["KVD_OWN_NETWORK"] = ":".join(first + later)
         os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     packages = os.environ.pop("KVD_OWN_NETWORK").split(":")
-    first, later = packages[:2], packages[2:]
+    first, later = packages[:-2], packages[-2:]
     with Scratch() as directory:
         root = f"{directory}/root"
         os.mkdir(root)
@@ -136,11 +139,9 @@ def main():
 
         system = Booted(directory, root)
         try:
-            install(system, names(later))
-            remove(system)
-            system.run("rm", "-r", "/var/lib/kvd")
-            install(system, names(first))
-            upgrade_under_load(system, names(later))
+            install(system, names(first or later))
+            if first:
+                upgrade_under_load(system, names(later))
             remove(system)
         except BaseException:
             print(system.run("journalctl", "--unit=kvd", "--no-pager", "--lines=60", check=False).stdout)

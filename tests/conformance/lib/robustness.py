@@ -76,17 +76,18 @@ def run_round(binary, kvd, scenario, number, folder):
     return Round(scenario, logs.rpartition(".")[2], *map(int, counts.groups() if counts else (0, 0)))
 
 
-def run(work, kvd, folder):
+def run(work, kvd, folder, pattern):
     """A round is undecided if the checker runs out of time, or if its fault has not come about. Another one follows then."""
     binary = build(work)
     listed = subprocess.check_output([binary], env={**os.environ, "SCENARIO": ""}, text=True).split()
     rounds = []
-    for scenario in filter(str.islower, listed):  # Go ends the list with "PASS"
+    scenarios = [name for name in listed if name.islower() and re.fullmatch(pattern, name)]  # Go ends the list with "PASS"
+    for scenario in scenarios:
         own = []
         while len(own) < MOST_ROUNDS and sum(one.result != UNDECIDED for one in own) < DECIDED_ROUNDS:
             own.append(run_round(binary, kvd, scenario, len(own), os.path.join(folder, f"robustness-{RELEASES['3.7']}")))
         rounds += own
-    assert rounds, f"the runner lists no scenario: {listed}"
+    assert rounds, f"no scenario matches {pattern}: {listed}"
     return rounds
 
 
