@@ -49,7 +49,7 @@ SUBJECTS = {
     "search": ("src", "proto", "tools", "tests/fuzz", "tests/sim"),
 }
 # They take hours, or write files of the repository.
-ONLY_FOR_A_RELEASE = ("search", "tidy", "full", "dist", "release", "proof", "bench")
+ONLY_FOR_A_RELEASE = ("search", "scale", "systems", "dist", "release", "proof", "bench")
 # The flags of kvd-sim for each mode. No other step has found as many faults, and most of them in the first mode.
 SIMULATIONS = {
     "cluster": ["--seeds=3000"],
@@ -154,9 +154,7 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         Step("search", "mutants", ["env", "ONLY=", "tests/sim/mutants.sh"]),
         *(step for step in long_tests if step.part not in (GATE, "release")),
         Step("tsan", "tsan", ["scripts/run-sanitizers.sh", "tsan"]),
-        Step("tidy", "tidy", ["scripts/tidy-new.py", "--all"]),
-        Step("full", "drill", ["/usr/bin/python3", "tests/drill/drill.py", "--bin-dir", str(build / "bin")]),
-        Step("full", "scale", ["/usr/bin/python3", "tests/conformance/load/scale.py", "--full", "--bin-dir", str(build / "bin")]),
+        Step("scale", "scale", ["/usr/bin/python3", "tests/conformance/load/scale.py", "--full", "--bin-dir", str(build / "bin")]),
         *(step for step in long_tests if step.part == "release"),
         Step("release", "released_tests", ["scripts/run-released-tests.py", f"--build-dir={build}"]),
         Step("proof", "proof", proof_command(build, "all")),

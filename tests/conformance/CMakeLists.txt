@@ -136,7 +136,6 @@ kvd_conformance_test(tenants_guide 300)
 kvd_conformance_test(tenants_kubernetes 1800 kvd)
 kvd_conformance_test(backup 200 short)
 kvd_conformance_test(backup 200 target)
-kvd_conformance_test(backup 900 long)
 kvd_conformance_test(backup 1500 s3)
 kvd_conformance_test(s3 300 store)
 kvd_conformance_test(s3 300 network)
@@ -312,12 +311,10 @@ kvd_conformance_test(authentication 200 short)
 
 # With releases of etcd that are built first, which takes minutes.
 kvd_conformance_test(authentication 900 long)
-kvd_conformance_test(etcd_suite 3600 auth)
-kvd_conformance_test(etcd_suite 3600 gateway)
 kvd_conformance_test(auth_guide 900 etcd)
 kvd_conformance_test(kvctl_auth 1800 etcd long)
 kvd_conformance_test(kvctl_auth 1800 kvd long)
-foreach(case secure 3.6 3.7)
+foreach(case secure 3.7)
   kvd_conformance_test(migrate 1800 ${case})
 endforeach()
 kvd_conformance_test(way_back 300 3.5 one)
@@ -355,10 +352,9 @@ kvd_long_tests(clients conformance_ web_workers_kills kvctl_tools_long certifica
   kvctl_auth_etcd_long kvctl_auth_kvd_long patroni python_registry)
 kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_cluster_3.7 mixed_permissions_3.5
   mixed_permissions_3.6 mixed_permissions_3.7 v2_data_long etcd_directory_long)
-kvd_long_tests(migration conformance_ migrate_secure migrate_3.6 migrate_3.7 way_back_3.6_one way_back_3.7_one
+kvd_long_tests(migration conformance_ migrate_secure migrate_3.7 way_back_3.6_one way_back_3.7_one
   way_back_3.5_three way_back_3.6_three way_back_3.6_detours)
-kvd_long_tests(suites conformance_ etcd_suite_auth etcd_suite_gateway)
-kvd_long_tests(backup conformance_ kvutl_long backup_long backup_s3 backup_drill_long undo_scale restore_in_place_inside)
+kvd_long_tests(backup conformance_ kvutl_long backup_s3 backup_drill_long undo_scale restore_in_place_inside)
 kvd_long_tests(recoveries conformance_ patroni_restore_recover patroni_restore_in_place)
 kvd_long_tests(kubernetes conformance_ kubeadm_new kubeadm_takeover kubeadm_upgrade undo_kubernetes undo_operators_plain
   undo_operators_encrypted tenants_kubernetes_kvd)

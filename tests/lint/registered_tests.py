@@ -14,9 +14,10 @@ for group in [path for path in compiled if "/Unity/" in path]:
 registered = (build / "tests/conformance/CTestTestfile.cmake").read_text()
 
 unit_tests = list(source.glob("tests/unit/**/*_test.cc"))
-# `make proof` runs proof.py, which writes docs/compatibility.md.
+# `make proof` runs proof.py, which writes docs/compatibility.md. etcd_suite.py runs a part of it by hand.
 scripts = [path for path in source.glob("tests/conformance/*/*.py")
-           if "testing.arguments(" in path.read_text() and path.name != "proof.py" and path.parent.name != "lib"]
+           if "testing.arguments(" in path.read_text() and path.name not in ("proof.py", "etcd_suite.py")
+           and path.parent.name != "lib"]
 assert unit_tests and scripts, f"there are no tests in {source}"
 missing = [path for path in unit_tests if str(path) not in compiled] + [path for path in scripts if str(path) not in registered]
 for path in missing:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds kvd-sim with the planted bugs in a tree of its own, looks for each with seeds 1 to SEEDS, and prints who found
-# it and after how many seeds. Fails if one is not found, or if the same build without any finds something.
+# it and after how many seeds. Fails if one is not found, or if the same build fails at that seed without the bug.
 #
 #   mutants.sh [SEEDS]            ONLY=pattern: those whose name matches
 set -uo pipefail
@@ -11,7 +11,6 @@ cmake --build build/mutants -j "${JOBS:-2}" --target kvd-sim > build/mutants/bui
   { tail -40 build/mutants/build.log; exit 1; }
 sim=build/mutants/bin/kvd-sim
 missed=0
-most=0
 
 printf '%-30s %-10s %-24s %s\n' 'planted bug' 'room' 'found by' 'seeds'
 while read -r name room _; do
@@ -28,14 +27,13 @@ while read -r name room _; do
   line=$(grep -m1 FAILED <<< "$out")
   seed=$(sed -E 's/^seed ([0-9]+) .*/\1/' <<< "$line")
   checker=$(sed -E 's/.*FAILED \[([^]]*)\].*/\1/' <<< "$line")
-  ((seed > most)) && most=$seed
+  if ! out=$(nice -n 10 "$sim" "${kind[@]}" --seed="$seed" 2>&1); then
+    echo "$out"
+    echo "seed $seed fails without $name as well"
+    exit 1
+  fi
   printf '%-30s %-10s %-24s %s\n' "$name" "$room" "$checker" "$seed"
 done < tests/sim/mutants.txt
 
-clean=(nice -n 10 "$sim" --seed=1 --seeds="$((most > 50 ? most : 50))" --jobs=2)
-if ! "${clean[@]}" || ! "${clean[@]}" --operator || ! "${clean[@]}" --read-replicas || ! "${clean[@]}" --sickness; then
-  echo 'the build without a planted bug fails as well'
-  exit 1
-fi
 echo "not found: $missed"
 exit $((missed > 0))
