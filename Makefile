@@ -39,7 +39,7 @@ test-extra:
 	$(MAKE) build etcd
 	RESULTS=results-extra scripts/run-tests.sh $(BUILD) -LE 'core|long'
 
-# All short tests and the long ones. Some parts or single tests: make test-all PARTS="cluster conformance_patroni"
+# All short tests and the long ones. Some parts or steps: make test-all PARTS="cluster conformance_alerts"
 test-all:
 	scripts/install-deps.sh test-all
 	$(MAKE) build etcd
@@ -47,14 +47,14 @@ test-all:
 
 # The tests that compile kvd again: packages, other compilers and systems, older releases.
 release-check:
-	$(MAKE) test-all PARTS=release
+	$(MAKE) test-all PARTS="systems release"
 
 # The programs name the commit at which CMake last ran, and published results repeat it.
 .PHONY: name-commit
 name-commit: $(BUILD)/build.ninja
 	cmake $(BUILD) > /dev/null
 
-# Each step of a release that has not passed on this version. CONTRIBUTING.md has the procedure.
+# Each step that the release still needs. CONTRIBUTING.md has the procedure.
 release: name-commit
 	$(MAKE) test-all STEP_FLAGS=--missing
 

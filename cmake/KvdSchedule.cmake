@@ -5,11 +5,14 @@
 # kvd_core_tests(PREFIX NAME...): `make test` runs them, and each kvd_test. They pass without root, download nothing, and need only
 # the packages of `install-deps.sh test-core`. `make test-extra` runs every test that is neither core nor long.
 #
-# kvd_long_tests(PART PREFIX NAME...): CI leaves them out, and `make test-all PARTS=PART` runs them, one at a time.
-# A part should take at most 30 minutes. The part `release` has the tests that compile kvd again. The gate of a release runs the
-# part `gate`, and the part `first-run` after it has built the packages.
+# kvd_long_tests(PART PREFIX NAME...): CI leaves them out, and `make test-all PARTS=PART` runs them: three at a
+# time as one step, or one by one in a part of kvd_quiet_parts. A step should take at most 30 minutes. The gate of a release runs
+# the part `gate`, and the part `first-run` after it has built the packages.
 #
 # kvd_allow_for_sanitizers(): an instrumented build triples the time limits of the tests that this folder has added so far.
+
+# Their tests have time limits that need a quiet machine, need much memory, or share a build.
+set(kvd_quiet_parts backup first-run gate helm kubeadm load migration monitoring real-clients release repair)
 
 function(kvd_busy_tests slots prefix)
   list(TRANSFORM ARGN PREPEND "${prefix}")
@@ -26,7 +29,9 @@ function(kvd_long_tests part prefix)
     # Builds with a sanitizer leave some tests out.
     if(TEST ${prefix}${name} OR NOT KVD_SANITIZE)
       set_property(TEST ${prefix}${name} APPEND PROPERTY LABELS long part-${part})
-      set_property(TEST ${prefix}${name} PROPERTY RUN_SERIAL TRUE)
+      if(part IN_LIST kvd_quiet_parts)
+        set_property(TEST ${prefix}${name} PROPERTY RUN_SERIAL TRUE)
+      endif()
     endif()
   endforeach()
 endfunction()

@@ -41,11 +41,11 @@ STORAGE = ("src/base", "src/wal", "src/storage", "src/server/disk", "src/server/
 # What a part tests. While these files stay the same, its pass in an earlier release counts. Other parts test the whole product.
 SUBJECTS = {
     "backup": (*STORAGE, "src/server/archive", "src/server/recovery", "src/net", "tools/kvctl", "tests/conformance/recovery"),
-    "damage": (*STORAGE, "src/embed", "tests/drill"),
+    "storage": (*STORAGE, "src/embed", "tests/drill"),
     "repair": (*STORAGE, "src/raft", "src/net/peer", "tests/drill"),
-    "digests": (*STORAGE, "src/server/auth", "src/server/lease", "tests/conformance/recovery"),
     "migration": ("src", "proto", "tools", "tests/conformance/migration"),
     "old-etcd": ("src", "proto", "tools", "tests/conformance/migration"),
+    "mixed": ("src", "proto", "tools", "tests/conformance/migration", "tests/conformance/compatibility"),
     "search": ("src", "proto", "tools", "tests/fuzz", "tests/sim"),
 }
 # They take hours, or write files of the repository.

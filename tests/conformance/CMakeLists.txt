@@ -47,7 +47,7 @@ kvd_conformance_test(kvctl_guides 300)
 foreach(language python go java)
   kvd_conformance_test(first_programs 900 ${language})
 endforeach()
-kvd_long_tests(guides conformance_ first_programs_go first_programs_java)
+kvd_long_tests(cluster conformance_ first_programs_go first_programs_java)
 kvd_conformance_test(cluster_guides 200 short)
 kvd_conformance_test(cluster_guides 300 long)
 kvd_conformance_test(machine_guides 600 short)
@@ -105,7 +105,7 @@ kvd_conformance_test(unfit_systems 100)
 kvd_conformance_test(newest_openssl 900)
 kvd_long_tests(packages conformance_ service_file)
 kvd_long_tests(clients conformance_ slow_transfers_long)
-kvd_long_tests(release conformance_ newest_openssl)
+kvd_long_tests(systems conformance_ newest_openssl)
 kvd_conformance_test(kvctl_tools 200 short)
 kvd_conformance_test(kvctl_tools 400 long)
 kvd_conformance_test(python_etcd3 300)
@@ -346,30 +346,29 @@ kvd_busy_tests(2 conformance_ backup_drill_short floods_short kill_rounds kvctl_
 # The long tests, by the part of `make test-all` that runs them.
 kvd_long_tests(cluster conformance_ read_replicas_long leader_priority_long no_quorum_long orderly_stop_long histories_long
   auto_state_long lagging_follower failover_none failover_certificate)
-kvd_long_tests(guides conformance_ cluster_guides_long machine_guides_long migration_guides_from-etcd
+kvd_long_tests(cluster conformance_ cluster_guides_long machine_guides_long migration_guides_from-etcd
   migration_guides_migrating auth_guide_etcd networks_long production_guide_site production_guide_expiry production_guide_rotation)
 kvd_long_tests(clients conformance_ web_workers_kills kvctl_tools_long certificate_rules_long config_files_long authentication_long
-  kvctl_auth_etcd_long kvctl_auth_kvd_long patroni python_registry)
+  kvctl_auth_etcd_long kvctl_auth_kvd_long patroni python_registry key_exchange library_abi)
 kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_cluster_3.7 mixed_permissions_3.5
   mixed_permissions_3.6 mixed_permissions_3.7 v2_data_long etcd_directory_long)
-kvd_long_tests(migration conformance_ migrate_secure migrate_3.7 way_back_3.6_one way_back_3.7_one
-  way_back_3.5_three way_back_3.6_three way_back_3.6_detours)
-kvd_long_tests(backup conformance_ kvutl_long backup_s3 backup_drill_long undo_scale restore_in_place_inside)
-kvd_long_tests(recoveries conformance_ patroni_restore_recover patroni_restore_in_place)
-kvd_long_tests(kubernetes conformance_ kubeadm_new kubeadm_takeover kubeadm_upgrade undo_kubernetes undo_operators_plain
-  undo_operators_encrypted tenants_kubernetes_kvd)
-kvd_long_tests(kubeadm conformance_ kubeadm_migrate kubeadm_recover)
-kvd_long_tests(helm conformance_ helm_chart helm_cluster_all key_exchange)
+kvd_long_tests(migration conformance_ migrate_secure migrate_3.7)
+kvd_long_tests(old-etcd conformance_ way_back_3.6_one way_back_3.7_one way_back_3.5_three way_back_3.6_three way_back_3.6_detours)
+kvd_long_tests(backup conformance_ backup_s3 backup_drill_long)
+kvd_long_tests(recoveries conformance_ patroni_restore_recover patroni_restore_in_place kvutl_long undo_scale
+  restore_in_place_inside)
+kvd_long_tests(kubernetes conformance_ undo_kubernetes undo_operators_plain undo_operators_encrypted
+  tenants_kubernetes_kvd)
+kvd_long_tests(kubeadm conformance_ kubeadm_new kubeadm_takeover kubeadm_upgrade kubeadm_migrate kubeadm_recover)
+kvd_long_tests(helm conformance_ helm_cluster_all)
 kvd_long_tests(load conformance_ descriptors_long floods_long list_storm_large)
-kvd_long_tests(machines conformance_ install_step years_names years_guides)
-kvd_long_tests(release conformance_ years_addresses years_five years_replaced)
+kvd_long_tests(machines conformance_ install_step years_names years_guides years_addresses years_five years_replaced)
 kvd_long_tests(monitoring conformance_ metrics alerts)
-kvd_long_tests(packages conformance_ package_scripts own_service_takeover own_service_migrate)
-kvd_long_tests(digests conformance_ digest_check_long)
-kvd_long_tests(digests-etcd conformance_ digest_check_etcd)
-kvd_long_tests(embedded conformance_ library_abi)
+kvd_long_tests(packages conformance_ package_scripts own_service_takeover own_service_migrate helm_chart)
+kvd_long_tests(endurance conformance_ digest_check_long digest_check_etcd)
 kvd_long_tests(first-run conformance_ empty_root container_image_dist debian_package_fresh library_install_wheel)
-kvd_long_tests(release conformance_ arm64 container_image_dockerfile debian_package_upgrade
+kvd_long_tests(systems conformance_ arm64 container_image_dockerfile debian_package_upgrade
   library_install_git library_install_cmake library_install_debian13 library_install_conda)
+set_property(TEST conformance_arm64 conformance_debian_package_upgrade PROPERTY RESOURCE_LOCK build/dist)
 
 kvd_allow_for_sanitizers()

@@ -43,7 +43,7 @@ foreach(rounds 100 500)
     --rounds ${rounds} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   set_tests_properties(drill_salvage_${rounds} PROPERTIES LABELS drill TIMEOUT 900)
 endforeach()
-kvd_long_tests(damage drill_ salvage_500)
+kvd_long_tests(storage drill_ salvage_500)
 add_test(NAME drill_self_repair_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
   --rounds 50 --megabytes 1000 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill_self_repair_long PROPERTIES LABELS drill TIMEOUT 3600)
@@ -74,7 +74,7 @@ add_test(NAME drill_frozen_leader_leases COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CU
 add_test(NAME drill_healthy_elections COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/healthy_elections.py
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill_frozen_leader_leases drill_healthy_elections PROPERTIES LABELS drill TIMEOUT 2400 SKIP_RETURN_CODE 77)
-kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd frozen_leader_leases)
+kvd_long_tests(real-clients drill_ dead_leader_beside_etcd frozen_leader_leases)
 kvd_long_tests(load drill_ healthy_elections)
 
 foreach(case distant replaced transfers pauses)
@@ -103,8 +103,8 @@ if(NOT KVD_SANITIZE)
   kvd_engine_drill(damage long 3600 --rounds 2000)
   kvd_engine_drill(crashes long 3600 --rounds 1000)
   kvd_busy_tests(2 drill_ damage_short crashes_short)
-  kvd_long_tests(damage drill_ damage_long)
-  kvd_long_tests(crashes drill_ crashes_long)
+  kvd_long_tests(storage drill_ damage_long)
+  kvd_long_tests(storage drill_ crashes_long)
 endif()
 
 # Faults as real clients see them. One client loads libkvd into Python, which has no sanitizer's runtime.
@@ -122,7 +122,7 @@ if(NOT KVD_SANITIZE)
   kvd_real_clients_drill(mixed_calls_short mixed_calls 300 short)
   kvd_real_clients_drill(mixed_calls_long mixed_calls 1800 long)
   kvd_long_tests(real-clients drill_ real_clients_long mixed_calls_long)
-  kvd_long_tests(kubernetes drill_ api_server)
+  kvd_long_tests(real-clients drill_ api_server)
 endif()
 
 # Verdicts on health against what clients get.
@@ -152,7 +152,7 @@ if(NOT KVD_SANITIZE)
   kvd_files_drill(io_errors_long io_errors 3600)
   kvd_files_drill(io_errors_lasting io_errors 3600 --seed 2 --seconds 12 --rounds 30)
   kvd_files_drill(btrfs btrfs 300)
-  kvd_long_tests(io-errors drill_ io_errors_long io_errors_lasting btrfs)
+  kvd_long_tests(storage drill_ io_errors_long io_errors_lasting btrfs)
 endif()
 
 # Locks and elections. One kind of client is libkvd in Python.
@@ -165,7 +165,7 @@ if(NOT KVD_SANITIZE)
   endfunction()
   kvd_lock_drill(short 600 --faults partition)
   kvd_lock_drill(long 2400 --seeds 20)
-  kvd_long_tests(locks drill_ locks_long)
+  kvd_long_tests(cluster drill_ locks_long)
 endif()
 
 kvd_allow_for_sanitizers()

@@ -12,23 +12,24 @@ for name in ${FUZZERS:-}; do
 done
 found=build/fuzz/found
 mkdir -p "$found"
-status=0
-for fuzzer in build/fuzz/bin/fuzz_*; do
-  name=${fuzzer##*/fuzz_}
-  [[ " ${FUZZERS:-$name} " == *" $name "* ]] || continue
-  corpus=build/fuzz/corpus/$name
+
+fuzz() {
+  local name=$1 corpus=build/fuzz/corpus/$1 seeds=()
   mkdir -p "$corpus"
-  seeds=()
   [[ -d tests/fuzz/corpus/$name ]] && seeds=("tests/fuzz/corpus/$name")
-  echo "fuzz: $name for ${seconds}s"
   # What a fuzzer logs of its inputs is not of interest here.
-  if ! "$fuzzer" -max_total_time="$seconds" -rss_limit_mb=4096 -timeout=20 -close_fd_mask=1 -print_final_stats=1 \
-      -artifact_prefix="$found/$name-" "$corpus" "${seeds[@]}" > "$found/$name.log" 2>&1; then
-    status=1
+  if ! "build/fuzz/bin/fuzz_$name" -max_total_time="$seconds" -rss_limit_mb=4096 -timeout=20 -close_fd_mask=1 \
+      -print_final_stats=1 -artifact_prefix="$found/$name-" "$corpus" "${seeds[@]}" > "$found/$name.log" 2>&1; then
     echo "fuzz: $name found something:"
     grep -vE '^(\{"level"|#)' "$found/$name.log" | tail -30
-  else
-    grep -E "stat::number_of_executed_units|^Done" "$found/$name.log" || true
+    return 1
   fi
-done
-exit "$status"
+  echo "fuzz: $name: $(grep -E '^Done' "$found/$name.log")"
+}
+export -f fuzz
+export found seconds
+# A fuzzer uses one core.
+for fuzzer in build/fuzz/bin/fuzz_*; do
+  name=${fuzzer##*/fuzz_}
+  [[ " ${FUZZERS:-$name} " != *" $name "* ]] || echo "$name"
+done | xargs -n 1 -P "${JOBS:-$(nproc)}" bash -c 'fuzz "$0"' || exit 1

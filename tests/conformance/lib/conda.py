@@ -1,4 +1,5 @@
 """Programs of conda-forge, which Debian does not have. micromamba installs them."""
+import fcntl
 import os
 import subprocess
 
@@ -10,13 +11,16 @@ def install(work_dir, *packages):
     testing.need_program("micromamba")
     target = os.path.join(os.path.abspath(work_dir), "conda", "+".join(packages))
     done = os.path.join(target, "installed")
-    if not os.path.exists(done):
-        testing.step(f"installing {' '.join(packages)} from conda-forge")
-        made = subprocess.run(["micromamba", "create", "-y", "-p", target, "-c", "conda-forge", *packages],
-                              capture_output=True, text=True, check=False)
-        assert made.returncode == 0, f"{' '.join(packages)} cannot be installed: {made.stderr or made.stdout}"
-        with open(done, "w", encoding="utf-8"):
-            pass
+    os.makedirs(os.path.dirname(target), exist_ok=True)
+    with open(f"{target}.lock", "w", encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # tests run side by side
+        if not os.path.exists(done):
+            testing.step(f"installing {' '.join(packages)} from conda-forge")
+            made = subprocess.run(["micromamba", "create", "-y", "-p", target, "-c", "conda-forge", *packages],
+                                  capture_output=True, text=True, check=False)
+            assert made.returncode == 0, f"{' '.join(packages)} cannot be installed: {made.stderr or made.stdout}"
+            with open(done, "w", encoding="utf-8"):
+                pass
     return os.path.join(target, "bin")
 
 
