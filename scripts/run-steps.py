@@ -63,7 +63,7 @@ ROBUSTNESS = ("control-.*", "kill-leader", "pause-leader", "cut-leader", "cut-on
               "mixed-kill-leader", "distant-cut-leader")
 # The flags of bench/cluster/run.py for each scenario that the README or the manual relies on.
 BENCHMARKS = {
-    "kubernetes": ["--rounds=3", "--seconds=60", "--fixed-rate-seconds=45"],
+    "kubernetes": ["--rounds=3", "--seconds=30", "--fixed-rate-seconds=30"],
     "control-plane": ["--rounds=3", "--seconds=90"],
     "idle": ["--rounds=3"],
     "million": ["--rounds=3"],

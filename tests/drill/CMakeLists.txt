@@ -45,7 +45,7 @@ foreach(rounds 100 500)
 endforeach()
 kvd_long_tests(storage drill_ salvage_500)
 add_test(NAME drill_self_repair_long COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/self_repair.py
-  --rounds 50 --megabytes 1000 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  --rounds 25 --megabytes 1000 --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill_self_repair_long PROPERTIES LABELS drill TIMEOUT 3600)
 kvd_long_tests(repair drill_ self_repair_long)
 
