@@ -9,7 +9,8 @@ RUN scripts/install-deps.sh image
 COPY . .
 # A compiler needs up to 2 GB of memory. The default is one for each core.
 ARG JOBS
-RUN cmake --preset release -DKVD_STATIC=ON -DKVD_BUILD_TESTS=OFF \
+RUN scripts/fetch-openssl.sh /openssl \
+ && cmake --preset release -DKVD_STATIC=ON -DKVD_OPENSSL=/openssl -DKVD_BUILD_TESTS=OFF \
  && cmake --build build/release -j "${JOBS:-$(nproc)}" --target kvd kvctl kvutl \
  && strip build/release/bin/kvd build/release/bin/kvctl build/release/bin/kvutl \
  && scripts/image-root.sh build/release/bin /image

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the programs for release: build/dist/kvd-VERSION-linux-ARCHITECTURE.tar.gz. They need no library of the machine
 # that they run on. Besides: the debug symbols, an SBOM of what is linked, and checksums. The same commit and the same
-# Debian packages give the same bytes.
+# Debian packages give the same bytes. OpenSSL is the newest of Debian 13, which scripts/fetch-openssl.sh downloads.
 #
 #   dist.sh               builds and packs
 #   dist.sh --no-build    packs the programs of build/dist/bin
@@ -21,14 +21,18 @@ case ${1:-} in
     man=$out/kvd-$version-linux-$architecture/man
     [[ -d $man ]] || { echo "dist.sh: run it without --arch first, for the manual pages" >&2; exit 1; }
     if [[ -z ${KVD_CROSS:-} ]]; then
+      scripts/fetch-openssl.sh build/openssl/arm64 arm64
       exec scripts/cross.sh arm64 env KVD_CROSS=1 scripts/dist.sh "$1"
     fi
     architecture=arm64 built=$PWD/build/dist-arm64 tools=aarch64-linux-gnu-
     ;;&
   --no-build) ;;
   *)
-    [[ -n ${KVD_CROSS:-} ]] || scripts/install-deps.sh dist
-    cmake --preset "$(basename "$built")" > /dev/null
+    if [[ -z ${KVD_CROSS:-} ]]; then
+      scripts/install-deps.sh dist
+      scripts/fetch-openssl.sh "build/openssl/$architecture"
+    fi
+    cmake --preset "$(basename "$built")" "-DKVD_OPENSSL=$PWD/build/openssl/$architecture" > /dev/null
     cmake --build "$built" -j "${JOBS:-$(nproc)}" --target "${programs[@]}"
     ;;
 esac
@@ -44,6 +48,8 @@ for program in "${programs[@]}"; do
   fi
   /usr/bin/python3 tests/lint/hardening.py "$built/bin/$program"
 done
+# The test conformance_arm64 does this in an emulator.
+[[ -n ${KVD_CROSS:-} ]] || /usr/bin/python3 -I tests/conformance/lib/key_share.py "$built/bin/kvd"
 
 rm -rf "${out:?}/$name" "$out/$name-debug" "$out/$name".* "$out/$name-debug".*
 mkdir -p "$out/$name/licenses" "$out/$name-debug"
@@ -57,12 +63,14 @@ if [[ -n $man ]]; then cp -r "$man" "$out/$name/man"; else scripts/man-pages.py 
 
 # The packages whose archives and headers are in the programs.
 linked() {
-  ninja -C "$built" -t commands "${programs[@]}" | grep -e '-o bin/kv' | tr ' ' '\n' | grep '^/usr/.*[.]a$' | sort -u |
+  ninja -C "$built" -t commands "${programs[@]}" | grep -e '-o bin/kv' | tr ' ' '\n' | grep '^/usr/.*[.]a$' | grep -vF "$PWD/" | sort -u |
     xargs dpkg -S | cut -d: -f1
   printf '%s\n' libsnappy-dev libbz2-dev zlib1g-dev liblz4-dev libzstd-dev libcrypt-dev libc6-dev \
     "libstdc++-$(g++ -dumpversion | cut -d. -f1)-dev" libboost1.74-dev nlohmann-json3-dev libspdlog-dev libfmt-dev
 }
-components=()
+openssl=build/openssl/$architecture
+components=("openssl"$'\t'"$(cat "$openssl/version")")
+cp "$openssl/copyright" "$out/$name/licenses/libssl-dev"
 while read -r package; do
   dpkg-query -W -f '${db:Status-Abbrev}' "$package" 2> /dev/null | grep -q ^ii || continue
   components+=("$(dpkg-query -W -f '${source:Package}\t${source:Version}\t${Package}\n' "$package" | head -1)")

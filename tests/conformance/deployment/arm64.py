@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
+from lib import key_share, testing
 from lib.bootstrap import Scratch
 from lib.cluster import Cluster, Implementation, clean_environment
 from lib.releases import ROOT
@@ -24,6 +24,7 @@ def main():
             with open(f"{arm}/{name}", "w", encoding="utf-8") as file:
                 file.write(f'#!/bin/sh\nexec "{EMULATOR}" "{ROOT}/build/dist-arm64/bin/{name}" "$@"\n')
             os.chmod(f"{arm}/{name}", 0o755)
+        key_share.check_program(f"{arm}/kvd")
         cluster = Cluster(Implementation("kvd", arm), 3)
         emulated, *native = cluster.members
         for member in native:

@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import testing
+from lib import key_share, testing
 from lib.bootstrap import Process, Scratch, is_ok
 from lib.certificates import Authority
 from lib.cluster import wait_until
@@ -95,6 +95,7 @@ def main():
                     result = subprocess.run([*etcdctl, *command], capture_output=True, text=True, timeout=30, env=IN_IMAGE)
                     assert result.returncode == 0, (command, result.stdout, result.stderr, member.log()[-2000:])
                 assert result.stdout == "color\ngreen\n", result.stdout
+                key_share.check_hybrid("10.0.0.1", 2379)
                 testing.step("kubeadm's command line starts a member from the image; its probes and etcdctl succeed")
             finally:
                 member.stop()

@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import conda, testing
+from lib import conda, key_share, testing
 from lib.certificates import Authority, TlsCluster, both_sides
 
 HYBRID = "X25519MLKEM768"
@@ -41,6 +41,7 @@ def main():
                 assert agreed(port, "-groups", f"*X25519:{HYBRID}") == HYBRID, "a client without that key share is asked for it"
                 assert agreed(port, "-groups", "SecP384r1MLKEM1024") == "SecP384r1MLKEM1024"
                 assert agreed(port, "-groups", "X25519") == agreed(port, "-tls1_2") == "X25519"
+                key_share.check_hybrid("127.0.0.1", port)
             cluster.kvctl("put", "k", "v", endpoint=new)
             cluster.wait_equal()
     testing.step("ML-KEM is preferred on both ports, and older clients and members still connect")
