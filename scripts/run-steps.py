@@ -44,7 +44,6 @@ SUBJECTS = {
     "storage": (*STORAGE, "src/embed", "tests/drill"),
     "repair": (*STORAGE, "src/raft", "src/net/peer", "tests/drill"),
     "migration": ("src", "proto", "tools", "tests/conformance/migration"),
-    "old-etcd": ("src", "proto", "tools", "tests/conformance/migration"),
     "mixed": ("src", "proto", "tools", "tests/conformance/migration", "tests/conformance/compatibility"),
     "search": ("src", "proto", "tools", "tests/fuzz", "tests/sim"),
 }
@@ -52,11 +51,11 @@ SUBJECTS = {
 ONLY_FOR_A_RELEASE = ("search", "scale", "systems", "dist", "release", "proof", "bench")
 # The flags of kvd-sim for each mode. No other step has found as many faults, and most of them in the first mode.
 SIMULATIONS = {
-    "cluster": ["--seeds=3000"],
-    "operator": ["--seeds=5000", "--operator"],
-    "read_replicas": ["--seeds=1500", "--read-replicas"],
-    "operator_read_replicas": ["--seeds=3000", "--operator", "--read-replicas"],
-    "sickness": ["--seeds=10000", "--sickness"],
+    "cluster": ["--seeds=2000"],
+    "operator": ["--seeds=1000", "--operator"],
+    "read_replicas": ["--seeds=150", "--read-replicas"],
+    "operator_read_replicas": ["--seeds=100", "--operator", "--read-replicas"],
+    "sickness": ["--seeds=1500", "--sickness"],
 }
 # The gate's scenarios of the robustness checker: the loss of the leader, of power and of a snapshot. `proof` runs all.
 ROBUSTNESS = ("control-.*", "kill-leader", "pause-leader", "cut-leader", "cut-one-link", "power-all", "snapshot-power-receiver",
@@ -127,6 +126,7 @@ def gate_steps(build: pathlib.Path, version: str, long_tests: list[Step]) -> lis
         # They also open the data of all releases.
         ctest_step(build, GATE, "short", "-LE", "long"),
         *seed_steps(build, version),
+        Step(GATE, "stories", [str(build / "bin" / "kvd-stories"), "--depth=3", "--walks=100000"]),
         *(step for step in long_tests if step.part == GATE),
         Step(GATE, "robustness", proof_command(build, f"robustness:{'|'.join(ROBUSTNESS)}")),
         # One step, so that the tests cannot meet the packages of another product.

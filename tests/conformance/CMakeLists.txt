@@ -324,7 +324,7 @@ endforeach()
 foreach(release 3.5.6 3.5.16 3.5.21 3.6.0)
   foreach(way migrate takeover)
     kvd_conformance_test(old_releases 1200 ${release} ${way})
-    kvd_long_tests(old-etcd conformance_ old_releases_${release}_${way})
+    kvd_long_tests(mixed conformance_ old_releases_${release}_${way})
   endforeach()
 endforeach()
 foreach(release 3.5 3.6 3.7)
@@ -353,7 +353,7 @@ kvd_long_tests(clients conformance_ web_workers_kills kvctl_tools_long certifica
 kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_cluster_3.7 mixed_permissions_3.5
   mixed_permissions_3.6 mixed_permissions_3.7 v2_data_long etcd_directory_long)
 kvd_long_tests(migration conformance_ migrate_secure migrate_3.7)
-kvd_long_tests(old-etcd conformance_ way_back_3.6_one way_back_3.7_one way_back_3.5_three way_back_3.6_three way_back_3.6_detours)
+kvd_long_tests(mixed conformance_ way_back_3.6_one way_back_3.7_one way_back_3.5_three way_back_3.6_three way_back_3.6_detours)
 kvd_long_tests(backup conformance_ backup_s3 backup_drill_long)
 kvd_long_tests(recoveries conformance_ patroni_restore_recover patroni_restore_in_place kvutl_long undo_scale
   restore_in_place_inside)

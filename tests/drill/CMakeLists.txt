@@ -74,7 +74,7 @@ add_test(NAME drill_frozen_leader_leases COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CU
 add_test(NAME drill_healthy_elections COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/healthy_elections.py
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(drill_frozen_leader_leases drill_healthy_elections PROPERTIES LABELS drill TIMEOUT 2400 SKIP_RETURN_CODE 77)
-kvd_long_tests(real-clients drill_ dead_leader_beside_etcd frozen_leader_leases)
+kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd frozen_leader_leases)
 kvd_long_tests(load drill_ healthy_elections)
 
 foreach(case distant replaced transfers pauses)
@@ -122,7 +122,7 @@ if(NOT KVD_SANITIZE)
   kvd_real_clients_drill(mixed_calls_short mixed_calls 300 short)
   kvd_real_clients_drill(mixed_calls_long mixed_calls 1800 long)
   kvd_long_tests(real-clients drill_ real_clients_long mixed_calls_long)
-  kvd_long_tests(real-clients drill_ api_server)
+  kvd_long_tests(kubernetes drill_ api_server)
 endif()
 
 # Verdicts on health against what clients get.

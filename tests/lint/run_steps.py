@@ -14,7 +14,7 @@ TESTS = {"first": ("one", "true"), "second": ("one", "test -e mended"), "skips":
          "unsure": ("three", "echo gave up: this; echo gave up: that"), "seeded": ("four", "printenv TEST_SEED > seed"),
          "drilled": ("gate", "touch during; sh during"), "installed": ("first-run", "printenv KVD_DIST_READY"),
          "repaired": ("repair", "true"), "quick": (None, "true")}
-GATE = ["build", "quick", "seeds", "drilled", "robustness", "dist", "installed", "asan-ubsan"]
+GATE = ["build", "quick", "seeds", "stories", "drilled", "robustness", "dist", "installed", "asan-ubsan"]
 
 
 class Repository(unittest.TestCase):
@@ -32,6 +32,7 @@ class Repository(unittest.TestCase):
         self.write("tests/conformance/compatibility/proof.py", "print('robustness', file=open('build/release/ran', 'a'))\n")
         self.write("tests/built/bin/kvd", "")
         self.write("tests/built/bin/kvd-sim", '#!/bin/sh\necho "$@"; echo seeds >> build/release/ran\n')
+        self.write("tests/built/bin/kvd-stories", "#!/bin/sh\necho stories >> build/release/ran\n")
         self.write("tests/built/CTestTestfile.cmake", "".join(
             f'add_test({name} sh -c "echo {name} >> ran; {command}")\n'
             + (f'set_tests_properties({name} PROPERTIES RUN_SERIAL TRUE LABELS "long;part-{part}")\n' if part else "")
@@ -129,7 +130,7 @@ class Gate(Repository):
 
     def test_change_during_a_step_leaves_it_without_a_result(self):
         self.write("build/release/during", "echo changed > ../../src/wal/log.cc")
-        self.assertEqual(self.steps("--gate"), (1, GATE[:4], "the product has changed during this run, so drilled has no result"))
+        self.assertEqual(self.steps("--gate"), (1, GATE[:5], "the product has changed during this run, so drilled has no result"))
         self.git("checkout", "src")
         self.steps("--status")
         self.assertIn("unfinished: drilled", self.output)
