@@ -25,7 +25,7 @@ apt=(apt-get -qq "-oDir::Etc::sourcelist=$work/sources.list" -oDir::Etc::sourcep
   -oDir::State::status=/dev/null "-oDir::Cache=$work" "-oAPT::Architecture=$architecture" "-oAPT::Architectures=$architecture")
 "${apt[@]}" update --error-on=any
 "${apt[@]}" download libssl-dev
-version=$(dpkg-deb --show --showformat='${source:Version}' libssl-dev_*.deb)
+version=$(dpkg-deb --show --showformat="\${source:Version}" libssl-dev_*.deb)
 if [[ $(cat "$folder/version" 2> /dev/null) != "$version" ]]; then
   dpkg-deb --extract libssl-dev_*.deb package
   # Copies have the time of now, so that a build notices the update.

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-# What users get, and what builds and packs it, as git's pathspecs. The manual is left out, because it repeats what the steps find.
+# What users get, and what builds and packs it, as git's pathspecs. The manual is left out, because it quotes the steps.
 PRODUCT = ("cmake", "deploy", "include", "proto", "python/kvd", "src", "tools",
            "CMakeLists.txt", "CMakePresets.json", "Makefile", "pyproject.toml", "Dockerfile", ".dockerignore",
            "scripts/build-image.sh", "scripts/cross.sh", "scripts/debian", "scripts/dist*", "scripts/fetch-openssl.sh",

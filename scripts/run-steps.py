@@ -95,7 +95,8 @@ def ctest_step(build: pathlib.Path, part: str, name: str, *selection: str) -> St
 
 
 def seed_steps(build: pathlib.Path, version: str) -> list[Step]:
-    simulate = [str(build / "bin" / "kvd-sim"), f"--seed={seed_of(version) * 100_000}", f"--jobs={os.cpu_count()}", "--keep-going"]
+    simulate = [str(build / "bin" / "kvd-sim"), f"--seed={seed_of(version) * 100_000}", f"--jobs={os.cpu_count()}",
+                "--keep-going"]
     return [Step(GATE, f"seeds_{mode}", [*simulate, *flags]) for mode, flags in SIMULATIONS.items()]
 
 
@@ -154,7 +155,7 @@ def all_steps(build: pathlib.Path, records: pathlib.Path, version: str) -> list[
         Step("search", "mutants", ["env", "ONLY=", "tests/sim/mutants.sh"]),
         *(step for step in long_tests if step.part not in (GATE, "release")),
         Step("tsan", "tsan", ["scripts/run-sanitizers.sh", "tsan"]),
-        Step("scale", "scale", ["/usr/bin/python3", "tests/conformance/load/scale.py", "--full", "--bin-dir", str(build / "bin")]),
+        Step("scale", "scale", ["/usr/bin/python3", "tests/conformance/load/scale.py", "--full", f"--bin-dir={build / 'bin'}"]),
         *(step for step in long_tests if step.part == "release"),
         Step("release", "released_tests", ["scripts/run-released-tests.py", f"--build-dir={build}"]),
         Step("proof", "proof", proof_command(build, "all")),
@@ -293,7 +294,8 @@ def main() -> int:
     if args.gate and args.names:
         parser.error("--gate takes no names")
     runs_nothing = args.status or args.why is not None
-    build, version, product = args.build_dir.resolve(), version_of_sources(), fingerprint()
+    build: pathlib.Path = args.build_dir.resolve()
+    version, product = version_of_sources(), fingerprint()
     logs = build / "steps" / version
     page = ROOT / "tests/release-steps.md" if build == RELEASE_BUILD.resolve() else logs / "steps.md"
     table = Table(args.table or page, version, still_counts)
@@ -320,7 +322,7 @@ def main() -> int:
         return [step for step in known if args.missing or args.status or step.part not in ONLY_FOR_A_RELEASE]
 
     def is_left_out(step: Step) -> bool:
-        return (args.missing or args.gate) and is_done(step, table.result(step.name), product)
+        return bool(args.missing or args.gate) and is_done(step, table.result(step.name), product)
 
     known = known_steps()
     if not runs_nothing and any(step.part == GATE and not is_left_out(step) for step in chosen(known)):

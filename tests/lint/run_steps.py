@@ -211,7 +211,8 @@ class RunSteps(Repository):
         with open(self.build / "CTestTestfile.cmake", "a") as file:
             for name, other in ("left", "right"), ("right", "left"):
                 meet = f"echo {name} >> ran; timeout 60 sh -c 'until grep -q {other} ran; do sleep 0.1; done'"
-                print(f'add_test({name} sh -c "{meet}")\nset_tests_properties({name} PROPERTIES LABELS "long;part-both")', file=file)
+                print(f'add_test({name} sh -c "{meet}")', file=file)
+                print(f'set_tests_properties({name} PROPERTIES LABELS "long;part-both")', file=file)
         code, ran, _ = self.steps("both")
         self.assertEqual((code, sorted(ran)), (0, ["left", "right"]))
         self.assertEqual(self.table.read_text().count("| both |"), 1)
