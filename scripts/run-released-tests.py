@@ -32,7 +32,7 @@ WANTED = re.compile(r"conformance_|drill|embed_|example_")
 UNWANTED = re.compile(r"conformance_library_install|drill_.*test$")
 # They contain checks, and no code of the product. Other helpers come from today's build.
 OWN_HELPERS = ("conformance_apiserver", "conformance_diff", "conformance_killload", "conformance_scale")
-KINDS = ("wrong", "internal")
+KINDS = ("wrong", "break", "internal")
 WHOLE_TEST = "-"
 
 
@@ -68,7 +68,7 @@ def read_list(path: pathlib.Path) -> list[Entry]:
         elif reason and (entry := re.fullmatch(r" +(\S+) +(-|\S+:\d+) +(\S.*)", line)):
             entries.append(Entry(number, entry[1], entry[2], entry[3], reason))
         else:
-            sys.exit(f"{path}:{number}: expected `wrong: REASON` or `internal: REASON`, and below it `  TEST PLACE ERROR`")
+            sys.exit(f"{path}:{number}: expected `KIND: REASON`, and below it `  TEST PLACE ERROR`; the kinds are {KINDS}")
     return entries
 
 
