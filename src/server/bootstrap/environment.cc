@@ -17,6 +17,7 @@
 #include "server/bootstrap/member_network.h"
 #include "server/bootstrap/member_tls.h"
 #include "server/config/sd_notify.h"
+#include "server/errors/error.h"
 #include "server/membership/founders.h"
 #include "server/membership/read_replicas.h"
 
@@ -193,11 +194,25 @@ absl::StatusOr<Version> FetchServerVersion(const PeerClient& client,
 }
 
 // etcd since 3.5 and every kvd make a linearizable read for this path.
+absl::Status ReadAt(const PeerClient& client, const std::string& url, Duration timeout) {
+  constexpr int kMostAttempts = 4;
+  net::PeerRequest request;
+  request.path = "/downgrade/enabled";
+  for (int attempt = 1;; ++attempt) {
+    const absl::StatusOr<net::PeerResponse> response = client.Call(url, request, timeout);
+    if (!response.ok() || response->status == 200) return response.status();
+    // etcd ends the reads that wait when it has elected a leader, which is no sign of a lost quorum.
+    if (attempt == kMostAttempts ||
+        response->body.find(ErrorText(Error::kLeaderChanged)) == std::string::npos)
+      return absl::UnavailableError(base::StrCat(request.path, ": HTTP status ", response->status));
+  }
+}
+
 absl::Status ReadWithQuorum(const PeerClient& client, const std::vector<std::string>& peer_urls,
                             Duration timeout) {
   absl::Status last = absl::UnavailableError("there is no URL to ask");
   for (const std::string& url : peer_urls) {
-    last = Get(client, url, "/downgrade/enabled", timeout).status();
+    last = ReadAt(client, url, timeout);
     if (last.ok() || absl::IsCancelled(last)) break;
   }
   return last;

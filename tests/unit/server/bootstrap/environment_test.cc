@@ -1,5 +1,7 @@
 // Requests of a starting member to other members, over real sockets.
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -18,8 +20,13 @@ using testing::HasSubstr;
 // A peer port with the answers that a test sets.
 class Peer {
  public:
-  Peer(const std::string& cluster_id, const std::string& members, const std::string& version)
-      : door_(threads_) {
+  Peer(const std::string& cluster_id, const std::string& members, const std::string& version,
+       std::vector<std::string> read_errors = {})
+      : door_(threads_), read_errors_(std::move(read_errors)) {
+    door_.RegisterHttp("GET", "/downgrade/enabled", [this](const std::shared_ptr<net::HttpCall>& call) {
+      if (reads_ >= read_errors_.size()) return call->Reply({200, {}, std::string("false")});
+      call->Reply({500, {}, "failed linearized read: etcdserver: " + read_errors_[reads_++] + "\n"});
+    });
     Serve("/members", members, cluster_id);
     Serve("/version", version, "");
     auto port = door_.Listen("127.0.0.1", 0);
@@ -43,6 +50,8 @@ class Peer {
   net::IoThreads threads_{1};
   net::FrontDoor door_;
   std::string url_;
+  const std::vector<std::string> read_errors_;  // of the first reads, as etcd 3.5 sends them
+  size_t reads_ = 0;
 };
 
 constexpr char kMembers[] = R"([{"id":7,"peerURLs":["http://10.0.0.1:2380"],"name":"m1"}])";
@@ -78,6 +87,19 @@ TEST(SystemBootstrapEnvironment, NoAnswerAndBadAnswersAreUnavailable) {
   }
   EXPECT_EQ(environment.fetch_cluster({}, seconds(1)).status().code(), absl::StatusCode::kUnavailable);
   EXPECT_FALSE(environment.fetch_version({rubbish.url()}, seconds(5)).ok());
+}
+
+// etcd ends the reads that wait when it elects a leader.
+TEST(SystemBootstrapEnvironment, AnElectionDuringTheRead_IsNoLackOfAQuorum) {
+  const auto has_quorum = [](std::vector<std::string> errors) {
+    const Peer peer("4d", kMembers, kVersion, std::move(errors));
+    return RealEnvironment().read_with_quorum({peer.url()}, seconds(5)).ok();
+  };
+  EXPECT_TRUE(has_quorum({}));
+  EXPECT_TRUE(has_quorum({"leader changed"}));
+  EXPECT_TRUE(has_quorum({"leader changed", "leader changed"}));
+  EXPECT_FALSE(has_quorum({"request timed out"}));
+  EXPECT_FALSE(has_quorum({"leader changed", "request timed out"}));
 }
 
 TEST(SystemBootstrapEnvironment, VersionsMayBeUndecided) {
