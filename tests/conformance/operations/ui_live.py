@@ -269,8 +269,20 @@ def lagging_watch(cluster, browser):
     testing.step("it shows a watch that is behind, while it is")
 
 
+def control_planes(cluster, browser):
+    keys, page = Keys(cluster.members[0]), f"{page_of(cluster.members[0])}#/usage/"
+    keys.put("/plane-a/namespaces/kube-system", "x" * 500_000)
+    browser.open(page)
+    browser.await_text("Kubernetes resources", "These sums are of the control plane at /plane-a/.")
+    keys.put("/plane-b/namespaces/kube-system", "x" * 500_000)
+    browser.open(page)
+    browser.await_text("Sizes measured", "/plane-a/", "/plane-b/", without="Kubernetes resources")
+    testing.step("the sums of one control plane do not pass for those of all")
+
+
 def usage(cluster, browser):
     sizes(cluster, browser)
+    control_planes(cluster, browser)
     writer(cluster, browser)
     limits(cluster, browser)
     lagging_watch(cluster, browser)
@@ -317,6 +329,7 @@ def undo(cluster, browser):
         keys.delete(key)
         keys.put(key, "wrong")
         browser.open(f"{page_of(cluster.members[0])}#/key/{''.join(f'%{byte:02x}' for byte in key)}")
+        browser.await_text("shown", "wanted")
         browser.click("show")
         browser.await_text("To bring this version back")
         command = browser.run("return document.querySelector('.undo code').textContent")

@@ -33,13 +33,14 @@ async function measureReadable() {
   return { whole: added(parts), parts, isLimited: true };
 }
 
-// The --etcd-prefix of kube-apiserver, or null.
+// The --etcd-prefix of kube-apiserver. Null if there is none, or several: the sums of one would pass for those of all.
 async function kubernetesRoot({ prefix, parts }) {
+  const roots = [];
   for (const root of new Set(["/registry/", prefix, ...parts.slice(0, ROOTS).map(({ id }) => id)])) {
     const { count } = await call("kv/range", { key: toBase64(`${root}namespaces/kube-system`), count_only: true, serializable: true });
-    if (count) return root;
+    if (count) roots.push(root);
   }
-  return null;
+  return roots.length === 1 ? roots[0] : null;
 }
 
 // Sums by resource and by namespace. The keys are ROOT RESOURCE/[NAMESPACE/]NAME (tools/kvctl/kubernetes/keys.h).
@@ -106,6 +107,7 @@ export class UsagePage {
       sizeSummary(this.space),
       parts && prefix !== (kubernetes?.root ?? null) && this.prefixes.view(parts, { notes: [isCut && cutNote(), isLimited && note("These are the prefixes that you may read.")] }),
       kubernetes && element("div", { class: "columns" }, this.resources.view(kubernetes.resources), this.namespaces.view(kubernetes.namespaces)),
+      kubernetes && prefix !== kubernetes.root && note(`These sums are of the control plane at ${keyText(kubernetes.root)}.`),
       kubernetes?.isCut && note(withCommands("These sums lack the smaller parts of very long lists. `kvctl usage` counts them all.")),
       this.limits.view(),
       element("h2", { class: "topic" }, "Who writes and reads it"),
