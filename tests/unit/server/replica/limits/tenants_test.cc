@@ -96,7 +96,7 @@ TEST_F(TenantsTest, Rewrites_EndWhenSpaceIsShort_AndOnlyForTheirPrefix) {
   EXPECT_EQ(UseOf(0).old_bytes(), 0);
   EXPECT_FALSE(cluster_.node(0).limits().HistoryFillsALimit());
   EXPECT_EQ(Write("/a/state", ObjectOf(kLarge)), "");
-  Pause(std::chrono::seconds(61));
+  cluster_.RunFor(std::chrono::seconds(61));
   EXPECT_EQ(UseOf(0).state(), kvdpb::LimitUse::OK);
 }
 
