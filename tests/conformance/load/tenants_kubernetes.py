@@ -91,8 +91,8 @@ class Bystander(threading.Thread):
         self.api, self.results, self.stopped = Api(plane), [], threading.Event()
 
     def run(self):
-        for turn in range(100_000):
-            name, path = f"c{turn}", "/api/v1/namespaces/default/configmaps"
+        for _ in range(100_000):
+            name, path = f"c{time.monotonic_ns()}", "/api/v1/namespaces/default/configmaps"
             for request in (("POST", path, config_map(name, 1000)), ("PUT", f"{path}/{name}", config_map(name, 1000)),
                             ("GET", f"{path}/{name}"), ("DELETE", f"{path}/{name}")):
                 began = time.monotonic()
