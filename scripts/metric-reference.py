@@ -46,7 +46,8 @@ SECTIONS = [
     ("kvd_leader_", "The preferred leader", "See [Prefer a leader](members.md#prefer-a-leader)."),
     ("kvd_(memory|disk|database)_", "Memory and disk space", "See [Sizing](sizing.md#memory)."),
     ("kvd_limit_", "Limits",
-     "Each [limit](limits.md#limits-for-some-keys-or-users) has these, by `prefix` or `user`. Client URLs show them only to a user who\n"
+     "Each [limit](limits.md#limits-for-some-keys-or-users) has these, by `prefix` or `user`. "
+     "Client URLs show them only to a user who\n"
      "may see that limit. The URLs of `--listen-metrics-urls` show all, so keep tenants away from those."),
     ("kvd_trace_", "Traces", "These metrics exist with `--enable-distributed-tracing`. See [Traces](monitoring.md#traces)."),
     ("kvd_", "Members and requests", "[Requests are slow](troubleshooting.md#requests-are-slow) explains the stages of a write."),

@@ -81,7 +81,8 @@ def move(args, old, scratch):
     old.run(f"{own} put /tenant-b/masterleases/1 x --lease {lease}; {own} put /tenant-b/pods/early 1; {own} del /tenant-b/lease")
     with tenants.Host(args, old.page, f"{scratch}/other", 1) as new:
         tenants.move(old, new, "tenant-b", "1MiB", stop=lambda: old.run(f"{own} put /tenant-b/pods/last 2"))
-        assert new.run("kvctl get /tenant --prefix --keys-only").split() == ["/tenant-b/pods/early", "/tenant-b/pods/last", "/tenant-b/state"]
+        keys = new.run("kvctl get /tenant --prefix --keys-only").split()
+        assert keys == ["/tenant-b/pods/early", "/tenant-b/pods/last", "/tenant-b/state"], keys
         assert new.run("kvctl get /tenant-b/pods/ --prefix --print-value-only").split() == ["1", "2"]
         assert new.run("kvctl get /tenant-b/state --hex") == old.run("kvctl get /tenant-b/state --hex")
         old.follow("kvctl user delete", "tenant-b")

@@ -60,7 +60,8 @@ class Host(contextlib.ExitStack):
     def script(self, beginning, tenant="tenant-a", **fill):
         """The block of the page that begins so."""
         return self.page.take_block(beginning, {
-            "tenant-a": tenant, "/etc/kubernetes/pki": self.pki, "kvutl client": f"kvutl client --cluster-file {self.file}", **fill})
+            "tenant-a": tenant, "/etc/kubernetes/pki": self.pki,
+            "kvutl client": f"kvutl client --cluster-file {self.file}", **fill})
 
     def follow(self, beginning, tenant="tenant-a", **fill):
         return self.run(self.script(beginning, tenant, **fill))

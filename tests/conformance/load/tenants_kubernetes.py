@@ -34,7 +34,8 @@ class EtcdHost(tenants.Host):
     def command(self, n):
         self.run(f"""{sys.executable} -c 'import yaml; ca = yaml.safe_load(open("cluster.yaml"))["client-ca"]
 print(ca if isinstance(ca, str) else "".join(ca.values()))' > ca.pem
-openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout m{n}.key -subj /CN=m{n} -addext subjectAltName=IP:127.0.0.1 |
+openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout m{n}.key -subj /CN=m{n} \
+  -addext subjectAltName=IP:127.0.0.1 |
   openssl x509 -req -CA ca.pem -CAkey ca.pem -copy_extensions copy -out m{n}.pem""")
         peers = [f"http://127.0.0.1:{port + 1}" for port in self.ports]
         return [releases.released_etcd("3.7").binary, f"--name=m{n}", f"--data-dir={self.directory}/m{n}", *self.flags,
@@ -46,7 +47,8 @@ openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout m{n}.key 
 
     def compact(self):
         revision = json.loads(self.run("kvctl get any -w json"))["header"]["revision"]
-        self.run(f"kvctl --command-timeout=60s compaction --physical {revision}; kvctl --command-timeout=60s defrag; kvctl alarm disarm")
+        for command in (f"compaction --physical {revision}", "defrag", "alarm disarm"):
+            self.run(f"kvctl --command-timeout=60s {command}")
 
 
 class Api:
@@ -130,7 +132,8 @@ class Scene:
         if not self.prometheus:
             return
         def named():
-            return {one["labels"]["prefix"] for one in self.prometheus.get("alerts")["alerts"] if one["labels"]["alertname"] == alert}
+            labels = [one["labels"] for one in self.prometheus.get("alerts")["alerts"]]
+            return {one["prefix"] for one in labels if one["alertname"] == alert}
         assert wait_until(f"{alert} fires", named, 30, 0.5) == {"/tenant-a/"}
         said = self.host.attempt("kvctl status").stdout
         assert text in said and "tenant-b" not in said and "tenant-c" not in said, said
@@ -162,8 +165,9 @@ class Scene:
         self.host.compact()
         if not self.prometheus:
             self.delete_shop()
-        wait_until("the tenant writes again", lambda: not self.api.ask("POST", "/api/v1/namespaces/default/configmaps", config_map(
-            f"after-{time.monotonic_ns()}", 1 << 18)), 30, 0.5)
+        after = config_map(f"after-{time.monotonic_ns()}", 1 << 18)
+        wait_until("the tenant writes again", lambda: not self.api.ask("POST", "/api/v1/namespaces/default/configmaps", after),
+                   30, 0.5)
 
     def delete_shop(self):
         self.api.must("DELETE", SHOP)
@@ -199,12 +203,14 @@ class Scene:
 
 
 def move(args, host, planes, scratch, programs):
-    kinds = ("get", "namespaces,configmaps,secrets,serviceaccounts,services,clusterroles", "-A", "-o", "jsonpath={..metadata.uid}")
+    kinds = ("get", "namespaces,configmaps,secrets,serviceaccounts,services,clusterroles", "-A",
+             "-o", "jsonpath={..metadata.uid}")
     old = planes["tenant-b"]
     old.kubectl("create", "secret", "generic", "db", "--from-literal=password=hunter2")
     before = old.kubectl(*kinds)
     with tenants.Host(args, host.page, f"{scratch}/other", 1) as other:
-        new = planes["tenant-b"] = start_plane(scratch, programs, "tenant-b", tenants.move(host, other, "tenant-b", LIMIT, old.stop))
+        flags = tenants.move(host, other, "tenant-b", LIMIT, old.stop)
+        new = planes["tenant-b"] = start_plane(scratch, programs, "tenant-b", flags)
         host.follow("kvctl user delete", "tenant-b")
         assert sorted(new.kubectl(*kinds).split()) == sorted(before.split()) and len(before.split()) > 50
         assert new.kubectl("get", "secret", "db", "-o", "jsonpath={.data.password}") == "aHVudGVyMg=="
