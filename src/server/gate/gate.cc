@@ -304,7 +304,8 @@ void Gate::ProposePermitted(const Caller& caller, const RequestView& request, Ap
     CompactIfDue(is_full ? options_.compact_after_bytes : request.bytes().size());
   // A write that a limit refuses raises no alarm. On a full disk, clients must learn that another member may have room.
   if (!is_full || !node_.space().disk_nearly_full()) {
-    if (std::optional<ApplyOutcome> refused = node_.limits().Admit(caller, request, &done))
+    const auto shows = [&](const WriteLimit& limit) { return keys_.MaySee(caller, limit); };
+    if (std::optional<ApplyOutcome> refused = node_.limits().Admit(caller, request, shows, &done))
       return done(*std::move(refused));
   }
   if (is_full) {

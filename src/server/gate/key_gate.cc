@@ -99,15 +99,18 @@ ErrorOr<bool> KeyGate::VisitSpace(
   return node_.store().VisitSpace(base::KeyInterval::FromRequest(key, range_end), resume, visit);
 }
 
-kvdpb::LimitsResponse KeyGate::Limits(const Caller& caller) const {
+bool KeyGate::MaySee(const Caller& caller, const WriteLimit& limit) const {
   const auto may_read = [&](std::string_view key, std::string_view end) {
     return CheckRead(node_.auth(), caller, key, end) == Error::kOk;
   };
-  kvdpb::LimitsResponse response = node_.limits().Report([&](const WriteLimit& limit) {
-    if (may_read(KeyOf(limit), "")) return true;
-    if (!limit.user.empty()) return caller.refused == Error::kOk && caller.user == limit.user;
-    return may_read(limit.prefix.empty() ? kOpenEnd : limit.prefix, base::PrefixRangeEnd(limit.prefix));
-  });
+  if (may_read(KeyOf(limit), "")) return true;
+  if (!limit.user.empty()) return caller.refused == Error::kOk && caller.user == limit.user;
+  return may_read(limit.prefix.empty() ? kOpenEnd : limit.prefix, base::PrefixRangeEnd(limit.prefix));
+}
+
+kvdpb::LimitsResponse KeyGate::Limits(const Caller& caller) const {
+  kvdpb::LimitsResponse response =
+      node_.limits().Report([&](const WriteLimit& limit) { return MaySee(caller, limit); });
   for (const WatchLag& lag : response.limits().empty() ? std::vector<WatchLag>() : WatchLags()) {
     for (kvdpb::LimitUse& use : *response.mutable_limits()) {
       if (use.user().empty() ? lag.key.starts_with(use.prefix()) : lag.client.user == use.user())

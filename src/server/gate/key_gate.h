@@ -31,6 +31,7 @@ struct RangeCost;
 namespace kvd::server {
 
 class Node;
+struct WriteLimit;
 
 class KeyGate {
  public:
@@ -55,7 +56,9 @@ class KeyGate {
       const Caller& caller, std::string_view prefix, std::string* resume,
       absl::FunctionRef<void(std::string_view key, const storage::KeySpace& space)> visit) const;
 
-  // The limits that the caller may know of (usage.proto), without a header.
+  // Whether the caller may know the limit's use (usage.proto).
+  bool MaySee(const Caller& caller, const WriteLimit& limit) const;
+  // Those limits, without a header.
   kvdpb::LimitsResponse Limits(const Caller& caller) const;
 
   // Whether the caller has the permission for every operation of the transaction.

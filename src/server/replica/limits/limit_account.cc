@@ -33,7 +33,7 @@ LimitAccount::LimitAccount(WriteLimit limit, const storage::Store& store, base::
   MeasureAgain();
 }
 
-PrefixSpace LimitAccount::Measure(int64_t free) {
+PrefixSpace LimitAccount::Measure(FreeSpace free) {
   PrefixSpace space{.max_bytes = limit_.max_bytes, .free = free};
   if (!limit_.user.empty()) return space;
   // Read first, so that a change in between counts twice rather than not at all.
@@ -56,11 +56,11 @@ PrefixSpace LimitAccount::WithPutsUnderWay(PrefixSpace space) const {
   const int64_t bytes = bytes_under_way_, growth = growth_under_way_;
   space.live += growth;
   space.history += bytes - growth;
-  space.free -= bytes;
+  space.free.bytes -= bytes;
   return space;
 }
 
-bool LimitAccount::HasAmpleSpace(const PutSizes& sizes, int64_t free) const {
+bool LimitAccount::HasAmpleSpace(const PutSizes& sizes, FreeSpace free) const {
   if (limit_.max_bytes == 0) return true;
   const int64_t live = live_base_;
   const PrefixSpace at_most = WithPutsUnderWay({limit_.max_bytes, live + written_, total_base_ - live, free});
@@ -76,18 +76,19 @@ std::optional<LimitAccount::Refusal> LimitAccount::CheckRate(base::Nanos now) {
     Refill(now);
     if (left_ - static_cast<double>(puts_under_way_) >= 1) return std::nullopt;
   }
-  return Refuse(limit_.user.empty() ? Error::kTooManyWrites : Error::kUserWritesTooMuch,
-                base::StrCat(Subject(), " may have ", limit_.writes_per_second, " writes per second"), now);
+  return Refuse({limit_.user.empty() ? Error::kTooManyWrites : Error::kUserWritesTooMuch,
+                 base::StrCat(Subject(), " may have ", limit_.writes_per_second, " writes per second"), ""},
+                now);
 }
 
-std::optional<LimitAccount::Refusal> LimitAccount::CheckSpace(const PutSizes& sizes, int64_t free,
+std::optional<LimitAccount::Refusal> LimitAccount::CheckSpace(const PutSizes& sizes, FreeSpace free,
                                                               absl::FunctionRef<bool()> marks_deletions,
                                                               base::Nanos now) {
   if (HasAmpleSpace(sizes, free)) return std::nullopt;
   const PrefixSpace space = Measure(free);
   const SpaceVerdict verdict = JudgeSpace(WithPutsUnderWay(space), sizes, marks_deletions);
   if (verdict == SpaceVerdict::kFits) return std::nullopt;
-  return Refuse(Error::kPrefixFull, Describe(space, verdict == SpaceVerdict::kHistoryIsFull), now);
+  return Refuse(Describe(space, verdict == SpaceVerdict::kHistoryIsFull), now);
 }
 
 std::string LimitAccount::Subject() const {
@@ -95,28 +96,28 @@ std::string LimitAccount::Subject() const {
                       absl::Utf8SafeCHexEscape(limit_.user), absl::CHexEscape(limit_.prefix), "\"");
 }
 
-std::string LimitAccount::Describe(const PrefixSpace& space, bool by_history) const {
-  std::string text = base::StrCat(Subject(), " may take ", SizeText(limit_.max_bytes), ", and has ",
-                                  SizeText(space.live), " of keys");
+LimitAccount::Refusal LimitAccount::Describe(const PrefixSpace& space, bool by_history) const {
+  std::string use = base::StrCat(", and has ", SizeText(space.live), " of keys");
   if (by_history) {
-    base::StrAppend(&text, " and ", SizeText(space.history),
+    base::StrAppend(&use, " and ", SizeText(space.history),
                     " of history, which counts until a compaction while the store is short of space");
   }
-  return text;
+  return {Error::kPrefixFull, base::StrCat(Subject(), " may take ", SizeText(limit_.max_bytes)),
+          std::move(use)};
 }
 
-LimitAccount::Refusal LimitAccount::Refuse(Error error, std::string reason, base::Nanos now) {
+LimitAccount::Refusal LimitAccount::Refuse(Refusal refusal, base::Nanos now) {
   const base::MutexLock lock(mutex_);
   ++refusals_;
   refused_at_ = now;
-  last_reason_ = reason;
+  last_reason_ = refusal.limit + refusal.use;
   if (now - kRecent >= logged_at_) {
     logged_at_ = now;
     KVD_LOG(kWarn, "a limit refuses writes",
-            {limit_.user.empty() ? "prefix" : "user", limit_.user + limit_.prefix}, {"reason", reason},
+            {limit_.user.empty() ? "prefix" : "user", limit_.user + limit_.prefix}, {"reason", last_reason_},
             {"refusals", refusals_});
   }
-  return {error, std::move(reason)};
+  return refusal;
 }
 
 void LimitAccount::Begin(const PutSizes& sizes) {
@@ -148,13 +149,17 @@ void LimitAccount::Refill(base::Nanos now) {
   counted_at_ = now;
 }
 
-bool LimitAccount::IsFullOfHistory(int64_t free) {
-  // A refusal comes one request before the fill reaches 1.
-  constexpr int64_t kLargeRequest = 2 << 20;
-  return limit_.max_bytes > 0 && FillOfHistory(Measure(free - kLargeRequest)) >= 1;
+int64_t LimitAccount::Promised() {
+  return limit_.max_bytes > 0 ? std::max<int64_t>(-Measure({}).excess(), 0) : 0;
 }
 
-kvdpb::LimitUse LimitAccount::Report(int64_t free, base::Nanos now) {
+bool LimitAccount::IsFullOfHistory(FreeSpace free) {
+  // A refusal comes one request before the fill reaches 1.
+  constexpr int64_t kLargeRequest = 2 << 20;
+  return limit_.max_bytes > 0 && FillOfHistory(Measure({free.bytes - kLargeRequest, free.promised})) >= 1;
+}
+
+kvdpb::LimitUse LimitAccount::Report(FreeSpace free, base::Nanos now) {
   const PrefixSpace space = Measure(free);
   kvdpb::LimitUse use;
   use.set_prefix(limit_.prefix);
@@ -166,7 +171,8 @@ kvdpb::LimitUse LimitAccount::Report(int64_t free, base::Nanos now) {
   if (limit_.max_bytes > 0) use.set_fill(std::max(FillOfKeys(space), FillOfHistory(space)));
   if (use.fill() >= kNearFill) {
     use.set_state(use.fill() >= 1 ? kvdpb::LimitUse::REFUSING : kvdpb::LimitUse::NEAR);
-    use.set_reason(Describe(space, FillOfHistory(space) >= kNearFill));
+    const Refusal coming = Describe(space, FillOfHistory(space) >= kNearFill);
+    use.set_reason(coming.limit + coming.use);
   }
   const base::MutexLock lock(mutex_);
   use.set_puts(puts_);

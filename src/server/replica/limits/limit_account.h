@@ -1,6 +1,6 @@
 // What one member has counted for one limit, and the limit's decision on a request.
 //
-// Thread-safe. Ownership: borrows the store. Sizes are in bytes. `free` is the space that the whole store has left.
+// Thread-safe. Ownership: borrows the store. Sizes are in bytes.
 #pragma once
 
 #include <atomic>
@@ -28,7 +28,8 @@ class LimitAccount {
  public:
   struct Refusal {
     Error error;
-    std::string reason;  // names this limit, and nothing of another one
+    std::string limit;  // names it
+    std::string use;    // continues that text; it can tell of keys that the client may not read
   };
 
   LimitAccount(WriteLimit limit, const storage::Store& store, base::Nanos now);
@@ -36,10 +37,10 @@ class LimitAccount {
   const WriteLimit& limit() const { return limit_; }
 
   // Whether the puts are far from the limit of bytes. It does not ask the store, so `sizes` may be too large.
-  bool HasAmpleSpace(const PutSizes& sizes, int64_t free) const;
+  bool HasAmpleSpace(const PutSizes& sizes, FreeSpace free) const;
   // Both count and log a refusal. See JudgeSpace for `marks_deletions`.
   std::optional<Refusal> CheckRate(base::Nanos now);
-  std::optional<Refusal> CheckSpace(const PutSizes& sizes, int64_t free,
+  std::optional<Refusal> CheckSpace(const PutSizes& sizes, FreeSpace free,
                                     absl::FunctionRef<bool()> marks_deletions, base::Nanos now);
 
   // This member has proposed a request; the request has ended.
@@ -48,17 +49,19 @@ class LimitAccount {
   // Changes of any member were applied: `bytes` of records, and `puts`, up to `largest` of them by one transaction.
   void Count(int64_t bytes, int64_t puts, int64_t largest, base::Nanos now);
   // The store has changed without Count.
-  void MeasureAgain() { Measure(0); }
+  void MeasureAgain() { Measure({}); }
 
-  bool IsFullOfHistory(int64_t free);
-  kvdpb::LimitUse Report(int64_t free, base::Nanos now);
+  // What keys and history lack up to the limit.
+  int64_t Promised();
+  bool IsFullOfHistory(FreeSpace free);
+  kvdpb::LimitUse Report(FreeSpace free, base::Nanos now);
 
  private:
-  PrefixSpace Measure(int64_t free);
+  PrefixSpace Measure(FreeSpace free);
   PrefixSpace WithPutsUnderWay(PrefixSpace space) const;
   std::string Subject() const;
-  std::string Describe(const PrefixSpace& space, bool by_history) const;
-  Refusal Refuse(Error error, std::string reason, base::Nanos now);
+  Refusal Describe(const PrefixSpace& space, bool by_history) const;
+  Refusal Refuse(Refusal refusal, base::Nanos now);
   void Refill(base::Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const WriteLimit limit_;

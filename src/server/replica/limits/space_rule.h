@@ -1,8 +1,8 @@
 // The rule by which a limit of bytes admits puts (decision 58).
 //
-// The keys of a prefix may take its `max_bytes`. Keys and history together may exceed that by four times the free space of
-// the store. So no history is refused before the store is 80 % full, the prefix with the largest excess is refused first, and
-// the store never runs full of history.
+// The keys of a prefix may take its `max_bytes`. Keys and history together may exceed that, as long as the store keeps a quarter
+// of the excess free. So the prefix with the largest excess is refused first, and the store never runs full of history. The
+// excess must also leave the space that other limits still promise, but no more of it than its own size.
 //
 // A full prefix must still be able to delete as Kubernetes does: by updates that add a few bytes, while its controllers renew
 // their leases. Such updates get further parts of the free space.
@@ -16,11 +16,19 @@
 
 namespace kvd::server {
 
+// Of the whole store.
+struct FreeSpace {
+  int64_t bytes = 0;     // may be negative
+  int64_t promised = 0;  // what keys and history lack up to their limits; may exceed `bytes`
+};
+
 struct PrefixSpace {
   int64_t max_bytes = 0;  // > 0
   int64_t live = 0;
   int64_t history = 0;
-  int64_t free = 0;  // in the whole store; may be negative
+  FreeSpace free = {};
+
+  int64_t excess() const { return live + history - max_bytes; }
 };
 
 // What a request writes below one prefix, at most.
@@ -50,6 +58,6 @@ SpaceVerdict JudgeSpace(const PrefixSpace& space, const PutSizes& sizes,
 double FillOfKeys(const PrefixSpace& space);
 double FillOfHistory(const PrefixSpace& space);
 // Whether a store of this size can have a prefix whose history is full.
-bool CanHistoryBeFull(int64_t size, int64_t free);
+bool CanHistoryBeFull(int64_t size, FreeSpace free);
 
 }  // namespace kvd::server

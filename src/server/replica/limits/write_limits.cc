@@ -33,6 +33,14 @@ Value& ValueFor(LimitAccount* account, ByAccount<Value>& values) {
   return known != values.end() ? known->second : values.emplace_back(account, Value()).second;
 }
 
+// ROOT masterleases/ADDRESS, which an API server creates at each start. Without it the Service `kubernetes` has no endpoint,
+// and the controllers that remove finalizers cannot work.
+bool IsAddressOfApiServer(std::string_view key) {
+  const size_t slash = key.rfind('/');
+  return slash != std::string_view::npos && key.substr(0, slash).ends_with("/masterleases") &&
+         key.find_first_not_of("0123456789abcdef.:", slash + 1) == std::string_view::npos;
+}
+
 // Finds out what one request writes to the keys of each limit.
 class RequestMeasure {
  public:
@@ -79,7 +87,9 @@ class RequestMeasure {
     if (put.ignore_value) return {1, static_cast<int64_t>(store_.RecordBytes(put.key)), 0};
     const int64_t bytes = std::ssize(put.key) + std::ssize(put.value) + kRecordBytes;
     const int64_t before = --lookups_ < 0 ? 0 : static_cast<int64_t>(store_.RecordBytes(put.key));
-    return {1, bytes, before > 0 && bytes - before <= PutSizes::kSlightGrowth ? 0 : bytes - before};
+    const bool is_slight =
+        (before > 0 || IsAddressOfApiServer(put.key)) && bytes - before <= PutSizes::kSlightGrowth;
+    return {1, bytes, is_slight ? 0 : bytes - before};
   }
 
   const LimitTable& limits_;
@@ -155,6 +165,7 @@ void WriteLimits::Publish() {
   auto limits = std::make_shared<const LimitTable>(std::move(accounts));
   has_user_limits_ = limits->has_users();
   MeasureFree();
+  MeasurePromised(*limits);
   base::MutexLock lock(mutex_);
   limits_ = std::move(limits);
   has_limits_.store(!by_key_.empty(), std::memory_order_relaxed);
@@ -162,21 +173,29 @@ void WriteLimits::Publish() {
 
 void WriteLimits::SetCapacity(uint64_t bytes) {
   capacity_ = static_cast<int64_t>(std::min<uint64_t>(bytes, INT64_MAX));
+  MeasurePromised(*Current());
 }
 
-int64_t WriteLimits::MeasureFree() {
+void WriteLimits::MeasurePromised(const LimitTable& limits) {
+  int64_t promised = 0;
+  for (const auto& account : limits.accounts())
+    promised += std::min(account->Promised(), INT64_MAX - promised);
+  promised_ = promised;
+}
+
+FreeSpace WriteLimits::MeasureFree() {
   const auto size = static_cast<int64_t>(store_.size_bytes());
   size_ = size;
-  return capacity_ - size;
+  return {capacity_ - size, promised_};
 }
 
-std::optional<ApplyOutcome> WriteLimits::Admit(const Caller& caller, const RequestView& request,
+std::optional<ApplyOutcome> WriteLimits::Admit(const Caller& caller, const RequestView& request, Shows shows,
                                                ApplyCallback* done) {
   if (request.put() == nullptr && request.txn() == nullptr) return std::nullopt;
-  if (!MayPutLimit(request)) return AdmitWrites(caller, request, done);
+  if (!MayPutLimit(request)) return AdmitWrites(caller, request, shows, done);
   std::optional<std::vector<std::string>> reserved = keys_->Reserve(request);
   if (!reserved) return ApplyOutcome{.error = Error::kTooManyLimits, .body = {}};
-  if (std::optional<ApplyOutcome> refused = AdmitWrites(caller, request, done)) {
+  if (std::optional<ApplyOutcome> refused = AdmitWrites(caller, request, shows, done)) {
     keys_->Release(*reserved);
     return refused;
   }
@@ -189,14 +208,14 @@ std::optional<ApplyOutcome> WriteLimits::Admit(const Caller& caller, const Reque
 }
 
 std::optional<ApplyOutcome> WriteLimits::AdmitWrites(const Caller& caller, const RequestView& request,
-                                                     ApplyCallback* done) {
+                                                     Shows shows, ApplyCallback* done) {
   constexpr int kMostLookups = 1000;
   if (!has_limits_.load(std::memory_order_relaxed)) return std::nullopt;
   std::shared_ptr<const LimitTable> limits = Current();
   ByAccount<PutSizes> counted = RequestMeasure(*limits, store_, caller, 0).Of(request);
   if (counted.empty()) return std::nullopt;
   // Most requests are decided without the store.
-  int64_t free = capacity_ - size_;
+  FreeSpace free{capacity_ - size_, promised_};
   const bool is_near = std::ranges::any_of(
       counted, [free](const auto& one) { return !one.first->HasAmpleSpace(one.second, free); });
   if (is_near) {
@@ -209,8 +228,9 @@ std::optional<ApplyOutcome> WriteLimits::AdmitWrites(const Caller& caller, const
     if (!refusal && is_near)
       refusal = account->CheckSpace(
           sizes, free, [&request] { return MarksDeletion(request); }, now);
-    if (refusal)
-      return ApplyOutcome{.error = refusal->error, .body = {}, .reason = std::move(refusal->reason)};
+    if (!refusal) continue;
+    if (shows(account->limit())) refusal->limit += refusal->use;
+    return ApplyOutcome{.error = refusal->error, .body = {}, .reason = std::move(refusal->limit)};
   }
   for (const auto& [account, sizes] : counted) account->Begin(sizes);
   // The table keeps the accounts alive.
@@ -222,9 +242,9 @@ std::optional<ApplyOutcome> WriteLimits::AdmitWrites(const Caller& caller, const
   return std::nullopt;
 }
 
-kvdpb::LimitsResponse WriteLimits::Report(absl::FunctionRef<bool(const WriteLimit&)> shows) {
+kvdpb::LimitsResponse WriteLimits::Report(Shows shows) {
   const std::shared_ptr<const LimitTable> limits = Current();
-  const int64_t free = MeasureFree();
+  const FreeSpace free = MeasureFree();
   kvdpb::LimitsResponse response;
   response.set_history_counts(CanHistoryBeFull(size_, free));
   for (const std::shared_ptr<LimitAccount>& account : limits->accounts()) {
@@ -235,7 +255,7 @@ kvdpb::LimitsResponse WriteLimits::Report(absl::FunctionRef<bool(const WriteLimi
 
 bool WriteLimits::HistoryFillsALimit() {
   const std::shared_ptr<const LimitTable> limits = Current();
-  const int64_t free = MeasureFree();
+  const FreeSpace free = MeasureFree();
   return std::ranges::any_of(limits->accounts(),
                              [free](const auto& account) { return account->IsFullOfHistory(free); });
 }

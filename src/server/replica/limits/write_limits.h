@@ -45,21 +45,26 @@ namespace kvd::server {
 
 class WriteLimits final : public storage::StoreObserver {
  public:
+  // Whether the client may know the use of a limit.
+  using Shows = absl::FunctionRef<bool(const WriteLimit&)>;
+
   WriteLimits(const storage::Store& store, const base::Clock& clock) : store_(store), clock_(clock) {}
 
   // Reads the limits from the store. Before the first request, or on the apply executor.
   void Load();
 
-  // The size of the store at which puts end, in bytes as the quota counts them.
+  // The size of the store at which puts end, in bytes as the quota counts them. To be called several times a second,
+  // because it also measures what the limits promise.
   void SetCapacity(uint64_t bytes);
 
   // Returns nothing if a client's request may be proposed. If a limit counts it then, *done is replaced by a callback that
   // also ends the count. REQUIRES: the caller has the permission for the request.
   // Errors: kPrefixFull, kTooManyWrites and kUserWritesTooMuch, with a reason that names the limit; kTooManyLimits.
-  std::optional<ApplyOutcome> Admit(const Caller& caller, const RequestView& request, ApplyCallback* done);
+  std::optional<ApplyOutcome> Admit(const Caller& caller, const RequestView& request, Shows shows,
+                                    ApplyCallback* done);
 
   // The use of the limits that `shows` accepts, without the watches.
-  kvdpb::LimitsResponse Report(absl::FunctionRef<bool(const WriteLimit&)> shows);
+  kvdpb::LimitsResponse Report(Shows shows);
   // Whether writes below some prefix are refused for their history, or soon will be.
   bool HistoryFillsALimit();
 
@@ -71,7 +76,7 @@ class WriteLimits final : public storage::StoreObserver {
   void OnReplaced(int64_t current_revision) override;
 
  private:
-  std::optional<ApplyOutcome> AdmitWrites(const Caller& caller, const RequestView& request,
+  std::optional<ApplyOutcome> AdmitWrites(const Caller& caller, const RequestView& request, Shows shows,
                                           ApplyCallback* done);
   // Takes the limit of this key from the store. Publish puts the changes in force.
   void Reload(const std::string& key);
@@ -79,13 +84,15 @@ class WriteLimits final : public storage::StoreObserver {
   std::shared_ptr<const LimitTable> Current();
   void CountChanges(absl::Span<const storage::Event> events);
   // Asks the store for its size, and returns the free space.
-  int64_t MeasureFree();
+  FreeSpace MeasureFree();
+  void MeasurePromised(const LimitTable& limits);
 
   const storage::Store& store_;
   const base::Clock& clock_;
   std::atomic<bool> has_limits_{false};
   std::atomic<int64_t> capacity_{INT64_MAX};
   std::atomic<int64_t> size_{0};  // of the store; too high after a compaction, until MeasureFree
+  std::atomic<int64_t> promised_{0};
   // On the apply thread: whose changes the next OnCommit gets. Empty while no limit is for a user.
   struct UserWrite {
     int64_t revision;

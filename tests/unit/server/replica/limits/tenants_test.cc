@@ -148,6 +148,35 @@ TEST_F(TenantsTest, AllPrefixesRunAway_AndNoAlarmIsRaised) {
   EXPECT_EQ(Write("without a limit", "x"), "");
 }
 
+TEST_F(TenantsTest, APrefixThatRunsAway_LeavesTheOthersTheirLimits) {
+  Put("/_kvd/limits//b/", R"({"max_bytes":14000000})");
+  ASSERT_EQ(Write("/a/pod", ObjectOf(2000)), "");
+  EXPECT_THAT(RewriteUntilRefused("/a/state", kLarge), HasSubstr("of history"));
+  EXPECT_GT(UseOf(0).fill(), 0.98);
+  EXPECT_EQ(Write("/a/pod", ObjectOf(400)), "") << "leases go on";
+  EXPECT_THAT(RewriteUntilRefused("/a/pod", 2000), HasSubstr("of history"));
+  for (int i = 0; i < 105; ++i) ASSERT_EQ(Write(base::StrCat("/b/", i), ObjectOf(kLarge)), "") << i;
+  Pause(std::chrono::seconds(1));
+  EXPECT_FALSE(cluster_.node(0).has_no_space());
+  EXPECT_EQ(Write("/a/pod", ObjectOf(2000, /*is_being_deleted=*/true)), "");
+}
+
+TEST_F(TenantsTest, LimitsBeyondTheSpace_LeaveModestHistoryFree) {
+  for (const char* key : {"/_kvd/limits//b/", "/_kvd/limits//c/"})
+    Put(key, R"({"max_bytes":9223372036854775807})");
+  for (int i = 0; i < 180; ++i) ASSERT_EQ(Write(base::StrCat("/b/", i), ObjectOf(kLarge)), "") << i;
+  for (int i = 0; i < 32; ++i) ASSERT_EQ(Write("/a/state", ObjectOf(kLarge)), "") << i;
+  EXPECT_GT(Used(), 0.8);
+}
+
+TEST_F(TenantsTest, AFullPrefix_TakesTheAddressOfAnApiServer) {
+  ASSERT_EQ(Write("/a/state", ObjectOf(900'000)), "");
+  Put("/_kvd/limits//a/", R"({"max_bytes":1000})");
+  EXPECT_EQ(Write("/a/masterleases/10.0.0.1", ObjectOf(100)), "");
+  EXPECT_NE(Write("/a/masterleases/10.0.0.2", ObjectOf(kLarge)), "");
+  EXPECT_NE(Write("/a/configmaps/masterleases/other", ObjectOf(100)), "");
+}
+
 TEST_F(TenantsTest, AFullPrefix_RenewsLeasesAndDeletes) {
   ASSERT_EQ(Write("/a/lease", ObjectOf(400)), "");
   ASSERT_EQ(Write("/a/encrypted", "k8s:enc:" + std::string(2000, 'x')), "");
@@ -238,6 +267,16 @@ TEST_F(TenantNamesTest, AUser_SeesOnlyItsOwnLimits) {
   EXPECT_EQ(Result(kLimits, kvdpb::LimitsRequest(), {}), kNoUser);
   Permit("/_kvd/", "/_kvd0");
   EXPECT_THAT(Seen(ann_), ElementsAre("a", "x", "ann", "cert"));
+}
+
+TEST_F(TenantNamesTest, ARefusal_HasTheUseOnlyForAUserWhoMaySeeIt) {
+  pb::PutRequest limit = PutOf("/_kvd/limits/");
+  limit.set_value(R"({"max_bytes":1})");
+  ASSERT_EQ(As(root_, "KV/Put", limit), "");
+  pb::PutRequest put = PutOf("a");
+  put.set_value(std::string(kLarge, 'x'));
+  EXPECT_THAT(As(ann_, "KV/Put", put), testing::EndsWith("the prefix \"\" may take 1 B"));
+  EXPECT_THAT(As(root_, "KV/Put", put), HasSubstr("may take 1 B, and has "));
 }
 
 TEST_F(TenantNamesTest, AClientThatDoesNotRead_IsNamedUntilItHasCaughtUp) {
