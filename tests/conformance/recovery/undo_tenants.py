@@ -56,6 +56,9 @@ def choice(cluster: Cluster) -> None:
             assert named == sorted(["/registry/", other]), named
         keys.delete(other + SIGN)
     assert not secrets(cluster)
+    run(cluster, *UNDO, code=1, says="/registry/, /tenant-b/, /tenants/b/")
+    run(cluster, "compaction", "--physical", str(keys.put("/app0/key", "")))
+    lose_shop(cluster, "/registry/")
     keys.put_all({f"/app0/{number}/key": "" for number in range(100)})
     keys.put_all({f"/app0/{number}/key": "" for number in range(100, 200)})
     run(cluster, *UNDO, "--dry-run", says="too many keys below /app0/")
@@ -69,7 +72,7 @@ def choice(cluster: Cluster) -> None:
         deleted = result(cluster, "history", "/", "--prefix", "--kind=Secret,delete", *source)
         assert [change["key"] for change in deleted] == [root + "secrets/shop/db" for root in roots], deleted
     assert len(result(cluster, "history", "/", "--prefix", "--kind=Secret,delete", "--etcd-prefix=/tenant-b")) == 1
-    run(cluster, "history", "--namespace=shop", f"--from={backup}", "--other-cluster", says="There may be others")
+    run(cluster, "history", "--namespace=shop", f"--from={backup}", "--other-cluster", code=1, says="in /tenant-b/")
     assert result(cluster, "usage")["namespaces"] == [] == result(cluster, "top")["namespaces"]
     assert result(cluster, "usage", "--etcd-prefix=/tenant-b")["namespaces"][0]["name"] == "shop"
     run(cluster, *UNDO, "--etcd-prefix=/tenant-b")
@@ -77,6 +80,29 @@ def choice(cluster: Cluster) -> None:
     lose_shop(cluster, "/a/deep/root/")
     assert len(result(cluster, "history", "/a/deep/root/secrets/", "--prefix", "--kind=Secret")) == 2
     testing.step("each key is read by its own root")
+
+
+def removed_tenant(implementation: Implementation, directory: str) -> None:
+    os.mkdir(f"{directory}/second")
+    archive, backup = f"file://{directory}/second", f"{directory}/both.db"
+    with Cluster(implementation, 1, [f"--backup-to={archive}", "--backup-sync-interval=1s"]) as cluster:
+        def plan() -> subprocess.CompletedProcess[str]:
+            return cluster.kvctl(*UNDO, "--dry-run", f"--from={archive}", check=False)
+
+        keys = Keys(cluster.members[0])
+        lose_shop(cluster, "/tenant-a/")
+        wait_until("the archive has a base", lambda: plan().returncode == 0, 60)
+        lose_shop(cluster, "/tenant-b/")
+        run(cluster, "snapshot", "save", backup)
+        keys.delete_prefix("/tenant-b/")
+        run(cluster, "compaction", "--physical", str(keys.put("/other", "")))
+        wait_until("the archive has both", lambda: plan().returncode != 0, 30)
+        for source in (backup, archive):
+            run(cluster, *UNDO, f"--from={source}", code=1, says="in /tenant-b/")
+        assert not secrets(cluster)
+        run(cluster, *UNDO, f"--from={backup}", "--etcd-prefix=/tenant-a")
+        assert secrets(cluster) == ["/tenant-a/secrets/shop/db"]
+    testing.step("a control plane that only the backup or the archive has stops the command")
 
 
 def users_of_tenants(implementation: Implementation, directory: str) -> None:
@@ -184,6 +210,7 @@ def main() -> None:
             choice(cluster)
             managers(cluster)
             summary(cluster, archive)
+        removed_tenant(args.implementation, directory)
         users_of_tenants(args.implementation, directory)
 
 

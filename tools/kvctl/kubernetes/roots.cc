@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "client.h"
 #include "etcdserverpb/rpc.pb.h"
+#include "kvdpb/usage.pb.h"
 #include "net/tls/tls_context.h"
 #include "server/kubernetes/object.h"
 
@@ -15,6 +16,8 @@ namespace kvd::k8s {
 namespace {
 
 constexpr std::string_view kSignOfRoot = "namespaces/kube-system";
+// So that one application with many keys does not use up the reads.
+constexpr size_t kMostParts = 128;
 
 // Empty if it is not known.
 std::string OwnUser(const ctl::GlobalOptions& options) {
@@ -56,6 +59,20 @@ class Roots::Search {
     for (const std::string& below : Below(root).value_or(std::vector<std::string>())) Try(below);
   }
 
+  void Deleted(const std::string& prefix) {
+    const kvdpb::SpaceResponse space = SpaceOf(prefix);
+    for (const kvdpb::PartSpace& part : space.parts()) {
+      const std::string& name = part.name();
+      if (part.space().old_versions() == 0 || !name.ends_with('/') || found_.all_.contains(name)) continue;
+      if (part.space().keys() == 0 && SpaceOf(base::StrCat(name, kSignOfRoot)).total().old_versions() > 0) {
+        found_.all_.insert(name);
+      } else if (prefix == "/") {
+        Deleted(name);
+      }
+    }
+  }
+
+  size_t count() const { return found_.all_.size(); }
   Roots Take() { return std::move(found_); }
 
  private:
@@ -93,8 +110,6 @@ class Roots::Search {
 
   // The prefixes with one more part. Nothing if the user may not read them.
   std::optional<std::vector<std::string>> Below(const std::string& prefix) {
-    // So that one application with many keys does not use up the reads.
-    constexpr size_t kMostParts = 128;
     constexpr int kPageKeys = 32;
     etcdserverpb::RangeRequest request;
     request.set_key(prefix);
@@ -115,6 +130,20 @@ class Roots::Search {
     }
     found_.gap_ = base::StrCat("there are too many keys below ", Printable(prefix));
     return parts;
+  }
+
+  // Empty if the user may not read the keys, or the member runs etcd.
+  kvdpb::SpaceResponse SpaceOf(const std::string& prefix) {
+    kvdpb::SpaceRequest request;
+    request.set_prefix(prefix);
+    request.set_most(kMostParts);
+    kvdpb::SpaceResponse space;
+    // In a huge store, the command must still work.
+    if (Ask(request, &space) == Code::kDeadlineExceeded) {
+      found_.status_ = Status();
+      found_.gap_ = "the search for deleted keys takes too long";
+    }
+    return space;
   }
 
   // Where the permissions to read begin. A user may ask for its own roles.
@@ -144,7 +173,8 @@ class Roots::Search {
       return Code::kCancelled;
     }
     const Status status = client_.Call(request, response, ctl::Retry::kRead);
-    if (status.code() != Code::kPermissionDenied) found_.status_ = status;
+    if (status.code() != Code::kPermissionDenied && status.code() != Code::kUnimplemented)
+      found_.status_ = status;
     return status.code();
   }
 
@@ -167,10 +197,23 @@ Roots Roots::Find(ctl::Client& client, std::string_view etcd_prefix, std::string
   return search.Take();
 }
 
+Roots Roots::FindWithDeleted(ctl::Client& client) {
+  Search search(client);
+  search.From("/");
+  search.WithinOnlyRoot("/");
+  if (search.count() <= 1) search.Deleted("/");
+  return search.Take();
+}
+
 void Roots::Note(std::string_view key) {
-  if (!key.ends_with(kSignOfRoot) || !Of(key).empty()) return;
+  const std::string_view root = RootShownBy(key);
+  if (!root.empty() && Of(key).empty()) all_.emplace(root);
+}
+
+std::string_view RootShownBy(std::string_view key) {
+  if (!key.ends_with(kSignOfRoot)) return {};
   key.remove_suffix(kSignOfRoot.size());
-  if (key.ends_with('/')) all_.emplace(key);
+  return key.ends_with('/') ? key : std::string_view();
 }
 
 std::string_view Roots::Of(std::string_view key) const {

@@ -21,6 +21,9 @@ class Roots {
   // those of up to two parts, and those with one part more than `prefix` or than a single root. For a user who may not read
   // all of `prefix`, the search begins at each of its permissions. Blocks for a bounded number of reads.
   static Roots Find(ctl::Client& client, std::string_view etcd_prefix, std::string_view prefix = "/");
+  // Like Find for all keys. Unless that has several, it adds the roots of up to two parts whose keys were all deleted since the
+  // last compaction. A member reads its whole index for that.
+  static Roots FindWithDeleted(ctl::Client& client);
 
   const std::set<std::string>& all() const { return all_; }
   // The error that has ended the search.
@@ -41,5 +44,8 @@ class Roots {
   Status status_;
   std::string gap_;
 };
+
+// The root whose namespace kube-system has this key; empty for any other key.
+std::string_view RootShownBy(std::string_view key);
 
 }  // namespace kvd::k8s

@@ -54,7 +54,13 @@ class JournalFiller final : public server::ReplayObserver {
       : selection_(selection), wanted_(wanted), journal_(journal) {}
 
   absl::Status OnBase(const storage::Store& store) override {
-    if (wanted_ == Wanted::kLastState) return absl::OkStatus();
+    const auto check = [this](std::string_view key, const storage::KeySpace&) {
+      roots_.Update(selection_.CheckRoot(key));
+    };
+    std::string resume;
+    while (selection_.assumes_root() && !store.VisitSpace(base::KeyInterval::All(), &resume, check)) {
+    }
+    if (!roots_.ok() || wanted_ == Wanted::kLastState) return roots_;
     const int64_t first = wanted_ == Wanted::kChanges ? store.current_revision()
                                                       : std::max<int64_t>(1, store.compact_revision());
     if (absl::Status read = ReadKeys(store, first); !read.ok()) return read;
@@ -75,6 +81,7 @@ class JournalFiller final : public server::ReplayObserver {
   }
 
   void OnChange(const storage::Event& event, std::string_view user) override {
+    roots_.Update(selection_.CheckRoot(event.key));
     if (wanted_ == Wanted::kLastState || !selection_.Contains(event.key)) return;
     storage::KeyValueView kv;
     storage::DecodeKeyValue(event.kv.view(), &kv);
@@ -82,6 +89,7 @@ class JournalFiller final : public server::ReplayObserver {
   }
 
   absl::Status OnEnd(const storage::Store& store) override {
+    if (!roots_.ok()) return roots_;
     if (wanted_ == Wanted::kLastState) {
       if (absl::Status read = ReadKeys(store, store.current_revision()); !read.ok()) return read;
     }
@@ -108,6 +116,7 @@ class JournalFiller final : public server::ReplayObserver {
   const Selection& selection_;
   const Wanted wanted_;
   Journal& journal_;
+  absl::Status roots_;  // the first error of CheckRoot
 };
 
 class ArchiveSource final : public Source {

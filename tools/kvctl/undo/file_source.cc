@@ -126,7 +126,7 @@ class FileSource final : public Source {
         journal.Add(
             {kv.key, kv.value, revision.main, tombstone ? 0 : kv.version, kv.create_revision, kv.lease});
       }
-      return absl::OkStatus();
+      return context_.selection.CheckRoot(kv.key);
     });
     if (!read.ok()) return read;
     return last;

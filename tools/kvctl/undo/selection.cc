@@ -6,6 +6,7 @@
 #include "base/key_interval.h"
 #include "base/strings.h"
 #include "kubernetes/keys.h"
+#include "kubernetes/roots.h"
 #include "output/tree.h"
 
 namespace kvd::ctl::undo {
@@ -55,8 +56,9 @@ Selection Selection::Prefix(const std::string& prefix) {
   return selection;
 }
 
-Selection Selection::Namespace(const std::string& root, const std::string& name) {
+Selection Selection::Namespace(const std::string& root, const std::string& name, bool is_named) {
   Selection selection = Prefix(root);
+  selection.assumes_root_ = !is_named;
   selection.namespace_ = name;
   selection.namespace_key_ = base::StrCat(root, "namespaces/", name);
   selection.description_ = base::StrCat("the namespace ", Printable(name), " in ", Printable(root));
@@ -69,6 +71,15 @@ bool Selection::Contains(std::string_view candidate) const {
   // The name of an object has no slash. Such a key is of another API server, whose root is below this one.
   return candidate == namespace_key_ ||
          (parts && parts->name_space == namespace_ && parts->name.find('/') == std::string_view::npos);
+}
+
+absl::Status Selection::CheckRoot(std::string_view any_key) const {
+  const std::string_view root = assumes_root_ ? k8s::RootShownBy(any_key) : "";
+  // Below the root, another object can have such a key.
+  if (root.empty() || root.starts_with(key_)) return absl::OkStatus();
+  return absl::InvalidArgumentError(base::StrCat("--from has a Kubernetes cluster in ", Printable(root),
+                                                 ", so ", Printable(key_),
+                                                 " may be the wrong one; choose with --etcd-prefix"));
 }
 
 absl::Status Selection::Read(ReadRange read, int64_t revision,

@@ -24,13 +24,17 @@ class Selection {
  public:
   static Selection Key(const std::string& key);
   static Selection Prefix(const std::string& prefix);
-  // `root`: as in kubernetes/keys.h.
-  static Selection Namespace(const std::string& root, const std::string& name);
+  // `root`: as in kubernetes/keys.h. `is_named`: the user has chosen it.
+  static Selection Namespace(const std::string& root, const std::string& name, bool is_named);
 
   // An interval with all the keys, as in a request. That of a namespace has others too.
   const std::string& key() const { return key_; }
   const std::string& range_end() const { return range_end_; }
   bool Contains(std::string_view candidate) const;
+  // Whether the root was taken for the only one. An archive or a backup must then pass all its keys to CheckRoot.
+  bool assumes_root() const { return assumes_root_; }
+  // Fails if the key shows another root than the assumed one.
+  absl::Status CheckRoot(std::string_view any_key) const;
 
   bool is_namespace() const { return !namespace_.empty(); }
   // The key of the namespace's own object. REQUIRES: is_namespace()
@@ -48,6 +52,7 @@ class Selection {
   std::string key_, range_end_;
   std::string namespace_, namespace_key_;
   std::string description_;
+  bool assumes_root_ = false;
 };
 
 }  // namespace kvd::ctl::undo

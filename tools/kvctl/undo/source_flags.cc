@@ -47,8 +47,9 @@ Exit SourceFlags::Check() const {
 
 absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need need,
                                                           std::ostream& err) const {
-  if (!etcd_prefix_.empty()) return Selection::Namespace(k8s::RootOf(etcd_prefix_), namespace_);
-  const k8s::Roots roots = client != nullptr ? k8s::Roots::Find(*client, "") : k8s::Roots();
+  if (!etcd_prefix_.empty())
+    return Selection::Namespace(k8s::RootOf(etcd_prefix_), namespace_, /*is_named=*/true);
+  const k8s::Roots roots = client != nullptr ? k8s::Roots::FindWithDeleted(*client) : k8s::Roots();
   if (roots.all().size() > 1) {
     return absl::InvalidArgumentError(
         base::StrCat("several Kubernetes clusters have their keys here; choose one with --etcd-prefix: ",
@@ -56,13 +57,11 @@ absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need n
   }
   if (!roots.status().ok() && (need == Need::kCluster || !has_from())) return StatusOfSearch(roots);
   const std::string root = roots.all().empty() ? std::string(k8s::kDefaultRoot) : *roots.all().begin();
-  const bool has_asked = client != nullptr && roots.status().ok() && !other_cluster_;
-  const std::string gap = has_asked ? roots.gap() : "the source is not searched for them";
-  if (!gap.empty()) {
-    err << "Warning: the control plane in " << Printable(root) << " is used. There may be others, but " << gap
-        << "; --etcd-prefix chooses one\n";
+  if (!roots.gap().empty()) {
+    err << "Warning: the control plane in " << Printable(root) << " is used. There may be others, but "
+        << roots.gap() << "; --etcd-prefix chooses one\n";
   }
-  return Selection::Namespace(root, namespace_);
+  return Selection::Namespace(root, namespace_, /*is_named=*/false);
 }
 
 Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, Need need, int64_t first) {
