@@ -246,6 +246,9 @@ def limits(cluster, browser):
     reason = next(limit["reason"] for limit in keys.call("kvd/limits")["limits"] if limit["prefix"] == encoded("/near/"))
     browser.click("Cluster")
     browser.await_text("Limit of /full/ refusing", "Limit of /near/ near", reason.replace("`", ""), without="Limit of /calm/")
+    cluster.kvctl("limit", "set", "--for-user=ann", "--writes-per-second=5")
+    browser.click("Usage")
+    browser.await_text("user ann", "off without authentication")
     testing.step("it shows the limits with the member's states and reasons")
 
 
@@ -339,6 +342,29 @@ def undo(cluster, browser):
     testing.step("its command brings a version back, also for odd keys")
 
 
+def compactions(cluster, browser):
+    keys, page = Keys(cluster.members[0]), page_of(cluster.members[0])
+    keys.put("/c/key", "good")
+    keys.put("/other", "")
+    keys.call("kv/compaction", revision=(kept := keys.put("/other", "")))
+    keys.delete("/c/key")
+    browser.open(f"{page}#/key//c/key")
+    browser.await_text("Version 1", f"kvctl undo /c/key --to-revision {kept} --overwrite", without="That revision")
+    testing.step("a value from before the compaction can be seen and brought back, if it was current then")
+
+    keys.put("/c/open", "first")
+    keys.put("/c/open", "second")
+    browser.open(f"{page}#/key//c/open")
+    browser.await_text("shown", "first")
+    browser.click("show")
+    browser.await_text("To bring this version back")
+    keys.call("kv/compaction", revision=keys.put("/other", ""))
+    browser.await_text("not the current value", "have been compacted", without="To bring this version back")
+    assert len(browser.names("History")) == 1, browser.names("History")
+    browser.await_live()
+    testing.step("an open key drops the versions that a compaction takes")
+
+
 def values(cluster, browser):
     keys, page = Keys(cluster.members[0]), page_of(cluster.members[0])
     keys.put("/v/json", '{"a":[1]}')
@@ -358,6 +384,14 @@ def values(cluster, browser):
     os.remove(saved)
     testing.step("a value can be seen raw, and saved")
 
+    keys.put("/v/secrets/db", '\n {"apiVersion":"v1","kind":"Secret","metadata":{"name":"db"},"data":{"password":"aHVudGVyMg=="}}')
+    browser.open(f"{page}#/key//v/secrets/db")
+    text = browser.await_text("Show secret values", without="Save")
+    assert "aHVudGVy" not in text and "hunter2" not in text, text
+    browser.click("Show secret values")
+    browser.await_text("Save")
+    testing.step("a Secret is hidden also behind white space, and cannot be saved until it is shown")
+
     names = ("a b", "a  b", "a b ", " a b", "a\u00a0b", "a\u200b b", "a\\x20\\x20b")
     keys.put_all({f"/spaces/{name}": "" for name in names})
     browser.open(f"{page}#/keys//spaces/")
@@ -370,6 +404,7 @@ def values(cluster, browser):
 def history(cluster, browser):
     lives(cluster, browser)
     undo(cluster, browser)
+    compactions(cluster, browser)
     values(cluster, browser)
 
 
@@ -452,7 +487,7 @@ def tables(cluster, browser):
 def partition(cluster, browser):
     first, second, _ = cluster.members
     keys = Keys(second)
-    keys.put("/app/colour", "red")
+    keys.put("/app/colour", "red", lease=keys.call("lease/grant", TTL=600)["ID"])
     browser.open(f"{page_of(first)}#/key//app/colour")
     browser.await_text("red")
     browser.await_live()
@@ -463,7 +498,8 @@ def partition(cluster, browser):
     browser.await_text("This is the state of", "no leader", f"m1 at {second.client_url}", "red", without="green")
     browser.open(f"{page_of(first)}#/keys//app/")
     browser.await_text("This page may not be current.", "colour", "Sizes measured")
-    for place, expected in (("#/usage/", "Largest prefixes"), ("#/search/colour", "/app/colour")):
+    for place, expected in (("#/leases/", "The tab Cluster"), ("#/usage/", "Largest prefixes"),
+                            ("#/search/colour", "/app/colour")):
         browser.open(page_of(first) + place)
         browser.await_text("This page may not be current.", "no leader", expected)
     browser.click("/app/colour")

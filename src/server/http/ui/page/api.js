@@ -142,7 +142,7 @@ export function replay(create_request) {
 }
 
 export async function logIn(name, password) {
-  const { token } = await call("auth/authenticate", { name, password });
+  const { token } = await call("auth/authenticate", { name, password }, WITH_LEADER);
   sessionStorage.setItem(TOKEN, token);
   sessionStorage.setItem(USER, name);
 }

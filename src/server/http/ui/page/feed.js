@@ -95,7 +95,7 @@ export function adviceFor(error) {
   if (error instanceof Silence) return [`The member at ${new URL(HERE).host} does not respond. `, elsewhere];
   if (error.isDenied) return "You have no permission for this. Log in as another user, or ask an administrator for a role.";
   if (error.isCompacted) return withCommands("That revision has been compacted. `kvctl history --from` reads it from an archive or a backup.");
-  if (error instanceof CallError && error.isUnavailable) return [`This member says: ${error.message}. `, elsewhere];
+  if (error instanceof CallError && error.isUnavailable) return [`This member says: ${error.message}. The tab Cluster shows which members respond. `, elsewhere];
   return withCommands(`The request has failed: ${error.message}. If that lasts, run \`kvctl status\`.`);
 }
 

@@ -7,7 +7,8 @@ import { Feed, INTERVAL_MS } from "./feed.js";
 //
 // A quiet watch looks like a member that hangs or is cut off. So the feed is current only while the member also serves
 // linearizable reads, and the events are not older than these.
-export function follower(keys, load, onEvents) {
+// With a `history` (history.js), these reads also notice a compaction.
+export function follower(keys, load, onEvents, history) {
   let isBehind = false;
   let overdue = 0; // the events up to this revision are at least one interval old
 
@@ -24,12 +25,13 @@ export function follower(keys, load, onEvents) {
       if (isBehind) throw new Error("the keys change faster than this browser can follow");
       overdue = revision;
       try {
-        revision = Number((await call("kv/range", { key: keys.key, count_only: true }, WITH_LEADER)).header.revision);
+        revision = Number((await call("kv/range", { key: keys.key, count_only: true, revision: history?.oldestRevision }, WITH_LEADER)).header.revision);
         if (!signal.aborted) feed.confirm();
       } catch (error) {
+        if (history && error.isCompacted) history.forget();
         // Without a quorum, the keys of this member can still be seen.
-        if (!(error instanceof CallError && error.isUnavailable)) throw error;
-        feed.error = error;
+        else if (error instanceof CallError && error.isUnavailable) feed.error = error;
+        else throw error;
       }
     }
   }

@@ -26,6 +26,29 @@ export class History {
     return { kv: kvs[0], revision: Number(header.revision) };
   }
 
+  // The last revision at which a version was current, because a compaction may have taken its own. 0: it still is.
+  lastRevisionOf(id) {
+    const place = this.versions.findIndex((version) => version.id === id);
+    return place < 0 ? id : place === 0 ? 0 : this.versions[place - 1].id - 1;
+  }
+
+  async read(id) {
+    const { kv } = await this.at(this.lastRevisionOf(id));
+    return Number(kv?.mod_revision) === id ? kv : (await this.at(id)).kv;
+  }
+
+  // The member has all of `versions` as long as it has this revision.
+  get oldestRevision() {
+    const oldest = this.versions.findLast(({ version }) => version > 0);
+    return oldest ? this.lastRevisionOf(oldest.id) : 0;
+  }
+
+  // After a compaction. `fill` finds what is left.
+  forget() {
+    this.versions = this.versions.slice(0, 1);
+    this.end = null;
+  }
+
   // Begins again at the present, unless the key is as it was. Returns what `at` does.
   async restart() {
     const { kv, revision } = await this.at(0);

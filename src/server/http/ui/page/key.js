@@ -24,9 +24,11 @@ function save(name, bytes) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-function undoView(key, kv) {
+function undoView(key, kv, history) {
+  const id = Number(kv.mod_revision);
+  if (history.end === "compacted" && !history.versions.some((version) => version.id === id)) return note("The cluster no longer has this version.");
   if (key.includes("\0")) return note("A command line cannot name this key, because it contains the byte 0.");
-  const flags = `--to-revision ${kv.mod_revision} --overwrite`;
+  const flags = `--to-revision ${history.lastRevisionOf(id) || id} --overwrite`;
   const command = key.startsWith("-") ? `kvctl undo ${flags} -- ${shellWord(key)}` : `kvctl undo ${shellWord(key)} ${flags}`;
   return element("p", { class: "undo" }, "To bring this version back: ", element("code", {}, command),
     kv.lease && withCommands(" If its lease has ended, add `--without-lease`."));
@@ -58,7 +60,7 @@ export class KeyPage {
     }, (events) => {
       this.history.add(events, this.table.most);
       this.newest = events.at(-1).type === "DELETE" ? null : events.at(-1).kv;
-    });
+    }, this.history);
   }
 
   // Back does not show a secret again.
@@ -76,7 +78,7 @@ export class KeyPage {
   }
 
   async decodeLatest() {
-    return decoded(this.newest ?? (await this.history.at(this.lastPut)).kv);
+    return decoded(this.newest ?? await this.history.read(this.lastPut));
   }
 
   update() {
@@ -95,7 +97,7 @@ export class KeyPage {
   }
 
   actions({ id, version }) {
-    const read = async (revision) => decoded((await this.history.at(revision)).kv);
+    const read = async () => decoded(await this.history.read(id));
     // `task` returns the fields to set. Of two clicks, the later one counts.
     const action = (text, task, attributes) => button(text, async () => {
       const click = (this.click = {});
@@ -109,12 +111,12 @@ export class KeyPage {
     const isShown = id === Number(this.shown?.mod_revision);
     const isOldest = id === this.history.versions.at(-1)?.id && this.history.end !== null;
     const compare = async () => {
-      const compared = await Promise.all([read(id - 1), read(id)]);
+      const compared = await Promise.all([this.history.at(id - 1).then(({ kv }) => decoded(kv)), read()]);
       return { compared, chosen: compared[1] };
     };
     return [
       version > 1 && !isOldest && action("differences", compare),
-      version > 0 && action(isShown ? "shown" : "show", async () => ({ chosen: await read(id) }), { "aria-pressed": String(isShown) }),
+      version > 0 && action(isShown ? "shown" : "show", async () => ({ chosen: await read() }), { "aria-pressed": String(isShown) }),
     ];
   }
 
@@ -146,7 +148,7 @@ export class KeyPage {
         this.chosen && button("Follow the key", () => this.follow()),
         hasSecrets && button(this.showsSecrets ? "Hide secret values" : "Show secret values", toggle("showsSecrets")),
         mayBeRaw && button("Raw", toggle("isRaw"), { "aria-pressed": String(this.isRaw) }),
-        button("Save", () => save(fileName, valueOf(kv)))),
+        mayBeRaw && button("Save", () => save(fileName, valueOf(kv)))),
       facts([
         ["size", bytesText((kv.size ??= valueOf(kv).length))],
         ["changed at revision", kv.mod_revision],
@@ -154,7 +156,7 @@ export class KeyPage {
         ["lease", kv.lease ? element("a", { href: `#/leases/${kv.lease}` }, idText(kv.lease)) : "none"],
       ]),
       element("pre", { tabindex: 0 }, lines.map((line) => this.textOf(line)).join("\n")),
-      isEarlier && undoView(this.key, kv));
+      isEarlier && undoView(this.key, kv, this.history));
   }
 
   view() {

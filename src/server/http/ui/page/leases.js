@@ -1,5 +1,5 @@
 // Leases with their remaining time and their keys: all of them, or one.
-import { call } from "./api.js";
+import { WITH_LEADER, call } from "./api.js";
 import { fromBase64 } from "./bytes.js";
 import { countText, durationText, element, idText } from "./dom.js";
 import { Feed, INTERVAL_MS, ONCE, ageNote, ageText } from "./feed.js";
@@ -15,9 +15,9 @@ const LONG = 1000; // a list of more leases or keys is read again only when the 
 
 // A user who may not read all keys of a lease may still see its time.
 async function lookUp(ID) {
-  const { TTL = 0, grantedTTL = 0, keys } = await call("lease/timetolive", { ID, keys: true }).then(
+  const { TTL = 0, grantedTTL = 0, keys } = await call("lease/timetolive", { ID, keys: true }, WITH_LEADER).then(
     (lease) => ({ keys: [], ...lease }),
-    (error) => (error.isDenied ? call("lease/timetolive", { ID }) : Promise.reject(error)));
+    (error) => (error.isDenied ? call("lease/timetolive", { ID }, WITH_LEADER) : Promise.reject(error)));
   return { id: ID, remaining: Number(TTL), granted: Number(grantedTTL), count: keys?.length, keys: keys?.slice(0, LONG), time: Date.now() };
 }
 

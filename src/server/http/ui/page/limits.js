@@ -12,13 +12,14 @@ const STATES = { OK: [0, "ok", "good"], NEAR: [1, "near", "warning"], REFUSING: 
 
 async function ask() {
   const { limits = [], history_counts = false } = await call("kvd/limits");
+  const hasUsers = limits.some(({ user }) => user) && (await call("auth/status").catch((error) => (error.isDenied ? { enabled: true } : Promise.reject(error)))).enabled;
   const rows = limits.map(({ prefix = "", user, state = "OK", reason, ...figures }) => {
     const number = (name) => Number(figures[name] ?? 0);
     return {
       id: user ? `user ${user}` : `prefix ${fromBase64(prefix)}`,
       prefix: fromBase64(prefix),
       user,
-      state: STATES[state] ?? [1, state, "warning"],
+      state: user && !hasUsers ? [0, "off without authentication", "warning"] : STATES[state] ?? [1, state, "warning"],
       reason,
       bytes: user ? null : number("bytes"),
       oldBytes: user ? null : number("old_bytes"),
@@ -66,7 +67,7 @@ export class Limits {
 
   view() {
     const { value } = this.feed;
-    const notes = value?.rows.length > 0 && note("Refusals and watches are those of this member.",
+    const notes = value?.rows.length > 0 && note("Refusals and watches are those of this member. It counts since its start.",
       value.historyCounts && " Space is short, so a write can also be refused for old versions.");
     return value && this.table.view(value.rows, { notes });
   }

@@ -1,6 +1,6 @@
 // What fills the store, and who writes it.
-import { call, needLeader, readableRanges } from "./api.js";
-import { fromBase64, keyText, prefixEnd, toBase64 } from "./bytes.js";
+import { needLeader, readableRanges } from "./api.js";
+import { fromBase64, keyText, prefixEnd } from "./bytes.js";
 import { element, note, sum, withCommands } from "./dom.js";
 import { Feed, INTERVAL_MS, ONCE } from "./feed.js";
 import { Limits } from "./limits.js";
@@ -37,8 +37,8 @@ async function measureReadable() {
 async function kubernetesRoot({ prefix, parts }) {
   const roots = [];
   for (const root of new Set(["/registry/", prefix, ...parts.slice(0, ROOTS).map(({ id }) => id)])) {
-    const { count } = await call("kv/range", { key: toBase64(`${root}namespaces/kube-system`), count_only: true, serializable: true });
-    if (count) roots.push(root);
+    // A read would appear among the heaviest keys.
+    if ((await measure(`${root}namespaces/kube-system`)).whole.keys > 0) roots.push(root);
   }
   return roots.length === 1 ? roots[0] : null;
 }
