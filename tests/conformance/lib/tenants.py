@@ -103,11 +103,10 @@ def move(old, new, tenant, max_bytes, stop):
     shell = f"cd {old.directory}; PATH={old.environment['PATH']} KVCTL_CLUSTER_FILE={old.file} exec {mirror}"
     with Process(old.directory, "mirror", ["bash", "-c", shell]) as copy:
         stop()
-        old.follow("kvctl put", tenant)
-        ask, *cleanup = new.script("kvctl get", tenant).splitlines()
-        wait_until("the mark has arrived", lambda: new.run(ask) == "yes\n" or copy.process.poll() is not None, 120, 0.2)
+        wait_until("both clusters have the same", lambda: copy.process.poll() is not None or
+                   old.follow("kvctl get", tenant) == new.follow("kvctl get", tenant), 120, 0.2)
         assert copy.process.poll() is None, copy.log()
-    new.run("\n".join(cleanup))
+    new.follow("kvctl del /tenant-a/events/", tenant)
     return flags
 
 
