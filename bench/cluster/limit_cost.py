@@ -38,13 +38,13 @@ def main() -> None:
     parser.add_argument("--against", metavar="KVD")
     args = parser.parse_args()
     kvd = Implementation("kvd", BIN)
-    programs = {"no limits": kvd, "no limits, again": kvd, "100 limits": kvd, "100 limits, keys at 90 %": kvd}
+    programs = {"no limits": kvd, "no limits, again": kvd, "100 limits": kvd, "100 limits, 0.6 MB left": kvd}
     if args.against:
         programs[args.against] = Implementation("kvd", binary=args.against)
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(len(programs)) as pool:
         sessions = {name: stack.enter_context(Session(f"{BIN}/kvbench", program, 1)) for name, program in programs.items()}
         limit(sessions["100 limits"], "1GiB")
-        limit(sessions["100 limits, keys at 90 %"], str(KEYS * 330))
+        limit(sessions["100 limits, 0.6 MB left"], str(KEYS * 330))
         rounds = [list(pool.map(cpu_per_put, sessions.values())) for _ in range(args.rounds)]
     for place, name in enumerate(programs):
         low, middle, high = statistics.quantiles([costs[place] / costs[0] for costs in rounds], n=4)
