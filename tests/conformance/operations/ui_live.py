@@ -384,7 +384,7 @@ def values(cluster, browser):
     os.remove(saved)
     testing.step("a value can be seen raw, and saved")
 
-    keys.put("/v/secrets/db", '\n {"apiVersion":"v1","kind":"Secret","metadata":{"name":"db"},"data":{"password":"aHVudGVyMg=="}}')
+    keys.put("/v/secrets/db", '\n {"apiVersion":"v1","kind":"Secret","metadata":{"name":"db"},"data":{"word":"aHVudGVyMg=="}}')
     browser.open(f"{page}#/key//v/secrets/db")
     text = browser.await_text("Show secret values", without="Save")
     assert "aHVudGVy" not in text and "hunter2" not in text, text
