@@ -52,9 +52,10 @@ def lose_quorum(cluster):
     before = syncs()
     for member in cluster.members[1:]:
         member.kill()
-    # No later entry takes the commit index of that write to disk. The member may have saved it before `before` was read.
+    # No later entry takes the commit index of that write to disk. Up to two syncs may still come: that of the entry, if the
+    # others have committed it first, and that of the commit index.
     try:
-        wait_until("the commit index is saved", lambda: syncs() > before, 5)
+        wait_until("the commit index is saved", lambda: syncs() > before + 1, 5)
     except AssertionError:
         pass
     survivor.kill()

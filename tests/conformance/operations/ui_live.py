@@ -431,7 +431,9 @@ def busy_tables(cluster, browser):
         browser.await_text(table, without="while you use it")
         before = browser.rows(table)
         await_changes(cluster, 60)
-        assert browser.run("return document.activeElement === kept") and browser.rows(table) != before, table
+        # A steady load can give the same rates twice.
+        wait_until(f"{table} has changed", lambda table=table, before=before: browser.rows(table) != before, PATIENCE)
+        assert browser.run("return document.activeElement === kept"), table
     browser.run("getSelection().selectAllChildren(document.querySelector('.value pre'))")
     browser.await_text("not the current value", "Follow the key")
     assert browser.run("return getSelection().toString()").startswith("value ")
