@@ -297,7 +297,7 @@ def lives(cluster, browser):
     life = [f"{deleted} deleted", f"{second} version 2", f"{first} version 1"]
     browser.open(f"{page}#/key//h/key")
     browser.await_text(f"This key was deleted at revision {deleted}.", "whole history",
-                       f"kvctl undo /h/key --to-revision {second} --overwrite")
+                       f"kvctl undo /h/key --to-revision {deleted - 1} --overwrite")
     assert browser.names("History") == life, browser.names("History")
     life.insert(0, f"{keys.put('/h/key', 'three')} version 1")
     for _ in ("an open page", "a fresh page"):
@@ -346,8 +346,8 @@ def compactions(cluster, browser):
     keys, page = Keys(cluster.members[0]), page_of(cluster.members[0])
     keys.put("/c/key", "good")
     keys.put("/other", "")
-    keys.call("kv/compaction", revision=(kept := keys.put("/other", "")))
-    keys.delete("/c/key")
+    keys.call("kv/compaction", revision=keys.put("/other", ""))
+    kept = keys.delete("/c/key") - 1
     browser.open(f"{page}#/key//c/key")
     browser.await_text("Version 1", f"kvctl undo /c/key --to-revision {kept} --overwrite", without="That revision")
     testing.step("a value from before the compaction can be seen and brought back, if it was current then")
