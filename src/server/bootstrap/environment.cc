@@ -201,10 +201,11 @@ absl::Status ReadAt(const PeerClient& client, const std::string& url, Duration t
   for (int attempt = 1;; ++attempt) {
     const absl::StatusOr<net::PeerResponse> response = client.Call(url, request, timeout);
     if (!response.ok() || response->status == 200) return response.status();
-    // etcd ends the reads that wait when it has elected a leader, which is no sign of a lost quorum.
-    if (attempt == kMostAttempts ||
-        response->body.find(ErrorText(Error::kLeaderChanged)) == std::string::npos)
+    if (response->body.find(ErrorText(Error::kLeaderChanged)) == std::string::npos)
       return absl::UnavailableError(base::StrCat(request.path, ": HTTP status ", response->status));
+    // etcd ends the reads that wait when it has elected a leader. The first election may have had the vote of a
+    // member that is gone since, but only a quorum keeps winning them.
+    if (attempt == kMostAttempts) return absl::OkStatus();
   }
 }
 

@@ -98,6 +98,7 @@ TEST(SystemBootstrapEnvironment, AnElectionDuringTheRead_IsNoLackOfAQuorum) {
   EXPECT_TRUE(has_quorum({}));
   EXPECT_TRUE(has_quorum({"leader changed"}));
   EXPECT_TRUE(has_quorum({"leader changed", "leader changed"}));
+  EXPECT_TRUE(has_quorum(std::vector<std::string>(20, "leader changed")));
   EXPECT_FALSE(has_quorum({"request timed out"}));
   EXPECT_FALSE(has_quorum({"leader changed", "request timed out"}));
 }
