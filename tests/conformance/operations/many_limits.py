@@ -2,6 +2,9 @@
 import concurrent.futures
 import os
 import sys
+import types
+
+import grpc
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
@@ -10,6 +13,26 @@ from lib.cluster import Cluster
 
 def write(cluster, lines):
     cluster.etcdctl("txn", stdin="\n" + "".join(f"{line}\n" for line in lines) + "\n\n")
+
+
+def list_without_the_use(cluster, code):
+    """`limit list` through a relay that ends the call for the use with `code`."""
+    class Relay(grpc.GenericRpcHandler):
+        def service(self, details):
+            def forward(request, context):
+                if details.method == "/kvdpb.Usage/Limits":
+                    context.abort(code, "the relay has no use")
+                return member.unary_unary(details.method)(request, timeout=30)
+            return grpc.unary_unary_rpc_method_handler(forward)
+
+    with grpc.insecure_channel(cluster.members[0].endpoint.removeprefix("http://")) as member:
+        relay = grpc.server(concurrent.futures.ThreadPoolExecutor(2), [Relay()])
+        port = relay.add_insecure_port("127.0.0.1:0")
+        relay.start()
+        try:
+            return cluster.kvctl("limit", "list", endpoint=types.SimpleNamespace(endpoint=f"127.0.0.1:{port}"), check=False)
+        finally:
+            relay.stop(None)
 
 
 def main():
@@ -47,6 +70,12 @@ def main():
         assert "too long" in cluster.kvctl("limit", "set", "x" * 5000, "--max-bytes=1", check=False).stderr
         assert "not in force" in cluster.kvctl("limit", "set", "--for-user=ann", "--writes-per-second=1").stderr
         testing.step("the limits are in force after a restart, and can be changed")
+
+        said = list_without_the_use(cluster, grpc.StatusCode.INTERNAL)
+        assert said.returncode == 1 and "the relay has no use" in said.stderr and not said.stdout, said
+        said = list_without_the_use(cluster, grpc.StatusCode.UNIMPLEMENTED)
+        assert said.returncode == 0 and said.stdout.splitlines()[1].split()[1] == "?", said
+        testing.step("the list fails with the call for the use, unless the member lacks that call")
 
 
 if __name__ == "__main__":

@@ -224,6 +224,7 @@ class LimitListCommand final : public Command {
     kvdpb::LimitsResponse response;
     const Status measured = session.client().Call(kvdpb::LimitsRequest(), &response, Retry::kRead);
     if (!measured.ok() && !stored.ok()) return FailedCall(stored);
+    if (!measured.ok() && measured.code() != Code::kUnimplemented) return FailedCall(measured);
     for (const kvdpb::LimitUse& use : response.limits()) {
       const WriteLimit limit{use.prefix(), use.user(), use.max_bytes(), use.writes_per_second()};
       uses_[KeyOf(limit)] = use;
