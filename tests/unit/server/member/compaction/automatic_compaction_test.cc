@@ -108,5 +108,33 @@ TEST(AutomaticCompaction, NoSpace_HistoryStaysIfItIsPromisedOrNotTheCause) {
   EXPECT_EQ(CompactedWhileFull(base::Nanos(0), /*keys=*/150), -1);
 }
 
+// The compact revision a quarter of an hour after these rewrites of a key below a limit. 32 MiB take 256 of them.
+int64_t CompactedAfterRewrites(base::Nanos keep_time, int rewrites) {
+  SimCluster::Options options{.members = 1, .seed = 22};
+  options.node.settings.quota_backend_bytes = 32 << 20;
+  options.node.keep_time = keep_time;
+  SimCluster cluster(options);
+  EXPECT_TRUE(cluster.WaitForLeader());
+  Gate gate(cluster.node(0));
+  const auto compactor = StartCompactor(cluster, 0, gate);
+  const auto put = [&](const std::string& key, const std::string& value) {
+    auto call = cluster.Put(0, key, value);
+    EXPECT_TRUE(cluster.RunUntil([&] { return call->finished; }));
+  };
+  put("/_kvd/limits//a/", R"({"max_bytes":1000000})");
+  for (int i = 0; i < rewrites; ++i) put("/a/state", std::string(128 << 10, 'v'));
+  cluster.RunFor(std::chrono::minutes(9));
+  EXPECT_FALSE(cluster.node(0).has_no_space());
+  EXPECT_LE(cluster.node(0).store().compact_revision(), 1) << "ten minutes of history stay";
+  cluster.RunFor(std::chrono::minutes(6));
+  return cluster.node(0).store().compact_revision();
+}
+
+TEST(AutomaticCompaction, AFullLimit_CompactsUnlessHistoryIsPromised) {
+  EXPECT_GT(CompactedAfterRewrites(base::Nanos(0), 220), 200);
+  EXPECT_EQ(CompactedAfterRewrites(std::chrono::hours(1), 220), -1);
+  EXPECT_EQ(CompactedAfterRewrites(base::Nanos(0), 100), -1) << "history is free while there is space";
+}
+
 }  // namespace
 }  // namespace kvd::server
