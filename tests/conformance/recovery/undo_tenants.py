@@ -61,7 +61,9 @@ def choice(cluster: Cluster) -> None:
     lose_shop(cluster, "/registry/")
     keys.put_all({f"/app0/{number}/key": "" for number in range(100)})
     keys.put_all({f"/app0/{number}/key": "" for number in range(100, 200)})
-    run(cluster, *UNDO, "--dry-run", says="too many keys below /app0/")
+    run(cluster, *UNDO, code=1, says="too many keys below /app0/")
+    assert not secrets(cluster)
+    run(cluster, *UNDO, "--dry-run", "--etcd-prefix=/registry", says="shop in /registry/")
     keys.delete_prefix("/app")
     testing.step("one control plane is found, and a second one stops the command")
 

@@ -45,8 +45,7 @@ Exit SourceFlags::Check() const {
   return Success();
 }
 
-absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need need,
-                                                          std::ostream& err) const {
+absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need need) const {
   if (!etcd_prefix_.empty())
     return Selection::Namespace(k8s::RootOf(etcd_prefix_), namespace_, /*is_named=*/true);
   const k8s::Roots roots = client != nullptr ? k8s::Roots::FindWithDeleted(*client) : k8s::Roots();
@@ -58,8 +57,9 @@ absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need n
   if (!roots.status().ok() && (need == Need::kCluster || !has_from())) return StatusOfSearch(roots);
   const std::string root = roots.all().empty() ? std::string(k8s::kDefaultRoot) : *roots.all().begin();
   if (!roots.gap().empty()) {
-    err << "Warning: the control plane in " << Printable(root) << " is used. There may be others, but "
-        << roots.gap() << "; --etcd-prefix chooses one\n";
+    return absl::InvalidArgumentError(
+        base::StrCat("the search for Kubernetes clusters is incomplete, because ", roots.gap(),
+                     "; name yours with --etcd-prefix, such as ", Printable(root)));
   }
   return Selection::Namespace(root, namespace_, /*is_named=*/false);
 }
@@ -81,7 +81,7 @@ Exit SourceFlags::Open(Session& session, const std::optional<Selection>& keys, N
     }
   }
   const absl::StatusOr<Selection> selection =
-      keys ? absl::StatusOr<Selection>(*keys) : NamespaceSelection(client, need, session.err());
+      keys ? absl::StatusOr<Selection>(*keys) : NamespaceSelection(client, need);
   if (!selection.ok()) return ExitOf(selection.status());
   std::optional<LiveCluster> cluster;
   if (client != nullptr) {

@@ -39,7 +39,7 @@ class SourceFlags {
 
  private:
   Exit Check() const;
-  absl::StatusOr<Selection> NamespaceSelection(Client* client, Need need, std::ostream& err) const;
+  absl::StatusOr<Selection> NamespaceSelection(Client* client, Need need) const;
   absl::StatusOr<std::unique_ptr<Source>> OpenFrom();
 
   FlagSet* flags_ = nullptr;
