@@ -20,6 +20,10 @@ bool MayBeJsonObject(std::string_view value) {
   return first != std::string_view::npos && value[first] == '{';
 }
 
+bool MayBeJsonOfKubernetes(std::string_view value) {
+  return MayBeJsonObject(value) && value.find("\"apiVersion\"") != std::string_view::npos;
+}
+
 // `hidden` gets the values.
 void HideAll(Node& node, std::vector<std::string>& hidden) {
   for (Node& child : node.children) HideAll(child, hidden);
@@ -101,8 +105,7 @@ std::optional<Node> DecodeObject(std::string_view value, Extent extent, int64_t 
     return DecodeProtobuf(value.substr(kProtobufMagic.size()), extent, most_lines);
   std::optional<Node> document;
   if (value.starts_with(kCborMagic)) document = DecodeCbor(value, most_lines);
-  if (MayBeJsonObject(value) && value.find("\"apiVersion\"") != std::string_view::npos)
-    document = DecodeJson(value, most_lines);
+  if (MayBeJsonOfKubernetes(value)) document = DecodeJson(value, most_lines);
   if (!document) return std::nullopt;
   Node object = Node::Map("object");
   for (const char* name : {"apiVersion", "kind", "metadata"}) {
@@ -111,6 +114,11 @@ std::optional<Node> DecodeObject(std::string_view value, Extent extent, int64_t 
   object.children.back().Take("managedFields");
   for (Node& field : document->children) object.Add(std::move(field));
   return object;
+}
+
+bool MayBeObject(std::string_view value) {
+  return value.starts_with(kProtobufMagic) || value.starts_with(kCborMagic) || IsEncrypted(value) ||
+         IsCompressed(value) || MayBeJsonOfKubernetes(value);
 }
 
 bool IsUnreadable(std::string_view value) {

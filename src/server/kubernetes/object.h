@@ -18,6 +18,8 @@ inline bool IsEncrypted(std::string_view value) {
 inline bool IsCompressed(std::string_view value) {
   return value.starts_with(std::string_view("\0k8s", 4));
 }
+// Whether an API server may have written the value, in any of its encodings. It decodes nothing.
+bool MayBeObject(std::string_view value);
 // For a value of an API server: whether it is encrypted, compressed, damaged, or in an unknown encoding.
 bool IsUnreadable(std::string_view value);
 

@@ -33,7 +33,7 @@ struct PrefixSpace {
 
 // What a request writes below one prefix, at most.
 struct PutSizes {
-  // An update that adds no more than this is no growth.
+  // An update of an object of Kubernetes that adds no more than this is no growth.
   static constexpr int64_t kSlightGrowth = 4096;
 
   int64_t puts = 0;

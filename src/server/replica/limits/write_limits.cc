@@ -1,6 +1,7 @@
 #include "server/replica/limits/write_limits.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <optional>
 #include <set>
 #include <string>
@@ -87,9 +88,21 @@ class RequestMeasure {
     if (put.ignore_value) return {1, static_cast<int64_t>(store_.RecordBytes(put.key)), 0};
     const int64_t bytes = std::ssize(put.key) + std::ssize(put.value) + kRecordBytes;
     const int64_t before = --lookups_ < 0 ? 0 : static_cast<int64_t>(store_.RecordBytes(put.key));
-    const bool is_slight =
-        (before > 0 || IsAddressOfApiServer(put.key)) && bytes - before <= PutSizes::kSlightGrowth;
-    return {1, bytes, is_slight ? 0 : bytes - before};
+    return {1, bytes, std::max<int64_t>(GrowthOf(put, bytes, before), 0)};
+  }
+  // `bytes` and `before` are the sizes of the new and the old record.
+  int64_t GrowthOf(const storage::PutArgs& put, int64_t bytes, int64_t before) const {
+    if ((before > 0 || IsAddressOfApiServer(put.key)) && bytes - before <= PutSizes::kSlightGrowth &&
+        k8s::MayBeObject(put.value))
+      return 0;
+    // kRecordBytes is an estimate, so only the values show whether a record of about the same size grows.
+    std::string record;
+    storage::KeyValueView old;
+    const storage::DamageProbe probe;  // the estimate counts for a damaged value
+    const bool is_close = before > 0 && std::abs(bytes - before) <= kMostRecordBytes;
+    if (is_close && store_.GetAt(put.key, 0, &record) && storage::DecodeKeyValue(record, &old))
+      return std::ssize(put.value) - std::ssize(old.value);
+    return bytes - before;
   }
 
   const LimitTable& limits_;

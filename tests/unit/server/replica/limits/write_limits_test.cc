@@ -89,7 +89,7 @@ TEST_F(WriteLimitsTest, MaxBytes_RefusesGrowthOnly) {
   EXPECT_EQ(TryPut("/a/5"), "");
 }
 
-TEST_F(WriteLimitsTest, AFullPrefix_TakesUpdatesThatAddLittle) {
+TEST_F(WriteLimitsTest, ChangeOfAFewBytes_CountsExactly) {
   pb::LeaseGrantRequest grant;
   grant.set_id(INT64_MAX / 2);
   grant.set_ttl(1000);
@@ -100,11 +100,33 @@ TEST_F(WriteLimitsTest, AFullPrefix_TakesUpdatesThatAddLittle) {
   ASSERT_EQ(TryPut("/a/2", 1000), "");
   Set("/a/", R"({"max_bytes":100})");
   leased.mutable_value()->append("xx");
-  EXPECT_EQ(ErrorOf("KV/Put", leased), "0 ");
-  leased.mutable_value()->append(4200, 'x');
   EXPECT_EQ(ErrorOf("KV/Put", leased), kFull);
   EXPECT_EQ(TryPut("/a/3", 0), kFull);
+  EXPECT_EQ(TryPut("/a/2", 1001), kFull);
+  EXPECT_EQ(TryPut("/a/2", 1000), "");
   EXPECT_EQ(TryPut("/a/2", 999), "");
+}
+
+TEST_F(WriteLimitsTest, AFullPrefix_TakesUpdatesOfKubernetesThatAddLittle) {
+  Set("/a/", R"({"max_bytes":2000})");
+  ASSERT_EQ(TryPut("/a/1", 1000), "");
+  Set("/a/", R"({"max_bytes":100})");
+  pb::PutRequest put = PutOf("/a/1", 1000);
+  const auto grow = [&](std::string_view start, size_t bytes) {
+    pb::PutRequest larger = put;
+    larger.set_value(std::string(start) + std::string(put.value().size() + bytes - start.size(), 'x'));
+    const std::string error = ErrorOf("KV/Put", larger);
+    if (error == "0 ") put = larger;
+    return error;
+  };
+  using std::string_view_literals::operator""sv;
+  for (const std::string_view start :
+       {"k8s\0"sv, "k8s:enc:"sv, "\0k8s"sv, "\xd9\xd9\xf7"sv, R"({"kind":"Pod","apiVersion":"v1")"sv}) {
+    EXPECT_EQ(grow(start, 4000), "0 ") << start;
+    EXPECT_EQ(grow(start, 4200), kFull) << start;
+  }
+  EXPECT_EQ(grow(R"({"list":[)", 100), kFull);
+  EXPECT_EQ(grow("k8s is a word", 100), kFull);
 }
 
 TEST_F(WriteLimitsTest, TheLargerBranchOfATransactionCounts) {
