@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/io_error.h"
+#include "base/json.h"
 #include "base/strings.h"
 #include "storage/image/image_reader.h"
 
@@ -19,9 +20,18 @@ using storage::image::ImageReader;
 // Where a backup stands in the history of its cluster.
 struct BackupPosition {
   uint64_t revision = 0;
-  uint64_t log_index = 0;         // also counts changes of users and leases
-  std::set<std::string> members;  // IDs, also of removed members
+  uint64_t log_index = 0;  // also counts changes of users and leases
+  // IDs, also of removed members, and peer URLs. A recovery changes the IDs, and a move changes the URLs.
+  std::set<std::string> members;
 };
+
+void AddPeerUrls(std::string_view member, std::set<std::string>& urls) {
+  const absl::StatusOr<base::Json> json = base::ParseJson(member);
+  if (!json.ok() || !json->contains("peerURLs")) return;
+  for (const base::Json& url : json->at("peerURLs")) {
+    if (url.is_string()) urls.insert(url.get<std::string>());
+  }
+}
 
 absl::StatusOr<BackupPosition> PositionOfBackup(const ImageReader& reader,
                                                 absl::FunctionRef<absl::Status()> go_on) {
@@ -35,6 +45,7 @@ absl::StatusOr<BackupPosition> PositionOfBackup(const ImageReader& reader,
         at.revision = number(key);
       } else if (bucket != "meta") {
         at.members.emplace(key);
+        AddPeerUrls(value, at.members);
       } else if (key == "consistent_index") {
         at.log_index = number(value);
       } else if (key.ends_with("CompactRev")) {

@@ -81,6 +81,20 @@ def newer_backup(cluster):
     assert [revision(path) for path in pathlib.Path("volume").glob("kvd.db.*")] == [3] and revision("link") < 3
     testing.step("a cluster that has lost its data does not destroy its backup")
 
+    # A recovery changes the IDs of the members too.
+    run("kvctl", "put", "k", "v")
+    run("kvctl", "snapshot", "save", "refounded.db")
+    former = cluster.member_ids()
+    member.kill()
+    shutil.rmtree(member.data_dir)
+    member.extra_args = [*member.extra_args, "--initial-cluster-token=another"]
+    member.start()
+    member.wait_healthy()
+    assert cluster.member_ids() != former
+    run("kvctl", "snapshot", "save", "refounded.db", says="kept as")
+    assert revision("refounded.db.revision-2") == 2
+    testing.step("neither does one with other IDs at the same addresses")
+
 
 def unsynced_name():
     if not shutil.which("strace"):
