@@ -3,10 +3,14 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
+#include <utility>
 
+#include "absl/strings/match.h"
+#include "absl/strings/str_split.h"
 #include "base/strings.h"
 #include "net/startup/blocking_loop.h"
 #include "net/tls/tls_context.h"
+#include "server/node/peers/peer_paths.h"
 
 namespace kvd::utl {
 namespace {
@@ -61,6 +65,22 @@ RotationStep RotatePem(std::string& pem, std::string fresh) {
   return RotationStep::kTrustNext;
 }
 
+// Whether the member with these metrics trusts a CA of a cluster file that `own` lacks. A file of step 3 has no key with
+// which a connection could try the former CA.
+bool TrustsOtherCa(const std::string& metrics, const net::TlsContext& own) {
+  const std::string of_file = base::StrCat("file=\"", own.options().issuer->label, "\"");
+  const std::vector<net::CertificateInUse> known = own.Certificates();
+  for (const absl::string_view line : absl::StrSplit(metrics, '\n')) {
+    const auto is_named = [line](const net::CertificateInUse& ca) {
+      return absl::StrContains(line, base::StrCat("serial=\"", ca.serial, "\""));
+    };
+    if (absl::StrContains(line, "use=\"trusted\"") && absl::StrContains(line, of_file) &&
+        std::ranges::none_of(known, is_named))
+      return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 absl::StatusOr<RotationStep> RotateCas(server::ClusterFile& file, const server::ClusterFile& fresh) {
@@ -83,21 +103,31 @@ absl::Status CheckMembersAccept(const server::ClusterFile& next, const server::C
   options.issuer = asks_peers ? own.peer_tls.issuer : own.client_tls.issuer;
   if (!options.issuer)
     return absl::FailedPreconditionError("this member has certificate files for both ports");
+  const absl::StatusOr<std::shared_ptr<const net::TlsContext>> present = net::TlsContext::Create(options);
+  if (!present.ok()) return present.status();
   options.issuer->pem = (asks_peers ? next.peer_ca : next.client_ca).pem;
   const absl::StatusOr<std::shared_ptr<const net::TlsContext>> tls =
       net::TlsContext::Create(std::move(options));
   if (!tls.ok()) return tls.status();
   net::BlockingLoop loop;
   net::PeerRequest request;
-  request.path = "/version";
+  request.path = "/metrics";
+  if (asks_peers) {
+    request.method = "POST";
+    request.body = std::exchange(request.path, server::peer_path::kFigures);
+  }
   const net::HttpCallOptions limits{.connect_timeout = std::chrono::seconds(5),
                                     .timeout = std::chrono::seconds(10)};
   std::string problems;
   for (const server::Member& member : members) {
     const std::vector<std::string>& urls = asks_peers ? member.peer_urls : member.client_urls;
     if (!member.IsStarted() || urls.empty()) continue;
-    const absl::Status asked = loop.Http(urls.front(), request, limits, *tls).status();
-    if (!asked.ok()) base::StrAppend(&problems, "\n  ", member.name, ": ", asked.message());
+    const absl::StatusOr<net::PeerResponse> response = loop.Http(urls.front(), request, limits, *tls);
+    if (!response.ok()) {
+      base::StrAppend(&problems, "\n  ", member.name, ": ", response.status().message());
+    } else if (TrustsOtherCa(response->body, **present)) {
+      base::StrAppend(&problems, "\n  ", member.name, ": it trusts a CA that this machine's file lacks");
+    }
   }
   if (problems.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(base::StrCat(
@@ -126,7 +156,9 @@ std::string AdviceFor(RotationStep step) {
   return base::StrCat(
       "Step 3 of 3: the members refuse the old CAs. A client with files from before step 2 loses its "
       "access.\nCopy ",
-      kRestart, "Then keep a copy of the file in a safe place. The rotation is complete.\n");
+      kRestart,
+      "The rotation is complete when it names no difference in --cluster-file. Keep a copy of the file in a "
+      "safe place.\n");
 }
 
 }  // namespace kvd::utl

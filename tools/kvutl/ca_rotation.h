@@ -21,7 +21,7 @@ enum class RotationStep { kTrustNext = 1, kSignWithNext = 2, kDropFormer = 3 };
 absl::StatusOr<RotationStep> RotateCas(server::ClusterFile& file, const server::ClusterFile& fresh);
 
 // Connects to each member as `own` would with the file `next`. Blocks for some seconds for a member that is down.
-// Errors: kFailedPrecondition, with each member that does not accept the connection.
+// Errors: kFailedPrecondition, with each member that does not accept the connection, or trusts a CA that `own` lacks.
 absl::Status CheckMembersAccept(const server::ClusterFile& next, const server::Config& own,
                                 const std::vector<server::Member>& members);
 

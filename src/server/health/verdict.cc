@@ -405,11 +405,15 @@ class Judgement {
     std::map<std::string, std::map<std::string, std::vector<std::string>>> names;  // by flag and value
     for (const MemberFacts& member : facts_.members) {
       const kvdpb::Details* const details = DetailsOf(member);
-      if (details == nullptr || member.is_read_replica) continue;
+      if (details == nullptr) continue;
       const kvdpb::Duties& duties = details->duties();
-      for (const auto& setting : duties.settings())
-        names[setting.flag()][setting.value()].push_back(NameOf(member));
-      if (!duties.has_target() || duties.writer() > kvdpb::Duties::FAILING || details->leader() == member.id)
+      for (const auto& setting : duties.settings()) {
+        // A read replica never leads, but admits clients by its CAs.
+        if (!member.is_read_replica || setting.flag() == "cluster-file")
+          names[setting.flag()][setting.value()].push_back(NameOf(member));
+      }
+      if (member.is_read_replica || !duties.has_target() || duties.writer() > kvdpb::Duties::FAILING ||
+          details->leader() == member.id)
         continue;
       Add("archiveUnwritable", member.id, State::kWell,
           absl::StrCat(NameOf(member), " could not write the backup archive if it led."),

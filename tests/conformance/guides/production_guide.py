@@ -300,13 +300,13 @@ def rotation(site):
         replica.run("systemctl stop kvd")
         refuses(m1, "r1")
         replica.run("systemctl start kvd")
-        # m3 gets other new CAs than the rest, as after an interruption.
+        m1.run(rotate, says="Step 1 of 3")
         m1.run(rotate, says="Step 1 of 3")
         install(writers, m3)
-        m1.run(rotate, says="Step 1 of 3")
-        install(writers, m1, m2, replica)
-        refuses(m1, "m3")
-        install(writers, m3)
+        refuses(m1, "m3")  # other new CAs would replace those that m3 has
+        install(writers, m1, m2)
+        refuses(m1, "r1")
+        install(writers, replica)
     second = issue("second")
     with load(site, second) as writers:
         m1.run(rotate, says="Step 2 of 3")
@@ -318,7 +318,14 @@ def rotation(site):
     third = issue("third")
     with load(site, third) as writers:
         assert json.loads(m1.run(f"{rotate} -w json 2> /dev/null"))["rotationStep"] == 3
-        install(writers, *site.machines)
+        install(writers, m1)
+        refuses(m1, "m2", "m3", "r1")
+        install(writers, m2, m3)
+        refuses(m1, "r1")
+        assert re.search(r"differ in --cluster-file: .*CAs \w+ \(r1\)", said := m1.run("kvctl status")), said
+        install(writers, replica)
+    assert "differ" not in (said := m1.run("kvctl status")), said
+    m1.run(rotate, says="Step 1 of 3")
     put_with(third)
     put_with(second, code=1)
     text = m1.run("cat /etc/kvd/cluster.yaml")
