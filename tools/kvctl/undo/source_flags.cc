@@ -55,12 +55,13 @@ absl::StatusOr<Selection> SourceFlags::NamespaceSelection(Client* client, Need n
                      Printable(absl::StrJoin(roots.all(), ", "))));
   }
   if (!roots.status().ok() && (need == Need::kCluster || !has_from())) return StatusOfSearch(roots);
-  const std::string root = roots.all().empty() ? std::string(k8s::kDefaultRoot) : *roots.all().begin();
   if (!roots.gap().empty()) {
     return absl::InvalidArgumentError(
         base::StrCat("the search for Kubernetes clusters is incomplete, because ", roots.gap(),
-                     "; name yours with --etcd-prefix, such as ", Printable(root)));
+                     "; name yours with --etcd-prefix",
+                     roots.all().empty() ? "" : ", such as " + Printable(*roots.all().begin())));
   }
+  const std::string root = roots.all().empty() ? std::string(k8s::kDefaultRoot) : *roots.all().begin();
   return Selection::Namespace(root, namespace_, /*is_named=*/false);
 }
 
