@@ -115,7 +115,7 @@ TEST_F(WriteLimitsTest, AFullPrefix_TakesUpdatesOfKubernetesThatAddLittle) {
   const auto grow = [&](std::string_view start, size_t bytes) {
     pb::PutRequest larger = put;
     larger.set_value(std::string(start) + std::string(put.value().size() + bytes - start.size(), 'x'));
-    const std::string error = ErrorOf("KV/Put", larger);
+    std::string error = ErrorOf("KV/Put", larger);
     if (error == "0 ") put = larger;
     return error;
   };
