@@ -123,7 +123,7 @@ def mixed_successors(args, older):
 
 def main():
     args = testing.arguments(__doc__)
-    kvd_releases.programs(OLDER, "kvd", "kvutl")
+    kvd_releases.programs(OLDER, "kvd", "kvctl", "kvutl")
     for test in older_record, older_members, older_data_at_new_addresses, rehearsals, mixed_successors:
         testing.step(test.__name__)
         test(args, kvd_releases.server(OLDER))
