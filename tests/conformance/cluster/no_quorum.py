@@ -49,8 +49,9 @@ def lose_quorum(cluster):
     def syncs():
         return int(re.search(r"^etcd_disk_wal_fsync_duration_seconds_count (\d+)", page(survivor, "/metrics")[1], re.M)[1])
 
-    before = syncs()
-    for member in cluster.members[1:]:
+    before, leader = syncs(), cluster.leader()
+    # The leader goes last. A successor would add an entry that the survivor can never apply.
+    for member in sorted(cluster.members[1:], key=lambda member: member is leader):
         member.kill()
     # No later entry takes the commit index of that write to disk. Up to two syncs may still come: that of the entry, if the
     # others have committed it first, and that of the commit index.
