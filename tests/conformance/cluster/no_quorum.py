@@ -43,13 +43,14 @@ def lose_quorum(cluster):
     """Enables authentication, writes "last", and leaves only the first member, restarted after a crash."""
     survivor = cluster.members[0]
     add_root(cluster)
+    leader = cluster.leader()
     cluster.kvctl("auth", "enable")
     cluster.kvctl(ROOT, "put", "last", "write", endpoint=survivor)
 
     def syncs():
         return int(re.search(r"^etcd_disk_wal_fsync_duration_seconds_count (\d+)", page(survivor, "/metrics")[1], re.M)[1])
 
-    before, leader = syncs(), cluster.leader()
+    before = syncs()
     # The leader goes last. A successor would add an entry that the survivor can never apply.
     for member in sorted(cluster.members[1:], key=lambda member: member is leader):
         member.kill()
