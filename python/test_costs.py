@@ -1,5 +1,6 @@
 """The shortcuts that make calls cheap do their job, and keep the guarantees. bench/embedded/interfaces.py has the times."""
 import contextlib
+import ctypes
 import os
 import pathlib
 import re
@@ -100,6 +101,7 @@ class CostTest(unittest.TestCase):
                 return
         self.fail(f"the close took {took} s")
 
+    @unittest.skipIf(hasattr(ctypes.CDLL(None), "__asan_init"), "UBSan needs free file descriptors")
     def test_a_read_without_a_free_descriptor(self):
         run("""
             import resource

@@ -100,7 +100,8 @@ def unsynced_name():
     if not shutil.which("strace"):
         return testing.skip_part("there is no strace")
     os.mkdir("failing")
-    strace = ("strace", "-fo", "trace", "-P", os.path.realpath("failing"), "-e")
+    # The leak check cannot run in a traced process, and would change the exit code.
+    strace = ("strace", "-E", "LSAN_OPTIONS=detect_leaks=0", "-fo", "trace", "-P", os.path.realpath("failing"), "-e")
     save = ("kvctl", "snapshot", "save", os.path.realpath("failing/kvd.db"))
     run(*strace, "inject=fsync:error=EIO", *save, code=5, says="power loss")
     run(*strace, "inject=openat:error=EACCES", *save, says="power loss")
