@@ -29,6 +29,8 @@ FULL = {
 
 # A request may be no longer than this, and so may a chunk of a streamed list.
 SERVER_ARGS = {"list": ["--max-request-bytes", "20000"]}
+for table in (SHORT, FULL, SERVER_ARGS):
+    table["streamed-list"] = table["list"]
 
 
 def run(args, mode, sizes, server_args):

@@ -1,4 +1,4 @@
-// A long list to a slow client, unary and streamed, while other clients write, compact and read. Measures the
+// A long list to a slow client, unary or streamed, while other clients write, compact and read. Measures the
 // effect on the writers and on the member's memory, and checks the list.
 #include <atomic>
 #include <thread>
@@ -206,11 +206,10 @@ Rest Measure(const Arguments& arguments) {
 
 }  // namespace
 
-void RunList(const Arguments& arguments) {
+// One list for each member. If RocksDB rewrites a file after one list, the next one caches the same records again.
+void RunList(const Arguments& arguments, bool streamed) {
   Fill(arguments);
-  const Rest rest = Measure(arguments);
-  RunOne(arguments, false, rest);
-  RunOne(arguments, true, rest);
+  RunOne(arguments, streamed, Measure(arguments));
 }
 
 }  // namespace kvd::scale

@@ -8,15 +8,16 @@
 #include "support.h"
 
 int main(int argc, char** argv) {
-  if (argc < 2) kvd::scale::Fail("usage: kvd-scale watchers|slow-reader|list|leases name=value...");
+  if (argc < 2)
+    kvd::scale::Fail("usage: kvd-scale watchers|slow-reader|list|streamed-list|leases name=value...");
   const std::string mode = argv[1];
   const kvd::scale::Arguments arguments(argc, argv);
   if (mode == "watchers") {
     kvd::scale::RunWatchers(arguments);
   } else if (mode == "slow-reader") {
     kvd::scale::RunSlowReader(arguments);
-  } else if (mode == "list") {
-    kvd::scale::RunList(arguments);
+  } else if (mode == "list" || mode == "streamed-list") {
+    kvd::scale::RunList(arguments, mode == "streamed-list");
   } else if (mode == "leases") {
     kvd::scale::RunLeases(arguments);
   } else {

@@ -72,7 +72,7 @@ class Putter {
 // The modes.
 void RunWatchers(const Arguments& arguments);
 void RunSlowReader(const Arguments& arguments);
-void RunList(const Arguments& arguments);
+void RunList(const Arguments& arguments, bool streamed);
 void RunLeases(const Arguments& arguments);
 
 }  // namespace kvd::scale
