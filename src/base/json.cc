@@ -23,4 +23,24 @@ bool ReadInteger(const Json& object, std::string_view name, int64_t* value) {
   return true;
 }
 
+std::string GetString(const Json& object, std::string_view name) {
+  const auto value = object.find(name);
+  return value != object.end() && value->is_string() ? value->get<std::string>() : std::string();
+}
+
+std::vector<std::string> GetStrings(const Json& object, std::string_view name) {
+  std::vector<std::string> texts;
+  const auto list = object.find(name);
+  if (list == object.end() || !list->is_array()) return texts;
+  for (const Json& value : *list) {
+    if (value.is_string()) texts.push_back(value.get<std::string>());
+  }
+  return texts;
+}
+
+bool GetBool(const Json& object, std::string_view name) {
+  const auto value = object.find(name);
+  return value != object.end() && value->is_boolean() && value->get<bool>();
+}
+
 }  // namespace kvd::base

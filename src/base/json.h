@@ -9,7 +9,9 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "nlohmann/json.hpp"
@@ -24,5 +26,10 @@ absl::StatusOr<Json> ParseJson(std::string_view text);
 // Sets *value to the member `name` of an object. A member that is missing or null leaves *value unchanged, as
 // in Go's encoding/json. False if `object` is not an object, or if the member is not an integer that fits.
 bool ReadInteger(const Json& object, std::string_view name, int64_t* value);
+
+// The member `name` of an object. It is empty or false if it is missing, null or of another type.
+std::string GetString(const Json& object, std::string_view name);
+std::vector<std::string> GetStrings(const Json& object, std::string_view name);
+bool GetBool(const Json& object, std::string_view name);
 
 }  // namespace kvd::base

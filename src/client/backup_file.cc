@@ -25,14 +25,6 @@ struct BackupPosition {
   std::set<std::string> members;
 };
 
-void AddPeerUrls(std::string_view member, std::set<std::string>& urls) {
-  const absl::StatusOr<base::Json> json = base::ParseJson(member);
-  if (!json.ok() || !json->contains("peerURLs")) return;
-  for (const base::Json& url : json->at("peerURLs")) {
-    if (url.is_string()) urls.insert(url.get<std::string>());
-  }
-}
-
 absl::StatusOr<BackupPosition> PositionOfBackup(const ImageReader& reader,
                                                 absl::FunctionRef<absl::Status()> go_on) {
   const auto number = [](std::string_view bytes) {
@@ -45,7 +37,8 @@ absl::StatusOr<BackupPosition> PositionOfBackup(const ImageReader& reader,
         at.revision = number(key);
       } else if (bucket != "meta") {
         at.members.emplace(key);
-        AddPeerUrls(value, at.members);
+        for (std::string& url : base::GetStrings(base::ParseJson(value).value_or(nullptr), "peerURLs"))
+          at.members.insert(std::move(url));
       } else if (key == "consistent_index") {
         at.log_index = number(value);
       } else if (key.ends_with("CompactRev")) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/check.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/membership/json.h"
@@ -62,8 +63,7 @@ std::string DowngradeToJson(const DowngradeInfo& info) {
 absl::StatusOr<DowngradeInfo> DowngradeFromJson(std::string_view json) {
   absl::StatusOr<base::Json> value = base::ParseJson(json);
   if (!value.ok()) return value.status();
-  return DowngradeInfo{json_internal::GetBool(*value, "enabled"),
-                       json_internal::GetString(*value, "target-version")};
+  return DowngradeInfo{base::GetBool(*value, "enabled"), base::GetString(*value, "target-version")};
 }
 
 }  // namespace

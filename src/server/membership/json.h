@@ -1,4 +1,4 @@
-// Reading and writing the JSON that members keep and send about themselves. Only this folder includes it.
+// Writing the JSON that members keep and send about themselves. Only this folder includes it.
 //
 // Thread-safety: pure functions.
 #pragma once
@@ -7,8 +7,6 @@
 #include <string_view>
 #include <vector>
 
-#include "base/json.h"
-
 namespace kvd::server::json_internal {
 
 // Appends a string in quotes, byte for byte as Go's encoder writes it: <, > and & are escaped, and bytes that
@@ -16,10 +14,5 @@ namespace kvd::server::json_internal {
 void AppendString(std::string* out, std::string_view text);
 // Appends ["a","b"], or null for an empty list, as Go writes a nil slice.
 void AppendStrings(std::string* out, const std::vector<std::string>& texts);
-
-// The member `name` of an object. It is empty or false if it is missing, null or of another type.
-std::string GetString(const base::Json& object, std::string_view name);
-std::vector<std::string> GetStrings(const base::Json& object, std::string_view name);
-bool GetBool(const base::Json& object, std::string_view name);
 
 }  // namespace kvd::server::json_internal

@@ -7,6 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "base/bytes.h"
 #include "base/hex.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/membership/json.h"
@@ -14,11 +15,11 @@
 namespace kvd::server {
 namespace {
 
+using base::GetBool;
+using base::GetString;
+using base::GetStrings;
 using json_internal::AppendString;
 using json_internal::AppendStrings;
-using json_internal::GetBool;
-using json_internal::GetString;
-using json_internal::GetStrings;
 
 constexpr std::string_view kAttributesPrefix = "/0/members/";
 constexpr std::string_view kAttributesSuffix = "/attributes";

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "base/json.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "server/membership/json.h"
@@ -76,7 +77,7 @@ const base::Json* Child(const base::Json* node, std::string_view name) {
 base::Json ValueOf(const base::Json& node, std::string_view name) {
   const base::Json* key = Child(&node, name);
   if (key == nullptr) return base::Json::object();
-  absl::StatusOr<base::Json> value = base::ParseJson(json_internal::GetString(*key, "Value"));
+  absl::StatusOr<base::Json> value = base::ParseJson(base::GetString(*key, "Value"));
   return value.ok() && value->is_object() ? *std::move(value) : base::Json::object();
 }
 
@@ -108,10 +109,10 @@ std::vector<Member> MembersOfV2Store(std::string_view json) {
     const base::Json published = ValueOf(node, "attributes");
     Member member;
     member.id = id;
-    member.peer_urls = json_internal::GetStrings(raft, "peerURLs");
-    member.is_learner = json_internal::GetBool(raft, "isLearner");
-    member.name = json_internal::GetString(published, "name");
-    member.client_urls = json_internal::GetStrings(published, "clientURLs");
+    member.peer_urls = base::GetStrings(raft, "peerURLs");
+    member.is_learner = base::GetBool(raft, "isLearner");
+    member.name = base::GetString(published, "name");
+    member.client_urls = base::GetStrings(published, "clientURLs");
     members.push_back(std::move(member));
   }
   return members;
