@@ -52,7 +52,7 @@ kvd_conformance_test(cluster_guides 200 short)
 kvd_conformance_test(cluster_guides 300 long)
 kvd_conformance_test(machine_guides 600 short)
 kvd_conformance_test(machine_guides 900 long)
-foreach(scene recipes survivors site expiry rotation)
+foreach(scene recipes survivors site expiry rotation unequal)
   kvd_conformance_test(production_guide 900 ${scene})
 endforeach()
 foreach(scene addresses names five replaced guides)
@@ -347,7 +347,8 @@ kvd_busy_tests(2 conformance_ backup_drill_short floods_short kill_rounds kvctl_
 kvd_long_tests(cluster conformance_ read_replicas_long leader_priority_long no_quorum_long orderly_stop_long histories_long
   auto_state_long lagging_follower failover_none failover_certificate)
 kvd_long_tests(cluster conformance_ cluster_guides_long machine_guides_long migration_guides_from-etcd
-  migration_guides_migrating auth_guide_etcd networks_long production_guide_site production_guide_expiry production_guide_rotation)
+  migration_guides_migrating auth_guide_etcd networks_long production_guide_site production_guide_expiry production_guide_rotation
+  production_guide_unequal)
 kvd_long_tests(clients conformance_ web_workers_kills kvctl_tools_long certificate_rules_long config_files_long authentication_long
   kvctl_auth_etcd_long kvctl_auth_kvd_long patroni python_registry key_exchange library_abi)
 kvd_long_tests(mixed conformance_ mixed_cluster_3.5 mixed_cluster_3.6 mixed_cluster_3.7 mixed_permissions_3.5

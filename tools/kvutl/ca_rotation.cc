@@ -3,13 +3,11 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
-#include <utility>
 
-#include "absl/strings/match.h"
-#include "absl/strings/str_split.h"
 #include "base/strings.h"
+#include "kvdpb/care.pb.h"
 #include "net/startup/blocking_loop.h"
-#include "net/tls/tls_context.h"
+#include "server/bootstrap/member_tls.h"
 #include "server/node/peers/peer_paths.h"
 
 namespace kvd::utl {
@@ -65,20 +63,13 @@ RotationStep RotatePem(std::string& pem, std::string fresh) {
   return RotationStep::kTrustNext;
 }
 
-// Whether the member with these metrics trusts a CA of a cluster file that `own` lacks. A file of step 3 has no key with
-// which a connection could try the former CA.
-bool TrustsOtherCa(const std::string& metrics, const net::TlsContext& own) {
-  const std::string of_file = base::StrCat("file=\"", own.options().issuer->label, "\"");
-  const std::vector<net::CertificateInUse> known = own.Certificates();
-  for (const absl::string_view line : absl::StrSplit(metrics, '\n')) {
-    const auto is_named = [line](const net::CertificateInUse& ca) {
-      return absl::StrContains(line, base::StrCat("serial=\"", ca.serial, "\""));
-    };
-    if (absl::StrContains(line, "use=\"trusted\"") && absl::StrContains(line, of_file) &&
-        std::ranges::none_of(known, is_named))
-      return true;
-  }
-  return false;
+// As ClusterFile::NameOfCas gives it. Empty for a member that does not tell it.
+std::string CasOf(const net::PeerResponse& response) {
+  kvdpb::Report report;
+  if (response.status != 200 || !report.ParseFromString(response.body)) return "";
+  const auto& settings = report.details().duties().settings();
+  const auto file = std::ranges::find(settings, "cluster-file", &kvdpb::Duties::Setting::flag);
+  return file == settings.end() ? "" : file->value();
 }
 
 }  // namespace
@@ -97,37 +88,27 @@ absl::StatusOr<RotationStep> RotateCas(server::ClusterFile& file, const server::
 
 absl::Status CheckMembersAccept(const server::ClusterFile& next, const server::Config& own,
                                 const std::vector<server::Member>& members) {
-  // A member reads both CAs at its start, so one port tells its file.
-  const bool asks_peers = own.peer_tls.issuer.has_value();
-  net::TlsOptions options;
-  options.issuer = asks_peers ? own.peer_tls.issuer : own.client_tls.issuer;
-  if (!options.issuer)
+  if (!own.peer_tls.issuer && !own.client_tls.issuer)
     return absl::FailedPreconditionError("this member has certificate files for both ports");
-  const absl::StatusOr<std::shared_ptr<const net::TlsContext>> present = net::TlsContext::Create(options);
-  if (!present.ok()) return present.status();
-  options.issuer->pem = (asks_peers ? next.peer_ca : next.client_ca).pem;
-  const absl::StatusOr<std::shared_ptr<const net::TlsContext>> tls =
-      net::TlsContext::Create(std::move(options));
+  const absl::StatusOr<std::shared_ptr<const net::TlsContext>> tls = server::PeerTls(own);
   if (!tls.ok()) return tls.status();
   net::BlockingLoop loop;
   net::PeerRequest request;
-  request.path = "/metrics";
-  if (asks_peers) {
-    request.method = "POST";
-    request.body = std::exchange(request.path, server::peer_path::kFigures);
-  }
+  request.path = server::peer_path::kProblems;
   const net::HttpCallOptions limits{.connect_timeout = std::chrono::seconds(5),
                                     .timeout = std::chrono::seconds(10)};
   std::string problems;
   for (const server::Member& member : members) {
-    const std::vector<std::string>& urls = asks_peers ? member.peer_urls : member.client_urls;
-    if (!member.IsStarted() || urls.empty()) continue;
-    const absl::StatusOr<net::PeerResponse> response = loop.Http(urls.front(), request, limits, *tls);
-    if (!response.ok()) {
-      base::StrAppend(&problems, "\n  ", member.name, ": ", response.status().message());
-    } else if (TrustsOtherCa(response->body, **present)) {
-      base::StrAppend(&problems, "\n  ", member.name, ": it trusts a CA that this machine's file lacks");
-    }
+    if (!member.IsStarted() || member.peer_urls.empty()) continue;
+    const absl::StatusOr<net::PeerResponse> response =
+        loop.Http(member.peer_urls.front(), request, limits, *tls);
+    const std::string cas = response.ok() ? CasOf(*response) : "";
+    // With the CAs of `next`, the member has this step already.
+    if (cas == own.cas_of_file || cas == next.NameOfCas()) continue;
+    base::StrAppend(&problems, "\n  ", member.name, ": ",
+                    !response.ok() ? response.status().message()
+                    : cas.empty()  ? "it tells no CAs; that takes kvd 0.8, its data and a cluster file"
+                                   : "it runs with other CAs");
   }
   if (problems.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(base::StrCat(
@@ -157,7 +138,7 @@ std::string AdviceFor(RotationStep step) {
       "Step 3 of 3: the members refuse the old CAs. A client with files from before step 2 loses its "
       "access.\nCopy ",
       kRestart,
-      "The rotation is complete when it names no difference in --cluster-file. Keep a copy of the file in a "
+      "After the last restart, it must name no difference in --cluster-file. Keep a copy of the file in a "
       "safe place.\n");
 }
 

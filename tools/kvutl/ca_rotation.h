@@ -20,8 +20,8 @@ enum class RotationStep { kTrustNext = 1, kSignWithNext = 2, kDropFormer = 3 };
 // would begin. Errors: kInvalidArgument for a file whose CAs were edited by hand during a rotation.
 absl::StatusOr<RotationStep> RotateCas(server::ClusterFile& file, const server::ClusterFile& fresh);
 
-// Connects to each member as `own` would with the file `next`. Blocks for some seconds for a member that is down.
-// Errors: kFailedPrecondition, with each member that does not accept the connection, or trusts a CA that `own` lacks.
+// Asks each member for its CAs, as its peer `own`. Blocks for some seconds for a member that is down.
+// Errors: kFailedPrecondition, with each member that does not tell the CAs of `own` or those of `next`.
 absl::Status CheckMembersAccept(const server::ClusterFile& next, const server::Config& own,
                                 const std::vector<server::Member>& members);
 

@@ -7,7 +7,9 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/time.h"
+#include "base/crc32c.h"
 #include "base/json_text.h"
+#include "base/log.h"
 #include "base/shell_word.h"
 #include "base/strings.h"
 #include "base/url_parts.h"
@@ -121,6 +123,10 @@ absl::StatusOr<ClusterFile> ClusterFile::Read(const std::string& path) {
                      base::ShellWord(path), "`");
   if (!read.ok()) return WrongFile("the cluster file ", path, ": ", read.message());
   return file;
+}
+
+std::string ClusterFile::NameOfCas() const {
+  return "CAs " + base::HexId(base::Crc32c(0, peer_ca.Cas().value_or("") + client_ca.Cas().value_or("")));
 }
 
 std::string ClusterFile::Text() const {

@@ -29,6 +29,8 @@ struct ClusterFile {
   // Also kNotFound. Refuses a file that all users can read or write.
   static absl::StatusOr<ClusterFile> Read(const std::string& path);
   std::string Text() const;
+  // "CAs" and a short hash of their certificates. Each step of a rotation changes it.
+  std::string NameOfCas() const;
   absl::Status AddMember(const std::string& name, const std::string& address);
   // Replaces `members`. The founders stay in the setting initial-cluster, because the cluster's ID follows from them.
   absl::Status ListInstead(const Members& today);

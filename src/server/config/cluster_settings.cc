@@ -99,6 +99,7 @@ void ApplyClusterFile(Draft& draft) {
       return draft.Refuse(base::StrCat("the cluster file ", path, ": ", Quoted(name), ": ", set.message()));
     NoteGiven(*flag, path, draft);
   }
+  config.cas_of_file = file->NameOfCas();
   UseIssuer(file->client_ca, config.advertise_client_urls, config.client_tls, draft);
   UseIssuer(file->peer_ca, config.advertise_peer_urls, config.peer_tls, draft);
   // Whoever has a certificate of this CA can sign one for any address.

@@ -107,6 +107,7 @@ struct Config : Settings {
   std::optional<uint64_t> memory_limit;  // bytes; 0: no limit; nothing: a part of the machine's memory
   ClusterState initial_cluster_state = ClusterState::kNew;
   std::vector<std::string> listed_peers;  // the peer URLs of the members in the cluster file
+  std::string cas_of_file;                // ClusterFile::NameOfCas(); empty without that file
   DiscoveryConfig discovery;
   Duration auto_compaction_period{0};     // periodic mode; 0: off
   int64_t auto_compaction_revisions = 0;  // revision mode; 0: off

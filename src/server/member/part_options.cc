@@ -4,8 +4,6 @@
 #include <string>
 #include <vector>
 
-#include "base/crc32c.h"
-#include "base/log.h"
 #include "base/random.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/member_network.h"
@@ -16,14 +14,6 @@ namespace {
 
 // Longer than a copy of the data directory takes. kubeadm gives up after 30 seconds.
 constexpr base::Nanos kKeepRemoved = std::chrono::minutes(2);
-
-std::string CasOfFile(const Config& config) {
-  std::string cas;
-  for (const auto* tls : {&config.peer_tls, &config.client_tls}) {
-    if (tls->issuer) cas += tls->issuer->Cas().value_or("");
-  }
-  return cas.empty() ? "" : base::HexId(base::Crc32c(0, cas));
-}
 
 }  // namespace
 
@@ -61,7 +51,7 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   NodeOptions node;
   node.settings = config;
   node.name = config.name;
-  node.cas_of_file = CasOfFile(config);
+  node.cas_of_file = config.cas_of_file;
   node.client_urls = ToStrings(config.advertise_client_urls);
   node.heartbeat = std::chrono::milliseconds(config.heartbeat_interval_ms);
   node.election_ticks = config.ElectionTicks();

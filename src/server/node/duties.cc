@@ -54,7 +54,7 @@ Duties::Duties(Node& node, const PeerNetwork& network, const VoterReports& repor
   AddSetting("max-request-bytes", base::StrCat(settings.max_request_bytes), own_);
   AddSetting("max-txn-ops", base::StrCat(settings.max_txn_ops), own_);
   AddSetting("max-learners", base::StrCat(settings.max_learners), own_);
-  if (!options.cas_of_file.empty()) AddSetting("cluster-file", "CAs " + options.cas_of_file, own_);
+  if (!options.cas_of_file.empty()) AddSetting("cluster-file", options.cas_of_file, own_);
 }
 
 void Duties::SetArchive(Archive archive) {

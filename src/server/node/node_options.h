@@ -60,7 +60,7 @@ struct NodeOptions {
   // The rest is derived from several settings, or from the machine.
   std::string name;
   std::vector<std::string> client_urls;  // published to the cluster
-  std::string cas_of_file;               // a short hash of the cluster file's CAs; empty without that file
+  std::string cas_of_file;               // as in Config
   base::Nanos heartbeat = std::chrono::milliseconds(100);
   int election_ticks = 10;     // heartbeats in an election timeout
   int patience_ticks = 0;      // as in raft::Config

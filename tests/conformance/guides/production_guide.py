@@ -5,6 +5,7 @@ survivors: a failover with authentication, in which a voter and a read replica s
 site: a real API server, whose first site is cut off.
 expiry: certificates that last 30 s.
 rotation: a changed setting and new CAs, under the load of etcd's Go client.
+unequal: new CAs with authentication, without the gateway, and with a member that has certificate files or runs 0.7.0.
 """
 import contextlib
 import json
@@ -16,7 +17,7 @@ import time
 import types
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from lib import conda, go_writers, guide, services, testing
+from lib import conda, go_writers, guide, kvd_releases, services, testing
 from lib.cluster import wait_until
 from lib.control_plane import Kubernetes
 from lib.deployment import DEPLOY
@@ -256,6 +257,13 @@ def load(site, files):
         testing.step(f"{writers.finish()} writes, and no failed call")
 
 
+def refuses(at, *named):
+    before = at.run("cat /etc/kvd/cluster.yaml")
+    said = at.run("kvutl cluster-file --rotate-cas --output /etc/kvd/cluster.yaml", code=1, says="nothing was written")
+    assert sorted(re.findall(r"^  (\w+): ", said, re.MULTILINE)) == list(named), said
+    assert at.run("cat /etc/kvd/cluster.yaml") == before
+
+
 def rotation(site):
     m1, m2, m3, replica = site.machines
     page = site.production
@@ -269,12 +277,6 @@ def rotation(site):
 
     def put_with(files, **expected):
         m1.run(f"kvctl --endpoints 10.0.0.2:2379 {AS_CLIENT.replace(PKI, files)} put a b", **expected)
-
-    def refuses(at, *named):
-        before = at.run("cat /etc/kvd/cluster.yaml")
-        said = at.run("kvutl cluster-file --rotate-cas --output /etc/kvd/cluster.yaml", code=1, says="nothing was written")
-        assert sorted(re.findall(r"^  (\w+): ", said, re.MULTILINE)) == list(named), said
-        assert at.run("cat /etc/kvd/cluster.yaml") == before
 
     def install(writers, *chosen):
         for machine in chosen:
@@ -334,11 +336,38 @@ def rotation(site):
     testing.step("the CAs are rotated, and no step is written while a member lacks the one before")
 
 
+def unequal(site):
+    m1, m2, m3, replica = site.machines
+    for machine in site.machines:
+        machine.run("echo ETCD_ENABLE_GRPC_GATEWAY=false >> /etc/kvd/kvd.env")
+    replica.run(f"cp {site.args.older} /usr/bin/kvd.older; ln -sf kvd.older /usr/bin/kvd")
+    site.found()
+    site.add_replica()
+    m1.run("kvctl user add root:secret; kvctl user grant-role root root; kvctl auth enable")
+    refuses(m1, "r1")
+    # Its clients are those of another CA.
+    replica.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=r1 -out /etc/kvd/own.pem"
+                " -keyout /etc/kvd/own.key; chown kvd /etc/kvd/own.*\n"
+                "printf 'ETCD_CERT_FILE=/etc/kvd/own.pem\\nETCD_KEY_FILE=/etc/kvd/own.key\\n' >> /etc/kvd/kvd.env\n"
+                "ln -sf /usr/local/bin/kvd /usr/bin; systemctl restart kvd")
+    for step in (1, 2, 3):
+        m1.until("kvutl cluster-file --rotate-cas --output next.yaml", says=f"Step {step} of 3")
+        for machine in site.machines:
+            if machine is replica:
+                refuses(m1, "r1")
+            site.follow(m1, f"scp next.yaml {machine.address}:/etc/kvd/cluster.yaml\nssh {machine.address} systemctl restart kvd")
+            m1.until("kvctl --user root:secret put a b")
+    m1.until("kvutl cluster-file --rotate-cas --output next.yaml", says="Step 1 of 3")
+    testing.step("each member tells its CAs, whatever serves its clients, and one of 0.7.0 stops the rotation")
+
+
 def main():
-    scenes = {"recipes": recipes, "survivors": survivors, "site": second_site, "expiry": expiry, "rotation": rotation}
+    scenes = {"recipes": recipes, "survivors": survivors, "site": second_site, "expiry": expiry, "rotation": rotation,
+              "unequal": unequal}
     args = testing.arguments(__doc__, scene=list(scenes))
     args.kubernetes = args.scene == "site" and conda.kubernetes(args.work_dir)
     args.writers = args.scene == "rotation" and go_writers.build(args)
+    args.older = args.scene == "unequal" and kvd_releases.programs("0.7.0", "kvd") + "/kvd"
     testing.enter_own_network()
     with machines(4) as cluster:
         scenes[args.scene](Site(args, cluster))
