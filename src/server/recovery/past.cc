@@ -104,6 +104,7 @@ void Past::Add(const Past& other) {
   }
   for (const auto& [history, urls] : other.claims) claims[history].insert(urls.begin(), urls.end());
   is_elsewhere = is_elsewhere || other.is_elsewhere;
+  home_urls.insert(other.home_urls.begin(), other.home_urls.end());
   revision = std::max(revision, other.revision);
   term = std::max(term, other.term);
   // With fewer than three voters, an earlier recovery may be unfinished.
@@ -120,6 +121,7 @@ void Past::Add(const Succession& succession) {
            .is_elsewhere = succession.is_elsewhere()});
   for (const Succession::Claim& claim : succession.claims())
     claims[claim.history()].insert(claim.made_at().begin(), claim.made_at().end());
+  home_urls.insert(succession.home_urls().begin(), succession.home_urls().end());
   histories.insert(succession.originals().begin(), succession.originals().end());
 }
 
@@ -127,6 +129,7 @@ void Past::Add(const FailoverRecord& record) {
   for (const FailoverRecord::Former& former : record.former()) {
     superseded.insert(former.history());
     peer_urls.insert(former.peer_urls().begin(), former.peer_urls().end());
+    home_urls.insert(former.peer_urls().begin(), former.peer_urls().end());
   }
   peer_urls.insert(record.successor_urls().begin(), record.successor_urls().end());
   peer_urls.insert(record.standing().voter_urls().begin(), record.standing().voter_urls().end());
@@ -137,8 +140,10 @@ void Past::Add(const FailoverRecord& record) {
 }
 
 void Past::Add(const std::vector<Member>& members) {
-  for (const Member& member : members)
-    Add(Past{.peer_urls = std::set(member.peer_urls.begin(), member.peer_urls.end())});
+  for (const Member& member : members) {
+    const std::set<std::string> urls(member.peer_urls.begin(), member.peer_urls.end());
+    Add(Past{.peer_urls = urls, .home_urls = urls});
+  }
 }
 
 absl::StatusOr<BackupFacts> ReadBackupFacts(const base::File& backup) {

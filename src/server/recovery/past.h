@@ -37,6 +37,7 @@ struct Past {
   int64_t voters = 0;                                     // as in Succession
   std::map<uint64_t, std::set<std::string>> claims = {};  // where histories were superseded, as in Succession
   bool is_elsewhere = false;                              // likewise
+  std::set<std::string> home_urls = {};                   // likewise, but also without is_elsewhere
   std::vector<std::string> made_at = {};  // the peer URLs of this recovery; Add leaves them alone
   bool has_lost_id = false;     // no fact shows the ID of the member's own cluster; Add leaves it alone
   kvdpb::Standing source = {};  // history and record of the backup that is restored; Add leaves it alone

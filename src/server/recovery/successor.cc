@@ -121,6 +121,9 @@ Past PastOf(const Config& member, const Evidence& evidence, const std::vector<st
   if (!past.histories.empty() && !IsAtHome(past, evidence, is_own)) {
     past.is_elsewhere = true;
     past.claims.clear();
+    // The new machines of a cluster may go back to a backup from before its move.
+    const std::set<std::string>& beside = evidence.old_data.home_urls;
+    past.home_urls = Intersect(past.made_at, beside) ? beside : std::set<std::string>();
     if (Intersect(past.made_at, of_source.peer_urls)) past.made_at.clear();
   }
   return past;
@@ -158,7 +161,10 @@ Succession InheritedSuccession(const Past& past) {
     if (const auto at = past.claims.find(*history); at != past.claims.end())
       claim.mutable_made_at()->Assign(at->second.begin(), at->second.end());
   }
-  for (const std::string& url : past.peer_urls) succession.add_peer_urls(url);
+  for (const std::string& url : past.peer_urls) {
+    succession.add_peer_urls(url);
+    if (past.is_elsewhere && past.home_urls.contains(url)) succession.add_home_urls(url);
+  }
   return succession;
 }
 

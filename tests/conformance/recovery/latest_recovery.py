@@ -6,6 +6,7 @@ wiped: a member that has lost its data, and boots first with a forgotten flag, g
 removed: `member remove` disarms an abandoned successor, also in a cluster that was recovered before.
 retired: a rehearsal on a machine that a recovery has dropped stops nobody, also when it is repeated or forced.
 lured: a member without data does not join a rehearsal by itself.
+settled: after a recovery at other addresses, a later one admits the new machines, and still no old one.
 sandbox: a rehearsal that advertises the address of a member stops nobody, also while that member is down.
 clone: the clone of a member starts only after that member has stopped.
 moved: a failover on a member that has served at another address stops the old members. One on a clone does not.
@@ -190,6 +191,64 @@ def lured(args):
     testing.step("it joins once its settings name that side")
 
 
+def settled(args):
+    with Cluster(args.implementation, 3, ["--initial-cluster-state=auto"]) as cluster:
+        old = list(cluster.members)
+        backup = save(cluster)
+        kill(*old)
+        *listed, late = new = cluster.members[:0] = [cluster.spare(f"new{number}") for number in range(3)]
+        settings = listing(*old, *listed)
+        for member in cluster.members:
+            member.extra_args = [settings]
+
+        def joins(member):
+            start(member)
+            wait_until(f"{member.name} serves as a voter", lambda: cluster.kvctl(
+                "get", "precious", "--print-value-only", endpoint=member, check=False).stdout == "data\n", PATIENCE)
+
+        recover(args, new[0], backup, settings)
+        for member in new:
+            joins(member)
+        shutil.rmtree(old[0].data_dir)
+
+        def refusals():
+            return old[0].log().count("it was recovered at an address")
+
+        def admits_only_new_machines():
+            start(late)
+            before = refusals()
+            old[0].start()
+            wait_until("the refusal", lambda: refusals() > before, PATIENCE)
+            old[0].kill()
+            for member in listed:
+                shutil.rmtree(member.data_dir)
+                joins(member)
+
+        def restore_on_empty_disk():
+            newest = f"{cluster.directory}/newest.db"
+            cluster.kvctl("snapshot", "save", newest, endpoint=late)
+            kill(*(member for member in new if member.alive()))
+            shutil.rmtree(late.data_dir)
+            recover(args, late, newest, settings)
+
+        restore_on_empty_disk()
+        admits_only_new_machines()
+        testing.step("after a restore on a machine that no settings name")
+        restore_on_empty_disk()
+        start(late)
+        restore_on_empty_disk()
+        admits_only_new_machines()
+        testing.step("after two restores, between which they have not joined")
+        kill(*new)
+        recover(args, late, backup, settings)
+        admits_only_new_machines()
+        testing.step("after a restore of the backup from before the move")
+        kill(*new)
+        late.extra_args.append(FORCE)
+        admits_only_new_machines()
+    testing.step("after a forced start")
+
+
 def sandbox(args):
     with Cluster(args.implementation, 3) as cluster:
         production = list(cluster.members)
@@ -285,7 +344,8 @@ def beside(args):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (forced, retried, wiped, removed, retired, lured, sandbox, clone, moved, beside)}
+    scenes = {scene.__name__: scene for scene in (forced, retried, wiped, removed, retired, lured, settled, sandbox, clone,
+                                                  moved, beside)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

@@ -105,6 +105,7 @@ void JoinRequests::Serve(const PeerRequest& request, PeerReceiver::Respond respo
   // Its machine would make a rehearsal one of the cluster's own recoveries, which stops the cluster.
   if (const Succession succession = failover_.succession();
       succession.is_elsewhere() && Intersect(succession.peer_urls(), sender->peer_urls) &&
+      !Intersect(succession.home_urls(), sender->peer_urls) &&
       base::ParseJson(request.body).value_or(base::Json()).contains(kJoinUnlistedField) &&
       !failover_.Awaits(sender->peer_urls) &&
       FindByPeerUrls(*cluster_.View(), sender->peer_urls) == nullptr) {
