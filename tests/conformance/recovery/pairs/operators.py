@@ -13,6 +13,7 @@ import re
 import shlex
 
 from lib.members import initial_cluster
+from lib.recoveries import history_of
 from pairs.settings import Source
 
 EVENTS = ("failover", "file", "archive", "disk", "disks")
@@ -38,6 +39,7 @@ class Operator:
         self.rng = rng
         self.successor = site.machines[0]
         self.members = list(site.machines)  # those whose data are of the present history
+        self.rejoiners = []  # survivors of the last recovery, which set their data aside by themselves
         self.majority = len(site.machines) // 2 + 1
 
     @classmethod
@@ -87,7 +89,8 @@ class Operator:
 
     def boot_copies(self):
         """A majority of the first history returns for a while. No member that can stop it was the last successor."""
-        staying = self.rng.sample(self.site.others(self.successor), len(self.site.machines) - self.majority)
+        staying = self.rejoiners + self.rng.sample(self.site.others(self.successor, *self.rejoiners),
+                                                   len(self.site.machines) - self.majority - len(self.rejoiners))
         majority = self.site.others(*staying)
         self.site.note(f"=== {majority} boot from copies of their first disks")
         for machine in majority:
@@ -116,7 +119,7 @@ class Operator:
 
     def succeed(self, machine, kept, exact):
         self.site.ledger.recover(kept, exact)
-        self.successor, self.members = machine, [machine]
+        self.successor, self.members, self.rejoiners = machine, [machine], []
         self.site.write(machine)
 
     def lose_quorum(self, slip):
@@ -130,7 +133,11 @@ class Operator:
         self.fail_over(survivor)
         if slip == "too_many":
             self.fail_over(rival)
-            self.site.boot(survivor)
+            # Neither failover knows the other, so the higher ID would win. The manual has the operator set the first one aside.
+            if history_of(survivor.data_dir) > history_of(rival.data_dir):
+                self.clear(survivor)
+            else:
+                self.site.boot(survivor)
 
     def fail_over_beside_quorum(self, survivor):
         done, said = self.site.kvctl(survivor, "failover", "--yes")
@@ -151,6 +158,7 @@ class Operator:
         chosen = next(one for one in survivors if re.search(rf"{one} \|.*takes over", said))
         self.succeed(chosen, max(named_revision(said), *(self.site.has_written[one] for one in survivors)), exact=False)
         self.members = list(survivors)
+        self.rejoiners = [one for one in survivors if one is not chosen]
 
     def take_over(self, survivor):
         if not survivor.is_on:
