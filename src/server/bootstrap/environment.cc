@@ -260,8 +260,11 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
     return FetchAnnouncement(peers, urls, timeout);
   };
   const std::vector<std::string> own = ToStrings(config.advertise_peer_urls);
-  const JoinCredentials credentials{config.library.token, config.join_user, config.join_password,
-                                    UrlsInSettings(config)};
+  // A cluster file keeps the founders that have left, because the cluster's ID follows from them.
+  const std::set<std::string> listed = config.HasClusterFile()
+                                           ? std::set(config.listed_peers.begin(), config.listed_peers.end())
+                                           : UrlsInSettings(config);
+  const JoinCredentials credentials{config.library.token, config.join_user, config.join_password, listed};
   environment.ask_to_join = [peers, own, credentials,
                              path = config.read_replica ? kJoinAsReplicaPath : kJoinPath](
                                 const std::vector<std::string>& urls, uint64_t former_id, Duration timeout) {

@@ -3,6 +3,7 @@
 recipes: the setup, a lost disk, restores, a lost quorum, a lost machine and a removed member.
 survivors: a failover with authentication, in which a voter and a read replica survive.
 site: a real API server, whose first site is cut off.
+retired: a rehearsal on a founder that has left does not attract a member with an empty disk.
 expiry: certificates that last 30 s.
 rotation: a changed setting and new CAs, under the load of etcd's Go client.
 unequal: new CAs with authentication, without the gateway, and with a member that has certificate files or runs 0.7.0.
@@ -257,6 +258,24 @@ def load(site, files):
         testing.step(f"{writers.finish()} writes, and no failed call")
 
 
+def retired(site):
+    m1, m2, m3, m4 = site.machines
+    site.found()
+    site.follow(m1, site.production.take_block("kvutl cluster-file m4"))
+    expect_voters(m1, 4)
+    m3.run("systemctl stop kvd; find /var/lib/kvd -mindepth 1 -delete")
+    m1.until("kvctl member remove m3")
+    m1.until("kvutl cluster-file --output /etc/kvd/cluster.yaml; grep former-m3 /etc/kvd/cluster.yaml")
+    m1.run(f"kvctl snapshot save {site.shared}/backup.db; kvctl put side production")
+    on_all([m1, m2, m4], "systemctl stop kvd")
+    m3.run(f"kvutl recover {site.shared}/backup.db; systemctl start kvd")
+    m1.run("find /var/lib/kvd -mindepth 1 -delete; systemctl enable --now --no-block kvd")
+    wait_until("the refusal", lambda: "it was recovered at an address" in m1.journal(), 30)
+    on_all([m2, m4], "systemctl start kvd")
+    m1.until(f"kvctl --endpoints {m1.address}:2379 --cluster-file /etc/kvd/cluster.yaml get side", says="production")
+    testing.step("the member joins its own cluster, although its file keeps the address of the rehearsal")
+
+
 def refuses(at, *named):
     before = at.run("cat /etc/kvd/cluster.yaml")
     said = at.run("kvutl cluster-file --rotate-cas --output /etc/kvd/cluster.yaml", code=1, says="nothing was written")
@@ -363,7 +382,7 @@ def unequal(site):
 
 def main():
     scenes = {"recipes": recipes, "survivors": survivors, "site": second_site, "expiry": expiry, "rotation": rotation,
-              "unequal": unequal}
+              "unequal": unequal, "retired": retired}
     args = testing.arguments(__doc__, scene=list(scenes))
     args.kubernetes = args.scene == "site" and conda.kubernetes(args.work_dir)
     args.writers = args.scene == "rotation" and go_writers.build(args)
