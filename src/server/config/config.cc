@@ -404,7 +404,8 @@ std::string Config::BackendDir() const {
   return base::JoinPath(MemberDir(), file_name::kDatabases);
 }
 int Config::ElectionTicks() const {
-  return static_cast<int>(election_timeout_ms / heartbeat_interval_ms);
+  // --check-config goes on after it has refused an interval of 0.
+  return static_cast<int>(election_timeout_ms / std::max<uint64_t>(heartbeat_interval_ms, 1));
 }
 
 namespace config_internal {

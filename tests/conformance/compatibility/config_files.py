@@ -121,7 +121,9 @@ ONLY_KVD_STARTS = [
     ("peer-transport-security:\nname: m1", {"name": "m1"}), ('{"data-dir": ".\\/data"}', {"data-dir": "./data"}),
 ]
 # And these: kvd refuses what cannot work.
-ONLY_ETCD_STARTS = ["max-request-bytes: 0", "proxy: on", "auto-compaction-retention: '3000000'"]
+ONLY_ETCD_STARTS = ["max-request-bytes: 0", "proxy: on"]
+# These hours overflow in etcd, which panics just before or just after it opens its ports.
+ETCD_CRASHES = ["auto-compaction-retention: '3000000'"]
 
 SAME_NAME = """name data-dir wal-dir force-new-cluster initial-election-tick-advance max-wals max-snapshots
     initial-advertise-peer-urls listen-peer-urls advertise-client-urls listen-client-urls listen-metrics-urls initial-cluster
@@ -164,6 +166,7 @@ def start(program, content, parent):
                 assert os.listdir(directory) == ["c.yml"], os.listdir(directory)
             else:
                 started = wait_until("it starts or exits", lambda: has_started(process), 60, pause=0.02) == "yes"
+            assert (process.poll() or 0) >= 0, f"{program} has got the signal {-process.returncode} with {content!r}"
         finally:
             process.kill()
             process.wait()
@@ -206,7 +209,7 @@ def pairs_of_settings(log, kvd):
 
 def differences(programs, content, by_etcd, by_kvd, expected, directory):
     etcd, kvd = programs
-    etcd_starts, log = start([etcd], content, directory)
+    etcd_starts, log = (None, "") if by_etcd is None else start([etcd], content, directory)
     passes, output = start([kvd, "--check-config"], content, directory)
     kvd_starts, kvd_log = start([kvd], content, directory)
     if (etcd_starts, kvd_starts, passes) != (by_etcd, by_kvd, by_kvd):
@@ -235,7 +238,7 @@ def main():
     programs = releases.program("3.7", "etcd", build=False), os.path.abspath(args.implementation.binary)
     cases = ([(text, True, True, {}) for text in STARTS] + [(text, False, False, {}) for text in REFUSED] +
              [(text, False, True, expected) for text, expected in ONLY_KVD_STARTS] +
-             [(text, True, False, {}) for text in ONLY_ETCD_STARTS])
+             [(text, True, False, {}) for text in ONLY_ETCD_STARTS] + [(text, None, False, {}) for text in ETCD_CRASHES])
     cases = cases[::10 if args.form == "short" else 1]
     failures = 0
     with tempfile.TemporaryDirectory() as directory:
