@@ -192,6 +192,7 @@ class MemberImpl final : public Member {
   }
 
   void StopServing() {
+    halt_ = nullptr;
     std::unique_ptr<MemberServer> server;
     {
       const std::lock_guard lock(server_mutex_);
@@ -362,11 +363,12 @@ class MemberImpl final : public Member {
       std::shared_ptr<MemberTransport> transport;
       std::unique_ptr<base::FileLock> turn;
       std::optional<SharedOptions> shared;
+      std::unique_ptr<HaltAtExit> halt;
       const Remains* next = nullptr;
     };
     static std::atomic<const Remains*> all{nullptr};  // keeps them from the reports of leak checkers
     auto* const remains = new Remains{std::move(server_), std::move(config_.memory), std::move(transport_),
-                                      std::move(turn_), std::move(shared_)};
+                                      std::move(turn_),   std::move(shared_),        std::move(halt_)};
     remains->next = all.exchange(remains);
   }
 
@@ -424,6 +426,7 @@ class MemberImpl final : public Member {
       return GaveUpStart(limit, "joined its cluster", base::FromAbsl(started.status().message()));
     is_damaged_ = absl::IsDataLoss(started.status()) && !base::CanPass(started.status());
     if (!started.ok()) return FromAbsl(started.status());
+    halt_ = std::make_unique<HaltAtExit>([server = started->get()] { server->Halt(); });
     const std::lock_guard lock(server_mutex_);
     server_ = *std::move(started);
     return {};
@@ -444,7 +447,8 @@ class MemberImpl final : public Member {
   const std::shared_ptr<std::atomic<bool>> is_displaced_ = std::make_shared<std::atomic<bool>>(false);
   std::unique_ptr<base::FileLock> turn_;  // to serve a shared store
   std::unique_ptr<MemberServer> server_;
-  std::mutex server_mutex_;  // for changes of server_, and for its use by other threads
+  std::unique_ptr<HaltAtExit> halt_;  // of server_
+  std::mutex server_mutex_;           // for changes of server_, and for its use by other threads
   std::atomic<bool> serves_{false};
   std::atomic<bool> has_left_{false};
   std::shared_ptr<MemberTransport> transport_;  // shares its connection

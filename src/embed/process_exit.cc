@@ -5,8 +5,15 @@
 #include <atomic>
 #include <chrono>
 #include <cstdlib>
+#include <future>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <utility>
 
+#include "base/threads.h"
 #include "client/waits.h"
+#include "storage/engine/rocks_engine.h"
 
 namespace kvd::embed {
 namespace {
@@ -36,6 +43,39 @@ bool WatchMainThread() noexcept {
 }
 [[maybe_unused]] const bool watches_main_thread = WatchMainThread();
 
+struct Halts {
+  std::mutex mutex;
+  std::map<const HaltAtExit*, std::function<void()>> all;
+};
+std::atomic<pid_t> halted_process{0};  // a forked child has the list, but not the threads
+
+Halts& AllHalts() {
+  static auto* const halts = new Halts;
+  return *halts;
+}
+
+// A thread that is to be joined may be the one that runs `exit`.
+void RunHalts() {
+  if (halted_process != getpid()) return;
+  if (const std::lock_guard lock(AllHalts().mutex); AllHalts().all.empty()) return;
+  const auto done = std::make_shared<std::promise<void>>();
+  const std::future<void> halted = done->get_future();
+  absl::StatusOr<std::thread> thread = base::TryStartThread([done] {
+    const std::lock_guard lock(AllHalts().mutex);
+    for (const auto& [owner, halt] : AllHalts().all) halt();
+    done->set_value();
+  });
+  if (!thread.ok()) return;
+  halted.wait_for(std::chrono::seconds(2)) == std::future_status::ready ? thread->join() : thread->detach();
+}
+
+// It is called when libkvd is loaded: after the libraries that it uses, and before its users.
+int RegisterHalts() noexcept {
+  storage::MakeRocksEnvironment();
+  return std::atexit(RunHalts);
+}
+[[maybe_unused]] const int runs_halts = RegisterHalts();
+
 }  // namespace
 
 // The handler must not stop the members itself: `exit` may run on one of their threads, in a signal handler,
@@ -62,6 +102,17 @@ ExitDelay::ExitDelay() {
 ExitDelay::~ExitDelay() {
   --exit_delays;
   --own_exit_delays;
+}
+
+HaltAtExit::HaltAtExit(std::function<void()> halt) {
+  halted_process = getpid();
+  const std::lock_guard lock(AllHalts().mutex);
+  AllHalts().all.emplace(this, std::move(halt));
+}
+
+HaltAtExit::~HaltAtExit() {
+  const std::lock_guard lock(AllHalts().mutex);
+  AllHalts().all.erase(this);
 }
 
 }  // namespace kvd::embed

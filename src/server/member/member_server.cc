@@ -482,6 +482,12 @@ void MemberServer::Resign(const std::function<void()>& done) {
                                       [done](Error, const std::vector<Member>&) { done(); });
 }
 
+void MemberServer::Halt() {
+  impl_->threads.StopArchive(std::chrono::milliseconds(100));
+  impl_->threads.StopExecutors();
+  impl_->threads.StopIo();
+}
+
 bool MemberServer::Stop() {
   if (impl_ == nullptr) return true;
   if (!impl_->Stop()) return false;

@@ -104,6 +104,9 @@ class MemberServer {
   // directory on a mount that hangs does. All writes are on disk then, but the data directory stays locked.
   // The destructor would wait for the thread. A process that ends anyway can leave the object undestroyed.
   bool Stop();
+  // For a process that is exiting: ends the member's threads, and leaves its files as a crash would. No call may follow, also
+  // not that of the destructor.
+  void Halt();
 
  private:
   struct Impl;

@@ -846,6 +846,10 @@ std::string RocksVersion() {
   return rocksdb::GetRocksVersionAsString(/*with_patch=*/false);
 }
 
+void MakeRocksEnvironment() {
+  rocksdb::Env::Default();
+}
+
 absl::StatusOr<std::unique_ptr<Engine>> OpenRocksEngine(const std::string& path,
                                                         const RocksOptions& options) {
   absl::StatusOr<OpenedRocks> opened = OpenRocks(path, options, /*for_loading=*/false);

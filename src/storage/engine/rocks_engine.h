@@ -60,6 +60,10 @@ struct RocksOptions {
 // Such as "7.8". Patch releases do not change the files.
 std::string RocksVersion();
 
+// Makes the static objects through which RocksDB reaches files, threads and the clock. `exit` destroys them after it has run
+// the handlers that are registered later. Starts no thread.
+void MakeRocksEnvironment();
+
 // Opens the database in the directory `path`. At most one thread may write at a time.
 // Errors: kFailedPrecondition if another process has it open, kNotFound, kDataLoss, kInternal. An I/O error
 // has its number (base/io_error.h).

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -192,6 +193,70 @@ int ExitBeforeTakeover(const std::string& data_dir) {
 TEST(Exit, WhileATakeoverIsDue_DoesNotCrash) {
   const Directory directory;
   EXPECT_EQ(Process({"/proc/self/exe", "--takeover", directory / "data"}).Wait(), 0);
+}
+
+bool HasThreadOfDatabase() {
+  return std::ranges::any_of(fs::directory_iterator("/proc/self/task"), [](const fs::directory_entry& task) {
+    std::string name;
+    std::ifstream(task.path() / "comm") >> name;
+    return name == "background" || name == "apply";
+  });
+}
+
+// `exit` flushes the streams after it has destroyed the static objects of RocksDB. A thread that uses them then crashes
+// only in some states of the heap, so the check is for the thread.
+int ExitWithMember(const std::string& data_dir, const std::string& how) {
+  const auto check = [](void*, const char*, size_t size) {
+    if (!Eventually([] { return !HasThreadOfDatabase(); })) _exit(3);
+    return static_cast<ssize_t>(size);
+  };
+  std::fputc('x', fopencookie(nullptr, "w", {nullptr, check, nullptr, nullptr}));
+  if (RunAsGlobal(data_dir) != 0 || !HasThreadOfDatabase()) return 1;
+  if (how == "global") return 0;
+  const std::unique_ptr<Member> local = std::move(global_member);
+  std::exit(0);
+}
+
+TEST(Exit, WithAMemberThatRuns_EndsItsThreadsAndKeepsTheData) {
+  for (const char* how : {"global", "local"}) {
+    const Directory directory;
+    EXPECT_EQ(Process({"/proc/self/exe", "--exit", directory / "data", how}).Wait(), 0) << how;
+    EXPECT_EQ(Must(Must(Member::Start({.data_dir = directory / "data"}))->client().Get("k"))->value, "v");
+  }
+}
+
+// The handler stands for a global of the program that is slow to destroy.
+int ExitDuringDefragmentations(const std::string& data_dir) {
+  std::atexit([] { std::this_thread::sleep_for(seconds(1)); });
+  Member* const member = Must(Member::Start({.data_dir = data_dir})).release();
+  std::thread([member] {
+    for (int i = 0; i < 10'000; ++i) {
+      if (member->client().Put("k", "v").ok()) (void)member->client().admin().Defragment().Get();
+    }
+  }).detach();
+  return Eventually([&] { return Must(member->client().Get("k")).has_value(); }) ? 0 : 1;
+}
+
+TEST(Exit, DuringADefragmentation_KeepsTheExitCodeAndTheData) {
+  const Directory directory;
+  EXPECT_EQ(Process({"/proc/self/exe", "--exit-in-defragmentation", directory / "data"}).Wait(), 0);
+  EXPECT_EQ(Must(Must(Member::Start({.data_dir = directory / "data"}))->client().Get("k"))->value, "v");
+}
+
+// The callback runs on a thread of the member, which therefore never ends.
+int ExitWhenRemoved() {
+  const auto first = Must(Member::Start({.peer_url = "127.0.0.1:0"}));
+  const auto second = Must(Member::Start({.on_end = [](const kvd::Status&) { std::exit(7); },
+                                          .peer_url = "127.0.0.1:0",
+                                          .join_urls = {first->peer_url()}}));
+  const uint64_t id = Must(second->client().admin().GetStatus()).member_id;
+  Eventually([&] { return first->client().admin().RemoveMember(id).Get().ok(); });
+  std::this_thread::sleep_for(seconds(60));
+  _exit(1);
+}
+
+TEST(Exit, InTheCallbackOfAMember_KeepsTheExitCode) {
+  EXPECT_EQ(Process({"/proc/self/exe", "--exit-when-removed"}).Wait(), W_EXITCODE(7, 0));
 }
 
 TEST(Stop, ByTheDestructorOfAGlobal_KeepsTheExitCodeAndTheData) {
@@ -792,6 +857,10 @@ int main(int argc, char** argv) {
     return embed_test::RunFirstOfThree(argv[2], {argv + 3, argv + argc});
   if (argc > 2 && std::string(argv[1]) == "--global") return embed_test::RunAsGlobal(argv[2]);
   if (argc > 2 && std::string(argv[1]) == "--takeover") return embed_test::ExitBeforeTakeover(argv[2]);
+  if (argc > 3 && std::string(argv[1]) == "--exit") return embed_test::ExitWithMember(argv[2], argv[3]);
+  if (argc > 2 && std::string(argv[1]) == "--exit-in-defragmentation")
+    return embed_test::ExitDuringDefragmentations(argv[2]);
+  if (argc > 1 && std::string(argv[1]) == "--exit-when-removed") return embed_test::ExitWhenRemoved();
   GTEST_FLAG_SET(filter, "-Long*");
   testing::InitGoogleTest(&argc, argv);
   return RUN_ALL_TESTS();
