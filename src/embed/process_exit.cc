@@ -1,5 +1,6 @@
 #include "embed/process_exit.h"
 
+#include <openssl/crypto.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -72,6 +73,8 @@ void RunHalts() {
 // It is called when libkvd is loaded: after the libraries that it uses, and before its users.
 int RegisterHalts() noexcept {
   storage::MakeRocksEnvironment();
+  // OpenSSL's own handler would date from its first use, and free its state while members and calls still run.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   return std::atexit(RunHalts);
 }
 [[maybe_unused]] const int runs_halts = RegisterHalts();

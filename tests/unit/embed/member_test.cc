@@ -243,6 +243,23 @@ TEST(Exit, DuringADefragmentation_KeepsTheExitCodeAndTheData) {
   EXPECT_EQ(Must(Must(Member::Start({.data_dir = directory / "data"}))->client().Get("k"))->value, "v");
 }
 
+// The handler stands for a global that the program has made before the first use of OpenSSL. A snapshot needs SHA-256.
+int ExitWithSnapshot(const std::string& directory) {
+  static Member* member = nullptr;
+  static const std::string* const path = new std::string(directory + "/last.db");
+  std::atexit([] {
+    if (!member->client().admin().Snapshot(*path).Get().ok()) _exit(3);
+  });
+  member = Must(Member::Start({.data_dir = directory + "/data"})).release();
+  return member->client().admin().Snapshot(directory + "/first.db").Get().ok() ? 0 : 1;
+}
+
+TEST(Exit, LeavesOpenSslToTheThreadsThatStillRun) {
+  const Directory directory;
+  EXPECT_EQ(Process({"/proc/self/exe", "--exit-with-snapshot", directory / "."}).Wait(), 0);
+  EXPECT_TRUE(fs::exists(directory / "last.db"));
+}
+
 // The callback runs on a thread of the member, which therefore never ends.
 int ExitWhenRemoved() {
   const auto first = Must(Member::Start({.peer_url = "127.0.0.1:0"}));
@@ -860,6 +877,8 @@ int main(int argc, char** argv) {
   if (argc > 3 && std::string(argv[1]) == "--exit") return embed_test::ExitWithMember(argv[2], argv[3]);
   if (argc > 2 && std::string(argv[1]) == "--exit-in-defragmentation")
     return embed_test::ExitDuringDefragmentations(argv[2]);
+  if (argc > 2 && std::string(argv[1]) == "--exit-with-snapshot")
+    return embed_test::ExitWithSnapshot(argv[2]);
   if (argc > 1 && std::string(argv[1]) == "--exit-when-removed") return embed_test::ExitWhenRemoved();
   GTEST_FLAG_SET(filter, "-Long*");
   testing::InitGoogleTest(&argc, argv);
