@@ -23,7 +23,15 @@ ClusterSearch::ClusterSearch(const Config& config, const UrlsMap& founders,
       own_urls_(ToStrings(config.advertise_peer_urls)),
       skipped_(own_urls_.begin(), own_urls_.end()) {
   for (const auto& [name, urls] : founders) {
-    for (const Url& url : urls) (name == config.name ? skipped_ : listed_).insert(url.ToString());
+    for (const std::string& url : ToStrings(urls)) {
+      // A cluster file keeps the founders that have left, because the cluster's ID follows from them. They may still run the
+      // side from before a recovery.
+      if (name == config.name) {
+        skipped_.insert(url);
+      } else if (!config.HasClusterFile() || std::ranges::count(config.listed_peers, url) > 0) {
+        listed_.insert(url);
+      }
+    }
   }
   Learn(config.listed_peers);
 }

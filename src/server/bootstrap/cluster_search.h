@@ -28,7 +28,7 @@ class ClusterSearch {
 
   // Adds peer URLs at which a member runs or has run.
   void Learn(const std::vector<std::string>& peer_urls);
-  // The learned URLs that --initial-cluster does not list.
+  // The learned URLs, except those of the founders that the settings still list as members.
   const std::set<std::string>& unlisted() const { return unlisted_; }
 
   // Why the members that have not responded to the last Survey did not.
@@ -48,7 +48,7 @@ class ClusterSearch {
   const Config& config_;
   const BootstrapEnvironment& environment_;
   const std::vector<std::string> own_urls_;
-  std::set<std::string> listed_;    // of the other founders
+  std::set<std::string> listed_;    // of the other founders, unless the cluster file has dropped them
   std::set<std::string> skipped_;   // this member's own, as advertised and as listed
   std::set<std::string> unlisted_;  // never shrinks
   std::string silence_;

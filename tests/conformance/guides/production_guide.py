@@ -4,6 +4,7 @@ recipes: the setup, a lost disk, restores, a lost quorum, a lost machine and a r
 survivors: a failover with authentication, in which a voter and a read replica survive.
 site: a real API server, whose first site is cut off.
 retired: a rehearsal on a founder that has left does not attract a member with an empty disk.
+moved: after a recovery at other addresses, the old machines run again and attract no member without data.
 expiry: certificates that last 30 s.
 rotation: a changed setting and new CAs, under the load of etcd's Go client.
 unequal: new CAs with authentication, without the gateway, and with a member that has certificate files or runs 0.7.0.
@@ -29,7 +30,7 @@ AS_CLIENT = f"--cacert {PKI}-ca.pem --cert {PKI}.pem --key {PKI}.key"
 
 
 class Site:
-    """Four machines with the package installed, and a volume that they share."""
+    """Machines with the package installed, and a volume that they share."""
 
     def __init__(self, args, cluster):
         self.args, self.machines = args, cluster
@@ -276,6 +277,35 @@ def retired(site):
     testing.step("the member joins its own cluster, although its file keeps the address of the rehearsal")
 
 
+def moved(site):
+    *old, m4, m5, m6 = site.machines
+    site.found()
+    old[0].run(f"kvctl snapshot save {site.shared}/backup.db; cp /etc/kvd/cluster.yaml {site.shared}")
+    on_all(old, "systemctl stop kvd")
+    m4.run("install -d -o kvd /var/lib/kvd")  # systemd's StateDirectory would give it to that user
+    m4.run(f"cd {site.shared}\n" + site.recovery.take_block("install -m 600 cluster.yaml", {"10.0.0.4": "10.0.0.4 backup.db"}))
+    m4.until("kvctl put side new")
+    on_all(old, "systemctl enable --now --no-block kvd")
+    old[0].until("kvctl put side old")
+
+    def expect_side(machine, voters):
+        assert machine.until(f"kvctl --endpoints {machine.address}:2379 --cluster-file /etc/kvd/cluster.yaml "
+                             "get side --print-value-only").strip() == "new"
+        m4.until(f"test $(kvctl member list | grep -c ', started, .*false') = {voters}")
+
+    for voters, machine in enumerate((m5, m6), 2):
+        site.follow(m4, f"kvutl cluster-file {machine.name}={machine.address} | "
+                        f"ssh {machine.address} install -m 600 /dev/stdin /etc/kvd/cluster.yaml")
+        machine.run("systemctl enable --now kvd")
+        expect_side(machine, voters)
+    testing.step("new machines join the recovered side")
+    for machine in (m5, m4):
+        lose(machine)
+        machine.run("systemctl start kvd")
+        expect_side(machine, 3)
+    testing.step("so does a member with an empty disk, also if its file lists only itself")
+
+
 def refuses(at, *named):
     before = at.run("cat /etc/kvd/cluster.yaml")
     said = at.run("kvutl cluster-file --rotate-cas --output /etc/kvd/cluster.yaml", code=1, says="nothing was written")
@@ -382,13 +412,13 @@ def unequal(site):
 
 def main():
     scenes = {"recipes": recipes, "survivors": survivors, "site": second_site, "expiry": expiry, "rotation": rotation,
-              "unequal": unequal, "retired": retired}
+              "unequal": unequal, "retired": retired, "moved": moved}
     args = testing.arguments(__doc__, scene=list(scenes))
     args.kubernetes = args.scene == "site" and conda.kubernetes(args.work_dir)
     args.writers = args.scene == "rotation" and go_writers.build(args)
     args.older = args.scene == "unequal" and kvd_releases.programs("0.7.0", "kvd") + "/kvd"
     testing.enter_own_network()
-    with machines(4) as cluster:
+    with machines(6 if args.scene == "moved" else 4) as cluster:
         scenes[args.scene](Site(args, cluster))
 
 

@@ -149,6 +149,15 @@ TEST_F(ClusterWaitTest, ClusterFile_AllListedMachinesAreGone_JoinsTheMemberThatC
   EXPECT_EQ(Start(), "joins as 201");
 }
 
+TEST_F(ClusterWaitTest, ClusterFile_AFounderThatItNoLongerLists_IsAskedOnlyIfItCalls) {
+  config_.listed_peers = {kM1, kM4};
+  running_[kM2] = founded_;
+  joins_[kM2] = Joined();
+  EXPECT_EQ(Start(), "interrupted") << "m2 may be the side from before a recovery";
+  port_->callers = {kM2};
+  EXPECT_EQ(Start(), "joins as 201");
+}
+
 TEST_F(ClusterWaitTest, ClusterFile_AMemberHasANameForThisAddress_DoesNotJoinBesideIt) {
   config_.name = "10.0.0.1";
   config_.initial_cluster = "m2=http://10.0.0.2:2380";
