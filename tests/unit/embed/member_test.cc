@@ -243,7 +243,8 @@ TEST(Exit, DuringADefragmentation_KeepsTheExitCodeAndTheData) {
   EXPECT_EQ(Must(Must(Member::Start({.data_dir = directory / "data"}))->client().Get("k"))->value, "v");
 }
 
-// The handler stands for a global that the program has made before the first use of OpenSSL. A snapshot needs SHA-256.
+// The exit handler is registered before the first use of OpenSSL, so it would run after OpenSSL's cleanup.
+// The handler saves a snapshot, which uses OpenSSL for SHA-256.
 int ExitWithSnapshot(const std::string& directory) {
   static Member* member = nullptr;
   static const std::string* const path = new std::string(directory + "/last.db");
