@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Runs the short process tests and the library's tests of a release on today's programs, library and Python package.
 
-  run-released-tests.py                      the last release of tests/conformance/lib/kvd_releases.py
+  run-released-tests.py                      the last release before this version (tests/conformance/lib/kvd_releases.py)
   run-released-tests.py 0.7.0                another release, or a commit
   run-released-tests.py --only 'tls|python'  the tests whose names match
 
@@ -32,6 +32,7 @@ WANTED = re.compile(r"conformance_|drill|embed_|example_")
 UNWANTED = re.compile(r"conformance_library_install|drill_.*test$")
 # They contain checks, and no code of the product. Other helpers come from today's build.
 OWN_HELPERS = ("conformance_apiserver", "conformance_diff", "conformance_killload", "conformance_scale")
+VERSION = r"project\(kvd VERSION (\S+)"
 KINDS = ("wrong", "break", "internal")
 WHOLE_TEST = "-"
 
@@ -187,8 +188,9 @@ def summarize(results: pathlib.Path, entries: list[Entry], names: list[str], is_
 
 def main() -> int:
     releases = dict(re.findall(r'"([\d.]+)": "(\w+)"', (ROOT / "tests/conformance/lib/kvd_releases.py").read_text()))
+    this_version = find(VERSION, (ROOT / "CMakeLists.txt").read_text())
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("release", nargs="?", default=list(releases)[-1])
+    parser.add_argument("release", nargs="?", default=[version for version in releases if version != this_version][-1])
     parser.add_argument("--only", default="", metavar="REGEX")
     parser.add_argument("--build-dir", type=pathlib.Path, default=ROOT / "build" / "release")
     args = parser.parse_args()
@@ -197,7 +199,7 @@ def main() -> int:
         if not path.exists():
             parser.error(f"{path} does not exist; run `make build etcd` first")
     commit = output("git", "rev-parse", "--verify", releases.get(args.release, args.release) + "^{commit}").strip()
-    version = find(r"project\(kvd VERSION (\S+)", output("git", "show", f"{commit}:CMakeLists.txt"))
+    version = find(VERSION, output("git", "show", f"{commit}:CMakeLists.txt"))
     entries = read_list(LISTS / f"{version}.txt")
     tree = build / "released-tests" / version
     print(f"preparing the tests of {version} in {os.path.relpath(tree)}", flush=True)

@@ -192,7 +192,7 @@ def main() -> None:
         testing.skip(f"needs {lacks}")
     if not os.path.exists("/dev/net/tun"):
         testing.skip("there is no /dev/net/tun")
-    args.last_release = Implementation("kvd", args.last_release or kvd_releases.programs(list(kvd_releases.COMMITS)[-1], "kvd"))
+    args.last_release = Implementation("kvd", args.last_release or kvd_releases.programs(kvd_releases.previous(), "kvd"))
     testing.enter_own_network()
     print("| situation | elections before | now | handovers before | now | suspicions |\n|---|---|---|---|---|---|")
     wrong = []

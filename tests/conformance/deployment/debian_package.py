@@ -18,17 +18,8 @@ from lib.booted import Booted, debian_archive
 from lib.bootstrap import Scratch
 from lib.cluster import wait_until
 from lib.deployment import lintian
+from lib.kvd_releases import version_of
 from lib.releases import ROOT
-
-
-def version_of(source):
-    with open(f"{source}/CMakeLists.txt") as file:
-        return re.search(r"^project\(kvd VERSION ([0-9.]+)", file.read(), re.MULTILINE)[1]
-
-
-def previous_source():
-    """That of the last release with another version."""
-    return kvd_releases.source([version for version in kvd_releases.COMMITS if version != version_of(ROOT)][-1])
 
 
 def build_packages(source):
@@ -118,7 +109,7 @@ def main():
     work = os.path.abspath(args.work_dir)
     archive = debian_archive(work)
     if not os.environ.get("KVD_OWN_NETWORK"):
-        first = build_packages(previous_source()) if args.case == "upgrade" else []
+        first = build_packages(kvd_releases.source(kvd_releases.previous())) if args.case == "upgrade" else []
         later = build_packages(ROOT)
         lintian(*later)
         os.environ["KVD_OWN_NETWORK"] = ":".join(first + later)

@@ -3,6 +3,7 @@
 A new release gets a line, and a fixture that its own programs write: `migration/released_data.py record`.
 """
 import os
+import re
 import subprocess
 
 from lib import testing
@@ -19,6 +20,16 @@ COMMITS = {
     "0.7.0": "63662ac4",
     "0.8.0": "625af60b",
 }
+
+
+def version_of(directory):
+    with open(os.path.join(directory, "CMakeLists.txt"), encoding="utf-8") as file:
+        return re.search(r"^project\(kvd VERSION ([0-9.]+)", file.read(), re.MULTILINE)[1]
+
+
+def previous():
+    """The last release before this version. The list gets this version while its steps may still have to run."""
+    return [version for version in COMMITS if version != version_of(ROOT)][-1]
 
 
 def source(version):
