@@ -139,6 +139,8 @@ def recipes(site):
     expect_voters(m1, 3)
     testing.step("a restore on each machine, with the command line of 0.5")
 
+    # The archive of a restored cluster begins with its first base, and has no revision before that.
+    m1.until(f"kvutl backup verify --from file:///mnt/backup/kvd -w json | jq -e '.revision > {revision}'")
     revision = write(m1)
     m1.run("kvctl del precious")
     m1.until("kvctl history precious --from /mnt/backup/kvd", says="delete")
