@@ -25,6 +25,9 @@ from collections import Counter
 from typing import NamedTuple
 from xml.etree import ElementTree
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "conformance"))
+from lib import kvd_releases
+
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 LISTS = ROOT / "tests" / "released"
 WANTED = re.compile(r"conformance_|drill|embed_|example_")
@@ -187,10 +190,8 @@ def summarize(results: pathlib.Path, entries: list[Entry], names: list[str], is_
 
 
 def main() -> int:
-    releases = dict(re.findall(r'"([\d.]+)": "(\w+)"', (ROOT / "tests/conformance/lib/kvd_releases.py").read_text()))
-    this_version = find(VERSION, (ROOT / "CMakeLists.txt").read_text())
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("release", nargs="?", default=[version for version in releases if version != this_version][-1])
+    parser.add_argument("release", nargs="?", default=kvd_releases.previous())
     parser.add_argument("--only", default="", metavar="REGEX")
     parser.add_argument("--build-dir", type=pathlib.Path, default=ROOT / "build" / "release")
     args = parser.parse_args()
@@ -198,7 +199,7 @@ def main() -> int:
     for path in (build / "bin" / "kvd", build / "src" / "embed" / "libkvd.so"):
         if not path.exists():
             parser.error(f"{path} does not exist; run `make build etcd` first")
-    commit = output("git", "rev-parse", "--verify", releases.get(args.release, args.release) + "^{commit}").strip()
+    commit = output("git", "rev-parse", "--verify", kvd_releases.COMMITS.get(args.release, args.release) + "^{commit}").strip()
     version = find(VERSION, output("git", "show", f"{commit}:CMakeLists.txt"))
     entries = read_list(LISTS / f"{version}.txt")
     tree = build / "released-tests" / version

@@ -80,6 +80,11 @@ class ReleasedTests(unittest.TestCase):
         self.assertIsNone(self.verdict(commands, "a a_test.cc:7 one", "a a_test.cc:9 two"))
         self.assertIn("FAULT: a", self.verdict(commands, "a a_test.cc:7 one"))
 
+    def test_a_listed_version_is_judged_by_the_release_before(self):
+        releases = runner.kvd_releases
+        versions = list(dict.fromkeys([*releases.COMMITS, releases.version_of(ROOT)]))
+        self.assertEqual(releases.previous(), versions[-2])
+
     def test_wrong_lists_are_refused(self):
         for line in ("a t.py:2 a loop", "a t.py:4 within a statement", "a t.py no line"):
             with self.assertRaises(SystemExit):
