@@ -196,6 +196,12 @@ Swarm DrawSwarm(uint64_t seed) {
     }
     s.pause_every = milliseconds(700);
     if (s.kill_every.count() > 0) s.partition_every = seconds(1);
+    if (draw.Chance(0.5)) {
+      // Fast clients would all wait for the paused leader before it has a successor. The next pause would
+      // extend the leases again.
+      s.think = milliseconds(200);
+      s.pause_every = seconds(2);
+    }
   } else if (draw.Chance(0.15)) {
     // Members restart before the answers to their earlier requests arrive.
     ReduceToOneRegister(s);
@@ -205,6 +211,14 @@ Swarm DrawSwarm(uint64_t seed) {
     s.kill_every = milliseconds(250);
     s.down_for = milliseconds(1);
     s.think = milliseconds(5);
+    if (draw.Chance(0.5)) {
+      // Patient clients would soon all wait for killed members.
+      s.client_timeout = milliseconds(500);
+      s.clients = 10;
+      s.max_ops = 2000;
+      s.lease_share = 0;
+      s.registers_only = false;  // the general checker cannot order so many requests without a response
+    }
   } else if (draw.Chance(0.05)) {
     // A leader resumes without having heard of its successor, and finds reads that began after the successor's writes.
     ReduceToOneRegister(s);

@@ -20,6 +20,7 @@ struct Swarm {
   // The load.
   size_t clients = 4;
   base::Nanos think = std::chrono::milliseconds(20);  // on average, between two requests of a client
+  base::Nanos client_timeout = std::chrono::seconds(10);  // after it, a client sends its next request
   size_t keys = 10;
   size_t value_bytes = 10;
   size_t max_ops = 3000;

@@ -13,7 +13,6 @@ using server::RequestField;
 using Kind = Op::Kind;
 
 namespace {
-constexpr Nanos kPatience = std::chrono::seconds(10);
 constexpr Nanos kWatchRound = std::chrono::milliseconds(200);
 }  // namespace
 
@@ -101,7 +100,7 @@ void Workload::Next(size_t client) {
   op.invoked = cluster_.scheduler().clock().Monotonic();
   Fill(op);
   current_request_[client] = op.id;
-  cluster_.wire().PostAfter(kPatience, [this, client, id = op.id] {
+  cluster_.wire().PostAfter(swarm_.client_timeout, [this, client, id = op.id] {
     if (current_request_[client] == id) NextSoon(client);
   });
   Submit(op, [this, client, id = op.id] {
