@@ -86,11 +86,11 @@ void Nemesis::Start() {
 
 // Picks a running member. The leader is more likely than others, because its failure has more effects.
 std::optional<size_t> Nemesis::PickMember() {
-  if (random_.Chance(0.4)) {
+  if (!swarm_.spares_leader && random_.Chance(0.4)) {
     if (std::optional<size_t> leader = cluster_.Leader()) return leader;
   }
   size_t member = random_.Below(cluster_.size());
-  if (!cluster_.alive(member)) return std::nullopt;
+  if (!cluster_.alive(member) || (swarm_.spares_leader && member == cluster_.Leader())) return std::nullopt;
   return member;
 }
 

@@ -33,6 +33,12 @@ Swarm WithPriorities(Swarm swarm) {
   }
   cluster.node.settings.leader_priority_delay = std::chrono::seconds(random.Between(1, 2));
   cluster.node.settings.move_leader_hold = std::chrono::seconds(4 * random.Below(3));
+  if (random.Chance(0.2)) {
+    // A leader outlasts the delay, and the other members often restart within it.
+    swarm.spares_leader = true;
+    swarm.kill_every = cluster.node.settings.leader_priority_delay / static_cast<int64_t>(cluster.members);
+    swarm.down_for = std::chrono::milliseconds(50);
+  }
   return swarm;
 }
 

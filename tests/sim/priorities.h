@@ -23,7 +23,7 @@
 
 namespace kvd::sim {
 
-// Gives the members priorities for some seeds. The other options stay as they are.
+// Gives the members priorities for some seeds, and frequent restarts for some of those.
 Swarm WithPriorities(Swarm swarm);
 
 class Priorities {

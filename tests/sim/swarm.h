@@ -38,6 +38,7 @@ struct Swarm {
   base::Nanos crash_at_op_every{0};
   bool crashes_follow_snapshots = false;  // most members lose power while they install a snapshot
   base::Nanos kill_every{0};
+  bool spares_leader = false;  // crashes, kills, pauses and stalls hit only the other members
   base::Nanos pause_every{0};
   bool pause_cuts_off = false;  // a paused member also loses the messages of the others
   base::Nanos partition_every{0};
