@@ -26,9 +26,13 @@ def read(name):
     return wait_until(f"{name} is written", lambda: path.exists() and path.read_text().strip(), 60)
 
 
+def stat_of(name):
+    return pathlib.Path(f"/proc/{read(name)}/stat").read_text()
+
+
 def runs(name):
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return ") Z " not in pathlib.Path(f"/proc/{read(name)}/stat").read_text()
+        return ") Z " not in stat_of(name)
     return False
 
 
@@ -121,7 +125,8 @@ def as_first_process(lock):
 
 def on_a_terminal(lock):
     # Python delays a handler until the end of input() if the signal comes between the prompt and the read.
-    pathlib.Path("asks.py").write_text("""import signal
+    pathlib.Path("asks.py").write_text("""import os, pathlib, signal
+pathlib.Path('asker').write_text(str(os.getpid()))
 assert not signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
 print('waiting', flush=True)
 signal.sigwait([signal.SIGINT])
@@ -143,6 +148,8 @@ assert not signal.sigpending(), 'a second Ctrl-C'
     type_until("\x03", "word? ")
     type_until("one\n", "got ONE")
     type_until("\x1a", "Stopped")
+    # The shell waits only for kvctl. A command that has not yet stopped would read the next keys.
+    wait_until("the command has stopped", lambda: ") T " in stat_of("asker"), 30)
     type_until("fg; echo code $?\n", "asks.py")
     type_until("two\nthree\n", "code 0")
     os.close(terminal)
