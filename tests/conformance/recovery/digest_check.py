@@ -45,7 +45,7 @@ def expect_alerts_of(series, place, *names):
         "interval": "1m",
         "input_series": [{"series": name + '{job="kvd",instance="a"}', "values": values} for name, values in series.items()],
         "promql_expr_test": [{
-            "expr": 'group by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "180m",
+            "expr": 'group by (alertname) (ALERTS{alertstate="firing",alertname!="KvdNoMembers"})', "eval_time": "180m",
             "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in names]}]}]}
     path = os.path.join(place, "alert-test.json")
     with open(path, "w") as file:

@@ -45,6 +45,17 @@ groups:
           description: Prometheus has not reached {{ $labels.instance }} for five minutes. The others go on as long as they are a majority.
           runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
 
+      # Without targets there are no series, so no other alert can fire.
+      - alert: KvdNoMembers
+        expr: absent(up{job=~".*(kvd|etcd).*"})
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus knows no member of the cluster.
+          description: No pod has an address, or no job scrapes the members. No other alert of kvd can fire.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+
       - alert: KvdMajorityLost
         expr: |
           avg by (job) (

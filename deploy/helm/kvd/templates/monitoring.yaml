@@ -32,7 +32,9 @@ spec:
 {{- $all := printf "%s|%s/%s" $voters $namespace (include "kvd.set.name" (dict "root" $ "replica" true)) }}
 {{- range $groups }}
 {{- range .rules }}
-{{- $_ := set . "expr" (replace ".*(kvd|etcd).*" (ternary $voters $all (eq (toString .alert) "KvdMajorityLost")) .expr) }}
+{{- $_ := set . "expr" (replace ".*(kvd|etcd).*" (ternary $voters $all (has .alert (list "KvdMajorityLost" "KvdNoMembers"))) .expr) }}
+{{- /* absent() gives no labels, and the alerts of several releases must differ. */}}
+{{- if eq (toString .alert) "KvdNoMembers" }}{{ $_ := set .labels "job" $voters }}{{ end }}
 {{- end }}
 {{- end }}
 {{- with .rules }}
