@@ -68,7 +68,7 @@ def wrong_flags(scene):
                          ("choose the keys", "--prefix=a", "--namespace=b", "--before-delete"),
                          ("follows the flag: --prefix a/", "a/", "--prefix", "--before-delete"),
                          ("follows the flag: --prefix a/", "a/", "--prefix", "--from", "backup.db"),
-                         ("is empty", "--prefix=", "--before-delete"),
+                         ("is empty", "", "--before-delete"),
                          ("choose the state", "--prefix=a"),
                          ("exclude each other", "a", "--before-delete", "--to-revision=2"),
                          ("is no time", "a", "--to-time=yesterday"),
@@ -544,6 +544,16 @@ def other_cluster(scene, archive, backup):
     testing.step("data of another cluster need --other-cluster; transactions fit the members' limits")
 
 
+def empty_prefix(scene):
+    scene.keys.put_all({"/first": "1", "second": "2", "~third": "3"})
+    before = scene.run("get", "", "--prefix").stdout
+    scene.run("del", "", "--prefix")
+    assert scene.run("get", "", "--prefix").stdout == ""
+    scene.run("undo", "--prefix", "", "--before-delete", "--yes", says="all keys")
+    assert scene.run("get", "", "--prefix").stdout == before
+    testing.step("the empty prefix brings all keys back")
+
+
 def several_bases(args):
     """In an encrypted archive. The cluster is then restored, which begins another history."""
     with Scratch() as directory:
@@ -713,6 +723,7 @@ def main():
             with Cluster(args.implementation, 1, ["--max-txn-ops=10", "--max-request-bytes=50000"]) as other:
                 other_cluster(Scene(other), archive, backup)
                 Scene(other).refuses("lacks the segment", "p/a", "--before-delete", f"--from={with_gap}", "--other-cluster")
+                empty_prefix(Scene(other))
             sums(scene)
             cluster.members[0].stop()
             offline = cluster.kvctl("history", "h/a", "--from", archive, "--dial-timeout=100ms", endpoint=cluster.members[0])

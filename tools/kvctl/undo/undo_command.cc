@@ -127,10 +127,7 @@ class UndoCommand final : public Command {
     if (args.size() + flags_->Changed("prefix") + source_.has_namespace() != 1) {
       return Fail(kExitBadArgs, "choose the keys with one of KEY, --prefix and --namespace");
     }
-    // An unset variable of the shell must not choose all keys.
-    if (!source_.has_namespace() && (args.empty() ? prefix_ : args[0]).empty()) {
-      return Fail(kExitBadArgs, "the key or prefix is empty");
-    }
+    if (!args.empty() && args[0].empty()) return Fail(kExitBadArgs, "the key is empty");
     if (before_delete_ + flags_->Changed("to-revision") + flags_->Changed("to-time") > 1) {
       return Fail(kExitBadArgs, "--before-delete, --to-revision and --to-time exclude each other");
     }
