@@ -43,6 +43,9 @@ absl::Status CheckSocketPath(const std::string& path) {
       std::filesystem::is_directory(path, ignored)) {
     return absl::InvalidArgumentError("not a socket path");
   }
+  // A listener removes what is at its path.
+  if (std::filesystem::is_regular_file(path, ignored) && !std::filesystem::is_empty(path, ignored))
+    return absl::InvalidArgumentError("a file that is not a socket is at that path");
   address.sun_family = AF_UNIX;
   path.copy(address.sun_path, path.size());
   const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);

@@ -77,12 +77,15 @@ def wrong_settings(member, more=()):
     directory = member.cluster.directory
     with socket.create_server(("127.0.0.1", 0)) as server:
         taken = f"127.0.0.1:{server.getsockname()[1]}"
+        with open(f"{directory}/notes", "w") as notes:
+            notes.write("kept")
         table = [
             ([f"--listen-peer-urls=http://{taken}"], "cannot listen for peers"),
             ([f"--listen-client-urls=https://{taken}", "--auto-tls"], "Address already in use"),
             ([f"--listen-metrics-urls=http://{taken}"], "Address already in use"),
             ([f"--listen-metrics-urls={member.peer_url}"], "Address already in use"),
             ([f"--listen-client-urls=unix://{directory}/missing/socket"], "No such file or directory"),
+            ([f"--listen-client-urls=unix://{directory}/notes"], "not a socket"),
             ([f"--audit-log={directory}/missing/audit"], "cannot open the audit log"),
             ([f"--wal-dir={member.log_path}/wal"], "Not a directory"),
             (["--auto-tls", f"--peer-cert-file={directory}/missing", f"--peer-key-file={directory}/missing"], "TLS for peers"),
