@@ -19,7 +19,9 @@ namespace kvd::server {
 namespace {
 
 constexpr std::string_view kUnfinished = ".unfinished";
+// In a stage. In "member", it marks a database whose separate log may not have its name yet.
 constexpr std::string_view kLockFile = "unfinished-lock";
+constexpr std::string_view kBuilt = "new";  // in a stage
 
 std::string WithoutSlash(std::string path) {
   while (path.size() > 1 && path.back() == '/') path.pop_back();
@@ -60,10 +62,12 @@ absl::Status RemoveAllButLock(base::FileSystem& fs, const std::string& dir) {
 }
 
 // Once the lock file is gone, the directory may be that of another process. So it goes only if it is empty.
-absl::Status GiveUp(base::FileSystem& fs, const std::string& dir, bool with_content) {
+absl::Status GiveUp(base::FileSystem& fs, const std::string& dir, std::unique_ptr<base::FileLock> lock,
+                    bool with_content) {
   absl::Status removed = with_content ? RemoveAllButLock(fs, dir) : absl::OkStatus();
   if (removed.ok()) removed = fs.Remove(base::JoinPath(dir, kLockFile));
-  if (removed.ok()) fs.Remove(dir).IgnoreError();
+  lock.reset();  // a network file system keeps a removed file while it is open
+  if (removed.ok() && fs.Remove(dir).ok()) fs.SyncDir(ParentOf(dir)).IgnoreError();
   return removed;
 }
 
@@ -74,7 +78,8 @@ StagedDirectory::StagedDirectory(std::string data_dir, std::string wal_dir, base
     : data_dir_(WithoutSlash(std::move(data_dir))),
       given_wal_(WithoutSlash(std::move(wal_dir))),
       member_(base::JoinPath(data_dir_, file_name::kMember)),
-      building_member_(base::JoinPath(data_dir_, file_name::kStagedMember)),
+      member_stage_(base::JoinPath(data_dir_, file_name::kStagedMember)),
+      building_member_(base::JoinPath(member_stage_, kBuilt)),
       fs_(fs) {
   const std::string member = base::JoinPath(CanonicalIn(fs_, data_dir_), file_name::kMember);
   const std::string log =
@@ -86,27 +91,35 @@ StagedDirectory::StagedDirectory(std::string data_dir, std::string wal_dir, base
     final_wal_ = log;
     // An existing directory may be a mount point, which no other one can replace.
     fills_wal_ = fs_.List(log).ok();
-    building_wal_ = base::StrCat(log, fills_wal_ ? "/" : "", kUnfinished);
+    log_stage_ = base::StrCat(log, fills_wal_ ? "/" : "", kUnfinished);
+    building_wal_ = base::JoinPath(log_stage_, kBuilt);
   }
 }
 
 StagedDirectory::~StagedDirectory() {
   if (published_) return;
-  absl::Status removed;
-  if (log_lock_ != nullptr) removed = GiveUp(fs_, building_wal_, owns_log_);
-  if (lock_ != nullptr) removed.Update(GiveUp(fs_, building_member_, true));
-  if (!removed.ok()) KVD_LOG(kWarn, "an unfinished directory was not removed", {"error", removed});
+  if (const absl::Status removed = RemoveStages(); !removed.ok())
+    KVD_LOG(kWarn, "an unfinished directory was not removed", {"error", removed});
   for (auto dir = created_.rbegin(); dir != created_.rend(); ++dir) {
     if (!fs_.Remove(*dir).ok()) break;  // it is not empty
   }
 }
 
-// Whether a process has given its name to the database, and not yet to the log. No member has run on it.
+absl::Status StagedDirectory::RemoveStages() {
+  absl::Status removed;
+  if (log_lock_ != nullptr) removed = GiveUp(fs_, log_stage_, std::move(log_lock_), owns_log_);
+  if (lock_ != nullptr) removed.Update(GiveUp(fs_, member_stage_, std::move(lock_), true));
+  return removed;
+}
+
+// Whether a process has given its name to the database, and not yet to the log. No member has run on it. kvd 0.8 builds
+// the log directly in the stage.
 bool StagedDirectory::AwaitsLog() const {
   return !final_wal_.empty() && fs_.Exists(base::JoinPath(member_, kLockFile)).value_or(false) &&
          !fs_.Exists(base::JoinPath(member_, file_name::kLog)).value_or(true) &&
          !wal::Wal::Exists(fs_, final_wal_).value_or(true) &&
-         wal::Wal::Exists(fs_, building_wal_).value_or(false);
+         (wal::Wal::Exists(fs_, building_wal_).value_or(false) ||
+          wal::Wal::Exists(fs_, log_stage_).value_or(false));
 }
 
 absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, const std::string& wal_dir,
@@ -125,10 +138,10 @@ absl::Status StagedDirectory::CheckNotUnfinished(const std::string& data_dir, co
         base::StrCat("a restore into ", data_dir,
                      " still runs or was interrupted. Repeat it. The old data are in ", aside));
   }
-  if (has_member ? !place.AwaitsLog() : !exists(place.building_member_)) return unknown;
+  if (has_member ? !place.AwaitsLog() : !exists(place.member_stage_)) return unknown;
   return absl::FailedPreconditionError(
       base::StrCat("a restore into ", data_dir, " still runs or was interrupted. Repeat it, or delete ",
-                   has_member ? place.member_ : place.building_member_, " to start without its data"));
+                   has_member ? place.member_ : place.member_stage_, " to start without its data"));
 }
 
 // `dir` is the data directory, or between that and the log. It may be missing.
@@ -138,11 +151,10 @@ bool StagedDirectory::HoldsOnlyLeftovers(const std::string& dir) const {
   const std::string canonical = CanonicalIn(fs_, dir);
   return std::all_of(names->begin(), names->end(), [&](const std::string& name) {
     const std::string path = base::JoinPath(dir, name), place = base::JoinPath(canonical, name);
-    if (name == "lost+found" || path == building_member_ || place == building_wal_ ||
-        IsLinkToDataAside(fs_, path))
+    if (name == "lost+found" || path == member_stage_ || place == log_stage_ || IsLinkToDataAside(fs_, path))
       return true;
     if (path == member_) return AwaitsLog();
-    return IsAtOrBelow(building_wal_, place) && HoldsOnlyLeftovers(path);
+    return IsAtOrBelow(log_stage_, place) && HoldsOnlyLeftovers(path);
   });
 }
 
@@ -153,13 +165,13 @@ bool StagedDirectory::LogOverlapsData() const {
            IsAtOrBelow(building_wal_, base::JoinPath(building_member_, file_name::kDatabases));
   }
   const std::string data = CanonicalIn(fs_, data_dir_);
-  return IsAtOrBelow(data, final_wal_) || IsAtOrBelow(data, building_wal_) ||
+  return IsAtOrBelow(data, final_wal_) || IsAtOrBelow(data, log_stage_) ||
          IsAtOrBelow(final_wal_, base::JoinPath(data, file_name::kStagedMember));
 }
 
 absl::Status StagedDirectory::CheckReplaceable() {
   const std::string log = base::JoinPath(member_, file_name::kLog);
-  for (const std::string& path : {member_, log, building_member_, building_wal_}) {
+  for (const std::string& path : {member_, log, member_stage_, log_stage_}) {
     if (IsLinkIn(fs_, path))
       return absl::FailedPreconditionError(
           path +
@@ -193,14 +205,14 @@ absl::Status StagedDirectory::CheckFree() {
                                                    data_dir_, "\"; the log needs a directory of its own"));
   }
   if (old_) return CheckReplaceable();
-  if (!HoldsOnlyLeftovers(data_dir_) || IsLinkIn(fs_, building_member_)) {
+  if (!HoldsOnlyLeftovers(data_dir_) || IsLinkIn(fs_, member_stage_)) {
     return absl::AlreadyExistsError(
         base::StrCat("data-dir \"", data_dir_, "\" not empty or could not be read"));
   }
   if (final_wal_.empty()) return absl::OkStatus();
-  if (IsLinkIn(fs_, building_wal_))
+  if (IsLinkIn(fs_, log_stage_))
     return absl::AlreadyExistsError(
-        base::StrCat(building_wal_, " is a symbolic link; remove it, because the log is built there"));
+        base::StrCat(log_stage_, " is a symbolic link; remove it, because the log is built there"));
   if (fills_wal_ && HoldsOnlyLeftovers(final_wal_)) return absl::OkStatus();
   if (!fs_.Exists(final_wal_).value_or(true) && !IsLinkIn(fs_, final_wal_)) return absl::OkStatus();
   return absl::AlreadyExistsError(base::StrCat("wal-dir \"", given_wal_, "\" exists"));
@@ -241,37 +253,41 @@ absl::StatusOr<std::unique_ptr<base::FileLock>> StagedDirectory::Claim(const std
   if (absl::Status made = CreateWithParents(ParentOf(dir)); !made.ok()) return made;
   if (absl::Status made = fs_.CreateDirs(dir); !made.ok()) return made;
   absl::StatusOr<std::unique_ptr<base::FileLock>> lock = fs_.Lock(base::JoinPath(dir, kLockFile));
-  // Not found: the other process has just renamed or removed the directory.
+  // Not found: the other process has just removed the directory.
   if (!absl::IsUnavailable(lock.status()) && !absl::IsNotFound(lock.status())) return lock;
   return absl::UnavailableError(base::StrCat("another process makes a data directory in ", name));
 }
 
 absl::Status StagedDirectory::RemoveLeftovers() {
-  absl::Status done = RemoveAllButLock(fs_, building_member_);
+  absl::Status done = RemoveAllButLock(fs_, member_stage_);
   if (!done.ok() || final_wal_.empty()) return done;
   // Only its log shows that this database is unfinished, so the database goes first, and in one step.
   if (AwaitsLog()) {
-    done = fs_.Rename(member_, base::JoinPath(building_member_, "earlier"));
+    done = fs_.Rename(member_, base::JoinPath(member_stage_, "earlier"));
     if (done.ok()) done = fs_.SyncDir(data_dir_);
-    if (done.ok()) done = RemoveAllButLock(fs_, building_member_);
+    if (done.ok()) done = RemoveAllButLock(fs_, member_stage_);
     if (!done.ok()) return done;
   }
   owns_log_ = true;
-  return RemoveAllButLock(fs_, building_wal_);
+  return RemoveAllButLock(fs_, log_stage_);
 }
 
 absl::Status StagedDirectory::Begin() {
   FindOwner();
-  absl::StatusOr<std::unique_ptr<base::FileLock>> lock = Claim(building_member_, data_dir_);
+  absl::StatusOr<std::unique_ptr<base::FileLock>> lock = Claim(member_stage_, data_dir_);
   if (!lock.ok()) return lock.status();
   lock_ = *std::move(lock);
   if (!final_wal_.empty()) {
-    lock = Claim(building_wal_, given_wal_);
+    lock = Claim(log_stage_, given_wal_);
     if (!lock.ok()) return lock.status();
     log_lock_ = *std::move(lock);
   }
   absl::Status done = CheckFree();
   if (done.ok()) done = RemoveLeftovers();
+  if (done.ok()) done = fs_.CreateDirs(building_member_);
+  if (done.ok() && !final_wal_.empty())
+    done = fs_.Open(base::JoinPath(building_member_, kLockFile), base::FileSystem::Mode::kCreate).status();
+  // This also syncs the name of that mark.
   return done.ok() ? fs_.CreateDirs(base::JoinPath(building_member_, file_name::kSnapshots)) : done;
 }
 
@@ -280,7 +296,7 @@ absl::Status StagedDirectory::MoveAll(const Moves& moves) {
   absl::Status done;
   size_t moved = 0;
   for (const auto& [from, to] : moves) {
-    if (done.ok()) done = fs_.Rename(from, to);
+    if (done.ok()) done = old_ && from == member_ ? old_->MoveMember(to) : fs_.Rename(from, to);
     if (!done.ok()) break;
     ++moved;
     done = fs_.SyncDir(ParentOf(to));
@@ -291,7 +307,6 @@ absl::Status StagedDirectory::MoveAll(const Moves& moves) {
   return done;
 }
 
-// The lock files stay until both directories have their names: another process would clear one without a lock.
 absl::Status StagedDirectory::Publish() {
   // With a log in a place of its own, the database comes first: a member refuses a database without a log,
   // but would start empty with a log alone.
@@ -313,11 +328,9 @@ absl::Status StagedDirectory::Publish() {
   absl::Status done = all.ok() ? MoveAll(*all) : all.status();
   if (old_) done.Update(old_->Finish());
   if (!done.ok()) return done;
-  if (fills_wal_) GiveUp(fs_, building_wal_, /*with_content=*/true).IgnoreError();
-  // A lock file that stays does no harm.
-  for (const auto& move : moves) {
-    if (fs_.Remove(base::JoinPath(move.second, kLockFile)).ok()) fs_.SyncDir(move.second).IgnoreError();
-  }
+  // A mark or a stage that stays does no harm.
+  if (fs_.Remove(base::JoinPath(member_, kLockFile)).ok()) fs_.SyncDir(member_).IgnoreError();
+  RemoveStages().IgnoreError();
   if (std::vector<std::string> kept = old_ ? old_->Kept() : std::vector<std::string>(); !kept.empty()) {
     for (std::string& path : kept) path = "'" + absl::StrReplaceAll(path, {{"'", "'\\''"}}) + "'";
     KVD_LOG(kInfo,

@@ -1,9 +1,9 @@
-// A new data directory that appears as a whole or not at all. It is built as "member.unfinished" in its final
-// place, and gets its name when it is complete. An error or a crash leaves what was there before, apart from
-// that directory, which the next attempt removes. In or below a directory of another user, it gets that user as
-// its owner (file_owner.h).
+// A new data directory that appears as a whole or not at all. It is built in "member.unfinished", its stage,
+// and moves out of that when it is complete. The lock stays in the stage, because an SMB share cannot rename a directory
+// with an open file. An error or a crash leaves what was there before, apart from the stage, which the next attempt
+// removes. In or below a directory of another user, it gets that user as its owner (file_owner.h).
 //
-// A log outside "member" is built as "LOG.unfinished", and gets its name second. A crash in between leaves a
+// A log outside "member" is built in "LOG.unfinished", and gets its name second. A crash in between leaves a
 // "member" that counts as unfinished too.
 //
 // In place, the data that are there move aside just before that (membership/aside/old_data.h).
@@ -65,6 +65,7 @@ class StagedDirectory {
   bool HoldsOnlyLeftovers(const std::string& dir) const;
   absl::StatusOr<std::unique_ptr<base::FileLock>> Claim(const std::string& dir, const std::string& name);
   absl::Status RemoveLeftovers();
+  absl::Status RemoveStages();
   absl::Status CreateWithParents(const std::string& dir);
   void FindOwner();
   absl::Status GiveToOwner();
@@ -72,8 +73,10 @@ class StagedDirectory {
   const std::string data_dir_;
   const std::string given_wal_;  // for messages
   const std::string member_;
+  const std::string member_stage_;
   const std::string building_member_;
   std::string final_wal_;  // canonical; empty: within member_
+  std::string log_stage_;  // empty without final_wal_
   std::string building_wal_;
   base::FileSystem& fs_;
   std::optional<OldData> old_;
@@ -82,7 +85,7 @@ class StagedDirectory {
   std::vector<std::string> created_;  // parents that did not exist, outermost first
   std::optional<FileOwner> owner_;    // nothing: the user of this process
   bool fills_wal_ = false;            // the log is built within its directory
-  bool owns_log_ = false;             // building_wal_ has nothing that an earlier process has left
+  bool owns_log_ = false;             // log_stage_ has nothing that an earlier process has left
   bool published_ = false;
 };
 

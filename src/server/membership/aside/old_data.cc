@@ -1,8 +1,10 @@
 #include "server/membership/aside/old_data.h"
 
 #include <algorithm>
+#include <cerrno>
 
 #include "absl/strings/numbers.h"
+#include "base/io_error.h"
 #include "base/strings.h"
 #include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
@@ -42,15 +44,16 @@ OldData::OldData(std::string data_dir, std::string wal_dir, bool is_separate, ba
 }
 
 absl::Status OldData::Claim() {
-  if (!locks_.empty()) return absl::OkStatus();
-  for (const std::string& file : {base::JoinPath(wal_dir_, kLockOfLog), EtcdDatabasePath(data_dir_)}) {
+  if (log_lock_ != nullptr || etcd_lock_ != nullptr) return absl::OkStatus();
+  for (const auto& [file, held] : {std::pair(base::JoinPath(wal_dir_, kLockOfLog), &log_lock_),
+                                   std::pair(EtcdDatabasePath(data_dir_), &etcd_lock_)}) {
     if (!fs_.Exists(file).value_or(true)) continue;
     absl::StatusOr<std::unique_ptr<base::FileLock>> lock = fs_.Lock(file);
     if (absl::IsUnavailable(lock.status()))
       return absl::UnavailableError(
           base::StrCat("a member or another restore runs on ", data_dir_, ": stop it first"));
     if (!lock.ok()) return lock.status();
-    locks_.push_back(*std::move(lock));
+    *held = *std::move(lock);
   }
   return LogFiles().status();
 }
@@ -89,6 +92,16 @@ absl::StatusOr<Moves> OldData::Prepare() {
     if (absl::Status made = CreateLike(fs_, to.substr(0, to.rfind('/')), from); !made.ok()) return made;
   }
   return moves;
+}
+
+// An SMB share refuses to rename a directory with an open file, such as these locks. They are needless there, because
+// it also refuses while a member runs.
+absl::Status OldData::MoveMember(const std::string& to) {
+  absl::Status moved = fs_.Rename(MemberPath(data_dir_), to);
+  if (!absl::IsPermissionDenied(moved) && base::ErrnoOf(moved) != EBUSY) return moved;
+  etcd_lock_.reset();
+  if (parents_.size() == 1) log_lock_.reset();
+  return fs_.Rename(MemberPath(data_dir_), to);
 }
 
 absl::Status OldData::Finish() {

@@ -26,6 +26,8 @@ class OldData {
   absl::Status Claim();
   // Creates the directories, and returns the renames that fill them, in order.
   absl::StatusOr<Moves> Prepare();
+  // Does the rename of "member" among those.
+  absl::Status MoveMember(const std::string& to);
   // Gives the directories their numbers, and removes empty ones. Does nothing while there is no "member".
   absl::Status Finish();
 
@@ -43,7 +45,7 @@ class OldData {
   const std::string data_dir_, wal_dir_;
   std::vector<std::string> parents_;  // of the directories with old data; the data directory is the last
   base::FileSystem& fs_;
-  std::vector<std::unique_ptr<base::FileLock>> locks_;
+  std::unique_ptr<base::FileLock> log_lock_, etcd_lock_;
 };
 
 }  // namespace kvd::server
