@@ -127,6 +127,28 @@ class SharedHistoryTest(unittest.TestCase):
             time.sleep(0.005)
         self.assertFalse(has(reader, first))
 
+    def test_the_history_of_a_closed_process_applies_when_space_runs_short(self) -> None:
+        reader = self.store()
+        self.store(history_revisions=20).close()
+        self.assertTrue(has(reader, fill(reader)))
+        self.assertTrue(has(reader, overfill(reader, 0.005)[-21]))
+
+    def test_a_store_remembers_its_history_for_a_program_without_the_option(self) -> None:
+        with kvd.Store(self.data, history_revisions=20) as store:
+            store.put("k", "")
+        with kvd.Store(self.data, quota_bytes=QUOTA, timeout=WAIT) as store:
+            self.assertTrue(has(store, fill(store)))
+            self.assertTrue(has(store, overfill(store, 0.005)[-21]))
+
+    def test_the_time_in_which_a_store_is_closed_counts(self) -> None:
+        with kvd.Store(self.data, history_seconds=3) as store:
+            first, _ = store.put("k", "old"), store.put("k", "new")
+            time.sleep(0.5)
+        time.sleep(3)
+        with kvd.Store(self.data, history_seconds=3) as store:
+            time.sleep(1)
+            self.assertFalse(has(store, first))
+
     def test_a_stated_time_applies_when_space_runs_short(self) -> None:
         for order in ({}, {"history_seconds": 1}), ({"history_seconds": 1}, {}):
             self.data = self.data.with_name(f"data{len(order[0])}")

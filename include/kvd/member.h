@@ -23,8 +23,8 @@
 namespace kvd {
 
 // How much history a member keeps at least; it compacts the rest every few minutes. Set one of the two. With
-// neither, the history grows until Admin::Compact. `revisions` also compacts in Start, and before the quota fills. `time` first compacts
-// when the member has run that long.
+// neither, the history grows until Admin::Compact, or until space is short: then the last History that the store had
+// applies. `revisions` also compacts in Start, and before the quota fills. `time` also passes while the store is closed.
 struct History {
   int64_t revisions = 0;
   std::chrono::seconds time{0};

@@ -403,8 +403,7 @@ class MemberImpl final : public Member {
     if (config_.config.memory_limit) options.memory = server::PrepareMemory(config_.config.memory_limit);
     options.memory.owns_process = false;
     options.cancel_fd = cancel_.fd();
-    if (shared_)
-      options.compaction_limit = std::bind_front(&SharedHistory::OldestWanted, &shared_->history());
+    if (shared_) options.compaction_limit = &shared_->history();
     options.on_ready = [events = events_] { events->Reach(Stage::kServes); };
     options.on_end = [events = events_](const absl::Status& why) {
       absl::IsAborted(why) ? events->OnFailure(FromAbsl(why)) : events->OnEnd(FromAbsl(why));

@@ -1,10 +1,15 @@
 #include "embed/shared_history.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <string>
+#include <tuple>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "embed/byte_locks.h"
 
@@ -31,7 +36,32 @@ absl::Status SharedHistory::Announce(const server::Config& config) {
                   : kRevisionsArea + (revisions > 0 ? std::min(revisions, kAllHistory) : kAllHistory);
   const bool is_locked = LockBytes(file_, F_RDLCK, {byte}) &&
                          (config.no_space_compaction || LockBytes(file_, F_RDLCK, {kAlsoWithoutSpaceByte}));
-  return is_locked ? absl::OkStatus() : absl::ErrnoToStatus(errno, "cannot lock shared/tuning");
+  if (!is_locked) return absl::ErrnoToStatus(errno, "cannot lock shared/tuning");
+  server::KeyRetention stated{config.auto_compaction_period, revisions};
+  if (!stated.is_set()) return absl::OkStatus();
+  stated.Cover(OfOthers());
+  std::string note;
+  base::AppendBigEndian64(note, static_cast<uint64_t>(stated.time.count()));
+  base::AppendBigEndian64(note, static_cast<uint64_t>(stated.revisions));
+  // A store on a full volume must open. The lock still counts then.
+  std::ignore = pwrite(file_.fd, note.data(), note.size(), 0);
+  return absl::OkStatus();
+}
+
+server::KeyRetention SharedHistory::OfOthers() const {
+  constexpr int64_t kMostSeconds = base::Nanos::max() / std::chrono::seconds(2);
+  return {std::chrono::seconds(std::min(Longest(kSecondsArea, kAllHistory), kMostSeconds)),
+          Longest(kRevisionsArea, kAllHistory - 1)};
+}
+
+server::KeyRetention SharedHistory::TakeStated() {
+  server::KeyRetention stated = OfOthers();
+  std::array<char, 16> note{};
+  if (pread(file_.fd, note.data(), note.size(), 0) != std::ssize(note)) return stated;
+  std::ignore = ftruncate(file_.fd, 0);
+  stated.Cover({base::Nanos(static_cast<int64_t>(base::LoadBigEndian64(note.data()))),
+                static_cast<int64_t>(base::LoadBigEndian64(&note[8]))});
+  return stated;
 }
 
 int64_t SharedHistory::OldestWanted(const server::PlannedCompaction& plan) {

@@ -6,6 +6,9 @@
 // its number of revisions or seconds. The serving process looks for the highest ones before each compaction. The
 // positions must stay the same in later releases.
 //
+// A process may have closed before the serving one looks. So it also leaves the longest retention in the file: nanoseconds and
+// revisions, 8 bytes each, big-endian. The serving process takes them out, and its member remembers them.
+//
 // Thread-safety: thread-safe. Ownership: borrows the file.
 #pragma once
 
@@ -23,7 +26,7 @@
 
 namespace kvd::embed {
 
-class SharedHistory {
+class SharedHistory final : public server::CompactionLimit {
  public:
   // The bytes from here on belong to this class.
   static constexpr int64_t kFirstByte = int64_t{1} << 32;
@@ -35,8 +38,9 @@ class SharedHistory {
 
   // Publishes the history option of this process until the file is closed. Errors: the lock cannot be set.
   absl::Status Announce(const server::Config& config);
-  // As server::CompactionLimit, for the wishes of the other processes.
-  int64_t OldestWanted(const server::PlannedCompaction& plan);
+  // For the wishes of the other processes.
+  int64_t OldestWanted(const server::PlannedCompaction& plan) override;
+  server::KeyRetention TakeStated() override;
 
  private:
   struct Sample {
@@ -46,6 +50,7 @@ class SharedHistory {
 
   // The highest number up to `most` that another process has locked in the area that begins at `first`; 0: none.
   int64_t Longest(int64_t first, int64_t most) const;
+  server::KeyRetention OfOthers() const;
   // A revision that was current at least `age` ago; 0: none is known yet. REQUIRES: mutex_.
   int64_t RevisionBefore(std::chrono::seconds age, int64_t current_revision);
 

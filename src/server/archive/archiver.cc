@@ -41,8 +41,9 @@ constexpr WallTime kGivenUpMs = 300'000;
 constexpr base::Nanos kCheckTime = std::chrono::seconds(2);
 // A slow link must have time for a part of a base, which the next leader would begin anew.
 constexpr base::Nanos kLongestCall = std::chrono::minutes(5);
-// A follower cannot find out whether its writes would succeed again. Where those of all members fail, each tries in turn.
-constexpr base::Backoff kDistrust{std::chrono::minutes(5), std::chrono::hours(6)};
+// While the leader writes. Each probe leaves a version in a bucket that keeps them.
+constexpr base::Nanos kProbeEvery = std::chrono::hours(1);
+constexpr std::string_view kProbePrefix = "probe-";
 
 WallTime Milliseconds(base::Nanos time) {
   return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
@@ -151,11 +152,20 @@ bool Archiver::restorable() const {
 Archiver::Ability Archiver::ability() const {
   if (has_wrong_key_) return Ability::kWrongKey;
   const base::Nanos now = Now();
-  base::Nanos fails_since = checks_fail_since_;
-  if (now < writes_fail_until_.load()) fails_since = std::min(fails_since, writes_fail_since_.load());
+  const base::Nanos fails_since = std::min(checks_fail_since_.load(), writes_fail_since_.load());
   if (now - UsualAge() >= fails_since || now - kLongestCall >= checked_until_.load())
     return Ability::kFailing;
-  return now < std::min(fails_since, checked_until_.load()) ? Ability::kAble : Ability::kUnsure;
+  return now >= able_from_.load() && now < checked_until_.load() ? Ability::kAble : Ability::kUnsure;
+}
+
+std::string Archiver::error() const {
+  const base::MutexLock lock(mutex_);
+  return error_;
+}
+
+void Archiver::SetError(const absl::Status& status) {
+  const base::MutexLock lock(mutex_);
+  error_ = std::string(status.message());
 }
 
 base::Nanos Archiver::UsualAge() const {
@@ -172,7 +182,6 @@ void Archiver::Run() {
   const WallTime time = WallNow();
   CautiousWallNow();
   if (const std::optional<raft::Term> term = source_.leads_in(); term != term_) {
-    if (term && failing_) distrust_ = kDistrust.After(distrust_);
     // Another member may have written meanwhile.
     term_ = term;
     leads_since_ = Now();
@@ -193,6 +202,7 @@ void Archiver::Run() {
     before_term_ = time;
   }
   Check();
+  if (!term_) ProbeIfDue();
   if (writing_ != nullptr) Maintain();
   const bool may_begin_soon = !source_.has_leader() || AwaitsHistory() ||
                               (term_ && writing_ == nullptr && source_.other_writers().incomplete);
@@ -249,6 +259,7 @@ void Archiver::CheckNow() {
     found_.reset();
     restorable_until_ns_.store(0, std::memory_order_relaxed);
     checks_fail_since_ = std::min(checks_fail_since_.load(), Now());
+    able_from_ = base::Nanos::max();
     ReportUpkeep(found.status());
     return;
   }
@@ -273,6 +284,7 @@ void Archiver::CheckNow() {
     CountBreak();
   }
   was_whole_ = problem.ok();
+  if (was_whole_ && key.ok() && writes_fail_since_.load() == base::Nanos::max()) SetError(absl::OkStatus());
   if (writing_ != nullptr) writing_->scrub_is_due = true;
   if (!term_) Follow();
 }
@@ -323,6 +335,42 @@ void Archiver::Follow() {
   marks_.RemoveThrough(timeline.segments.back().last);
 }
 
+void Archiver::ProbeIfDue() {
+  role_.AssertHeld();
+  const base::Nanos interval = std::max(options_.sync_interval, options_.mark_interval);
+  if (stopping_ || Now() < probed_at_ + interval || !found_ || has_wrong_key_ ||
+      Now() >= checked_until_.load() || !source_.has_leader() || !source_.votes())
+    return;
+  const uint64_t refused = std::max(refused_bytes_.load(), source_.other_writers().refused_bytes);
+  const bool may_be_needed = refused > 0 || Now() > newest_seen_.load() + 2 * interval;
+  if (!may_be_needed && able_from_.load() != base::Nanos::max() && Now() < probed_at_ + kProbeEvery) return;
+  const bool is_first = probed_at_ == base::Nanos::min();
+  const absl::Status written = Probe(std::clamp<uint64_t>(refused, 1, 2 * options_.segment_bytes));
+  probed_at_ = Now();
+  if (!written.ok()) {
+    NoteFailedWrite();
+    return ReportUpkeep(written);
+  }
+  refused_bytes_ = 0;
+  writes_fail_since_ = base::Nanos::max();
+  // If the target has failed for all members, the leader gets the time to notice that it is back.
+  able_from_ = std::min(able_from_.load(), is_first ? Now() : Now() + 2 * kRetry);
+}
+
+// In the timeline, whose directory may belong to the user of another member.
+absl::Status Archiver::Probe(uint64_t bytes) {
+  role_.AssertHeld();
+  const std::string name = NameWithNumber(kProbePrefix, options_.member_id);
+  const bool has_timeline = found_->newest != nullptr;
+  const std::string directory = has_timeline ? found_->newest->timeline.directory() : "." + name;
+  const std::string path = base::StrCat(directory, "/", name);
+  absl::Status written = PutBytes(target_, path, std::string(bytes, '\n'));
+  // A writer needs no permission to delete. The next probe replaces one that stays.
+  if (written.ok()) target_.Remove(path).IgnoreError();
+  if (!has_timeline) target_.Tidy(directory).IgnoreError();
+  return written;
+}
+
 // --- The leader. ---
 
 void Archiver::Write() {
@@ -351,7 +399,7 @@ void Archiver::Write() {
   const uint64_t bytes = writing.segments->TakeWrittenBytes();
   written_bytes_.fetch_add(bytes, std::memory_order_relaxed);
   writing.bytes_since_base += bytes;
-  if (writing.segments->files_written() != files) next_check_ = distrust_ = base::Nanos(0);
+  if (writing.segments->files_written() != files) next_check_ = base::Nanos(0);
   writing.has_gap = absl::IsOutOfRange(pumped);
   if (!writing.has_gap) ReportWrite(pumped.ok() && hash ? WriteHash(*hash) : pumped);
 }
@@ -476,6 +524,7 @@ WallTime Archiver::CautiousWallNow() {
 void Archiver::RemoveOld() {
   role_.AssertHeld();
   if (Now() < writing_->next_clean || !found_ || !found_->own->problem.ok()) return;
+  if (!is_full_ && Now() < started_ + std::min(options_.clock_wait, options_.retention)) return;
   LogSource::OtherWriters others = source_.other_writers();
   if (others.incomplete) return;
   others.retentions.push_back(options_.retention);
@@ -586,15 +635,19 @@ void Archiver::ReportWrite(const absl::Status& status) {
   if (status.ok()) {
     if (failing_) KVD_LOG(kInfo, "the archive is written again", {"archive", target_.url()});
     failing_ = false;
+    refused_bytes_ = 0;
     writes_fail_since_ = base::Nanos::max();
+    able_from_ = std::min(able_from_.load(), Now());
     return;
   }
   if (stopping_ || absl::IsCancelled(status)) return;
   failures_.fetch_add(1, std::memory_order_relaxed);
   next_attempt_ = Now() + kRetry;
+  SetError(status);
+  is_full_ |= absl::IsResourceExhausted(status);
   if (!has_wrong_key_) {
-    if (Now() >= writes_fail_until_.load() || writes_fail_since_.load() > Now()) writes_fail_since_ = Now();
-    writes_fail_until_ = Now() + UsualAge() + std::max(distrust_, kDistrust.first);
+    NoteFailedWrite();
+    refused_bytes_ = std::max<uint64_t>(writing_ == nullptr ? 0 : writing_->segments->refused_bytes(), 1);
   }
   if (failing_ && Now() < next_warning_) return;
   failing_ = true;
@@ -603,9 +656,15 @@ void Archiver::ReportWrite(const absl::Status& status) {
           {"newest-restorable-seconds-ago", std::chrono::duration_cast<std::chrono::seconds>(age()).count()});
 }
 
+void Archiver::NoteFailedWrite() {
+  writes_fail_since_ = std::min(writes_fail_since_.load(), Now());
+  able_from_ = base::Nanos::max();
+}
+
 void Archiver::ReportUpkeep(const absl::Status& status) {
   role_.AssertHeld();
   if (status.ok() || stopping_ || absl::IsCancelled(status)) return;
+  SetError(status);
   failures_.fetch_add(1, std::memory_order_relaxed);
   if (Now() < next_upkeep_warning_) return;
   next_upkeep_warning_ = Now() + kWarnEvery;

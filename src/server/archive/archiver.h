@@ -11,6 +11,9 @@
 // target once in each sync_interval (chain_watch.h), and takes its numbers only from these checks. The leader
 // also reads the files (scrubber.h), and writes a new base if the chain is broken.
 //
+// A follower shows by a write of its own, the probe, that it could take over. The probe is as large as the segment that the
+// leader cannot write, so a target that is nearly full fails for both.
+//
 // A member writes nothing to an archive that has another key (encryption.h). A plain archive becomes encrypted once all
 // voters have a key. Files are kept for the longest retention among the voters.
 //
@@ -26,6 +29,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
@@ -44,10 +48,14 @@ namespace kvd::server::archive {
 
 struct ArchiverOptions {
   uint64_t cluster_id = 0;
+  uint64_t member_id = 0;
   uint64_t seed = 0;
   base::Nanos sync_interval = std::chrono::seconds(10);  // between two segments
   base::Nanos base_interval = std::chrono::hours(24);    // between two bases
   base::Nanos retention = std::chrono::hours(24 * 7);    // every moment of this time can be restored
+  // The wall clock may be wrong until a time service has set it. So nothing is removed for this long after the start, or for
+  // the retention if that is shorter, unless the target is full.
+  base::Nanos clock_wait = std::chrono::minutes(10);
   // Between two marks: a restore to a time is exact to this.
   base::Nanos mark_interval = std::chrono::seconds(1);
   size_t segment_bytes = 8 << 20;  // a larger one is written before sync_interval has passed
@@ -76,6 +84,10 @@ class Archiver {
   // Whether this member could write the archive as the leader. The values are those of kvdpb::Duties::Writer.
   enum class Ability { kWrongKey, kFailing, kUnsure, kAble };
   Ability ability() const;
+  // The size of the write that this leader keeps failing at, at least 1; 0 if there is none.
+  uint64_t refused_bytes() const { return source_.leads_in() ? refused_bytes_.load() : 0; }
+  // The text of the last failure, until all is well again.
+  std::string error() const;
   // An archive that is written is not older than this. Nor does a member need longer to see that its target fails.
   base::Nanos UsualAge() const;
   uint64_t failures() const { return failures_.load(std::memory_order_relaxed); }
@@ -108,6 +120,8 @@ class Archiver {
   void CheckAllNames();
   void CountBreak();
   void Follow();
+  void ProbeIfDue();
+  absl::Status Probe(uint64_t bytes);
   // Writes segments and hashes. Makes `writing_` if there is none.
   void Write();
   // Write and Check during long work. Errors: kCancelled if the work has become useless.
@@ -129,6 +143,8 @@ class Archiver {
   void ReportWrite(const absl::Status& status);
   // For work that does not hold up the writing.
   void ReportUpkeep(const absl::Status& status);
+  void NoteFailedWrite();
+  void SetError(const absl::Status& status);
 
   const ArchiverOptions options_;
   Target& target_;
@@ -158,9 +174,11 @@ class Archiver {
   base::Nanos next_warning_ ABSL_GUARDED_BY(role_){0};
   base::Nanos next_upkeep_warning_ ABSL_GUARDED_BY(role_){0};
   bool failing_ ABSL_GUARDED_BY(role_) = false;
-  base::Nanos distrust_ ABSL_GUARDED_BY(role_){0};  // how long its failed writes count after it has led
+  bool is_full_ ABSL_GUARDED_BY(role_) = false;  // the target has refused a write for lack of space
+  base::Nanos probed_at_ ABSL_GUARDED_BY(role_) = base::Nanos::min();
 
-  base::Mutex mutex_;
+  mutable base::Mutex mutex_;
+  std::string error_ ABSL_GUARDED_BY(mutex_);
   bool hashing_ ABSL_GUARDED_BY(mutex_) = false;              // the source computes a hash of the store
   std::optional<RecordedHash> hash_ ABSL_GUARDED_BY(mutex_);  // its result, until it is written
 
@@ -174,7 +192,9 @@ class Archiver {
   std::atomic<base::Nanos> checked_until_{Now()};  // until when the last check vouches for the target
   std::atomic<base::Nanos> checks_fail_since_{base::Nanos::max()};
   std::atomic<base::Nanos> writes_fail_since_{base::Nanos::max()};
-  std::atomic<base::Nanos> writes_fail_until_{base::Nanos::min()};
+  std::atomic<base::Nanos> able_from_{
+      base::Nanos::max()};                  // max: no write has succeeded since the last failure
+  std::atomic<uint64_t> refused_bytes_{0};  // until this member has written as much
   std::atomic<uint64_t> failures_{0};
   std::atomic<uint64_t> breaks_{0};
   std::atomic<uint64_t> written_bytes_{0};

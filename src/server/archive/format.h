@@ -10,6 +10,7 @@
 //   <target>/<timeline>/of-history-<history ID>
 //   <target>/<timeline>/rival-<name of another timeline>
 //   <target>/<timeline>/revision-<revision>
+//   <target>/<timeline>/probe-<member ID>
 //
 // A timeline is an unbroken part of the log of one cluster. Its name is <time>-<cluster ID>-<random>, with the
 // time at which it was begun. The next one begins where the log cannot be continued: after a gap, and after a
@@ -27,6 +28,8 @@
 // of-history-…  names the history that writes the timeline. It appears once the writer knows the ID.
 // rival-…  says that the named timeline is of another history, and that both were written at the same time.
 // revision-…  says that another timeline has reached this revision. It outlasts that timeline.
+// probe-…  is written and at once removed by a follower, to find out whether it can write. Without a timeline, it is in a
+//         directory .probe-<member ID>.
 //
 // Indexes and revisions are hexadecimal with 16 digits. Times are UTC with milliseconds:
 // 20261223T040000.123Z. So names sort. `revision`, `earliest` and `latest` of a segment come from its marks, or

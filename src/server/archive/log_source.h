@@ -38,6 +38,7 @@ class LogSource {
     bool some_with_key = false;
     bool some_without_key = false;
     std::vector<base::Nanos> retentions = {};
+    uint64_t refused_bytes = 0;  // the highest Archiver::refused_bytes
   };
 
   virtual ~LogSource() = default;
@@ -46,6 +47,8 @@ class LogSource {
   virtual std::optional<raft::Term> leads_in() const = 0;
   // Whether this member leads or knows a leader, and so learns what is committed. Any thread.
   virtual bool has_leader() const = 0;
+  // False for a learner or a read replica, which cannot lead.
+  virtual bool votes() const { return true; }
   // Grows when members begin or cease to have different data. An earlier base may have the wrong ones.
   virtual uint64_t differences() const { return 0; }
   // The history, this member's compact revision at its start, and the absent members.

@@ -23,23 +23,40 @@ bool Precedes(std::string_view file, const BaseName& kept) {
 // A writer that is late by so many intervals has stopped.
 constexpr WallTime kIntervalsUntilSilent = 3;
 constexpr WallTime kUsualSyncIntervalMs = 10'000;
-// A rival may be the real cluster, which is down for a while, and the writer a trial with a short retention.
-constexpr WallTime kRivalSilentMs = WallTime{24} * 3600 * 1000;
 
-// Whether the history of `timeline` is another one that may still run. A timeline without a history may be a
-// part of any rival.
+// Whether the history of `timeline` is another one that may still be used. That holds for a rival however long it is
+// silent: it may be the real cluster, and the writer a trial. A timeline without a history may be a part of any rival.
+// `rivals`: as from ChoicesBeside.
 bool MayBeInUse(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others,
-                WallTime now) {
+                const std::vector<const Timeline*>& rivals, WallTime now) {
   if (timeline.history != 0 && timeline.history == own.history) return false;
+  if (timeline.history == 0 ? !rivals.empty() : std::ranges::count(rivals, &timeline) > 0) return true;
   return std::any_of(others.begin(), others.end(), [&](const Timeline& other) {
-    const bool is_rival = AreRivals(own, other);
-    const bool related =
-        &other == &timeline || (timeline.history == 0 ? is_rival : other.history == timeline.history);
+    const bool related = &other == &timeline || (timeline.history != 0 && other.history == timeline.history);
     const WallTime interval =
         other.writer.sync_interval > 0 ? other.writer.sync_interval : kUsualSyncIntervalMs;
     const WallTime silent = now - std::max(other.end(), other.newest ? other.newest->time : 0);
-    return related && (silent / kIntervalsUntilSilent < interval || (is_rival && silent < kRivalSilentMs));
+    return related && silent / kIntervalsUntilSilent < interval;
   });
+}
+
+// When the next timeline began, or for a timeline of another history the next history. A restore may come long after the
+// last write, and may have to be repeated. A timeline that nothing has followed counts with its end.
+WallTime ReplacedAt(const Timeline& timeline, const Timeline& own, const std::vector<Timeline>& others) {
+  const Timeline* last = &timeline;
+  if (timeline.IsOfOtherHistoryThan(own.history)) {
+    for (const Timeline& other : others) {
+      if (other.history == timeline.history) last = &other;
+    }
+  }
+  std::optional<WallTime> next;
+  if (own.name.begun > last->name.begun) next = own.name.begun;
+  for (const Timeline& other : others) {
+    // An attempt that has not got as far as a base has replaced nothing.
+    if (other.name.begun > last->name.begun && !other.bases.empty())
+      next = std::min(next.value_or(other.name.begun), other.name.begun);
+  }
+  return std::max(timeline.end(), next.value_or(0));
 }
 
 }  // namespace
@@ -64,10 +81,14 @@ absl::Status Retention::RemoveBefore(WallTime oldest, WallTime now, Meanwhile me
     if (!timeline.ok()) return timeline.status();
     others.push_back(*std::move(timeline));
   }
+  std::vector<const Timeline*> all = {&*own};
+  for (const Timeline& timeline : others) all.push_back(&timeline);
+  const std::vector<const Timeline*> rivals = ChoicesBeside(*own, all);
   std::vector<TimelineName> expired;
   int64_t highest = 0;
   for (const Timeline& timeline : others) {
-    if (timeline.end() >= oldest || MayBeInUse(timeline, *own, others, now)) continue;
+    if (ReplacedAt(timeline, *own, others) >= oldest || MayBeInUse(timeline, *own, others, rivals, now))
+      continue;
     expired.push_back(timeline.name);
     highest = std::max(highest, timeline.highest_revision());
   }

@@ -55,6 +55,7 @@ class SegmentWriter {
   uint64_t history() const { return recorded_.history; }  // of the timeline; 0: not known yet
   raft::Index archived() const { return archived_; }      // the last entry that was written
   uint64_t files_written() const { return files_written_; }
+  size_t refused_bytes() const { return finished_.size(); }  // of a segment that the target has not taken
   // The bytes of the segments that were written since the last call.
   uint64_t TakeWrittenBytes();
 

@@ -2,7 +2,8 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
+
+#include "server/config/key_retention.h"
 
 namespace kvd::server {
 
@@ -13,8 +14,14 @@ struct PlannedCompaction {
   bool is_offer = false;           // the member has no reason of its own: only the owner may want it
 };
 
-// Returns the oldest revision that has to stay, at most the planned one. Below 1: no compaction. It runs on any
-// thread, and must not block.
-using CompactionLimit = std::function<int64_t(const PlannedCompaction& plan)>;
+// Its functions run on any thread, and must not block.
+class CompactionLimit {
+ public:
+  virtual ~CompactionLimit() = default;
+  // The oldest revision that has to stay, at most the planned one. Below 1: no compaction.
+  virtual int64_t OldestWanted(const PlannedCompaction& plan) = 0;
+  // The retention that others than the member state now, or have stated since the last call. The member remembers it.
+  virtual KeyRetention TakeStated() = 0;
+};
 
 }  // namespace kvd::server

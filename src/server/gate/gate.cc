@@ -236,13 +236,26 @@ bool Gate::HasRoomFor(const RequestView& request) const {
 }
 
 int64_t Gate::LimitCompaction(int64_t revision, bool is_offer) const {
-  if (options_.compaction_limit == nullptr) return revision;
-  // The margins let a compaction come before the first refusal. The quota's is two rounds of CompactIfDue.
+  if (options_.compaction_limit == nullptr) return is_offer ? 0 : revision;
+  return options_.compaction_limit->OldestWanted(
+      {revision, node_.store().current_revision(), IsShortOfSpace(), is_offer});
+}
+
+// The margins let a compaction come before the first refusal. The quota's is two rounds of CompactIfDue.
+bool Gate::IsShortOfSpace() const {
   const int64_t quota = node_.options().settings.quota_backend_bytes;
-  const bool is_short = node_.has_no_space() ||
-                        (quota > 0 && std::cmp_greater(node_.store().size_bytes(), quota - quota / 8)) ||
-                        node_.space().disk_free().value_or(UINT64_MAX) < 2 * node_.space().disk_reserve();
-  return options_.compaction_limit({revision, node_.store().current_revision(), is_short, is_offer});
+  return node_.has_no_space() ||
+         (quota > 0 && std::cmp_greater(node_.store().size_bytes(), quota - quota / 8)) ||
+         node_.space().disk_free().value_or(UINT64_MAX) < 2 * node_.space().disk_reserve();
+}
+
+KeyRetention Gate::RememberRetention() {
+  return node_.duties().Remember(
+      options_.compaction_limit == nullptr ? KeyRetention() : options_.compaction_limit->TakeStated());
+}
+
+void Gate::RecallRetention(const KeyRetention& saved) {
+  node_.duties().Recall(saved);
 }
 
 void Gate::CompactIfDue(size_t bytes) {
@@ -250,12 +263,19 @@ void Gate::CompactIfDue(size_t bytes) {
   if ((uncompacted_bytes_ += bytes + kRecordBytes) < options_.compact_after_bytes) return;
   uncompacted_bytes_ = 0;
   int64_t kept = options_.keep_revisions;
+  bool compacts_for_space = node_.options().settings.no_space_compaction;
   for (const kvdpb::Duties& voter : node_.duties().OfOthers()) {
     if (voter.keep_time() > 0) return;  // only the AutoCompactor knows the age of revisions
+    compacts_for_space &= voter.compacts_for_space();
     kept = std::max<int64_t>(kept, voter.keep_revisions());
   }
-  const int64_t revision =
-      LimitCompaction(node_.store().current_revision() - kept, /*is_offer=*/options_.keep_revisions == 0);
+  bool is_offer = options_.keep_revisions == 0;
+  if (is_offer && compacts_for_space && IsShortOfSpace()) {
+    const KeyRetention last = RememberRetention();
+    is_offer = last.revisions == 0 || last.time > base::Nanos(0);
+    kept = std::max(kept, last.revisions);
+  }
+  const int64_t revision = LimitCompaction(node_.store().current_revision() - kept, is_offer);
   std::string request;
   base::AppendInt64Field(request, 1, revision);
   if (revision > 0 && revision > node_.store().compact_revision())
@@ -299,8 +319,7 @@ void Gate::ProposePermitted(const Caller& caller, const RequestView& request, Ap
                             Requester requester) {
   const bool is_full = !HasRoomFor(request);
   // A full store gets no further bytes, and its compactions may have been held back until now.
-  if ((options_.keep_revisions > 0 || options_.compaction_limit != nullptr) &&
-      request.field() != RequestField::kCompaction)
+  if (options_.compact_after_bytes > 0 && request.field() != RequestField::kCompaction)
     CompactIfDue(is_full ? options_.compact_after_bytes : request.bytes().size());
   // A write that a limit refuses raises no alarm. On a full disk, clients must learn that another member may have room.
   if (!is_full || !node_.space().disk_nearly_full()) {

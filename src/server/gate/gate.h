@@ -52,12 +52,12 @@ struct GateOptions {
   // Clients without a token are the users that their certificates name (--client-cert-auth).
   bool users_by_certificate = false;
   JwtTokens* jwt = nullptr;  // borrowed; null: tokens are simple ones
-  // If not 0, the gate keeps only so many revisions after each `compact_after_bytes` that it has proposed. A timer would be too
-  // late for a small quota.
+  // If not 0, the gate considers a compaction after each `compact_after_bytes` that it has proposed. A timer would be too late
+  // for a small quota. It keeps `keep_revisions`, or else the remembered number of revisions while space is short.
   int64_t keep_revisions = 0;
   uint64_t compact_after_bytes = 0;
-  // May be null. Without `keep_revisions`, it is offered a compaction at the same times.
-  CompactionLimit compaction_limit = nullptr;
+  // Borrowed; may be null. Without such a number, it is offered a compaction at the same times.
+  CompactionLimit* compaction_limit = nullptr;
 };
 
 class Gate {
@@ -133,6 +133,11 @@ class Gate {
 
   // What GateOptions::compaction_limit leaves of a compaction that the member plans by itself. Below 1: nothing.
   int64_t LimitCompaction(int64_t revision, bool is_offer) const;
+  // Whether the quota or the volume is full, or soon will be.
+  bool IsShortOfSpace() const;
+  // Duties::Remember, with the retention of GateOptions::compaction_limit; and Duties::Recall.
+  KeyRetention RememberRetention();
+  void RecallRetention(const KeyRetention& saved);
 
   KeyGate& keys() { return keys_; }
   LeaseGate& leases() { return leases_; }

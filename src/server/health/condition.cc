@@ -132,7 +132,10 @@ void ListProblemsOfData(const OwnFacts& facts, std::vector<Condition::Problem>& 
 }
 
 void ListProblemsOfSpace(const OwnFacts& facts, std::vector<Condition::Problem>& problems) {
-  const char* const add_space = "Add disk space, or delete keys and run `kvctl compaction REVISION`.";
+  // A deletion needs a quorum.
+  const char* const add_space = facts.has_leader
+                                    ? "Add disk space, or delete keys and run `kvctl compaction REVISION`."
+                                    : "Add disk space.";
   const uint64_t free = facts.disk_free.value_or(0);
   // A file system that makes inodes as needed, such as XFS, runs out of them together with its bytes.
   if (facts.free_inodes < 2 * facts.inode_reserve && !(facts.disk_free && free < facts.disk_reserve)) {
@@ -157,9 +160,10 @@ void ListProblemsOfSpace(const OwnFacts& facts, std::vector<Condition::Problem>&
   const uint64_t percent = 100 * facts.database_size / std::max<uint64_t>(limit, 1);
   if (has_limit && percent >= kQuotaWarningPercent && !facts.has_space_alarm) {
     problems.push_back({"quotaNearlyFull", base::StrCat("has a database that is ", percent, " % full"),
-                        facts.quota > 0 ? "Raise --quota-backend-bytes, or delete keys and compact the "
-                                          "history, before writes are refused."
-                                        : add_space});
+                        facts.quota == 0   ? add_space
+                        : facts.has_leader ? "Raise --quota-backend-bytes, or delete keys and compact the "
+                                             "history, before writes are refused."
+                                           : "Raise --quota-backend-bytes."});
   }
   // The warning comes when the disk has space for as much as the reserve, or for a quarter more data.
   if (facts.disk_free && free < facts.disk_reserve + std::max(facts.disk_reserve, facts.database_size / 4)) {

@@ -64,6 +64,11 @@ class Judgement {
 
   bool HasFile() const { return members_in_file_ > 0 || !facts_.listed_peers.empty(); }
 
+  // Each change of the members or of the keys needs a quorum. Without one, its command would only time out.
+  std::string WithQuorum(std::string advice, const char* otherwise = "Bring the quorum back first.") const {
+    return has_quorum_ ? std::move(advice) : otherwise;
+  }
+
   // How a stopped member gets new data.
   std::string Recover(const std::string& member) const {
     return HasFile() ? "follow \"A disk is lost\" in docs/recovery.md"
@@ -100,16 +105,17 @@ class Judgement {
 
   void CheckService() {
     if (2 * answering_voters_ <= voters_) {
+      has_quorum_ = false;
       Add("noQuorum", kWholeCluster, State::kDown,
           absl::StrCat("Only ", answering_voters_, " of ", voters_,
                        " voting members respond, and a majority is needed to write."),
           "Start the others. If a majority is lost for ever, or has lost its data, run `kvctl failover`.");
     } else if (!facts_.read_error.empty()) {
+      has_quorum_ = ErrorFromText(facts_.read_error) == Error::kOutOfService;
       Add("readFailed", kWholeCluster, State::kDown,
           absl::StrCat("The members respond, but not to a read that needs a majority: ", facts_.read_error),
-          ErrorFromText(facts_.read_error) == Error::kOutOfService
-              ? "The problems of the members name the cause."
-              : "Look at the members' logs: they name the peers that they cannot reach.");
+          has_quorum_ ? "The problems of the members name the cause."
+                      : "Look at the members' logs: they name the peers that they cannot reach.");
     }
   }
 
@@ -131,6 +137,7 @@ class Judgement {
       if (details == nullptr || details->takes_writes()) ++takers;
     }
     if (2 * logs > voters_ && takers > 0) return;
+    has_quorum_ = 2 * logs > voters_;
     Add("writesFail", kWholeCluster, State::kDown,
         takers == 0 ? "No voter takes writes."
                     : absl::StrCat("Only ", logs, " of ", voters_,
@@ -151,8 +158,10 @@ class Judgement {
       } else if (alarm.alarm() == etcdserverpb::NOSPACE) {
         Add("alarmNoSpace", alarm.memberid(), State::kDown,
             absl::StrCat("The database of member ", from, " is full: the cluster takes no writes."),
-            "Restart the members with a larger --quota-backend-bytes; or delete keys, then `kvctl compaction "
-            "REVISION`. If the alarm stays after that, as for a member that is down: `kvctl alarm disarm`.");
+            WithQuorum("Restart the members with a larger --quota-backend-bytes; or delete keys, then `kvctl "
+                       "compaction "
+                       "REVISION`. If the alarm stays after that, as for a member that is down: `kvctl alarm "
+                       "disarm`."));
       }
     }
   }
@@ -171,10 +180,10 @@ class Judgement {
         absl::StrCat("Member ", base::HexId(id), " has other data than the majority (alarm CORRUPT)");
     if (member != facts_.members.end() && member->status) {
       Add("alarmCorrupt", id, State::kDown, absl::StrCat(what, ": the cluster takes no writes."),
-          absl::StrCat("Stop this member, then ", recover));
+          WithQuorum(absl::StrCat("Stop this member, then ", recover)));
     } else {
       Add("alarmCorrupt", id, State::kNeedsAttention, absl::StrCat(what, " and has stopped."),
-          absl::StrCat(HasFile() ? "Now " : "Run ", recover));
+          WithQuorum(absl::StrCat(HasFile() ? "Now " : "Run ", recover)));
     }
   }
 
@@ -217,8 +226,8 @@ class Judgement {
         Add("learner", member.id, State::kNeedsAttention,
             absl::StrCat(name, " is a learner: it has no vote yet."),
             HasFile() ? "It gets one when it has caught up, and the others reach its peer port."
-                      : absl::StrCat("When it has caught up: `kvctl member promote ", base::HexId(member.id),
-                                     "`."));
+                      : WithQuorum(absl::StrCat("When it has caught up: `kvctl member promote ",
+                                                base::HexId(member.id), "`.")));
       }
     }
   }
@@ -249,17 +258,20 @@ class Judgement {
       if (!Misses(member, peer)) continue;
       Add("peerUnreachable", member.id, State::kNeedsAttention,
           absl::StrCat(name, " cannot reach ", NameOf(peer), " at ", absl::StrJoin(peer.peer_urls, ","), "."),
-          "Check the network, or correct the URL with `kvctl member update`.");
+          WithQuorum("Check the network, or correct the URL with `kvctl member update`.",
+                     "Check the network."));
     }
   }
 
   void CheckSilent(const MemberFacts& member) {
     const std::string name = NameOf(member);
     if (member.name.empty()) {
+      // A second voter counts for the quorum only once it has started.
+      const bool can_remove = has_quorum_ || (voters_ == 2 && answering_voters_ == 1);
       return Add("memberNotStarted", member.id, State::kNeedsAttention,
                  absl::StrCat("Member ", name, " was added and has never started."),
                  absl::StrCat("Start it at ", absl::StrJoin(member.peer_urls, ","),
-                              ", or `kvctl member remove ", name, "`."));
+                              can_remove ? absl::StrCat(", or `kvctl member remove ", name, "`.") : "."));
     }
     // A member publishes its client URLs at its first start in a history.
     const std::string silence =
@@ -270,8 +282,8 @@ class Judgement {
             : absl::StrCat(name, " at ", member.endpoint, " does not respond: ", member.error);
     if (member.is_read_replica) {
       return Add("readReplicaUnreachable", member.id, State::kNeedsAttention, "The read replica " + silence,
-                 absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ",
-                              MemberWord(name, member.id), "`."));
+                 WithQuorum(absl::StrCat("The voters do not need it. Start it, or `kvctl member remove ",
+                                         MemberWord(name, member.id), "`.")));
     }
     const std::string replace =
         HasFile() ? absl::StrCat("`kvctl member remove ", MemberWord(name, member.id),
@@ -281,7 +293,8 @@ class Judgement {
     Add("memberUnreachable", member.id, State::kNeedsAttention, silence,
         facts_.reports.contains(member.id)
             ? "It runs, and other members reach it. Check that its port for clients is open."
-            : "Start it. If it exits again, its log says why. If its machine is lost: " + replace);
+            : "Start it. If it exits again, its log says why." +
+                  WithQuorum(" If its machine is lost: " + replace, ""));
   }
 
   static bool RespondsAsVoter(const MemberFacts& member) {
@@ -352,10 +365,10 @@ class Judgement {
                        "cluster file, and restart its members.");
       Add("votersMissing", kWholeCluster, voters_ < 3 ? State::kNeedsAttention : State::kWell,
           absl::StrCat("The cluster has not got its voters back: it has ", voters_, " of ", had, "."),
-          is_recovered_ && awaited_voters_ != 0U ? rejoin : add_or_stay);
+          WithQuorum(is_recovered_ && awaited_voters_ != 0U ? rejoin : add_or_stay));
     } else if (HasFile() && voters_ % 2 == 0) {
       Add("evenVoters", kWholeCluster, State::kWell,
-          absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."), add);
+          absl::StrCat(voters_, " voters survive no more failures than ", voters_ - 1, "."), WithQuorum(add));
     }
   }
 
@@ -382,7 +395,9 @@ class Judgement {
           absl::StrFormat("The database of %s is %.0f %% full (%s of %s).", NameOf(member), 100 * used,
                           base::HumanBytes(static_cast<uint64_t>(member.status->dbsize())),
                           base::HumanBytes(static_cast<uint64_t>(member.status->dbsizequota()))),
-          "Raise --quota-backend-bytes, or delete keys and compact the history, before writes are refused.");
+          WithQuorum("Raise --quota-backend-bytes, or delete keys and compact the history, before writes are "
+                     "refused.",
+                     "Raise --quota-backend-bytes."));
     }
   }
 
@@ -416,8 +431,9 @@ class Judgement {
           details->leader() == member.id)
         continue;
       Add("archiveUnwritable", member.id, State::kWell,
-          absl::StrCat(NameOf(member), " could not write the backup archive if it led."),
-          "Check its --backup-to and --backup-encryption-key-file. Its log has the error.");
+          absl::StrCat(NameOf(member), " could not write the backup archive if it led",
+                       duties.archive_error().empty() ? "" : ": ", duties.archive_error(), "."),
+          "Check its --backup-to and --backup-encryption-key-file, and the target.");
     }
     for (const auto& [flag, values] : names) {
       if (values.size() == 1) continue;
@@ -452,6 +468,7 @@ class Judgement {
   std::optional<size_t> awaited_voters_;
   size_t former_voters_ = 0;
   bool is_recovered_ = false;
+  bool has_quorum_ = true;
   ClusterReport report_;
 };
 

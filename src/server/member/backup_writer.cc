@@ -73,12 +73,15 @@ class NodeLog final : public LogSource {
 
   bool has_leader() const override { return node_.replica().driver().state().leader != raft::kNoNode; }
 
+  bool votes() const override { return !node_.cluster().View()->IsLocalLearner(); }
+
   OtherWriters other_writers() const override {
     OtherWriters others{.incomplete = node_.duties().AwaitsVoter()};
     for (const kvdpb::Duties& voter : node_.duties().OfOthers()) {
       if (!voter.has_target()) continue;
       (voter.has_key() ? others.some_with_key : others.some_without_key) = true;
       others.retentions.emplace_back(voter.archive_retention());
+      others.refused_bytes = std::max<uint64_t>(others.refused_bytes, voter.refused_bytes());
     }
     return others;
   }
@@ -222,10 +225,12 @@ class NodeLog final : public LogSource {
 archive::ArchiverOptions OptionsOf(const Config& config, const Node& node) {
   archive::ArchiverOptions options;
   options.cluster_id = node.cluster_id();
+  options.member_id = node.member_id();
   options.seed = base::Random(node.options().seed).Split("archive").Next();
   options.sync_interval = config.backup_sync_interval;
   options.base_interval = config.backup_base_interval;
   options.retention = config.backup_retention;
+  if (config.library.is_embedded) options.clock_wait = base::Nanos(0);  // its program may never run for long
   return options;
 }
 
@@ -249,20 +254,23 @@ BackupWriter::BackupWriter(const Config& config, std::unique_ptr<archive::Target
   node.duties().SetArchive(
       {.key_id = impl_->target->key_id(),
        .writer = [this] { return static_cast<kvdpb::Duties::Writer>(impl_->archiver.ability()); },
+       .error = [this] { return impl_->archiver.error(); },
+       .refused_bytes = [this] { return impl_->archiver.refused_bytes(); },
        .age = [this] { return impl_->archiver.age(); },
        .usual_age = impl_->archiver.UsualAge()});
   // Only the leader writes the archive, so its check decides. A new archive is not restorable before its first base.
   const base::Nanos too_old = std::max<base::Nanos>(std::chrono::minutes(5), 3 * config.backup_sync_interval);
   node.problems().AddSource([&node, &archiver = impl_->archiver, too_old](const Problems::Add& add) {
     if (!node.replica().is_leader()) return;
-    const char* const next = "Check the target of --backup-to. The member's log has the error.";
+    const char* const next = "Check the target of --backup-to.";
+    const std::string error = archiver.error(), cause = error.empty() ? "" : ": " + error;
     if (!archiver.restorable() && archiver.failures() + archiver.breaks() > 0) {
-      add("archiveNotRestorable", "finds that the newest state cannot be restored from the backup archive",
-          next);
+      add("archiveNotRestorable",
+          "finds that the newest state cannot be restored from the backup archive" + cause, next);
     } else if (archiver.age() > too_old) {
       add("archiveBehind",
           base::StrCat("finds that the backup archive lacks the last ",
-                       archiver.age() / std::chrono::seconds(1), " s"),
+                       archiver.age() / std::chrono::seconds(1), " s", cause),
           next);
     }
   });

@@ -9,11 +9,13 @@
 
 namespace kvd::server {
 
-AutoCompactor::Facts CompactionFacts(Node& node) {
+AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded) {
   using Role = AutoCompactor::Facts::Role;
   const Duties& duties = node.duties();
-  AutoCompactor::Facts facts{.revision = node.store().current_revision(),
-                             .compact_revision = node.store().compact_revision()};
+  AutoCompactor::Facts facts{.stated = duties.Stated(),
+                             .revision = node.store().current_revision(),
+                             .compact_revision = node.store().compact_revision(),
+                             .is_embedded = is_embedded};
   const bool is_ready = node.service().phase() != ServicePhase::kStarting &&
                         !node.own_membership().is_learner() && !duties.AwaitsVoter();
   std::vector<kvdpb::Duties> voters = duties.OfOthers();
@@ -26,18 +28,14 @@ AutoCompactor::Facts CompactionFacts(Node& node) {
     // The leader may keep more for a voter that this member does not know.
     facts.role = Role::kFollower;
   }
-  bool compacts_for_space = facts.role == Role::kLeader;
+  facts.compacts_for_space = facts.role == Role::kLeader;
   for (const kvdpb::Duties& voter : voters) {
-    facts.keep_time = std::max(facts.keep_time, base::Nanos(voter.keep_time()));
-    facts.keep_revisions = std::max<int64_t>(facts.keep_revisions, voter.keep_revisions());
     facts.clock_is_ahead |= base::Nanos(voters.back().wall_time()) - RevisionTimes::kClockTolerance >
                             base::Nanos(voter.wall_time());
-    compacts_for_space &= voter.compacts_for_space();
+    facts.compacts_for_space &= voter.compacts_for_space();
   }
-  facts.history_fills_space =
-      compacts_for_space &&
-      ((node.has_no_space() && node.space().HistoryFillsSpace(duties.LowestQuota().value_or(0))) ||
-       node.limits().HistoryFillsALimit());
+  facts.history_fills_space = facts.compacts_for_space && node.has_no_space() &&
+                              node.space().HistoryFillsSpace(duties.LowestQuota().value_or(0));
   return facts;
 }
 

@@ -8,6 +8,6 @@ namespace kvd::server {
 class Node;
 
 // The state of the member, with the longest retention that a voter has set (node/duties.h).
-AutoCompactor::Facts CompactionFacts(Node& node);
+AutoCompactor::Facts CompactionFacts(Node& node, bool is_embedded);
 
 }  // namespace kvd::server

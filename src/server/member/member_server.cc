@@ -283,7 +283,7 @@ absl::Status MemberServer::Impl::AssembleServices(std::unique_ptr<archive::Targe
       *node, GateOptions{.users_by_certificate = config.client_tls.client_cert_auth,
                          .jwt = credentials.jwt.get(),
                          .keep_revisions = config.library.is_embedded ? config.auto_compaction_revisions : 0,
-                         .compact_after_bytes = capacity / 16,
+                         .compact_after_bytes = config.library.is_embedded ? capacity / 16 : 0,
                          .compaction_limit = options.compaction_limit});
   metrics.AddCollector([this](base::MetricSink& sink) { CollectRequestMetrics(*node, *gate, sink); });
   clients =
@@ -328,8 +328,9 @@ void MemberServer::Impl::Serve() {
   peers->Accept();
   clients->ServeMetrics();
   if (backup != nullptr) backup->Start();
-  compactor = StartAutomaticCompaction(*gate, [this] { return CompactionFacts(*node); }, threads.periodic(),
-                                       {fs, config.MemberDir(), threads.bulk});
+  compactor =
+      StartAutomaticCompaction(*gate, [this] { return CompactionFacts(*node, config.library.is_embedded); },
+                               threads.periodic(), {fs, config.MemberDir(), threads.bulk});
 }
 
 // Also after a start that has failed half-way.

@@ -52,7 +52,7 @@ class MemberServer {
     // is readable: an eventfd, or a signalfd. It is not read. -1: the start cannot be cancelled.
     int cancel_fd = -1;
     // Is called until Stop has returned. Null: only the settings decide.
-    CompactionLimit compaction_limit = nullptr;
+    CompactionLimit* compaction_limit = nullptr;
 
     // The callbacks come on a thread of the member, each at most once, perhaps before Start returns. They
     // must not call Stop.

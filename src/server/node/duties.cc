@@ -23,10 +23,15 @@ const kvdpb::Duties* DutiesOf(const VoterReports::Voter& voter) {
                                                                          : nullptr;
 }
 
+// A path need not be UTF-8.
+std::string AsProtoString(const std::string& text) {
+  return base::IsUtf8(text) ? text : absl::CHexEscape(text);
+}
+
 void AddSetting(const char* flag, const std::string& value, kvdpb::Duties& duties) {
   kvdpb::Duties::Setting& setting = *duties.add_settings();
   setting.set_flag(flag);
-  setting.set_value(value.empty() ? "none" : base::IsUtf8(value) ? value : absl::CHexEscape(value));
+  setting.set_value(value.empty() ? "none" : AsProtoString(value));
 }
 
 std::string DurationText(base::Nanos time) {
@@ -76,6 +81,13 @@ kvdpb::Duties Duties::Own() const {
   kvdpb::Duties own = own_;
   own.set_writer(writer());
   own.set_wall_time(node_.consensus().clock().Wall().count());
+  if (own.has_target()) {
+    own.set_archive_error(AsProtoString(archive_.error()));
+    own.set_refused_bytes(archive_.refused_bytes());
+  }
+  const base::MutexLock lock(mutex_);
+  own.set_remembered_time(remembered_.time.count());
+  own.set_remembered_revisions(remembered_.revisions);
   return own;
 }
 
@@ -88,6 +100,29 @@ std::vector<kvdpb::Duties> Duties::OfOthers() const {
     duties.set_wall_time(duties.wall_time() + (Now() - voter.responded_at).count());
   }
   return others;
+}
+
+KeyRetention Duties::Stated() const {
+  KeyRetention stated{base::Nanos(own_.keep_time()), own_.keep_revisions()};
+  for (const kvdpb::Duties& voter : OfOthers())
+    stated.Cover({base::Nanos(voter.keep_time()), voter.keep_revisions()});
+  return stated;
+}
+
+KeyRetention Duties::Remember(const KeyRetention& further) {
+  KeyRetention stated = Stated(), of_others;
+  stated.Cover(further);
+  for (const kvdpb::Duties& voter : OfOthers())
+    of_others.Cover({base::Nanos(voter.remembered_time()), voter.remembered_revisions()});
+  const base::MutexLock lock(mutex_);
+  remembered_.Cover(of_others);
+  if (stated.is_set()) remembered_ = stated;
+  return remembered_;
+}
+
+void Duties::Recall(const KeyRetention& saved) {
+  const base::MutexLock lock(mutex_);
+  remembered_.Cover(saved);
 }
 
 std::optional<uint64_t> Duties::LowestQuota() const {
@@ -125,8 +160,7 @@ bool Duties::IsBetterWriter(const VoterReports::Voter& voter) const {
   const kvdpb::Duties* const other = DutiesOf(voter);
   if (other == nullptr || Now() >= voter.valid_until || !voter.serves || voter.fitness != kvdpb::Report::FIT)
     return false;
-  const kvdpb::Duties::Writer own = writer();
-  return other->writer() > own && own != kvdpb::Duties::UNSURE && other->writer() != kvdpb::Duties::UNSURE;
+  return other->writer() == kvdpb::Duties::ABLE && writer() <= kvdpb::Duties::FAILING;
 }
 
 bool Duties::KnowsBetterWriter() const {

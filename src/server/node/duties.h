@@ -2,7 +2,8 @@
 // others what it would do as the leader (kvdpb::Duties, in its reports). The leader then keeps as much as any voter wants,
 // and hands over if another voter can write the archive and it cannot.
 //
-// A voter counts with its last report, also while it is down. etcd and kvd before 0.8 tell nothing.
+// A voter counts with its last report, also while it is down. etcd and kvd before 0.8 tell nothing, and kvd 0.8 remembers no
+// retention.
 //
 // Thread-safety: SetArchive before the node starts; the rest on any thread. Nothing waits for the disk. Ownership:
 // borrows the node, the network and the reports.
@@ -14,7 +15,9 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "kvdpb/care.pb.h"
+#include "server/config/key_retention.h"
 #include "server/node/peers/peer_network.h"
 #include "server/node/voter_reports.h"
 
@@ -27,8 +30,10 @@ class Duties {
   struct Archive {
     std::string key_id = {};  // empty without a key
     std::function<kvdpb::Duties::Writer()> writer = nullptr;
-    std::function<base::Nanos()> age = nullptr;  // of its newest state
-    base::Nanos usual_age{0};                    // while it is written
+    std::function<std::string()> error = nullptr;       // as in kvdpb::Duties
+    std::function<uint64_t()> refused_bytes = nullptr;  // likewise
+    std::function<base::Nanos()> age = nullptr;         // of its newest state
+    base::Nanos usual_age{0};                           // while it is written
   };
 
   Duties(Node& node, const PeerNetwork& network, const VoterReports& reports);
@@ -38,6 +43,13 @@ class Duties {
   kvdpb::Duties Own() const;
   // Of the other voters that tell them. Their `wall_time` is advanced to now.
   std::vector<kvdpb::Duties> OfOthers() const;
+  // The longest retention that this member or another voter states.
+  KeyRetention Stated() const;
+  // Updates and returns the last retention that was stated: Stated() with `further` if either is set, and otherwise the
+  // longest one that a voter remembers.
+  KeyRetention Remember(const KeyRetention& further);
+  // Adds what this member remembered before its start.
+  void Recall(const KeyRetention& saved);
   // Of this member and the other voters, in bytes. Nothing if none has a quota.
   std::optional<uint64_t> LowestQuota() const;
   // Whether a voter has just connected, and has not told them yet.
@@ -68,6 +80,8 @@ class Duties {
   const VoterReports& reports_;
   kvdpb::Duties own_;  // the fields that never change
   Archive archive_;
+  mutable base::Mutex mutex_;
+  KeyRetention remembered_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace kvd::server

@@ -115,9 +115,16 @@ void Problems::OfPeers(const Add& add) const {
         std::string(kHowToEndASide));
   }
   if (node_.duties().StopsArchive()) {
-    add("archiveStopped", "leads, and cannot write the backup archive",
-        "Give all members the same --backup-to and --backup-encryption-key-file, and check the target; the "
-        "log of a member with --backup-to has the error. Another key, or none, needs a new target.");
+    const kvdpb::Duties own = node_.duties().Own();
+    const std::string cause = !own.has_target()             ? "it has no --backup-to"
+                              : own.archive_error().empty() ? "the target does not respond"
+                                                            : own.archive_error();
+    add("archiveStopped", "leads, and cannot write the backup archive: " + cause,
+        own.writer() == kvdpb::Duties::FAILING
+            ? "Repair the target, or give it more space. The archive then goes on by itself."
+            : "Give all members the same --backup-to and --backup-encryption-key-file. Another key, or none, "
+              "needs "
+              "a new target.");
   } else if (node_.duties().LeaderNeglectsArchive()) {
     add("archiveStopped", "finds that the leader, etcd or an older kvd, does not write the backup archive",
         "A voter with --backup-to takes over once it reaches all voters. `kvctl move-leader` does not wait "

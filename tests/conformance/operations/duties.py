@@ -1,6 +1,7 @@
 """What a cluster promises does not depend on who leads, nor on other programs. `archive`: members without the target or its key,
-and a rollout of the key. `target`: a target that fails for the leader, or for all. `etcd`, `older`: a leader of etcd, or
-of kvd 0.7. `retention`: members with different retentions, and restarts. `volume`: no inodes or bytes, and systemd's cleaner."""
+and a rollout of the key. `target`: a target that fails for the leader, or for all. `full`: one without space. `etcd`,
+`older`: a leader of etcd, or of kvd 0.7. `retention`: members with different retentions, and restarts.
+`volume`: no inodes or bytes, and systemd's cleaner."""
 import contextlib
 import fcntl
 import json
@@ -145,7 +146,7 @@ def target(args, place):
         await_leader(cluster, preferred)
         await_archived(cluster, url, "first")
         (place / "archive").rename(place / "away")
-        await_status(cluster, 1, "archiveStopped")
+        assert "does not exist" in await_status(cluster, 1, "archiveStopped")
         leader_stays(cluster, 2)
         assert cluster.leader() is preferred
         (place / "away").rename(place / "archive")
@@ -157,6 +158,29 @@ def target(args, place):
         leader_stays(cluster, 3)
         assert cluster.leader() is not preferred
         testing.step("a preferred leader that has lost its target hands over")
+
+
+def full(args, place):
+    """The target has space for small files beside its reserve of 256 MiB, but not for the next segment."""
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=300m", "none", place], check=True)
+    url = f"file://{place}"
+    with contextlib.ExitStack() as stack:
+        stack.callback(subprocess.run, ["umount", "-l", place], check=True)
+        flags = [*QUICK, f"--backup-to={url}", "--backup-sync-interval=1s"]
+        cluster = stack.enter_context(Cluster(args.implementation, 3, flags))
+        await_archived(cluster, url, "first")
+        term = cluster.leader().status()["raftTerm"]
+        room = os.statvfs(place)
+        taken = room.f_bavail * room.f_frsize - (256 << 20) - 60_000
+        subprocess.run(["fallocate", "-l", str(taken), place / "other"], check=True)
+        put(cluster, "x" * 100_000)
+        stopped = await_status(cluster, 1, "archiveStopped")
+        assert "no disk space" in await_status(cluster, 1, "archiveUnwritable") and "no disk space" in stopped, stopped
+        (place / "other").unlink()
+        await_archived(cluster, url, "second")
+        await_status(cluster, 0)
+        assert cluster.leader().status()["raftTerm"] == term
+        testing.step("a full target moves no leadership, and the status has its error")
 
 
 def etcd(args, place):
@@ -274,9 +298,9 @@ def volume(args, place):
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (archive, target, etcd, older, retention, volume)}
+    scenes = {scene.__name__: scene for scene in (archive, target, full, etcd, older, retention, volume)}
     args = testing.arguments(__doc__, scene=scenes)
-    if args.scene == "volume":
+    if args.scene in ("full", "volume"):
         testing.enter_own_network()
     with tempfile.TemporaryDirectory() as place:
         scenes[args.scene](args, pathlib.Path(place))

@@ -1,4 +1,5 @@
-"""The clock of the leader is eight hours ahead for a while. Status reports it, and the archive claims nothing that it lacks."""
+"""The clock of the leader is eight hours ahead for a while. Status reports it, and the archive claims nothing that it lacks.
+A member that starts with such a clock keeps its key history."""
 import datetime
 import os
 import pathlib
@@ -17,8 +18,27 @@ def now():
     return datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
 
 
+def ahead_at_start(args):
+    with Cluster(args.implementation, 1, ["--auto-compaction-retention=100s"]) as cluster:
+        member, = cluster.members
+        cluster.kvctl("put", "key", "old")
+        cluster.kvctl("put", "key", "new")
+        times = pathlib.Path(member.data_dir, "member", "revision-times")
+        wait_until("a sample of revision 3", lambda: times.exists() and (3).to_bytes(8) in times.read_bytes(), 60)
+        member.stop()
+        command = ["env", f"LD_PRELOAD={os.path.abspath(testing.need_helper(args, 'libshifted_clock.so'))}",
+                   f"CLOCK_AHEAD={cluster.directory}", *member.command()]
+        member.command = lambda: command
+        member.start()
+        member.wait_healthy()
+        time.sleep(3)
+        assert cluster.kvctl("get", "key", "--rev=2", "--print-value-only").stdout == "old\n"
+        testing.step("a clock that is ahead at the start costs no key history")
+
+
 def main():
     args = testing.arguments(__doc__)
+    ahead_at_start(args)
     cluster = Cluster(args.implementation, 2)
     wrong = cluster.members[0]
     archive, ahead = pathlib.Path(cluster.directory, "archive"), pathlib.Path(cluster.directory, "ahead")

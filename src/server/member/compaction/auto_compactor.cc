@@ -17,13 +17,11 @@ constexpr base::Nanos kNoSpaceKeepTime = std::chrono::minutes(10);
 constexpr base::Nanos kFirstTick = std::chrono::milliseconds(250);
 constexpr base::Nanos kLongestTick = std::chrono::minutes(1);
 constexpr int kTicksPerRetention = 10;
-
-bool HasRetention(const AutoCompactor::Facts& facts) {
-  return facts.keep_time > base::Nanos(0) || facts.keep_revisions > 0;
-}
+constexpr base::Nanos kTimeToSetClock = std::chrono::minutes(10);
 
 base::Nanos SampledTime(const AutoCompactor::Facts& facts) {
-  return facts.keep_time > base::Nanos(0) ? facts.keep_time : kNoSpaceKeepTime;
+  const base::Nanos time = (facts.stated.is_set() ? facts.stated : facts.remembered).time;
+  return time > base::Nanos(0) ? time : kNoSpaceKeepTime;
 }
 
 }  // namespace
@@ -42,11 +40,17 @@ void AutoCompactor::Stop() {
 void AutoCompactor::Tick() {
   if (stopped_) return;
   const Facts facts = hooks_.facts();
-  if (facts.clock_is_ahead) times_.ForgetInherited();
-  if (times_.Record(facts.revision, SampledTime(facts))) hooks_.save(times_.Encode());
+  const bool counts_stops = !facts.clock_is_ahead && (facts.is_embedded || facts.is_short_of_space ||
+                                                      Now() >= started_ + kTimeToSetClock);
+  times_.CountStops(counts_stops);
+  // A server that keeps being restarted has only the times of its runs, so it saves them also while it is idle.
+  const bool needs_run_time =
+      !counts_stops && facts.stated.is_set() && times_.Before(SampledTime(facts)) < facts.revision;
+  if (times_.Record(facts.revision, SampledTime(facts), facts.remembered) || needs_run_time)
+    hooks_.save(times_.Encode());
   int64_t target = compacting_ ? 0 : Target(facts);
   if (hooks_.limit != nullptr) target = hooks_.limit(target);
-  if (target > std::max<int64_t>(facts.compact_revision, 0)) Compact(target, !HasRetention(facts));
+  if (target > std::max<int64_t>(facts.compact_revision, 0)) Compact(target, !facts.stated.is_set());
   const base::Nanos usual = std::min(SampledTime(facts) / kTicksPerRetention, kLongestTick);
   pause_ = base::Backoff{kFirstTick, usual}.After(pause_);
   executor_.PostAfter(pause_, [self = shared_from_this()] { self->Tick(); });
@@ -54,22 +58,26 @@ void AutoCompactor::Tick() {
 
 // Below 1: none.
 int64_t AutoCompactor::Target(const Facts& facts) const {
-  const bool is_periodic = facts.keep_time > base::Nanos(0);
-  const base::Nanos spacing = is_periodic ? std::min(facts.keep_time, kLongestSpacing) : kRevisionSpacing;
+  KeyRetention kept = facts.stated;
+  if (!kept.is_set()) {
+    if (!facts.compacts_for_space) return 0;
+    if (!facts.remembered.is_set()) return facts.history_fills_space ? times_.Before(kNoSpaceKeepTime) : 0;
+    if (!facts.is_short_of_space) return 0;
+    kept = facts.remembered;
+  }
+  const bool is_periodic = kept.time > base::Nanos(0);
+  const base::Nanos spacing = is_periodic ? std::min(kept.time, kLongestSpacing) : kRevisionSpacing;
+  const int64_t by_revisions = facts.revision - kept.revisions;
   bool is_due = false;
   if (facts.role == Facts::Role::kLeader) {
     // As in etcd, a new store is not compacted within the first spacing. A restart does not begin that time anew.
-    is_due = facts.history_fills_space ||
-             (HasRetention(facts) && Now() >= compacted_at_ + spacing && times_.Before(spacing) > 0);
+    is_due = facts.is_short_of_space || (Now() >= compacted_at_ + spacing && times_.Before(spacing) > 0);
   } else if (facts.role == Facts::Role::kFollower && is_periodic) {
-    const int64_t overdue = times_.Before(facts.keep_time + facts.keep_time / 50 + spacing + spacing / 2);
-    is_due = std::min(overdue, facts.revision - facts.keep_revisions) > facts.compact_revision &&
-             Now() >= compacted_at_ + spacing;
+    const int64_t overdue = times_.Before(kept.time + kept.time / 50 + spacing + spacing / 2);
+    is_due = std::min(overdue, by_revisions) > facts.compact_revision && Now() >= compacted_at_ + spacing;
   }
   if (!is_due) return 0;
-  const int64_t by_revisions = facts.revision - facts.keep_revisions;
-  return is_periodic || !HasRetention(facts) ? std::min(by_revisions, times_.Before(SampledTime(facts)))
-                                             : by_revisions;
+  return is_periodic ? std::min(by_revisions, times_.Before(kept.time)) : by_revisions;
 }
 
 void AutoCompactor::Compact(int64_t revision, bool is_for_space) {

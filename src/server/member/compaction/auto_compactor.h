@@ -3,9 +3,12 @@
 // over time, so that a new leader continues at once. A leader that has just joined has no samples yet, so a follower
 // makes a compaction that is overdue.
 //
-// Without a retention, the leader compacts what is older than ten minutes while that history causes a lack of space.
-// Some clients compact by themselves, but have to write a key first, as Kubernetes' API server does, and that write is
-// refused.
+// A wall clock may be wrong until a time service has set it. So the time in which a server was stopped counts only after it
+// has run for ten minutes, or while space is short.
+//
+// Without a retention, all history stays until space is short. Then the last retention that was stated applies. If there
+// never was one, the leader compacts what is older than ten minutes while that history causes a lack of space. Some clients
+// compact by themselves, but have to write a key first, as Kubernetes' API server does, and that write is refused.
 //
 // Thread-safety: Start and Stop from any thread, once each. Everything else runs on the executor. Ownership:
 // shared, since its timers hold it. The hooks are called until the task that Stop posts has run, or until
@@ -31,13 +34,15 @@ class AutoCompactor : public std::enable_shared_from_this<AutoCompactor> {
     // kNone: the member has no vote, or does not know enough of what the others want to keep.
     enum class Role { kNone, kFollower, kLeader };
     Role role = Role::kNone;
-    // 0: not set. If both are set, what either of them keeps stays.
-    base::Nanos keep_time{0};
-    int64_t keep_revisions = 0;
+    KeyRetention stated = {};      // by the voters, now
+    KeyRetention remembered = {};  // Duties::Remember
     int64_t revision = 0;
     int64_t compact_revision = 0;
-    bool history_fills_space = false;
-    bool clock_is_ahead = false;  // of that of another voter
+    bool compacts_for_space = false;   // this member leads, and no voter forbids that
+    bool is_short_of_space = false;    // the store is full, or soon will be
+    bool history_fills_space = false;  // it is full, and a compaction would end that
+    bool clock_is_ahead = false;       // of that of another voter
+    bool is_embedded = false;          // its program may never run for long
   };
   struct Hooks {
     std::function<Facts()> facts;
@@ -52,6 +57,9 @@ class AutoCompactor : public std::enable_shared_from_this<AutoCompactor> {
   // `saved`: what Hooks::save got last before a restart.
   AutoCompactor(base::Executor& executor, Hooks hooks, std::string_view saved);
 
+  // From `saved`. REQUIRES: Start has not been called.
+  const KeyRetention& saved_retention() const { return times_.retention(); }
+
   void Start();
   void Stop();
 
@@ -63,6 +71,7 @@ class AutoCompactor : public std::enable_shared_from_this<AutoCompactor> {
 
   base::Executor& executor_;
   const Hooks hooks_;
+  const base::Nanos started_ = Now();
 
   // Executor only.
   bool stopped_ = false;

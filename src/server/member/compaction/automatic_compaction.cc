@@ -23,7 +23,12 @@ std::shared_ptr<AutoCompactor> StartAutomaticCompaction(Gate& gate,
                                                         const CompactorFiles& files) {
   const std::string path = base::JoinPath(files.member_dir, RevisionTimes::kFileName);
   AutoCompactor::Hooks hooks;
-  hooks.facts = std::move(facts);
+  hooks.facts = [&gate, of_node = std::move(facts)] {
+    AutoCompactor::Facts all = of_node();
+    all.remembered = gate.RememberRetention();
+    all.is_short_of_space = gate.IsShortOfSpace();
+    return all;
+  };
   hooks.save = [&writer = files.writer, &fs = files.fs, path](std::string file) {
     writer.Post([&fs, path, bytes = std::move(file)] { SaveRevisionTimes(fs, path, bytes); });
   };
@@ -36,6 +41,7 @@ std::shared_ptr<AutoCompactor> StartAutomaticCompaction(Gate& gate,
   };
   auto compactor = std::make_shared<AutoCompactor>(executor, std::move(hooks),
                                                    base::ReadFile(files.fs, path).value_or(""));
+  gate.RecallRetention(compactor->saved_retention());
   compactor->Start();
   return compactor;
 }

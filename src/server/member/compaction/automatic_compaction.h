@@ -19,7 +19,8 @@ struct CompactorFiles {
   base::Executor& writer;  // may wait for the disk
 };
 
-// Starts the compactor on `executor`. The caller stops it before the gate is destroyed.
+// Starts the compactor on `executor`. The gate adds what `facts` leaves out.
+// The caller stops it before the gate is destroyed.
 std::shared_ptr<AutoCompactor> StartAutomaticCompaction(Gate& gate,
                                                         std::function<AutoCompactor::Facts()> facts,
                                                         base::Executor& executor,

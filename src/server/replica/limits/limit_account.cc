@@ -153,12 +153,6 @@ int64_t LimitAccount::Promised() {
   return limit_.max_bytes > 0 ? std::max<int64_t>(-Measure({}).excess(), 0) : 0;
 }
 
-bool LimitAccount::IsFullOfHistory(FreeSpace free) {
-  // A refusal comes one request before the fill reaches 1.
-  constexpr int64_t kLargeRequest = 2 << 20;
-  return limit_.max_bytes > 0 && FillOfHistory(Measure({free.bytes - kLargeRequest, free.promised})) >= 1;
-}
-
 kvdpb::LimitUse LimitAccount::Report(FreeSpace free, base::Nanos now) {
   const PrefixSpace space = Measure(free);
   kvdpb::LimitUse use;

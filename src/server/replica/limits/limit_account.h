@@ -53,7 +53,6 @@ class LimitAccount {
 
   // What keys and history lack up to the limit.
   int64_t Promised();
-  bool IsFullOfHistory(FreeSpace free);
   kvdpb::LimitUse Report(FreeSpace free, base::Nanos now);
 
  private:

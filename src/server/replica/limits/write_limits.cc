@@ -266,13 +266,6 @@ kvdpb::LimitsResponse WriteLimits::Report(Shows shows) {
   return response;
 }
 
-bool WriteLimits::HistoryFillsALimit() {
-  const std::shared_ptr<const LimitTable> limits = Current();
-  const FreeSpace free = MeasureFree();
-  return std::ranges::any_of(limits->accounts(),
-                             [free](const auto& account) { return account->IsFullOfHistory(free); });
-}
-
 void WriteLimits::OnUserWrite(std::string_view user, int64_t revision) {
   if (has_user_limits_) user_writes_.push_back({revision, std::string(user)});
 }

@@ -65,8 +65,6 @@ class WriteLimits final : public storage::StoreObserver {
 
   // The use of the limits that `shows` accepts, without the watches.
   kvdpb::LimitsResponse Report(Shows shows);
-  // Whether writes below some prefix are refused for their history, or soon will be.
-  bool HistoryFillsALimit();
 
   // (apply) A request of this user made the changes of `revision`. OnCommit follows for them.
   void OnUserWrite(std::string_view user, int64_t revision);

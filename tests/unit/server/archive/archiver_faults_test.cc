@@ -409,6 +409,84 @@ TEST_F(ArchiveFaultsTest, Retention_KeepsAnExpiredTimeline_WhileNothingElseCanBe
   EXPECT_EQ(Restore().value_or(0), 100);
 }
 
+TEST_F(ArchiveFaultsTest, Retention_ClockAheadAtTheStart_IsSetInTime_KeepsTheFiles) {
+  Member before(*this, 1, minutes(10));
+  before.archiver.Start();
+  for (int day = 0; day < 3; ++day) {
+    before.log.Write(1);
+    scheduler_.RunFor(hours(24));
+  }
+  before.archiver.Stop(base::Nanos(0));
+  scheduler_.RunFor(seconds(1));
+  const std::string oldest = Paths("base-").front();
+  scheduler_.StepWallClock(hours(24 * 30));
+  Member ahead(*this, 3);
+  ahead.log.entries = before.log.entries;
+  ahead.archiver.Start();
+  scheduler_.RunFor(minutes(9));
+  scheduler_.StepWallClock(-hours(24 * 30));
+  scheduler_.RunFor(hours(2));
+  EXPECT_EQ(Paths("base-").front(), oldest);
+}
+
+// The target has space for small files, but not for the leader's next segment.
+TEST_F(ArchiveFaultsTest, Follower_IsAbleOnlyIfItCanWriteWhatTheLeaderCannot) {
+  using Ability = Archiver::Ability;
+  Member leader(*this, 1), follower(*this, 2);
+  follower.log.leads = false;
+  leader.archiver.Start();
+  follower.archiver.Start();
+  Work({&leader, &follower}, 30);
+  EXPECT_EQ(follower.archiver.ability(), Ability::kAble);
+  int probes = 0;
+  fs_.SetFaultHook([&](FileOp op, const std::string&) {
+    probes += op == FileOp::kWrite && follower.executor->IsCurrent();
+    return absl::OkStatus();
+  });
+  Work({&leader, &follower}, 600);
+  EXPECT_EQ(probes, 0) << "while the leader writes";
+
+  constexpr uint64_t kCapacity = 1 << 30;
+  fs_.SetCapacity(kCapacity);
+  fs_.SetCapacity(kCapacity - fs_.FreeBytes("/backup").value() + 600);
+  leader.log.Write(1, std::string(1500, 'x'));
+  for (int second = 0; second < 600; ++second) {
+    scheduler_.RunFor(seconds(1));
+    follower.log.others.refused_bytes = leader.archiver.refused_bytes();
+    ASSERT_FALSE(leader.archiver.ability() == Ability::kFailing &&
+                 follower.archiver.ability() == Ability::kAble);
+  }
+  for (const Member* member : {&leader, &follower}) {
+    EXPECT_EQ(member->archiver.ability(), Ability::kFailing);
+    EXPECT_THAT(member->archiver.error(), HasSubstr("no disk space in /backup"));
+  }
+
+  fs_.SetCapacity(kCapacity);
+  for (int second = 0; second < 40; ++second) {
+    scheduler_.RunFor(seconds(1));
+    ASSERT_FALSE(leader.archiver.ability() == Ability::kFailing &&
+                 follower.archiver.ability() == Ability::kAble);
+  }
+  for (const Member* member : {&leader, &follower}) {
+    EXPECT_EQ(member->archiver.ability(), Ability::kAble);
+    EXPECT_EQ(member->archiver.error(), "");
+  }
+  EXPECT_THAT(Paths("probe-"), IsEmpty());
+}
+
+TEST_F(ArchiveFaultsTest, Follower_OfALeaderWithoutATarget_IsAbleOnceItHasWritten) {
+  Member follower(*this, 1);
+  follower.log.leads = false;
+  RefuseWrites(true);
+  follower.archiver.Start();
+  scheduler_.RunFor(minutes(1));
+  EXPECT_EQ(follower.archiver.ability(), Archiver::Ability::kFailing);
+  RefuseWrites(false);
+  scheduler_.RunFor(seconds(25));
+  EXPECT_EQ(follower.archiver.ability(), Archiver::Ability::kAble);
+  EXPECT_THAT(fs_.List("/backup").value(), IsEmpty());
+}
+
 TEST_F(ArchiveFaultsTest, BaseThatMayNotBeRead_IsReplaced) {
   Member leader(*this, 1);
   leader.archiver.Start();

@@ -263,7 +263,7 @@ TEST_F(ArchiveHistoriesTest, NewIdWithTheSameLog_BeginsATimeline) {
   EXPECT_EQ(Source(), "2");
 }
 
-TEST_F(ArchiveHistoriesTest, Retention_LeavesARunningHistoryAlone_AndRemembersItsRevision) {
+TEST_F(ArchiveHistoriesTest, Retention_LeavesARivalAlone_AlsoWhenItIsSilent) {
   Member& earlier = Begin(1, 5 * kRaiseStep);
   Run({&earlier}, 2);
   End(earlier);
@@ -276,12 +276,35 @@ TEST_F(ArchiveHistoriesTest, Retention_LeavesARunningHistoryAlone_AndRemembersIt
   });
   scheduler_.RunFor(hours(24 * 8));
   EXPECT_THAT(Timelines(), SizeIs(3));
-  const int64_t restored = Restored(3);
   End(real);
+  scheduler_.RunFor(hours(24 * 8));
+  EXPECT_THAT(Histories(), ElementsAre(1, 1, 2));
+}
+
+TEST_F(ArchiveHistoriesTest, Retention_RemembersTheRevisionOfARemovedHistory) {
+  Member& earlier = Begin(1, 5 * kRaiseStep);
+  Run({&earlier}, 2);
+  End(earlier);
+  const int64_t restored = Restored(3);
+  Begin(2, 0, minutes(30));
   scheduler_.RunFor(hours(24 * 8));
   EXPECT_THAT(Histories(), ElementsAre(2));
   EXPECT_EQ(Restored(3), restored);
   EXPECT_GT(restored, 5 * kRaiseStep + 5);
+}
+
+TEST_F(ArchiveHistoriesTest, Retention_LateRestore_KeepsAllOfTheOldHistoryForAWholeRetention) {
+  for (int timeline = 0; timeline < 2; ++timeline) {
+    Member& lost = Begin(1);
+    Run({&lost}, 20);
+    End(lost);
+  }
+  scheduler_.RunFor(hours(24 * 30));
+  Begin(2, kRaiseStep, minutes(30));
+  scheduler_.RunFor(hours(24 * 7 - 1));
+  EXPECT_THAT(Histories(), ElementsAre(1, 1, 2));
+  scheduler_.RunFor(hours(4));
+  EXPECT_THAT(Histories(), ElementsAre(2));
 }
 
 TEST_F(ArchiveHistoriesTest, Restores_ToAnyPoint_NeverRepeatARevision) {

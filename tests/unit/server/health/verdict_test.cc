@@ -284,6 +284,29 @@ TEST(ClusterReport, TwoMembersDown_TheClusterIsDown) {
   EXPECT_THAT(report.problems[0].what, HasSubstr("Only 1 of 3"));
 }
 
+TEST(ClusterReport, WithoutQuorum_NoAdviceNeedsOne) {
+  ClusterFacts facts{{Member(1), Member(2), Member(3), Member(4), Member(5), Member(6), Member(7)}, {}, ""};
+  facts.members[0].unreached = {2};
+  Silence(facts.members[3]);
+  Silence(facts.members[4]);
+  facts.members[4].name = "";
+  facts.members[5].is_learner = facts.members[6].is_learner = facts.members[6].is_read_replica = true;
+  Silence(facts.members[6]);
+  RaiseCorrupt(facts, 4);
+  const auto changes = [](const ClusterFacts& of) {
+    return std::ranges::count_if(Judge(of).problems, [](const ClusterReport::Problem& problem) {
+      return problem.next.find("`kvctl member ") != std::string::npos;
+    });
+  };
+  EXPECT_EQ(changes(facts), 6);
+  facts.read_error = "etcdserver: no leader";
+  EXPECT_EQ(changes(facts), 0);
+  facts.read_error = "";
+  Silence(facts.members[2]);
+  EXPECT_EQ(changes(facts), 0);
+  EXPECT_THAT(Judge(facts).problems.at(0).next, HasSubstr("`kvctl failover`"));
+}
+
 // A learner that is down takes no majority away.
 TEST(ClusterReport, LearnersDoNotCount) {
   ClusterFacts facts{{Member(1), Member(2)}, {}, ""};

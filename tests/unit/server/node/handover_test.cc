@@ -136,6 +136,8 @@ class ArchiveLeader : public NextLeader {
  protected:
   void GiveTarget() {
     node(right()).duties().SetArchive({.writer = [this] { return writer_; },
+                                       .error = [] { return std::string(); },
+                                       .refused_bytes = [] { return uint64_t{0}; },
                                        .age = [] { return base::Nanos(0); },
                                        .usual_age = seconds(35)});
   }
@@ -169,6 +171,17 @@ TEST_P(ArchiveLeader, WriterBesideADeadVoter_Leads) {
   GiveTarget();
   cluster_->RunFor(seconds(5));
   EXPECT_EQ(cluster_->Leader(), right());
+}
+
+TEST_P(ArchiveLeader, VoterThatHasNotWritten_DoesNotLead) {
+  Start();
+  const raft::Term before = term();
+  GiveTarget();
+  for (const auto state : {kvdpb::Duties::UNSURE, kvdpb::Duties::FAILING}) {
+    writer_ = state;
+    cluster_->RunFor(seconds(60));
+  }
+  EXPECT_EQ(term(), before);
 }
 
 TEST_P(ArchiveLeader, SickWriter_DoesNotLead) {

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "base/bytes.h"
+#include "base/crc32c.h"
 #include "support/sim_executor.h"
 
 namespace kvd::server {
@@ -23,6 +25,7 @@ class AutoCompactorTest : public ::testing::Test {
     AutoCompactor::Hooks hooks;
     hooks.facts = [this] {
       facts_.revision = revision();
+      if (facts_.stated.is_set()) facts_.remembered = facts_.stated;
       return facts_;
     };
     hooks.save = [this](std::string file) { saved_ = std::move(file); };
@@ -32,20 +35,26 @@ class AutoCompactorTest : public ::testing::Test {
       done(answer_);
     };
     compactor_ = std::make_shared<AutoCompactor>(*executor_, std::move(hooks), saved_);
+    facts_.remembered = compactor_->saved_retention();
     compactor_->Start();
     world_.RunFor(base::Nanos(1));
   }
   void Start(base::Nanos keep_time) {
-    facts_.keep_time = keep_time;
+    facts_.stated.time = keep_time;
     Start();
   }
+  void StopFor(base::Nanos time) {
+    compactor_->Stop();
+    world_.RunFor(time);
+  }
+  void FillSpace() { facts_.is_short_of_space = facts_.history_fills_space = true; }
   // One revision a minute.
   int64_t revision() { return 1 + world_.clock().Monotonic() / minutes(1) - began_; }
 
   base::SimScheduler world_{1};
   std::unique_ptr<base::Executor> executor_ = world_.NewExecutor("compactor");
   const int64_t began_ = world_.clock().Monotonic() / minutes(1);
-  AutoCompactor::Facts facts_{.role = Role::kLeader, .compact_revision = -1};
+  AutoCompactor::Facts facts_{.role = Role::kLeader, .compact_revision = -1, .compacts_for_space = true};
   std::string saved_;
   Error answer_ = Error::kOk;
   std::vector<int64_t> asked_;
@@ -96,22 +105,101 @@ TEST_F(AutoCompactorTest, Periodic_CountsThroughNightlyRestarts) {
   }
 }
 
-TEST_F(AutoCompactorTest, Periodic_DamagedFileOrClockAhead_CountsAnew) {
-  for (const bool damaged : {true, false}) {
-    Start(hours(1));
-    world_.RunFor(minutes(50));
-    damaged ? saved_[20] ^= 1 : facts_.clock_is_ahead = true;
-    asked_.clear();
-    Start();
-    world_.RunFor(minutes(59));
-    EXPECT_TRUE(asked_.empty());
-    world_.RunFor(minutes(2));
-    EXPECT_EQ(asked_.size(), 1u);
+TEST_F(AutoCompactorTest, Periodic_DamagedFile_CountsAnew) {
+  Start(hours(1));
+  world_.RunFor(minutes(50));
+  saved_[20] ^= 1;
+  Start();
+  world_.RunFor(minutes(59));
+  EXPECT_TRUE(asked_.empty());
+  world_.RunFor(minutes(2));
+  EXPECT_EQ(asked_.size(), 1u);
+}
+
+TEST_F(AutoCompactorTest, Stop_CountsAfterTenMinutes) {
+  Start(hours(1));
+  world_.RunFor(minutes(5));
+  const int64_t last = revision();
+  StopFor(hours(2));
+  Start();
+  world_.RunFor(minutes(9));
+  EXPECT_TRUE(asked_.empty());
+  world_.RunFor(minutes(2));
+  EXPECT_NEAR(static_cast<double>(facts_.compact_revision), static_cast<double>(last), 1);
+}
+
+TEST_F(AutoCompactorTest, Stop_CountsAtOnce_InTheLibraryOrWhenSpaceIsShort) {
+  for (bool* reason : {&facts_.is_embedded, &facts_.is_short_of_space}) {
+    *reason = true;
+    for (int hour = 0; hour < 300; ++hour) {
+      Start(hours(24));
+      world_.RunFor(seconds(1));
+      EXPECT_GE(revision() - facts_.compact_revision, std::min<int64_t>(24 * 60, revision()));
+      EXPECT_LE(revision() - facts_.compact_revision, 25 * 60);
+      StopFor(hours(1) - seconds(1));
+    }
+    *reason = false;
   }
 }
 
+TEST_F(AutoCompactorTest, ClockAheadAtStarts_IsSetInTime_CostsNoHistory) {
+  Start(hours(1));
+  world_.RunFor(minutes(5));
+  world_.StepWallClock(hours(2));
+  for (int start = 0; start < 3; ++start) {
+    StopFor(seconds(1));
+    world_.StepWallClock(hours(2));
+    Start();
+    world_.RunFor(minutes(9));
+    world_.StepWallClock(-hours(2));
+  }
+  world_.StepWallClock(-hours(2));
+  world_.RunFor(minutes(27));
+  EXPECT_TRUE(asked_.empty());
+  world_.RunFor(minutes(4));
+  EXPECT_EQ(asked_.size(), 1u);
+}
+
+TEST_F(AutoCompactorTest, ClockAheadOfAnotherVoter_OnlyTheTimeOfRunningCounts) {
+  Start(hours(1));
+  world_.RunFor(minutes(20));
+  StopFor(hours(2));
+  facts_.clock_is_ahead = true;
+  Start();
+  world_.RunFor(minutes(39));
+  EXPECT_TRUE(asked_.empty());
+  world_.RunFor(minutes(4));
+  EXPECT_EQ(asked_.size(), 1u);
+}
+
+TEST_F(AutoCompactorTest, ServerThatNeverRunsForTenMinutes_CountsItsRuns) {
+  for (int run = 0; run < 100; ++run) {
+    Start(hours(1));
+    world_.RunFor(minutes(5));
+    StopFor(minutes(5));
+  }
+  EXPECT_GE(revision() - facts_.compact_revision, 2 * 60);
+  EXPECT_LE(revision() - facts_.compact_revision, 3 * 60);
+}
+
+TEST_F(AutoCompactorTest, RetentionIsLeftOut_AllStays_UntilSpaceIsShort) {
+  Start(hours(2));
+  for (int start = 0; start < 3; ++start) {
+    Start(base::Nanos(0));
+    world_.RunFor(hours(1));
+  }
+  EXPECT_TRUE(asked_.empty());
+  FillSpace();
+  facts_.compacts_for_space = false;
+  world_.RunFor(minutes(5));
+  EXPECT_TRUE(asked_.empty());
+  facts_.compacts_for_space = true;
+  world_.RunFor(minutes(5));
+  EXPECT_NEAR(static_cast<double>(revision() - facts_.compact_revision), 121, 1);
+}
+
 TEST_F(AutoCompactorTest, Revision_KeepsThatMany) {
-  facts_.keep_revisions = 20;
+  facts_.stated.revisions = 20;
   Start();
   world_.RunFor(minutes(19));
   ASSERT_EQ(asked_.size(), 0u);
@@ -121,7 +209,7 @@ TEST_F(AutoCompactorTest, Revision_KeepsThatMany) {
 }
 
 TEST_F(AutoCompactorTest, Revision_CountsThroughRestarts) {
-  facts_.keep_revisions = 20;
+  facts_.stated.revisions = 20;
   for (int i = 0; i < 20; ++i) {
     Start();
     world_.RunFor(minutes(3));
@@ -131,11 +219,11 @@ TEST_F(AutoCompactorTest, Revision_CountsThroughRestarts) {
 }
 
 TEST_F(AutoCompactorTest, BothKindsOfRetention_TheLongerOneCounts) {
-  facts_.keep_revisions = 90;
+  facts_.stated.revisions = 90;
   Start(minutes(30));
   world_.RunFor(hours(5));
   EXPECT_GE(revision() - asked_.back(), 90);
-  facts_.keep_revisions = 1;
+  facts_.stated.revisions = 1;
   world_.RunFor(hours(1));
   EXPECT_GE(revision() - asked_.back(), 30);
   EXPECT_LE(revision() - asked_.back(), 61);
@@ -143,7 +231,7 @@ TEST_F(AutoCompactorTest, BothKindsOfRetention_TheLongerOneCounts) {
 
 TEST_F(AutoCompactorTest, OnlyTheLeaderCompacts_AndNoOneAfterStop) {
   facts_.role = Role::kFollower;
-  facts_.keep_revisions = 1;
+  facts_.stated.revisions = 1;
   Start();
   world_.RunFor(hours(1));
   EXPECT_TRUE(asked_.empty());
@@ -171,7 +259,7 @@ TEST_F(AutoCompactorTest, Follower_CompactsOnlyWhatIsOverdue) {
 TEST_F(AutoCompactorTest, WithoutSpace_KeepsTenMinutes_AlsoThroughRestarts) {
   Start();
   world_.RunFor(minutes(5));
-  facts_.history_fills_space = true;
+  FillSpace();
   for (int i = 0; i < 9; ++i) {
     Start();
     world_.RunFor(seconds(100));
@@ -180,7 +268,7 @@ TEST_F(AutoCompactorTest, WithoutSpace_KeepsTenMinutes_AlsoThroughRestarts) {
 }
 
 TEST_F(AutoCompactorTest, WithoutSpace_KeepsTheRetention) {
-  facts_.history_fills_space = true;
+  FillSpace();
   Start(hours(2));
   world_.RunFor(minutes(119));
   EXPECT_TRUE(asked_.empty());
@@ -201,30 +289,60 @@ TEST_F(AutoCompactorTest, CompactedBySomebodyElse_CountsAsDone) {
   EXPECT_EQ(asked_.size(), 1u);
 }
 
+struct SetClock : base::Clock {
+  base::Nanos Monotonic() const override { return monotonic; }
+  base::Nanos Wall() const override { return wall; }
+  base::Nanos monotonic = hours(1), wall = hours(1);
+};
+
 TEST(RevisionTimes, WrongWallClock_AgesNoSample) {
-  struct : base::Clock {
-    base::Nanos Monotonic() const override { return monotonic; }
-    base::Nanos Wall() const override { return wall; }
-    base::Nanos monotonic = hours(1), wall = hours(1);
-  } clock;
+  SetClock clock;
   RevisionTimes times(clock, "");
-  EXPECT_TRUE(times.Record(7, hours(1)));
-  EXPECT_FALSE(times.Record(7, hours(1))) << "an idle member writes nothing";
+  times.CountStops(true);
+  EXPECT_TRUE(times.Record(7, hours(1), {}));
+  EXPECT_FALSE(times.Record(7, hours(1), {})) << "an idle member writes nothing";
   clock.wall += hours(1000);
-  EXPECT_TRUE(times.Record(7, hours(1)));
+  EXPECT_TRUE(times.Record(7, hours(1), {}));
   EXPECT_EQ(times.Before(hours(1)), 0);
   const std::string file = times.Encode();
   clock.wall += minutes(30);
-  EXPECT_EQ(RevisionTimes(clock, file).Before(minutes(30)), 7);
-  EXPECT_EQ(RevisionTimes(clock, file).Before(minutes(31)), 0);
+  RevisionTimes later(clock, file);
+  for (const base::Nanos jump : {hours(0), hours(1000)}) {
+    clock.wall += jump;
+    later.CountStops(true);
+    EXPECT_EQ(later.Before(minutes(30)), 7);
+    EXPECT_EQ(later.Before(minutes(31)), 0);
+  }
 
-  clock.wall += hours(1000);
   RevisionTimes ahead(clock, file);
+  ahead.CountStops(true);
   clock.wall -= hours(1000);
-  ahead.Record(7, hours(1));
+  ahead.CountStops(true);
   EXPECT_EQ(ahead.Before(hours(1)), 0);
   clock.wall -= hours(5);
-  EXPECT_EQ(RevisionTimes(clock, file).Before(-hours(10)), 0) << "from the future";
+  ahead.CountStops(true);
+  EXPECT_EQ(ahead.Before(seconds(1)), 0) << "from the future";
+}
+
+TEST(RevisionTimes, FullFileOfKvd08_IsReadAndWrittenAgain) {
+  std::string file(16, '\0');
+  base::StoreBigEndian32(&file[4], 1);
+  for (uint64_t revision = 1; revision <= 255; ++revision) {
+    base::AppendBigEndian64(file, revision * 1'000'000'000);
+    base::AppendBigEndian64(file, revision);
+  }
+  base::StoreBigEndian32(file.data(), base::Crc32c(0, std::string_view(file).substr(4)));
+  SetClock clock;
+  clock.wall = seconds(300);
+  for (const KeyRetention saved : {KeyRetention(), KeyRetention{hours(1), 5}}) {
+    RevisionTimes times(clock, file);
+    EXPECT_EQ(times.retention(), saved);
+    EXPECT_EQ(times.Before(seconds(100)), 0);
+    times.CountStops(true);
+    EXPECT_EQ(times.Before(seconds(100)), 200);
+    EXPECT_TRUE(times.Record(255, hours(1), {hours(1), 5}));
+    file = times.Encode();
+  }
 }
 
 }  // namespace

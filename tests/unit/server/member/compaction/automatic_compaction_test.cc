@@ -20,7 +20,8 @@ using std::chrono::seconds;
 
 std::shared_ptr<AutoCompactor> StartCompactor(SimCluster& cluster, size_t i, Gate& gate) {
   Node& node = cluster.node(i);
-  return StartAutomaticCompaction(gate, [&node] { return CompactionFacts(node); }, node.background(),
+  return StartAutomaticCompaction(gate, [&node] { return CompactionFacts(node, /*is_embedded=*/false); },
+                                  node.background(),
                                   {cluster.fs(i), cluster.DiskOf(i).member_dir, node.bulk()});
 }
 
@@ -108,11 +109,38 @@ TEST(AutomaticCompaction, NoSpace_HistoryStaysIfItIsPromisedOrNotTheCause) {
   EXPECT_EQ(CompactedWhileFull(base::Nanos(0), /*keys=*/150), -1);
 }
 
-// The compact revision a quarter of an hour after these rewrites of a key below a limit. 32 MiB take 256 of them.
-int64_t CompactedAfterRewrites(base::Nanos keep_time, int rewrites) {
+// Only one member has run with the retention, and it does not lead.
+TEST(AutomaticCompaction, NoSpace_TheRetentionThatAVoterRemembersApplies) {
+  SimCluster::Options options{.members = 3, .seed = 23};
+  options.node.settings.quota_backend_bytes = 2 << 20;
+  SimCluster cluster(options);
+  ASSERT_TRUE(cluster.WaitForLeader());
+  const size_t leader = *cluster.Leader(), follower = (leader + 1) % 3;
+  RevisionTimes saved(cluster.node(follower).background().clock(), "");
+  saved.Record(1, std::chrono::minutes(20), {.time = std::chrono::minutes(20)});
+  ASSERT_TRUE(
+      base::WriteFileAtomically(cluster.fs(follower),
+                                base::JoinPath(cluster.DiskOf(follower).member_dir, RevisionTimes::kFileName),
+                                saved.Encode())
+          .ok());
+  Gate leader_gate(cluster.node(leader)), follower_gate(cluster.node(follower));
+  const auto compactors = {StartCompactor(cluster, leader, leader_gate),
+                           StartCompactor(cluster, follower, follower_gate)};
+  for (int i = 0; i < 150; ++i) {
+    auto put = cluster.Put(leader, "k", std::string(20'000, 'v'));
+    ASSERT_TRUE(cluster.RunUntil([&] { return put->finished; }));
+  }
+  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.node(leader).has_no_space(); }));
+  cluster.RunFor(std::chrono::minutes(19));
+  EXPECT_EQ(cluster.node(leader).store().compact_revision(), -1);
+  cluster.RunFor(std::chrono::minutes(4));
+  EXPECT_GT(cluster.node(leader).store().compact_revision(), 50);
+}
+
+// 32 MiB take 256 of these rewrites, and the limit refuses them earlier.
+TEST(AutomaticCompaction, AFullLimit_CostsNoHistory) {
   SimCluster::Options options{.members = 1, .seed = 22};
   options.node.settings.quota_backend_bytes = 32 << 20;
-  options.node.keep_time = keep_time;
   SimCluster cluster(options);
   EXPECT_TRUE(cluster.WaitForLeader());
   Gate gate(cluster.node(0));
@@ -122,18 +150,10 @@ int64_t CompactedAfterRewrites(base::Nanos keep_time, int rewrites) {
     EXPECT_TRUE(cluster.RunUntil([&] { return call->finished; }));
   };
   put("/_kvd/limits//a/", R"({"max_bytes":1000000})");
-  for (int i = 0; i < rewrites; ++i) put("/a/state", std::string(128 << 10, 'v'));
-  cluster.RunFor(std::chrono::minutes(9));
+  for (int i = 0; i < 220; ++i) put("/a/state", std::string(128 << 10, 'v'));
+  cluster.RunFor(std::chrono::minutes(15));
   EXPECT_FALSE(cluster.node(0).has_no_space());
-  EXPECT_LE(cluster.node(0).store().compact_revision(), 1) << "ten minutes of history stay";
-  cluster.RunFor(std::chrono::minutes(6));
-  return cluster.node(0).store().compact_revision();
-}
-
-TEST(AutomaticCompaction, AFullLimit_CompactsUnlessHistoryIsPromised) {
-  EXPECT_GT(CompactedAfterRewrites(base::Nanos(0), 220), 200);
-  EXPECT_EQ(CompactedAfterRewrites(std::chrono::hours(1), 220), -1);
-  EXPECT_EQ(CompactedAfterRewrites(base::Nanos(0), 100), -1) << "history is free while there is space";
+  EXPECT_EQ(cluster.node(0).store().compact_revision(), -1);
 }
 
 }  // namespace

@@ -90,11 +90,9 @@ TEST_F(TenantsTest, Rewrites_EndWhenSpaceIsShort_AndOnlyForTheirPrefix) {
   EXPECT_EQ(UseOf(0).refusals(), 1U);
   EXPECT_EQ(UseOf(1).state(), kvdpb::LimitUse::OK);
   EXPECT_EQ(UseOf(1).puts(), 18U);
-  EXPECT_TRUE(cluster_.node(0).limits().HistoryFillsALimit());
 
   Compact();
   EXPECT_EQ(UseOf(0).old_bytes(), 0);
-  EXPECT_FALSE(cluster_.node(0).limits().HistoryFillsALimit());
   EXPECT_EQ(Write("/a/state", ObjectOf(kLarge)), "");
   cluster_.RunFor(std::chrono::seconds(61));
   EXPECT_EQ(UseOf(0).state(), kvdpb::LimitUse::OK);
@@ -106,7 +104,6 @@ TEST_F(TenantsTest, TheStateIsNear_BeforeTheFirstRefusal) {
   EXPECT_EQ(UseOf(0).state(), kvdpb::LimitUse::NEAR);
   EXPECT_THAT(UseOf(0).reason(), HasSubstr("of history"));
   EXPECT_LT(Used(), 0.7);
-  EXPECT_FALSE(cluster_.node(0).limits().HistoryFillsALimit());
 }
 
 TEST_F(TenantsTest, DeletedKeys_Count) {
