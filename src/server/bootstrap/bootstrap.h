@@ -93,6 +93,9 @@ struct BootstrapEnvironment {
       fetch_cluster;
   // GET /members/state, which members of etcd do not serve.
   std::function<absl::StatusOr<RemoteMember>(const std::string& peer_url, Duration timeout)> fetch_member;
+  // The body of one member's response to an empty notice (node/cluster/failover.h). It is empty for a member of etcd.
+  std::function<absl::StatusOr<std::string>(const std::vector<std::string>& peer_urls, Duration timeout)>
+      fetch_standing;
   // The cluster version that one member reports (GET /version at one of its peer URLs); none if the cluster
   // has not decided it yet. If the member itself is older than kOldestPeerVersion, the member's version.
   std::function<absl::StatusOr<std::optional<Version>>(const std::vector<std::string>& peer_urls,

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/strings.h"
 #include "kvdpb/care.pb.h"
+#include "kvdpb/peers.pb.h"
 #include "net/dns/host_lookup.h"
 #include "net/startup/blocking_loop.h"
 #include "server/bootstrap/announcement.h"
@@ -92,6 +93,23 @@ absl::StatusOr<RemoteMember> FetchMember(const PeerClient& client, const std::st
   if (!report.ParseFromString(response->body))
     return absl::UnavailableError("a peer's response is no report");
   return RemoteMember{report.cluster_id(), report.member_id(), report.details().history()};
+}
+
+absl::StatusOr<std::string> FetchStanding(const PeerClient& client, const std::vector<std::string>& peer_urls,
+                                          Duration timeout) {
+  kvdpb::FailoverRecord notice;
+  notice.mutable_standing();
+  net::PeerRequest request;
+  request.method = "POST";
+  request.path = "/members/successor";
+  request.body = notice.SerializeAsString();
+  absl::Status last = absl::UnavailableError("there is no URL to ask");
+  for (const std::string& url : peer_urls) {
+    const absl::StatusOr<net::PeerResponse> response = client.Call(url, request, timeout);
+    if (response.ok()) return response->status == 200 ? response->body : std::string();
+    last = response.status();
+  }
+  return last;
 }
 
 absl::StatusOr<Announced> FetchAnnouncement(const PeerClient& client,
@@ -241,6 +259,9 @@ absl::StatusOr<BootstrapEnvironment> SystemBootstrapEnvironment(const Config& co
   };
   environment.fetch_member = [peers](const std::string& url, Duration timeout) {
     return FetchMember(peers, url, timeout);
+  };
+  environment.fetch_standing = [peers](const std::vector<std::string>& urls, Duration timeout) {
+    return FetchStanding(peers, urls, timeout);
   };
   environment.fetch_version = [peers](const std::vector<std::string>& urls, Duration timeout) {
     return FetchVersion(peers, urls, timeout);

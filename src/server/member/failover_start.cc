@@ -1,5 +1,6 @@
 #include "server/member/failover_start.h"
 
+#include "absl/strings/str_join.h"
 #include "base/strings.h"
 #include "server/bootstrap/bootstrap.h"
 #include "server/bootstrap/recovery.h"
@@ -10,7 +11,7 @@
 #include "server/membership/aside/set_aside.h"
 #include "server/membership/member_files.h"
 #include "server/membership/peers_file.h"
-#include "server/membership/version.h"
+#include "server/recovery/meeting.h"
 #include "server/recovery/quorum_search.h"
 #include "server/recovery/successor.h"
 #include "server/replica/offline_machine.h"
@@ -60,7 +61,8 @@ absl::StatusOr<FailoverRecord> EndOldHistory(const Config& config, base::FileSys
   if (!record.ok()) return record;
   if (record->is_forced()) {
     // After a crash, the store was behind the log when the start was planned.
-    if (committed > 0) record->mutable_ancestors()->rbegin()->set_committed(shared);
+    kvdpb::Stretch& own = *record->mutable_ancestors()->rbegin();
+    if (committed > 0 && own.committed() > 0) own.set_committed(shared);
     if (!store.BeginApply().Commit({store.applied().index + 1, store.applied().term}) || !store.TryFlush())
       return absl::UnavailableError("the database cannot record the forced start; check its disk");
   } else {
@@ -182,24 +184,23 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
   const absl::StatusOr<bool> was_forced = disk.file_system().Exists(marker);
   if (!record.ok() || !was_forced.ok()) return record.ok() ? was_forced.status() : record.status();
   const uint64_t history = version.history.value_or(HistoryState()).id;
-  const std::vector<std::string>& moves_to = disk.options().peer_urls;
-  const bool stays = moves_to.empty() || moves_to == KnownPeerUrls(disk, state.member_id);
-  // kvd 0.7 leaves no trace of the flag, except that it registers the address.
-  const bool is_repeated =
-      *was_forced || (stays && history != 0 && ParseVersion(version.kvd).value_or(Version()) < Version{0, 8});
+  const bool has_others = HasGivenWay(*record) || disk.known_members().size() > 1;
   absl::Status fits;
-  if (is_repeated && (HasGivenWay(*record) || disk.known_members().size() > 1)) {
+  if (*was_forced && has_others) {
     fits = absl::FailedPreconditionError(
         "--force-new-cluster may be left from the previous start, and would stop other members. Remove the "
-        "setting, and start this member. If the quorum is lost, then run `kvctl failover`, or set it again");
-  } else if (is_repeated && stays) {
+        "setting, and start this member. If the quorum is lost, then run `kvctl failover`, or set it again. "
+        "To force this start, delete the file " +
+        marker);
+  } else if (*was_forced) {
     disk.ForceHistoryAfter(std::nullopt);
     return std::nullopt;
   }
   failover_event::Chosen chosen{
       .own = {}, .members = disk.known_members(), .own_id = state.member_id, .is_forced = true};
   chosen.own.set_history(history != 0 ? history : NewestHistoryIn(store));
-  chosen.own.set_revision(store.current_revision());
+  // Restored data have the history of their backup, but the restore may have raised their revision.
+  if (history != 0) chosen.own.set_revision(store.current_revision());
   *chosen.own.mutable_succession() = SuccessionIn(store, state.cluster_id);
   Past past{.peer_urls = UrlsToAsk(config, *record)};
   past.Add(chosen.members);
@@ -209,8 +210,9 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
   if (!url.ok()) return url.status();
   if (!url->empty()) {
     // Otherwise a service manager would repeat the start until the others are briefly down.
-    if (absl::Status noted = base::WriteFileAtomically(disk.file_system(), marker, ""); !noted.ok())
-      return noted;
+    absl::Status noted =
+        has_others ? base::WriteFileAtomically(disk.file_system(), marker, "") : absl::OkStatus();
+    if (!noted.ok()) return noted;
     fits = absl::FailedPreconditionError(base::StrCat(
         "--force-new-cluster would split the cluster: the member at ", *url,
         " has a leader and a quorum. Remove the setting. To give up the writes that only the "
@@ -218,6 +220,45 @@ absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
   }
   if (fits = UnlessSkipped(config, StartCheck::kLeader, fits); !fits.ok()) return fits;
   return ForcesCopy(config) ? std::nullopt : std::optional(std::move(chosen));
+}
+
+absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& own,
+                                    const Succession& succession, const std::vector<Member>& members,
+                                    const BootstrapEnvironment& environment) {
+  kvdpb::Standing ours;
+  ours.set_cluster_id(own.cluster_id);
+  ours.set_history(own.history);
+  *ours.mutable_succession() = succession;
+  std::vector<std::string> other_side;
+  std::set<std::string> may_be_own;  // members of etcd give no standing
+  for (const Member& member : members) {
+    if (own.history == 0 || member.id == own.member_id || member.is_learner) continue;
+    const absl::StatusOr<std::string> body =
+        environment.fetch_standing(member.peer_urls, std::chrono::seconds(1));
+    if (absl::IsCancelled(body.status())) return body.status();
+    FailoverRecord message;
+    if (!body.ok() || !message.ParseFromString(*body)) continue;
+    const kvdpb::Standing& other = message.standing();
+    if (other.history() == own.history && other.has_leader()) return absl::OkStatus();
+    if (BarsStart(ours, other)) other_side = member.peer_urls;
+    if (other.history() == own.history || !message.has_standing())
+      may_be_own.insert(member.peer_urls.begin(), member.peer_urls.end());
+  }
+  if (other_side.empty()) return absl::OkStatus();
+  const absl::StatusOr<std::string> quorum = FindQuorum(config, own.cluster_id, may_be_own, environment);
+  if (!quorum.ok() || !quorum->empty()) return quorum.status();
+  const absl::StatusOr<RemoteCluster> theirs = environment.fetch_cluster(other_side, std::chrono::seconds(1));
+  return UnlessSkipped(
+      config, StartCheck::kCluster,
+      absl::FailedPreconditionError(base::StrCat(
+          "the member at ", absl::StrJoin(other_side, ","),
+          " serves a recovery or a copy of this cluster, so this start could cause a split brain. This "
+          "member "
+          "cannot tell how many revisions only it has; its data are unchanged. To keep them, stop the "
+          "members of "
+          "that side (`systemctl disable --now kvd`), and start this member again. To join that side without "
+          "them: `",
+          RecoverCommand(config, theirs.value_or(RemoteCluster()).members, 0), "`")));
 }
 
 absl::Status CheckFirstStartOfSuccessor(const Config& config, uint64_t cluster_id, bool is_alone,

@@ -15,6 +15,7 @@
 namespace kvd::server {
 
 struct BootstrapEnvironment;
+struct RemoteMember;
 
 // The settings to run with. A chosen member starts as with --force-new-cluster, and is a voter from then on.
 absl::StatusOr<Config> AfterFailover(Config config, base::FileSystem& fs);
@@ -29,11 +30,18 @@ std::string WhyItStaysDown(const Config& config, FailoverRecord record, uint64_t
                            const std::vector<Member>& members, const BootstrapEnvironment& environment);
 
 // Checks a start with the operator's --force-new-cluster, and returns the event that makes it a recovery. There is none
-// for a copy, and if the flag was only left in the settings of a member that is still alone. `state` and `store`: as
-// inspected. A quorum of the others leaves the file member/forced. Errors: also kFailedPrecondition and kCancelled.
+// for a copy, and if the flag was only left in the settings of a member that is still alone, wherever it runs.
+// `state` and `store`: as inspected. A quorum of the others leaves the file member/forced. Errors: also kFailedPrecondition and kCancelled.
 absl::StatusOr<std::optional<failover_event::Chosen>> PlanForcedStart(
     const Config& config, MemberDisk& disk, const MemberDisk::State& state, const storage::Store& store,
     const DataVersion& version, const BootstrapEnvironment& environment);
+
+// For an ordinary restart of the member `own`. A recovery from an older backup on an emptied machine cannot list
+// the newest history. So the start is refused while another side serves at the address of one of `members`, unless
+// their cluster has a leader. Changes nothing. Errors: also kFailedPrecondition and kCancelled.
+absl::Status CheckNoOtherSideServes(const Config& config, const RemoteMember& own,
+                                    const Succession& succession, const std::vector<Member>& members,
+                                    const BootstrapEnvironment& environment);
 
 // For a successor that has not served yet; does nothing for other members. A quorum of the old cluster cancels the
 // recovery, also on the disk. `is_alone`: the data have no other member any more. Errors:

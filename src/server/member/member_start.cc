@@ -233,7 +233,10 @@ absl::StatusOr<MemberStart::Plan> MemberStart::PlanRestart(const MemberDisk::Sta
     plan.committed_before_force = state.hard.commit;
   }
   if (plan.forced) return plan;
-  status = CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_);
+  status = is_successor || config_.force_new_cluster
+               ? CheckFirstStartOfSuccessor(config_, state.cluster_id, members.size() == 1, environment_)
+               : CheckNoOtherSideServes(config_, own, SuccessionIn(**store, state.cluster_id), members,
+                                        environment_);
   if (!status.ok()) return status;
   return plan;
 }
@@ -352,10 +355,10 @@ absl::StatusOr<MemberStart::Plan> MemberStart::Decide(const Facts& facts) {
   if (how->mode == StartMode::kNew) {
     if (absl::Status is_new = environment_.check_founding(how->cluster_id, how->local_id); !is_new.ok())
       return is_new;
-    plan->founds_alone = !simulation_ && FoundsAloneInReach(config_, *how);
   }
   // With `auto`, the member has listened already.
-  if (plan->founds_alone && config_.initial_cluster_state != ClusterState::kAuto) {
+  if (!simulation_ && FoundsAloneInReach(config_, *how) &&
+      config_.initial_cluster_state != ClusterState::kAuto) {
     ports_.ReleaseForPeers();
     if (absl::Status is_free = CheckNotCalled(config_, *how, environment_); !is_free.ok()) return is_free;
   }
@@ -398,10 +401,6 @@ absl::StatusOr<MemberStart::Opened> MemberStart::Open(const Plan& plan) {
     new_files_.clear();  // they may be those of another process
   }
   if (!state.ok()) return state.status();
-  if (plan.founds_alone) {
-    const absl::Status saved = RecordEvent(fs, config_.MemberDir(), failover_event::FoundedAlone{}).status();
-    if (!saved.ok()) return saved;
-  }
   if (is_new && config_.HasClusterFile()) {
     // The running member writes this file only once it has caught up.
     std::vector<Member> members = plan.how.members;

@@ -41,7 +41,6 @@ class MemberStart {
 
   struct Plan {
     BootstrapResult how = {};  // found, join or restart
-    bool founds_alone = false;
     bool is_failover = false;  // which sets force_new_cluster without the operator
     // Set if the operator's --force-new-cluster makes a successor.
     std::optional<failover_event::Chosen> forced = {};

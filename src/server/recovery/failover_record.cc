@@ -7,7 +7,7 @@
 #include "base/io_error.h"
 #include "base/strings.h"
 #include "server/membership/member_files.h"
-#include "server/recovery/meeting.h"
+#include "server/recovery/intersect.h"
 
 namespace kvd::server {
 namespace {
@@ -20,7 +20,6 @@ void Apply(const failover_event::Chosen& event, FailoverRecord& record) {
   record.set_state(FailoverRecord::PENDING);
   record.set_is_restored(false);
   record.set_is_forced(event.is_forced);
-  record.set_has_served(event.has_served);
   // As with etcd, a forced cluster of one is complete.
   record.set_voters(event.is_forced ? 0 : std::ranges::count(event.members, false, &Member::is_learner));
   const std::vector<kvdpb::Stretch> lineage = LineageOf(event.own);
@@ -80,10 +79,6 @@ void Apply(const failover_event::Opened& event, FailoverRecord& record) {
   record = std::move(next);
 }
 
-void Apply(const failover_event::FoundedAlone&, FailoverRecord& record) {
-  if (PhaseOf(record) == kOrdinary) record.set_is_sole_founder(true);
-}
-
 void Apply(const failover_event::Forced&, FailoverRecord& record) {
   if (PhaseOf(record) == kOrdinary || PhaseOf(record) == kStopped || PhaseOf(record) == kRejoining)
     record.Clear();
@@ -95,17 +90,22 @@ void Apply(const failover_event::Confirmed&, FailoverRecord& record) {
   record.clear_old_urls();
 }
 
+// Whether `own` was a survivor in the failover with this record, and has no later write. It then joins by itself.
+bool Rejoins(const kvdpb::Standing& own, const Succession& theirs) {
+  const auto kept = std::ranges::find(theirs.ancestors(), own.history(), &kvdpb::Stretch::history);
+  return theirs.survivors_history() == own.history() && Intersect(theirs.survivor_urls(), own.peer_urls()) &&
+         (kept == theirs.ancestors().end() || own.revision() <= kept->last());
+}
+
 void Apply(const failover_event::GaveWay& event, FailoverRecord& record) {
   if (HasGivenWay(record) || PhaseOf(record) == kChosen) return;
   kvdpb::Standing own = event.own;
   const kvdpb::Standing& other = event.other;
-  record.set_state(Rejoins(own, other) ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
+  record.set_state(Rejoins(own, other.succession()) ? FailoverRecord::REJOINS : FailoverRecord::SUPERSEDED);
   *record.mutable_successor_urls() = other.peer_urls();
   *record.mutable_standing() = other;
-  record.set_is_newer_history(
-      own.is_sole_founder() || own.succession().is_copy() || Supersedes(own.succession(), other.history()) ||
-      (other.succession().history() == 0 && SupersededIn(other.succession()).empty()));
-  own.set_revision(own.revision() + event.unapplied_writes);
+  if (!event.unapplied_writes) return;
+  own.set_revision(own.revision() + *event.unapplied_writes);
   if (const std::optional<int64_t> count = OwnRevisions(own, other)) record.set_own_revisions(*count);
 }
 

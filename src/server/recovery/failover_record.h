@@ -13,6 +13,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <variant>
@@ -45,12 +46,11 @@ namespace failover_event {
 
 // An operator wants the member `own_id` to take over from the other `members`.
 struct Chosen {
-  kvdpb::Standing own;  // with the revision that is known to be committed
+  kvdpb::Standing own;  // with the revision that is known to be committed in its history, or 0
   std::vector<Member> members;
   uint64_t own_id = 0;
   std::set<uint64_t> survivors = {};  // the members that have no write which this member lacks
   bool is_forced = false;             // by --force-new-cluster
-  bool has_served = false;            // since its start
 };
 // Its start has applied the whole log, and is about to raise the revision.
 struct LogApplied {
@@ -71,15 +71,14 @@ struct Opened {
   std::vector<std::string> old_urls = {};
   std::vector<std::string> join_urls = {};
 };
-// The member has created an empty cluster of one, at an address that another cluster may still call.
-struct FoundedAlone {};
 // A start with --force-new-cluster that is no recovery.
 struct Forced {};
 struct Confirmed {};
 struct GaveWay {
   kvdpb::Standing own;  // after its last write
   kvdpb::Standing other;
-  int64_t unapplied_writes = 0;  // in its log; they may have been acknowledged
+  // In its log; they may have been acknowledged. Nothing if its database is not to be trusted.
+  std::optional<int64_t> unapplied_writes = 0;
 };
 struct Rejoined {};
 
@@ -87,9 +86,8 @@ struct Rejoined {};
 
 using FailoverEvent =
     std::variant<failover_event::Chosen, failover_event::LogApplied, failover_event::Restored,
-                 failover_event::QuorumFound, failover_event::Opened, failover_event::FoundedAlone,
-                 failover_event::Forced, failover_event::Confirmed, failover_event::GaveWay,
-                 failover_event::Rejoined>;
+                 failover_event::QuorumFound, failover_event::Opened, failover_event::Forced,
+                 failover_event::Confirmed, failover_event::GaveWay, failover_event::Rejoined>;
 FailoverRecord After(FailoverRecord record, const FailoverEvent& event);
 
 // Why a member with this record exits, and what only its data have.

@@ -142,7 +142,10 @@ absl::Status NewDirectory::CheckIsNewest(int64_t revision) const {
 Past NewDirectory::ReadPast(Evidence evidence) const {
   if (request_.voters) evidence.old_data.Add(request_.voters->members);
   Past past = request_.is_copy ? PastOfCopy(request_.member, evidence) : PastOf(request_.member, evidence);
-  if (request_.voters) past.cluster_id = request_.voters->cluster_id;
+  // A new token makes a cluster of its own, which has no reason to call the machines of the former one.
+  if (request_.voters &&
+      std::exchange(past.cluster_id, request_.voters->cluster_id) != request_.voters->cluster_id)
+    past.peer_urls.clear();
   return past;
 }
 

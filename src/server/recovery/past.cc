@@ -102,7 +102,6 @@ void Past::Add(const Past& other) {
   for (const std::string& url : other.peer_urls) {
     if (!url.starts_with(kNoUrl)) peer_urls.insert(url);
   }
-  for (const auto& [history, urls] : other.claims) claims[history].insert(urls.begin(), urls.end());
   is_elsewhere = is_elsewhere || other.is_elsewhere;
   home_urls.insert(other.home_urls.begin(), other.home_urls.end());
   revision = std::max(revision, other.revision);
@@ -119,8 +118,6 @@ void Past::Add(const Succession& succession) {
            .revision = succession.revision(),
            .voters = succession.voters(),
            .is_elsewhere = succession.is_elsewhere()});
-  for (const Succession::Claim& claim : succession.claims())
-    claims[claim.history()].insert(claim.made_at().begin(), claim.made_at().end());
   home_urls.insert(succession.home_urls().begin(), succession.home_urls().end());
   histories.insert(succession.originals().begin(), succession.originals().end());
 }

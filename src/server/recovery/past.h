@@ -5,7 +5,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -28,17 +27,15 @@ struct Past {
   void Add(const FailoverRecord& record);
   void Add(const std::vector<Member>& members);
 
-  uint64_t cluster_id = 0;                                // 0: unknown
-  std::set<uint64_t> histories = {};                      // they may still run
-  std::set<uint64_t> superseded = {};                     // by earlier recoveries
-  std::set<std::string> peer_urls = {};                   // of the members of both
-  int64_t revision = 0;                                   // the highest one
-  uint64_t term = 0;                                      // likewise
-  int64_t voters = 0;                                     // as in Succession
-  std::map<uint64_t, std::set<std::string>> claims = {};  // where histories were superseded, as in Succession
-  bool is_elsewhere = false;                              // likewise
-  std::set<std::string> home_urls = {};                   // likewise, but also without is_elsewhere
-  std::vector<std::string> made_at = {};  // the peer URLs of this recovery; Add leaves them alone
+  uint64_t cluster_id = 0;               // 0: unknown
+  std::set<uint64_t> histories = {};     // they may still run
+  std::set<uint64_t> superseded = {};    // by earlier recoveries
+  std::set<std::string> peer_urls = {};  // of the members of both
+  int64_t revision = 0;                  // the highest one
+  uint64_t term = 0;                     // likewise
+  int64_t voters = 0;                    // as in Succession
+  bool is_elsewhere = false;             // likewise
+  std::set<std::string> home_urls = {};  // likewise, but also without is_elsewhere
   bool has_lost_id = false;     // no fact shows the ID of the member's own cluster; Add leaves it alone
   kvdpb::Standing source = {};  // history and record of the backup that is restored; Add leaves it alone
 };

@@ -4,6 +4,7 @@
 #include <span>
 #include <string>
 
+#include "server/archive/restored_revision.h"
 #include "server/restore/restored_member.h"
 #include "storage/store.h"
 
@@ -54,14 +55,6 @@ void AddFormerMembers(const FailoverRecord& record, Succession& succession) {
   }
 }
 
-std::set<std::string> NamedMembersOf(const kvdpb::Standing& member) {
-  std::set<std::string> urls(member.member_urls().begin(), member.member_urls().end());
-  for (int i = 0; i < std::min(member.voter_urls_size(), member.voter_names_size()); ++i) {
-    if (!member.voter_names(i).empty()) urls.insert(member.voter_urls(i));
-  }
-  return urls;
-}
-
 // A forced copy inherits the record of the history that it continues, so its stretch includes the writes of that one.
 std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member) {
   const Succession& succession = member.succession();
@@ -81,10 +74,13 @@ std::optional<int64_t> OwnRevisions(const kvdpb::Standing& own, const kvdpb::Sta
   for (auto our = ours.end(); our != ours.begin();) {
     const uint64_t history = (--our)->history();
     const auto their = std::ranges::find(theirs, history, &kvdpb::Stretch::history);
-    if (history != 0 && their != theirs.end())
-      return WritesIn({our, ours.end()}, std::min(our->committed(), their->committed()));
+    if (history == 0 || their == theirs.end()) continue;
+    const int64_t parted = std::min(our->committed(), their->committed());
+    // Restored data name the history of their backup for a while, with a revision that it has never had.
+    if (parted == 0 || their->committed() - our->last() > archive::kRaiseStep / 2) break;
+    return WritesIn({our, ours.end()}, parted);
   }
-  return own.is_sole_founder() ? std::optional(WritesIn(ours, ours.front().first())) : std::nullopt;
+  return std::nullopt;
 }
 
 }  // namespace kvd::server

@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <optional>
 #include <set>
-#include <string>
 #include <vector>
 
 #include "kvdpb/peers.pb.h"
@@ -31,9 +30,6 @@ bool Supersedes(const Succession& succession, uint64_t history);
 
 // Adds the former members of the failovers in this record.
 void AddFormerMembers(const FailoverRecord& record, Succession& succession);
-
-// The peer URLs of the members that have run, and of the voters of a founding or a restore that have not.
-std::set<std::string> NamedMembersOf(const kvdpb::Standing& member);
 
 // The histories in which the data of this member were written, the oldest first. The last one is its own.
 std::vector<kvdpb::Stretch> LineageOf(const kvdpb::Standing& member);

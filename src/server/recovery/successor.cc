@@ -54,16 +54,16 @@ std::set<std::string> KnownUrls(const Config& member, const Evidence& evidence) 
 // Whether the data show that the recovery is made on a machine of their cluster. A spare machine may have the data of an
 // unrelated one. A machine that the source has dropped counts only if it still has data of the cluster. The data of a
 // rehearsal do not count.
-bool IsAtHome(const Past& past, const Evidence& evidence, bool is_own_source) {
+bool IsAtHome(const std::vector<std::string>& own_urls, const Evidence& evidence, bool is_own_source) {
   Past source = evidence.source.past, old = evidence.old_data;
-  if (!is_own_source) return Intersect(past.made_at, old.peer_urls);
+  if (!is_own_source) return Intersect(own_urls, old.peer_urls);
   source.Add(evidence.source_archive);
   source.histories.merge(source.superseded);
   if (!old.is_elsewhere) old.histories.merge(old.superseded);
   if (old.is_elsewhere && !source.is_elsewhere) old.histories.clear();
-  return HasMemberAt(evidence.source.members, {past.made_at.begin(), past.made_at.end()}) ||
-         Intersect(past.made_at, evidence.source_archive.peer_urls) ||
-         (Intersect(past.made_at, old.peer_urls) && Intersect(old.histories, source.histories));
+  return HasMemberAt(evidence.source.members, {own_urls.begin(), own_urls.end()}) ||
+         Intersect(own_urls, evidence.source_archive.peer_urls) ||
+         (Intersect(own_urls, old.peer_urls) && Intersect(old.histories, source.histories));
 }
 
 }  // namespace
@@ -73,7 +73,7 @@ bool HasMemberAt(const std::vector<Member>& members, const std::set<std::string>
                              [&urls](const Member& member) { return Intersect(member.peer_urls, urls); });
 }
 
-Past PastOf(const Config& member, const Evidence& evidence, const std::vector<std::string>& made_at) {
+Past PastOf(const Config& member, const Evidence& evidence, std::vector<std::string> own_urls) {
   std::set<std::string> known = KnownUrls(member, evidence);
   const Past& of_source = evidence.source.past;
   const uint64_t id_in_settings =
@@ -117,14 +117,12 @@ Past PastOf(const Config& member, const Evidence& evidence, const std::vector<st
   }
   // A store without a port has no member to stop, and cannot tell whether it is a copy of one that runs.
   if (past.peer_urls.empty()) past.histories.clear();
-  past.made_at = made_at.empty() ? ToStrings(member.advertise_peer_urls) : made_at;
-  if (!past.histories.empty() && !IsAtHome(past, evidence, is_own)) {
+  if (own_urls.empty()) own_urls = ToStrings(member.advertise_peer_urls);
+  if (!past.histories.empty() && !IsAtHome(own_urls, evidence, is_own)) {
     past.is_elsewhere = true;
-    past.claims.clear();
     // The new machines of a cluster may go back to a backup from before its move.
     const std::set<std::string>& beside = evidence.old_data.home_urls;
-    past.home_urls = Intersect(past.made_at, beside) ? beside : std::set<std::string>();
-    if (Intersect(past.made_at, of_source.peer_urls)) past.made_at.clear();
+    past.home_urls = Intersect(own_urls, beside) ? beside : std::set<std::string>();
   }
   return past;
 }
@@ -156,10 +154,7 @@ Succession InheritedSuccession(const Past& past) {
   for (auto history = past.superseded.rbegin();
        history != past.superseded.rend() && succession.claims_size() < kMostHistories; ++history) {
     if (!past.is_elsewhere) succession.add_superseded(*history);
-    Succession::Claim& claim = *succession.add_claims();
-    claim.set_history(*history);
-    if (const auto at = past.claims.find(*history); at != past.claims.end())
-      claim.mutable_made_at()->Assign(at->second.begin(), at->second.end());
+    succession.add_claims()->set_history(*history);
   }
   for (const std::string& url : past.peer_urls) {
     succession.add_peer_urls(url);
@@ -170,14 +165,7 @@ Succession InheritedSuccession(const Past& past) {
 
 Succession SuccessionAfter(Past past, uint64_t history, int64_t revision) {
   past.superseded.merge(past.histories);
-  for (const uint64_t old : past.superseded) {
-    // A later recovery of a rehearsal on a retired machine does not bring that machine back into the cluster.
-    const auto [claim, is_new] = past.claims.try_emplace(old);
-    if (is_new || !claim->second.empty() || !past.is_elsewhere)
-      claim->second.insert(past.made_at.begin(), past.made_at.end());
-  }
   Succession succession = InheritedSuccession(past);
-  succession.mutable_made_at()->Assign(past.made_at.begin(), past.made_at.end());
   succession.set_history(history);
   succession.set_revision(revision);
   succession.set_voters(past.voters);
@@ -191,27 +179,18 @@ uint64_t HighestHistory(const Past& past) {
 
 Past PastOfFailover(const Config& member, uint64_t cluster_id, const FailoverRecord& record,
                     const Succession& earlier, const std::vector<std::string>& known_at,
-                    const std::vector<std::string>& made_at) {
+                    const std::vector<std::string>& own_urls) {
   Evidence evidence;
   evidence.old_data.Add(Past{.cluster_id = cluster_id, .peer_urls = {known_at.begin(), known_at.end()}});
   evidence.old_data.Add(record);
   evidence.old_data.Add(earlier);
-  std::set<std::string> at(made_at.begin(), made_at.end());
-  if (record.has_served())
-    at.insert(known_at.begin(), known_at.end());  // it may have moved without `member update`
-  Past past = PastOf(member, evidence, {at.begin(), at.end()});
-  // A member that is still alone on a retired machine stays there, unless it takes a recovery back.
-  if (earlier.is_elsewhere() && earlier.made_at().empty() && record.former().empty() &&
-      !record.has_standing())
-    past.made_at.clear();
-  return past;
+  return PastOf(member, evidence, own_urls);
 }
 
 Succession SuccessionOfFailover(const Past& past, const FailoverRecord& record, const Succession& earlier,
                                 uint64_t history, int64_t revision) {
   Succession succession = SuccessionAfter(past, history, revision);
   AddFormerMembers(record, succession);
-  succession.set_source_history(earlier.source_history());
   succession.set_source_revision(earlier.source_revision());
   *succession.mutable_ancestors() = record.ancestors();
   return succession;
@@ -261,15 +240,12 @@ absl::StatusOr<FirstState> FirstStateOfSuccessor(const Past& past, int64_t in_ba
     // It passes on the claims of recoveries, unless its own data are of one of their histories.
     std::swap(originals, claimed.histories);
     claimed.superseded.erase(past.source.history());
-    claimed.made_at.clear();
     std::erase_if(originals, [&claimed](uint64_t history) { return claimed.superseded.contains(history); });
     while (std::ssize(originals) > kMostHistories) originals.erase(originals.begin());
   }
   Succession succession = SuccessionAfter(claimed, state.history, chosen.value_or(in_backup));
   succession.set_is_copy(is_copy);
   succession.mutable_originals()->Assign(originals.rbegin(), originals.rend());
-  // Members of kvd 0.7 give way to a later restore of their own source.
-  if (!past.is_elsewhere) succession.set_source_history(past.source.history());
   succession.set_source_revision(in_backup);
   AddLineage(past, in_backup, state.raise, succession);
   state.succession = succession.SerializeAsString();

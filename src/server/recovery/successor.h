@@ -25,9 +25,9 @@ struct Evidence {
   Past old_data = {};
   std::vector<const archive::Timeline*> own_timelines = {};  // of --backup-to
 };
-// The past of the cluster of `member`, with its ID. Of another cluster's data, only revision and term count. `made_at`:
-// the peer URLs of the member from now on, if those are not the advertised ones.
-Past PastOf(const Config& member, const Evidence& evidence, const std::vector<std::string>& made_at = {});
+// The past of the cluster of `member`, with its ID. Of another cluster's data, only revision and term count.
+// `own_urls`: the peer URLs of the member from now on, if those are not the advertised ones.
+Past PastOf(const Config& member, const Evidence& evidence, std::vector<std::string> own_urls = {});
 // The generation of the next history must exceed that of this one.
 uint64_t HighestHistory(const Past& past);
 
@@ -40,10 +40,10 @@ bool IsLeftBehind(const Config& member, const Evidence& evidence);
 Succession SuccessionAfter(Past past, uint64_t history, int64_t revision);
 // The record of a restore that is no recovery. It supersedes no further history.
 Succession InheritedSuccession(const Past& past);
-// The past of a chosen member whose data have the record `earlier`, and its next record. `known_at`: its peer URLs so far.
+// The same two for a failover. `earlier`: the record in the member's data. `known_at`: its peer URLs so far.
 Past PastOfFailover(const Config& member, uint64_t cluster_id, const FailoverRecord& record,
                     const Succession& earlier, const std::vector<std::string>& known_at,
-                    const std::vector<std::string>& made_at);
+                    const std::vector<std::string>& own_urls);
 Succession SuccessionOfFailover(const Past& past, const FailoverRecord& record, const Succession& earlier,
                                 uint64_t history, int64_t revision);
 

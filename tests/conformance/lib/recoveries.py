@@ -1,11 +1,13 @@
 """What the tests of `kvutl recover` share."""
 import os
 import subprocess
+import urllib.request
 
 from lib import testing
 from lib.cluster import Cluster, wait_until
 
 PATIENCE = 90
+BARRED = "so this start could cause a split brain"
 
 
 def kvutl(args, *words):
@@ -37,6 +39,17 @@ def start(*members):
 
 def exits_with(member, text):
     assert member.ended(PATIENCE) == 1 and text in member.log_tail(1), member.log_tail()
+
+
+def await_report(*reporting):
+    def reports(member):
+        assert member.alive(), member.log_tail()
+        with urllib.request.urlopen(member.client_url + "/metrics", timeout=30) as page:
+            return b"\nkvd_cluster_rival_side 1" in page.read()
+
+    for member in reporting:
+        member.wait_healthy(PATIENCE)
+        wait_until(f"{member.name} reports the other side", lambda at=member: reports(at), PATIENCE, pause=0.5)
 
 
 def save(cluster):

@@ -236,6 +236,7 @@ def scrub_finds_damage(cluster):
 
 def other_alerts(place):
     expect_alerts_of({"kvd_server_members_of_other_history": "1+0x180"}, place, "KvdMemberOfOtherHistory")
+    expect_alerts_of({"kvd_cluster_rival_side": "1+0x180"}, place, "KvdSplitBrain")
     expect_alerts_of({"kvd_scrub_log_damaged": "1+0x180"}, place, "KvdLogDamaged")
     expect_alerts_of({"kvd_database_damaged": "1+0x180"}, place, "KvdDatabaseDamaged")
     expect_alerts_of({"kvd_server_out_of_service": "1+0x180"}, place, "KvdMemberOutOfService")

@@ -16,7 +16,7 @@ from lib import testing
 from lib.bootstrap import Scratch
 from lib.certificates import Authority, TlsCluster, both_sides
 from lib.cluster import Cluster, wait_until
-from lib.recoveries import history_of
+from lib.recoveries import await_report
 
 PATIENCE = 90
 SLOW_PROBES = "--dial-timeout=30s"  # on a busy machine, a login and a status take more than the default
@@ -162,10 +162,10 @@ def rivals(args):
         second.start()
         fail_over(second, [second])
         first.start()
-        first, second = sorted((first, second), key=lambda member: history_of(member.data_dir))
-        assert first.ended(PATIENCE) == 1 and f"has failed over to the member at {second.peer_url}" in first.log_tail(1)
-        testing.step("of two successors that know nothing of each other, the one with the higher ID stays")
+        await_report(first, second)
+        testing.step("two successors that know nothing of each other both go on, and report it")
 
+        first.stop()
         first.extra_args = ["--force-new-cluster"]
         first.start()
         assert first.ended(PATIENCE) == 1 and "would split the cluster" in first.log_tail(1)

@@ -1,27 +1,30 @@
-"""Single rules of docs/recovery-rules.md, "When two sides meet".
+"""Single rules of docs/recovery-rules.md, "Split brain".
 
 forced: a forced start stops the old members, and a forgotten flag stops none.
 retried: a forced start that a quorum has refused does not succeed when that quorum is down.
-wiped: a member that has lost its data, and boots first with a forgotten flag, gives way.
+kept: a flag that an only member keeps asks none of its former addresses. After a restore, it makes no member deny its writes.
+wiped: a member that has lost its data, and boots first with a forgotten flag, is reported, and keeps nobody from starting.
+barred: a side without a leader does not start beside a recovery that does not know it.
 removed: `member remove` disarms an abandoned successor, also in a cluster that was recovered before.
 retired: a rehearsal on a machine that a recovery has dropped stops nobody, also when it is repeated or forced.
 lured: a member without data does not join a rehearsal by itself.
 settled: after a recovery at other addresses, a later one admits the new machines, and still no old one.
 sandbox: a rehearsal that advertises the address of a member stops nobody, also while that member is down.
 clone: the clone of a member starts only after that member has stopped.
-moved: a failover on a member that has served at another address stops the old members. One on a clone does not.
-beside: founders give way to a listed member that has a store of its own.
+moved: `member update` on either side does not let a rehearsal stop production. A new token ends the report.
+beside: founders report a listed member that has a store of its own, and go on.
 """
 import os
+import select
 import shutil
+import socket
 import sys
 import time
-import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, wait_until
-from lib.recoveries import PATIENCE, exits_with, history_of, kvutl, listing, recover, save, start
+from lib.recoveries import BARRED, PATIENCE, await_report, exits_with, history_of, kvutl, listing, recover, save, start
 
 FORCE = "--force-new-cluster"
 MEETING = 3  # seconds; members of two sides that reach each other have judged by then
@@ -31,16 +34,6 @@ QUICK = ["--strict-reconfig-check=false"]
 def kill(*killed):
     for member in killed:
         member.kill()
-
-
-def await_report(*reporting):
-    def reports(member):
-        assert member.alive(), member.log_tail()
-        with urllib.request.urlopen(member.client_url + "/metrics", timeout=30) as page:
-            return b"\nkvd_cluster_rival_side 1" in page.read()
-
-    for member in reporting:
-        wait_until(f"{member.name} reports the other side", lambda at=member: reports(at), PATIENCE, pause=0.5)
 
 
 def forced(args):
@@ -68,18 +61,18 @@ def forced(args):
         first.start()
         exits_with(first, "left from the previous start")
         start(*heirs)
-        for member in old:
-            member.start()
-        for member in old:
-            exits_with(member, "has no revision that the other side lacks")
-        testing.step("with other members it is refused, and those stop the old ones without it")
+        start(*old)
+        await_report(*old, *heirs)
+        testing.step("with other members it is refused. Those are at new addresses, so they only report the old ones")
 
         first.extra_args = []
         start(first)
+        for member in old:
+            exits_with(member, "has no revision that the other side lacks")
         kill(first, *heirs)
         first.extra_args = [FORCE]
         start(first)
-    testing.step("after an ordinary start, the flag works again")
+    testing.step("after an ordinary start, the old ones stop, and the flag works again")
 
 
 def retried(args):
@@ -93,14 +86,73 @@ def retried(args):
         first.start()
         exits_with(first, "left from the previous start")
 
-        first.extra_args = []
-        first.start()
-        wait_until("its start", lambda: not os.path.exists(f"{first.data_dir}/member/forced"), PATIENCE)
-        first.kill()
-        first.extra_args = [FORCE]
+        os.remove(first.log_tail(1).partition("delete the file ")[2].partition(";")[0])
         start(first)
         others[0].start()
         exits_with(others[0], FORCE)
+
+
+def kept(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, second, _ = cluster.members
+        backup = save(cluster)
+        cluster.kvctl("put", "later", "write")
+        cluster.settle()
+        kill(*cluster.members)
+        shutil.rmtree(first.data_dir)
+        kvutl(args, "snapshot", "restore", backup, f"--data-dir={first.data_dir}", f"--name={first.name}", listing(first),
+              f"--initial-advertise-peer-urls={first.peer_url}", "--bump-revision=100", "--mark-compacted").check_returncode()
+        first.extra_args = [FORCE, listing(first)]
+        start(first)
+        second.start()
+        exits_with(second, "cannot tell how many revisions")
+
+    with Cluster(args.implementation, 1, [FORCE]) as cluster:
+        member, = cluster.members
+        cluster.kvctl("put", "key", "value")
+        history = history_of(member.data_dir)
+        member.stop()
+        with socket.create_server(("127.0.0.1", member.peer_port)) as former:
+            member.peer_port = cluster.spare("next").peer_port
+            member.extra_args = [listing(member)]
+            start(member)
+            assert not select.select([former], [], [], 0)[0], "the member has called its former address"
+        assert history_of(member.data_dir) == history and member.peer_url in cluster.kvctl("member", "list").stdout
+        assert cluster.kvctl("get", "key", "--print-value-only").stdout == "value\n"
+
+
+def barred(args):
+    with Cluster(args.implementation, 3) as cluster:
+        first, second, third = everyone = list(cluster.members)
+        backup = save(cluster)
+        kill(*everyone)
+        for member in everyone:
+            kvutl(args, "snapshot", "restore", backup, "--in-place", f"--name={member.name}", f"--data-dir={member.data_dir}",
+                  f"--initial-advertise-peer-urls={member.peer_url}", listing(*everyone)).check_returncode()
+        start(*everyone)
+        cluster.kvctl("put", "only", "here")
+        cluster.settle()
+        kill(*everyone)
+        shutil.rmtree(first.data_dir)
+        recover(args, first, backup, listing(*everyone))
+        start(first)
+        for member in second, third:
+            member.start()
+        for member in second, third:
+            exits_with(member, BARRED)
+            assert f"{first.endpoint} member recover {member.name}" in member.log_tail(1), member.log_tail(1)
+
+        first.kill()
+        start(second, third)
+        assert cluster.kvctl("get", "only", "--print-value-only", endpoint=second).stdout == "here\n"
+        testing.step("the refusal ends with its cause")
+
+        start(first)
+        await_report(*everyone)
+        second.kill()
+        second.extra_args = ["--skip-start-checks=cluster"]
+        start(second)
+    testing.step("two sides that run already both go on, and report it")
 
 
 def wiped(args):
@@ -113,7 +165,7 @@ def wiped(args):
         first.extra_args = [FORCE, listing(first)]
         start(first)
         start(*others)
-        exits_with(first, "has given way to the cluster")
+        await_report(*cluster.members)
         assert cluster.kvctl("get", "precious", "--print-value-only", endpoint=others[0]).stdout == "data\n"
 
 
@@ -290,29 +342,38 @@ def clone(args):
 
 
 def moved(args):
-    for has_served in True, False:
-        with Cluster(args.implementation, 3) as cluster:
-            original, *old = cluster.members
-            twin = cluster.members[0] = cluster.spare("twin")
-            twin.client_port = original.client_port  # kvctl calls the registered URL
-            original.stop()
-            shutil.copytree(original.data_dir, twin.data_dir)
-            if has_served:
-                start(twin)
-            kill(*old)
-            if not has_served:
-                twin.start()
-            wait_until("a plan", lambda: cluster.kvctl("failover", "--dry-run", check=False).returncode == 0, PATIENCE, pause=0.5)
-            cluster.kvctl("failover", "--yes", "--wait=1s", check=False)
-            twin.ended(PATIENCE)
-            start(twin)
-            for member in old:
-                member.start()
-            if has_served:
-                for member in old:
-                    exits_with(member, "has failed over")
-            else:
-                await_report(twin, *old)
+    with Cluster(args.implementation, 3) as cluster:
+        first, second, third = production = list(cluster.members)
+        ids = cluster.member_ids()
+        cluster.settle()
+        kill(*production)
+        trial = cluster.spare("trial")
+        shutil.copytree(first.data_dir, trial.data_dir)
+        trial.extra_args = [FORCE, f"--initial-advertise-peer-urls={first.peer_url}", listing(first), f"--name={first.name}"]
+        cluster.members.append(trial)
+        start(trial)
+        cluster.kvctl("member", "update", ids[first.name], f"--peer-urls={trial.peer_url}", endpoint=trial)
+        start(second, third)
+        await_report(trial, second, third)
+        testing.step("the silence of the address with which a rehearsal has begun proves nothing")
+
+        start(first)
+        cluster.kvctl("member", "update", ids[third.name], f"--peer-urls={trial.peer_url}", endpoint=first)
+        time.sleep(MEETING)
+        assert all(member.alive() for member in production)
+        cluster.kvctl("member", "update", ids[third.name], f"--peer-urls={third.peer_url}", endpoint=first)
+        testing.step("nor does an address that a member has got, and at which it has not run")
+
+        backup = f"{cluster.directory}/trial.db"
+        cluster.kvctl("snapshot", "save", backup, endpoint=trial)
+        trial.kill()
+        trial.extra_args = [listing(trial), "--initial-cluster-token=staging"]
+        kvutl(args, "snapshot", "restore", backup, "--in-place", f"--data-dir={trial.data_dir}", f"--name={trial.name}",
+              f"--initial-advertise-peer-urls={trial.peer_url}", *trial.extra_args).check_returncode()
+        start(trial)
+        wait_until("the end of the report", lambda: cluster.kvctl("status", endpoint=first, check=False).returncode == 0,
+                   PATIENCE, pause=0.5)
+    testing.step("with a new token, it is a cluster of its own")
 
 
 def beside(args):
@@ -337,15 +398,16 @@ def beside(args):
         testing.step("a listed member without data creates no cluster of its own")
 
         start(store)
-        wait_until("the founders lose their quorum", lambda: not all(member.alive() for member in founders), PATIENCE)
-        for member in founders:
-            assert member.alive() or "has given way to the cluster" in member.log_tail(1), member.log_tail()
+        await_report(store, *founders)
+        kill(*founders)
+        start(*founders)
+        assert cluster.kvctl("get", "stray", "--print-value-only", endpoint=founders[0]).stdout == "again\n"
         assert cluster.kvctl("get", "precious", "--print-value-only", endpoint=store).stdout == "data\n"
 
 
 def main():
-    scenes = {scene.__name__: scene for scene in (forced, retried, wiped, removed, retired, lured, settled, sandbox, clone,
-                                                  moved, beside)}
+    scenes = {scene.__name__: scene for scene in (forced, retried, kept, wiped, barred, removed, retired, lured, settled,
+                                                  sandbox, clone, moved, beside)}
     args = testing.arguments(__doc__, scene=list(scenes))
     scenes[args.scene](args)
 

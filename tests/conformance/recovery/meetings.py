@@ -1,4 +1,4 @@
-"""What happens when two sides of one cluster meet: docs/recovery-rules.md, "When two sides meet".
+"""What happens when two sides of one cluster meet: docs/recovery-rules.md, "Split brain".
 
 With a cluster file, with kubeadm's flags, or in the library:
 

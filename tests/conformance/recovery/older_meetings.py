@@ -1,17 +1,15 @@
-"""Meetings in which one side runs kvd 0.7, or has a record that it wrote."""
+"""Meetings in which one side runs kvd 0.8, or has a record that it wrote."""
 import os
 import shutil
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import kvd_releases, members, testing
-from lib.cluster import Cluster, wait_until
-from lib.recoveries import PATIENCE, exits_with, listing, recover, save, start
+from lib.cluster import Cluster
+from lib.recoveries import await_report, exits_with, listing, recover, save, start
 
-OLDER = "0.7.0"
-MEETING = 4  # seconds; members of two sides that reach each other have judged by then
+OLDER = "0.8.0"
 
 
 def power_off(cluster):
@@ -53,14 +51,6 @@ def older_members(args, older):
             first.implementation = args.implementation
             if is_forced:
                 first.extra_args = ["--force-new-cluster"]
-                first.start()
-                exits_with(first, "left from the previous start")
-                first.extra_args = []
-                first.start()
-                wait_until("a start without the flag",
-                           lambda at=first: "serving peer traffic" in at.log().split("left from")[-1], PATIENCE)
-                first.kill()
-                first.extra_args = ["--force-new-cluster"]
             else:
                 recover(args, first, backup)
             start(first)
@@ -94,9 +84,27 @@ def rehearsals(args, older):
             cluster.members.append(spare)
             start(spare)
             start(*production)
-            time.sleep(MEETING)
-            assert all(member.alive() for member in cluster.members)
+            await_report(*cluster.members)
             cluster.kvctl("put", "later", "write", endpoint=production[0])
+
+
+def take_backs(args, older):
+    for winning, losing in (older, args.implementation), (args.implementation, older):
+        with Cluster(winning, 3) as cluster:
+            first, second, _ = cluster.members
+            backup = save(cluster)
+            power_off(cluster)
+            first.implementation = losing
+            recover_with(os.path.dirname(losing.binary), first, backup, cluster.members)
+            start(first)
+            second.start()
+            exits_with(second, "has failed over")
+            power_off(cluster)
+            subprocess.run([os.path.join(os.path.dirname(winning.binary), "kvutl"), "take-back", f"--data-dir={second.data_dir}"],
+                           check=True, capture_output=True)
+            start(second)
+            first.start()
+            exits_with(first, "has failed over")
 
 
 def mixed_successors(args, older):
@@ -124,7 +132,7 @@ def mixed_successors(args, older):
 def main():
     args = testing.arguments(__doc__)
     kvd_releases.programs(OLDER, "kvd", "kvctl", "kvutl")
-    for test in older_record, older_members, older_data_at_new_addresses, rehearsals, mixed_successors:
+    for test in older_record, older_members, older_data_at_new_addresses, rehearsals, take_backs, mixed_successors:
         testing.step(test.__name__)
         test(args, kvd_releases.server(OLDER))
 

@@ -1,7 +1,8 @@
-"""Two or three sides of a cluster boot in a random order, and some members are paused meanwhile. In the end, only the side that
-docs/recovery-rules.md names runs, with its own writes. short: each story once. long: 100 meetings.
+"""Two or three sides of a cluster boot in a random order, and some members are paused meanwhile. In the end, the sides that a
+recovery has replaced are down, and that recovery runs with its own writes. A side that it does not know either does not start, or
+is reported. short: each story once. long: 100 meetings.
 
-Each story begins with three stopped members that have more writes than their backup, and returns the members that must win.
+Each story begins with three stopped members that have more writes than their backup, and returns the members that must run.
 """
 import concurrent.futures
 import os
@@ -13,7 +14,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, wait_until
-from lib.recoveries import PATIENCE, history_of, kvutl, listing, recover, save, start
+from lib.recoveries import BARRED, PATIENCE, await_report, kvutl, listing, recover, save, start
 
 FLAGS = ["--strict-reconfig-check=false", "--heartbeat-interval=50", "--election-timeout=500"]
 AT_ONCE = 5
@@ -23,6 +24,7 @@ class Meeting:
     def __init__(self, args, cluster, rng):
         self.args, self.cluster, self.rng = args, cluster, rng
         self.a, self.b, self.c = rng.sample(cluster.members, 3)
+        self.unknown = []  # the members of a side that no record orders
         self.backup = save(cluster)
         self.write(self.a, "old", 3)
         cluster.settle()
@@ -90,16 +92,15 @@ class Meeting:
         self.power_off()
         shutil.rmtree(self.b.data_dir)
         self.restore(self.b)
+        self.unknown = [self.a, self.c]
         return self.grow(self.b)
 
     def tie(self):
         for member in self.a, self.b:
             self.power_off()
             self.restore(member)
-        self.power_off()
-        winner = max(self.a, self.b, key=lambda member: history_of(member.data_dir))
-        start(winner)
-        return [winner]
+        self.unknown = [self.a]
+        return [self.b]
 
     def empty_founder(self):
         shutil.rmtree(self.a.data_dir)
@@ -108,6 +109,7 @@ class Meeting:
         self.write(self.a, "empty", 6)
         self.power_off()
         start(self.b, self.c)
+        self.unknown = [self.a]
         return [self.b, self.c]
 
     def hold(self, story):
@@ -128,16 +130,26 @@ class Meeting:
         def has_ended():
             for member in winners:
                 assert member.alive(), f"{member.name} of the winning side has exited with {member.process.returncode}"
-            return not any(member.alive() for member in everyone if member not in winners)
+            return not any(member.alive() for member in everyone if member not in winners + self.unknown)
 
         wait_until("all others give way", has_ended, PATIENCE)
         for member in winners:
             member.wait_healthy()
-        found = wait_until("a read", lambda: self.cluster.kvctl("get", "side", "--print-value-only", check=False).stdout,
-                           PATIENCE)
+        found = wait_until("a read", lambda: self.cluster.kvctl("get", "side", "--print-value-only", endpoint=winners[0],
+                                                                check=False).stdout, PATIENCE)
         assert found == "right\n", found
         self.write(winners[-1], "last")
         assert has_ended()
+        if self.unknown:
+            self.check_unknown_side(winners)
+
+    def check_unknown_side(self, winners):
+        wait_until("the other side serves, or is refused",
+                   lambda: not all(member.alive() for member in self.unknown) or self.unknown[0].healthy(), PATIENCE)
+        if all(member.alive() for member in self.unknown):
+            await_report(*self.unknown, winners[0])
+        for member in self.unknown:
+            assert member.alive() or BARRED in member.log_tail(1), member.log_tail()
 
     @staticmethod
     def toggle_pause(member):

@@ -14,7 +14,8 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import members, testing
 from lib.cluster import Cluster, Member, wait_until
-from lib.recoveries import PATIENCE, await_archive, exits_with, kvutl, listing, recover, save, start, with_archive
+from lib.recoveries import (BARRED, PATIENCE, await_archive, await_report, exits_with, kvutl, listing, recover, save, start,
+                            with_archive)
 from pairs.machine import adjacent_ports
 
 MEETING = 4  # seconds; members of two clusters that reach each other have met by then
@@ -35,7 +36,7 @@ def master(args):
         first.extra_args = [listing(first)]
         first.start()
         exits_with(first, "member recover " + first.name)
-        testing.step("a master without data is refused, or gives way, while the others call it")
+        testing.step("a master without data is refused while the others call it")
 
         for member in others:
             member.kill()
@@ -44,9 +45,10 @@ def master(args):
         for number in range(3):
             cluster.kvctl("put", f"stray/{number}", "x", endpoint=first)
         start(*others)
-        exits_with(first, "has up to 3 revisions that")
+        await_report(first, *others)
+        first.kill()
         cluster.kvctl("put", "later", "x")
-        testing.step("one that has booted first gives way to them, although it has more writes")
+        testing.step("one that has booted first keeps nobody from starting, and both sides report it")
 
         members.until_settled(cluster, "member", "remove", cluster.member_ids()[first.name])
         cluster.settle()
@@ -145,12 +147,16 @@ def copy(args):
         restore(first, "--in-place")
         for member in others:
             member.start()
-        exits_with(first, "has given way to the cluster")
+        for member in others:
+            exits_with(member, BARRED)
+        first.stop()
+        for member in others:
+            member.start()
         assert all(run(member, "get", "key", "--print-value-only") == "new\n" for member in others)
         assert run(elsewhere, "get", "key", "--print-value-only") == "old\n"
     finally:
         cluster.close()
-    testing.step("a copy elsewhere runs beside the original, and one at a member's address gives way")
+    testing.step("a copy elsewhere runs beside the original, and one at a member's address bars its start while it runs")
 
 
 def former(args):
@@ -170,8 +176,8 @@ def former(args):
         start(first)
         for member in others:
             member.start()
-            exits_with(member, "has failed over")
-        testing.step("a recovery stops a history of its machines that it has not known")
+            exits_with(member, BARRED)
+        testing.step("a history of its machines that a recovery has not known does not start beside it")
 
         new = cluster.spare("new")
         cluster.members.append(new)

@@ -241,6 +241,7 @@ def relay(args):
         recover(args, first, backup)
         start(first)
         between, last = cluster.spare("between", other), cluster.spare("last")
+        last.peer_port = first.peer_port  # where the old members call
         replace(cluster, first, between)
         replace(cluster, between, last)
         for member in old:

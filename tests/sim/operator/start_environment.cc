@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "kvdpb/care.pb.h"
+#include "kvdpb/peers.pb.h"
 #include "server/membership/founders.h"
 #include "server/membership/read_replicas.h"
 #include "server/node/peers/peer_paths.h"
@@ -154,6 +155,15 @@ server::BootstrapEnvironment SimulatedEnvironment(AddressNetwork& network, size_
   };
   environment.fetch_member = [client](const std::string& at, Duration timeout) {
     return client.Ask({at}, RequestFor(server::peer_path::kState, timeout), MemberIn);
+  };
+  environment.fetch_standing = [client](const UrlList& urls, Duration timeout) {
+    kvdpb::FailoverRecord notice;
+    notice.mutable_standing();
+    const server::PeerRequest request{"POST", std::string(server::peer_path::kSuccessor),
+                                      notice.SerializeAsString(), timeout};
+    return client.Ask(urls, request, [](const Response& response) -> absl::StatusOr<std::string> {
+      return response.answer.status == kHttpOk ? response.answer.body : "";
+    });
   };
   environment.fetch_version = [client](const UrlList& urls, Duration timeout) {
     return client.Ask(urls, RequestFor(server::peer_path::kVersion, timeout), ClusterVersionIn);

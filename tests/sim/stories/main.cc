@@ -27,11 +27,19 @@ constexpr int kStepsOfWalk = 30;
 struct Story {
   World world{kMostMachines};
   std::vector<Step> steps = {};
+  bool has_trial = false;
 };
 
-// A new cluster; one that was recovered on its machines; and one that has left two old machines behind.
+// A new cluster; one that was recovered on its machines; one that has left two old machines behind; one beside a rehearsal
+// that began with a member's address; and one that lists a machine with a forgotten trial.
 std::vector<Story> Beginnings() {
-  std::vector<Story> stories(3);
+  std::vector<Story> stories(4);
+  stories.push_back({.world = World(kMostMachines, /*has_trial=*/true), .has_trial = true});
+  stories[3].steps = {{Step::kPowerFailure},
+                      {Step::kClone, 3, 0},
+                      {Step::kForceAsOriginal, 3},
+                      {Step::kBeginService, 3},
+                      {Step::kBootSide, 0}};
   const std::vector<Step> recovery = {{Step::kPowerFailure}, {Step::kRecover, 0}, {Step::kBeginService, 0}};
   stories[1].steps = stories[2].steps = recovery;
   stories[1].steps.insert(stories[1].steps.end(), {{Step::kJoin, 1, 0}, {Step::kJoin, 2, 0}});
@@ -84,9 +92,10 @@ class Search {
   }
 
   int Report() const {
-    for (const auto& [promise, steps] : broken_) {
-      std::cout << promise << ": "
-                << absl::StrJoin(steps, ", ", [](std::string* text, Step one) { *text += one.ToString(); })
+    for (const auto& [promise, story] : broken_) {
+      std::cout << promise << ": " << (story.has_trial ? "m3 has a trial, " : "")
+                << absl::StrJoin(story.steps, ", ",
+                                 [](std::string* text, Step one) { *text += one.ToString(); })
                 << "\n";
     }
     return broken_.empty() ? 0 : 1;
@@ -95,16 +104,16 @@ class Search {
  private:
   bool Keeps(std::string_view broken, const Story& story, Step step) {
     if (broken.empty()) return true;
-    std::vector<Step>& shortest = broken_[broken];
-    if (shortest.empty() || story.steps.size() + 1 < shortest.size()) {
-      shortest = story.steps;
-      shortest.push_back(step);
+    const auto [shortest, is_first] = broken_.try_emplace(broken, story);
+    if (is_first || story.steps.size() + 1 < shortest->second.steps.size()) {
+      shortest->second = story;
+      shortest->second.steps.push_back(step);
     }
     return false;
   }
 
   void Explore(const Story& story, Step step, std::deque<Story>* next) {
-    Story after{story.world};
+    Story after{.world = story.world, .has_trial = story.has_trial};
     if (!after.world.Take(step) || !Keeps(CheckStep(story.world, step, after.world), story, step)) return;
     // Of 10^8 states, two have the same hash in fewer than one of 1,000 runs.
     if (!seen_.insert(absl::Hash<World>()(after.world)).second ||
@@ -117,7 +126,7 @@ class Search {
   }
 
   absl::flat_hash_set<size_t> seen_;
-  std::map<std::string_view, std::vector<Step>> broken_;
+  std::map<std::string_view, Story> broken_;
 };
 
 }  // namespace
@@ -138,7 +147,7 @@ int main(int count, char** words) {
   kvd::stories::Search search;
   const std::vector<kvd::stories::Story> beginnings = kvd::stories::Beginnings();
   for (const kvd::stories::Story& first : beginnings)
-    search.TryAll(first, depth + (first.steps.empty() ? 1 : 0));
+    search.TryAll(first, depth + (&first == beginnings.data() ? 1 : 0));
   for (int walk = 0; walk < walks; ++walk)
     search.Walk(beginnings[walk % beginnings.size()], kvd::base::Random(static_cast<uint64_t>(walk)));
   return search.Report();

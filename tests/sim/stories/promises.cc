@@ -23,55 +23,70 @@ bool CanBeTakenBack(World world, Step defeat) {
   return world.Serves(defeat.machine) && world[defeat.machine].data.writes == loser.writes;
 }
 
-// The machines of the recoveries that are later than the history `number`, and whose claims these data may have.
-MachineSet LaterRecoveriesIn(const World& world, const Data& data, int number) {
+// The machines of the recoveries that were made from data of the history `number`, and of which these data know.
+MachineSet RecoveriesFrom(const World& world, int number, const Data& data) {
   MachineSet machines = 0;
-  for (int later = number + 1; later <= data.number; ++later) {
+  for (int later = number + 1; later < kMostHistories; ++later) {
     const History& history = world.history(later);
-    if (history.origin == Origin::kRecovery && Has(data.past, later)) machines |= 1U << history.made_on;
+    if (history.origin == Origin::kRecovery && Has(data.past, later) && Has(history.knew, number))
+      machines |= 1U << history.made_on;
   }
   return machines;
 }
 
-// Why the side of `loser`, which has served, must not give way to that of `winner`.
-std::string_view CheckRule(const World& world, int machine, const Data& loser, const Data& winner) {
-  if (loser.origin == Origin::kEmpty && winner.origin != Origin::kCopy && Has(winner.voters, machine))
-    return "";
-  if (winner.is_on_retired && (winner.voters & loser.voters) == 0)
-    return "3: a recovery on a retired machine has stopped a side";
-  MachineSet made_on = LaterRecoveriesIn(world, winner, loser.number);
+// Why the side of `loser`, which has served, must not stop for this notice.
+std::string_view CheckRule(const World& world, const Data& loser, const Notice& notice) {
+  const Data& winner = notice.data;
+  const MachineSet made_on = RecoveriesFrom(world, loser.number, winner);
   if (made_on == 0) {
-    const bool is_original = Has(loser.knows, winner.number) || winner.origin == Origin::kRecovery;
-    if (loser.origin == Origin::kCopy && is_original) {
-      made_on = winner.own;
-    } else if (winner.origin != Origin::kRecovery) {
-      return loser.origin == Origin::kRecovery ? "2: a recovery is undone"
-                                               : "5: a side has given way to no recovery";
-    } else if (Has(loser.knows | world.history(loser.number).has_left, winner.number)) {
-      return "2: a recovery is undone";
-    } else {
-      made_on = 1U << world.history(winner.number).made_on;  // no member can know the order
-    }
+    return winner.origin == Origin::kRecovery ? "a cluster has stopped for a recovery that did not know it"
+           : loser.origin == Origin::kFirstCluster ? "the first cluster has stopped for no recovery"
+                                                   : "a later cluster has stopped for no recovery";
   }
-  return ((made_on | winner.voters) & loser.own) == 0 ? "3: a recovery at other addresses has stopped a side"
-                                                      : "";
+  // The operator may also have brought the recovery to one of the machines.
+  if (((made_on | 1U << notice.sender) & loser.own) == 0)
+    return "a cluster has stopped for a recovery on other machines";
+  return winner.is_on_retired && Has(winner.line, loser.number) && (winner.voters & loser.voters) == 0
+             ? "a cluster has stopped for a rehearsal on a retired machine"
+             : "";
 }
 
-// Whether the table lets the side of `other` stop the member on `machine`, which calls it.
+// Whether the side of `other` must stop the member on `machine`.
 bool MustGiveWay(const World& world, int machine, int other) {
   const Data& ours = world[machine].data;
   const Data& theirs = world[other].data;
-  if (ours.origin == Origin::kEmpty && std::has_single_bit(ours.voters))
-    return theirs.origin != Origin::kCopy && Has(theirs.voters, machine) && !Has(theirs.knows, ours.number);
-  if (!world.Calls(machine, other) || ours.began_apart || theirs.began_apart ||
-      theirs.origin != Origin::kRecovery)
+  if (ours.began_apart || theirs.began_apart || theirs.origin != Origin::kRecovery ||
+      !Has(theirs.knows, ours.number))
     return false;
-  const MachineSet own = ours.voters | (theirs.succession->is_elsewhere() ? 0 : ours.own & kFirstVoters);
-  if (Has(theirs.knows, ours.number)) return Has(own, other);
-  const bool is_maker = server::PhaseOf(*theirs.record) == server::FailoverPhase::kSuccessor;
-  if (is_maker && Has(ours.voters, other)) return !Has(ours.knows, theirs.number);
-  return ours.origin == Origin::kRecovery && is_maker && theirs.history > ours.history && Has(own, other) &&
-         Has(kFirstVoters & theirs.own & ~theirs.voters, world.history(ours.number).made_on);
+  const bool may_be_rehearsal = theirs.succession->is_elsewhere() && Has(theirs.line, ours.number);
+  return Has(ours.voters & ~ours.waiting, other) ||
+         (world.Calls(machine, other) && !may_be_rehearsal && Has(ours.own & kFirstVoters, other));
+}
+
+// For a machine that is stopped.
+std::string_view CheckStart(const World& world, int machine) {
+  const Data& ours = world[machine].data;
+  if (ours.history == 0 || server::HasGivenWay(*ours.record) || server::AwaitsFirstService(*ours.record))
+    return "";
+  const MachineSet barring = world.BarredBy(machine);
+  for (int other = 0; other < world.size(); ++other) {
+    const Data& theirs = world[other].data;
+    if (!Has(ours.voters, other) || !world.Responds(machine, other) || theirs.history == ours.history)
+      continue;
+    const bool are_of_one_cluster = !ours.began_apart && !theirs.began_apart;
+    const bool we_know = Has(ours.knows, theirs.number), they_know = Has(theirs.knows, ours.number);
+    if (!Has(barring, other)) {
+      if (are_of_one_cluster && theirs.origin == Origin::kRecovery && !we_know && !they_know &&
+          world.Serves(other) && !world.FindsOwnLeader(machine))
+        return "a side without a leader starts beside a recovery that does not know it";
+    } else if (!world.Serves(other) || theirs.origin == Origin::kEmpty ||
+               theirs.origin == Origin::kFirstCluster) {
+      return "a start is refused, although no recovery or copy serves";
+    } else if (are_of_one_cluster && ours.origin == Origin::kRecovery && we_know) {
+      return "a recovery is kept from starting by a side that it has replaced";
+    }
+  }
+  return "";
 }
 
 std::string_view CheckPair(const World& world, int a, int b) {
@@ -80,10 +95,13 @@ std::string_view CheckPair(const World& world, int a, int b) {
   if (!world.Reach(a, b) || ours.history == theirs.history || !world.Serves(a) || !world.Serves(b) ||
       (!world.Calls(a, b) && !world.Calls(b, a)))
     return "";
-  if (MustGiveWay(world, a, b)) return "2: two sides take writes";
+  if (MustGiveWay(world, a, b)) return "a side that a recovery has replaced takes writes";
   // Another cluster may be founded at an address that this one has given up.
-  if ((ours.began_apart || theirs.began_apart) && !Has(ours.voters, b) && !Has(theirs.voters, a)) return "";
-  return server::AreRivals(world.StandingOf(a), world.StandingOf(b)) ? "" : "3: two sides serve unreported";
+  const auto is_voter = [](const Data& data, int machine) {
+    return Has(data.voters & (kFirstVoters | ~data.waiting), machine);
+  };
+  if ((ours.began_apart || theirs.began_apart) && !is_voter(ours, b) && !is_voter(theirs, a)) return "";
+  return server::AreRivals(world.StandingOf(a), world.StandingOf(b)) ? "" : "two sides serve unreported";
 }
 
 }  // namespace
@@ -96,13 +114,13 @@ std::string_view CheckStep(const World& before, Step step, const World& after) {
     return "two sides have given way to each other";
   const server::FailoverRecord& record = *after[step.machine].data.record;
   if (server::PhaseOf(record) != server::FailoverPhase::kCancelled) {
-    if (const std::string_view broken = CheckRule(before, step.machine, loser, winner); !broken.empty())
+    if (const std::string_view broken = CheckRule(before, loser, *step.notice); !broken.empty())
       return broken;
   } else if (record.is_restored()) {
     return "";  // its source has all its writes
   }
   const int only_here = std::popcount(static_cast<unsigned>(loser.writes & ~winner.writes));
-  if (record.has_own_revisions() ? record.own_revisions() < only_here
+  if (record.has_own_revisions() ? record.own_revisions() < only_here && !before.has_forked()
                                  : !loser.began_apart && !winner.began_apart)
     return "a member has stopped without the number of its own revisions";
   return CanBeTakenBack(after, step) ? "" : "a side that has stopped has no way back";
@@ -110,12 +128,15 @@ std::string_view CheckStep(const World& before, Step step, const World& after) {
 
 std::string_view CheckState(const World& world) {
   for (int machine = 0; machine < world.size(); ++machine) {
+    if (const std::string_view broken = world[machine].runs ? "" : CheckStart(world, machine);
+        !broken.empty())
+      return broken;
     const Machine& clone = world[machine];
     if (!clone.clone_of) continue;
     const Machine& original = world[*clone.clone_of];
     if (original.runs && !original.is_paused && original.is_cut_off == clone.is_cut_off &&
         original.data.history == clone.data.history && world.CloneStarts(machine))
-      return "5: the clone of a member that runs starts";
+      return "the clone of a member that runs starts";
   }
   if (!world.Judgements(/*only_fresh=*/true).empty()) return "";
   for (int a = 0; a < world.size(); ++a) {

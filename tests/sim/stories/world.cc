@@ -144,8 +144,10 @@ Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uin
           .number = number,
           .knows = static_cast<HistorySet>(traces(backup, has_tie) |
                                            traces(old, evidence.old_data.cluster_id != 0)),
+          .line = static_cast<HistorySet>(backup.line | 1U << backup.number),
           .past = static_cast<HistorySet>(backup.past | old.past | 1U << number),
-          .own = static_cast<uint8_t>(kFirstVoters | 1U << machine | backup.own | old.own),
+          .own = static_cast<uint8_t>(kFirstVoters | 1U << machine | backup.own | backup.voters | old.own |
+                                      old.voters),
           .began_apart = backup.began_apart || !has_tie,
           .is_on_retired = has_tie && Has(backup.own & ~backup.voters, machine) &&
                            Has(MachinesAt(backup.succession->peer_urls()), machine) &&
@@ -154,26 +156,22 @@ Data Restored(int machine, const Data& old, const Data& backup, int64_t now, uin
 
 // As Failover::OwnStanding.
 kvdpb::Standing MakeStanding(int machine, const Data& data, bool has_leader) {
-  const FailoverPhase phase = server::PhaseOf(*data.record);
   kvdpb::Standing own;
   own.set_cluster_id(data.cluster_id);
   own.set_history(data.history);
   own.set_revision(data.revision);
-  own.set_is_tentative(phase == FailoverPhase::kUnserved);
-  own.set_has_served(!own.is_tentative());
-  own.set_is_maker(phase == FailoverPhase::kSuccessor);
+  own.set_is_tentative(server::PhaseOf(*data.record) == FailoverPhase::kUnserved);
   own.set_has_leader(has_leader);
-  own.set_is_current(has_leader);
   own.set_name(UrlOf(machine));
   own.add_peer_urls(UrlOf(machine));
   for (int other = 0; other < kMostMachines; ++other) {
     if (!Has(data.voters, other)) continue;
-    own.add_member_urls(UrlOf(other));
+    if (!Has(data.waiting, other)) own.add_member_urls(UrlOf(other));
     if (other == machine) continue;
     own.add_voter_urls(UrlOf(other));
-    own.add_voter_names(UrlOf(other));
+    // A founder has its name from the start, and an added member only once it has run.
+    own.add_voter_names(Has(data.waiting, other) && other >= kFounders ? "" : UrlOf(other));
   }
-  own.set_is_sole_founder(data.record->is_sole_founder() && own.voter_urls().empty());
   *own.mutable_succession() = *data.succession;
   return own;
 }
@@ -184,6 +182,7 @@ std::string Step::ToString() const {
   constexpr std::array kNames = {"write at %",
                                  "back up %",
                                  "remove # at %",
+                                 "add # at %",
                                  "stop %",
                                  "boot %",
                                  "boot the side of %",
@@ -196,9 +195,12 @@ std::string Step::ToString() const {
                                  "fail over to %",
                                  "force %",
                                  "force a copy on %",
+                                 "force % with its original's address",
                                  "prepare a recovery on %",
                                  "prepare a failover to %",
+                                 "roll % back",
                                  "clone # to %",
+                                 "move # to %",
                                  "join % to #",
                                  "heal",
                                  "power failure",
@@ -208,9 +210,17 @@ std::string Step::ToString() const {
                              {{"%", base::StrCat("m", machine + 1)}, {"#", base::StrCat("m", other + 1)}});
 }
 
-World::World(int machines) : size_(static_cast<uint8_t>(machines)) {
-  for (int machine = 0; machine < kFounders; ++machine)
-    machines_[machine] = {.data = EmptyData(0, IdOfClusterFoundedAt(0), kFirstVoters), .runs = true};
+World::World(int machines, bool has_trial) : size_(static_cast<uint8_t>(machines)) {
+  constexpr uint8_t kTrial = kFounders - 1;
+  if (has_trial) {
+    for (const Step::Kind kind : {Step::kBoot, Step::kWrite, Step::kStop}) Take({kind, kTrial});
+  }
+  Data first = EmptyData(0, IdOfClusterFoundedAt(0), kFirstVoters);
+  first.waiting = has_trial ? 1U << kTrial : 0;
+  first.own &= ~first.waiting;
+  for (int machine = 0; machine < kFounders; ++machine) {
+    if (!Has(first.waiting, machine)) machines_[machine] = {.data = first, .before = first, .runs = true};
+  }
   Take({Step::kWrite});
   Take({Step::kBackUp});
 }
@@ -281,13 +291,6 @@ Notices World::FreshNotices(int machine) const {
   return fresh;
 }
 
-MachineSet World::VacantFor(int machine) const {
-  MachineSet called = 0;
-  for (int other = 0; other < size_ && !machines_[machine].is_paused; ++other)
-    called |= Calls(machine, other) ? 1U << other : 0;
-  return called & ~SideOf(machine);
-}
-
 void World::Listen() {
   static std::set<Notices> known;
   for (int machine = 0; machine < size_; ++machine) {
@@ -299,19 +302,16 @@ void World::Listen() {
     std::ranges::sort(kept, {}, &Notice::number);
     kept.erase(std::unique(kept.begin(), kept.end()), kept.end());
     own.kept = &*known.insert(std::move(kept)).first;
-    own.vacant |= VacantFor(machine);
   }
 }
 
-bool World::GivesWay(int machine, const Notice& notice, MachineSet vacant) const {
-  static absl::flat_hash_map<std::tuple<const kvdpb::Standing*, const Notice*, MachineSet>, bool> known;
+bool World::GivesWay(int machine, const Notice& notice) const {
+  static absl::flat_hash_map<std::pair<const kvdpb::Standing*, const Notice*>, bool> known;
   const kvdpb::Standing& own = StandingOf(machine);
-  const auto [verdict, is_new] = known.try_emplace({&own, &notice, vacant});
-  if (!is_new) return verdict->second;
-  std::set<std::string> urls;
-  for (const server::Member& member : MembersAt(vacant)) urls.insert(member.peer_urls[0]);
-  return verdict->second =
-             server::GivesWay({own, *notice.standing, notice.is_response ? UrlOf(notice.sender) : "", urls});
+  const auto [verdict, is_new] = known.try_emplace({&own, &notice});
+  if (is_new)
+    verdict->second = server::GivesWay(own, *notice.standing, notice.is_response ? UrlOf(notice.sender) : "");
+  return verdict->second;
 }
 
 // A successor begins to serve only after it has asked each address.
@@ -320,19 +320,18 @@ std::vector<Step> World::Judgements(bool only_fresh) const {
   for (uint8_t machine = 0; machine < size_; ++machine) {
     const Machine& own = machines_[machine];
     if (!own.runs || own.is_paused) continue;
-    const auto judge = [&](const Notices& notices, MachineSet vacant) {
+    const auto judge = [&](const Notices& notices) {
       for (const Notice* notice : notices) {
-        if (GivesWay(machine, *notice, vacant))
-          steps.push_back({Step::kGiveWay, machine, notice->sender, notice});
+        if (GivesWay(machine, *notice)) steps.push_back({Step::kGiveWay, machine, notice->sender, notice});
       }
     };
     const size_t before = steps.size();
-    if (own.kept != nullptr) judge(FreshNotices(machine), VacantFor(machine));
+    if (own.kept != nullptr) judge(FreshNotices(machine));
     const bool begins =
         steps.size() == before && server::PhaseOf(*own.data.record) == FailoverPhase::kUnserved;
     if (own.kept != nullptr && !only_fresh) {
       steps.resize(before);
-      judge(*own.kept, own.vacant);
+      judge(*own.kept);
     }
     if (begins) steps.push_back({Step::kBeginService, machine});
   }
@@ -354,12 +353,32 @@ void World::GiveWay(int machine, const Notice& notice) {
 }
 
 uint8_t World::AddHistory(int machine, Origin origin) {
-  History& history =
-      histories_[++last_history_] = {.origin = origin, .made_on = static_cast<uint8_t>(machine)};
-  for (const Machine& other : machines_)
-    history.has_left |= Has(other.data.voters, machine) ? 1U << other.data.number : 0;
+  histories_[++last_history_] = {.origin = origin, .made_on = static_cast<uint8_t>(machine)};
   machines_[machine].clone_of.reset();
   return last_history_;
+}
+
+bool World::FindsOwnLeader(int machine) const {
+  const Data& data = machines_[machine].data;
+  for (int other = 0; other < size_; ++other) {
+    if (Has(data.voters, other) && Responds(machine, other) &&
+        machines_[other].data.history == data.history && HasLeader(other))
+      return true;
+  }
+  return false;
+}
+
+// As CheckNoOtherSideServes.
+MachineSet World::BarredBy(int machine) const {
+  const Data& data = machines_[machine].data;
+  MachineSet barring = 0;
+  for (int other = 0; other < size_; ++other) {
+    if (Has(data.voters, other) && Responds(machine, other) &&
+        machines_[other].data.history != data.history &&
+        server::BarsStart(StandingOf(machine), StandingOf(other)))
+      barring |= 1U << other;
+  }
+  return barring == 0 || FindsOwnLeader(machine) ? 0 : barring;
 }
 
 bool World::CloneStarts(int machine) const {
@@ -429,21 +448,23 @@ bool World::Found(int machine) {
       EmptyData(AddHistory(machine, Origin::kEmpty), founding.cluster_id, 1U << machine);
   data.origin = Origin::kEmpty;
   data.began_apart = true;
-  Record(data, event::FoundedAlone{});
   return true;
 }
 
 // As OpenToTakeOver.
-void World::TakeOver(int machine) {
+void World::TakeOver(int machine, int advertises) {
   Data& data = machines_[machine].data;
   const server::Past past =
       server::PastOfFailover(SettingsOf(machine), data.cluster_id, *data.record, *data.succession,
-                             {UrlOf(machines_[machine].clone_of.value_or(machine))}, {UrlOf(machine)});
+                             {UrlOf(machines_[machine].clone_of.value_or(machine))}, {UrlOf(advertises)});
   if (data.record->has_standing()) data.is_on_retired = false;  // a take-back
   Record(data, event::LogApplied{data.revision});
   data.knows |= 1U << data.number;
-  data.own |= kFirstVoters | 1U << machine;
+  data.line |= 1U << data.number;
+  data.own |= kFirstVoters | data.voters | 1U << machine;
   data.number = AddHistory(machine, Origin::kRecovery);
+  histories_[data.number].knew = data.knows;
+  data.recorded = data.knows | 1U << data.number;
   data.past |= 1U << data.number;
   data.history = server::MakeHistoryId(server::GenerationOf(server::HighestHistory(past)) + 1,
                                        /*named_late=*/false, data.number * kShuffle);
@@ -452,12 +473,12 @@ void World::TakeOver(int machine) {
   data.succession =
       Shared(server::SuccessionOfFailover(past, *data.record, *data.succession, data.history, data.revision));
   data.voters = static_cast<uint8_t>(1U << machine);
-  data.joins = 0;
+  data.waiting = data.joins = 0;
   data.origin = Origin::kRecovery;
 }
 
-// As MemberStart. The model has no member that moves, so a clone runs only after a recovery.
-bool World::Boot(int machine) {
+// As MemberStart. A clone runs only after a recovery.
+bool World::Boot(int machine, std::optional<int> advertises) {
   Machine& own = machines_[machine];
   Data& data = own.data;
   if (own.runs || (data.history == 0 ? !Found(machine) : server::HasGivenWay(*data.record))) return false;
@@ -470,8 +491,11 @@ bool World::Boot(int machine) {
       Record(data, event::QuorumFound{UrlOf(0), std::has_single_bit(data.voters)});
       return true;
     }
-    if (server::PhaseOf(*data.record) == FailoverPhase::kChosen) TakeOver(machine);
+    if (server::PhaseOf(*data.record) == FailoverPhase::kChosen)
+      TakeOver(machine, advertises.value_or(machine));
     Record(data, event::Opened{.old_urls = {past.peer_urls.begin(), past.peer_urls.end()}});
+  } else if (BarredBy(machine) != 0) {
+    return false;
   }
   own.runs = true;
   return true;
@@ -490,6 +514,8 @@ bool World::Restore(int machine, Step::Kind kind) {
   const Data& restored = entry->second;
   if (FindsQuorum(machine, restored.cluster_id, MachinesAt(restored.record->old_urls()))) return false;
   data = restored;
+  histories_[number].knew = data.knows;
+  data.recorded = data.knows | 1U << number;
   data.origin = origin;
   return true;
 }
@@ -514,15 +540,29 @@ bool World::ForceCopy(int machine) {
     return false;
   Record(data, event::Forced{});
   // It forgets the side to which it has given way.
-  data.knows = 0;
+  data.knows = data.recorded;
+  data.line |= 1U << data.number;
   data.number = AddHistory(machine, Origin::kCopy);
   data.history = server::MakeHistoryId(server::GenerationOf(data.history) + 1, /*named_late=*/false,
                                        data.number * kShuffle);
   data.voters = static_cast<uint8_t>(1U << machine);
+  data.waiting = 0;
   data.own |= data.voters;
   data.origin = Origin::kCopy;
   data.began_apart = true;
   return true;
+}
+
+void World::Move(int from, int to) {
+  Data& data = machines_[to].data = machines_[from].data;
+  machines_[from] = {.data = {}, .before = data, .is_cut_off = machines_[from].is_cut_off};
+  machines_[to].runs = true;
+  machines_[to].clone_of.reset();
+  data.voters ^= 1U << from | 1U << to;
+  // The record of a recovery keeps the address.
+  if (data.past == 0) data.own &= ~(1U << from);
+  data.own |= 1U << to;
+  ++data.joins;
 }
 
 std::vector<Step> World::PossibleSteps() const {
@@ -539,6 +579,14 @@ std::vector<Step> World::PossibleSteps() const {
                                   Step::kRecoverWithWrongClock, Step::kCopy, Step::kPrepareRecovery})
       steps.push_back({kind, machine});
     if (own.runs) steps.push_back({Step::kPause, machine});
+    if (own.before.history != 0) steps.push_back({Step::kRollBack, machine});
+    if (own.clone_of) steps.push_back({Step::kForceAsOriginal, machine});
+    for (uint8_t mover = 0; mover < size_ && !own.runs && machine >= kFounders; ++mover) {
+      const Machine& other = machines_[mover];
+      if (is_next(mover) && Serves(mover) && other.is_cut_off == own.is_cut_off &&
+          !Has(other.data.voters, machine))
+        steps.push_back({Step::kMove, machine, mover});
+    }
     if (own.data.history == 0) {
       for (uint8_t source = 0; source < size_ && machine >= kFounders; ++source) {
         if (machines_[source].runs && is_next(source)) steps.push_back({Step::kClone, machine, source});
@@ -555,6 +603,9 @@ std::vector<Step> World::PossibleSteps() const {
     if (!own.runs || std::countr_zero(SideOf(machine)) != machine || !Serves(machine)) continue;
     steps.insert(steps.end(), {{Step::kWrite, machine}, {Step::kBackUp, machine}});
     for (uint8_t other = 0; other < size_; ++other) {
+      if (other >= kFounders && machines_[other].data.history != 0 && !Has(own.data.voters, other) &&
+          std::popcount(SideOf(machine)) >= kFounders)
+        steps.push_back({Step::kAdd, machine, other});
       if (machines_[other].runs) continue;
       if (machines_[other].is_cut_off == own.is_cut_off) steps.push_back({Step::kJoin, other, machine});
       if (Has(own.data.voters, other)) steps.push_back({Step::kRemove, machine, other});
@@ -574,6 +625,7 @@ bool World::Change(Step step) {
     case Step::kWrite:
       own.data.writes |= 1U << writes_++;
       ++own.data.revision;
+      has_forked_ |= std::exchange(last_written_[own.data.number], own.data.revision) >= own.data.revision;
       break;
     case Step::kBackUp:
       backup_ = own.data;
@@ -584,10 +636,16 @@ bool World::Change(Step step) {
       server::ForgetRemoved({UrlOf(step.other)}, succession);
       own.data.succession = Shared(succession);
       own.data.voters &= ~(1U << step.other);
+      own.data.waiting &= own.data.voters;
       own.data.own &= ~(1U << step.other);
       ++own.data.joins;
       break;
     }
+    case Step::kAdd:
+      own.data.voters |= 1U << step.other;
+      own.data.waiting |= 1U << step.other;
+      ++own.data.joins;
+      break;
     case Step::kStop:
       break;
     case Step::kBoot:
@@ -619,6 +677,15 @@ bool World::Change(Step step) {
              (step.kind == Step::kPrepareFailover || Boot(step.machine));
     case Step::kForceCopy:
       return ForceCopy(step.machine) && Boot(step.machine);
+    case Step::kForceAsOriginal:
+      return FailOver(step.machine, /*is_forced=*/true) && Boot(step.machine, own.clone_of);
+    case Step::kRollBack:
+      own.data = own.before;
+      own.clone_of.reset();
+      break;
+    case Step::kMove:
+      Move(step.other, step.machine);
+      break;
     case Step::kClone:
       own.data = machines_[step.other].data;
       own.clone_of = step.other;
@@ -628,6 +695,7 @@ bool World::Change(Step step) {
       own.data.record = Shared(FailoverRecord());
       own.data.is_on_retired = false;
       own.data.voters |= 1U << step.machine;
+      own.data.waiting &= ~(1U << step.machine);
       own.data.own |= 1U << step.machine;
       ++own.data.joins;
       break;
@@ -649,20 +717,23 @@ bool World::Change(Step step) {
 
 bool World::Take(Step step) {
   const auto forget = [](Machine& one) {
-    one = {.data = one.data, .clone_of = one.clone_of, .is_cut_off = one.is_cut_off};
+    one = {.data = one.data, .before = one.before, .clone_of = one.clone_of, .is_cut_off = one.is_cut_off};
   };
   Machine& own = machines_[step.machine];
   if (step.IsRare() && !(step.kind == Step::kPause && own.is_paused) && rare_steps_ > 0) --rare_steps_;
-  if (step.kind == Step::kStop || (step.kind >= Step::kWipe && step.kind <= Step::kClone)) forget(own);
+  if (step.kind == Step::kStop || (step.kind >= Step::kWipe && step.kind <= Step::kMove)) forget(own);
+  const bool replaces_data = step.kind >= Step::kWipe && step.kind <= Step::kJoin;
+  const Data before = replaces_data && own.data.history != 0 && !own.clone_of ? own.data : own.before;
   if (step.kind >= Step::kStop && step.kind <= Step::kJoin) touched_ |= 1U << step.machine;
   std::array<uint8_t, kMostMachines> joins{};
   for (int machine = 0; machine < size_; ++machine) joins[machine] = machines_[machine].data.joins;
   if (!Change(step)) return false;
+  own.before = before;
   Replicate();
   for (int machine = 0; machine < size_; ++machine) {
     Machine& one = machines_[machine];
     if (!one.runs) forget(one);
-    if (one.data.joins != joins[machine]) one.kept = nullptr;  // as Failover::Obey
+    if (one.data.joins != joins[machine]) one.kept = nullptr;
   }
   Listen();
   return true;

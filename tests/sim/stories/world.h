@@ -1,6 +1,7 @@
-// A small model of machines that are stopped, paused, cut off, wiped, cloned and recovered. Raft is reduced to "a majority
-// of the voters that reach each other serves, and has the newest data". Each decision comes from the product:
-// src/server/recovery, and the checks of src/server/bootstrap.
+// A small model of machines that are stopped, paused, cut off, wiped, cloned, rolled back, reused and
+// recovered, and of members that move. Raft is reduced to "a majority of the voters that reach each other
+// serves, and has the newest data". Each decision comes from the product: src/server/recovery, and the checks
+// of src/server/bootstrap.
 //
 // Three machines begin as a cluster with one write and a backup. Their settings are kubeadm's, so a machine without data
 // founds a cluster alone. The other machines are spare ones.
@@ -43,14 +44,17 @@ struct Data {
   const server::Succession* succession = nullptr;
   const server::FailoverRecord* record = nullptr;
   uint8_t voters = 0;
-  uint8_t joins = 0;  // orders the sets of voters of one history
+  uint8_t waiting = 0;  // the voters that have never run
+  uint8_t joins = 0;    // orders the sets of voters of one history
   // Only the checks read the rest.
   uint16_t writes = 0;  // one bit for each write of the story
   Origin origin = Origin::kFirstCluster;
-  uint8_t number = 0;    // of the history, in the order of the story
-  HistorySet knows = 0;  // the histories of which these data show a trace
-  HistorySet past = 0;   // those whose claims they may pass on
-  uint8_t own = 0;       // the machines that are members, or that a recovery has dropped
+  uint8_t number = 0;       // of the history, in the order of the story
+  HistorySet knows = 0;     // the histories of which these data show a trace
+  HistorySet recorded = 0;  // those of them that the last recovery or restore has known or begun
+  HistorySet line = 0;      // those from which they descend
+  HistorySet past = 0;      // those whose claims they may pass on
+  uint8_t own = 0;          // the machines that are members, or that a recovery has dropped
   // These data come from a cluster that was founded empty, from a forced copy, or from a restore on a machine that
   // shows no tie to the cluster of the backup.
   bool began_apart = false;
@@ -61,7 +65,8 @@ struct Data {
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const Data& data) {
     return Hash::combine(std::move(hash), data.history, data.cluster_id, data.revision, data.succession,
-                         data.record, data.voters, data.joins, data.writes, data.knows, data.past, data.own);
+                         data.record, data.voters, data.waiting, data.joins, data.writes, data.knows,
+                         data.past, data.own);
   }
 };
 
@@ -77,8 +82,8 @@ using Notices = std::vector<const Notice*>;
 
 struct Machine {
   Data data;
+  Data before = {};               // what the disk had until it was last wiped, recovered or replaced
   const Notices* kept = nullptr;  // shared; null if there are none
-  uint8_t vacant = 0;             // the addresses at which it has missed its own side while it kept a notice
   std::optional<uint8_t> clone_of = std::nullopt;
   bool runs = false;
   bool is_paused = false;
@@ -86,7 +91,7 @@ struct Machine {
 
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const Machine& one) {
-    return Hash::combine(std::move(hash), one.data, one.kept, one.vacant, one.clone_of, one.runs,
+    return Hash::combine(std::move(hash), one.data, one.before, one.kept, one.clone_of, one.runs,
                          one.is_paused, one.is_cut_off);
   }
 };
@@ -95,12 +100,12 @@ struct Machine {
 struct History {
   Origin origin = Origin::kFirstCluster;
   uint8_t made_on = 0;
-  HistorySet has_left = 0;       // the histories that had that machine as a voter then
+  HistorySet knew = 0;           // the histories of which its first data showed a trace
   HistorySet has_given_way = 0;  // to these, with at least one member
 
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const History& one) {
-    return Hash::combine(std::move(hash), one.origin, one.made_on, one.has_left, one.has_given_way);
+    return Hash::combine(std::move(hash), one.origin, one.made_on, one.knew, one.has_given_way);
   }
 };
 
@@ -109,23 +114,27 @@ struct Step {
     kWrite,
     kBackUp,
     kRemove,  // the stopped member `other`
+    kAdd,     // `member add` of the spare machine `other`, which keeps what it has
     kStop,
     kBoot,
     kBootSide,  // all machines with the history of this one
     kCut,       // also undoes that
     kPause,     // likewise
     kWipe,
-    // These first stop the member. The first six start it again.
+    // These first stop the member. The first seven start it again.
     kRecover,
     kRecoverWithWrongClock,
     kCopy,
     kFailOver,  // also takes a recovery back
     kForce,
     kForceCopy,
+    kForceAsOriginal,  // a clone keeps the address in its data, and gets its own with `member update`
     kPrepareRecovery,
     kPrepareFailover,
-    kClone,  // of the disk of `other`
-    kJoin,   // the side of `other`
+    kRollBack,  // to Machine::before
+    kClone,     // of the disk of `other`
+    kMove,      // the member `other` comes here with its data, after `member update`
+    kJoin,      // the side of `other`
     kHeal,
     kPowerFailure,
     // Judgements.
@@ -139,15 +148,16 @@ struct Step {
 
   bool IsJudgement() const { return kind >= kBeginService; }
   bool IsRare() const {
-    return kind == kRemove || kind == kPause || kind == kRecoverWithWrongClock ||
-           (kind >= kForce && kind <= kClone);
+    return kind == kRemove || kind == kAdd || kind == kPause || kind == kRecoverWithWrongClock ||
+           (kind >= kForce && kind <= kMove);
   }
   std::string ToString() const;
 };
 
 class World {
  public:
-  explicit World(int machines);
+  // `has_trial`: the third machine has a store of its own, and has never joined the other two.
+  explicit World(int machines, bool has_trial = false);
 
   // Without the judgements. Leaves out steps that differ only by the name of a machine to which nothing has happened yet.
   std::vector<Step> PossibleSteps() const;
@@ -163,44 +173,52 @@ class World {
   int size() const { return size_; }
   const Machine& operator[](int machine) const { return machines_[machine]; }
   const History& history(int number) const { return histories_[number]; }
+  // Whether a majority has gone back in its own history, and has used a revision again. No member can notice that.
+  bool has_forked() const { return has_forked_; }
   bool Serves(int machine) const;
+  bool Responds(int caller, int called) const;
   bool Reach(int a, int b) const;
   // Whether `caller` sends its notices to the address of `called`.
   bool Calls(int caller, int called) const;
   const kvdpb::Standing& StandingOf(int machine) const;
+  // The machines whose sides keep this one from an ordinary start.
+  MachineSet BarredBy(int machine) const;
+  // Whether this machine reaches a member of its own history that has a leader.
+  bool FindsOwnLeader(int machine) const;
   // Whether the checks of a start let this clone run.
   bool CloneStarts(int machine) const;
 
   template <typename Hash>
   friend Hash AbslHashValue(Hash hash, const World& world) {
     return Hash::combine(std::move(hash), world.machines_, world.backup_, world.histories_, world.writes_,
-                         world.last_history_, world.rare_steps_);
+                         world.last_history_, world.rare_steps_, world.has_forked_);
   }
 
  private:
   MachineSet SideOf(int machine) const;
   bool HasLeader(int machine) const;
-  bool Responds(int caller, int called) const;
   int64_t Now() const;
   bool FindsQuorum(int machine, uint64_t cluster_id, MachineSet addresses) const;
   Notices FreshNotices(int machine) const;
-  MachineSet VacantFor(int machine) const;
-  bool GivesWay(int machine, const Notice& notice, MachineSet vacant) const;
+  bool GivesWay(int machine, const Notice& notice) const;
   void Replicate();
   void Listen();
   uint8_t AddHistory(int machine, Origin origin);
-  bool Boot(int machine);
+  bool Boot(int machine, std::optional<int> advertises = std::nullopt);
   bool Found(int machine);
-  void TakeOver(int machine);
+  void TakeOver(int machine, int advertises);
   bool Restore(int machine, Step::Kind kind);
   bool FailOver(int machine, bool is_forced);
   bool ForceCopy(int machine);
+  void Move(int from, int to);
   void GiveWay(int machine, const Notice& notice);
   bool Change(Step step);
 
   std::array<Machine, kMostMachines> machines_;
   Data backup_;
   std::array<History, kMostHistories> histories_;
+  std::array<int64_t, kMostHistories> last_written_{};  // revisions
+  bool has_forked_ = false;
   uint8_t size_;
   uint8_t writes_ = 0;
   uint8_t last_history_ = 0;

@@ -260,6 +260,17 @@ groups:
           description: NOSPACE refuses writes, CORRUPT also other requests.
           runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#disk-space-memory-and-files
 
+      - alert: KvdSplitBrain
+        expr: kvd_cluster_rival_side{job=~".*(kvd|etcd).*"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} and another side of its cluster both take writes."
+          description: >-
+            `kvctl status` names the other side. Save a backup of each side. Then end one of them with
+            `systemctl disable --now kvd` on each of its machines.
+          runbook_url: file:///usr/share/doc/kvd/docs/alerts.md#members-and-the-quorum
+
       - alert: KvdMemberOfOtherHistory
         expr: kvd_server_members_of_other_history{job=~".*(kvd|etcd).*"} > 0
         for: 1m

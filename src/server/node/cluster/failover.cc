@@ -4,7 +4,6 @@
 
 #include "absl/strings/str_join.h"
 #include "base/log.h"
-#include "server/config/start_checks.h"
 #include "server/disk/log_membership.h"
 #include "server/membership/founders.h"
 #include "server/node/cluster/founder_notices.h"
@@ -23,27 +22,14 @@ constexpr base::Nanos kStandingInterval = std::chrono::milliseconds(500);
 constexpr base::Nanos kStandingTimeout = std::chrono::seconds(2);
 // A cluster that this member does not know may know its address, and calls twice in this time.
 constexpr base::Nanos kListeningTime = 2 * kStandingInterval;
-constexpr base::Nanos kStandingLifetime = kStandingTimeout + 2 * kStandingInterval;
-// The notices come from the network.
-constexpr size_t kMostStandings = 256;
 constexpr base::Nanos kReplayLimit = std::chrono::seconds(30);
 constexpr base::Nanos kReplayPoll = std::chrono::milliseconds(10);
 // A side that gives way has done so by then, also if it had to wait for a call.
-constexpr base::Nanos kTimeToGiveWay = kStandingLifetime + 2 * kStandingInterval;
+constexpr base::Nanos kTimeToGiveWay = kStandingTimeout + 4 * kStandingInterval;
 constexpr base::Nanos kSilenceOfRival = 10 * kStandingInterval;
 
-// On the wire, these URLs are outside the standing.
-kvdpb::Standing StandingIn(const FailoverRecord& message) {
-  kvdpb::Standing standing = message.standing();
-  *standing.mutable_peer_urls() = message.successor_urls();
-  *standing.mutable_join_urls() = message.join_urls();
-  if (standing.member_urls().empty()) {  // up to kvd 0.7
-    *standing.mutable_member_urls() = standing.peer_urls();
-    const std::set<std::string> named = NamedMembersOf(standing);
-    standing.mutable_member_urls()->Assign(named.begin(), named.end());
-    standing.set_is_maker(standing.is_current() && standing.voter_urls().empty());
-  }
-  return standing;
+bool HasWrongData(Node& node) {
+  return node.trust() == Trust::kDiffers || node.repair().wanted();
 }
 
 // An upper bound. Each of these entries may have been acknowledged, and adds at most one revision.
@@ -76,7 +62,6 @@ absl::Status Failover::Load() {
   {
     const base::MutexLock lock(mutex_);
     record_ = *record;
-    checked_at_ = Now();
   }
   LoadSuccession();
   return absl::OkStatus();
@@ -107,8 +92,7 @@ base::Nanos Failover::Now() const {
 
 std::string Failover::Refusal() const {
   if (const base::MutexLock lock(mutex_); has_ended_) return "a failover is under way";
-  if (node_.trust() == Trust::kDiffers || node_.repair().wanted())
-    return "its data are damaged, or differ from those of the majority";
+  if (HasWrongData(node_)) return "its data are damaged, or differ from those of the majority";
   if (node_.history().id() == 0 || !HasRun(node_.cluster().View()->Find(node_.member_id())))
     return "it has never caught up with the cluster";
   return "";
@@ -131,8 +115,7 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
                                     .own = OwnStanding(),
                                     .members = node_.cluster().View()->Members(),
                                     .own_id = node_.member_id(),
-                                    .survivors = {request.survivors().begin(), request.survivors().end()},
-                                    .has_served = node_.own_membership().ready()});
+                                    .survivors = {request.survivors().begin(), request.survivors().end()}});
       }
       response.set_refusal(std::string(WriteFailover(fs_, member_dir_, record).message()));
       reply(response);
@@ -144,12 +127,17 @@ void Failover::Request(const kvdpb::FailoverRequest& request,
   });
 }
 
+const std::vector<std::string>& Failover::RanAt(const Member& member) const {
+  const auto known = ran_at_.find(member.id);
+  return known == ran_at_.end() ? member.peer_urls : known->second;
+}
+
 kvdpb::Standing Failover::OwnStanding() const {
   kvdpb::Standing own;
   const std::shared_ptr<const ClusterView> view = node_.cluster().View();
   for (const auto& [id, member] : view->members) {
     if (id == view->local_id || HasRun(&member))
-      own.mutable_member_urls()->Add(member.peer_urls.begin(), member.peer_urls.end());
+      own.mutable_member_urls()->Add(RanAt(member).begin(), RanAt(member).end());
     if (id == view->local_id) {
       own.set_name(member.name);
       own.mutable_peer_urls()->Assign(member.peer_urls.begin(), member.peer_urls.end());
@@ -165,20 +153,14 @@ kvdpb::Standing Failover::OwnStanding() const {
   own.set_history(node_.history().id());
   own.set_revision(node_.store().current_revision());
   own.set_is_tentative(PhaseOf(record_) == FailoverPhase::kUnserved);
-  own.set_has_served(!own.is_tentative());
-  own.set_is_maker(PhaseOf(record_) == FailoverPhase::kSuccessor &&
-                   (succession_.made_at().empty() || Intersect(succession_.made_at(), own.peer_urls())));
   // A learner never campaigns, so it keeps a leader that is long gone.
   own.set_has_leader(node_.replica().has_leader() && !view->IsLocalLearner());
-  // After a pause, its leader and its list of members may be long gone.
-  const bool is_awake = Now() - checked_at_ <= kStandingLifetime && Now() >= awake_from_;
-  own.set_is_current(own.has_leader() && (!own.has_served() || (node_.own_membership().ready() && is_awake)));
-  own.set_is_sole_founder(record_.is_sole_founder() && own.voter_urls().empty());
   *own.mutable_join_urls() = record_.join_urls();
   *own.mutable_succession() = succession_;
   return own;
 }
 
+// On the wire, the peer URLs and the join URLs are outside the standing.
 FailoverRecord Failover::OwnMessage() const {
   FailoverRecord message;
   kvdpb::Standing own = OwnStanding();
@@ -190,67 +172,58 @@ FailoverRecord Failover::OwnMessage() const {
 
 void Failover::Meet(const std::string& responds_at, const FailoverRecord& message) {
   const kvdpb::Standing own = OwnStanding();
-  kvdpb::Standing other = StandingIn(message);
-  const std::string sender = absl::StrJoin(other.peer_urls(), ",");
-  if (AreRivals(own, other)) {
-    if (rival_seen_ == base::Nanos(0) || Now() - rival_seen_ >= kSilenceOfRival) {
-      rival_.clear();
-      rival_since_ = Now();
+  kvdpb::Standing other = message.standing();
+  *other.mutable_peer_urls() = message.successor_urls();
+  *other.mutable_join_urls() = message.join_urls();
+  if (other.history() == own.history()) {
+    for (const Member& member : node_.cluster().View()->Members()) {
+      if (std::ranges::count(member.peer_urls, responds_at) > 0) ran_at_[member.id] = member.peer_urls;
     }
-    rival_seen_ = Now();
-    if (Now() - rival_since_ >= kTimeToGiveWay && std::exchange(rival_, sender).empty())
-      KVD_LOG(kError, "another history of this cluster takes writes too", {"other-member", sender},
-              {"advice", kHowToEndASide});
+  } else if (other.history() != 0) {
+    asks_learners_until_ = Now() + kTimeToGiveWay;
   }
-  if (other.history() == own.history()) return;
-  if (met_.size() >= kMostStandings) met_.erase(met_.begin());
-  met_[responds_at.empty() ? "from " + sender : responds_at] = {std::move(other), responds_at, Now()};
-}
-
-void Failover::Obey() {
-  std::erase_if(met_, [now = Now()](const auto& met) { return now > met.second.at + kStandingLifetime; });
-  const kvdpb::Standing own = OwnStanding();
-  // A machine that has joined, or has first run, since its standing was sent would seem to have left.
-  const std::string members =
-      absl::StrJoin(own.member_urls(), ",") + " " + absl::StrJoin(own.voter_urls(), ",");
-  if (std::exchange(judged_with_, members) != members) {
-    met_.clear();
-    in_flight_outdated_ = in_flight_;
+  if (GivesWay(own, other, responds_at) && !std::exchange(has_ended_, true)) {
+    return node_.background().Post([this, other, responds_at, until = Now() + kReplayLimit] {
+      StopAfterReplay(other, responds_at, until);
+    });
   }
-  if (has_ended_ || met_.empty()) return;
-  std::set<std::string> vacant;
-  for (const std::string& url : UrlsToTell()) {
-    if (asked_.contains(url) && asked_.at(url)) vacant.insert(url);
+  if (!AreRivals(own, other)) return;
+  if (rival_seen_ == base::Nanos(0) || Now() - rival_seen_ >= kSilenceOfRival) {
+    rival_.clear();
+    rival_since_ = Now();
   }
-  const bool may_found_beside = IsSkipped(node_.options().settings, StartCheck::kBootstrapped);
-  for (const auto& [url, met] : met_) {
-    if (GivesWay({own, met.standing, met.responds_at, vacant, may_found_beside}))
-      return GiveWay(met.standing);
-  }
-}
-
-void Failover::GiveWay(const kvdpb::Standing& other) {
-  has_ended_ = true;
-  node_.background().Post([this, other, until = Now() + kReplayLimit] { StopAfterReplay(other, until); });
+  rival_seen_ = Now();
+  const std::string sender = absl::StrJoin(other.peer_urls(), ",");
+  if (Now() - rival_since_ >= kTimeToGiveWay && std::exchange(rival_, sender).empty())
+    KVD_LOG(kError, "split brain: another history of this cluster takes writes too", {"other-member", sender},
+            {"advice", kHowToEndASide});
 }
 
 // After a crash, the store is behind the log.
-void Failover::StopAfterReplay(const kvdpb::Standing& other, base::Nanos until) {
+void Failover::StopAfterReplay(const kvdpb::Standing& other, const std::string& responds_at,
+                               base::Nanos until) {
   Replica& replica = node_.replica();
   if (!node_.own_membership().ready() && replica.applier().applied_index() < replica.driver().commit() &&
       !replica.applier().halted() && Now() < until) {
-    node_.background().PostAfter(kReplayPoll, [this, other, until] { StopAfterReplay(other, until); });
+    node_.background().PostAfter(kReplayPoll, [=, this] { StopAfterReplay(other, responds_at, until); });
     return;
+  }
+  {
+    // The log may have removed the member at that address.
+    const base::MutexLock lock(mutex_);
+    has_ended_ = GivesWay(OwnStanding(), other, responds_at);
+    if (!has_ended_) return;
   }
   replica.driver().WithLog([this, other](const raft::MemoryLog& log) {
     // No write may be acknowledged after they were counted.
     node_.replica().Stop();
     const int64_t unapplied = CountUnappliedWrites(node_, log);
     node_.background().Post([this, other, unapplied] {
+      const std::optional<int64_t> writes = HasWrongData(node_) ? std::nullopt : std::optional(unapplied);
       FailoverRecord record;
       {
         const base::MutexLock lock(mutex_);
-        record = After(record_, failover_event::GaveWay{OwnStanding(), other, unapplied});
+        record = After(record_, failover_event::GaveWay{OwnStanding(), other, writes});
       }
       // Without the record, the next notice stops the member again.
       WriteFailover(fs_, member_dir_, record).IgnoreError();
@@ -265,7 +238,6 @@ PeerAnswer Failover::ServeNotice(const PeerRequest& request) {
     return {400, "not a notice\n"};
   const base::MutexLock lock(mutex_);
   Meet("", message);
-  Obey();
   return {200, OwnMessage().SerializeAsString()};
 }
 
@@ -300,9 +272,11 @@ std::set<std::string> Failover::UrlsToTell() const {
   urls.insert(record_.join_urls().begin(), record_.join_urls().end());
   const std::shared_ptr<const ClusterView> view = node_.cluster().View();
   for (const auto& [id, member] : view->members) {
-    if (id == view->local_id || network_.ActiveSince(id)) {
+    const bool has_moved = RanAt(member) != member.peer_urls;
+    if (id == view->local_id || (network_.ActiveSince(id) && !has_moved)) {
       for (const std::string& url : member.peer_urls) urls.erase(url);
-    } else if (!member.is_learner || !met_.empty()) {  // read replicas do not connect to each other
+    } else if (!member.is_learner || has_moved || Now() < asks_learners_until_) {
+      // Learners are left out otherwise, because read replicas never connect to each other.
       urls.insert(member.peer_urls.begin(), member.peer_urls.end());
     }
   }
@@ -328,19 +302,10 @@ void Failover::OnResponse(const std::string& url, const absl::StatusOr<PeerAnswe
     SendFounderNotice(founders, *node_.cluster().View(), {url}, network_,
                       [](const absl::StatusOr<PeerAnswer>&) {});
   FailoverRecord message;
-  const bool has_message =
-      response.ok() && response->status == 200 && message.ParseFromString(response->body);
-  {
-    const base::MutexLock lock(mutex_);
-    in_flight_.erase(url);
-    if (in_flight_outdated_.erase(url) == 0) {
-      asked_[url] = !has_message || message.standing().history() != node_.history().id();
-      met_.erase(url);
-      if (has_message) Meet(url, message);
-      return Obey();
-    }
-  }
-  if (has_message) Tell(url);
+  const base::MutexLock lock(mutex_);
+  in_flight_.erase(url);
+  asked_.insert(url);
+  if (response.ok() && response->status == 200 && message.ParseFromString(response->body)) Meet(url, message);
 }
 
 void Failover::BeginService() {
@@ -349,9 +314,8 @@ void Failover::BeginService() {
     const base::MutexLock lock(mutex_);
     if (PhaseOf(record_) != FailoverPhase::kUnserved) return;
     if (!listens_since_) listens_since_ = Now();
-    Obey();
     const kvdpb::Standing own = OwnStanding();
-    if (has_ended_ || !own.is_current()) return;
+    if (has_ended_ || !own.has_leader()) return;
     const bool has_port = own.peer_urls().empty() || !own.peer_urls(0).starts_with(kNoUrl);
     if (has_port && Now() < *listens_since_ + kListeningTime) return;
     for (const std::string& url : UrlsToTell()) {
@@ -375,11 +339,13 @@ void Failover::Check() {
   std::set<std::string> urls;
   {
     const base::MutexLock lock(mutex_);
-    if (Now() - std::exchange(checked_at_, Now()) > kStandingLifetime)
-      awake_from_ = Now() + 2 * node_.options().ElectionTimeout();
-    Obey();
+    // Until the member has caught up, a change of an address may be long past.
+    if (node_.own_membership().ready()) {
+      for (const Member& member : node_.cluster().View()->Members()) {
+        if (member.id != node_.member_id()) ran_at_.try_emplace(member.id, member.peer_urls);
+      }
+    }
     urls = UrlsToTell();
-    std::erase_if(asked_, [&urls](const auto& asked) { return !urls.contains(asked.first); });
   }
   for (const std::string& url : urls) Tell(url);
 }

@@ -57,23 +57,16 @@ class Failover {
   std::string Rival() const;
 
  private:
-  struct Met {
-    kvdpb::Standing standing;
-    std::string responds_at;  // as in Meeting
-    base::Nanos at{0};
-  };
-
   void LoadSuccession();
   base::Nanos Now() const;
   std::string Refusal() const;
   kvdpb::Standing OwnStanding() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   FailoverRecord OwnMessage() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Reports the sender of the message, or ends this member. `responds_at`: as for GivesWay.
   void Meet(const std::string& responds_at, const FailoverRecord& message)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Ends this member if it gives way.
-  void Obey() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void GiveWay(const kvdpb::Standing& other) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void StopAfterReplay(const kvdpb::Standing& other, base::Nanos until);
+  void StopAfterReplay(const kvdpb::Standing& other, const std::string& responds_at, base::Nanos until);
+  const std::vector<std::string>& RanAt(const Member& member) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::set<std::string> UrlsToTell() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Tell(const std::string& url);
   void OnResponse(const std::string& url, const absl::StatusOr<PeerAnswer>& response);
@@ -89,15 +82,11 @@ class Failover {
   Succession succession_ ABSL_GUARDED_BY(mutex_);
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<base::Nanos> listens_since_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, Met> met_
-      ABSL_GUARDED_BY(mutex_);  // by the URL of a response, or "from " and that of a caller
-  // The URLs that were called, and whether they are vacant, as in Meeting.
-  std::map<std::string, bool> asked_ ABSL_GUARDED_BY(mutex_);
-  std::set<std::string> in_flight_ ABSL_GUARDED_BY(mutex_);           // URLs
-  std::set<std::string> in_flight_outdated_ ABSL_GUARDED_BY(mutex_);  // called before the members changed
-  std::string judged_with_ ABSL_GUARDED_BY(mutex_);                   // the members at the last judgement
-  base::Nanos checked_at_ ABSL_GUARDED_BY(mutex_){0};
-  base::Nanos awake_from_ ABSL_GUARDED_BY(mutex_){0};
+  std::set<std::string> asked_ ABSL_GUARDED_BY(mutex_);      // URLs
+  std::set<std::string> in_flight_ ABSL_GUARDED_BY(mutex_);  // likewise
+  // The peer URLs by member ID. After `member update`, they change only once the member responds at a new one.
+  std::map<uint64_t, std::vector<std::string>> ran_at_ ABSL_GUARDED_BY(mutex_);
+  base::Nanos asks_learners_until_ ABSL_GUARDED_BY(mutex_){0};
   std::string rival_ ABSL_GUARDED_BY(mutex_);
   base::Nanos rival_since_ ABSL_GUARDED_BY(mutex_){0};
   base::Nanos rival_seen_ ABSL_GUARDED_BY(mutex_){0};

@@ -13,7 +13,6 @@ import re
 import shlex
 
 from lib.members import initial_cluster
-from lib.recoveries import history_of
 from pairs.settings import Source
 
 EVENTS = ("failover", "file", "archive", "disk", "disks")
@@ -130,14 +129,12 @@ class Operator:
         if self.majority > 2 and survivor in self.members and slip in ("none", "too_few", "late"):
             self.fail_over_together(survivor, rival)
             return
-        self.fail_over(survivor)
-        if slip == "too_many":
-            self.fail_over(rival)
-            # Neither failover knows the other, so the higher ID would win. The manual has the operator set the first one aside.
-            if history_of(survivor.data_dir) > history_of(rival.data_dir):
-                self.clear(survivor)
-            else:
-                self.site.boot(survivor)
+        for machine in [survivor, rival] if slip == "too_many" else [survivor]:
+            unknown = [] if machine in self.members else self.members
+            self.fail_over(machine)
+            # A failover cannot replace a recovery that its machine has missed, so the manual has the operator set that aside.
+            for one in unknown:
+                self.clear(one)
 
     def fail_over_beside_quorum(self, survivor):
         done, said = self.site.kvctl(survivor, "failover", "--yes")

@@ -12,7 +12,6 @@ using enum FailoverPhase;
 using failover_event::Chosen;
 using failover_event::Confirmed;
 using failover_event::Forced;
-using failover_event::FoundedAlone;
 using failover_event::GaveWay;
 using failover_event::LogApplied;
 using failover_event::Opened;
@@ -49,7 +48,6 @@ TEST(FailoverRecord, EachEventInEachPhase_LeadsToThePhaseOfTheTable) {
   using Row = std::pair<FailoverEvent, std::array<FailoverPhase, records.size()>>;
   const std::vector<Row> table = {
       {LogApplied{}, {kOrdinary, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
-      {FoundedAlone{}, {kOrdinary, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
       {ChosenAt(5), {kChosen, kChosen, kChosen, kChosen, kChosen, kChosen, kChosen}},
       {Restored{true}, {kUnserved, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
       {Restored{false}, {kSuccessor, kChosen, kUnserved, kSuccessor, kCancelled, kStopped, kRejoining}},
@@ -76,6 +74,23 @@ TEST(FailoverRecord, StartThatIsRepeatedAfterTheRaise_KeepsTheRevisionOfTheParti
       After(After(After({}, ChosenAt(5)), LogApplied{7}), LogApplied{1'000'000'000});
   EXPECT_EQ(record.ancestors(0).committed(), 5);
   EXPECT_EQ(record.ancestors(0).last(), 7);
+}
+
+TEST(FailoverRecord, SurvivorWithLaterWrites_KeepsItsData) {
+  GaveWay meeting = SurvivorMeetsSuccessor();
+  *meeting.other.mutable_succession()->add_ancestors() = LineageOf(ChosenAt(5).own).back();
+  meeting.own.set_revision(5);
+  EXPECT_EQ(PhaseOf(After({}, meeting)), kRejoining);
+  meeting.own.set_revision(6);
+  EXPECT_EQ(PhaseOf(After({}, meeting)), kStopped);
+}
+
+TEST(FailoverMessage, MemberWithADamagedDatabase_SaysThatItCannotTell) {
+  GaveWay meeting{.own = ChosenAt(3).own, .other = {}, .unapplied_writes = 4};
+  *meeting.other.mutable_succession()->add_ancestors() = LineageOf(ChosenAt(5).own).back();
+  EXPECT_THAT(FailoverMessage(After({}, meeting)), testing::HasSubstr("up to 2 revisions"));
+  meeting.unapplied_writes.reset();
+  EXPECT_THAT(FailoverMessage(After({}, meeting)), testing::HasSubstr("cannot tell how many revisions"));
 }
 
 TEST(FailoverMessage, RecordOfKvd06_SaysThatItCannotTell) {
