@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mutant.h"
+#include "base/protobuf_wire.h"
 #include "base/sites.h"
 #include "storage/reading/history_pass.h"
 #include "storage/store_impl.h"
@@ -39,6 +40,16 @@ std::string BigEndian(uint64_t v) {
   std::string out;
   base::AppendBigEndian64(out, v);
   return out;
+}
+
+// The end is the last field of the record.
+std::string_view WithoutLeaseEnd(std::string_view record) {
+  for (base::FieldReader fields(record); fields.Next();) {
+    if (fields.field() != kLeaseEndField) continue;
+    record.remove_suffix(base::FieldHeads<1>().Varint(kLeaseEndField, fields.varint()).view().size());
+    break;
+  }
+  return record;
 }
 
 class StoreImageImpl final : public StoreImage {
@@ -137,6 +148,8 @@ class StoreImageImpl final : public StoreImage {
         go_on = visit(key, std::string(stored.record_size, '\0'));
       } else if (is_history) {
         records.Use(it->value(), [&](std::string_view record) { go_on = visit(key, record); });
+      } else if (bucket.table == Table::kLease) {
+        go_on = visit(key, WithoutLeaseEnd(it->value()));
       } else {
         go_on = visit(key, it->value());
       }
@@ -155,7 +168,7 @@ class StoreImageImpl final : public StoreImage {
       const std::string_view key = it->key().substr(1);
       if (!TableCensus::Counts(Table::kMeta, key)) continue;
       ++read.records;
-      if (key != kStorageVersionKey) meta.emplace(key, it->value());
+      if (key != kStorageVersionKey && key != kLeaseClockKey) meta.emplace(key, it->value());
     }
     CheckComplete(engine_, "image of the bucket meta", read, {.records = rows_.Of(Table::kMeta)});
     if (!conf_state_.empty()) meta.emplace(kConfStateKey, conf_state_);
@@ -254,7 +267,7 @@ struct StoreBuilder::Impl {
       state.compact_revision = std::max(state.compact_revision, revision.main);
       if (key == kFinishedCompactRev) swept = revision.main;
     } else if (key != kStateKey && key != kSweptRevisionKey && key != kLatestThroughKey &&
-               key != kStorageVersionKey) {
+               key != kStorageVersionKey && key != kLeaseClockKey) {
       Put(Table::kMeta, key, value);
     }
     return absl::OkStatus();

@@ -17,6 +17,11 @@ inline constexpr std::string_view kSweptRevisionKey = "sweptRevision";
 inline constexpr std::string_view kLatestThroughKey = "latestThrough";
 inline constexpr std::string_view kStorageVersionKey = "storageVersion";  // as in etcd's "meta" bucket
 
+// The times of leases (server/lease/lease_entry.h): a row of this table, and a field in the records of the table kLease.
+// They hold only together with the member's log, so etcd's files have neither.
+inline constexpr std::string_view kLeaseClockKey = "leaseClock";
+inline constexpr uint32_t kLeaseEndField = 100;
+
 // Written with every batch.
 struct MetaState {
   uint64_t applied_index = 0;

@@ -4,6 +4,7 @@ add_library(kvd_sim STATIC
   history.cc
   history_checker.cc
   kv_model.cc
+  late_leases.cc
   member_executor.cc
   member_services.cc
   nemesis.cc

@@ -195,12 +195,24 @@ void Nemesis::Pause() {
   std::optional<size_t> member = PickMember();
   if (!member) return;
   Nanos duration = RandomUpTo(3 * swarm_.election() + std::chrono::seconds(1));
+  if (!swarm_.pause_delays_apply) return PauseFor(*member, duration);
+  // The consensus core of the member learns of the next leader before its apply thread does.
+  const Nanos before = RandomUpTo(milliseconds(200));
+  cluster_.Hang(*member, /*log=*/false, /*database=*/true);
+  Later(before, [this, member = *member, duration] {
+    if (!stopped_) PauseFor(member, duration);
+  });
+  Later(before + duration + RandomUpTo(milliseconds(200)),
+        [this, member = *member] { cluster_.Hang(member, /*log=*/false, /*database=*/false); });
+}
+
+void Nemesis::PauseFor(size_t member, Nanos duration) {
   KVD_PROBE("fault/pause");
-  note_(absl::StrCat("member ", *member, " pauses for ", duration.count() / 1'000'000, " ms"));
-  cluster_.Pause(*member, duration);
+  note_(absl::StrCat("member ", member, " pauses for ", duration.count() / 1'000'000, " ms"));
+  cluster_.Pause(member, duration);
   if (!swarm_.pause_cuts_off) return;
-  cluster_.Isolate(*member, true);
-  Later(duration, [this, member = *member] { cluster_.Isolate(member, false); });
+  cluster_.Isolate(member, true);
+  Later(duration, [this, member] { cluster_.Isolate(member, false); });
 }
 
 void Nemesis::Partition() {

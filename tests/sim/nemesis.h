@@ -54,6 +54,7 @@ class Nemesis {
   void CrashSoon(size_t member);
   void Kill();
   void Pause();
+  void PauseFor(size_t member, base::Nanos duration);
   void Partition();
   void CutLink();
   void Stall();

@@ -13,6 +13,7 @@
 #include "absl/strings/str_format.h"
 #include "base/strings.h"
 #include "history_checker.h"
+#include "late_leases.h"
 #include "nemesis.h"
 #include "priorities.h"
 #include "raft_checker.h"
@@ -56,6 +57,7 @@ class OneRun {
     nemesis_ = std::make_unique<Nemesis>(*cluster_, swarm_, verdict_, note);
     priorities_ = std::make_unique<Priorities>(*cluster_, swarm_, verdict_, note);
     replicas_ = std::make_unique<ReplicaJoins>(*cluster_, swarm_, verdict_);
+    late_leases_ = std::make_unique<LateLeases>(*cluster_, swarm_);
     cluster_->SetOnTearDown([this](size_t member) {
       workload_->OnTearDown(member);
       if (services_ != nullptr) services_->OnTearDown(member);
@@ -72,6 +74,7 @@ class OneRun {
     if (whole && !verdict_.failed()) Settle();
     if (!verdict_.failed()) CheckHistory(workload_->ops(), *truth_, verdict_);
     if (!verdict_.failed()) CheckLeases(workload_->ops(), *truth_, swarm_.cluster.max_drift, verdict_);
+    if (!verdict_.failed()) late_leases_->Check(workload_->ops(), *truth_, verdict_);
     if (!verdict_.failed() && swarm_.registers_only) CheckGenerally();
     if (whole && !verdict_.failed() && swarm_.arbitrary_requests) CheckServices();
     if (whole && !verdict_.failed() && swarm_.seed % 4 == 0) CheckRot();
@@ -120,6 +123,7 @@ class OneRun {
       }
     }
     priorities_->Check();
+    if (swarm_.lease_share > 0) late_leases_->Observe();
     if (Now() >= next_hash_) {
       next_hash_ = Now() + kHashEvery;
       Hash();
@@ -341,6 +345,7 @@ class OneRun {
   std::unique_ptr<Nemesis> nemesis_;
   std::unique_ptr<Priorities> priorities_;
   std::unique_ptr<ReplicaJoins> replicas_;
+  std::unique_ptr<LateLeases> late_leases_;
   std::unique_ptr<ServicePhase> services_;  // null before it begins
   std::map<uint64_t, size_t> leaders_;
   Nanos next_hash_{0};

@@ -154,6 +154,7 @@ class SimCluster {
   }
   void SetNetwork(double loss, double duplicate, base::Nanos min_delay, base::Nanos max_delay);
   void Pause(size_t i, base::Nanos duration);
+  bool paused(size_t i) { return scheduler_.clock().Monotonic() < members_[i].time->paused_until; }
   // Sets the latency of a member's log thread.
   void SetLogLatency(size_t i, const Latency& latency) { *members_[i].log_latency = latency; }
   void SetApplyLatency(size_t i, const Latency& latency) { *members_[i].apply_latency = latency; }

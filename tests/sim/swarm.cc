@@ -67,7 +67,7 @@ Swarm DrawSwarm(uint64_t seed) {
   c.min_delay = draw.Chance(0.5) ? Nanos(0) : c.max_delay / 4;
   c.node.settings.snapshot_count = draw.One(std::array<uint64_t, 4>{10, 50, 200, 10'000});
   c.node.settings.snapshot_catchup_entries = draw.One(std::array<uint64_t, 4>{1, 10, 100, 5000});
-  c.node.lease_checkpoints = c.node.early_checkpoints = draw.Chance(0.3);
+  c.node.lease_checkpoints = draw.Chance(0.3);
   c.node.settings.strict_reconfig_check = draw.Chance(0.8);
   c.node.settings.watch_progress_notify_interval =
       draw.Chance(0.5) ? Nanos(milliseconds(300)) : Nanos(seconds(600));
@@ -201,6 +201,7 @@ Swarm DrawSwarm(uint64_t seed) {
       // extend the leases again.
       s.think = milliseconds(200);
       s.pause_every = seconds(2);
+      s.pause_cuts_off = s.pause_delays_apply = Draw(seed ^ 0x736c6f77).Chance(0.5);
     }
   } else if (draw.Chance(0.15)) {
     // Members restart before the answers to their earlier requests arrive.
@@ -228,6 +229,15 @@ Swarm DrawSwarm(uint64_t seed) {
     s.pause_cuts_off = true;
     s.duration = seconds(20);
     s.think = milliseconds(200);
+  }
+  if (Draw(seed ^ 0x6162616e646f6e).Chance(0.03)) {
+    // The leader changes all the time in a healthy cluster, while most leases are abandoned.
+    ReduceToOneRegister(s);
+    s.registers_only = s.buggify = false;
+    s.lease_share = 0.5;
+    s.think = milliseconds(300);
+    s.duration = seconds(30);
+    s.transfer_every = seconds(1);
   }
   s.crashes_follow_snapshots = s.crash_at_op_every.count() > 0 && Draw(seed ^ 0x696e7374616c6c).Chance(0.5);
   return s;

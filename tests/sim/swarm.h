@@ -19,7 +19,7 @@ struct Swarm {
 
   // The load.
   size_t clients = 4;
-  base::Nanos think = std::chrono::milliseconds(20);  // on average, between two requests of a client
+  base::Nanos think = std::chrono::milliseconds(20);      // on average, between two requests of a client
   base::Nanos client_timeout = std::chrono::seconds(10);  // after it, a client sends its next request
   size_t keys = 10;
   size_t value_bytes = 10;
@@ -40,7 +40,8 @@ struct Swarm {
   base::Nanos kill_every{0};
   bool spares_leader = false;  // crashes, kills, pauses and stalls hit only the other members
   base::Nanos pause_every{0};
-  bool pause_cuts_off = false;  // a paused member also loses the messages of the others
+  bool pause_cuts_off = false;      // a paused member also loses the messages of the others
+  bool pause_delays_apply = false;  // it was in a long apply, which goes on after the pause
   base::Nanos partition_every{0};
   base::Nanos cut_link_every{0};
   base::Nanos stall_every{0};

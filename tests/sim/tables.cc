@@ -8,12 +8,20 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "server/lease/lease_record.h"
 #include "server/membership/json.h"
 
 namespace kvd::sim {
 namespace {
 
 using storage::Table;
+
+// A member that has got a snapshot in etcd's format lacks the ends of the leases until the leader repeats them.
+std::string WithoutEnd(std::string_view lease) {
+  server::LeaseRecord record = server::DecodeLeaseRecord(lease).value();
+  record.end.reset();
+  return server::EncodeLeaseRecord(record);
+}
 
 std::string TablesOf(server::Node& node) {
   std::string out = server::MembersToJson(node.cluster().View()->Members());
@@ -31,8 +39,9 @@ std::string TablesOf(server::Node& node) {
   for (Table table : {Table::kLease, Table::kAlarm, Table::kMembers, Table::kMembersRemoved, Table::kCluster,
                       Table::kAuth, Table::kAuthUsers, Table::kAuthRoles}) {
     absl::StrAppend(&out, " table ", std::string(1, static_cast<char>(table)));
-    node.store().ForEachInTable(table, [&out](std::string_view key, std::string_view value) {
-      absl::StrAppend(&out, " ", std::string(key), "=", std::string(value));
+    node.store().ForEachInTable(table, [&out, table](std::string_view key, std::string_view value) {
+      absl::StrAppend(&out, " ", std::string(key), "=",
+                      table == Table::kLease ? WithoutEnd(value) : std::string(value));
     });
   }
   return out;

@@ -1,6 +1,8 @@
 kvd_part(server lease
   SOURCES
+    lease_entry.cc
     lease_record.cc
+    lease_recorder.cc
     lessor.cc
   DEPS kvd_base kvd_server_errors absl::status absl::statusor absl::any_invocable
   PRIVATE_DEPS kvd_storage absl::btree absl::flat_hash_map absl::node_hash_map)

@@ -3,6 +3,7 @@
 #include "absl/status/status.h"
 #include "base/bytes.h"
 #include "base/protobuf_wire.h"
+#include "storage/meta.h"
 
 namespace kvd::server {
 namespace {
@@ -11,6 +12,7 @@ namespace {
 constexpr uint32_t kIdField = 1;
 constexpr uint32_t kTtlField = 2;
 constexpr uint32_t kRemainingField = 3;
+using storage::kLeaseEndField;
 
 }  // namespace
 
@@ -25,6 +27,7 @@ std::string EncodeLeaseRecord(const LeaseRecord& record) {
   base::AppendInt64Field(out, kIdField, record.id);
   base::AppendInt64Field(out, kTtlField, record.ttl_s);
   base::AppendInt64Field(out, kRemainingField, record.remaining_ttl_s);
+  if (record.end) base::AppendVarintField(out, kLeaseEndField, static_cast<uint64_t>(record.end->count()));
   return out;
 }
 
@@ -37,6 +40,7 @@ absl::StatusOr<LeaseRecord> DecodeLeaseRecord(std::string_view bytes) {
     if (fields.field() == kIdField) record.id = number;
     if (fields.field() == kTtlField) record.ttl_s = number;
     if (fields.field() == kRemainingField) record.remaining_ttl_s = number;
+    if (fields.field() == kLeaseEndField) record.end = base::Nanos(number);
   }
   if (!fields.ok()) return absl::DataLossError("lease record: torn");
   return record;

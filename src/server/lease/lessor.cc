@@ -1,6 +1,7 @@
 #include "server/lease/lessor.h"
 
 #include <algorithm>
+#include <deque>
 #include <functional>
 #include <iterator>
 #include <map>
@@ -8,6 +9,7 @@
 #include <utility>
 
 #include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/node_hash_map.h"
 #include "base/executor.h"
 #include "base/mutant.h"
@@ -15,12 +17,15 @@
 #include "base/sites.h"
 #include "server/lease/deadline_heap.h"
 #include "server/lease/lease_clock.h"
+#include "server/lease/lease_counter.h"
+#include "server/lease/lease_recorder.h"
 #include "storage/event.h"
 
 namespace kvd::server {
 namespace {
 
 using base::Nanos;
+using CountKind = LeaseCounter::Count::Kind;
 
 constexpr Nanos kForever = Nanos::max();
 // Deadlines are at most 100 years ahead: kMaxLeaseTtlSeconds in nanoseconds would not fit 64 bits.
@@ -30,6 +35,9 @@ constexpr size_t kKeysUnderLock = 1024;
 // A lease with more keys also has a sorted set of them. Without the set, it takes less time to attach a key. The
 // leases of Kubernetes' events are smaller.
 constexpr size_t kMostUnorderedKeys = 1024;
+
+// A member that has missed more of the time, in a pause or without its leader, asks the leader for a reading.
+constexpr Nanos kMostMissedTime = std::chrono::seconds(1);
 
 Nanos Seconds(int64_t s) {
   return std::chrono::seconds(std::min(s, kMaxSecondsAhead));
@@ -82,14 +90,13 @@ int64_t MinLeaseTtlSeconds(Nanos election_timeout) {
 struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   struct Lease {
     int64_t ttl_s = 0;
-    int64_t remaining_ttl_s = 0;
-    // A checkpoint was proposed and may not be applied yet.
-    bool checkpoint_under_way = false;
-    bool was_renewed = false;
+    int64_t remaining_ttl_s = 0;  // etcd's checkpoint
+    LeaseCounter::Count count;
+    LeaseRecorder::Lease record;  // on the primary
     Nanos expiry = kForever;
     // The deadlines of the lease's valid entry in each heap. Entries with other deadlines are outdated.
     Nanos expiry_entry = kForever;
-    Nanos checkpoint_entry = kForever;
+    Nanos silence_entry = kForever;
     std::vector<AttachedKey*> keys;
     size_t key_bytes = 0;  // the sum of their lengths
     // The same keys, from the time on when there were more than kMostUnorderedKeys. Before that it is empty.
@@ -97,11 +104,23 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
 
     int64_t recorded_s() const { return remaining_ttl_s > 0 ? remaining_ttl_s : ttl_s; }
   };
-  struct Waiter {
-    RenewCallback done;
-    bool for_checkpoint;  // true: waits until the checkpoint is cleared; false: until the lease is revoked
+  // The callbacks that end when this member stops leading.
+  struct Waiters {
+    // For the revocation of a lease. Sorted, so that every run of a seed answers them in the same order.
+    std::map<int64_t, std::vector<RenewCallback>> renewals;
+    std::deque<std::pair<std::vector<int64_t>, Logged>> to_log;  // the calls of LogRenewals
+    std::map<uint64_t, std::vector<Logged>> entries;             // by the number of the entry
+
+    void Fail() {
+      for (auto& [id, list] : renewals) {
+        for (RenewCallback& done : list) done(Error::kNotLeader);
+      }
+      for (auto& [number, list] : entries) {
+        for (Logged& done : list) done(false);
+      }
+      for (auto& [ids, done] : to_log) done(false);
+    }
   };
-  using Waiters = std::vector<Waiter>;
 
   class Binder;
 
@@ -111,42 +130,75 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   Nanos Now() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) { return clock.Now(); }
   // The leases with a deadline up to this time have expired. It never decreases.
   Nanos ExpiredUpTo() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
-    return expired_up_to = std::max(expired_up_to,
-                                    std::min(clock.Settled(), pauses.empty() ? kForever : *pauses.begin()));
+    const bool is_paused = !pauses.empty() && !KVD_MUTANT("lease_expires_during_renewal");
+    return expired_up_to =
+               std::max(expired_up_to, std::min(clock.Settled(), is_paused ? *pauses.begin() : kForever));
   }
 
-  // Sets the deadlines of a new lease if this member is primary.
-  void Schedule(int64_t id, Lease& lease, Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
-    if (!primary) return;
-    lease.expiry = now + Seconds(lease.recorded_s());
-    PushExpiry(id, lease, lease.expiry);
-    PushCheckpoint(id, lease, now, lease.recorded_s());
+  Nanos Real() const { return executor.clock().Monotonic(); }
+  bool primary() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) { return term != 0; }
+  Lease* Find(int64_t id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    const auto it = leases.find(id);
+    return it == leases.end() ? nullptr : &it->second;
   }
+  // Whether any member may count the time of a lease.
+  bool HasCountedLeases() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    return std::ranges::any_of(leases, [](const auto& lease) {
+      return !IsReservedLease(lease.first) && lease.second.count.kind != CountKind::kRenewed;
+    });
+  }
+  static LeaseRecord RecordOf(int64_t id, const Lease& lease) {
+    return {id, lease.ttl_s, lease.remaining_ttl_s,
+            lease.count.kind == CountKind::kLogClock ? std::optional(lease.count.end) : std::nullopt};
+  }
+
   void Extend(int64_t id, Lease& lease, Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
-    lease.expiry = now + Seconds(lease.ttl_s);
-    lease.was_renewed = true;
+    lease.record.end = lease.expiry = now + Seconds(lease.ttl_s);
     stats.renewed.Add();
     if (lease.expiry < lease.expiry_entry) PushExpiry(id, lease, lease.expiry);
-  }
-  bool HasCheckpoint(const Lease& lease) const {
-    return (lease.remaining_ttl_s > 0 || lease.checkpoint_under_way) && options.on_checkpoint;
   }
   void PushExpiry(int64_t id, Lease& lease, Nanos at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
     lease.expiry_entry = at;
     expiries.Push(at, id);
   }
-  // `recorded_s`: the time that the next leader would give the lease.
-  void PushCheckpoint(int64_t id, Lease& lease, Nanos now, int64_t recorded_s)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
-    lease.checkpoint_entry = kForever;
-    Nanos at = now + options.checkpoint_interval;
-    if (options.checkpoints_early && !lease.was_renewed && lease.ttl_s < kMaxSecondsAhead)
-      at = std::min(at, lease.expiry - Seconds(std::max<int64_t>(
-                                           recorded_s - std::max<int64_t>(lease.ttl_s / 5, 1), 0)));
-    if (options.checkpoint_interval <= Nanos(0) || at >= lease.expiry) return;
-    lease.checkpoint_entry = at;
-    checkpoints.Push(lease.checkpoint_entry, id);
+  // When a closed lease is opened, unless it is renewed before.
+  Nanos SilentAt(const Lease& lease) const {
+    const Nanos ttl = Seconds(lease.ttl_s);
+    const Nanos silence = LeaseRecorder::SilenceOf(ttl);
+    return lease.record.end - ttl +
+           (HasCheckpoints(lease) ? std::min(silence, options.checkpoint_interval) : silence);
   }
+  void PushSilence(int64_t id, Lease& lease) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    lease.silence_entry = SilentAt(lease);
+    silences.Push(lease.silence_entry, id);
+  }
+  bool HasCheckpoints(const Lease& lease) const {
+    return options.checkpoint_interval > Nanos(0) && Seconds(lease.ttl_s) > options.checkpoint_interval;
+  }
+  void OpenAndQueue(int64_t id, Lease& lease, Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    recorder->Open(lease.record, lease.ttl_s, now);
+    recorder->Queue(id, lease.record);
+  }
+  // Sorted, so that every run of a seed writes the same entries.
+  std::vector<int64_t> SortedIds() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    std::vector<int64_t> ids;
+    ids.reserve(leases.size());
+    for (const auto& [id, lease] : leases) ids.push_back(id);
+    std::ranges::sort(ids);
+    return ids;
+  }
+  void QueueAll() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
+    for (const int64_t id : SortedIds()) recorder->Queue(id, Find(id)->record);
+    recorder->Hurry();
+  }
+
+  // Gives a lease its deadlines on a new primary. `resumed_end`: as in Resume.
+  void TakeOver(int64_t id, Lease& lease, Nanos now, Nanos extend, std::optional<Nanos> resumed_end)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  // Returns the callbacks that must fail.
+  Waiters StepDown() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  // Starts or stops the clock and the scans, after `term` or `follows` has changed.
+  void UpdateClock() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
 
   // Removes outdated entries from the heaps once they are the majority. Otherwise leases with a long TTL that
   // are revoked early would fill the heaps.
@@ -155,11 +207,27 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   void Spread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
 
   std::vector<int64_t> TakeExpired(Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
-  std::vector<LeaseCheckpoint> TakeCheckpoints(Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
-  void HandOutMore();
-  // The periodic scan of one leadership, and its next run.
-  void Arm(uint64_t for_epoch);
-  void Scan(uint64_t for_epoch);
+  void OpenSilent(Nanos now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  void HandOutExpired(bool earlier_are_done);
+  // The periodic scan of one run of the clock, and the next one.
+  void Arm(uint64_t for_run);
+  void Scan(uint64_t for_run);
+
+  // These run on the executor, which keeps the entries in order.
+  void WriteTime();
+  void WriteRenewals();
+  void WriteWish();
+  // `on_end` runs with the lock, if this member still leads in the term.
+  void Write(uint64_t in_term, uint64_t number, LeaseEntry entry,
+             void (Impl::*on_end)(uint64_t number, const LeaseEntry&, bool ok));
+  void OnTimeWritten(uint64_t number, const LeaseEntry& entry, bool ok) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  void OnRenewalsWritten(uint64_t number, const LeaseEntry& entry, bool ok) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  template <typename Task>
+  void Post(Task task) {
+    executor.Post([weak = weak_from_this(), task = std::move(task)]() mutable {
+      if (auto self = weak.lock()) std::invoke(task, *self);
+    });
+  }
 
   // Removes the key from its lease's list. The last key of the list takes its position.
   void Unlist(const AttachedKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
@@ -177,30 +245,6 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   }
   std::vector<std::string> SortedWithoutLock(const std::vector<AttachedKey*>& keys);
 
-  // Proposes to clear the lease's checkpoint, on the executor.
-  void ClearCheckpointSoon(int64_t id) {
-    executor.Post([weak = weak_from_this(), id] {
-      auto self = weak.lock();
-      if (self && self->StillPrimary()) self->options.on_checkpoint({{id, 0}});
-    });
-  }
-  bool StillPrimary() {
-    base::MutexLock lock(mu);
-    return primary && !stopped;
-  }
-
-  static void Complete(Waiters waiters, const ErrorOr<int64_t>& result) {
-    for (Waiter& w : waiters) w.done(result);
-  }
-  Waiters TakeAllWaiters() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu) {
-    Waiters all;
-    for (auto& [id, list] : waiting) {
-      std::move(list.begin(), list.end(), std::back_inserter(all));
-    }
-    waiting.clear();
-    return all;
-  }
-
   Options options;  // the two callbacks are called on `executor` only
   base::Executor& executor;
   std::unique_ptr<Binder> binder;
@@ -210,10 +254,18 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   base::Mutex mu;
   LeaseClock clock ABSL_GUARDED_BY(mu);
   Nanos expired_up_to ABSL_GUARDED_BY(mu) = Nanos::min();
-  bool primary ABSL_GUARDED_BY(mu) = false;
+  uint64_t term ABSL_GUARDED_BY(mu) = 0;  // in which this member is primary; 0: it is not
+  bool follows ABSL_GUARDED_BY(mu) = false;
   bool stopped ABSL_GUARDED_BY(mu) = false;
   // Incremented at each change of leadership, which ends the periodic scan of the earlier one.
-  uint64_t epoch ABSL_GUARDED_BY(mu) = 0;
+  uint64_t run ABSL_GUARDED_BY(mu) = 0;
+  LeaseCounter counter ABSL_GUARDED_BY(mu);
+  // How far the real time was ahead of `clock` at the log's last reading.
+  Nanos missed_at_reading ABSL_GUARDED_BY(mu){0};
+  bool lacks_ends ABSL_GUARDED_BY(mu) = false;                // the loaded leases had no valid clock
+  std::optional<LeaseRecorder> recorder ABSL_GUARDED_BY(mu);  // on the primary
+  Nanos checkpoints_at ABSL_GUARDED_BY(mu){0};                // when etcd's checkpoints were last queued
+  std::vector<Logged> awaits_time ABSL_GUARDED_BY(mu);        // the calls of RecordTime
   // Revocations of expired leases are pending. No others begin before ExpiredDone, or before
   // revoke_retry_interval has passed: they may have been lost with a leader.
   bool handed_out ABSL_GUARDED_BY(mu) = false;
@@ -225,13 +277,12 @@ struct Lessor::Impl : std::enable_shared_from_this<Impl> {
   // list may still read them.
   int long_lists ABSL_GUARDED_BY(mu) = 0;
   std::vector<AttachedKeys::node_type> forgotten ABSL_GUARDED_BY(mu);
-  // Sorted, so that every run of a seed answers them in the same order.
-  std::map<int64_t, Waiters> waiting ABSL_GUARDED_BY(mu);
+  Waiters waiting ABSL_GUARDED_BY(mu);
   std::multiset<Nanos> pauses ABSL_GUARDED_BY(mu);  // when each began
   Ends resumed ABSL_GUARDED_BY(mu);
   std::vector<int64_t> overdue ABSL_GUARDED_BY(mu);
   DeadlineHeap expiries ABSL_GUARDED_BY(mu);
-  DeadlineHeap checkpoints ABSL_GUARDED_BY(mu);
+  DeadlineHeap silences ABSL_GUARDED_BY(mu);  // of the closed leases
 };
 
 void Lessor::Impl::DropDeadEntries() {
@@ -242,12 +293,12 @@ void Lessor::Impl::DropDeadEntries() {
     for (const auto& [id, lease] : leases) live.push_back({lease.expiry_entry, id});
     expiries.Replace(std::move(live));
   }
-  if (checkpoints.size() > 2 * leases.size() + kSlack) {
+  if (silences.size() > 2 * leases.size() + kSlack) {
     std::vector<DeadlineHeap::Entry> live;
     for (const auto& [id, lease] : leases) {
-      if (lease.checkpoint_entry != kForever) live.push_back({lease.checkpoint_entry, id});
+      if (lease.silence_entry != kForever) live.push_back({lease.silence_entry, id});
     }
-    checkpoints.Replace(std::move(live));
+    silences.Replace(std::move(live));
   }
 }
 
@@ -294,54 +345,207 @@ std::vector<int64_t> Lessor::Impl::TakeExpired(Nanos now) {
   return expired;
 }
 
-void Lessor::Impl::HandOutMore() {
+void Lessor::Impl::HandOutExpired(bool earlier_are_done) {
   std::vector<int64_t> expired;
+  uint64_t in_term = 0;
   {
     base::MutexLock lock(mu);
-    handed_out = false;
-    if (stopped || !primary) return;
+    if (earlier_are_done) handed_out = false;
+    if (stopped || !primary()) return;
+    in_term = term;
     expired = TakeExpired(Now());
   }
-  if (!expired.empty() && options.on_expired) options.on_expired(std::move(expired));
+  if (!expired.empty() && options.on_expired) options.on_expired(in_term, std::move(expired));
 }
 
-std::vector<LeaseCheckpoint> Lessor::Impl::TakeCheckpoints(Nanos now) {
-  std::vector<LeaseCheckpoint> due;
-  DeadlineHeap::Entry entry;
-  while (static_cast<int>(due.size()) < options.max_checkpoints_per_scan && checkpoints.PopDue(now, &entry)) {
-    const auto it = leases.find(entry.id);
-    if (it == leases.end() || it->second.checkpoint_entry != entry.at) continue;
-    Lease& lease = it->second;
-    const int64_t left = CeilSeconds(lease.expiry - now);
-    if (left > 0 && left < lease.ttl_s) {
-      lease.checkpoint_under_way = true;
-      due.push_back({entry.id, left});
+void Lessor::Impl::OpenSilent(Nanos now) {
+  const Nanos up_to = ExpiredUpTo();
+  for (DeadlineHeap::Entry entry; silences.PopDue(up_to, &entry);) {
+    Lease* const lease = Find(entry.id);
+    if (lease == nullptr || lease->silence_entry != entry.at) continue;
+    lease->silence_entry = kForever;
+    if (SilentAt(*lease) > up_to) {  // renewed since
+      PushSilence(entry.id, *lease);
+    } else if (lease->expiry > up_to) {
+      KVD_PROBE("lease/counted after a silence");
+      OpenAndQueue(entry.id, *lease, now);
+      recorder->Hurry();
     }
-    PushCheckpoint(entry.id, lease, now, left);
   }
-  return due;
 }
 
-void Lessor::Impl::Arm(uint64_t for_epoch) {
-  executor.PostAfter(options.scan_interval, [weak = weak_from_this(), for_epoch] {
-    if (auto self = weak.lock()) self->Scan(for_epoch);
+void Lessor::Impl::UpdateClock() {
+  ++run;
+  if (!primary() && !follows) return clock.Stop();
+  clock.Start();
+  Arm(run);
+}
+
+void Lessor::Impl::Arm(uint64_t for_run) {
+  executor.PostAfter(options.scan_interval, [weak = weak_from_this(), for_run] {
+    if (auto self = weak.lock()) self->Scan(for_run);
   });
 }
 
-void Lessor::Impl::Scan(uint64_t for_epoch) {
-  std::vector<int64_t> expired;
-  std::vector<LeaseCheckpoint> due;
+void Lessor::Impl::Scan(uint64_t for_run) {
+  bool has_missed_time = false;
   {
     base::MutexLock lock(mu);
-    if (stopped || !primary || epoch != for_epoch) return;
+    if (stopped || run != for_run) return;
     clock.Tick();
     const Nanos now = Now();
-    expired = TakeExpired(now);
-    due = TakeCheckpoints(now);
+    if (primary()) {
+      OpenSilent(now);
+      if (options.checkpoint_interval > Nanos(0) && now - checkpoints_at >= options.checkpoint_interval) {
+        checkpoints_at = now;
+        QueueAll();
+      }
+    } else if (const Nanos missed = Real() - now; missed - missed_at_reading > kMostMissedTime) {
+      missed_at_reading = missed;
+      has_missed_time = counter.stored().time.epoch != 0;
+    }
   }
-  Arm(for_epoch);
-  if (!expired.empty() && options.on_expired) options.on_expired(std::move(expired));
-  if (!due.empty() && options.on_checkpoint) options.on_checkpoint(std::move(due));
+  Arm(for_run);
+  HandOutExpired(/*earlier_are_done=*/false);
+  has_missed_time ? WriteWish() : WriteTime();
+}
+
+void Lessor::Impl::WriteTime() {
+  LeaseEntry entry;
+  uint64_t in_term = 0;
+  uint64_t number = 0;
+  {
+    base::MutexLock lock(mu);
+    if (stopped || !primary()) return;
+    const Nanos settled = ExpiredUpTo();
+    // A short queue lets the last entry before a stop have all of it.
+    const bool is_due = recorder->IsDue(settled, Real()) || recorder->queued() >= options.max_entry_items;
+    if (!is_due && awaits_time.empty()) return;
+    entry = recorder->NextEntry(settled, Real());
+    in_term = term;
+    number = recorder->entries();
+    if (!awaits_time.empty()) waiting.entries[number] = std::exchange(awaits_time, {});
+    while (entry.items.size() < options.max_entry_items && recorder->queued() > 0) {
+      const int64_t id = recorder->TakeQueued();
+      Lease* const lease = Find(id);
+      if (lease == nullptr || !std::exchange(lease->record.is_queued, false)) continue;
+      lease->record.listed_in = number;
+      const int64_t left_s = std::max<int64_t>(CeilSeconds(lease->record.end - settled), 1);
+      entry.items.push_back({.id = id,
+                             .remaining_ttl_s = HasCheckpoints(*lease) && left_s < lease->ttl_s ? left_s : 0,
+                             .end = recorder->OnLogClock(lease->record.end)});
+    }
+    if (recorder->queued() > 0) recorder->Hurry();
+  }
+  Write(in_term, number, std::move(entry), &Impl::OnTimeWritten);
+}
+
+void Lessor::Impl::OnTimeWritten(uint64_t /*number*/, const LeaseEntry& entry, bool ok) {
+  if (ok) {
+    if (recorder->queued() > 0) Post(&Impl::WriteTime);
+    return;
+  }
+  for (const LeaseEntry::Item& item : entry.items) {
+    if (Lease* const lease = Find(item.id)) recorder->Queue(item.id, lease->record);
+  }
+  recorder->Hurry();
+}
+
+void Lessor::Impl::WriteRenewals() {
+  LeaseEntry entry{.promises = true};
+  uint64_t in_term = 0;
+  uint64_t number = 0;
+  {
+    base::MutexLock lock(mu);
+    if (stopped || waiting.to_log.empty()) return;
+    in_term = term;
+    number = recorder->NextNumber();
+    for (; !waiting.to_log.empty(); waiting.to_log.pop_front()) {
+      auto& [ids, done] = waiting.to_log.front();
+      if (!entry.items.empty() && entry.items.size() + ids.size() > options.max_entry_items) break;
+      for (const int64_t id : ids) entry.items.push_back({.id = id});
+      waiting.entries[number].push_back(std::move(done));
+    }
+  }
+  Write(in_term, number, std::move(entry), &Impl::OnRenewalsWritten);
+}
+
+void Lessor::Impl::OnRenewalsWritten(uint64_t number, const LeaseEntry& entry, bool ok) {
+  for (const LeaseEntry::Item& item : entry.items) {
+    Lease* const lease = Find(item.id);
+    // A later entry with the lease's end makes the other members count again. So does a new grant of the ID.
+    if (!ok || lease == nullptr || lease->record.listed_in > number) continue;
+    if (lease->count.kind != CountKind::kRenewed || !lease->record.is_open()) continue;
+    recorder->Close(lease->record);
+    PushSilence(item.id, *lease);
+  }
+}
+
+void Lessor::Impl::Write(uint64_t in_term, uint64_t number, LeaseEntry entry,
+                         void (Impl::*on_end)(uint64_t, const LeaseEntry&, bool)) {
+  const auto written = std::make_shared<const LeaseEntry>(std::move(entry));
+  options.on_entry(in_term, *written, [weak = weak_from_this(), in_term, number, written, on_end](bool ok) {
+    const std::shared_ptr<Impl> self = weak.lock();
+    if (self == nullptr) return;
+    std::vector<Logged> ended;
+    {
+      base::MutexLock lock(self->mu);
+      if (self->stopped || self->term != in_term) return;
+      std::invoke(on_end, *self, number, *written, ok);
+      if (auto node = self->waiting.entries.extract(number)) ended = std::move(node.mapped());
+    }
+    for (Logged& done : ended) done(ok);
+  });
+}
+
+void Lessor::Impl::WriteWish() {
+  LeaseEntry entry;
+  {
+    base::MutexLock lock(mu);
+    entry.wish = std::exchange(lacks_ends, false) ? LeaseEntry::Wish::kAllEnds : LeaseEntry::Wish::kTime;
+    if (stopped || primary() || !HasCountedLeases()) return;
+  }
+  KVD_PROBE("lease/member asks for the time");
+  options.on_entry(0, entry, [](bool) {});
+}
+
+void Lessor::Impl::TakeOver(int64_t id, Lease& lease, Nanos now, Nanos extend,
+                            std::optional<Nanos> resumed_end) {
+  std::optional<Nanos> counted = counter.EndOf(lease.count);
+  if (KVD_MUTANT("lease_restarts_on_new_leader")) counted.reset();
+  lease.record = {.end = counted.value_or(now + Seconds(lease.recorded_s()))};
+  if (KVD_MUTANT("lease_early_on_new_leader")) lease.record.end = now;
+  // Clients get time to find the new leader. They have had it if the leader before has found the lease overdue too.
+  lease.expiry =
+      extend + (counter.WasOverdue(lease.count, extend) ? lease.record.end : std::max(lease.record.end, now));
+  bool is_in_log = counted && lease.count.kind == CountKind::kLogClock;
+  if (resumed_end) {
+    lease.expiry = std::min(std::max(*resumed_end, now), lease.expiry);
+    is_in_log = is_in_log && lease.record.end - lease.expiry < LeaseRecorder::IntervalOf(lease.ttl_s);
+    lease.record.end = std::min(lease.record.end, lease.expiry);
+  }
+  if (IsReservedLease(id)) return;
+  // The last leader would have opened a lease that its client has abandoned, unless its term was too short for that.
+  const Nanos needed = LeaseRecorder::SilenceOf(Seconds(lease.ttl_s)) + 2 * (extend + options.scan_interval);
+  if (lease.count.kind == CountKind::kRenewed && counter.last_term_length() >= needed)
+    return PushSilence(id, lease);
+  recorder->Open(lease.record, lease.ttl_s, now);
+  if (!is_in_log) recorder->Queue(id, lease.record);
+}
+
+Lessor::Impl::Waiters Lessor::Impl::StepDown() {
+  if (!primary()) return {};
+  term = 0;
+  recorder.reset();
+  UpdateClock();
+  for (auto& [id, lease] : leases) {
+    lease.expiry = lease.expiry_entry = lease.silence_entry = kForever;
+    lease.record = {};
+  }
+  expiries.Clear();
+  silences.Clear();
+  waiting.entries[0] = std::exchange(awaits_time, {});
+  return std::exchange(waiting, {});
 }
 
 // REQUIRES: the caller has counted the list in long_lists.
@@ -374,7 +578,7 @@ Lessor::~Lessor() {
   Impl::Waiters dropped;
   base::MutexLock lock(impl_->mu);
   impl_->stopped = true;
-  dropped = impl_->TakeAllWaiters();
+  dropped = std::exchange(impl_->waiting, {});
 }
 
 storage::LeaseBinder& Lessor::binder() {
@@ -387,57 +591,88 @@ ErrorOr<LeaseRecord> Lessor::Grant(int64_t id, int64_t ttl_s) {
   base::MutexLock lock(impl_->mu);
   const auto [it, added] = impl_->leases.try_emplace(id);
   if (!added) return Error::kLeaseExists;
-  it->second.ttl_s = std::max(ttl_s, impl_->options.min_ttl_s);
-  impl_->Schedule(id, it->second, impl_->Now());
+  Impl::Lease& lease = it->second;
+  lease.ttl_s = std::max(ttl_s, impl_->options.min_ttl_s);
+  const Nanos now = impl_->Now();
+  const Nanos end = now + Seconds(lease.ttl_s);
+  if (!IsReservedLease(id)) lease.count = impl_->counter.OfGrant(end);
+  if (impl_->primary()) {
+    lease.record.end = lease.expiry = end;
+    impl_->PushExpiry(id, lease, end);
+    if (!IsReservedLease(id)) {
+      // The first lease of a term needs the promise.
+      if (impl_->recorder->entries() == 0 && !impl_->recorder->has_open_leases())
+        impl_->Post(&Impl::WriteTime);
+      impl_->OpenAndQueue(id, lease, now);
+    }
+  }
   impl_->stats.granted.Add();
-  impl_->stats.ttl_seconds.Observe(static_cast<double>(it->second.ttl_s));
-  return LeaseRecord{.id = id, .ttl_s = it->second.ttl_s};
+  impl_->stats.ttl_seconds.Observe(static_cast<double>(lease.ttl_s));
+  return Impl::RecordOf(id, lease);
 }
 
 ErrorOr<std::vector<std::string>> Lessor::Revoke(int64_t id) {
   std::vector<std::string> keys;
-  Impl::Waiters waiters;
+  std::vector<RenewCallback> waiters;
   {
     base::MutexLock lock(impl_->mu);
     const auto it = impl_->leases.find(id);
     if (it == impl_->leases.end()) return Error::kLeaseNotFound;
     keys = Sorted(it->second.keys);
     for (const AttachedKey* key : it->second.keys) impl_->Forget(impl_->attached.find(key->first));
+    if (impl_->primary()) impl_->recorder->Close(it->second.record);
     impl_->leases.erase(it);
     impl_->stats.revoked.Add();
-    if (auto node = impl_->waiting.extract(id)) {
+    if (auto node = impl_->waiting.renewals.extract(id)) {
       KVD_PROBE("lease/revocation answers renewals");
       waiters = std::move(node.mapped());
     }
     impl_->DropDeadEntries();
   }
-  Impl::Complete(std::move(waiters), Error::kLeaseNotFound);
+  for (RenewCallback& done : waiters) done(Error::kLeaseNotFound);
   return keys;
 }
 
-ErrorOr<LeaseRecord> Lessor::Checkpoint(int64_t id, int64_t remaining_ttl_s) {
-  Impl::Waiters ready;
-  LeaseRecord record;
-  {
-    base::MutexLock lock(impl_->mu);
-    const auto it = impl_->leases.find(id);
-    if (it == impl_->leases.end()) return Error::kLeaseNotFound;
-    it->second.remaining_ttl_s = remaining_ttl_s;
-    // The log holds the entry that clears a checkpoint after the checkpoint itself.
-    if (remaining_ttl_s == 0) it->second.checkpoint_under_way = false;
-    record = {.id = id, .ttl_s = it->second.ttl_s, .remaining_ttl_s = remaining_ttl_s};
-    const auto waiting = impl_->waiting.find(id);
-    if (remaining_ttl_s == 0 && waiting != impl_->waiting.end()) {
-      Impl::Waiters& all = waiting->second;
-      const auto first =
-          std::stable_partition(all.begin(), all.end(), [](const auto& w) { return !w.for_checkpoint; });
-      std::move(first, all.end(), std::back_inserter(ready));
-      all.erase(first, all.end());
-      if (all.empty()) impl_->waiting.erase(waiting);
+Lessor::Changes Lessor::Apply(const LeaseEntry& entry) {
+  Changes changes;
+  base::MutexLock lock(impl_->mu);
+  LeaseCounter& counter = impl_->counter;
+  if (entry.time.epoch != 0) {
+    const Nanos now = impl_->Now();
+    impl_->missed_at_reading = impl_->Real() - now;
+    // The ends on another clock leave the store too, so that no later start takes them for valid.
+    for (const int64_t id : counter.SetTime(entry.time, now) ? std::vector<int64_t>() : impl_->SortedIds()) {
+      Impl::Lease& lease = *impl_->Find(id);
+      if (lease.count.kind != CountKind::kLogClock) continue;
+      lease.count = {};
+      changes.records.push_back(Impl::RecordOf(id, lease));
     }
   }
-  Impl::Complete(std::move(ready), record.ttl_s);
-  return record;
+  for (const LeaseEntry::Item& item : entry.items) {
+    Impl::Lease* const lease = impl_->Find(item.id);
+    if (lease == nullptr) continue;
+    lease->remaining_ttl_s = item.remaining_ttl_s;
+    if (item.end && entry.time.epoch != 0) {
+      lease->count = counter.OfLoggedEnd(*item.end);
+    } else {
+      lease->count = {.kind = item.remaining_ttl_s == 0 ? CountKind::kRenewed : CountKind::kUnknown};
+    }
+    changes.records.push_back(Impl::RecordOf(item.id, *lease));
+  }
+  if (entry.promises) {
+    counter.Promise();
+    changes.clock = counter.stored();
+  }
+  if (entry.wish != LeaseEntry::Wish::kNothing && impl_->primary()) {
+    entry.wish == LeaseEntry::Wish::kAllEnds ? impl_->QueueAll() : impl_->recorder->Hurry();
+    impl_->Post(&Impl::WriteTime);
+  }
+  return changes;
+}
+
+void Lessor::BeginTerm(uint64_t term) {
+  base::MutexLock lock(impl_->mu);
+  impl_->counter.BeginTerm(term, impl_->Now());
 }
 
 void Lessor::Attach(int64_t id, std::string_view key) {
@@ -473,81 +708,113 @@ void Lessor::Recover(const LeaseRecord& record) {
   Impl::Lease& lease = impl_->leases[record.id];
   lease.ttl_s = std::max(record.ttl_s, impl_->options.min_ttl_s);
   lease.remaining_ttl_s = record.remaining_ttl_s;
-  impl_->Schedule(record.id, lease, impl_->Now());
+  lease.count = record.end ? impl_->counter.OfLoggedEnd(*record.end) : LeaseCounter::Count();
+}
+
+void Lessor::RecoverClock(const std::optional<StoredLeaseClock>& stored, uint64_t applied_term) {
+  base::MutexLock lock(impl_->mu);
+  impl_->counter.Recover(stored, applied_term, impl_->Now());
+  impl_->lacks_ends = impl_->counter.stored().time.epoch == 0;
+}
+
+void Lessor::AskForTime() {
+  impl_->Post(&Impl::WriteWish);
 }
 
 void Lessor::Clear() {
   Impl::Waiters waiters;
   {
     base::MutexLock lock(impl_->mu);
-    impl_->primary = false;
-    ++impl_->epoch;
+    waiters = impl_->StepDown();
     impl_->leases.clear();
     if (impl_->long_lists > 0) {
       for (auto it = impl_->attached.begin(); it != impl_->attached.end();) impl_->Forget(it++);
     }
     impl_->attached.clear();
-    impl_->expiries.Clear();
-    impl_->checkpoints.Clear();
-    waiters = impl_->TakeAllWaiters();
   }
-  Impl::Complete(std::move(waiters), Error::kNotLeader);
+  waiters.Fail();
 }
 
-void Lessor::Promote(Nanos extend) {
-  uint64_t epoch;
+void Lessor::Follow(bool has_leader) {
+  base::MutexLock lock(impl_->mu);
+  if (std::exchange(impl_->follows, has_leader) != has_leader && !impl_->primary()) impl_->UpdateClock();
+}
+
+void Lessor::OnElected(uint64_t term) {
+  impl_->Post([term](Impl& impl) {
+    {
+      base::MutexLock lock(impl.mu);
+      if (impl.stopped || impl.primary() || !impl.HasCountedLeases()) return;
+    }
+    impl.options.on_entry(term, {.promises = true}, [](bool) {});
+  });
+}
+
+void Lessor::Promote(uint64_t term, Nanos extend) {
+  Demote();
   {
     base::MutexLock lock(impl_->mu);
-    impl_->clock.Start();
+    impl_->term = term;
+    impl_->UpdateClock();
     const Nanos now = impl_->Now();
-    impl_->primary = true;
-    impl_->handed_out = false;
-    epoch = ++impl_->epoch;
-    impl_->checkpoints.Clear();
-    for (auto& [id, lease] : impl_->leases) {
-      lease.expiry = now + extend + Seconds(lease.recorded_s());
-      if (KVD_MUTANT("lease_early_on_new_leader")) lease.expiry = now + extend;
-      impl_->PushCheckpoint(id, lease, now, lease.recorded_s());
-    }
+    const LogTime time = impl_->counter.TimeAt(now);
+    impl_->recorder.emplace(time.epoch != 0 ? time : LogTime{.epoch = term}, now);
+    impl_->checkpoints_at = now;
     const Nanos wall = impl_->executor.clock().Wall();
-    for (const auto& [id, end] : std::exchange(impl_->resumed, {})) {
-      const auto it = impl_->leases.find(id);
-      if (it == impl_->leases.end()) continue;
-      it->second.expiry = std::clamp(now + (end - wall), now, it->second.expiry);
-      impl_->PushCheckpoint(id, it->second, now, it->second.recorded_s());
-      if (end <= wall) impl_->overdue.push_back(id);
+    const Ends resumed = std::exchange(impl_->resumed, {});
+    const absl::flat_hash_map<int64_t, Nanos> ends(resumed.begin(), resumed.end());
+    for (const int64_t id : impl_->SortedIds()) {
+      const auto end = ends.find(id);
+      if (end != ends.end() && end->second <= wall) impl_->overdue.push_back(id);
+      impl_->TakeOver(id, *impl_->Find(id), now, extend,
+                      end == ends.end() ? std::nullopt : std::optional(now + (end->second - wall)));
     }
     impl_->Spread();
   }
-  impl_->Arm(epoch);
-  if (HasOverdue()) ExpiredDone();
+  impl_->Post(&Impl::WriteTime);
+  ExpiredDone();
+}
+
+void Lessor::ForgetCounts() {
+  base::MutexLock lock(impl_->mu);
+  impl_->counter.Forget();
+  // The members that return may still count any lease.
+  for (auto& [id, lease] : impl_->leases) {
+    if (lease.count.kind == CountKind::kRenewed) lease.count = {};
+  }
 }
 
 void Lessor::Demote() {
   Impl::Waiters waiters;
   {
     base::MutexLock lock(impl_->mu);
-    impl_->primary = false;
-    ++impl_->epoch;
-    for (auto& [id, lease] : impl_->leases) {
-      lease.expiry = lease.expiry_entry = lease.checkpoint_entry = kForever;
-    }
-    impl_->expiries.Clear();
-    impl_->checkpoints.Clear();
-    waiters = impl_->TakeAllWaiters();
+    waiters = impl_->StepDown();
   }
-  Impl::Complete(std::move(waiters), Error::kNotLeader);
+  waiters.Fail();
+}
+
+void Lessor::RecordTime(Logged done) {
+  {
+    base::MutexLock lock(impl_->mu);
+    if (impl_->primary() && impl_->recorder->has_open_leases()) {
+      impl_->awaits_time.push_back(std::move(done));
+      return impl_->Post(&Impl::WriteTime);
+    }
+  }
+  done(true);
 }
 
 Lessor::Ends Lessor::Resign() {
   Ends ends;
+  Impl::Waiters waiters;
   {
     base::MutexLock lock(impl_->mu);
-    if (!std::exchange(impl_->primary, false)) return ends;
+    if (!impl_->primary()) return ends;
     const Nanos offset = impl_->executor.clock().Wall() - impl_->Now();
     for (const auto& [id, lease] : impl_->leases) ends.emplace_back(id, lease.expiry + offset);
+    waiters = impl_->StepDown();
   }
-  Demote();
+  waiters.Fail();
   return ends;
 }
 
@@ -563,9 +830,7 @@ bool Lessor::HasOverdue() const {
 }
 
 void Lessor::ExpiredDone() {
-  impl_->executor.Post([weak = impl_->weak_from_this()] {
-    if (auto self = weak.lock()) self->HandOutMore();
-  });
+  impl_->Post([](Impl& impl) { impl.HandOutExpired(/*earlier_are_done=*/true); });
 }
 
 Nanos Lessor::PauseExpiry(const std::vector<int64_t>& renewing) {
@@ -586,36 +851,60 @@ void Lessor::ResumeExpiry(Nanos paused_at) {
   impl_->pauses.erase(impl_->pauses.find(paused_at));
 }
 
-bool Lessor::IsPrimary() const {
+uint64_t Lessor::primary_in() const {
   base::MutexLock lock(impl_->mu);
-  return impl_->primary;
+  return impl_->term;
+}
+
+bool Lessor::NeedsEntry(const std::vector<int64_t>& ids) const {
+  if (KVD_MUTANT("counted_lease_renewed_without_entry")) return false;
+  base::MutexLock lock(impl_->mu);
+  if (!impl_->primary() || !impl_->recorder->has_open_leases()) return false;
+  const Nanos up_to = impl_->ExpiredUpTo();
+  for (const int64_t id : ids) {
+    const Impl::Lease* const lease = impl_->Find(id);
+    if (lease == nullptr) continue;
+    if (lease->expiry <= up_to) break;  // as RenewAtOnce will
+    if (lease->record.is_open()) return true;
+  }
+  return false;
+}
+
+void Lessor::LogRenewals(std::vector<int64_t> ids, Logged done) {
+  {
+    base::MutexLock lock(impl_->mu);
+    if (impl_->primary()) {
+      KVD_PROBE("lease/renewal waits for its entry");
+      const Nanos up_to = impl_->ExpiredUpTo();
+      size_t kept = 0;
+      for (const int64_t id : ids) {
+        const Impl::Lease* const lease = impl_->Find(id);
+        if (lease == nullptr || !lease->record.is_open() || lease->expiry <= up_to) continue;
+        if (kept < impl_->options.max_entry_items) ids[kept++] = id;
+      }
+      ids.resize(kept);
+      impl_->waiting.to_log.emplace_back(std::move(ids), std::move(done));
+      return impl_->Post(&Impl::WriteRenewals);
+    }
+  }
+  done(false);
 }
 
 void Lessor::Renew(int64_t id, RenewCallback done) {
   ErrorOr<int64_t> result = Error::kNotLeader;
   {
     base::MutexLock lock(impl_->mu);
-    if (impl_->primary) {
-      const auto it = impl_->leases.find(id);
-      const Nanos now = impl_->Now();
-      if (it == impl_->leases.end()) {
+    if (impl_->primary()) {
+      Impl::Lease* const lease = impl_->Find(id);
+      if (lease == nullptr) {
         result = Error::kLeaseNotFound;
-      } else if (it->second.expiry <= impl_->ExpiredUpTo() && !KVD_MUTANT("expired_lease_revived")) {
+      } else if (const bool expired = lease->expiry <= impl_->ExpiredUpTo();
+                 expired && !KVD_MUTANT("expired_lease_revived")) {
         KVD_PROBE("lease/renewal waits for the revocation");
-        impl_->waiting[id].push_back({std::move(done), /*for_checkpoint=*/false});
-        return;
-      } else {
-        Impl::Lease& lease = it->second;
-        impl_->Extend(id, lease, now);
-        if (impl_->HasCheckpoint(lease)) {
-          // The next leader would let the lease end at its old checkpoint, also at one that is not applied
-          // yet. So the answer waits until the log has cleared the checkpoint.
-          KVD_PROBE("lease/renewal waits for the checkpoint");
-          impl_->waiting[id].push_back({std::move(done), /*for_checkpoint=*/true});
-          impl_->ClearCheckpointSoon(id);
-          return;
-        }
-        result = lease.ttl_s;
+        return impl_->waiting.renewals[id].push_back(std::move(done));
+      } else if (expired || !lease->record.is_open() || KVD_MUTANT("counted_lease_renewed_without_entry")) {
+        impl_->Extend(id, *lease, impl_->Now());
+        result = lease->ttl_s;
       }
     }
   }
@@ -626,32 +915,32 @@ std::vector<int64_t> Lessor::RenewAtOnce(const std::vector<int64_t>& ids) {
   std::vector<int64_t> ttls;
   ttls.reserve(ids.size());
   base::MutexLock lock(impl_->mu);
-  if (!impl_->primary) return ttls;
+  if (!impl_->primary()) return ttls;
   const Nanos up_to = impl_->ExpiredUpTo();
   const Nanos now = impl_->Now();
   for (const int64_t id : ids) {
-    const auto it = impl_->leases.find(id);
-    if (it == impl_->leases.end()) {
-      ttls.push_back(0);
-      continue;
-    }
-    Impl::Lease& lease = it->second;
-    if (lease.expiry <= up_to || impl_->HasCheckpoint(lease)) break;
-    impl_->Extend(id, lease, now);
-    ttls.push_back(lease.ttl_s);
+    Impl::Lease* const lease = impl_->Find(id);
+    if (lease != nullptr && (lease->expiry <= up_to || lease->record.is_open())) break;
+    if (lease != nullptr) impl_->Extend(id, *lease, now);
+    ttls.push_back(lease == nullptr ? 0 : lease->ttl_s);
   }
   return ttls;
 }
 
-const Lessor::Stats& Lessor::stats() const {
-  return impl_->stats;
+void Lessor::Prolong(const std::vector<int64_t>& ids) {
+  base::MutexLock lock(impl_->mu);
+  if (!impl_->primary()) return;
+  const Nanos up_to = impl_->ExpiredUpTo();
+  for (const int64_t id : ids) {
+    Impl::Lease* const lease = impl_->Find(id);
+    if (lease == nullptr || lease->expiry <= up_to) continue;
+    impl_->Extend(id, *lease, impl_->Now());
+    impl_->recorder->Queue(id, lease->record);
+  }
 }
 
-size_t Lessor::waiting_renewals() const {
-  base::MutexLock lock(impl_->mu);
-  size_t n = 0;
-  for (const auto& [id, list] : impl_->waiting) n += list.size();
-  return n;
+const Lessor::Stats& Lessor::stats() const {
+  return impl_->stats;
 }
 
 bool Lessor::Exists(int64_t id) const {
@@ -668,7 +957,7 @@ ErrorOr<Lessor::Info> Lessor::TimeToLive(int64_t id, bool with_keys) const {
     if (it == impl_->leases.end()) return Error::kLeaseNotFound;
     const Impl::Lease& lease = it->second;
     info = {.id = id, .granted_ttl_s = lease.ttl_s, .remaining_ttl_s = lease.ttl_s};
-    if (impl_->primary) {
+    if (impl_->primary()) {
       const auto left = std::chrono::duration_cast<std::chrono::seconds>(lease.expiry - impl_->Now());
       info.remaining_ttl_s = std::max<int64_t>(left.count(), 0);
     }

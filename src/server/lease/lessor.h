@@ -1,22 +1,20 @@
 // The leases of one member, and the keys that are attached to each. On the leader ("primary") the lessor also
 // knows when each lease expires.
 //
-// Grants, revocations, checkpoints and attachments come from the applied log, so they are equal on every
-// member. Only the leader lets leases expire: it proposes a LeaseRevoke for each expired lease, and the lease
-// ends when that entry is applied.
+// Grants, revocations and attachments come from the applied log, so they are equal on every member. Only the leader
+// lets leases expire: it proposes a LeaseRevoke for each expired lease, and the lease ends when that entry is applied.
 //
 // The applier stores a LeaseRecord for each lease (lease_record.h) in the batch of the entry. Attachments are
 // not stored here. When a member starts, it calls Recover for every record, then Attach for every key that
 // names a lease.
 //
-// Time: expiry is measured on a LeaseClock, which leaves out the pauses of the process. A new leader gives every
-// lease its full TTL, or the time that its last checkpoint recorded, plus `extend`. So a change of leaders can delay an expiry, but
-// never hasten it.
+// Time: expiry is measured on a LeaseClock. Every member counts the time of the leases that nobody renews
+// (lease_counter.h), and the leader writes to the log what they need for that (lease_recorder.h). A new leader goes on from
+// its count, and gives each other lease its full TTL. So a change of leaders never hastens an expiry.
 //
-// Thread-safety: any thread may call every method. The applier calls Grant, Revoke, Checkpoint, Attach and
-// Detach in log order. The callbacks of Options run on `executor`. The callback of Renew runs on the caller's
-// thread or, if it had to wait, on the thread that calls Revoke, Checkpoint, Clear or Demote. The destructor
-// drops it. No lock is held while one of these callbacks runs.
+// Thread-safety: any thread may call every method. The applier calls those "from the applied log" in log order. The
+// callbacks of Options run on `executor`. Other callbacks run on the caller's thread or, if they had to wait, on the
+// thread that ends the wait. The destructor drops them. No lock is held while a callback runs.
 //
 // Ownership: `executor` must outlive the lessor or have been stopped. Units: TTLs are seconds, as in the API.
 // Errors: kLeaseNotFound, kLeaseExists, kLeaseTtlTooLarge. Renewals fail with kNotLeader where this member
@@ -36,6 +34,7 @@
 #include "base/key_interval.h"
 #include "base/metrics.h"
 #include "server/errors/error.h"
+#include "server/lease/lease_entry.h"
 #include "server/lease/lease_record.h"
 
 namespace kvd::base {
@@ -52,13 +51,11 @@ inline constexpr int64_t kMaxLeaseTtlSeconds = 9'000'000'000;
 // The shortest TTL that a member grants: 1.5 election timeouts, rounded up.
 int64_t MinLeaseTtlSeconds(base::Nanos election_timeout);
 
-struct LeaseCheckpoint {
-  int64_t id = 0;
-  int64_t remaining_ttl_s = 0;
-};
-
 class Lessor {
  public:
+  // Gets whether an entry has been applied.
+  using Logged = absl::AnyInvocable<void(bool ok)>;
+
   struct Options {
     int64_t min_ttl_s = 2;
     base::Nanos scan_interval = std::chrono::milliseconds(500);
@@ -69,17 +66,13 @@ class Lessor {
     int revokes_per_second = 20'000;
     // An expired lease that still exists after this time is given to on_expired again.
     base::Nanos revoke_retry_interval = std::chrono::seconds(3);
-    // How often the leader records the remaining time of leases that live longer than this. Zero: never.
+    // How often the leader also writes etcd's checkpoints, for leases that live longer than this. Zero: never.
     base::Nanos checkpoint_interval{0};
-    // Until its first renewal, a lease also gets one after each fifth of its TTL. For members that restart often.
-    bool checkpoints_early = false;
-    int max_checkpoints_per_scan = 1000;
-    // Must propose a LeaseRevoke for each lease, and call ExpiredDone when all are answered. Called on the
-    // primary only.
-    absl::AnyInvocable<void(std::vector<int64_t> ids)> on_expired = nullptr;
-    // Must propose one LeaseCheckpoint request. Called on the primary only, and only if checkpoint_interval >
-    // 0.
-    absl::AnyInvocable<void(std::vector<LeaseCheckpoint>)> on_checkpoint = nullptr;
+    size_t max_entry_items = 1024;
+    // Must propose a LeaseRevoke for each lease, valid only in this term, and call ExpiredDone when all are answered.
+    absl::AnyInvocable<void(uint64_t term, std::vector<int64_t> ids)> on_expired = nullptr;
+    // Must propose the entry after those of earlier calls, valid only in this term; 0: in any.
+    absl::AnyInvocable<void(uint64_t term, const LeaseEntry&, Logged)> on_entry = nullptr;
   };
   // Gets the TTL that is now in force.
   using RenewCallback = absl::AnyInvocable<void(ErrorOr<int64_t> ttl_s)>;
@@ -108,9 +101,15 @@ class Lessor {
   // Removes the lease and returns its keys, sorted. The caller deletes them and the record in one revision.
   // kLeaseNotFound.
   ErrorOr<std::vector<std::string>> Revoke(int64_t id);
-  // Records the remaining time of a lease; 0 clears the checkpoint. The caller stores the record.
-  // kLeaseNotFound.
-  ErrorOr<LeaseRecord> Checkpoint(int64_t id, int64_t remaining_ttl_s);
+  // What the caller must store.
+  struct Changes {
+    std::vector<LeaseRecord> records;
+    std::optional<StoredLeaseClock> clock;
+  };
+  // Passes over leases that do not exist.
+  Changes Apply(const LeaseEntry& entry);
+  // Before the first entry of a term, whatever it contains.
+  void BeginTerm(uint64_t term);
   // Attaches the key to this lease, and detaches it from any other. Does nothing if the lease does not exist.
   // Takes a time that grows with the logarithm of the lease's keys, as does Detach.
   void Attach(int64_t id, std::string_view key);
@@ -120,18 +119,32 @@ class Lessor {
 
   // Adds a stored lease, or replaces the one with this ID. Raises the TTL to min_ttl_s.
   void Recover(const LeaseRecord& record);
+  // After the last call of Recover.
+  void RecoverClock(const std::optional<StoredLeaseClock>& stored, uint64_t applied_term);
+  // Asks the leader for the time that this member has not counted, once it has caught up after a start or a snapshot.
+  void AskForTime();
   // Removes all leases, before those of a received snapshot are recovered. Waiting renewals fail with
   // kNotLeader. The lessor is not primary afterwards.
   void Clear();
 
   // --- Leadership ---
 
-  // This member leads now: leases begin to expire. Each gets its remaining time plus `extend`, an election
-  // timeout.
-  void Promote(base::Nanos extend);
+  // Whether another member is known to lead. Time counts only then, and on the primary.
+  void Follow(bool has_leader);
+  // This member has won the election of this term. Tells the others at once that their counts stay valid, because it may
+  // be replaced before it has applied its log.
+  void OnElected(uint64_t term);
+  // This member leads in this term, and has applied all earlier ones: leases begin to expire. Each ends `extend` later
+  // than it would have, which is an election timeout. That does not add up over several changes of the leader.
+  void Promote(uint64_t term, base::Nanos extend);
+  // The log may lack renewals, as after a recovery. The next Promote gives each lease its full TTL.
+  void ForgetCounts();
   // This member no longer leads: leases do not expire here, and waiting renewals fail with kNotLeader.
   void Demote();
-  bool IsPrimary() const;
+  // The term of the last Promote; 0 if this member is not primary.
+  uint64_t primary_in() const;
+  // Before the primary stops: writes the present time to the log. Calls `done` at once if there is nothing to write.
+  void RecordTime(Logged done);
   // The deadlines of leases by their IDs, on the wall clock.
   using Ends = std::vector<std::pair<int64_t, base::Nanos>>;
   // Demotes, and returns the deadlines at that time.
@@ -151,19 +164,22 @@ class Lessor {
 
   // --- Requests ---
 
-  // Gives the lease its full TTL again. Errors: kNotLeader, kLeaseNotFound.
+  // Whether other members may count the time of one of these leases, so that its renewal needs LogRenewals first.
+  bool NeedsEntry(const std::vector<int64_t>& ids) const;
+  // Writes one entry for those of the leases that need it, or for as many as fit.
+  void LogRenewals(std::vector<int64_t> ids, Logged done);
+  // Gives the lease its full TTL again. Errors: kLeaseNotFound; kNotLeader, also if the renewal needs an entry.
   //
-  // `done` waits in two cases. A lease that has expired but is not revoked yet is not renewed: `done` gets
-  // kLeaseNotFound once it is revoked, or kNotLeader. A lease with a checkpoint is renewed, but the next
-  // leader would use the checkpoint: `done` waits until the log has cleared it.
+  // A lease that has expired but is not revoked yet is not renewed: `done` waits, and gets kLeaseNotFound once the
+  // lease is revoked, or kNotLeader.
   //
   // REQUIRES: the caller has confirmed its leadership with a quorum, and limits the wait.
   void Renew(int64_t id, RenewCallback done);
   // Renews the leases in order, up to the first one for which Renew would wait or fail with kNotLeader. Returns
   // their TTLs, with 0 for a lease that does not exist. REQUIRES: as Renew.
   std::vector<int64_t> RenewAtOnce(const std::vector<int64_t>& ids);
-  // The number of renewals whose callback waits.
-  size_t waiting_renewals() const;
+  // For renewals that have failed: the leases that have not expired get their full TTL, but the next leader may not know.
+  void Prolong(const std::vector<int64_t>& ids);
 
   bool Exists(int64_t id) const;
   // Errors: kLeaseNotFound. With many keys it takes long, but holds the lock for a few milliseconds at most.

@@ -70,10 +70,7 @@ NodeOptions NodeOptionsOf(const Config& config, const MemoryShares& memory, base
   if (members_join) node.founders.members = InitialMembers(config).value_or(std::vector<Member>());
   node.founders.token = config.library.token;
   node.founders.is_open = config.library.is_open || (members_join && config.HasClusterFile());
-  // A static cluster may have members of etcd, which clear a checkpoint only with the feature gate.
-  node.lease_checkpoints = config.features.lease_checkpoint || config.library.is_open ||
-                           (config.library.is_embedded && members_join);
-  node.early_checkpoints = config.library.is_embedded;
+  node.lease_checkpoints = config.features.lease_checkpoint;
   node.leaves_without_space = !config.library.is_embedded;
   node.auto_promote_learners = config.auto_promote_learners || members_join;
   const absl::StatusOr<AuthTokenSettings> tokens = ParseAuthToken(config.auth_token);

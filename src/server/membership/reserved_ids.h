@@ -14,6 +14,8 @@ inline constexpr int64_t kReservedIds = int64_t{0x6b76642d}
 inline constexpr int64_t kHistoryLeases = kReservedIds | 0x68000000;  // "h" and the generation (history.h)
 inline constexpr int64_t kApplyLevelLeases =
     kReservedIds | 0x6c760000;  // "lv" and the level (replica/apply_level.h)
+// "t" and a number. No lease has these IDs; they carry values in a log entry (lease/lease_entry.h).
+inline constexpr int64_t kLeaseTimeIds = kReservedIds | 0x74000000;
 inline constexpr int64_t kFenceLeases =
     kReservedIds | 0x80000000;  // and 31 bits of the member (replica/fence.h)
 

@@ -62,23 +62,33 @@ LeaseKeeper::LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& 
 // That round also waits for this member's disk, but the followers commit a revocation without it. So expiry pauses
 // meanwhile. It pauses for all leases, because the other renewals of a stream wait behind this one.
 void LeaseKeeper::RenewHere(std::vector<int64_t> ids, Renewed done) {
-  if (KVD_MUTANT("renew_without_quorum")) return RenewAsLeader(ids, std::move(done));
-  if (KVD_MUTANT("lease_expires_during_renewal")) {
-    return cluster_.LinearizableRead([this, ids, done = std::move(done)](Error error) mutable {
-      error == Error::kOk ? RenewAsLeader(ids, std::move(done)) : done(error, {});
-    });
-  }
   const Pause pause{lessor_.PauseExpiry(ids), Now()};
-  cluster_.LinearizableRead([this, pause, ids = std::move(ids), done = std::move(done)](Error error) mutable {
-    if (error == Error::kOk) {
-      RenewAsLeader(ids, std::move(done));
-      return ResumeExpiry(pause);
-    }
-    // The client gets no promise, but it may take most of a TTL to try again.
-    lessor_.RenewAtOnce(ids);
-    reads_fail_.exchange(true) ? ResumeExpiry(pause) : ResumeExpiryOnceReadsWork(pause);
-    done(Error::kNotLeader, {});
-  });
+  auto renew = [this, pause, ids = std::move(ids), done = std::move(done)](Error error) mutable {
+    const bool confirmed = error == Error::kOk && Leads();
+    if (!confirmed || !lessor_.NeedsEntry(ids)) return FinishRenewal(confirmed, pause, ids, std::move(done));
+    lessor_.LogRenewals(ids, [this, pause, ids, reply = std::move(done)](bool logged) mutable {
+      FinishRenewal(logged, pause, ids, std::move(reply));
+    });
+  };
+  if (KVD_MUTANT("renew_without_quorum")) return renew(Error::kOk);
+  cluster_.LinearizableRead(std::move(renew));
+}
+
+bool LeaseKeeper::Leads() const {
+  if (KVD_MUTANT("replaced_leader_renews")) return lessor_.primary_in() != 0;
+  const RaftDriver::State state = cluster_.raft();
+  return state.role == raft::Role::kLeader && state.term == lessor_.primary_in();
+}
+
+void LeaseKeeper::FinishRenewal(bool confirmed, Pause pause, const std::vector<int64_t>& ids, Renewed done) {
+  if (confirmed) {
+    RenewAsLeader(ids, std::move(done));
+    return ResumeExpiry(pause);
+  }
+  // The client gets no promise, but it may take most of a TTL to try again.
+  lessor_.Prolong(ids);
+  reads_fail_.exchange(true) ? ResumeExpiry(pause) : ResumeExpiryOnceReadsWork(pause);
+  done(Error::kNotLeader, {});
 }
 
 // Clients that were held up get as much time again to send their renewals.
@@ -159,7 +169,7 @@ void LeaseKeeper::MakeNextList() {
 void LeaseKeeper::TellHere(std::vector<lease_wire::Question> questions, MayList may_list, Infos done) {
   auto tell = [this, asked = std::move(questions), may = std::move(may_list),
                reply = std::move(done)](Error error) mutable {
-    if (error != Error::kOk) return reply(Error::kNotLeader, {});
+    if (error != Error::kOk || !Leads()) return reply(Error::kNotLeader, {});
     size_t bytes = ListBytes(asked.front());
     size_t count = 1;
     for (; count < asked.size(); ++count) {
@@ -174,8 +184,8 @@ void LeaseKeeper::TellHere(std::vector<lease_wire::Question> questions, MayList 
         ErrorOr<Lessor::Info> info = lessor_.TimeToLive(question.id, question.keys);
         infos.push_back(info.ok() ? *std::move(info) : Lessor::Info());
       }
-      // The read also succeeds at a member that has become a follower, which knows no deadlines.
-      listed(lessor_.IsPrimary() ? Error::kOk : Error::kNotLeader, infos);
+      // A member that has become a follower meanwhile knows no deadlines.
+      listed(Leads() ? Error::kOk : Error::kNotLeader, infos);
     });
   };
   if (KVD_MUTANT("time_to_live_without_quorum")) return tell(Error::kOk);
@@ -237,7 +247,7 @@ void LeaseKeeper::ServeTimeToLive(const PeerRequest& request, PeerReceiver::Resp
 
 // Each revocation is valid only in the term in which this member took charge: the next leader may have
 // renewed the lease.
-void LeaseKeeper::RevokeExpired(std::vector<int64_t> ids) {
+void LeaseKeeper::RevokeExpired(raft::Term term, std::vector<int64_t> ids) {
   if (ids.empty() || cluster_.stopped()) return;
   struct Work {
     std::vector<int64_t> ids;
@@ -248,43 +258,41 @@ void LeaseKeeper::RevokeExpired(std::vector<int64_t> ids) {
   work->ids = std::move(ids);
   auto step = std::make_shared<std::function<void()>>();
   // Every request that is under way holds `step`; the function itself must not, or it would never be freed.
-  *step = [this, work, weak = std::weak_ptr<std::function<void()>>(step)] {
+  *step = [this, term, work, weak = std::weak_ptr<std::function<void()>>(step)] {
     const size_t at = work->next.fetch_add(1);
     std::shared_ptr<std::function<void()>> self = weak.lock();
     if (at >= work->ids.size() || self == nullptr) return;
     std::string request;
     AppendInt64Field(request, 1, work->ids[at]);
-    cluster_.Propose(RequestField::kLeaseRevoke, request, charge_term_.load(std::memory_order_acquire),
-                     [this, work, self](ApplyOutcome&& outcome) {
-                       if (outcome.error == Error::kStopped) return;
-                       if (outcome.error == Error::kOk) expired_.Add();
-                       if (work->done.fetch_add(1) + 1 == work->ids.size()) lessor_.ExpiredDone();
-                       (*self)();
-                     });
+    cluster_.Propose(RequestField::kLeaseRevoke, request, term, [this, work, self](ApplyOutcome&& outcome) {
+      if (outcome.error == Error::kStopped) return;
+      if (outcome.error == Error::kOk) expired_.Add();
+      if (work->done.fetch_add(1) + 1 == work->ids.size()) lessor_.ExpiredDone();
+      (*self)();
+    });
   };
   const size_t parallel = std::min(kRevokesAtOnce, work->ids.size());
   for (size_t i = 0; i < parallel; ++i) (*step)();
 }
 
-void LeaseKeeper::ProposeCheckpoints(const std::vector<LeaseCheckpoint>& checkpoints) {
-  std::string request;
-  for (const LeaseCheckpoint& checkpoint : checkpoints) {
-    std::string one;
-    AppendInt64Field(one, 1, checkpoint.id);
-    AppendInt64Field(one, 2, checkpoint.remaining_ttl_s);
-    AppendBytesField(request, 1, one);
-  }
-  cluster_.Propose(RequestField::kLeaseCheckpoint, request, charge_term_.load(std::memory_order_acquire),
-                   [](ApplyOutcome&&) {});
+void LeaseKeeper::ProposeEntry(raft::Term term, const LeaseEntry& entry, Lessor::Logged done) {
+  cluster_.Propose(
+      RequestField::kLeaseCheckpoint, EncodeLeaseEntry(entry), term == 0 ? std::nullopt : std::optional(term),
+      [done = std::move(done)](ApplyOutcome&& outcome) mutable { done(outcome.error == Error::kOk); });
 }
 
 // --- After an election. ---
 
 void LeaseKeeper::OnStateChange(const RaftDriver::State& state) {
   consensus_role_.AssertHeld();
+  // The lessor's lock can be held for long, and the apply thread can be busy for longer.
+  background_.Post([this, follows = state.leader != raft::kNoNode && state.role != raft::Role::kLeader] {
+    lessor_.Follow(follows);
+  });
   const raft::Term leads_in = state.role == raft::Role::kLeader ? state.term : raft::Term();
   if (leads_in == leads_in_) return;
   leads_in_ = leads_in;
+  if (leads_in != 0) lessor_.OnElected(leads_in);
   apply_.Post([this, leads_in] {
     apply_role_.AssertHeld();
     lessor_.Demote();
@@ -299,12 +307,12 @@ void LeaseKeeper::OnAppliedTerm(raft::Term term) {
   TakeCharge();
 }
 
-// A new leader may not know yet how much of its log is committed. It knows every renewal and checkpoint of
+// A new leader may not know yet how much of its log is committed. It knows the entries of
 // earlier leaders only once the first entry of its own term is applied.
 void LeaseKeeper::TakeCharge() {
   if (pending_term_ == 0 || applied_term_ != pending_term_) return;
-  charge_term_.store(std::exchange(pending_term_, 0), std::memory_order_release);
-  lessor_.Promote(options_.election_timeout);
+  if (options_.is_recovered()) lessor_.ForgetCounts();
+  lessor_.Promote(std::exchange(pending_term_, 0), options_.election_timeout);
 }
 
 }  // namespace kvd::server

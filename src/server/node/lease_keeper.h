@@ -33,6 +33,8 @@ class LeaseKeeper {
     base::Nanos request_timeout{0};
     base::Nanos election_timeout{0};
     raft::Term applied_term = 0;  // of the last entry that the state machine holds at the start
+    // Whether the log is that of a recovery, and no leader has served from it yet.
+    std::function<bool()> is_recovered = [] { return false; };
   };
 
   LeaseKeeper(const Options& options, Lessor& lessor, ClusterAccess& cluster, base::Executor& consensus,
@@ -56,8 +58,8 @@ class LeaseKeeper {
   void ServeTimeToLive(const PeerRequest& request, PeerReceiver::Respond respond);
 
   // The callbacks of the lessor (Lessor::Options).
-  void RevokeExpired(std::vector<int64_t> ids);
-  void ProposeCheckpoints(const std::vector<LeaseCheckpoint>& checkpoints);
+  void RevokeExpired(raft::Term term, std::vector<int64_t> ids);
+  void ProposeEntry(raft::Term term, const LeaseEntry& entry, Lessor::Logged done);
 
   // The hooks of the replica (Replica::Hooks), on their executors.
   void OnStateChange(const RaftDriver::State& state);
@@ -75,8 +77,12 @@ class LeaseKeeper {
   };
   using Infos = absl::AnyInvocable<void(Error, const std::vector<Lessor::Info>&)>;
 
+  // Whether this member leads, and the lessor has the deadlines of this term. A read alone does not show that, because
+  // it also succeeds at a follower. The lessor alone does not, because it learns of an election only after a long apply.
+  bool Leads() const;
   // These fail with kNotLeader, unless this member is confirmed as the leader.
   void RenewHere(std::vector<int64_t> ids, Renewed done);
+  void FinishRenewal(bool confirmed, Pause pause, const std::vector<int64_t>& ids, Renewed done);
   void RenewAsLeader(const std::vector<int64_t>& ids, Renewed done);
   // Answers the first questions: as many as have short lists together, or one.
   void TellHere(std::vector<lease_wire::Question> questions, MayList may_list, Infos done);
@@ -117,7 +123,6 @@ class LeaseKeeper {
   std::atomic<bool> reads_fail_{false};  // ResumeExpiryOnceReadsWork is under way
   base::Counter expired_;
   std::atomic<base::Nanos> forwarded_at_{base::Nanos::min()};
-  std::atomic<raft::Term> charge_term_{0};  // the term in which this member last took charge of the leases
 };
 
 }  // namespace kvd::server

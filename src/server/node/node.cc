@@ -30,6 +30,8 @@ namespace {
 constexpr base::Nanos kHousekeeping = std::chrono::milliseconds(250);
 // For the last writes of an orderly stop. What is missing is applied from the log at the next start.
 constexpr base::Nanos kStopLimit = std::chrono::seconds(5);
+// For the last entry with the time of the leases. Without it, they gain as much time as in a crash.
+constexpr base::Nanos kLeaseTimeLimit = std::chrono::milliseconds(500);
 // How long a former leader stays to pass on the proposals of followers that do not know its successor yet. Only
 // changes of the membership, and followers of etcd or kvd 0.6, need that.
 constexpr base::Nanos kRelayTime = std::chrono::milliseconds(200);
@@ -123,14 +125,19 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
       snapshot_images_(*store_, executors.scans),
       auth_(options_.auth_token_ttl),
       cluster_(Cluster::Options{options_.settings.max_learners}),
-      lessor_(Lessor::Options{
-                  .min_ttl_s = MinLeaseTtlSeconds(options_.ElectionTimeout()),
-                  .checkpoint_interval =
-                      options_.lease_checkpoints ? options_.limits.lease_checkpoint_interval : base::Nanos(0),
-                  .checkpoints_early = options_.early_checkpoints,
-                  .on_expired = [this](std::vector<int64_t> ids) { leases_->RevokeExpired(std::move(ids)); },
-                  .on_checkpoint =
-                      [this](const std::vector<LeaseCheckpoint>& c) { leases_->ProposeCheckpoints(c); }},
+      lessor_(Lessor::Options{.min_ttl_s = MinLeaseTtlSeconds(options_.ElectionTimeout()),
+                              .checkpoint_interval = options_.lease_checkpoints
+                                                         ? options_.limits.lease_checkpoint_interval
+                                                         : base::Nanos(0),
+                              .max_entry_items = ItemsInLeaseEntry(options_.settings.max_request_bytes),
+                              .on_expired =
+                                  [this](uint64_t term, std::vector<int64_t> ids) {
+                                    leases_->RevokeExpired(raft::Term(term), std::move(ids));
+                                  },
+                              .on_entry =
+                                  [this](uint64_t term, const LeaseEntry& entry, Lessor::Logged done) {
+                                    leases_->ProposeEntry(raft::Term(term), entry, std::move(done));
+                                  }},
               executors.background) {
   cluster_.SetIds(member_id_, cluster_id_);
   cluster_.SetBootstrapMembers(state.unusable.empty() ? members : disk.known_members());
@@ -191,7 +198,8 @@ Node::Node(NodeOptions options, NodeExecutors executors, MemberDisk& disk, Membe
   leases_ = std::make_unique<LeaseKeeper>(
       LeaseKeeper::Options{.request_timeout = options_.RequestTimeout(),
                            .election_timeout = options_.ElectionTimeout(),
-                           .applied_term = raft::Term(store_->applied().term)},
+                           .applied_term = raft::Term(store_->applied().term),
+                           .is_recovered = [this] { return history_->is_unpublished(); }},
       lessor_, *access_, executors.consensus, executors.apply, executors.background, executors.lists);
   log_trimmer_ = std::make_unique<LogTrimmer>(
       LogTrimmer::Options{
@@ -389,6 +397,11 @@ void Node::HandOver(base::Nanos limit) {
 }
 
 void Node::Stop() {
+  // No other member has taken over, so none may have counted the time of the leases.
+  auto recorded = std::make_shared<std::promise<void>>();
+  const std::future<void> has_time = recorded->get_future();
+  lessor_.RecordTime([recorded](bool) { recorded->set_value(); });
+  has_time.wait_for(kLeaseTimeLimit);
   integrity_->Stop();
   replica_->Stop();
   hub_->Shutdown(absl::StatusCode::kUnavailable, ErrorText(Error::kStopped));
@@ -471,12 +484,14 @@ bool Node::InstallSnapshot(const raft::Snapshot& snapshot) {
   own_membership_->OnSnapshot();
   repair_->OnInstalled(snapshot.meta.index, repairs);
   integrity_->OnSnapshot();
+  lessor_.AskForTime();
   return true;
 }
 
 void Node::OnCaughtUp() {
   if (absl::Status v2 = v2_guard_->CheckCaughtUp(*cluster_.View()); !v2.ok())
     return events_.on_end(End::kUnfit, std::string(v2.message()));
+  lessor_.AskForTime();
   integrity_->Admit([this] {
     space_->OnCaughtUp([this] {
       if (replica_->stopped()) return;

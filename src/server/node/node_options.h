@@ -62,13 +62,12 @@ struct NodeOptions {
   std::vector<std::string> client_urls;  // published to the cluster
   std::string cas_of_file;               // as in Config
   base::Nanos heartbeat = std::chrono::milliseconds(100);
-  int election_ticks = 10;     // heartbeats in an election timeout
-  int patience_ticks = 0;      // as in raft::Config
-  uint64_t scrub_rate = 0;     // bytes per second; 0: no limit
-  base::Nanos keep_time{0};    // of the key history; 0: not set
-  int64_t keep_revisions = 0;  // likewise
-  bool lease_checkpoints = false;
-  bool early_checkpoints = false;                        // Lessor::Options::checkpoints_early
+  int election_ticks = 10;         // heartbeats in an election timeout
+  int patience_ticks = 0;          // as in raft::Config
+  uint64_t scrub_rate = 0;         // bytes per second; 0: no limit
+  base::Nanos keep_time{0};        // of the key history; 0: not set
+  int64_t keep_revisions = 0;      // likewise
+  bool lease_checkpoints = false;  // etcd's, for members of etcd that have its feature gate
   base::Nanos auth_token_ttl = std::chrono::minutes(5);  // see AuthStore
   // Between two comparisons of the members' hashes of compactions; 0: none.
   base::Nanos compact_hash_check_interval{0};

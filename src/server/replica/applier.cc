@@ -29,6 +29,7 @@
 #include "server/requests/kv_requests.h"
 #include "server/requests/log_entry.h"
 #include "server/requests/parse_request.h"
+#include "storage/meta.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -232,6 +233,7 @@ bool Applier::ApplyEntries(std::deque<raft::Entry>& entries) {
     // After a start the log is replayed from before the state machine's index.
     if (entry.index <= index) continue;
     KVD_CHECK(entry.index == index + 1, "committed entries come without a gap");
+    if (entry.term != term) parts_.lessor.BeginTerm(entry.term);
     if (entry.type != raft::EntryType::kNormal) {
       conf_change = std::move(entry);
       break;
@@ -447,18 +449,14 @@ void Applier::ApplyLeaseRevoke(std::string_view body, uint64_t id, Batch& batch)
 }
 
 void Applier::ApplyLeaseCheckpoint(std::string_view body, uint64_t id, Batch& batch) {
-  etcdserverpb::LeaseCheckpointRequest request;
-  if (!ParseRequest(body, &request)) return batch.Answer(id, Error::kInternal);
-  Error error = Error::kOk;
-  for (const etcdserverpb::LeaseCheckpoint& checkpoint : request.checkpoints()) {
-    ErrorOr<LeaseRecord> record = parts_.lessor.Checkpoint(checkpoint.id(), checkpoint.remaining_ttl());
-    if (!record.ok()) {
-      error = record.error();
-      break;
-    }
-    batch.apply().PutTable(Table::kLease, EncodeLeaseKey(record->id), EncodeLeaseRecord(*record));
-  }
-  batch.Answer(id, error);
+  const std::optional<LeaseEntry> entry = DecodeLeaseEntry(body);
+  if (!entry) return batch.Answer(id, Error::kInternal);
+  const Lessor::Changes changes = parts_.lessor.Apply(*entry);
+  for (const LeaseRecord& record : changes.records)
+    batch.apply().PutTable(Table::kLease, EncodeLeaseKey(record.id), EncodeLeaseRecord(record));
+  if (changes.clock)
+    batch.apply().PutTable(Table::kMeta, storage::kLeaseClockKey, EncodeLeaseClock(*changes.clock));
+  batch.Answer(id, Error::kOk);
 }
 
 void Applier::ApplyAlarm(std::string_view body, uint64_t id, Batch& batch) {

@@ -12,6 +12,7 @@
 #include "server/membership/cluster.h"
 #include "server/replica/alarms.h"
 #include "server/replica/batch_tables.h"
+#include "storage/meta.h"
 #include "storage/store.h"
 
 namespace kvd::server {
@@ -76,6 +77,10 @@ absl::Status LoadTables(const StateMachine& machine) {
                                    [&machine](const LeaseRecord& lease) { machine.lessor.Recover(lease); });
   if (!loaded.ok()) return loaded;
   const storage::DamageProbe probe;
+  std::string clock;
+  const bool has_clock = machine.store.GetTable(storage::Table::kMeta, storage::kLeaseClockKey, &clock);
+  machine.lessor.RecoverClock(has_clock ? DecodeLeaseClock(clock) : std::nullopt,
+                              machine.store.applied().term);
   machine.store.ForEachLeasedKey(
       [&machine](std::string_view key, int64_t lease) { machine.lessor.Attach(lease, key); });
   return probe.status();

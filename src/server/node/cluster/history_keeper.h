@@ -69,6 +69,11 @@ class HistoryKeeper {
   // --- Any thread. ---
   // 0 until it is known.
   uint64_t id() const;
+  // Whether the ID is known, but not in the applied log, as between a recovery and its first leader.
+  bool is_unpublished() const {
+    const uint64_t known = id();
+    return known != 0 && InLease(GenerationOf(known)) != known;
+  }
   // False while the member is blank: it must first know its history, and store that it is about to take part.
   bool may_publish() const;
   // The members that this one has refused in the last seconds.

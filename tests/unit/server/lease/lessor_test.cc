@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <deque>
 #include <map>
 #include <memory>
 #include <set>
@@ -14,6 +15,7 @@
 #include "base/executor.h"
 #include "base/random.h"
 #include "storage/engine/engine.h"
+#include "storage/meta.h"
 #include "storage/store.h"
 #include "support/model_engine.h"
 #include "support/sim_executor.h"
@@ -32,24 +34,55 @@ class LessorTest : public testing::Test {
   LessorTest() : scheduler_(1), executor_(scheduler_.NewExecutor("lease")) { Make({}); }
 
   void Make(Lessor::Options options) {
-    options.on_expired = [this](const std::vector<int64_t>& ids) {
+    options.on_expired = [this](uint64_t, const std::vector<int64_t>& ids) {
       batches_.push_back(ids.size());
       for (int64_t id : ids) expired_.push_back(id);
     };
-    options.on_checkpoint = [this](const std::vector<LeaseCheckpoint>& points) {
-      for (const LeaseCheckpoint& p : points) checkpoints_.push_back({p.id, p.remaining_ttl_s});
+    options.on_entry = [this](uint64_t, const LeaseEntry& entry, Lessor::Logged done) {
+      for (const LeaseEntry::Item& item : entry.items) {
+        if (item.remaining_ttl_s > 0) checkpoints_.push_back({item.id, item.remaining_ttl_s});
+      }
+      unapplied_.emplace_back(entry, std::move(done));
+      if (!holds_entries_) ApplyNext();
     };
     lessor_ = std::make_unique<Lessor>(std::move(options), *executor_);
+  }
+
+  void Promote(base::Nanos extend) {
+    lessor_->BeginTerm(++term_);
+    lessor_->Promote(term_, extend);
+  }
+  void ApplyNext() {
+    auto [entry, done] = std::move(unapplied_.front());
+    unapplied_.pop_front();
+    for (const LeaseRecord& record : lessor_->Apply(entry).records) stored_[record.id] = record;
+    done(true);
+  }
+  // As a leader of etcd writes it.
+  std::vector<LeaseRecord> Checkpoint(int64_t id, int64_t remaining_ttl_s) {
+    return lessor_->Apply({.items = {{id, remaining_ttl_s}}}).records;
+  }
+  // Follows a leader that has said that the lease 1 of 100 s has 10 s left.
+  void FollowWithACountedLease() {
+    lessor_->BeginTerm(++term_);
+    lessor_->Follow(true);
+    ASSERT_TRUE(lessor_->Grant(1, 100).ok());
+    changes_ =
+        lessor_->Apply({.items = {{1, 0, seconds(100)}}, .promises = true, .time = {term_, seconds(90)}});
   }
 
   // What a renewal answered: its TTL, -1 if the lease was not found, -2 if the member does not lead; nothing
   // yet: 0.
   std::shared_ptr<int64_t> Renew(int64_t id) {
     auto answer = std::make_shared<int64_t>(0);
-    lessor_->Renew(id, [answer](ErrorOr<int64_t> ttl) {
-      ASSERT_EQ(*answer, 0) << "answered twice";
-      *answer = ttl.ok() ? *ttl : ttl.error() == Error::kLeaseNotFound ? -1 : -2;
-    });
+    const auto renew = [this, id, answer](bool) {
+      lessor_->Renew(id, [answer](ErrorOr<int64_t> ttl) {
+        ASSERT_EQ(*answer, 0) << "answered twice";
+        *answer = ttl.ok() ? *ttl : ttl.error() == Error::kLeaseNotFound ? -1 : -2;
+      });
+    };
+    lessor_->NeedsEntry({id}) ? lessor_->LogRenewals({id}, renew) : renew(true);
+    scheduler_.RunFor(base::Nanos(0));
     return answer;
   }
   std::vector<std::string> KeysOf(int64_t id) {
@@ -63,6 +96,11 @@ class LessorTest : public testing::Test {
   std::vector<int64_t> expired_;
   std::vector<size_t> batches_;
   std::vector<std::pair<int64_t, int64_t>> checkpoints_;
+  uint64_t term_ = 0;
+  bool holds_entries_ = false;
+  std::deque<std::pair<LeaseEntry, Lessor::Logged>> unapplied_;
+  std::map<int64_t, LeaseRecord> stored_;
+  Lessor::Changes changes_;
   std::unique_ptr<Lessor> lessor_;
 };
 
@@ -231,7 +269,7 @@ TEST_F(LessorTest, FollowerNeverExpiresAndDoesNotRenew) {
 }
 
 TEST_F(LessorTest, PrimaryHandsOutExpiredLeasesAndRepeatsUntilRevoked) {
-  lessor_->Promote(seconds(1));
+  Promote(seconds(1));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
   ASSERT_TRUE(lessor_->Grant(2, 60).ok());
   scheduler_.RunFor(milliseconds(4999));
@@ -249,7 +287,7 @@ TEST_F(LessorTest, PrimaryHandsOutExpiredLeasesAndRepeatsUntilRevoked) {
 }
 
 TEST_F(LessorTest, RenewalKeepsALeaseAlive) {
-  lessor_->Promote(seconds(1));
+  Promote(seconds(1));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
   for (int i = 0; i < 20; ++i) {
     scheduler_.RunFor(seconds(4));
@@ -264,20 +302,18 @@ TEST_F(LessorTest, RenewalKeepsALeaseAlive) {
 }
 
 TEST_F(LessorTest, RenewOfAnExpiredLeaseWaitsForItsRevocation) {
-  lessor_->Promote(seconds(1));
+  Promote(seconds(1));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
   scheduler_.RunFor(seconds(5));
   const auto answer = Renew(1);
   EXPECT_EQ(*answer, 0);
-  EXPECT_EQ(lessor_->waiting_renewals(), 1u);
   EXPECT_EQ(Remaining(1), 0);
   ASSERT_TRUE(lessor_->Revoke(1).ok());
   EXPECT_EQ(*answer, -1);
-  EXPECT_EQ(lessor_->waiting_renewals(), 0u);
 }
 
 TEST_F(LessorTest, DemotionAnswersWaitingRenewals) {
-  lessor_->Promote(seconds(1));
+  Promote(seconds(1));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
   scheduler_.RunFor(seconds(5));
   const auto answer = Renew(1);
@@ -288,27 +324,67 @@ TEST_F(LessorTest, DemotionAnswersWaitingRenewals) {
   EXPECT_EQ(expired_.size(), handed_out);
 }
 
-TEST_F(LessorTest, NewLeaderExtendsEveryLease) {
+TEST_F(LessorTest, NewLeaderAfterOneOfEtcd_GivesEveryLeaseItsRecordedTime) {
   ASSERT_TRUE(lessor_->Grant(1, 10).ok());
   ASSERT_TRUE(lessor_->Grant(2, 100).ok());
-  ASSERT_TRUE(lessor_->Checkpoint(2, 20).ok());
+  Checkpoint(2, 20);
   scheduler_.RunFor(seconds(1000));
-  lessor_->Promote(seconds(3));
+  Promote(seconds(3));
   EXPECT_EQ(Remaining(1), 13);
   EXPECT_EQ(Remaining(2), 23);
   EXPECT_THAT(lessor_->Leases(), ElementsAre(1, 2));
   scheduler_.RunFor(milliseconds(12'900));
   EXPECT_THAT(expired_, IsEmpty());
   lessor_->Demote();
-  lessor_->Promote(seconds(3));  // led again: the full time again
+  lessor_->BeginTerm(++term_);
+  Promote(seconds(3));  // led again: the full time again
   scheduler_.RunFor(milliseconds(12'900));
   EXPECT_THAT(expired_, IsEmpty());
   scheduler_.RunFor(milliseconds(700));
   EXPECT_THAT(expired_, ElementsAre(1));
 }
 
+TEST_F(LessorTest, NewLeader_GoesOnFromItsCount) {
+  FollowWithACountedLease();
+  scheduler_.RunFor(seconds(4));
+  lessor_->Follow(false);
+  scheduler_.RunFor(seconds(60));
+  Promote(seconds(1));
+  EXPECT_EQ(Remaining(1), 7);
+}
+
+// That leader may have renewed the lease.
+TEST_F(LessorTest, TermWithoutAPromise_VoidsTheCounts) {
+  FollowWithACountedLease();
+  lessor_->BeginTerm(++term_);
+  Promote(seconds(1));
+  EXPECT_EQ(Remaining(1), 101);
+}
+
+TEST_F(LessorTest, StoredClock_CountsOnlyInItsOwnTerm) {
+  FollowWithACountedLease();
+  for (const auto& [applied_term, remaining] : {std::pair(term_, 11), std::pair(term_ + 1, 101)}) {
+    Make({});
+    lessor_->Recover(changes_.records.at(0));
+    lessor_->RecoverClock(DecodeLeaseClock(EncodeLeaseClock(*changes_.clock)), applied_term);
+    term_ = applied_term;
+    Promote(seconds(1));
+    EXPECT_EQ(Remaining(1), remaining);
+  }
+}
+
+TEST_F(LessorTest, ReadingOfAnotherClock_RemovesTheStoredEnds) {
+  FollowWithACountedLease();
+  EXPECT_THAT(lessor_->Apply({.promises = true, .time = {term_, seconds(91)}}).records, IsEmpty());
+  lessor_->BeginTerm(++term_);
+  EXPECT_THAT(lessor_->Apply({.promises = true, .time = {term_, seconds(99)}}).records,
+              ElementsAre(LeaseRecord{.id = 1, .ttl_s = 100}));
+  Promote(seconds(1));
+  EXPECT_EQ(Remaining(1), 101);
+}
+
 TEST_F(LessorTest, LeasesAreOrderedByExpiry) {
-  lessor_->Promote(seconds(0));
+  Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 30).ok());
   ASSERT_TRUE(lessor_->Grant(2, 10).ok());
   ASSERT_TRUE(lessor_->Grant(3, 20).ok());
@@ -326,7 +402,7 @@ TEST_F(LessorTest, LeasesAreOrderedByExpiry) {
 
 TEST_F(LessorTest, ExpiryIsHandedOutSomeAtATime_TheNextWhenTheyAreDone) {
   Make({.max_expired_at_once = 10});
-  lessor_->Promote(seconds(0));
+  Promote(seconds(0));
   for (int64_t id = 1; id <= 35; ++id) ASSERT_TRUE(lessor_->Grant(id, 5).ok());
   scheduler_.RunFor(milliseconds(6600));
   EXPECT_THAT(batches_, ElementsAre(10));
@@ -344,7 +420,7 @@ TEST_F(LessorTest, ExpiryIsHandedOutSomeAtATime_TheNextWhenTheyAreDone) {
 
 TEST_F(LessorTest, ExpiredThatAreNeverDone_AreHandedOutAgain) {
   Make({.max_expired_at_once = 10});
-  lessor_->Promote(seconds(0));
+  Promote(seconds(0));
   for (int64_t id = 1; id <= 15; ++id) ASSERT_TRUE(lessor_->Grant(id, 5).ok());
   scheduler_.RunFor(milliseconds(6600));
   EXPECT_THAT(batches_, ElementsAre(10));
@@ -356,7 +432,7 @@ TEST_F(LessorTest, ExpiredThatAreNeverDone_AreHandedOutAgain) {
 TEST_F(LessorTest, PromotionSpreadsLeasesThatWouldExpireTogether) {
   Make({.max_expired_at_once = 10, .revokes_per_second = 20});  // so 15 a second are planned
   for (int64_t id = 1; id <= 150; ++id) ASSERT_TRUE(lessor_->Grant(id, 60).ok());
-  lessor_->Promote(seconds(1));
+  Promote(seconds(1));
   auto run = [&](seconds length) {
     for (int i = 0; i < length.count() * 10; ++i) {
       scheduler_.RunFor(milliseconds(100));
@@ -373,7 +449,7 @@ TEST_F(LessorTest, PromotionSpreadsLeasesThatWouldExpireTogether) {
 }
 
 TEST_F(LessorTest, ShortLivedLeasesOfALongTtlLeaveNothingBehind) {
-  lessor_->Promote(seconds(0));
+  Promote(seconds(0));
   for (int64_t id = 1; id <= 20'000; ++id) {
     ASSERT_TRUE(lessor_->Grant(id, kMaxLeaseTtlSeconds).ok());
     ASSERT_TRUE(lessor_->Revoke(id).ok());
@@ -385,66 +461,77 @@ TEST_F(LessorTest, ShortLivedLeasesOfALongTtlLeaveNothingBehind) {
 
 TEST_F(LessorTest, CheckpointsTellWhatIsLeft) {
   Make({.checkpoint_interval = seconds(300)});
-  lessor_->Promote(seconds(0));
+  Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 1000).ok());
   ASSERT_TRUE(lessor_->Grant(2, 200).ok());  // too short to be worth it
   scheduler_.RunFor(milliseconds(301'000));
   ASSERT_EQ(checkpoints_.size(), 1u);
   EXPECT_EQ(checkpoints_[0].first, 1);
   EXPECT_NEAR(checkpoints_[0].second, 700, 1);
-  const auto record = lessor_->Checkpoint(1, checkpoints_[0].second);
-  EXPECT_EQ(record->ttl_s, 1000);
-  EXPECT_EQ(record->remaining_ttl_s, checkpoints_[0].second);
+  EXPECT_EQ(stored_[1].ttl_s, 1000);
+  EXPECT_EQ(stored_[1].remaining_ttl_s, checkpoints_[0].second);
   scheduler_.RunFor(seconds(300));
   ASSERT_EQ(checkpoints_.size(), 2u);
   EXPECT_NEAR(checkpoints_[1].second, 400, 2);
-  EXPECT_EQ(lessor_->Checkpoint(99, 5).error(), Error::kLeaseNotFound);
+  EXPECT_THAT(Checkpoint(99, 5), IsEmpty());
 }
 
 TEST_F(LessorTest, RenewOfACheckpointedLeaseWaitsUntilTheCheckpointIsCleared) {
-  Make({.checkpoint_interval = seconds(300)});
-  lessor_->Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 1000).ok());
-  ASSERT_TRUE(lessor_->Checkpoint(1, 700).ok());
+  stored_[1] = Checkpoint(1, 700).at(0);
+  holds_entries_ = true;
+  Promote(seconds(0));
   const auto answer = Renew(1);
+  while (unapplied_.size() > 1) ApplyNext();
   EXPECT_EQ(*answer, 0);
-  scheduler_.RunFor(milliseconds(1));
-  ASSERT_EQ(checkpoints_.size(), 1u);
-  EXPECT_EQ(checkpoints_[0], (std::pair<int64_t, int64_t>(1, 0)));
-  ASSERT_TRUE(lessor_->Checkpoint(1, 0).ok());
+  ApplyNext();
   EXPECT_EQ(*answer, 1000);
+  EXPECT_EQ(stored_[1], (LeaseRecord{.id = 1, .ttl_s = 1000}));
   EXPECT_EQ(*Renew(1), 1000);
+  EXPECT_THAT(unapplied_, IsEmpty());
 }
 
-// The checkpoint is proposed but not applied when the renewal comes: it would shorten the lease for the next
-// leader, had the renewal been answered before the log forgets it.
-TEST_F(LessorTest, RenewalWaitsForACheckpointThatIsUnderWay) {
-  Make({.checkpoint_interval = seconds(300)});
-  lessor_->Promote(seconds(0));
+// The entry with the lease's end is proposed but not applied when the renewal comes: it would shorten the lease for the
+// next leader, had the renewal been answered before the log forgets it.
+TEST_F(LessorTest, RenewalWaitsForAnEndThatIsUnderWay) {
+  Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 1000).ok());
-  scheduler_.RunFor(milliseconds(301'000));
-  ASSERT_EQ(checkpoints_.size(), 1u);
-  const auto answer = Renew(1);
-  EXPECT_EQ(*answer, 0);
-  ASSERT_TRUE(lessor_->Checkpoint(1, checkpoints_[0].second).ok());
-  EXPECT_EQ(*answer, 0);
-  scheduler_.RunFor(milliseconds(1));
-  ASSERT_EQ(checkpoints_.size(), 2u);
-  EXPECT_EQ(checkpoints_[1], (std::pair<int64_t, int64_t>(1, 0)));
-  ASSERT_TRUE(lessor_->Checkpoint(1, 0).ok());
-  EXPECT_EQ(*answer, 1000);
   EXPECT_EQ(*Renew(1), 1000);
+  holds_entries_ = true;
+  scheduler_.RunFor(seconds(502));
+  ASSERT_EQ(unapplied_.size(), 1u);
+  const auto answer = Renew(1);
+  ApplyNext();
+  EXPECT_TRUE(stored_[1].end);
+  EXPECT_EQ(*answer, 0);
+  ApplyNext();
+  EXPECT_FALSE(stored_[1].end);
+  EXPECT_EQ(*answer, 1000);
+}
+
+TEST_F(LessorTest, EndIsProposedBehindTheEntryOfARenewal_TheRenewalIsNotConfirmed) {
+  Promote(seconds(0));
+  ASSERT_TRUE(lessor_->Grant(1, 1000).ok());
+  scheduler_.RunFor(seconds(1));
+  holds_entries_ = true;
+  const auto answer = Renew(1);
+  lessor_->Apply({.wish = LeaseEntry::Wish::kAllEnds});
+  scheduler_.RunFor(base::Nanos(0));
+  ASSERT_EQ(unapplied_.size(), 2u);
+  ApplyNext();
+  EXPECT_EQ(*answer, -2);
+  EXPECT_TRUE(lessor_->NeedsEntry({1}));
 }
 
 TEST_F(LessorTest, ClearForgetsEverything) {
-  lessor_->Promote(seconds(0));
+  Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
   lessor_->Attach(1, "a");
   scheduler_.RunFor(seconds(5));
   const auto answer = Renew(1);
   lessor_->Clear();
   EXPECT_EQ(*answer, -2);
-  EXPECT_FALSE(lessor_->IsPrimary());
+  EXPECT_EQ(lessor_->primary_in(), 0u);
   EXPECT_EQ(lessor_->size(), 0u);
   lessor_->Recover({.id = 1, .ttl_s = 1, .remaining_ttl_s = 0});
   EXPECT_THAT(KeysOf(1), IsEmpty());
@@ -452,7 +539,7 @@ TEST_F(LessorTest, ClearForgetsEverything) {
 }
 
 TEST_F(LessorTest, DestructionDropsWaitingRenewals) {
-  lessor_->Promote(seconds(0));
+  Promote(seconds(0));
   ASSERT_TRUE(lessor_->Grant(1, 5).ok());
   scheduler_.RunFor(seconds(5));
   const auto answer = Renew(1);
@@ -487,7 +574,7 @@ TEST_F(LessorStoreTest, LeasesAndTheirKeysComeBackFromTheStore) {
     const auto record = lessor_->Grant(id, 60);
     batch.PutTable(storage::Table::kLease, EncodeLeaseKey(id), EncodeLeaseRecord(*record));
   }
-  batch.PutTable(storage::Table::kLease, EncodeLeaseKey(8), EncodeLeaseRecord(*lessor_->Checkpoint(8, 30)));
+  batch.PutTable(storage::Table::kLease, EncodeLeaseKey(8), EncodeLeaseRecord(Checkpoint(8, 30).at(0)));
   EXPECT_EQ(batch.Put({.key = "x", .value = "v", .lease = 99}).error, storage::StoreError::kLeaseNotFound);
   EXPECT_TRUE(batch.Put({.key = "b", .value = "v", .lease = 7}).ok());
   EXPECT_TRUE(batch.Put({.key = "a", .value = "v", .lease = 7}).ok());
@@ -511,9 +598,25 @@ TEST_F(LessorStoreTest, LeasesAndTheirKeysComeBackFromTheStore) {
   EXPECT_THAT(KeysOf(7), ElementsAre("a", "b"));
   EXPECT_THAT(KeysOf(8), ElementsAre("c"));
   EXPECT_EQ(lessor_->TimeToLive(7, false)->granted_ttl_s, 60);
-  lessor_->Promote(seconds(1));
+  Promote(seconds(1));
   EXPECT_EQ(Remaining(7), 61);
   EXPECT_EQ(Remaining(8), 31);
+}
+
+TEST_F(LessorStoreTest, EtcdsFiles_HaveNeitherTheEndsNorTheClock) {
+  FollowWithACountedLease();
+  auto batch = store_->BeginApply();
+  batch.PutTable(storage::Table::kLease, EncodeLeaseKey(1), EncodeLeaseRecord(changes_.records.at(0)));
+  batch.PutTable(storage::Table::kMeta, storage::kLeaseClockKey, EncodeLeaseClock(*changes_.clock));
+  batch.Commit({.index = 1, .term = 1});
+  std::vector<std::string> leases;
+  store_->OpenImage()->ForEachRecord(
+      [&](std::string_view bucket, std::string_view key, std::string_view value) {
+        EXPECT_NE(key, storage::kLeaseClockKey);
+        if (bucket == "lease") leases.emplace_back(value);
+        return true;
+      });
+  EXPECT_THAT(leases, ElementsAre(EncodeLeaseRecord({.id = 1, .ttl_s = 100})));
 }
 
 TEST_F(LessorStoreTest, RevocationDeletesTheKeysInOneRevision) {

@@ -44,17 +44,29 @@ class PausedLeader : public testing::TestWithParam<int> {
   static constexpr int64_t kRenewed = 1, kAbandoned = 2;
 
   PausedLeader() {
-    lessor_.Promote(seconds(1));
+    lessor_.Promote(2, seconds(1));
     process_.RunFor(milliseconds(GetParam()));  // the position of the pause between two scans
     EXPECT_TRUE(lessor_.Grant(kRenewed, 5).ok());
     EXPECT_TRUE(lessor_.Grant(kAbandoned, 5).ok());
   }
-  bool Renew() { return lessor_.RenewAtOnce({kRenewed}) == std::vector<int64_t>{5}; }
+  bool Renew() {
+    if (lessor_.NeedsEntry({kRenewed})) {
+      lessor_.LogRenewals({kRenewed}, [](bool) {});
+      process_.RunFor(base::Nanos(0));
+    }
+    return lessor_.RenewAtOnce({kRenewed}) == std::vector<int64_t>{5};
+  }
 
   Process process_;
   std::set<int64_t> expired_;
   Lessor lessor_{
-      {.on_expired = [this](const std::vector<int64_t>& ids) { expired_.insert(ids.begin(), ids.end()); }},
+      {.on_expired = [this](uint64_t,
+                            const std::vector<int64_t>& ids) { expired_.insert(ids.begin(), ids.end()); },
+       .on_entry =
+           [this](uint64_t, const LeaseEntry& entry, Lessor::Logged done) {
+             lessor_.Apply(entry);
+             done(true);
+           }},
       process_};
 };
 

@@ -35,6 +35,10 @@ kvd_test(server_node_hash_queue_test
 kvd_test(server_node_lease_keeper_test
   SOURCES lease_keeper_test.cc
   DEPS kvd_server_node)
+kvd_test(server_node_lease_time_test
+  SOURCES lease_time_test.cc
+  DEPS kvd_sim
+  LABELS unit sim)
 kvd_test(server_node_own_membership_test
   SOURCES own_membership_test.cc
   DEPS kvd_server_node)

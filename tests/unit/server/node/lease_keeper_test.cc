@@ -57,6 +57,7 @@ class LeaseKeeperTest : public ::testing::Test {
       EXPECT_EQ(error, Error::kOk);
       renewed_ = std::move(ttls);
     });
+    world_.RunFor(base::Nanos(0));  // for the entry of a first renewal
     return renewed_;
   }
   void ReadsTake(base::Nanos time, Error result) {
@@ -74,9 +75,16 @@ class LeaseKeeperTest : public ::testing::Test {
   std::unique_ptr<base::Executor> background_ = world_.NewExecutor("background");
   std::unique_ptr<base::Executor> lists_ = world_.NewExecutor("lists");
   FakeClusterAccess cluster_;
-  Lessor lessor_{
-      Lessor::Options{.on_expired = [this](std::vector<int64_t> ids) { keeper_.RevokeExpired(ids); }},
-      *background_};
+  Lessor lessor_{Lessor::Options{.on_expired =
+                                     [this](uint64_t term, std::vector<int64_t> ids) {
+                                       keeper_.RevokeExpired(raft::Term(term), ids);
+                                     },
+                                 .on_entry =
+                                     [this](uint64_t, const LeaseEntry& entry, Lessor::Logged done) {
+                                       lessor_.Apply(entry);
+                                       done(true);
+                                     }},
+                 *background_};
   LeaseKeeper keeper_{{.request_timeout = seconds(7), .election_timeout = seconds(1), .applied_term = 3},
                       lessor_,
                       cluster_,
@@ -89,15 +97,15 @@ class LeaseKeeperTest : public ::testing::Test {
 // Before that it may not know all renewals that earlier leaders have answered.
 TEST_F(LeaseKeeperTest, NewLeader_TakesChargeOnceAnEntryOfItsTermIsApplied) {
   Lead(5);
-  EXPECT_FALSE(lessor_.IsPrimary());
+  EXPECT_EQ(lessor_.primary_in(), 0U);
   ApplyFirstEntryOf(4);
-  EXPECT_FALSE(lessor_.IsPrimary());
+  EXPECT_EQ(lessor_.primary_in(), 0U);
   ApplyFirstEntryOf(5);
-  EXPECT_TRUE(lessor_.IsPrimary());
+  EXPECT_EQ(lessor_.primary_in(), 5U);
   cluster_.state.role = raft::Role::kFollower;
   consensus_->Post([this] { keeper_.OnStateChange(cluster_.state); });
   world_.RunFor(std::chrono::milliseconds(1));
-  EXPECT_FALSE(lessor_.IsPrimary());
+  EXPECT_EQ(lessor_.primary_in(), 0U);
 }
 
 // The next leader may have renewed the lease.
@@ -221,6 +229,7 @@ TEST_F(LeaseKeeperTest, ManyRenewalsOfAFollower_AreOneRequest_OfWhichAnOlderLead
   ApplyFirstEntryOf(5);
   keeper_.ServeRenew(cluster_.questions[0],
                      [this](PeerAnswer answer) { cluster_.answer = std::move(answer); });
+  world_.RunFor(base::Nanos(0));
   cluster_.state.role = raft::Role::kFollower;
   EXPECT_EQ(Renew(ids), (Numbers{0, 10, 0, 0, 10}));
   EXPECT_EQ(Renew({404, kLease}), (Numbers{0, 10})) << "more TTLs than IDs";
