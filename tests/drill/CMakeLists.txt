@@ -73,11 +73,14 @@ add_test(NAME drill_frozen_leader_leases COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CU
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_BINARY_DIR}/tests/conformance)
 add_test(NAME drill_healthy_elections COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/healthy_elections.py
   --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(drill_frozen_leader_leases drill_healthy_elections PROPERTIES LABELS drill TIMEOUT 2400 SKIP_RETURN_CODE 77)
-kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd frozen_leader_leases)
+add_test(NAME drill_stalled_leader_events COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/stalled_leader_events.py
+  --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --work-dir ${CMAKE_BINARY_DIR}/tests/conformance)
+set_tests_properties(drill_frozen_leader_leases drill_stalled_leader_events drill_healthy_elections
+  PROPERTIES LABELS drill TIMEOUT 2400 SKIP_RETURN_CODE 77)
+kvd_long_tests(kubernetes drill_ dead_leader_beside_etcd frozen_leader_leases stalled_leader_events)
 kvd_long_tests(load drill_ healthy_elections)
 
-foreach(case distant replaced transfers pauses)
+foreach(case distant replaced transfers pauses abandoned mixed)
   add_test(NAME drill_renewals_${case} COMMAND ${KVD_SYSTEM_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/renewals.py
     ${case} --bin-dir ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   set_tests_properties(drill_renewals_${case} PROPERTIES LABELS drill TIMEOUT 300 SKIP_RETURN_CODE 77)

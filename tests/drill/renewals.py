@@ -3,14 +3,16 @@
 distant     thousands of calls at a follower, 0.2 s from a leader of etcd and from one of kvd
 replaced    a leader that is cut off and replaced gives no outdated response
 transfers   no stream of renewals ends when the leadership moves
-pauses      the only member stands still, once for longer than a TTL, and then again and again"""
+pauses      the only member stands still, once for longer than a TTL, and then again and again
+abandoned   leases that nobody renews end in time through stalls, transfers and restarts, also those of an only member
+mixed       a leader of etcd renews a lease whose time the members of kvd have counted"""
 import concurrent.futures
 import contextlib
 import os
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 sys.path.insert(1, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "conformance"))
 from dead_leader import new_cluster
@@ -233,8 +235,83 @@ def pauses(kvd: Implementation) -> None:
         raise AssertionError("repeated pauses keep an abandoned lease")
 
 
+def time_left(member: Member, lease: int) -> int:
+    with Connection.to(member, ROOT) as connection:
+        return decoded(connection.call(ASK, message((1, lease))))[3][0]
+
+
+def await_login(member: Member) -> None:
+    def logs_in() -> object:
+        with contextlib.suppress(OSError):
+            return log_in(member, *ROOT)
+        return None
+
+    wait_until(f"{member.name} takes a login", logs_in, PATIENCE)
+
+
+def abandoned(kvd: Implementation) -> None:
+    def stall() -> None:
+        make_leader(cluster, first, ROOT)
+        first.pause()
+        time.sleep(0.7)
+        first.resume()
+
+    def restart(stop: Callable[[Member], object]) -> None:
+        for member in cluster.members:
+            stop(member)
+            member.start()
+            await_login(member)
+
+    def transfer() -> None:
+        for member in 3 * cluster.members:
+            make_leader(cluster, member, ROOT)
+
+    ttl, calm = 600, 2
+    faults = {"stalls": stall, "transfers": transfer, "restarts": lambda: restart(Member.stop),
+              "kills": lambda: restart(Member.kill)}
+    for size, names in ((3, list(faults)), (1, 3 * ["restarts"])):
+        with Cluster(kvd, size, ["--bcrypt-cost=4"]) as cluster:
+            first = cluster.members[0]
+            enable_password(cluster)
+            with Canary(cluster.members, login=ROOT):
+                began = time.monotonic()
+                with Connection.to(first, ROOT) as connection:
+                    connection.call(LEASE + "LeaseGrant", message((1, ttl), (2, 1)))
+                for name in names:
+                    time.sleep(calm)
+                    faults[name]()
+                    await_login(first)
+                left = time_left(first, 1)
+                # A new leader adds an election timeout, once.
+                assert ttl - (time.monotonic() - began) - 1 <= left <= ttl - calm * len(names) + 1, left
+                testing.step(f"{left} of {ttl} s are left after {time.monotonic() - began:.0f} s of {', '.join(names)}")
+
+
+def mixed(kvd: Implementation) -> None:
+    ttl = 600
+    cluster = Cluster(kvd, 3, ["--bcrypt-cost=4"])
+    first, second, etcd = cluster.members
+    etcd.implementation = Implementation("etcd", binary=releases.program("3.7", "etcd", build=False))
+    with cluster:
+        enable_password(cluster)
+        make_leader(cluster, first, ROOT)
+        with Connection.to(first, ROOT) as connection:
+            connection.call(LEASE + "LeaseGrant", message((1, ttl), (2, 1)))
+        time.sleep(5)
+        make_leader(cluster, second, ROOT)
+        assert time_left(etcd, 1) <= ttl - 4, "between members of kvd, the lease keeps its time"
+        make_leader(cluster, etcd, ROOT)
+        renewed = time.monotonic()
+        with Connection.to(first, ROOT) as connection:
+            assert decoded(connection.receive(connection.send(RENEW, message((1, 1)))))[3][0] == ttl
+        for leader in (first, second):
+            make_leader(cluster, leader, ROOT)
+            assert time_left(leader, 1) >= ttl - (time.monotonic() - renewed) - 1
+        testing.step("the renewal under etcd holds under the next two leaders")
+
+
 def main() -> None:
-    cases = {case.__name__: case for case in (distant, replaced, transfers, pauses)}
+    cases = {case.__name__: case for case in (distant, replaced, transfers, pauses, abandoned, mixed)}
     args = testing.arguments(__doc__, case=list(cases))
     cases[args.case](args.implementation)
 

@@ -1,14 +1,15 @@
-"""Two checks that run beside a flood, a drill or a load test.
+"""Three checks that run beside a flood, a drill or a load test.
 
     with Canary(cluster.members):
         ...
 
 - Unconditional puts to fresh keys all have version 1, and none that was acknowledged is lost.
 - A lease that is renewed in time never ends.
+- A lease that is abandoned ends in time (abandoned_lease.py). This is not checked beside members of another program or release.
 
 The canary has one connection to each member, without TLS. It renews one lease at all of them, so whoever leads gets the
 renewals. Any call may fail, and any member may be down for any time. But the data must stay, and a member must serve at the
-end. The canary leaves its keys under `canary/`, and revokes its lease. No package is needed.
+end. The canary leaves its keys under `canary/`, and revokes its leases. No package is needed.
 """
 import contextlib
 import itertools
@@ -19,6 +20,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Self
 
 from lib import testing
+from lib.abandoned_lease import TTL, AbandonedLease
 from lib.cluster import Member, wait_until
 from lib.http2 import Connection, GoAway, decoded, login_call, message
 
@@ -87,6 +89,7 @@ class Caller(threading.Thread):
                 self.converse()
             self.unprocessed += [key for stream, key in self.puts.items() if self.connection.is_unprocessed(stream)]
             self.calls, self.puts, self.needs_token = {}, {}, True
+            self.canary.abandoned.disconnected(self.member)
             self.pulse.beat()
             self.canary.stopped.wait(PERIOD)
 
@@ -109,14 +112,25 @@ class Caller(threading.Thread):
         if canary.login and self.needs_token and turn % 4 == 0:
             self.needs_token = False
             self.begin(*login_call(*canary.login), lambda response: setattr(self.connection, "token", response[2][0].decode()))
-        may_put = canary.has_puts and (self.connection.token or not canary.login)
-        if may_put and not self.puts and not canary.is_ending:
+        may_call = self.connection.token or not canary.login
+        if may_call and canary.has_one_program and not canary.is_ending:
+            self.look_at_abandoned_lease()
+        if may_call and canary.has_puts and not self.puts and not canary.is_ending:
             # As gRPC does, it sends a put again only if the member has called it unprocessed.
             key = self.unprocessed.pop() if self.unprocessed else b"%s%d" % (canary.prefix, next(canary.numbers))
-            self.puts[self.begin(KV + "Put", message((1, key)), lambda _: canary.acknowledged.append(key))] = key
+            self.puts[self.begin(KV + "Put", message((1, key)), lambda _: canary.put_done(key))] = key
         lease, sent = canary.lease, time.monotonic()
         if lease and (turn % 2 == 0 or canary.is_ending):
             self.begin(LEASE + "LeaseKeepAlive", message((1, lease)), lambda found: canary.renewed(lease, sent, found[3][0]))
+
+    def look_at_abandoned_lease(self) -> None:
+        canary, abandoned = self.canary, self.canary.abandoned
+        if abandoned.wants_grant():
+            self.begin(LEASE + "LeaseGrant", message((1, TTL)), lambda found: abandoned.granted(found[2][0], found[3][0]))
+        lease, sent = abandoned.lease, time.monotonic()
+        if lease and len(self.calls) < MOST_CALLS / 2:
+            self.begin(LEASE + "LeaseTimeToLive", message((1, lease)),
+                       lambda found: abandoned.told(lease, sent, found[3][0], takes_writes=canary.put_at > sent - 1))
 
     def begin(self, method: str, request: bytes, on_response: Callable[[Fields], object]) -> int:
         stream = self.connection.send(method, request)
@@ -153,6 +167,8 @@ class Canary:
         self.prefix = b"canary/%s/" % secrets.token_hex(4).encode()
         self.numbers = itertools.count()
         self.acknowledged = []
+        self.put_at = 0
+        self.abandoned = AbandonedLease(self.members)
         self.lock = threading.Lock()  # for the state of the lease
         self.lease = None
         self.renewed_at = 0  # when the grant or the latest renewal that has succeeded was sent
@@ -181,6 +197,14 @@ class Canary:
     def stop(self) -> None:
         """Without a check."""
         self.stopped.set()
+
+    @property
+    def has_one_program(self) -> bool:
+        return len({member.implementation.binary for member in self.members[0].cluster.members}) == 1
+
+    def put_done(self, key: bytes) -> None:
+        self.acknowledged.append(key)
+        self.put_at = time.monotonic()
 
     def at_any_member(self, action: Callable[[Connection], object]) -> object:
         """The result of `action(connection)`, or None if it fails at each member."""
@@ -235,11 +259,13 @@ class Canary:
         for caller in self.callers:
             caller.join(PATIENCE)
         assert not self.failures, self.failures[0]
+        assert not self.abandoned.failures, self.abandoned.failures[0]
         lists = []
 
         def read(connection: Connection) -> bool:
             lists[:] = [versions(connection, prefix) for prefix in (self.prefix, *self.fresh)]
-            connection.finish(connection.send(LEASE + "LeaseRevoke", message((1, self.lease or 0))))
+            for lease in (self.lease, self.abandoned.lease):
+                connection.finish(connection.send(LEASE + "LeaseRevoke", message((1, lease or 0))))
             return True
 
         wait("a member lists the canary's keys", lambda: self.at_any_member(read))
@@ -251,4 +277,5 @@ class Canary:
         assert all(others), f"no key has one of the prefixes {self.fresh}"
         if self.late_leases:
             testing.step("gave up: the check of the canary's lease, whose renewals were late")
-        testing.step(f"canary: {sum(map(len, lists))} fresh keys have version 1; {self.renewals} renewals")
+        testing.step(f"canary: {sum(map(len, lists))} fresh keys have version 1; {self.renewals} renewals; "
+                     f"{self.abandoned.checks} looks at an abandoned lease")

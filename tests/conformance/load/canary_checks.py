@@ -24,6 +24,13 @@ def fails(canary: Canary, text: str, mishap: Callable[[Canary], object]) -> None
         raise AssertionError(f"the canary does not say: {text}")
 
 
+def keep_abandoned_lease(cluster: Cluster, canary: Canary) -> None:
+    wait_until("an abandoned lease", lambda: canary.abandoned.lease, 60)
+    lease = f"{canary.abandoned.lease:x}"
+    wait_until("the canary notices", lambda: cluster.kvctl("lease", "keep-alive", "--once", lease) and canary.abandoned.failures,
+               60, 0.5)
+
+
 def main() -> None:
     args = testing.arguments(__doc__)
     with Cluster(args.implementation) as cluster:
@@ -35,6 +42,7 @@ def main() -> None:
         fails(canary(fresh=[b"unused/"]), "no key has", lambda _: None)
         fails(canary(), "are lost", lambda one: cluster.kvctl("del", one.acknowledged[0].decode()))
         fails(canary(), "has ended", lambda one: cluster.kvctl("lease", "revoke", f"{one.lease:x}"))
+        fails(canary(), "an abandoned lease", lambda one: keep_abandoned_lease(cluster, one))
         with contextlib.redirect_stdout(io.StringIO()) as said, Canary(cluster.members, ttl=3) as late:
             # While this process is stopped, the shell waits for the end of the lease.
             has_ended = f"etcdctl --endpoints {cluster.endpoints} lease timetolive {late.lease:x} | grep -q expired"
