@@ -38,9 +38,11 @@ esac
 mkdir -p "$directory"
 cd "$directory"
 if [[ ! -e ca.key ]]; then
+  [[ ! -e ca.pem ]] || { echo "$0: $directory has ca.pem, but not its ca.key; put the key back, or use another directory" >&2; exit 1; }
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -subj '/CN=kvd CA' \
     -addext 'basicConstraints=critical,CA:TRUE' -addext 'keyUsage=critical,keyCertSign,cRLSign' \
     -keyout ca.key -out ca.pem 2> /dev/null
+  chmod 644 ca.pem
   echo "made the CA: $directory/ca.pem. Keep ca.key in a safe place, away from the members."
 fi
 openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$name" -keyout "$name.key.new" -out "$name.csr" \
@@ -48,7 +50,11 @@ openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$name"
 openssl x509 -req -in "$name.csr" -CA ca.pem -CAkey ca.key -days "${DAYS:-365}" -extfile <(printf '%s\n' "$extensions") \
   -out "$name.pem.new" 2> /dev/null
 rm "$name.csr"
+chmod 644 "$name.pem.new"
+# Whoever reads the old files must be able to read the renewed ones.
+for file in "$name.key" "$name.pem"; do
+  [[ ! -e $file ]] || { chown --reference="$file" "$file.new"; cp --attributes-only --preserve=mode "$file" "$file.new"; }
+done
 mv "$name.key.new" "$name.key"
 mv "$name.pem.new" "$name.pem"
-chmod 644 "$name.pem" ca.pem
 echo "made $directory/$name.pem and $name.key"

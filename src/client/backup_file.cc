@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/io_error.h"
 #include "base/json.h"
+#include "base/output_path.h"
 #include "base/strings.h"
 #include "storage/image/image_reader.h"
 
@@ -108,6 +109,8 @@ absl::StatusOr<std::string> BackupFile::Publish(Source source, absl::FunctionRef
   if (absl::Status synced = file_->Sync(); !synced.ok()) return synced;
   absl::StatusOr<std::string> kept = NameForOldFile(source, go_on);
   if (!kept.ok()) return kept;
+  // A user who may not give files away still gets the backup, as a private file.
+  base::CopyOwnerAndMode(path_, file_->path()).IgnoreError();
   if (absl::Status moved = kept->empty() ? absl::OkStatus() : fs_.Rename(path_, *kept); !moved.ok())
     return moved;
   if (absl::Status renamed = fs_.Rename(file_->path(), path_); !renamed.ok()) return renamed;

@@ -1,7 +1,4 @@
 // init, cluster-file, client.
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -41,6 +38,29 @@ absl::Status MakeCas(ClusterFile& file) {
     ca->pem = *pem;
   }
   return absl::OkStatus();
+}
+
+// Takes paths with their texts. Whoever reads the old files must be able to read the new ones at all times, and a new key
+// does not fit the old certificate. So all files are ready, with their owners, before the first one is replaced.
+absl::Status ReplaceFiles(const std::vector<std::pair<std::string, std::string>>& files) {
+  base::FileSystem& fs = base::PosixFileSystem();
+  std::vector<std::string> targets;
+  absl::Status status;
+  for (const auto& [path, text] : files) {
+    const absl::StatusOr<std::string> target = base::FileToReplace(path);
+    status.Update(target.status());
+    if (!status.ok()) break;
+    targets.push_back(*target);
+    const std::string next = *target + ".next";
+    status = base::WriteFileAtomically(fs, next, text);
+    if (status.ok()) status = base::CopyOwnerAndMode(*target, next);
+  }
+  for (const std::string& target : targets) {
+    if (status.ok()) status = fs.Rename(target + ".next", target);
+    if (status.ok()) status = fs.SyncDir(std::filesystem::absolute(target).parent_path());
+    if (!status.ok()) fs.Remove(target + ".next").IgnoreError();
+  }
+  return status;
 }
 
 Node ListedMembers(const ClusterFile& file) {
@@ -201,24 +221,15 @@ class ClusterFileCommand final : public Command {
   }
 
   absl::Status Write(const std::string& text) const {
-    base::FileSystem& fs = base::PosixFileSystem();
     if (base::IsStream(output_)) {
       std::ofstream stream(output_);
       return stream << text << std::flush ? absl::OkStatus() : base::IoError("write " + output_, errno);
     }
-    const absl::StatusOr<std::string> target = base::FileToReplace(output_);
-    if (!target.ok()) return target.status();
-    struct stat old {};
-    if (stat(target->c_str(), &old) != 0) return base::WriteFileAtomically(fs, *target, text);
-    // The service must be able to read its file at all times, so the new one gets its owner first.
-    const std::string next = *target + ".next";
-    absl::Status status = base::WriteFileAtomically(fs, next, text);
-    if (status.ok() && chown(next.c_str(), old.st_uid, old.st_gid) != 0)
-      status = absl::ErrnoToStatus(errno, "cannot give " + output_ + " its former owner");
-    if (status.ok()) status = fs.Rename(next, *target);
-    if (status.ok()) return fs.SyncDir(std::filesystem::absolute(*target).parent_path());
-    fs.Remove(next).IgnoreError();
-    return status;
+    // The file has the keys of the CAs, and a member refuses it if all users can read it.
+    if (std::error_code missing; std::filesystem::is_regular_file(output_, missing))
+      std::filesystem::permissions(output_, std::filesystem::perms::others_all,
+                                   std::filesystem::perm_options::remove, missing);
+    return ReplaceFiles({{output_, text}});
   }
 
   std::string path_ = server::kUsualClusterFile;
@@ -250,16 +261,10 @@ class ClientCommand final : public Command {
     const std::string stem =
         std::filesystem::absolute(base::JoinPath(directory_, "kvd-" + args[0]), ignored).lexically_normal();
     absl::Status written = fs.CreateDirs(directory_);
-    // All three names are checked first, because a new key does not fit the old certificate.
-    std::vector<std::pair<std::string, std::string>> files;
-    for (const auto& [suffix, text] : {std::pair("-ca.pem", *file->client_ca.Cas()),
-                                       std::pair(".key", pair->key), std::pair(".pem", pair->chain)}) {
-      const absl::StatusOr<std::string> target = base::FileToReplace(stem + suffix);
-      written.Update(target.status());
-      if (target.ok()) files.emplace_back(*target, text);
-    }
-    for (const auto& [target, text] : files) {
-      if (written.ok()) written = base::WriteFileAtomically(fs, target, text);
+    if (written.ok()) {
+      written = ReplaceFiles({{stem + "-ca.pem", *file->client_ca.Cas()},
+                              {stem + ".key", pair->key},
+                              {stem + ".pem", pair->chain}});
     }
     if (!written.ok()) return FailedWith(written);
     const std::vector<server::Member> today = ctl::TodaysMembers(ctl::LocalMemberIfAny(path_, streams.err));

@@ -2,17 +2,16 @@
 
 #include <filesystem>
 #include <memory>
-#include <optional>
 #include <string_view>
 #include <system_error>
 #include <vector>
 
 #include "base/file_system.h"
 #include "base/log.h"
+#include "base/output_path.h"
 #include "base/strings.h"
 #include "command.h"
 #include "server/disk/etcd_directory.h"
-#include "server/restore/file_owner.h"
 #include "storage/image/image_reader.h"
 #include "storage/image/image_writer.h"
 
@@ -63,8 +62,7 @@ absl::Status DefragmentEtcdDatabase(const std::string& name) {
   // No etcd writes to the copy before its name is durable.
   const auto copy_lock = fs.Lock(copy);
   absl::Status done = copy_lock.status();
-  const std::optional<server::FileOwner> owner = server::OtherOwnerOf(path);
-  if (done.ok() && owner.has_value()) done = server::GiveTo(*owner, copy);
+  if (done.ok()) done = base::CopyOwnerAndMode(path, copy);
   if (done.ok()) done = CopyBuckets(**reader, **to);
   const bool has_other_names = std::filesystem::hard_link_count(path, error) != 1;
   if (done.ok()) done = fs.Rename(copy, path);

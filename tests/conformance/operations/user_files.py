@@ -1,4 +1,5 @@
-"""The tools replace no link, pipe or newer backup, take backups through pipes, and free space after a kill."""
+"""The tools replace no link, pipe or newer backup, keep owners and modes, take backups through pipes, and free space
+after a kill."""
 import json
 import os
 import pathlib
@@ -11,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
 from lib.cluster import Cluster, clean_environment, free_port
+from lib.deployment import DEPLOY
 
 
 def run(*words, stdin=b"", code=0, says=""):
@@ -131,6 +133,45 @@ def cluster_files():
     testing.step("kvutl writes through links")
 
 
+def owners_and_modes():
+    if os.geteuid() != 0:
+        return testing.skip_part("only root can give files away")
+
+    def access(name):
+        facts = os.stat(name)
+        return facts.st_uid, facts.st_gid, facts.st_mode & 0o777
+
+    def replaced(names, *words, mode=0o640):
+        for name in names:
+            os.chown(name, 1234, 5678)
+            os.chmod(name, mode)
+        before = [os.stat(name).st_ino for name in names]
+        run(*words)
+        assert all(os.stat(name).st_ino != inode for name, inode in zip(names, before, strict=True)), words
+        return {access(name) for name in names}
+
+    kept, named = {(1234, 5678, 0o640)}, "--cluster-file=cluster.yaml"
+    assert access("kvd-app.key") == (0, 0, 0o600)
+    assert replaced(["kvd-app.key", "kvd-app.pem", "kvd-app-ca.pem"], "kvutl", "client", "app", named) == kept
+    assert replaced(["refounded.db"], "kvctl", "snapshot", "save", "refounded.db") == kept
+    shutil.copy("cluster.yaml", "next.yaml")
+    assert replaced(["next.yaml"], "kvutl", "cluster-file", named, "--name=b", "--output=next.yaml", mode=0o644) == kept
+    run("kvutl", "export", "mounted", "--to-etcd", "of-etcd")
+    assert replaced(["of-etcd/member/snap/db"], "kvutl", "defrag", "--data-dir=of-etcd") == kept
+    renew = (os.path.join(DEPLOY, "certificates/make-certificates.sh"), "pki", "client", "app")
+    run(*renew)
+    assert replaced(["pki/app.key", "pki/app.pem"], *renew) == kept
+    os.remove("pki/ca.key")
+    authority = pathlib.Path("pki/ca.pem").read_bytes()
+    run(*renew, code=1, says="not its ca.key")
+    assert pathlib.Path("pki/ca.pem").read_bytes() == authority
+    os.mkdir("public")
+    os.chmod("public", 0o1777)
+    pathlib.Path("public/kvd.db").touch()
+    assert replaced(["public/kvd.db"], "kvctl", "snapshot", "save", "public/kvd.db") == {(0, 0, 0o600)}
+    testing.step("replaced files keep their owner and mode, except a stranger's file in a directory like /tmp")
+
+
 def defrag_after_kill(implementation, size):
     with Cluster(implementation, size) as cluster:
         member = cluster.leader()
@@ -194,6 +235,7 @@ def main():
         newer_backup(cluster)
         unsynced_name()
         cluster_files()
+        owners_and_modes()
 
 
 main()
