@@ -164,8 +164,9 @@ absl::StatusOr<Salvaged> Salvage(Engine& from, Engine& to) {
       status.Update(builder.Add(bucket.name, key, value));
     };
     if (bucket.table == Table::kRevision || VisitReadable(from, bucket.table, add).empty()) continue;
-    losses.push_back(base::StrCat("some or all rows of the table ", QuotedKey(bucket.name),
-                                  bucket.table == Table::kAuth ? "; authentication may be off now" : ""));
+    losses.push_back(base::StrCat("some or all rows of the table ", QuotedKey(bucket.name)));
+    salvaged.lacks_auth_switch |= bucket.table == Table::kAuth;
+    salvaged.lacks_users |= bucket.table == Table::kAuthUsers;
     const bool is_of_members = bucket.table == Table::kMembers || bucket.table == Table::kMembersRemoved ||
                                bucket.table == Table::kCluster || bucket.table == Table::kMeta;
     (is_of_members ? salvaged.lacks_members : salvaged.may_change_writes) = true;

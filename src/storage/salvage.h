@@ -18,6 +18,8 @@ struct Salvaged {
   std::vector<std::string> lost_values;
   bool may_change_writes = false;  // an entry of the log may depend on one of `losses`
   bool lacks_members = false;
+  bool lacks_auth_switch = false;  // whether authentication is on
+  bool lacks_users = false;
   bool lacks_position = false;  // in the log, so no entry can be applied
 };
 // The random digits tell it from a value of a client.

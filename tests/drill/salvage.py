@@ -100,12 +100,31 @@ def run(implementation, place):
         step(f"damage in the {place}: {len(found)} keys are kept")
 
 
+def damaged_switch(implementation):
+    """The block that says whether authentication is on is lost."""
+    with Cluster(implementation, 1, ["--bcrypt-cost=4"]) as cluster:
+        (member,) = cluster.members
+        put(member, "secret")
+        cluster.kvctl("--user=root:word", "auth", "enable", "--create-root")
+        member.stop()
+        intact = kvutl(member, "salvage", member.data_dir, "intact.db")
+        assert intact.returncode == 0, intact
+        for path in file_parts.files_by_kind(database(member))["sst"]:
+            data = pathlib.Path(path).read_bytes()
+            pathlib.Path(path).write_bytes(data.replace(b"Enabled", b"Damaged"))
+        done = kvutl(member, "salvage", member.data_dir, "salvaged.db", "--restore")
+        assert done.returncode == 1 and "kvctl auth enable" in done.stderr, done
+        assert os.path.exists(f"{cluster.directory}/salvaged.db") and not os.path.exists(f"{member.data_dir}/before-salvage")
+        step("a salvage that may have lost the authentication fails, and restores nothing")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin-dir", default="build/release/bin")
     implementation = Implementation("kvd", os.path.abspath(parser.parse_args().bin_dir))
     for place in ("log", "history and large value", "latest record", "both copies"):
         run(implementation, place)
+    damaged_switch(implementation)
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@
 #include "server/recovery/past.h"
 #include "server/recovery/point_in_time.h"
 #include "server/recovery/restoration.h"
+#include "stored_auth.h"
 
 namespace kvd::utl {
 namespace {
@@ -38,6 +39,8 @@ class RestoreCommand final : public Command {
     }
     member_.Define(flags, /*recovers=*/kind_ == Kind::kRecovery);
     flags.Bool("skip-hash-check", &skip_hash_check_, "restore data without a hash, or with a wrong one");
+    flags.Bool("turn-auth-off", &turns_auth_off_,
+               "replace data that have authentication on by a state that has it off");
     if (kind_ == Kind::kFile)
       flags.Uint64("initial-memory-map-size", &memory_map_size_,
                    "accepted for etcdutl's sake, without an effect");
@@ -117,7 +120,8 @@ class RestoreCommand final : public Command {
       if (!facts.ok()) return facts.status();
       return facts->members;
     };
-    const absl::Status chosen = member_.ChooseVoters({.members = members}, request);
+    absl::Status chosen = member_.ChooseVoters({.members = members}, request);
+    if (chosen.ok() && request.in_place && !turns_auth_off_) chosen = CheckBackupKeepsAuth(path, request);
     return chosen.ok() ? server::RestoreBackup(path, request) : chosen;
   }
 
@@ -127,7 +131,9 @@ class RestoreCommand final : public Command {
     RestoreSource source{.is_own_archive = server::WritesArchive(request.member, archive_.url())};
     if (source.is_own_archive)
       source.members = [&] { return server::NewestMembers(**from, timeline_, request); };
-    const absl::Status chosen = member_.ChooseVoters(source, request);
+    absl::Status chosen = member_.ChooseVoters(source, request);
+    if (chosen.ok() && request.in_place && !turns_auth_off_)
+      chosen = CheckArchiveKeepsAuth(**from, wanted, request);
     return chosen.ok() ? server::RestoreArchive(**from, wanted, request) : chosen;
   }
 
@@ -137,6 +143,7 @@ class RestoreCommand final : public Command {
   std::string to_time_, timeline_;
   int64_t to_revision_ = 0;
   bool skip_hash_check_ = false;
+  bool turns_auth_off_ = false;
   uint64_t memory_map_size_ = 0;
   NewMemberFlags member_;
 };

@@ -22,6 +22,7 @@
 #include "server/restore/file_owner.h"
 #include "storage/engine/rocks_engine.h"
 #include "storage/salvage.h"
+#include "stored_auth.h"
 #include "wal/entry_index.h"
 
 namespace kvd::utl {
@@ -84,6 +85,14 @@ class SalvageCommand final : public Command {
     for (const std::string& loss : losses_) out << "Lost: " << loss << "\n";
     out << (losses_.empty() ? "No current data are lost. " : "")
         << "The backup has no old versions of keys.\n";
+    if (may_have_lost_auth_) {
+      return absl::DataLossError(base::StrCat(
+          "authentication is off in the backup, but it may have been on before the damage. So ", data_dir_,
+          " stays as it is. If other members serve, let this one join them again. Otherwise run ",
+          recover_command_,
+          ". If the store had users, keep the clients away until you have added them again and run `kvctl "
+          "auth enable`"));
+    }
     if (restore_) return Restore(out);
     out << "If other members serve, let this one join them again instead: they have all data.\n"
            "Otherwise stop all members, and run "
@@ -156,6 +165,11 @@ class SalvageCommand final : public Command {
     if (!of_log.ok())
       losses_.push_back(base::StrCat("any writes after log index ", state.applied().index, ", from revision ",
                                      replayed.revision + 1, " on: ", of_log.message()));
+    // Authentication cannot be on without the user root.
+    std::string root;
+    may_have_lost_auth_ =
+        !HasAuthOn(state) && (salvaged_.lacks_auth_switch || salvaged_.lacks_position || !of_log.ok()) &&
+        (salvaged_.lacks_users || state.GetTable(storage::Table::kAuthUsers, "root", &root));
     if (!state.damage().empty()) return absl::DataLossError(state.damage());
     if (state.applied().index == 0)
       return absl::DataLossError("neither the database nor the log has any data");
@@ -221,6 +235,7 @@ class SalvageCommand final : public Command {
   std::string recover_command_;
   storage::Salvaged salvaged_;
   std::vector<std::string> losses_;
+  bool may_have_lost_auth_ = false;
   std::vector<server::Member> members_;
 };
 

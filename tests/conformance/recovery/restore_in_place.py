@@ -1,6 +1,7 @@
 """`kvutl snapshot restore --in-place`, with the log in the data directory (`inside`) or in a --wal-dir (`apart`)."""
 import hashlib
 import itertools
+import json
 import os
 import pathlib
 import re
@@ -10,7 +11,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lib import testing
-from lib.cluster import Cluster
+from lib.cluster import Cluster, wait_until
 from lib.stored_keys import Keys
 
 
@@ -122,6 +123,48 @@ def unreadable(scene):
     testing.step("old data without a readable revision need the flags of the message")
 
 
+def await_archive(scene, archive, revision):
+    def reaches_it():
+        done = subprocess.run([scene.kvutl, "backup", "verify", f"--from={archive}", "-w", "json"],
+                              capture_output=True, timeout=60, check=False)
+        return done.returncode == 0 and int(json.loads(done.stdout)["revision"]) >= revision
+
+    wait_until(f"the archive has revision {revision}", reaches_it, 60, 0.2)
+
+
+def with_authentication(args):
+    """A state from before `auth enable` replaces the data only on request."""
+    cluster = Cluster(args.implementation, 1, ["--bcrypt-cost=4"])
+    scene = Scene(args, cluster)
+    member, archive, root = scene.member, f"file://{cluster.directory}/archive", "--user=root:word"
+    place = [f"--data-dir={member.data_dir}", *member.extra_args]
+    member.extra_args = [*member.extra_args, f"--backup-to={archive}", "--backup-sync-interval=1s"]
+    os.mkdir(f"{cluster.directory}/archive")
+    with cluster:
+        await_archive(scene, archive, 1)
+        revisions = [scene.keys.put("key", "open")]
+        cluster.kvctl("snapshot", "save", scene.backup)
+        revisions.append(scene.keys.put("key", "still open"))
+        cluster.kvctl(root, "auth", "enable", "--create-root")
+        cluster.kvctl(root, "put", "key", "locked")
+        cluster.kvctl(root, "snapshot", "save", scene.backup + ".locked")
+        await_archive(scene, archive, revisions[1] + 1)
+        member.kill()
+        member.extra_args = place[1:]
+        scene.refused("--turn-auth-off")
+
+        def recover(revision):
+            return subprocess.run([scene.kvutl, "recover", f"--from={archive}", f"--to-revision={revision}", *place],
+                                  capture_output=True, text=True, timeout=120, check=False)
+
+        assert "--turn-auth-off" in recover(revisions[0]).stderr
+        for done in (recover(revisions[1] + 1), scene.restore(backup=scene.backup + ".locked")):
+            assert done.returncode == 0, done
+        scene.refused("--turn-auth-off")
+        assert scene.restore("--turn-auth-off").returncode == 0 and scene.serve()[0] == b"open"
+    testing.step("a restore turns authentication off only on request")
+
+
 def main():
     args = testing.arguments(__doc__, log=["inside", "apart"])
     testing.need_program("strace")
@@ -134,6 +177,7 @@ def main():
             scene.keys.put("key", "later")
         for part in (refusals, repeated, killed, unreadable):
             part(scene)
+    with_authentication(args)
 
 
 main()
