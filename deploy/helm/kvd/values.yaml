@@ -80,9 +80,10 @@ auth:
   # The certificate comes from existingSecret, from cert-manager, or from the member itself (useAutoTLS). With none of
   # them, the chart generates a CA and a certificate that are valid for ten years.
   client:
-    secureTransport: false
+    # Off if it is not set. An upgrade turns this and the next value off only if they say false.
+    # secureTransport: true
     # Clients need a certificate of the CA.
-    enableAuthentication: false
+    # enableAuthentication: true
     useAutoTLS: false
     existingSecret: ""
     # The keys in existingSecret. With a caFilename, clients need a certificate too.
@@ -122,8 +123,8 @@ backup:
   existingClaim: ""
   # A Secret with variables such as AWS_ACCESS_KEY_ID.
   existingSecret: ""
-  # A Secret whose key "key" encrypts the archive.
-  encryptionKeySecret: ""
+  # A Secret whose key "key" encrypts the archive. An upgrade drops the key only if this says "".
+  # encryptionKeySecret: kvd-archive-key
   # "": the default of kvd.
   syncInterval: ""
   baseInterval: ""
@@ -296,7 +297,8 @@ service:
   clusterIP: ""
   loadBalancerIP: ""
   loadBalancerClass: ""
-  loadBalancerSourceRanges: []
+  # An upgrade drops the ranges only if this says [].
+  # loadBalancerSourceRanges: [10.0.0.0/8]
   externalIPs: []
   externalTrafficPolicy: Cluster
   sessionAffinity: ""
@@ -317,8 +319,9 @@ serviceAccount:
 # Only members reach the peer port.
 networkPolicy:
   enabled: true
-  # false: only pods with the label NAME-client: "true", and those selected below, reach the client port.
-  allowExternal: true
+  # false: only pods with the label NAME-client: "true", and those selected below, reach the client port. If it is
+  # not set, all pods do. An upgrade opens the port again only if this says true.
+  # allowExternal: false
   ingressNSMatchLabels: {}
   ingressNSPodMatchLabels: {}
   extraIngress: []

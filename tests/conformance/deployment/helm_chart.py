@@ -192,7 +192,7 @@ def check_monitoring(scratch, objects):
     assert all('job=~"prod/shop-kvd' in expression for expression in rules.values()), rules
     assert jobs[1] in rules["KvdMemberDown"] and jobs[1] not in rules["KvdMajorityLost"]
     replica_only = {"interval": "1m", "input_series": [{"series": f'up{{job="{job}"}}', "values": values}
-                                                       for job, values in zip(jobs, ("1+0x10 stale", "1+0x30"))]}
+                                                       for job, values in zip(jobs, ("1+0x10 stale", "1+0x30"), strict=True)]}
     replica_only["promql_expr_test"] = [
         {"expr": f'count(ALERTS{{alertname="KvdNoMembers",alertstate="firing",job="{jobs[0]}"}}) or vector(0)', "eval_time": time,
          "exp_samples": [{"labels": "{}", "value": firing}]} for time, firing in (("15m", 0), ("25m", 1))]

@@ -52,6 +52,8 @@ Exit PrepareRoot(Session& session, bool* enabled) {
   // Only a cluster with authentication checks a password.
   if (ErrorOf(status) == Error::kAuthFailed) {
     session.err() << "Warning: authentication is on already, and root has another password.\n";
+    if (password.ends_with('\n'))
+      session.err() << "The given one has a line end, which counts as a part of it.\n";
     *enabled = true;
     return Success();
   }

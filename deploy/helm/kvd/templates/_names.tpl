@@ -48,7 +48,7 @@
 {{- end -}}
 
 {{- define "kvd.scheme" -}}
-{{- ternary "https" "http" (index .root.Values.auth .side).secureTransport -}}
+{{- ternary "http" "https" (not (index .root.Values.auth .side).secureTransport) -}}
 {{- end -}}
 
 {{- define "kvd.servicePort" -}}

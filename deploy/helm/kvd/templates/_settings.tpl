@@ -10,7 +10,7 @@
 {{ $prefix }}_CERT_FILE: {{ $tls.cert | quote }}
 {{ $prefix }}_KEY_FILE: {{ $tls.key | quote }}
 {{ $prefix }}_TRUSTED_CA_FILE: {{ $tls.ca | quote }}
-{{ $prefix }}_CLIENT_CERT_AUTH: {{ (index .root.Values.auth .side).enableAuthentication }}
+{{ $prefix }}_CLIENT_CERT_AUTH: {{ default false (index .root.Values.auth .side).enableAuthentication }}
 {{- if and (eq .side "peer") (eq $tls.source "chart") }}
 {{- /* The CA has signed only this certificate. A reverse lookup would prove no more, and fails for a new pod. */}}
 ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION: true

@@ -51,6 +51,12 @@ auth.rbac: the cluster has a root password, without which no member can leave. K
 {{- if and (not $hadRoot) (hasKey $has "ALLOW_NONE_AUTHENTICATION") (include "kvd.hasRoot" .root) }}
 auth.rbac.create: Bitnami's release has no root password, so the takeover would lock its clients out. Set the value to false.
 {{- end }}
+{{- if and (hasKey $has "ETCD_ROOT_PASSWORD_FILE") (include "kvd.hasRoot" .root) }}
+{{- $name := include "kvd.render" (list .root (default (include "kvd.fullname" .root) $values.auth.rbac.existingSecret)) }}
+{{- if lookup "v1" "Secret" (include "kvd.namespace" .root) $name | dig "data" (include "kvd.passwordKey" .root) "" | b64dec | hasSuffix "\n" }}
+auth.rbac: the password in the Secret {{ $name }} has a line end. Bitnami's image drops it, but for kvd it is a part of the password, so members could neither join nor leave. Remove it from the Secret, and from auth.rbac.rootPassword.
+{{- end }}
+{{- end }}
 {{- if and (hasKey $has "ALLOW_NONE_AUTHENTICATION") (not .live.spec.volumeClaimTemplates) }}
 persistence.enabled: Bitnami's release has no volumes, so kvd would find no data to take over. Restore a backup into a new release.
 {{- end }}
@@ -58,6 +64,71 @@ persistence.enabled: Bitnami's release has no volumes, so kvd would find no data
 {{- range $pod.initContainers }}{{ $restored = or $restored (eq .name "restore") }}{{ end }}
 {{- if and (or $values.startFromSnapshot.enabled $values.startFromArchive.enabled) (not $restored) }}
 startFromSnapshot, startFromArchive: the cluster exists, and a restore never replaces data. Turn the restore off, or install a new release.
+{{- end }}
+{{- end -}}
+
+{{/* list $ POD-SPEC: the settings of its member from all sources, in JSON. Each is a variable ETCD_..., with its value. */}}
+{{- define "kvd.settingsOfPod" -}}
+{{- $namespace := include "kvd.namespace" (first .) -}}
+{{- $container := first (last .).containers -}}
+{{- $all := dict -}}
+{{- range $source := $container.envFrom -}}
+{{- range $field, $kind := dict "configMapRef" "ConfigMap" "secretRef" "Secret" -}}
+{{- with index $source $field }}{{ $all = merge $all (lookup "v1" $kind $namespace .name | dig "data" dict) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- range $container.env }}{{ $_ := set $all .name (default (ternary "given" "" (hasKey . "valueFrom")) .value) }}{{ end -}}
+{{- range $container.args -}}
+{{- $_ := set $all (splitList "=" . | first | trimAll "-" | replace "-" "_" | upper | printf "ETCD_%s") (ternary "" "given" (hasSuffix "=" .)) -}}
+{{- end -}}
+{{- range $name, $value := deepCopy $all }}{{ $_ := set (unset $all $name) (regexReplaceAll "^KVD_" $name "ETCD_") $value }}{{ end -}}
+{{- toJson $all -}}
+{{- end -}}
+
+{{/* dict "root" $ "live" STATEFULSET: an upgrade with any --set or --values forgets all earlier values, unless it is told
+to reuse them. So a protection ends only if a value says so. */}}
+{{- define "kvd.check.protection" -}}
+{{- $values := .root.Values -}}
+{{- $client := $values.auth.client -}}
+{{- $namespace := include "kvd.namespace" .root -}}
+{{- $voters := dict "root" .root "replica" false -}}
+{{- $has := include "kvd.settingsOfPod" (list .root .live.spec.template.spec) | fromJson -}}
+{{- $wants := include "kvd.settingsOfPod" (list .root (include "kvd.set.pod" $voters | fromYaml)) | fromJson -}}
+{{- $lost := dict -}}
+{{- range $name, $value := $has }}{{ if and $value (not (hasKey $wants $name)) }}{{ $_ := set $lost $name true }}{{ end }}{{ end -}}
+{{- $keep := "Pass --reset-then-reuse-values to keep the values of the release" -}}
+{{- if and $lost.ETCD_BACKUP_TO (kindIs "invalid" $values.backup.enabled) }}
+backup: the members would stop writing their archive. {{ $keep }}, or set backup.enabled to false.
+{{- end }}
+{{- if and $lost.ETCD_BACKUP_ENCRYPTION_KEY_FILE $wants.ETCD_BACKUP_TO (kindIs "invalid" $values.backup.encryptionKeySecret) }}
+backup: the members would lose the key of their archive. {{ $keep }}, or set backup.encryptionKeySecret to "".
+{{- end }}
+{{- if kindIs "invalid" $client.enableAuthentication }}
+{{- if and $lost.ETCD_TRUSTED_CA_FILE (ne (toString $client.secureTransport) "false") }}
+auth.client: clients would no longer need a certificate. {{ $keep }}, or set auth.client.enableAuthentication to false.
+{{- else if and (or $lost.ETCD_CERT_FILE $lost.ETCD_AUTO_TLS) (kindIs "invalid" $client.secureTransport) }}
+auth.client: the client port would lose TLS. {{ $keep }}, or set auth.client.secureTransport to false.
+{{- end }}
+{{- end }}
+{{- range keys $lost | sortAlpha }}
+{{- if regexMatch "^ETCD_(.*_ALLOWED_(CN|HOSTNAME)|.*_CRL_FILE|AUDIT_LOG|CIPHER_SUITES|TLS_MIN_VERSION|HOST_WHITELIST)$" . }}
+extraArgs, extraEnvVars: the members would lose {{ . }}. {{ $keep }}, or give it an empty value in extraEnvVars.
+{{- end }}
+{{- end }}
+{{- if and $values.networkPolicy.enabled (kindIs "invalid" $values.networkPolicy.allowExternal) }}
+{{- with lookup "networking.k8s.io/v1" "NetworkPolicy" $namespace (include "kvd.set.name" $voters) }}
+{{- $open := list }}
+{{- range .spec.ingress }}{{ if not .from }}{{ range .ports }}{{ $open = append $open (int .port) }}{{ end }}{{ end }}{{ end }}
+{{- $port := regexFind "[0-9]+$" (toString $has.ETCD_LISTEN_CLIENT_URLS) | default $values.containerPorts.client | int }}
+{{- if not (has $port $open) }}
+networkPolicy: every pod would reach the client port. {{ $keep }}, or set networkPolicy.allowExternal to true.
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and $values.service.enabled (eq $values.service.type "LoadBalancer") (kindIs "invalid" $values.service.loadBalancerSourceRanges) }}
+{{- if lookup "v1" "Service" $namespace (include "kvd.set.service" $voters) | dig "spec" "loadBalancerSourceRanges" list }}
+service: every address would reach the load balancer. {{ $keep }}, or set service.loadBalancerSourceRanges to [].
+{{- end }}
 {{- end }}
 {{- end -}}
 

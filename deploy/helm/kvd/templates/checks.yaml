@@ -2,7 +2,7 @@
 {{- if .Values.upgradeChecks }}
 {{- with include "kvd.live" . | fromJson }}
 {{- $upgrade := dict "root" $ "live" . }}
-{{- $found = concat $found (list (include "kvd.check.identity" $upgrade) (include "kvd.check.members" $upgrade)) }}
+{{- $found = concat $found (list (include "kvd.check.identity" $upgrade) (include "kvd.check.protection" $upgrade) (include "kvd.check.members" $upgrade)) }}
 {{- else }}
 {{- $found = append $found (include "kvd.check.new" .) }}
 {{- end }}

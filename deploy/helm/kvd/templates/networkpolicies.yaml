@@ -23,7 +23,7 @@ spec:
       from: {{- toYaml $members | nindent 8 }}
     - ports: [{port: {{ $ports.metrics }}}]
     - ports: [{port: {{ $ports.client }}}]
-      {{- if not $policy.allowExternal }}
+      {{- if eq (toString $policy.allowExternal) "false" }}
       from:
         - podSelector:
             matchLabels:

@@ -148,9 +148,13 @@ void JoinRequests::AdmitWithLogin(const Member& sender, Login login, PeerReceive
     is_hashing_ = false;
     if (matches) return Admit(sender, std::move(respond));
     if (is_admin) KVD_LOG(kWarn, "refusing a join with a wrong password", {"user", login.user});
-    respond({412,
-             "authentication is on, and the password is wrong, or its user lacks the role root. Correct "
-             "--join-user and --join-password, or in libkvd `user` and `password`"});
+    respond(
+        {412, base::StrCat(
+                  "authentication is on, and the password is wrong, or its user lacks the role root. Correct "
+                  "--join-user and --join-password, or in libkvd `user` and `password`",
+                  login.password.ends_with('\n')
+                      ? ". The given password has a line end, which counts as a part of it"
+                      : "")});
   });
 }
 
