@@ -6,7 +6,7 @@
 #   member-env.sh m1 10.0.0.1 dns example.com     m1.example.com is in _etcd-server-ssl._tcp.example.com
 #
 # The first two arguments are the member's name and its IP address. The member needs ca.pem, NAME.pem and NAME.key of
-# make-certificates.sh in /etc/kvd, readable by the user kvd.
+# make-certificates.sh in /etc/kvd, readable by the user kvd. A member's certificate from elsewhere needs the name localhost.
 set -euo pipefail
 
 usage() {
@@ -50,3 +50,5 @@ ${prefix}_TRUSTED_CA_FILE=/etc/kvd/ca.pem
 ${prefix}_CLIENT_CERT_AUTH=true
 SETTINGS
 done
+# The certificates of applications have the same CA, but not this name. The peer port knows no users.
+echo ETCD_PEER_CERT_ALLOWED_HOSTNAME=localhost

@@ -20,6 +20,7 @@
 #include "client/connection.h"
 #include "embed/log.h"
 #include "server/bootstrap/own_urls.h"
+#include "server/config/protection.h"
 #include "server/config/url.h"
 #include "server/disk/data_version.h"
 #include "server/disk/repair_record.h"
@@ -117,7 +118,7 @@ Result<server::ParseResult> ParseOptions(const Member::Options& options) {
   if (Status added = AddTuning(options, &flags); !added.ok()) return added;
   const std::string first_field = flags.empty() ? "" : flags.front();
   flags.insert(flags.end(), options.flags.begin(), options.flags.end());
-  server::ParseResult parsed = server::ParseCommandLine(flags, {});
+  server::ParseResult parsed = server::ParseFlagsUnchecked(flags);
   if (parsed.action != server::ParseResult::Action::kRun)
     return BadOption(parsed.err.empty() ? parsed.out : parsed.err);
   if (parsed.Given("config-file") && !first_field.empty())
@@ -345,12 +346,23 @@ void MakeClusterUnique(const server::ParseResult& parsed, MemberConfig* member) 
     config.initial_cluster_token = member->memory->path();
 }
 
+// Only now are the ports and the data directory known.
+Status CheckChosenPorts(const server::ParseResult& parsed, const server::Config& config) {
+  server::ParseResult chosen;
+  chosen.config = config;
+  chosen.sources = parsed.sources;
+  server::CheckProtection(chosen, HasMember(config.data_dir));
+  if (!chosen.problems.empty()) return BadOption(chosen.problems.front().message);
+  for (const server::Notice& warning : chosen.warnings) KVD_LOG(kWarn, warning.ToString());
+  return {};
+}
+
 void WarnIfAnyProcessCanJoin(const server::Config& config) {
   if (!config.library.is_open) return;
   for (const server::Url& url : config.listen_peer_urls) {
     const std::string host = url.Hostname();
     if (url.IsUnix() || host == "localhost" || host == "::1" || host.starts_with("127.")) continue;
-    if (url.IsSecure() && !config.peer_tls.trusted_ca_file.empty()) continue;
+    if (url.IsSecure() && server::DemandsCertificate(config.peer_tls)) continue;
     KVD_LOG(
         kWarn,
         "any process that reaches the peer port can send Raft messages, and can join this store unless it "
@@ -439,6 +451,7 @@ Result<MemberConfig> ConfigOf(const Member::Options& options) {
   member.config.library.volume_bytes = VolumeBytes(member.config.data_dir);
   MakeClusterUnique(*parsed, &member);
   if (const absl::Status valid = server::Validate(member.config); !valid.ok()) return FromAbsl(valid);
+  if (Status checked = CheckChosenPorts(*parsed, member.config); !checked.ok()) return checked;
   WarnIfAnyProcessCanJoin(member.config);
   WarnOfWildcard(member.config);
   MarkFounderInMemory(&member);

@@ -36,7 +36,7 @@ struct TlsOptions {
   std::string crl_file;
   // Clients must have a certificate. This is also the case if trusted_ca_file is set.
   bool client_cert_auth = false;
-  bool DemandsCertificate() const { return client_cert_auth || issuer || !trusted_ca_file.empty(); }
+  bool DemandsCertificate() const { return client_cert_auth || !trusted_ca_file.empty(); }
   // Accept every certificate of a server.
   bool skip_verify = false;
   // The name that a server's certificate must have. Empty: the host of the URL.

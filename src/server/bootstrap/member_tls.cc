@@ -115,8 +115,6 @@ absl::StatusOr<std::shared_ptr<const TlsContext>> PeerTls(const Config& config) 
     // because the hosts then no longer come from DNS.
     options->server_name = config.discovery_srv;
     options->accepts_url_host = !config.discovery_srv.empty() && HasLogFiles(config);
-    // The CAs of the system would refuse each peer. etcd ignores the flag too.
-    if (MakesItsOwn(tls) && tls.client_cert_file.empty()) options->client_cert_auth = false;
   }
   return Create("TLS for peers", std::move(options));
 }

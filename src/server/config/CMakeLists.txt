@@ -11,9 +11,11 @@ kvd_part(server config
     flag_table.cc
     given_values.cc
     help.cc
+    ignored_settings.cc
     input_text.cc
     own_place.cc
     parse.cc
+    protection.cc
     reports.cc
     sd_notify.cc
     start_checks.cc

@@ -6,18 +6,33 @@
 #include "server/config/flag.h"
 #include "server/config/input_text.h"
 #include "server/config/own_place.h"
+#include "server/config/protection.h"
 #include "server/membership/peers_file.h"
 
 namespace kvd::server::config_internal {
 namespace {
 
-// A port with certificate files of its own keeps them.
-void UseIssuer(net::Issuer ca, const Urls& advertised, TlsConfig& tls, Draft& draft) {
-  if (!tls.cert_file.empty()) return;
-  if (!tls.trusted_ca_file.empty() || !tls.client_cert_file.empty() || tls.auto_tls)
-    draft.Refuse(base::StrCat(
-        "the ", ca.label,
-        " of the cluster file conflicts with another setting for the certificates of that port"));
+// Both ports demand a certificate, unless the operator has turned that off. A port with certificate files of its own
+// keeps them. `prefix`: "" or "peer-", as in --cert-file.
+void UseIssuer(net::Issuer ca, const Urls& advertised, std::string_view prefix, TlsConfig& tls,
+               Draft& draft) {
+  const bool is_open =
+      !tls.client_cert_auth && draft.sources.contains(base::StrCat(prefix, "client-cert-auth"));
+  if (!tls.cert_file.empty()) {
+    if (is_open || !tls.trusted_ca_file.empty()) return;
+    return draft.Refuse(base::StrCat("--", prefix, "cert-file replaces the ", ca.label,
+                                     " of the cluster file, so the port has no CA to verify "
+                                     "certificates; set --",
+                                     prefix, "trusted-ca-file, or --", prefix,
+                                     "client-cert-auth=false to admit everybody"));
+  }
+  if (!tls.trusted_ca_file.empty() || !tls.client_cert_file.empty() || tls.auto_tls) {
+    const char* const flag = tls.auto_tls                  ? "auto-tls"
+                             : tls.trusted_ca_file.empty() ? "client-cert-file"
+                                                           : "trusted-ca-file";
+    draft.Refuse(base::StrCat("the ", ca.label, " of the cluster file conflicts with --", prefix, flag,
+                              "; remove that, or give the port its own --", prefix, "cert-file"));
+  }
   ca.hosts = {"localhost", "127.0.0.1", "::1"};
   for (const Url& url : advertised) {
     if (!url.IsSecure())
@@ -26,7 +41,8 @@ void UseIssuer(net::Issuer ca, const Urls& advertised, TlsConfig& tls, Draft& dr
     if (!url.IsUnix()) ca.hosts.push_back(url.Hostname());
   }
   tls.issuer = std::move(ca);
-  tls.client_cert_auth = true;
+  // With this CA each peer has a certificate, so an open peer port would serve only strangers.
+  tls.client_cert_auth = !is_open || !prefix.empty();
 }
 
 // The data directory is known before the name only if it is given.
@@ -100,8 +116,11 @@ void ApplyClusterFile(Draft& draft) {
     NoteGiven(*flag, path, draft);
   }
   config.cas_of_file = file->NameOfCas();
-  UseIssuer(file->client_ca, config.advertise_client_urls, config.client_tls, draft);
-  UseIssuer(file->peer_ca, config.advertise_peer_urls, config.peer_tls, draft);
+  UseIssuer(file->client_ca, config.advertise_client_urls, "", config.client_tls, draft);
+  UseIssuer(file->peer_ca, config.advertise_peer_urls, "peer-", config.peer_tls, draft);
+  if (!DemandsCertificate(config.client_tls))
+    draft.warnings.push_back(
+        {"--client-cert-auth is false, so clients need no certificate of the cluster file's CA", {}});
   // Whoever has a certificate of this CA can sign one for any address.
   config.peer_tls.skip_client_san_verification |= config.peer_tls.issuer.has_value();
 }

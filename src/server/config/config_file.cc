@@ -15,6 +15,7 @@
 #include "base/spelling.h"
 #include "base/strings.h"
 #include "server/config/flag.h"
+#include "server/config/ignored_settings.h"
 #include "server/config/input_text.h"
 #include "server/config/yaml_tree.h"
 
@@ -99,7 +100,10 @@ const Flag* FlagOfKey(const std::string& path, const std::string& key) {
   if (!path.empty()) {
     const Section& section = Sections().at(path);
     const auto found = section.find(key);
-    return found == section.end() ? nullptr : FindFlag(found->second);
+    if (found != section.end()) return FindFlag(found->second);
+    // Many guides write peer-client-cert-auth into the section for peers.
+    const bool is_flag = std::ranges::count(section, key, &Section::value_type::second) > 0;
+    return is_flag ? FindFlag(key) : nullptr;
   }
   const Flag* flag = FindFlag(key);
   const bool usable =
@@ -137,6 +141,42 @@ std::string BooleanOf(const std::string& word) {
     if (word == no) return "false";
   }
   return word;
+}
+
+// Whether a value can turn something on.
+bool IsSet(const YamlNode& value) {
+  if (value.kind != NodeKind::kScalar) return !value.items.empty() || !value.entries.empty();
+  bool on = true;
+  ParseBool(BooleanOf(value.text), &on);
+  return on && !value.text.empty();
+}
+
+bool IsSectionOfTls(std::string_view path) {
+  return path.ends_with("-transport-security") || path.ends_with("tlsinfo");
+}
+
+// Whether a key, wherever it stands, is likely to mean a setting that protects.
+bool SoundsProtective(const std::string& key) {
+  const auto sounds_like = [&key](std::string_view name) {
+    constexpr size_t kLettersPerMistake = 6;
+    return IsMisspelled(key, name, kLettersPerMistake);
+  };
+  for (const auto& [path, section] : Sections()) {
+    if (!IsSectionOfTls(path)) continue;
+    if (sounds_like(path) || std::ranges::any_of(section, sounds_like, &Section::value_type::first))
+      return true;
+  }
+  return sounds_like("cluster-file") || std::ranges::any_of(FlagTable(), [&](const Flag& flag) {
+           return IsProtective(flag) && sounds_like(flag.name);
+         });
+}
+
+// A map with an anchor may only hold values for aliases.
+bool AsksForProtection(const std::string& key, const YamlNode& value) {
+  if (value.kind != NodeKind::kMap) return IsSet(value) && !value.has_anchor && SoundsProtective(key);
+  if (value.has_anchor && !SoundsProtective(key)) return false;
+  return std::ranges::any_of(
+      value.entries, [](const auto& entry) { return AsksForProtection(entry.first, *entry.second.value); });
 }
 
 // A whole number as a flag takes it: 1_000 and 1e+03 become 1000. Other words stay.
@@ -183,7 +223,17 @@ void FileReader::NoteUnknown(const std::string& path, const std::string& key, co
   const std::string lower = absl::AsciiStrToLower(key);
   Notice notice{"unknown key in the configuration file is ignored",
                 {{"key", JoinKeys(path, key)}, {"source", SourceOf(entry)}}};
-  if (!path.empty() && Sections().at(path).contains(lower)) {
+  const bool is_known = !path.empty() && Sections().at(path).contains(lower);
+  const bool protects = AsksForProtection(key, *entry.value) ||
+                        (IsSectionOfTls(path) && IsSet(*entry.value) && FindFlag(lower) == nullptr) ||
+                        (lower.starts_with("backup") && !entry.value->has_anchor);
+  if (!is_known && protects) {
+    const std::string hint = HintForKey(path, lower, *entry.value);
+    return draft_.Refuse(base::StrCat(SourceOf(entry), ": ", JoinKeys(path, key),
+                                      " is unknown, and would protect nothing; correct or remove it",
+                                      hint.empty() ? "" : base::StrCat(" (", hint, ")")));
+  }
+  if (is_known) {
     notice.message = "this key of the configuration file has no effect";
   } else if (std::string hint = HintForKey(path, lower, *entry.value); !hint.empty()) {
     // Such a key only holds values for aliases.
@@ -191,11 +241,6 @@ void FileReader::NoteUnknown(const std::string& path, const std::string& key, co
     notice.fields.emplace_back("hint", std::move(hint));
   } else if (entry.value->has_anchor) {
     return;
-  }
-  // The default would keep no archive, or a shorter one. etcd has no such key.
-  if (lower.starts_with("backup") && !entry.value->has_anchor) {
-    draft_.Refuse(base::StrCat(SourceOf(entry), ": ", JoinKeys(path, key),
-                               " is unknown, and would have no effect on the archive; correct or remove it"));
   }
   draft_.warnings.push_back(std::move(notice));
 }
@@ -215,7 +260,8 @@ void FileReader::Collect(const std::string& path, const YamlNode& map) {
       NoteUnknown(path, key, entry);
     } else if (value.kind != NodeKind::kNull) {
       const bool is_old = flag->group == FlagGroup::kHistory || lower == "ca-file";
-      const bool of_etcd = !is_old && (!path.empty() || NestedKeyOf(flag->name).empty());
+      const bool of_etcd =
+          !is_old && (path.empty() ? NestedKeyOf(flag->name).empty() : Sections().at(path).contains(lower));
       items_.push_back({JoinKeys(path, key), SourceOf(entry), flag, &value, of_etcd});
     }
   }
@@ -275,7 +321,11 @@ absl::Status FileReader::SetScalar(const Item& item) {
 
 void FileReader::Apply(const Item& item) {
   const Flag& flag = *item.flag;
-  if (!item.of_etcd && IsOverruled(flag, item.source, draft_)) return;
+  if (!item.of_etcd && IsOverruled(flag, item.source, draft_)) {
+    if (!IsProtective(flag) || !IsSet(*item.value) || !IsAtDefault(flag, draft_)) return;
+    return draft_.Refuse(base::StrCat(item.source, ": ", item.key, " would protect nothing, because ",
+                                      KeyInFile(Resolve(flag).name), " turns it off; remove one of the two"));
+  }
   if (const auto earlier = draft_.sources.find(flag.name); item.of_etcd && earlier != draft_.sources.end()) {
     draft_.warnings.push_back(
         {"the configuration file has a key twice, in different letter case; this one counts",
@@ -303,6 +353,11 @@ void FileReader::Read(const YamlNode& root) {
 
 }  // namespace
 
+std::string KeyInFile(std::string_view flag) {
+  const std::string nested = NestedKeyOf(flag);
+  return nested.empty() ? std::string(flag) : nested;
+}
+
 absl::Status ReadConfigText(std::string_view file, std::string_view text, Draft& draft) {
   const absl::StatusOr<YamlFile> yaml = ParseYaml(text);
   if (!yaml.ok()) return Invalid(base::StrCat("not YAML: ", yaml.status().message()));
@@ -312,6 +367,13 @@ absl::Status ReadConfigText(std::string_view file, std::string_view text, Draft&
     draft.warnings.push_back(
         {"only the first YAML document of the configuration file counts; the rest is ignored",
          {{"source", base::StrCat(file, ":", yaml->rest_line)}}});
+  }
+  for (size_t i = 1; i < yaml->documents.size(); ++i) {
+    if (!AsksForProtection("", *yaml->documents[i])) continue;
+    draft.Refuse(base::StrCat(
+        file, ":", yaml->rest_line,
+        ": the settings after the first YAML document would protect nothing; remove the line ---"));
+    break;
   }
   const YamlNode* root = yaml->documents.empty() ? nullptr : yaml->documents.front().get();
   if (root == nullptr || root->kind == NodeKind::kNull) {

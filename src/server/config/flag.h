@@ -168,11 +168,13 @@ absl::Status CheckBackup(const Config& config);
 // Whether a number without a unit, as a duration of the archive in a file, is so large that only nanoseconds
 // can be meant. Programs that write files for etcd give durations in this form.
 bool IsBackupNanoseconds(const Flag& flag, int64_t number);
-// Adds a warning for each TLS setting that is ignored.
+// Adds a warning for each TLS setting that another one replaces, or that etcd would ignore.
 void AdviseTls(const Config& config, std::vector<Notice>& warnings);
 // Reads the content of the configuration file `file` into `draft`, which also gets the problems of single keys.
 // Errors: kInvalidArgument if it is not a YAML map.
 absl::Status ReadConfigText(std::string_view file, std::string_view text, Draft& draft);
+// The key of a flag in the configuration file: "data-dir", "peer-transport-security.cert-file".
+std::string KeyInFile(std::string_view flag);
 
 // Sets what --cluster-file says, unless it has been given in another way.
 void ApplyClusterFile(Draft& draft);

@@ -220,9 +220,11 @@ absl::Span<const Flag> FlagTable() {
     for (auto rows : {DeclaredFlags(), OldNames(), GoneFlags()}) {
       all->insert(all->end(), rows.begin(), rows.end());
     }
-    all->push_back(
-        {"config-file", kMisc, OddField{false}, kActive,
-         "Path to a YAML or JSON file of settings; all other flags and variables are then ignored.", ""});
+    all->push_back({"config-file", kMisc, OddField{false}, kActive,
+                    "Path to a YAML or JSON file of settings. It replaces all other flags and variables; a "
+                    "flag that differs "
+                    "from it is an error.",
+                    ""});
     all->push_back(
         {"check-config", kMisc, OddField{true}, kActive,
          "Print the effective settings, their sources and all problems, and exit: with 1 if the start "

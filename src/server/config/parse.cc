@@ -1,14 +1,15 @@
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "base/spelling.h"
 #include "base/strings.h"
 #include "server/config/config.h"
 #include "server/config/flag.h"
+#include "server/config/ignored_settings.h"
 #include "server/config/input_text.h"
+#include "server/config/protection.h"
 #include "server/config/variables.h"
 #include "server/membership/member_files.h"
 
@@ -32,7 +33,8 @@ class Parser {
          const HostAccess& host_access)
       : args_(args), variables_(env, host_access), host_access_(host_access), draft_(NewDraft()) {}
 
-  ParseResult Run();
+  enum class Protection { kCheck, kLeaveToCaller };
+  ParseResult Run(Protection protection);
 
  private:
   void ReadArguments();
@@ -49,8 +51,6 @@ class Parser {
   // False if there are no settings to go on with.
   bool ReadSettings();
   bool ReadFile(const std::string& path, const std::string& source);
-  void ReportHiddenByFile();
-  void RefuseMisspelledKey();
   void DropDefaults(bool from_file);
   std::string Refusal(size_t warnings, size_t problems) const;
 
@@ -150,30 +150,7 @@ bool Parser::ReadFile(const std::string& path, const std::string& source) {
       {"loaded server configuration, other configuration command line flags and environment "
        "variables will be ignored if provided",
        {{"path", path}}});
-  ReportHiddenByFile();
   return true;
-}
-
-// As in etcd, a configuration file replaces all flags and variables.
-void Parser::ReportHiddenByFile() {
-  std::string names;
-  for (const Flag& flag : FlagTable()) {
-    if (flag.group == FlagGroup::kMisc) continue;
-    const size_t before = names.size();
-    if (by_argument_.contains(std::string(flag.name))) base::StrAppend(&names, " --", flag.name);
-    if (const std::string name = variables_.NameFor(flag); !name.empty()) base::StrAppend(&names, " ", name);
-    // The default would keep no archive or audit log, or a weaker one, or admit more clients. etcd has none of these flags.
-    const bool protects =
-        flag.group == FlagGroup::kBackup || flag.name == "audit-log" || flag.name == "client-cert-allowed-cn";
-    if (names.size() > before && protects && !draft_.sources.contains(flag.name)) {
-      draft_.Refuse(base::StrCat(names.substr(before + 1), " would have no effect beside --config-file; put ",
-                                 flag.name, " into the file"));
-    }
-  }
-  if (names.empty()) return;
-  draft_.warnings.push_back(
-      {"flags and variables have no effect beside --config-file; put them into the file",
-       {{"settings", names.substr(1)}}});
 }
 
 // Some settings end the defaults of others. etcd has other rules for its file than for its flags.
@@ -195,6 +172,8 @@ bool Parser::ReadSettings() {
   std::string path = GetFlag(config_file, draft_);
   const std::string source = path.empty() ? variables_.NameFor(config_file) : kCommandLine;
   if (path.empty()) path = variables_.CleanValueOf(config_file, draft_);
+  std::map<std::string, std::string> arguments;
+  for (const std::string& name : by_argument_) arguments[name] = GetFlag(*FindFlag(name), draft_);
   if (path.empty()) {
     draft_.sources.erase("config-file");
     variables_.ReadInto(draft_, by_argument_, result_.infos);
@@ -203,6 +182,7 @@ bool Parser::ReadSettings() {
   }
   ApplyClusterFile(draft_);
   DropDefaults(!path.empty());
+  if (!path.empty()) CheckHiddenByFile(arguments, variables_, host_access_, draft_);
   draft_.config.s3_access = S3AccessFrom([this](const char* variable) { return variables_.Value(variable); });
   return true;
 }
@@ -211,26 +191,12 @@ bool Parser::ReadSettings() {
 std::string Parser::Refusal(size_t warnings, size_t problems) const {
   std::string text = misused_ ? "Usage: kvd [flags]; kvd --help lists them.\n" : "";
   for (size_t i = 0; i < warnings; ++i)
-    base::StrAppend(&text, "kvd: warning: ", draft_.warnings[i].ToString(), "\n");
-  for (size_t i = 0; i < problems; ++i) base::StrAppend(&text, "kvd: ", draft_.problems[i].message, "\n");
+    base::StrAppend(&text, "kvd: warning: ", result_.warnings[i].ToString(), "\n");
+  for (size_t i = 0; i < problems; ++i) base::StrAppend(&text, "kvd: ", result_.problems[i].message, "\n");
   return text;
 }
 
-// An unknown name is only a warning, as in etcd. But this one would leave all values in the archive in plain text.
-void Parser::RefuseMisspelledKey() {
-  if (draft_.config.backup_to.empty() || !draft_.config.backup_encryption_key_file.empty()) return;
-  for (const Notice& warning : draft_.warnings) {
-    for (const auto& [field, name] : warning.fields) {
-      if ((field != "key" && field != "environment-variable") ||
-          !absl::StrContains(absl::AsciiStrToLower(name), "encrypt"))
-        continue;
-      draft_.Refuse(base::StrCat(name, " is unknown, so the archive would not be encrypted; set ",
-                                 "backup-encryption-key-file, or remove ", name));
-    }
-  }
-}
-
-ParseResult Parser::Run() {
+ParseResult Parser::Run(Protection protection) {
   ReadArguments();
   if (draft_.problems.empty() && IsOn("help")) return Print(HelpText());
   if (draft_.problems.empty() && IsOn("version")) return Print(VersionText());
@@ -240,26 +206,28 @@ ParseResult Parser::Run() {
   const size_t problems_of_reading = draft_.problems.size();
   if (has_settings) {
     Finish(draft_, host_access_);
-    RefuseMisspelledKey();
+    CheckUnknownNames(draft_);
     for (Problem& problem : FindProblems(draft_.config)) draft_.problems.push_back(std::move(problem));
     ReportWithoutEffect(draft_);
     if (only_check) result_.settings = EffectiveSettings(draft_);
-  }
-  for (Problem& problem : draft_.problems) problem.message = WithoutUrlPasswords(std::move(problem.message));
-  if (only_check) {
-    result_.action = ParseResult::Action::kCheck;
-    result_.err = "--check-config starts no member; only the program kvd takes it\n";
-  } else if (!draft_.problems.empty()) {
-    result_.action = ParseResult::Action::kExit;
-    result_.exit_code = misused_ ? 2 : 1;
-    // A value that cannot be read may be the cause of the later problems.
-    result_.err =
-        Refusal(warnings_of_reading, problems_of_reading > 0 ? problems_of_reading : draft_.problems.size());
   }
   result_.config = std::move(draft_.config);
   result_.sources = std::move(draft_.sources);
   result_.warnings = std::move(draft_.warnings);
   result_.problems = std::move(draft_.problems);
+  if (has_settings && protection == Protection::kCheck)
+    CheckProtection(result_, host_access_.exists && host_access_.exists(result_.config.MemberDir()));
+  for (Problem& problem : result_.problems) problem.message = WithoutUrlPasswords(std::move(problem.message));
+  if (only_check) {
+    result_.action = ParseResult::Action::kCheck;
+    result_.err = "--check-config starts no member; only the program kvd takes it\n";
+  } else if (!result_.problems.empty()) {
+    result_.action = ParseResult::Action::kExit;
+    result_.exit_code = misused_ ? 2 : 1;
+    // A value that cannot be read may be the cause of the later problems.
+    result_.err =
+        Refusal(warnings_of_reading, problems_of_reading > 0 ? problems_of_reading : result_.problems.size());
+  }
   return std::move(result_);
 }
 
@@ -278,7 +246,12 @@ std::string Notice::ToString() const {
 
 ParseResult ParseCommandLine(const std::vector<std::string>& args, const std::vector<std::string>& env,
                              const HostAccess& host_access) {
-  return config_internal::Parser(args, env, host_access).Run();
+  return config_internal::Parser(args, env, host_access).Run(config_internal::Parser::Protection::kCheck);
+}
+
+ParseResult ParseFlagsUnchecked(const std::vector<std::string>& args, const HostAccess& host_access) {
+  return config_internal::Parser(args, {}, host_access)
+      .Run(config_internal::Parser::Protection::kLeaveToCaller);
 }
 
 }  // namespace kvd::server

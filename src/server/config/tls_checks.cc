@@ -5,6 +5,7 @@
 #include "base/strings.h"
 #include "net/tls/tls_context.h"
 #include "server/config/flag.h"
+#include "server/config/protection.h"
 
 namespace kvd::server::config_internal {
 namespace {
@@ -58,24 +59,6 @@ absl::Status CheckUrls(const Config& config) {
   return absl::OkStatus();
 }
 
-void AdviseAboutUrls(const Urls& urls, const TlsConfig& tls, bool peers, std::vector<Notice>& warnings) {
-  const char* what = peers ? "scheme is HTTP" : "scheme is http or unix";
-  const char* key = peers ? "peer-url" : "client-url";
-  for (const Url& url : urls) {
-    if (url.IsSecure()) continue;
-    if (!tls.Empty()) {
-      warnings.push_back(
-          {base::StrCat(what, " while key and cert files are present; ignoring key and cert files"),
-           {{key, url.ToString()}}});
-    }
-    if (tls.client_cert_auth) {
-      warnings.push_back({base::StrCat(what, " while --", peers ? "peer-" : "",
-                                       "client-cert-auth is enabled; ignoring client cert auth for this URL"),
-                          {{key, url.ToString()}}});
-    }
-  }
-}
-
 void AdviseAboutCipherSuites(const Config& config, std::vector<Notice>& warnings) {
   for (const std::string& name : net::BrokenTlsCipherSuites(config.cipher_suites)) {
     warnings.push_back({"ignoring a broken cipher suite of --cipher-suites", {{"cipher-suite", name}}});
@@ -89,11 +72,9 @@ void AdviseAboutCipherSuites(const Config& config, std::vector<Notice>& warnings
 
 // etcd drops all other TLS settings of a side that makes its own certificate.
 void AdviseAboutAutoTls(const TlsConfig& tls, bool peers, std::vector<Notice>& warnings) {
-  if (!tls.auto_tls || HasPair(tls) || (!tls.client_cert_auth && tls.trusted_ca_file.empty())) return;
-  if (peers && tls.trusted_ca_file.empty() && tls.client_cert_file.empty()) {
-    warnings.push_back(
-        {"ignoring --peer-client-cert-auth: no CA signs the certificates of --peer-auto-tls", {}});
-  } else if (peers) {
+  if (!tls.auto_tls || HasPair(tls) || !DemandsCertificate(tls)) return;
+  if (peers) {
+    if (tls.trusted_ca_file.empty() && tls.client_cert_file.empty()) return;  // CheckProtection refuses that
     warnings.push_back(
         {"peers need a certificate of a trusted CA, which those of --peer-auto-tls are not; etcd "
          "ignores --peer-client-cert-auth and --peer-trusted-ca-file here",
@@ -104,17 +85,6 @@ void AdviseAboutAutoTls(const TlsConfig& tls, bool peers, std::vector<Notice>& w
          "--trusted-ca-file beside --auto-tls",
          {}});
   }
-}
-
-// As in etcd, a list of names does not make the port ask for a certificate.
-void AdviseAboutAllowedNames(const TlsConfig& tls, bool peers, std::vector<Notice>& warnings) {
-  if (tls.allowed_cns.empty() && tls.allowed_hostnames.empty()) return;
-  if (tls.client_cert_auth || !tls.trusted_ca_file.empty()) return;
-  warnings.push_back({base::StrCat("--", peers ? "peer" : "client", "-cert-allowed-",
-                                   tls.allowed_cns.empty() ? "hostname" : "cn",
-                                   " keeps nobody out, because the port demands no certificate; set --",
-                                   peers ? "peer-" : "", "trusted-ca-file"),
-                      {}});
 }
 
 }  // namespace
@@ -145,12 +115,7 @@ void AdviseTls(const Config& config, std::vector<Notice>& warnings) {
   }
   AdviseAboutAutoTls(config.client_tls, false, warnings);
   AdviseAboutAutoTls(config.peer_tls, true, warnings);
-  AdviseAboutAllowedNames(config.client_tls, false, warnings);
-  AdviseAboutAllowedNames(config.peer_tls, true, warnings);
   AdviseAboutCipherSuites(config, warnings);
-  AdviseAboutUrls(config.listen_peer_urls, config.peer_tls, true, warnings);
-  AdviseAboutUrls(config.listen_client_urls, config.client_tls, false, warnings);
-  AdviseAboutUrls(config.listen_client_http_urls, config.client_tls, false, warnings);
 }
 
 }  // namespace kvd::server::config_internal

@@ -75,7 +75,7 @@ def without_tls(args):
 
 
 def with_tls(args, authority):
-    with TlsCluster([args.implementation], ["--auto-tls", "--peer-auto-tls", "--peer-client-cert-auth", *AUTO]) as cluster:
+    with TlsCluster([args.implementation], ["--auto-tls", "--peer-auto-tls", *AUTO]) as cluster:
         protect(cluster)
         is_refused(cluster, TlsMember(cluster, "replica"), "set --join-password", "--read-replica")
 

@@ -88,7 +88,9 @@ def wrong_settings(member, more=()):
             ([f"--listen-client-urls=unix://{directory}/notes"], "not a socket"),
             ([f"--audit-log={directory}/missing/audit"], "cannot open the audit log"),
             ([f"--wal-dir={member.log_path}/wal"], "Not a directory"),
-            (["--auto-tls", f"--peer-cert-file={directory}/missing", f"--peer-key-file={directory}/missing"], "TLS for peers"),
+            (["--auto-tls", f"--peer-cert-file={directory}/missing", f"--peer-key-file={directory}/missing",
+              f"--listen-client-urls=https://{member.endpoint}", f"--listen-peer-urls=https://127.0.0.1:{member.peer_port}"],
+             "TLS for peers"),
             ([f"--auth-token=jwt,sign-method=RS256,priv-key={directory}/missing"], "--auth-token"),
         ]
         for flags, text in table:

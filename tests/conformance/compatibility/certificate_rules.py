@@ -295,7 +295,9 @@ def admission(starts):
     check("the CAs of the system", [probe(False, []), probe(False)], "--client-cert-auth", trusted_ca_file=None)
     own = {"cert_file": None, "key_file": None}
     check("own certificates", [probe(True, [], "peer"), probe((True, False), [])], "--auto-tls", "--peer-auto-tls",
-          "--client-cert-auth", "--peer-client-cert-auth", log="ignoring --peer-client-cert-auth", trusted_ca_file=None, **own)
+          "--client-cert-auth", trusted_ca_file=None, **own)
+    check("own certificates that peers must verify", [probe((True, NO_START), [], "peer")], "--auto-tls", "--peer-auto-tls",
+          "--peer-client-cert-auth", log="cannot verify the certificates", trusted_ca_file=None, **own)
     check("own certificates and a CA", [probe((True, False), [], port) for port in ("client", "peer")], "--auto-tls",
           "--peer-auto-tls", log="peers need a certificate", **own)
 

@@ -31,6 +31,8 @@ pre-vote: false
 AS_JSON = {"name": "m1", "data-dir": "data", "snapshot-count": 7, "log-outputs": ["stderr"], "pre-vote": False}
 TLS = "  cert-file: ../m1.pem\n  key-file: ../m1.key\n"
 VERIFY = "  trusted-ca-file: ../ca.pem\n  client-cert-auth: yes\n"
+SECURE_PEERS = "listen-peer-urls: http://127.0.0.1:2380,https://127.0.0.1:1380\n"
+SECURE = SECURE_PEERS + "listen-client-urls: http://127.0.0.1:2379,https://127.0.0.1:1379\n"
 
 # Both start.
 STARTS = [
@@ -49,7 +51,7 @@ STARTS = [
     "snapshot-count: 0\nsnapshot-catchup-entries: 0", "max-concurrent-streams: 0", "max-txn-ops: 0",
     "max-wals: 0\nmax-snapshots: 0", "bcrypt-cost: 0", "bcrypt-cost: 99", "auth-token-ttl: 0", "max-learners: 0",
     "compaction-batch-limit: 0", "watch-progress-notify-interval: -1", "watch-progress-notify-interval: 5",
-    "warning-unary-request-duration: 0", "self-signed-cert-validity: 0\npeer-transport-security: {auto-tls: on}",
+    "warning-unary-request-duration: 0", SECURE_PEERS + "self-signed-cert-validity: 0\npeer-transport-security: {auto-tls: on}",
     "backend-bbolt-freelist-type: hashmap", "auto-compaction-retention: ''", "auto-compaction-retention: '010'",
     "auto-compaction-retention: 90m", "auto-compaction-mode: revision\nauto-compaction-retention: 5m",
     "auto-compaction-mode: revision\nauto-compaction-retention: '7'", "initial-cluster-state: ''", "cors: ''\nhost-whitelist: ''",
@@ -62,18 +64,18 @@ STARTS = [
     "Data-Dir: data\nNAME: m1", "name: lower\nName: upper\nNAME: capitals", "Name: upper\nNAME: capitals",
     "name: first\nname: last", "name: first\nname:", "Name: first\nname:", "data_dir: data", "etcd:\n  name: m1", "? name\n: m1",
     "'name': m1", "1: a\ntrue: b", "max-learners: 2\nexperimental-max-learners: 3",
-    "Peer-Transport-Security: {Cert-File: ../m1.pem, KEY-FILE: ../m1.key}",
+    SECURE_PEERS + "Peer-Transport-Security: {Cert-File: ../m1.pem, KEY-FILE: ../m1.key}",
     # Anchors and merge keys.
     "x-url: &url http://127.0.0.1:1379\nlisten-client-urls: *url\nadvertise-client-urls: *url",
     "x: &base {name: m1, snapshot-count: 5}\n<<: *base\nsnapshot-count: 6",
     "x: &base {name: m1, snapshot-count: 5}\nsnapshot-count: 6\n<<: *base",
     "a: &a {name: a}\nb: &b {name: b, max-wals: 9}\n<<: [*a, *b]", "<<: {name: inline}", "'<<': {name: quoted}",
     "a: &a {name: a, max-wals: 8}\nb: &b {<<: *a, name: b}\n<<: *b", "a: &x one\nb: &x two\nname: *x", "a: &key name\n*key : m1",
-    f"client-transport-security: &tls\n{TLS}{VERIFY}peer-transport-security:\n  <<: *tls\n{TLS}",
-    f"client-transport-security: &tls\n{TLS}{VERIFY}peer-transport-security: *tls",
-    f"x: &tls\n{TLS}{VERIFY}peer-transport-security:\n  <<: *tls\n  client-cert-auth: off",
-    f"peer-transport-security:\n{TLS}peer-cert-file: other.pem",
-    f"peer-transport-security:\n{TLS}PeerTLSInfo: {{CRLFile: ../ca.crl}}",
+    f"{SECURE}client-transport-security: &tls\n{TLS}{VERIFY}peer-transport-security:\n  <<: *tls\n{TLS}",
+    f"{SECURE}client-transport-security: &tls\n{TLS}{VERIFY}peer-transport-security: *tls",
+    f"{SECURE_PEERS}x: &tls\n{TLS}{VERIFY}peer-transport-security:\n  <<: *tls\n  client-cert-auth: off",
+    f"{SECURE_PEERS}peer-transport-security:\n{TLS}peer-cert-file: other.pem",
+    f"{SECURE_PEERS}peer-transport-security:\n{TLS}{VERIFY}PeerTLSInfo: {{CRLFile: ../ca.crl}}",
     # Strings and lists.
     'name: "m\\x31"', "name: 'it''s'", "name: !!str 123", "name: !!binary bTE=", "name: 2001-01-01", "name: 1:30",
     "name: m1 # comment", "name: m#1", "name: >-\n  m1\n", "name: m\u00fc", "initial-cluster-token: |\n  token\n",
@@ -120,8 +122,9 @@ ONLY_KVD_STARTS = [
     ("listen-client-urls: [http://127.0.0.1:2379]", {"listen-client-urls": "http://127.0.0.1:2379"}),
     ("peer-transport-security:\nname: m1", {"name": "m1"}), ('{"data-dir": ".\\/data"}', {"data-dir": "./data"}),
 ]
-# And these: kvd refuses what cannot work.
-ONLY_ETCD_STARTS = ["max-request-bytes: 0", "proxy: on"]
+# And these: kvd refuses what cannot work, or would protect nothing.
+ONLY_ETCD_STARTS = ["max-request-bytes: 0", "proxy: on", f"client-transport-security:\n{TLS}{VERIFY}",
+                    f"{SECURE}peer-transport-security:\n{TLS}{VERIFY}  allowed_cn: [m1]\nclient-transport-security:\n{TLS}"]
 # These hours overflow in etcd, which panics just before or just after it opens its ports.
 ETCD_CRASHES = ["auto-compaction-retention: '3000000'"]
 

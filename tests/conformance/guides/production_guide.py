@@ -400,6 +400,7 @@ def unequal(site):
     replica.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=r1 -out /etc/kvd/own.pem"
                 " -keyout /etc/kvd/own.key; chown kvd /etc/kvd/own.*\n"
                 "printf 'ETCD_CERT_FILE=/etc/kvd/own.pem\\nETCD_KEY_FILE=/etc/kvd/own.key\\n' >> /etc/kvd/kvd.env\n"
+                "echo ETCD_TRUSTED_CA_FILE=/etc/kvd/own.pem >> /etc/kvd/kvd.env\n"
                 "ln -sf /usr/local/bin/kvd /usr/bin; systemctl restart kvd")
     for step in (1, 2, 3):
         m1.until("kvutl cluster-file --rotate-cas --output next.yaml", says=f"Step {step} of 3")

@@ -16,9 +16,9 @@ import tempfile
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
-from lib import testing  # noqa: E402
+from lib import releases, testing  # noqa: E402
 from lib.certificates import run  # noqa: E402
-from lib.cluster import Cluster, clean_environment, die_with_parent, free_port, wait_until  # noqa: E402
+from lib.cluster import Cluster, Implementation, clean_environment, die_with_parent, free_port, wait_until  # noqa: E402
 
 
 def contents(directory):
@@ -41,7 +41,8 @@ def check_before_the_first_start(member):
     assert "carriage return" in good.stderr and "hunter2" not in good.stdout + good.stderr, good.stderr
     with socket.create_server(("127.0.0.1", member.client_port)):
         bad = check(member, "--max-wal", "3", "--log-level=loud", "--election-timeout=100", "--peer-cert-file=none.pem",
-                    "--peer-key-file=none.key", f"--audit-log={directory}", "--backup-to=nowhere", "--name=other",
+                    "--peer-key-file=none.key", f"--listen-peer-urls={member.peer_url.replace('http', 'https')}",
+                    f"--audit-log={directory}", "--backup-to=nowhere", "--name=other",
                     ETCD_MAX_TXN_OPS="many")
     assert bad.returncode == 1
     errors = [line for line in bad.stderr.splitlines() if line.startswith("error: ")]
@@ -100,6 +101,13 @@ def migration_stops_at_bad_settings(cluster):
     assert result.returncode != 0 and "enable-pprof" in result.stderr and "--election-timeout" in result.stderr, result
     path.write_text("<<: {name: m0}\nenable-pprof: yes\nmax-snapshots: 1\n")
     assert "--max-snapshots has no effect" in cluster.kvctl("migrate", "--dry-run", f"--settings={path}").stdout
+
+
+def dry_run_reads_the_flags_of_etcd(kvd):
+    etcd = Implementation("etcd", binary=releases.program("3.7", "etcd", build=False))
+    with Cluster(etcd, 3, ["--client-cert-auth"]) as cluster:
+        result = run([os.path.join(os.path.dirname(kvd), "kvctl"), "--endpoints", cluster.endpoints, "migrate", "--dry-run"])
+    assert result.returncode == 1 and "m2: --client-cert-auth would not protect" in result.stderr, result
 
 
 def log_at_a_terminal(member, flags, until, name="kvd"):
@@ -175,6 +183,7 @@ def main():
         member.wait_healthy()
         check_beside_a_running_member(member)
         migration_stops_at_bad_settings(cluster)
+        dry_run_reads_the_flags_of_etcd(args.implementation.binary)
         member.stop()
         check_of_a_stopped_member(member)
         testing.step("settings are checked")

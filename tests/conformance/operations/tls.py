@@ -73,7 +73,7 @@ def plain_http(member, authority, extra_http, extra_metrics):
     old = run([*secure, "--tlsv1.1", "--tls-max", "1.1", member.client_url + "/health"])
     assert old.returncode != 0, old.stdout
     for expected in ("rejected connection on client endpoint", "tls: client didn't provide a certificate",
-                     "first record does not look like a TLS handshake", "ignoring key and cert files"):
+                     "first record does not look like a TLS handshake", "this URL has no TLS"):
         assert expected in member.log(), expected
     testing.step("HTTP/1.1, HTTP/2, metrics, and http beside https on one member")
 
@@ -216,7 +216,8 @@ def bad_settings(args, authority):
         (client + ["--cert-file", absent, "--key-file", key], f"open {absent}: no such file or directory"),
         (client + ["--cert-file", cert, "--key-file", authority.path("ca.key")], "no key of the certificate in"),
         (client + ["--cert-file", cert, "--key-file", key, "--trusted-ca-file", key], "no certificates in PEM form"),
-        (client + ["--cert-file", cert, "--key-file", key, "--client-crl-file", absent], f"open {absent}: no such file"),
+        (client + ["--cert-file", cert, "--key-file", key, "--client-cert-auth", "--client-crl-file", absent],
+         f"open {absent}: no such file"),
         (peer, f"cannot listen on TLS for {url[8:]}: KeyFile and CertFile are not presented"),
         (peer + ["--peer-key-file", key], f"KeyFile and CertFile must both be present[key: {key}, cert: ]"),
         (["--cipher-suites", "TLS_ROT13"], 'unexpected TLS cipher suite "TLS_ROT13"'),

@@ -262,6 +262,10 @@ TEST(MigratePlan, ClustersThatNeedTheOperator) {
   EXPECT_THAT(reason(state), HasSubstr("b runs etcd 3.4.23"));
   state.members[1].version = "3.5.5";
   EXPECT_THAT(reason(state), HasSubstr("install etcd 3.5.33"));
+  state.members[1].version = "3.8.0-alpha.0";
+  EXPECT_THAT(reason(state), HasSubstr("joins clusters up to etcd 3.7"));
+  state.members[1].version = "3.7.99";
+  EXPECT_EQ(NextMigrateStep(state, ServerProgram::kKvd).kind, Kind::kBegin);
   state.members[1].version = "3.5.6";
   EXPECT_EQ(NextMigrateStep(state, ServerProgram::kKvd).kind, Kind::kBegin);
   state = ThreeOf(ServerProgram::kEtcd);

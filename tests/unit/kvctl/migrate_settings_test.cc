@@ -31,6 +31,26 @@ TEST(EtcdSettings, ConfigurationFile) {
       ElementsAre(StartsWith("file:1: invalid value for pre-vote"), StartsWith("--election-timeout")));
 }
 
+TEST(EtcdSettings, ProtectionWithoutEffect_IsAProblem) {
+  EXPECT_THAT(FindingsOn("client-transport-security: {client-cert-auth: true}").problems,
+              ElementsAre(StartsWith("--client-cert-auth would not protect")));
+  EXPECT_THAT(FindingsOn("peer-transport-security: {client-cert-auth: true}").problems, IsEmpty())
+      << "it has data";
+}
+
+TEST(EtcdSettings, CommandLine_ShowsWhatVariablesAreUnlikelyToChange) {
+  const auto findings = [](const std::string& words) {
+    return CheckEtcdCommandLine(R"({"cmdline": ["etcd", )" + words + "]}");
+  };
+  EXPECT_THAT(findings(R"("-client-cert-auth", "--listen-client-urls", "http://0.0.0.0:2379")").problems,
+              ElementsAre(StartsWith("--client-cert-auth would not protect")));
+  EXPECT_THAT(findings(R"("--client-cert-auth")").problems, IsEmpty());
+  EXPECT_THAT(findings(R"("--config-file", "a.yml", "--data-dir=/a")").notes,
+              ElementsAre(StartsWith("etcd ignores --data-dir")));
+  EXPECT_THAT(findings(R"("--config-file=a.yml")").notes, IsEmpty());
+  EXPECT_THAT(CheckEtcdCommandLine("404 page not found").problems, IsEmpty());
+}
+
 TEST(EtcdSettings, OtherFiles_AreRefusedWithTheCommandThatChecksThem) {
   for (const std::string text : {
            "",

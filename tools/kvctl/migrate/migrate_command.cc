@@ -26,6 +26,7 @@
 #include "server/config/url.h"
 #include "server/lease/lease_record.h"
 #include "server/membership/v2_store.h"
+#include "status/member_page.h"
 #include "table.h"
 
 namespace kvd::ctl {
@@ -214,9 +215,31 @@ class Migration {
     return flags;
   }
 
+  // Only for a dry run: the operator may have corrected the flags without a restart of etcd.
+  Exit CheckCommandLines(const MigrateState& state) {
+    std::string problems;
+    for (const MigrateMember& member : state.members) {
+      if (options_.to != ServerProgram::kKvd || member.program != ServerProgram::kEtcd) continue;
+      const std::string& name = member.listed.name();
+      const absl::StatusOr<std::string> page = ReadPage(session_.options(), member.endpoint, "/debug/vars");
+      if (!page.ok()) Say(name + ": its flags cannot be read; run `kvd --check-config` with them");
+      const SettingsFindings findings = CheckEtcdCommandLine(page.value_or(""));
+      for (const std::string& note : findings.notes) Say(base::StrCat(name, ": ", note));
+      for (const std::string& problem : findings.problems)
+        base::StrAppend(&problems, "\n  ", name, ": ", problem);
+    }
+    if (problems.empty()) return Success();
+    return Fail(
+        kExitError,
+        base::StrCat("kvd would not start with the flags of the running etcd:", problems,
+                     "\nIf you have corrected them, or variables complete them, run `kvd --check-config` "
+                     "with those settings, and then migrate without --dry-run"));
+  }
+
   Exit ShowPlan(const MigrateState& state) {
     const MigrateStep step = NextMigrateStep(state, options_.to);
     if (step.kind == Kind::kStop || step.kind == Kind::kWait) return Fail(kExitError, step.reason);
+    if (Exit exit = CheckCommandLines(state); !exit.ok()) return exit;
     if (!state.replacement.has_value()) {
       if (Exit exit = CompareData(state); !exit.ok()) return exit;
     }

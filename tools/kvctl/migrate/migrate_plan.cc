@@ -133,6 +133,16 @@ MigrateStep CheckCluster(const MigrateState& state, ServerProgram to) {
                                "later 3.5 on all members first"));
     }
   }
+  // Also if the cluster's version is still older: it rises as soon as the last older member has left.
+  for (const MigrateMember& member : state.members) {
+    const Version newest = server::ServerVersion().Cluster();
+    if (to == ServerProgram::kKvd && member.program == ServerProgram::kEtcd &&
+        VersionOf(member.version).Cluster() > newest) {
+      return stop(base::StrCat(Label(member), " runs etcd ", member.version,
+                               ", and this kvd joins clusters up to etcd ", newest.major, ".", newest.minor,
+                               "; use a newer kvd, or downgrade etcd first"));
+    }
+  }
   if (!state.downgrade_target.empty() && state.downgrade_target != state.version) {
     return stop(base::StrCat("a downgrade to ", state.downgrade_target,
                              " is in progress; complete it, or call `kvctl downgrade cancel`"));

@@ -16,4 +16,8 @@ struct SettingsFindings {
 // `content`: that of the file `path`. Errors: kInvalidArgument if it is not a configuration file of etcd.
 absl::StatusOr<SettingsFindings> CheckEtcdSettings(const std::string& path, const std::string& content);
 
+// `variables`: the page /debug/vars of a running etcd, which has its command line. The page lacks the environment, so this
+// finds only flags that would protect nothing, and flags beside --config-file.
+SettingsFindings CheckEtcdCommandLine(const std::string& variables);
+
 }  // namespace kvd::ctl

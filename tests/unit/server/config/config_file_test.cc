@@ -71,19 +71,16 @@ TEST(ConfigFile, SettingWithoutEffect_IsReported) {
               HasSubstr("--audit-log-requests has no effect"));
   EXPECT_THAT(WarningsOf(Load("initial-cluster-state: auto\nauto-promote-learners: false")),
               HasSubstr("--auto-promote-learners=false has no effect"));
-  EXPECT_THAT(WarningsOf(Load("name: a", {"--max-wals=3"}, {"KVD_AUDIT_LOG=/b"})),
-              testing::AllOf(HasSubstr("--max-wals"), HasSubstr("KVD_AUDIT_LOG")));
+  EXPECT_THAT(WarningsOf(Load("name: a", {}, {"KVD_MAX_WALS=3"})), HasSubstr("KVD_MAX_WALS"));
   EXPECT_EQ(WarningsOf(Load("{name: a, data-dir: d, backup-to: 'file:///a', backup-retention: 1h}")), "");
 }
 
 TEST(ConfigFile, IgnoredProtectionThatEtcdLacks_IsRefused) {
   EXPECT_THAT(Load("name: a", {"--client-cert-allowed-cn=app"}).err,
-              HasSubstr("put client-cert-allowed-cn into the file"));
+              HasSubstr("put client-transport-security.allowed-cn into the file"));
   EXPECT_THAT(Load("name: a", {}, {"KVD_AUDIT_LOG=/audit"}).err, HasSubstr("put audit-log into the file"));
   EXPECT_EQ(Load("audit-log: /audit", {"--audit-log=/audit"}).action, Action::kRun);
   EXPECT_EQ(Load("name: a", {}, {"KVD_AUDIT_LOG="}).action, Action::kRun);
-  EXPECT_EQ(Load("client-transport-security: {allowed-cn: [app]}", {"--client-cert-allowed-cn=app"}).action,
-            Action::kRun);
 }
 
 TEST(ConfigFile, IgnoredSettingOfTheArchive_IsRefused) {
@@ -162,9 +159,9 @@ TEST(ConfigFile, JsonIsTakenToo) {
   EXPECT_FALSE(result.config.pre_vote);
 }
 
-TEST(ConfigFile, OtherFlagsAndVariablesAreIgnored) {
+TEST(ConfigFile, VariablesAreIgnored) {
   ParseResult result =
-      Load("name: file", {"--name=flag", "--snapshot-count=3"}, {"ETCD_NAME=env", "ETCD_MAX_TXN_OPS=bad"});
+      Load("name: file", {}, {"ETCD_NAME=env", "ETCD_SNAPSHOT_COUNT=3", "ETCD_MAX_TXN_OPS=bad"});
   ASSERT_EQ(result.action, Action::kRun) << result.err;
   EXPECT_EQ(result.config.name, "file");
   EXPECT_EQ(result.config.snapshot_count, 10000u);
@@ -222,11 +219,11 @@ TEST(ConfigFile, ErrorsNameTheKey) {
 TEST(ConfigFile, WhatEtcdReadsSilently_GetsAWarning) {
   for (const auto& [text, warning] : {
            std::pair("data_dir: d", "did you mean data-dir?"),
-           std::pair("client-transport-security: {cert_file: c}", "did you mean cert-file?"),
-           std::pair("peer-transport-securty: {cert-file: c}", "did you mean peer-transport-security?"),
+           std::pair("client-transport-security: {cert_file: ''}", "did you mean cert-file?"),
+           std::pair("peer-transport-securty: {cert-file: ''}", "did you mean peer-transport-security?"),
            std::pair("peer-transport-security: {log-level: debug}", "belongs at the top level"),
            std::pair("etcd: {name: a}", "belong at the top level"),
-           std::pair("client-cert-auth: true", "client-transport-security.client-cert-auth"),
+           std::pair("client-cert-auth: false", "client-transport-security.client-cert-auth"),
            std::pair("name: a\nname: b", "line 2: the key \"name\" is also in line 1"),
            std::pair("name: a\nName: b", "in different letter case"),
            std::pair("name: a\n<<: {name: b}", "put << first"),
@@ -262,7 +259,7 @@ TEST(ConfigFile, HugeTrees_AreRefused) {
 
 TEST(ConfigFile, UnknownKeysWarn) {
   ParseResult result =
-      Load("name: a\nno-such-key: 1\nclient-transport-security: {odd: 1, auto-tls: false}\n");
+      Load("name: a\nno-such-key: 1\nclient-transport-security: {odd: 0, auto-tls: false}\n");
   ASSERT_EQ(result.action, Action::kRun) << result.err;
   int unknown = 0;
   for (const Notice& notice : result.warnings) {

@@ -296,32 +296,19 @@ TEST(Parse, WrongCommandLinesNameTheFlag) {
 }
 
 TEST(Parse, CertificatesAndTheSchemesOfUrls) {
-  // URLs without TLS are accepted, with a warning about the TLS settings that they ignore, as in etcd.
-  ParseResult plain =
-      Parse({"--cert-file=c.pem", "--key-file=k.pem", "--client-cert-auth", "--peer-auto-tls"});
-  ASSERT_EQ(plain.action, Action::kRun) << plain.err;
-  EXPECT_TRUE(
-      Warns(plain, "scheme is http or unix while key and cert files are present; ignoring key and cert"));
-  EXPECT_TRUE(
-      Warns(plain, "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth"));
-  EXPECT_TRUE(
-      Warns(plain, "scheme is HTTP while key and cert files are present; ignoring key and cert files"));
-
-  ParseResult secure =
-      Parse({"--cert-file=c.pem", "--key-file=k.pem", "--trusted-ca-file=ca.pem", "--client-cert-auth",
-             "--auto-tls", "--listen-client-urls=https://127.0.0.1:2379",
-             "--advertise-client-urls=https://127.0.0.1:2379", "--listen-metrics-urls=https://127.0.0.1:2381",
-             "--peer-auto-tls", "--listen-peer-urls=https://127.0.0.1:2380",
-             "--initial-advertise-peer-urls=https://127.0.0.1:2380",
-             "--initial-cluster=default=https://127.0.0.1:2380,other=http://127.0.0.1:3",
-             "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
-             "--client-cert-allowed-hostname=a,b", "--peer-cert-allowed-cn=c"});
+  ParseResult secure = Parse(
+      {"--cert-file=c.pem", "--key-file=k.pem", "--trusted-ca-file=ca.pem", "--client-cert-auth",
+       "--auto-tls", "--listen-client-urls=https://127.0.0.1:2379",
+       "--advertise-client-urls=https://127.0.0.1:2379", "--listen-metrics-urls=https://127.0.0.1:2381",
+       "--peer-auto-tls", "--listen-peer-urls=https://127.0.0.1:2380",
+       "--initial-advertise-peer-urls=https://127.0.0.1:2380",
+       "--initial-cluster=default=https://127.0.0.1:2380,other=http://127.0.0.1:3",
+       "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
+       "--client-cert-allowed-hostname=a,b", "--peer-cert-allowed-cn=c", "--peer-trusted-ca-file=ca.pem"});
   ASSERT_EQ(secure.action, Action::kRun) << secure.err;
   EXPECT_TRUE(Warns(secure, "ignoring client auto TLS since certs given"));
-  EXPECT_FALSE(Warns(secure, "scheme is"));
+  EXPECT_FALSE(Warns(secure, "has no TLS"));
   EXPECT_FALSE(Warns(secure, "has no effect"));
-  EXPECT_TRUE(Warns(secure, "--peer-cert-allowed-cn keeps nobody out"));
-  EXPECT_FALSE(Warns(secure, "--client-cert-allowed-hostname keeps nobody out"));
   EXPECT_EQ(secure.config.client_tls.allowed_hostnames, (std::vector<std::string>{"a", "b"}));
   EXPECT_EQ(secure.config.peer_tls.allowed_cns, (std::vector<std::string>{"c"}));
 
