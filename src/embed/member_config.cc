@@ -119,11 +119,11 @@ Result<server::ParseResult> ParseOptions(const Member::Options& options) {
   const std::string first_field = flags.empty() ? "" : flags.front();
   flags.insert(flags.end(), options.flags.begin(), options.flags.end());
   server::ParseResult parsed = server::ParseFlagsUnchecked(flags);
-  if (parsed.action != server::ParseResult::Action::kRun)
-    return BadOption(parsed.err.empty() ? parsed.out : parsed.err);
   if (parsed.Given("config-file") && !first_field.empty())
     return BadOption(
         StrCat("--config-file replaces the fields of the options; put ", first_field, " into the file"));
+  if (parsed.action != server::ParseResult::Action::kRun)
+    return BadOption(parsed.err.empty() ? parsed.out : parsed.err);
   // The library has its own defaults for the directory and the name.
   std::erase_if(parsed.warnings,
                 [](const server::Notice& notice) { return notice.kind == server::Notice::Kind::kDefault; });

@@ -134,7 +134,8 @@ def alerts(directory):
     soon, now = "KvdCertificateExpiresSoon", "KvdCertificateExpires"
     tests = [{"interval": "1m",
               "input_series": [{"series": f'{METRIC}{{job="kvd",use="{use}"}}', "values": f"{days * pki.DAY}+0x20"}],
-              "promql_expr_test": [{"expr": 'group by (alertname) (ALERTS{alertstate="firing",alertname!="KvdNoMembers"})', "eval_time": "20m",
+              "promql_expr_test": [{"expr": 'group by (alertname) (ALERTS{alertstate="firing",alertname!="KvdNoMembers"})',
+                                    "eval_time": "20m",
                                     "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in firing]}]}
              for use, days, firing in (("own", 31, []), ("own", 29, [soon]), ("own", 2, [soon, now]), ("trusted", 0, [soon]))]
     rules = os.path.join(releases.ROOT, "deploy", "monitoring", "kvd-alerts.yml")
